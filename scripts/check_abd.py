@@ -13,12 +13,12 @@ import sys
 from pathlib import Path
 
 import tree
-from check_layers import without_prose
+from check_layers import Layers, without_prose
 
 TOP = "trusted/abd"
 UPCALLS = f"{TOP}/core/abd_upcalls.h"
 # The field of struct abd that holds a part's state, and the lowest room of that part.
-STATE = {"reg": "register", "once": "once/local", "gc": "gc/local", "rmw": "rmw", "expiry": "expiry/local",
+STATE = {"reg": "register", "once": "once (tables)", "gc": "gc (tables)", "rmw": "rmw", "expiry": "expiry (timers)",
          "batch": "batch"}
 # A function that is not static, where it is defined or declared.
 FUNCTION = re.compile(r"^(?!static|_Static)\w[^(\n=]*\b(\w+)\(", re.M)
@@ -32,16 +32,17 @@ def below(room: str, rooms: dict[str, list[str]]) -> set[str]:
 
 def main() -> int:
     root = Path(sys.argv[1])
-    rooms = tree.policy(root)["rooms"]
+    layers = Layers(tree.policy(root))
+    rooms = layers.rooms
     code = {file.relative_to(root).as_posix(): without_prose(file.read_text())
             for file in tree.files(root / TOP, ".c", ".h")}
-    owners = {name: tree.longest(path, rooms) for path, text in code.items() if path.endswith(".c")
+    owners = {name: layers.room(path) for path, text in code.items() if path.endswith(".c")
               for name in FUNCTION.findall(text)}
     owners.update({f"a->{field}": f"{TOP}/{room}" for field, room in STATE.items()})
     upcalls = set(FUNCTION.findall(code.pop(UPCALLS)))
     needed, errors = set(), []
     for path, text in code.items():
-        room = tree.longest(path, rooms)
+        room = layers.room(path)
         if room == TOP:
             continue  # These headers declare the functions of all parts for the machine's users.
         allowed = below(room, rooms)

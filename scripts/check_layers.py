@@ -28,12 +28,20 @@ def without_prose(text):
 class Layers:
     def __init__(self, policy):
         self.rooms = policy["rooms"]
+        self.parts = policy.get("parts", {})
         self.system = policy["system"]
         self.limits = policy["limits"]
         self.banned = [
             (b, re.compile(r"(?<![\w.>])(" + "|".join(b["words"]) + r")\s*\("))
             for b in policy["banned"]
         ]
+
+    def room(self, path):
+        """The room that a file lies in, or None."""
+        for part, patterns in self.parts.items():
+            if any(fnmatch.fnmatchcase(path, pattern) for pattern in patterns):
+                return part
+        return tree.longest(path, self.rooms)
 
     def cycle(self):
         """A cycle that the policy would allow, or None. Rooms with '*' are tops, not links."""
@@ -57,13 +65,13 @@ class Layers:
 def check_include(layers, root, path, match):
     """The reason why this include is refused, or None."""
     system, ours = match.groups()
-    room = tree.longest(path, layers.rooms)
+    room = layers.room(path)
     if system is not None:
         scope = tree.longest(path, layers.system)
         if scope is not None and not any(fnmatch.fnmatch(system, s) for s in layers.system[scope]):
             return f"{scope} may not include <{system}>"
         return None
-    target = tree.longest(ours, layers.rooms)
+    target = layers.room(ours)
     if target is None or not (root / ours).is_file():
         return f'"{ours}" is not a path from the root of the tree'
     if not layers.may(room, target):
@@ -85,7 +93,7 @@ def check_file(layers, root, file):
     path = file.relative_to(root).as_posix()
     text = file.read_text()
     lines = text.splitlines()
-    if tree.longest(path, layers.rooms) is None:
+    if layers.room(path) is None:
         yield f"{path}:1: lies in no room of scripts/layers.toml"
         return
     if not lines or SPDX not in lines[0]:

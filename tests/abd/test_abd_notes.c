@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The table of notes, where a client has given one name to writes of several keys. */
-#include "trusted/abd/once/local/abd_notes.h"
+#include "trusted/abd/once/abd_notes.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -4,7 +4,7 @@
 #include "common/check.h"
 #include "common/prefetch.h"
 #include "trusted/abd/core/abd_core.h"
-#include "trusted/abd/once/local/abd_notes.h"
+#include "trusted/abd/once/abd_notes.h"
 
 enum {
     NOTE_LAG = 3,         /* steps between asking for the head of a note's chain and reading it */

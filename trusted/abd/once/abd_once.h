@@ -9,7 +9,7 @@
  * lane, or its end has overtaken it.
  */
 
-#include "trusted/abd/once/local/abd_quota.h"
+#include "trusted/abd/once/abd_quota.h"
 #include "trusted/abd/rmw/abd_rmw.h"
 
 /* ---- abd_request.c ---- */

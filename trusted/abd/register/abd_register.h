@@ -8,10 +8,10 @@
  */
 
 #include "trusted/abd/core/abd_upcalls.h"
-#include "trusted/abd/expiry/local/abd_stopwatch.h"
-#include "trusted/abd/expiry/local/abd_throttle.h"
-#include "trusted/abd/gc/local/abd_listed.h"
-#include "trusted/abd/once/local/abd_plan.h"
+#include "trusted/abd/expiry/abd_stopwatch.h"
+#include "trusted/abd/gc/abd_listed.h"
+#include "trusted/abd/once/abd_plan.h"
+#include "trusted/abd/reclaim/abd_throttle.h"
 
 static inline void abd_note_tag(struct abd *a, struct tag tag)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* This replica's marks of the group's time (ONCE-9 to ONCE-11); abd_clock.c advances them. */
-#include "trusted/abd/once/local/abd_time.h"
+#include "trusted/abd/once/abd_time.h"
 
 enum { FOUNDING_SHIFT = 39 }; /* 17 years for each epoch */
 

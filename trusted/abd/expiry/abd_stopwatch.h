@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_ABD_EXPIRY_LOCAL_ABD_STOPWATCH_H
-#define TRUSTED_ABD_EXPIRY_LOCAL_ABD_STOPWATCH_H
+#ifndef TRUSTED_ABD_EXPIRY_ABD_STOPWATCH_H
+#define TRUSTED_ABD_EXPIRY_ABD_STOPWATCH_H
 
 /* The half of expiry that lies below the register, and sends nothing: the timers of leases. */
 
-#include "trusted/abd/expiry/local/abd_timers.h"
+#include "trusted/abd/expiry/abd_timers.h"
 
 uint64_t abd_time_left(const struct abd *a, const struct value_head *h);
 /* Whether the stopwatch of the key has run out here. False without one, or if it does not open. */

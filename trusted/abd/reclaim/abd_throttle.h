@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_ABD_EXPIRY_LOCAL_ABD_THROTTLE_H
-#define TRUSTED_ABD_EXPIRY_LOCAL_ABD_THROTTLE_H
+#ifndef TRUSTED_ABD_RECLAIM_ABD_THROTTLE_H
+#define TRUSTED_ABD_RECLAIM_ABD_THROTTLE_H
 
 /* EXP-9: writers are told to ask again while deletion is behind, or is about to make room. */
 
-#include "trusted/abd/expiry/local/abd_victims.h"
+#include "trusted/abd/eviction/abd_victims.h"
 
 /* Credit for a key of the wheel or a collected tombstone. A key of the walk gives 1. */
 enum { ABD_CREDIT = 4 };

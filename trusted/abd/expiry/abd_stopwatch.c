@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The stopwatch that this replica keeps for each lease that it holds. */
-#include "trusted/abd/expiry/local/abd_stopwatch.h"
+#include "trusted/abd/expiry/abd_stopwatch.h"
 
 enum { SHORT_VALUE = 4096 };
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/abd/once/local/abd_quota.h"
+#include "trusted/abd/once/abd_quota.h"
 
 #include "trusted/wire/batch_wire.h"
 

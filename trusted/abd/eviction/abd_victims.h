@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_ABD_EXPIRY_LOCAL_ABD_VICTIMS_H
-#define TRUSTED_ABD_EXPIRY_LOCAL_ABD_VICTIMS_H
+#ifndef TRUSTED_ABD_EVICTION_ABD_VICTIMS_H
+#define TRUSTED_ABD_EVICTION_ABD_VICTIMS_H
 
 /*
  * Which keys this replica would evict: docs/internals/protocol/eviction.md. A key has a rank, which
  * is the time of its last use or its end, and a sample of the ranks says which are the lowest.
  */
 
-#include "trusted/abd/expiry/local/abd_timers.h"
+#include "trusted/abd/expiry/abd_timers.h"
 #include "trusted/store/store_sample.h"
 
 enum {

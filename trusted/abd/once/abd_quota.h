@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_ABD_ONCE_LOCAL_ABD_QUOTA_H
-#define TRUSTED_ABD_ONCE_LOCAL_ABD_QUOTA_H
+#ifndef TRUSTED_ABD_ONCE_ABD_QUOTA_H
+#define TRUSTED_ABD_ONCE_ABD_QUOTA_H
 
 /*
  * Which writes a coordinator has memory to deduplicate (ONCE-15, ONCE-17). Records come from a
@@ -8,7 +8,7 @@
  * accounts and their sessions.
  */
 
-#include "trusted/abd/once/local/abd_plan.h"
+#include "trusted/abd/once/abd_plan.h"
 
 /* Makes the record of a write of one key that the common pool has no room for. FULL, USAGE. */
 RESULT abd_quota_take(struct abd *a, const struct abd_in *in, struct abd_note **ret);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Notes as other replicas see them: answers to claims and verdicts, and pages for new members. */
 #include "common/check.h"
-#include "trusted/abd/gc/local/abd_listed.h"
-#include "trusted/abd/once/local/abd_plan.h"
+#include "trusted/abd/gc/abd_listed.h"
+#include "trusted/abd/once/abd_plan.h"
 
 /* LOST (ABD-20). */
 static RESULT describe(struct abd *a, const struct abd_note *n, struct write_note *ret,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/abd/expiry/local/abd_victims.h"
+#include "trusted/abd/eviction/abd_victims.h"
 #include "trusted/wire/key_space.h"
 
 #include "common/siphash.h"

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_ABD_ONCE_LOCAL_ABD_PLAN_H
-#define TRUSTED_ABD_ONCE_LOCAL_ABD_PLAN_H
+#ifndef TRUSTED_ABD_ONCE_ABD_PLAN_H
+#define TRUSTED_ABD_ONCE_ABD_PLAN_H
 
 /* The half of deduplication that lies below the register, and sends nothing (abd_once.h). */
 
-#include "trusted/abd/once/local/abd_notes.h"
-#include "trusted/abd/once/local/abd_time.h"
+#include "trusted/abd/once/abd_notes.h"
+#include "trusted/abd/once/abd_time.h"
 
 /* ONCE-10: a replica that is past the end of a write has promised this claim. */
 static const uint32_t CLAIM_LATE = UINT32_C(1) << 28;

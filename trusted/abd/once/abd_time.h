@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_ABD_ONCE_LOCAL_ABD_TIME_H
-#define TRUSTED_ABD_ONCE_LOCAL_ABD_TIME_H
+#ifndef TRUSTED_ABD_ONCE_ABD_TIME_H
+#define TRUSTED_ABD_ONCE_ABD_TIME_H
 
 /* The group's time as this replica knows it. Named writes end by it (ONCE-9 to ONCE-11). */
 

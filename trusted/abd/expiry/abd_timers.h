@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_ABD_EXPIRY_LOCAL_ABD_TIMERS_H
-#define TRUSTED_ABD_EXPIRY_LOCAL_ABD_TIMERS_H
+#ifndef TRUSTED_ABD_EXPIRY_ABD_TIMERS_H
+#define TRUSTED_ABD_EXPIRY_ABD_TIMERS_H
 
 /*
  * How a replica learns that keys are due (EXP-7). Keys with a short time to live stand in a timing

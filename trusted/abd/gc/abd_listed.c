@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What every write and read-modify-write has to know about a collection that is under way. */
-#include "trusted/abd/gc/local/abd_listed.h"
+#include "trusted/abd/gc/abd_listed.h"
 
 const struct abd_listed *abd_listed_find(const struct abd *a, struct bytes key)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What every replica does with named writes: it accepts their plans, and notes that they pass. */
-#include "trusted/abd/once/local/abd_plan.h"
+#include "trusted/abd/once/abd_plan.h"
 
 enum { SHORT_OLD_VALUE = 256 }; /* ONCE-4: these are noted however full the pool is. */
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/abd/expiry/local/abd_throttle.h"
+#include "trusted/abd/reclaim/abd_throttle.h"
 
 enum {
     LAST_CALL_MS = 250, /* A write with no more time than this gets its answer. */

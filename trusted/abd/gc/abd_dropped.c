@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* TXN-9: when a key of a range may last have been collected. Each listed key leaves the gc epoch
  * under the hashes of its first 0, 1, 2, 4, 8 and 16 bytes. A collision only costs a validation. */
-#include "trusted/abd/gc/local/abd_listed.h"
+#include "trusted/abd/gc/abd_listed.h"
 
 enum { PREFIX_MAX = 16 };
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/abd/expiry/local/abd_timers.h"
+#include "trusted/abd/expiry/abd_timers.h"
 
 enum {
     TICK_MS = 64,

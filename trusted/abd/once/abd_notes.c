@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/abd/once/local/abd_notes.h"
+#include "trusted/abd/once/abd_notes.h"
 
 #include "common/check.h"
 

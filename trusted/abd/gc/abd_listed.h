@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_ABD_GC_LOCAL_ABD_LISTED_H
-#define TRUSTED_ABD_GC_LOCAL_ABD_LISTED_H
+#ifndef TRUSTED_ABD_GC_ABD_LISTED_H
+#define TRUSTED_ABD_GC_ABD_LISTED_H
 
 /* The half of tombstone collection that lies below the register, and sends nothing. */
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The note that a coordinator keeps of its own attempt at a named write. */
 #include "trusted/abd/core/abd_upcalls.h"
-#include "trusted/abd/once/local/abd_plan.h"
+#include "trusted/abd/once/abd_plan.h"
 
 /* The client usually repeats a failed attempt before this replica settles it. */
 static const uint64_t SETTLE_AFTER_NS = UINT64_C(50000000);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_ABD_ONCE_LOCAL_ABD_NOTES_H
-#define TRUSTED_ABD_ONCE_LOCAL_ABD_NOTES_H
+#ifndef TRUSTED_ABD_ONCE_ABD_NOTES_H
+#define TRUSTED_ABD_ONCE_ABD_NOTES_H
 
 /*
  * The table of what a replica remembers of named writes. It finds a note by its name, and by the
