@@ -112,9 +112,11 @@ def check_file(layers, root, file):
 
 
 def crowded_folders(root: Path, limit: int) -> list[str]:
-    sources = collections.Counter(file.parent for file in tree.files(root, ".c", ".h", ".py"))
-    return [f"{folder.relative_to(root)}: {n} source files, at most {limit}; split the folder by job"
-            for folder, n in sources.items() if n > limit]
+    """A .c file and its header count as one."""
+    modules = {file.with_suffix("") for file in tree.files(root, ".c", ".h", ".py")}
+    sizes = collections.Counter(module.parent for module in modules)
+    return [f"{folder.relative_to(root)}: {n} modules, at most {limit}; split the folder by subject"
+            for folder, n in sorted(sizes.items()) if n > limit]
 
 
 def main():
