@@ -4,7 +4,6 @@
 
 #include "client/calls.h"
 #include "client/life.h"
-#include "client/relay.h"
 #include "client/status.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
@@ -278,19 +277,6 @@ AVO_API size_t avo_poll(struct avo_client *c, struct avo_completion *to, size_t 
 AVO_API size_t avo_collect(struct avo_client *c, struct avo_result *to, size_t max, int timeout_ms)
 {
     return collect(c, take_results, to, max, timeout_ms);
-}
-
-AVO_API int avo_fd(const struct avo_client *c)
-{
-    if (c == NULL || !life_goes_on(c->life)) {
-        return -1;
-    }
-    if (c->watch->needs_relay && c->watch->relay == NULL &&
-        (c->watch->relay = relay_start(c->epoll, c->timer)) == NULL) {
-        return -1;
-    }
-    c->watch->external = true;
-    return c->watch->relay == NULL ? c->epoll : relay_fd(c->watch->relay);
 }
 
 AVO_API int avo_next_ms(const struct avo_client *c)

@@ -445,3 +445,16 @@ void client_arm(struct avo_client *c, uint64_t now_ns)
         relay_arm(c->watch->relay, c->timer_at_ns);
     }
 }
+
+AVO_API int avo_fd(const struct avo_client *c)
+{
+    if (c == NULL || !life_goes_on(c->life)) {
+        return -1;
+    }
+    if (c->watch->needs_relay && c->watch->relay == NULL &&
+        (c->watch->relay = relay_start(c->epoll, c->timer)) == NULL) {
+        return -1;
+    }
+    c->watch->external = true;
+    return c->watch->relay == NULL ? c->epoll : relay_fd(c->watch->relay);
+}

@@ -38,13 +38,27 @@ client_core_dep = declare_dependency(link_with: client_core_lib, include_directo
     dependencies: client_core_deps)
 
 client_deps = [client_core_dep, control_dep, config_dep, udp_batch_dep, shm_dep, https_core_dep, threads, openssl, cyaml]
-client_lib = static_library('client', files(
-    'abi.c',
-    'batch.c',
+# The calls of avocado.h between the application and the core. The simulator compiles them, too.
+client_call_sources = files(
     'calls.c',
     'client.c',
-    'client_blocking.c',
     'life.c',
+    'refuse.c',
+    'request.c',
+    'rmw.c',
+    'scan/cursor.c',
+    'scan/scan.c',
+    'scan/scan_entry.c',
+    'scan/scan_view.c',
+    'status.c',
+    'txn/transaction.c',
+    'watch/watcher.c',
+    'write_id.c',
+)
+client_lib = static_library('client', client_call_sources, files(
+    'abi.c',
+    'batch.c',
+    'client_blocking.c',
     'link.c',
     'loop.c',
     'map.c',
@@ -52,13 +66,8 @@ client_lib = static_library('client', files(
     'open.c',
     'profile.c',
     'reach.c',
-    'refuse.c',
     'relay.c',
-    'request.c',
-    'rmw.c',
-    'status.c',
     'udp_check.c',
-    'write_id.c',
     'discovery/cas_address.c',
     'discovery/cas_ask.c',
     'discovery/finder.c',
@@ -68,13 +77,7 @@ client_lib = static_library('client', files(
     'identity/renew.c',
     'identity/renewal_warning.c',
     'identity/renewer.c',
-    'scan/cursor.c',
-    'scan/scan.c',
-    'scan/scan_entry.c',
-    'scan/scan_view.c',
-    'txn/transaction.c',
     'txn/transaction_retry.c',
-    'watch/watcher.c',
 ), build_by_default: server, include_directories: root, dependencies: client_deps)
 # What the programs of this tree link: avocado.h and nothing else is theirs to use.
 client_dep = declare_dependency(link_with: client_lib, include_directories: root,

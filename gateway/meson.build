@@ -17,11 +17,15 @@ gateway_lib = static_library('gateway', gateway_sources, include_directories: ro
 gateway_dep = declare_dependency(link_with: gateway_lib, include_directories: root,
     dependencies: [common_dep, access_dep, wire_dep, gateway_needs])
 
+# The driver joins the engine and libavocado. The simulator links it with its own copy of both.
+gateway_driver_sources = files('driver/channels.c', 'driver/driver.c', 'driver/watches.c')
+gateway_driver_lib = static_library('gateway_driver', gateway_driver_sources, include_directories: root,
+    dependencies: gateway_needs)
+
 gateway_server = files(
     'server/account.c',
     'server/acl_poll.c',
             'server/attested.c',
-    'server/channels.c',
     'server/connection.c',
     'server/directory.c',
             'server/files.c',
@@ -31,15 +35,13 @@ gateway_server = files(
     'server/main.c',
     'server/passwords.c',
     'server/peer_uid.c',
-    'server/store.c',
     'server/stream.c',
     'server/usage.c',
-    'server/watch.c',
     'server/worker.c',
 )
 programs += {
     'avocado-gateway': {
         'sources': gateway_server,
-        'dependencies': [gateway_dep, channels_dep, enroll_dep, dependency('libxcrypt')],
+        'dependencies': [declare_dependency(link_with: gateway_driver_lib), gateway_dep, channels_dep, enroll_dep, dependency('libxcrypt')],
     },
 }

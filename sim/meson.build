@@ -3,10 +3,17 @@
 planted_deps = [common_dep, mem_dep, crypto_dep, wire_dep, journal_dep, access_dep, config_dep, gateway_needs]
 planted_lib = static_library('planted', store_sources, rpc_sources, abd_sources, copy_sources,
     broker_sources, replica_sources, client_core_sources, channels_sources, snapshot_sources, ledger_sources,
-    gateway_sources,
+    gateway_sources, gateway_driver_sources,
     include_directories: root, dependencies: planted_deps,
     c_args: ['-DAVOCADO_PLANTS', '-include', 'sim/faults/alloc_sites.h'])
 planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_deps)
+
+# The layers of libavocado above its core, on the simulator's clock and random numbers.
+# gateway/sim_client.c takes the place of the sockets.
+sim_client_lib = static_library('sim_client', client_call_sources,
+    '../client/channels/client_channels.c', 'gateway/sim_client.c',
+    include_directories: root, dependencies: planted_deps,
+    c_args: ['-Dclock_gettime=sim_client_clock_gettime', '-Dentropy_fill=sim_client_entropy_fill'])
 
 # The simulator's parts are a library, so that its own tests can reach them.
 sim_deps = [membership_dep, jansson]
@@ -19,15 +26,15 @@ sim_lib = static_library('sim', files(
     'faults/allocations.c',
     'faults/cache.c',
     'batches.c',
+    'clients.c',
     'faults/datagrams.c',
     'faults/disks.c',
     'entropy.c',
     'faults/evictions.c',
     'faults/faults.c',
     'faults/greed.c',
-    'gateway/objects.c', 'gateway/pipelines.c', 'gateway/scans.c',
+    'gateway/objects.c', 'gateway/pipelines.c',
     'gateway/proxy.c',
-    '../client/status.c',
     'check/graph.c',
     'check/history.c',
     'check/history_file.c',
@@ -78,7 +85,7 @@ sim_lib = static_library('sim', files(
     'zones/zones.c',
 ), include_directories: root, dependencies: [common_dep, jansson])
 # The ledger of disks is in both archives, and the first one counts.
-sim_dep = declare_dependency(link_with: sim_lib, include_directories: root,
+sim_dep = declare_dependency(link_with: [sim_lib, sim_client_lib], include_directories: root,
     dependencies: [planted_dep, sim_deps])
 programs += {
     'avocado-sim': {

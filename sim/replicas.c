@@ -5,7 +5,6 @@
 #include "sim/batches.h"
 #include "sim/check/once.h"
 #include "sim/check/undone.h"
-#include "sim/faults/allocations.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/splits.h"
 #include "sim/gateway/proxy.h"
@@ -13,51 +12,6 @@
 #include <stdlib.h>
 
 static const uint64_t ms = UINT64_C(1000000);
-
-uint8_t replicas_own_first(const struct replicas *c)
-{
-    return (uint8_t)(FIRST_CLIENT + c->clients_n);
-}
-
-/* ---- maps of clients ---- */
-
-void replicas_take_map(struct run *r, uint8_t client, uint64_t epoch)
-{
-    struct end *e = &replicas_of(r)->ends[client];
-    struct core_map map = {.groups_n = 0};
-    const struct cluster *k;
-
-    if (r->swarm.groups_n == 0 || epoch <= e->epoch) {
-        return;
-    }
-    k = registrar_config(r, epoch);
-    map.groups_n = k->groups_n;
-    if (e->epoch != 0 && k->groups_n != core_groups(e->core)) {
-        splits_end_sessions(r, client);
-    }
-    for (uint32_t g = 0; g < map.groups_n; g++) {
-        for (uint32_t i = 0; i < k->members_n; i++) {
-            map.at[g] |= (k->groups[g].voters >> i & 1) << registrar_host(k->members[i].node);
-        }
-    }
-    e->epoch = epoch;
-    core_set_map(e->core, r->world.now_ns, &map);
-    replicas_pump(r, client);
-}
-
-void replicas_spread_map(struct run *r, uint64_t epoch)
-{
-    const struct replicas *c = replicas_of(r);
-
-    for (uint8_t i = FIRST_CLIENT; r->swarm.groups_n != 0 && i < c->ends_n; i++) {
-        uint64_t within = (r->healed ? 5 : 200) * ms;
-
-        if (c->ends[i].epoch < epoch && (r->healed || prng_chance(&r->faults, 1, 8))) {
-            world_push(&r->world, r->world.now_ns + prng_below(&r->faults, within), EVENT_MAP, i,
-                       (uint32_t)epoch, NULL);
-        }
-    }
-}
 
 /* ---- endpoints ---- */
 
@@ -101,7 +55,8 @@ static void send_all(struct run *r, struct replicas *c, uint8_t end)
     while (transmit(r, e, replicas_clock(r, end), &addr, &n)) {
         uint8_t to = (uint8_t)addr.port;
 
-        if (txn_load_is_cut(r, end, c->host_of[to])) {
+        if (e->proxy != NULL ? proxy_is_cut(e->proxy, c->host_of[to])
+                             : txn_load_is_cut(r, end, c->host_of[to])) {
             continue;
         }
         (had_session(c, end, to) ? datagrams_send : datagrams_send_astray)(
@@ -109,22 +64,41 @@ static void send_all(struct run *r, struct replicas *c, uint8_t end)
     }
 }
 
+static void set_timer(struct run *r, uint8_t end)
+{
+    struct end *e = &replicas_of(r)->ends[end];
+    const uint64_t deadline =
+        e->replica != NULL ? run_due(r, e->host, shards_deadline(e)) : core_deadline(e->core);
+
+    if (deadline < e->timer_at_ns) {
+        e->timer_at_ns = deadline;
+        world_push(&r->world, deadline, EVENT_TICK, end, 0, NULL);
+    }
+}
+
+void replicas_flush(struct run *r, uint8_t end)
+{
+    send_all(r, replicas_of(r), end);
+    reconnect_lost(r, replicas_of(r), end);
+    set_timer(r, end);
+}
+
 void replicas_pump(struct run *r, uint8_t end)
 {
     struct replicas *c = replicas_of(r);
     struct end *e = &c->ends[end];
     struct core_completion done;
-    uint64_t deadline;
 
+    if (e->proxy != NULL) {
+        proxy_notice(e->proxy, end);
+        return;
+    }
     do {
         send_all(r, c, end);
     } while (txn_load_serve(r, end));
     greed_serve(r, end);
     if (e->core != NULL) {
         while (core_take(e->core, &done)) {
-            if (proxy_takes_completion(&done)) {
-                continue;
-            }
             disks_check_outcome(r, done.op, done.status);
             history_note_tag(&r->history, done.user, done.tag);
             run_answer(r, (size_t)done.user, done.status, done.value);
@@ -137,12 +111,7 @@ void replicas_pump(struct run *r, uint8_t end)
     } else {
         disks_watch(r, end);
     }
-    deadline =
-        e->replica != NULL ? run_due(r, e->host, shards_deadline(e)) : core_deadline(e->core);
-    if (deadline < e->timer_at_ns) {
-        e->timer_at_ns = deadline;
-        world_push(&r->world, deadline, EVENT_TICK, end, 0, NULL);
-    }
+    set_timer(r, end);
 }
 
 static uint64_t opened_n(const struct end *e)
@@ -324,6 +293,9 @@ static void event(struct run *r, struct event *e)
     case EVENT_TXN:
         txn_load_event(r, e);
         break;
+    case EVENT_GATEWAY:
+        proxy_event(c->ends[e->a].proxy, e);
+        break;
     case EVENT_FLUSH:
         power_on_interval(r, e);
         break;
@@ -450,67 +422,6 @@ void replicas_close_heap(struct end *e)
     e->region = NULL;
 }
 
-static void open_client(struct run *r, struct replicas *c, uint8_t end)
-{
-    uint8_t own = replicas_own_first(c);
-    uint32_t scattered = r->swarm.scattered ? end % (c->hosts_n + 1U) : 0;
-    uint32_t prefer = end < own ? scattered : end - own + 1U;
-    bool has_txns =
-        (end >= FIRST_CLIENT + r->swarm.clients_n || r->swarm.txn.clients_n == 0) && end < own;
-    bool do_clocks_agree = r->swarm.txn.clients_n == 0 && r->swarm.true_clocks_n != 0;
-    /* A snapshot asks all voters of all parts at once. */
-    uint32_t in_flight = r->swarm.txn.view_chance != 0 ? 64 : 16;
-    struct end *e = &c->ends[end];
-    struct core_config config = {
-        .aead = c->aead,
-        .nodes_n = c->hosts_n,
-        .shards_n = run_shards(r),
-        .datagram_bytes = r->swarm.datagram_bytes,
-        .value_max = r->swarm.value_limit,
-        .extends_timeouts = r->swarm.paths.extends_timeouts,
-        .in_flight_max = r->swarm.in_flight_max != 0 ? r->swarm.in_flight_max : in_flight,
-        .prefer = prefer,
-        .looks = prefer == 0 && r->swarm.looks,
-        .probes = prefer == 0 && r->swarm.looks,
-        .always_relays = r->swarm.relays,
-        .day_offset_ns = do_clocks_agree ? 0 : 1000 * ms * (end % 3U),
-        .inner_max = has_txns ? r->swarm.txn.inner_max : 0,
-        .seed = r->seed + end + r->world.now_ns};
-
-    if (r->swarm.groups_n != 0) { /* without, as runs were drawn before there were groups */
-        memcpy(config.cluster, run_cluster_id, sizeof(config.cluster));
-    }
-    replicas_open_heap(e,
-                       r->swarm.client_heap_bytes != 0 ? r->swarm.client_heap_bytes : CLIENT_HEAP);
-    c->host_of[end] = RUN_CLIENT;
-    config.heap = e->heap;
-    allocations_pause(true);
-    CHECK(core_init(&config, &e->core) == OK);
-    allocations_pause(false);
-    core_set_level(e->core, once_client_level(r, end));
-    core_plant(e->core, r->client_plants);
-}
-
-void replicas_replace_client(struct run *r, uint8_t end)
-{
-    struct replicas *c = replicas_of(r);
-    struct end *e = &c->ends[end];
-    uint64_t epoch = e->epoch;
-
-    core_fini(e->core);
-    replicas_close_heap(e);
-    sessions_drop(r, end, false);
-    *e = (struct end){0};
-    open_client(r, c, end);
-    world_push(&r->world, r->world.now_ns, EVENT_MAP, end, (uint32_t)epoch, NULL);
-    for (uint8_t host = 0; host < c->hosts_n; host++) {
-        if (c->runs[host] != NOBODY) {
-            world_push(&r->world, r->world.now_ns + prng_below(&r->faults, 20 * ms), EVENT_OPEN,
-                       c->runs[host], end, NULL);
-        }
-    }
-}
-
 static void open_cluster(struct run *r)
 {
     struct replicas *c = calloc(1, sizeof(*c));
@@ -521,14 +432,15 @@ static void open_cluster(struct run *r)
     c->aead = aead_open_impl(aead_best());
     CHECK(c->aead != NULL);
     c->hosts_n = r->swarm.hosts_n;
-    c->clients_n = (uint8_t)(r->swarm.clients_n + r->swarm.txn.clients_n +
-                             (r->swarm.greed != GREED_NONE ? GREED_CLIENTS : 0));
+    c->clients_n =
+        (uint8_t)(r->swarm.clients_n + r->swarm.txn.clients_n + replicas_gateway_ends(&r->swarm) +
+                  (r->swarm.greed != GREED_NONE ? GREED_CLIENTS : 0));
     own = replicas_own_first(c);
     c->ends_n = (uint8_t)(own + c->hosts_n);
     memset(c->runs, NOBODY, sizeof(c->runs));
     datagrams_open(&c->datagrams, EVENT_DATAGRAM, c->ends_n, c->host_of);
     for (uint8_t i = FIRST_CLIENT; i < c->ends_n; i++) {
-        open_client(r, c, i);
+        replicas_open_client(r, c, i);
     }
     registrar_open(r, r->swarm.nodes_n);
     for (uint8_t i = FIRST_CLIENT; i < c->ends_n; i++) {

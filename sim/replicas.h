@@ -42,14 +42,15 @@ enum {
     EVENT_DIAL,                   /* a: process, b: boot; looks for members without a session */
     EVENT_CONFIG,                 /* a: process, b: epoch; it is told of a configuration */
     EVENT_KEEPER,                 /* the keeper's turn */
-    EVENT_REPORT, /* a: incarnation, b: epoch and, below, the groups copied; to the keeper */
-    EVENT_REBORN, /* a: host; payload: what ran there. Plants only */
-    EVENT_WAKE,   /* a: process */
-    EVENT_LEFT,   /* a: process, b: boot; it was told to leave and ends now */
-    EVENT_MAP,    /* a: client, b: epoch; it hears who holds which group */
-    EVENT_GREED,  /* greed.h */
-    EVENT_TXN,    /* txn_load.h */
-    EVENT_FLUSH,  /* a: process, b: boot; its flush interval is over */
+    EVENT_REPORT,  /* a: incarnation, b: epoch and, below, the groups copied; to the keeper */
+    EVENT_REBORN,  /* a: host; payload: what ran there. Plants only */
+    EVENT_WAKE,    /* a: process */
+    EVENT_LEFT,    /* a: process, b: boot; it was told to leave and ends now */
+    EVENT_MAP,     /* a: client, b: epoch; it hears who holds which group */
+    EVENT_GREED,   /* greed.h */
+    EVENT_TXN,     /* txn_load.h */
+    EVENT_GATEWAY, /* a: the first endpoint of a gateway, whose turn it is (proxy.h) */
+    EVENT_FLUSH,   /* a: process, b: boot; its flush interval is over */
 
     GHOSTS_MAX = 5,
     PROCESSES_MAX = NODES_MAX + GHOSTS_MAX,
@@ -76,6 +77,7 @@ struct end {
     void *second_region; /* The second shard's heap is as large as the first, and never short. */
     struct heap *second_heap;
     struct core *core;
+    struct proxy *proxy; /* The gateway that uses this client, or NULL. */
     struct tamper_arena arena;
     uint64_t timer_at_ns;
     /* a process */
@@ -141,16 +143,26 @@ static inline bool is_alive(const struct replicas *c, uint8_t end)
 
 /* After anything happened at an endpoint: what it says goes out, what it has finished is told. */
 void replicas_pump(struct run *r, uint8_t end);
+/* Sends what a gateway's client has to say, and sets its timer. */
+void replicas_flush(struct run *r, uint8_t end);
 uint64_t replicas_clock(const struct run *r, uint8_t end);
 /* False: dead, or asleep; then the event comes again. */
 bool replicas_awake(struct run *r, uint8_t end, struct event *e);
-/* The last endpoint that is a client's of all hosts, + 1. */
-uint8_t replicas_own_first(const struct replicas *c);
-/* The client dies, and a new one connects in its place. */
-void replicas_replace_client(struct run *r, uint8_t end);
 void replicas_open_heap(struct end *e, size_t n);
 /* Nothing was lost in it. */
 void replicas_close_heap(struct end *e);
+
+/* ---- clients.c ---- */
+
+void replicas_open_client(struct run *r, struct replicas *c, uint8_t end);
+/* How many endpoints the users of gateways take. */
+uint32_t replicas_gateway_ends(const struct swarm *s);
+/* The last endpoint that is a client's of all hosts, + 1. */
+uint8_t replicas_own_first(const struct replicas *c);
+/* The endpoints of the gateways' users are the last before those. */
+uint8_t replicas_gateways_first(const struct run *r);
+/* The client dies, and a new one connects in its place. */
+void replicas_replace_client(struct run *r, uint8_t end);
 
 /* With groups of slots: a client learns who coordinates what (CLI-18), unless it knows better; and
  * all of them hear of a configuration, sooner or later. */

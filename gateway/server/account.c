@@ -3,7 +3,6 @@
 
 #include "gateway/resp/word.h"
 #include "gateway/server/acl_poll.h"
-#include "gateway/server/channels.h"
 #include "gateway/server/directory.h"
 #include "os/log.h"
 
@@ -19,23 +18,28 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     gateway_awake(a->gateway);
-    a->is_due = true;
+    a->driver.is_due = true;
 }
+
+static void tick_channels(struct driver_user *d)
+{
+    const struct account *a = (const struct account *)d;
+
+    if (account_is_open(a)) {
+        driver_tick(d, !a->is_guest);
+    }
+}
+
+static const struct driver_hooks hooks = {tick_channels, account_fetch_usage};
 
 void account_free(struct account *a)
 {
     TAILQ_REMOVE(&a->gateway->accounts, a, link);
-    if (a->user.id != 0) {
-        for (struct scan *s = TAILQ_FIRST(&a->user.scans); s != NULL; s = TAILQ_NEXT(s, link)) {
-            avo_scan_close(s->handle); /* those of the background */
-        }
-        engine_remove_user(&a->gateway->engine, &a->user);
-    }
+    driver_remove_user(&a->driver);
     if (a->readable != NULL) {
         event_free(a->readable);
     }
-    account_close_channels(a);
-    avo_close(a->client);
+    avo_close(a->driver.client);
     free(a);
 }
 
@@ -44,21 +48,20 @@ static enum err open_client(struct account *a, const struct grant *grant, struct
     struct avo_options options = {.timeout_ms = a->description.habits.timeout_ms,
                                   .in_flight_max = IN_FLIGHT_MAX};
     struct explain line = {0};
+    struct avo_client *client;
     enum avo_status status;
 
     options.no_wait = 1;
     status = grant->path != NULL
-                 ? avo_open(grant->path, &options, &a->client, line.text, sizeof(line.text))
-                 : client_open_with(&grant->papers, &options, &a->client, &line);
+                 ? avo_open(grant->path, &options, &client, line.text, sizeof(line.text))
+                 : client_open_with(&grant->papers, &options, &client, &line);
     if (status != AVO_OK) {
-        explain(why, "user %s: %s", a->user.name, line.text);
+        explain(why, "user %s: %s", a->driver.user.name, line.text);
         return status == AVO_REFUSED ? ERR_POLICY : ERR_USAGE;
     }
-    client_extend_timeouts(a->client);
-    client_show_tombstones(a->client);
-    a->readable =
-        event_new(a->gateway->base, avo_fd(a->client), EV_READ | EV_PERSIST, on_readable, a);
-    if (avo_fd(a->client) < 0 || a->readable == NULL || event_add(a->readable, NULL) != 0) {
+    driver_set_client(&a->driver, client);
+    a->readable = event_new(a->gateway->base, avo_fd(client), EV_READ | EV_PERSIST, on_readable, a);
+    if (avo_fd(client) < 0 || a->readable == NULL || event_add(a->readable, NULL) != 0) {
         explain(why, "out of memory or threads");
         return ERR_UNAVAILABLE;
     }
@@ -80,14 +83,12 @@ RESULT account_new(struct gateway *g, const struct grant *grant, struct account 
     a->description = *grant->description;
     a->identity = *grant->name;
     (void)snprintf(a->path, sizeof(a->path), "%s", grant->path == NULL ? "" : grant->path);
-    a->is_granted = a->is_due = true;
-    a->readiness = a->readiness_logged = AVO_BUSY;
+    a->is_granted = true;
+    a->readiness_logged = AVO_BUSY;
     a->opened_ms = a->used_ms = g->engine.now_ms;
-    a->user.name = a->description.name;
-    a->user.habits = a->description.habits;
-    a->user.value_max = VALUE_MAX;
-    a->user.shares_channels = true;
-    engine_add_user(&g->engine, &a->user);
+    a->driver.user.name = a->description.name;
+    a->driver.user.habits = a->description.habits;
+    driver_add_user(&g->engine, &a->driver, &hooks);
     TAILQ_INSERT_TAIL(&g->accounts, a, link);
     err = open_client(a, grant, why);
     if (err != OK) {
@@ -100,12 +101,12 @@ RESULT account_new(struct gateway *g, const struct grant *grant, struct account 
 
 void account_judge(struct account *a)
 {
-    a->is_denied = directory_judge(a->gateway, &a->identity, &a->user.access) != NULL;
+    a->is_denied = directory_judge(a->gateway, &a->identity, &a->driver.user.access) != NULL;
 }
 
 void account_retire(struct account *a)
 {
-    node_log("info", "user %s was changed or removed; its connections end", a->user.name);
+    node_log("info", "user %s was changed or removed; its connections end", a->driver.user.name);
     a->is_retired = true;
 }
 
@@ -131,7 +132,7 @@ RESULT accounts_grant(struct gateway *g, const struct grant *grant, struct expla
             a->is_granted = true;
             a->identity = grant->name == NULL ? a->identity : *grant->name;
             account_judge(a);
-            if (grant->path == NULL && !client_take_papers(a->client, &grant->papers)) {
+            if (grant->path == NULL && !client_take_papers(a->driver.client, &grant->papers)) {
                 explain(why, "out of memory");
                 return ERR_UNAVAILABLE;
             }
@@ -151,7 +152,8 @@ void accounts_note_default(struct gateway *g)
 
     g->engine.default_has_password = directory_hash(g, word_of("default"))[0] != '\0';
     TAILQ_FOREACH (a, &g->accounts, link) {
-        g->engine.default_has_password |= !a->is_retired && strcmp(a->user.name, "default") == 0 &&
+        g->engine.default_has_password |= !a->is_retired &&
+                                          strcmp(a->driver.user.name, "default") == 0 &&
                                           a->description.password_hash[0] != '\0';
     }
 }
@@ -172,20 +174,20 @@ void accounts_retire_others(struct gateway *g)
 
 static void check_readiness(struct account *a)
 {
-    a->readiness = avo_ready(a->client, 0);
-    a->readiness = client_is_refused(a->client) ? AVO_REFUSED : a->readiness;
-    a->is_due = true;
-    if (a->readiness == a->readiness_logged) {
+    a->driver.readiness = avo_ready(a->driver.client, 0);
+    a->driver.readiness = client_is_refused(a->driver.client) ? AVO_REFUSED : a->driver.readiness;
+    a->driver.is_due = true;
+    if (a->driver.readiness == a->readiness_logged) {
         return;
     }
-    if (a->readiness == AVO_OK) {
-        node_log("info", "user %s reaches the cluster as client %s", a->user.name,
+    if (a->driver.readiness == AVO_OK) {
+        node_log("info", "user %s reaches the cluster as client %s", a->driver.user.name,
                  a->identity.client);
-        a->readiness_logged = a->readiness;
+        a->readiness_logged = a->driver.readiness;
     } else if (a->gateway->engine.now_ms - a->opened_ms > CONNECT_MS) {
-        node_log("warning", "user %s cannot use the cluster: %s", a->user.name,
-                 avo_last_error(a->client));
-        a->readiness_logged = a->readiness;
+        node_log("warning", "user %s cannot use the cluster: %s", a->driver.user.name,
+                 avo_last_error(a->driver.client));
+        a->readiness_logged = a->driver.readiness;
     }
 }
 
@@ -196,14 +198,14 @@ static void check_udp(struct account *a)
     enum { LOGGED_AT = 2 };
     struct explain why;
 
-    (void)client_udp_greet(a->client);
-    if (!client_udp_is_silent(a->client, &why)) {
-        if (a->udp_silent_ticks >= LOGGED_AT && a->readiness == AVO_OK) {
-            node_log("info", "user %s gets answers by UDP again", a->user.name);
+    (void)client_udp_greet(a->driver.client);
+    if (!client_udp_is_silent(a->driver.client, &why)) {
+        if (a->udp_silent_ticks >= LOGGED_AT && a->driver.readiness == AVO_OK) {
+            node_log("info", "user %s gets answers by UDP again", a->driver.user.name);
         }
         a->udp_silent_ticks = 0;
     } else if (++a->udp_silent_ticks == LOGGED_AT) {
-        node_log("warning", "user %s gets %s", a->user.name, why.text);
+        node_log("warning", "user %s gets %s", a->driver.user.name, why.text);
     }
 }
 
@@ -212,13 +214,13 @@ void accounts_tick(struct gateway *g)
     acl_poll_tick(g->acl_poll);
     for (struct account *a = TAILQ_FIRST(&g->accounts), *next; a != NULL; a = next) {
         next = TAILQ_NEXT(a, link);
-        a->used_ms = a->user.references > 0 ? g->engine.now_ms : a->used_ms;
+        a->used_ms = a->driver.user.references > 0 ? g->engine.now_ms : a->used_ms;
         a->is_retired |= a->is_guest && g->engine.now_ms - a->used_ms > GUEST_IDLE_MS;
         if (!a->is_retired) {
             check_readiness(a);
             check_udp(a);
-            account_tick_channels(a);
-        } else if (a->user.references == 0) {
+            tick_channels(&a->driver);
+        } else if (a->driver.user.references == 0) {
             account_free(a);
         }
     }
@@ -236,7 +238,7 @@ void accounts_close(struct gateway *g)
 
 bool account_is_open(const struct account *a)
 {
-    return !a->is_retired && !a->is_denied && a->readiness != AVO_REFUSED;
+    return !a->is_retired && !a->is_denied && a->driver.readiness != AVO_REFUSED;
 }
 
 bool accounts_any_ready(const struct gateway *g)
@@ -244,7 +246,7 @@ bool accounts_any_ready(const struct gateway *g)
     const struct account *a;
 
     TAILQ_FOREACH (a, &g->accounts, link) {
-        if (!a->is_retired && a->readiness == AVO_OK) {
+        if (!a->is_retired && a->driver.readiness == AVO_OK) {
             return true;
         }
     }
@@ -258,7 +260,7 @@ struct account *account_by_name(const struct gateway *g, struct bytes name)
 
     TAILQ_FOREACH (a, &g->accounts, link) {
         if (account_is_open(a) && a->description.password_hash[0] != '\0' &&
-            bytes_equal(name, word_of(a->user.name)) && (found == NULL || found->is_guest)) {
+            bytes_equal(name, word_of(a->driver.user.name)) && (found == NULL || found->is_guest)) {
             found = a;
         }
     }
@@ -287,7 +289,7 @@ struct account *account_by_certificate(const struct gateway *g, const struct ide
 
     TAILQ_FOREACH (a, &g->accounts, link) {
         if (account_is_open(a) && !a->is_guest && is_same_client(&a->identity, name) &&
-            (found == NULL || strcmp(a->user.name, name->client) == 0)) {
+            (found == NULL || strcmp(a->driver.user.name, name->client) == 0)) {
             found = a;
         }
     }

@@ -10,28 +10,25 @@
 
 #include "client/embed.h"
 #include "client/profile.h"
+#include "gateway/driver/driver.h"
 #include "gateway/server/gateway.h"
 #include "trusted/config/gateway_users.h"
 #include "trusted/control/identity.h"
 
 struct account {
-    struct user user; /* first, so that the user leads back to the account */
+    struct driver_user driver; /* first, so that the user leads back to the account */
     TAILQ_ENTRY(account) link;
     struct gateway *gateway;
     struct gateway_user description;
     struct identity_name identity;
     char path[PROFILE_PATH_MAX]; /* of its client.yaml, if it has one */
-    struct avo_client *client;
-    struct client_channels *channels; /* NULL until the user needs the broker */
     struct event *readable;
-    bool is_due;     /* the client has something to do */
-    bool is_blocked; /* the client takes no more for now */
     bool is_granted, is_retired;
     bool is_denied;       /* by the access list */
     bool is_guest;        /* directory.h */
     uint64_t guest_since; /* as in its entry of the access list */
     uint64_t used_ms;
-    enum avo_status readiness, readiness_logged;
+    enum avo_status readiness_logged;
     uint64_t opened_ms;
     uint32_t udp_silent_ticks;
     struct {
@@ -75,23 +72,9 @@ struct account *account_by_name(const struct gateway *g, struct bytes name); /* 
 struct account *account_by_uid(const struct gateway *g, uint32_t uid);
 struct account *account_by_certificate(const struct gateway *g, const struct identity_name *name);
 
-/* ---- watch.c ---- */
-
-extern const struct watch_driver account_watch_driver;
-/* Hands the engine the events that the client has. */
-void account_take_events(struct account *a);
-
 /* ---- usage.c ---- */
 
-/* Call it while the user wants_usage. */
-void account_fetch_usage(struct account *a);
-
-/* ---- store.c ---- */
-
-/* Starts what the engine asks of the store, and hands it the results. */
-void accounts_serve(struct gateway *g);
-/* When accounts_serve must be called even if no event comes. */
-enum backlog { BACKLOG_NONE, BACKLOG_SOON, BACKLOG_NOW };
-enum backlog accounts_backlog(const struct gateway *g);
+/* The driver's hook for an account whose user wants_usage. */
+void account_fetch_usage(struct driver_user *d);
 
 #endif

@@ -118,7 +118,7 @@ static void vouch_by_certificate(struct connection *c)
         a = account_by_certificate(c->gateway, &name);
         a = a != NULL ? a : directory_account_of(c->gateway, &name);
         if (a != NULL) {
-            session_vouch(&c->session, &a->user, &rules);
+            session_vouch(&c->session, &a->driver.user, &rules);
         }
     }
 }
@@ -146,7 +146,7 @@ static void vouch_by_uid(struct connection *c, int fd)
     struct account *a = peer_uid(fd, &uid) ? account_by_uid(c->gateway, uid) : NULL;
 
     if (a != NULL) {
-        session_vouch(&c->session, &a->user, &(struct access){0});
+        session_vouch(&c->session, &a->driver.user, &(struct access){0});
     }
 }
 

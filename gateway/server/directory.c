@@ -56,20 +56,20 @@ static void describe_guest(struct account *a, const struct acl_entry *e, const c
 {
     a->knows_password &= strcmp(a->description.password_hash, hash) == 0;
     (void)snprintf(a->description.password_hash, sizeof(a->description.password_hash), "%s", hash);
-    a->user.access = e->rules == NULL ? (struct access){0} : *e->rules;
+    a->driver.user.access = e->rules == NULL ? (struct access){0} : *e->rules;
     a->guest_since = e->since;
 }
 
 static void update_guest(const struct directory *d, struct account *a)
 {
     const char *hash;
-    const struct acl_entry *e = find_user(d, word_of(a->user.name), &hash);
+    const struct acl_entry *e = find_user(d, word_of(a->driver.user.name), &hash);
     struct grant grant = {0};
     struct explain why;
 
     if (e == NULL || e->since != a->guest_since || d->own.lend == NULL ||
         d->own.lend(d->own.source, &grant, &why) != OK ||
-        (grant.path == NULL && !client_take_papers(a->client, &grant.papers))) {
+        (grant.path == NULL && !client_take_papers(a->driver.client, &grant.papers))) {
         account_retire(a);
     } else {
         describe_guest(a, e, hash);
@@ -111,7 +111,7 @@ static bool has_room(struct gateway *g)
 
     TAILQ_FOREACH (a, &g->accounts, link) {
         n += a->is_guest;
-        idle = idle == NULL && a->is_guest && a->user.references == 0 ? a : idle;
+        idle = idle == NULL && a->is_guest && a->driver.user.references == 0 ? a : idle;
     }
     if (n >= DIRECTORY_GUESTS_MAX && idle != NULL) {
         account_free(idle);
@@ -151,7 +151,7 @@ struct account *directory_account(struct gateway *g, struct bytes name)
         return NULL;
     }
     TAILQ_FOREACH (a, &g->accounts, link) {
-        if (a->is_guest && !a->is_retired && strcmp(a->user.name, e->name) == 0) {
+        if (a->is_guest && !a->is_retired && strcmp(a->driver.user.name, e->name) == 0) {
             return account_is_open(a) ? a : NULL;
         }
     }

@@ -87,7 +87,7 @@ struct gateway *gateway_new(const struct gateway_options *options)
     TAILQ_INIT(&g->accounts);
     gateway_awake(g);
     g->engine.sweep_ms = SWEEP_MS;
-    g->engine.watch_driver = account_watch_driver;
+    g->engine.watch_driver = driver_watches;
     engine_init(&g->engine);
     return g;
 }
@@ -229,7 +229,7 @@ static void serve(struct gateway *g, struct event *soon, struct event *due)
     struct courtesy courtesy = {.gap_ns = COURTESY_GAP_MAX_NS};
 
     while (!g->is_ending || g->engine.counters.connections > 0 || g->engine.locks.n > 0) {
-        enum backlog backlog = accounts_backlog(g);
+        enum backlog backlog = driver_backlog(&g->engine);
 
         if ((backlog == BACKLOG_SOON || !LIST_EMPTY(&g->holding)) && !evtimer_pending(soon, NULL)) {
             (void)evtimer_add(soon, &(struct timeval){.tv_usec = SOON_US});
@@ -244,16 +244,16 @@ static void serve(struct gateway *g, struct event *soon, struct event *due)
         gateway_awake(g);
         connections_serve(g);
         io_flush(g->io);
-        accounts_serve(g);
+        driver_serve(&g->engine);
         /* The replicas work on the next writes of pipelines while the sockets are written. */
         if (connections_advance(g)) {
-            accounts_serve(g);
+            driver_serve(&g->engine);
         }
         connections_serve(g);
         passwords_serve(g->passwords);
         io_flush(g->io);
     }
-    accounts_serve(g); /* The last batches free their transactions. */
+    driver_serve(&g->engine); /* The last batches free their transactions. */
 }
 
 RESULT gateway_run(struct gateway *g, struct explain *why)

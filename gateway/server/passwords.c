@@ -101,7 +101,7 @@ static void on_compared(void *job)
     }
     a->knows_password = p->has_learned_password = true;
     siphash_wide(p->print_key, p->login->password, a->password_print);
-    login_finish(p->login, &a->user);
+    login_finish(p->login, &a->driver.user);
 }
 
 /* Pools log in often, so the right password is hashed slowly only once. */
@@ -117,7 +117,7 @@ static bool finish_if_known(const struct passwords *p, struct login *l)
     if (CRYPTO_memcmp(print, a->password_print, sizeof(print)) != 0) {
         return false;
     }
-    login_finish(l, &a->user);
+    login_finish(l, &a->driver.user);
     return true;
 }
 

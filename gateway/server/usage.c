@@ -40,22 +40,23 @@ static void finish(struct account *a)
         sum.keys_evicted += node->keys_evicted;
     }
     a->reports.awaited = 0;
-    a->user.usage = sum;
-    usage_finish(&a->gateway->engine, &a->user);
+    a->driver.user.usage = sum;
+    usage_finish(&a->gateway->engine, &a->driver.user);
 }
 
-void account_fetch_usage(struct account *a)
+void account_fetch_usage(struct driver_user *d)
 {
+    struct account *a = (struct account *)d;
     const uint64_t now_ms = a->gateway->engine.now_ms;
 
     if (a->reports.awaited == 0 && now_ms - a->reports.asked_ms >= FRESH_MS) {
         a->reports.asked_ms = now_ms;
-        a->reports.awaited = client_ask_reports(a->client);
+        a->reports.awaited = client_ask_reports(a->driver.client);
     }
     for (size_t place = 0; place < CLUSTER_MAX; place++) {
         size_t n = 0;
         const char *text = (a->reports.awaited >> place & 1) != 0
-                               ? client_take_report(a->client, place, &n)
+                               ? client_take_report(a->driver.client, place, &n)
                                : NULL;
 
         if (text != NULL) {

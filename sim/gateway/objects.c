@@ -98,13 +98,11 @@ bool objects_are_drawn(struct run *r)
 
 static bool has_ended(struct objects_end *end, struct worker *w)
 {
-    const uint64_t empty_passes = proxy_empty_passes(w->client->proxy);
-
     if (end->tries_n != 0 && w->status == OK) {
-        *end = (struct objects_end){.stage = end->stage + 1, .empty_passes = empty_passes};
+        *end = (struct objects_end){.stage = end->stage + 1};
     }
     if (end->stage == OBJECTS_FREE) {
-        return empty_passes > end->empty_passes;
+        return proxy_sees_no_pages(w->client->proxy);
     }
     if (end->tries_n++ == TRIES_MAX) {
         run_fault(w->run, VERDICT_NOT_LIVE, "T%zu failed after the network healed", w->entry);

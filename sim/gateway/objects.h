@@ -14,7 +14,6 @@ enum { OBJECTS_FIRST_KEY = SERIAL_SEARCH_KEYS / 2, OBJECTS_SWEEP_MS = 10 };
 struct objects_end {
     enum { OBJECTS_READ, OBJECTS_DELETE, OBJECTS_FREE } stage;
     uint32_t tries_n;
-    uint64_t empty_passes; /* when the lists had been deleted */
 };
 
 /* Whether the run has such jobs, and its level allows them by now. */

@@ -2,9 +2,11 @@
 #include "sim/gateway/pipelines.h"
 
 #include "gateway/resp/word.h"
+#include "sim/gateway/objects.h"
 #include "sim/gateway/proxy.h"
 #include "sim/grow.h"
 #include "sim/pick.h"
+#include "sim/replicas.h"
 
 enum { JOBS_MAX = 12, NO_KEY = SERIAL_SEARCH_KEYS };
 
@@ -27,6 +29,24 @@ struct pipeline {
     uint32_t n, at, replies_n;
     size_t last_done; /* entry + 1 */
 };
+
+struct proxy *pipelines_open_gateway(struct run *r, uint32_t index, uint64_t seed,
+                                     void (*after_turn)(struct run *r, struct proxy *p))
+{
+    const struct txn_swarm *t = &r->swarm.txn;
+    const struct proxy_config config = {
+        .end = (uint8_t)(replicas_gateways_first(r) + index),
+        .habits.timeout_ms = index % 2 != 0 ? r->swarm.timeout_ms_max : r->swarm.timeout_ms_min,
+        .seed = seed,
+        .page_bytes = t->page_bytes,
+        .sweep_ms = t->page_bytes == 0 ? 0 : OBJECTS_SWEEP_MS,
+        .sessions_n = t->workers_n,
+        .plants = r->client_plants,
+        .faults = {t->stall_chance, t->cut_chance, t->stall_ns},
+        .after_turn = after_turn};
+
+    return proxy_open(r, &config);
+}
 
 /* ---- sending ---- */
 

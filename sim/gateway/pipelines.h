@@ -7,6 +7,9 @@
 
 #include "sim/txn/txn_job.h"
 
+/* Starts the gateway that runs beside the client with this index. */
+struct proxy *pipelines_open_gateway(struct run *r, uint32_t index, uint64_t seed,
+                                     void (*after_turn)(struct run *r, struct proxy *p));
 void pipelines_send(struct worker *w, struct prng *p);
 /* Logs the replies that have come. Returns whether the pipeline has ended. */
 bool pipelines_receive(struct worker *w);

@@ -1,116 +1,352 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/gateway/proxy.h"
 
-#include "client/status.h"
-#include "client/watch/watch.h"
-#include "gateway/engine/key_watch.h"
+#include "client/txn/txn.h"
+#include "common/hex.h"
+#include "gateway/driver/driver.h"
 #include "gateway/resp/word.h"
-#include "sim/gateway/scans.h"
+#include "sim/gateway/sim_client.h"
 #include "sim/grow.h"
+#include "sim/replicas.h"
+#include "trusted/wire/key_space.h"
+
+#include <openssl/sha.h>
 
 static const uint64_t MS = UINT64_C(1000000);
-/* The user word of an ask is the address of its flight, with this bit. */
-static const uint64_t FLIGHT_BIT = UINT64_C(1) << 63;
 
-struct flight {
-    TAILQ_ENTRY(flight) link;
-    struct proxy *proxy;
-    struct ask *ask;
+enum {
+    TICK_MS = 500, /* These two periods are those of the server. */
+    SOON_MS = 4,
+    TURNS_AT_ONCE = 64, /* After so many turns in a row, virtual time goes on. */
+    BUSY_NS = 100000,
+    CUT_MS = 200,
+    LAST_TURNS_MAX = 100000,
+};
+
+struct page_search {
+    struct scan scan; /* It comes first, so that the scan leads back here. */
+    uint8_t start[KEY_SPACE_HEAD_LEN];
+    bool is_running, has_found, is_empty;
 };
 
 struct proxy {
+    struct run *run;
     struct proxy_config config;
+    struct sim_client_system system;
+    struct prng prng;
     struct engine engine;
-    struct user user;
+    struct driver_user user;
     struct session *sessions;
     struct memory memory;
     struct reply requests;
-    struct proxy_scans scans;
-    TAILQ_HEAD(, flight) flights;
+    struct page_search pages;
+    uint64_t turn_at_ns, tick_at_ns;
+    uint64_t cut_until_ns;
+    uint8_t cut_host;
 };
 
-static void no_sha1(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
+/* ---- the event loop ---- */
+
+static void read_clock(struct proxy *p, uint64_t now_ns)
 {
-    (void)text;
-    ret[0] = '\0';
+    sim_client_enter(&p->system);
+    p->system.now_ns = now_ns;
+    p->engine.now_us = now_ns / 1000;
+    p->engine.now_ms = now_ns / MS;
+    p->engine.unix_us = (int64_t)p->engine.now_us;
 }
 
-static void read_clock(struct proxy *p)
+static void wake_at(struct proxy *p, uint64_t at_ns)
 {
-    p->engine.now_ms = *p->config.now_ns / MS;
-    p->engine.unix_us = (int64_t)(*p->config.now_ns / 1000);
+    at_ns = at_ns < p->run->world.now_ns ? p->run->world.now_ns : at_ns;
+    if (at_ns < p->turn_at_ns) {
+        p->turn_at_ns = at_ns;
+        world_push(&p->run->world, at_ns, EVENT_GATEWAY, p->config.end, 0, NULL);
+    }
 }
 
-static void *open_watch(struct user *u, const struct avo_watch_options *o)
+void proxy_notice(struct proxy *p, uint8_t end)
 {
-    const struct proxy *p = (struct proxy *)(void *)((char *)u - offsetof(struct proxy, user));
-    const struct watch_options how = {
-        .key = {o->key, o->key_len},
-        .is_prefix = (o->flags & AVO_WATCH_PREFIX) != 0,
-        .is_keys_only = true,
-        .has_version = (o->flags & AVO_WATCH_FROM_VERSION) != 0,
-        .version = {o->version.ts, o->version.writer, o->version.rmwc},
-        .user = o->user};
-    struct watcher *w;
-
-    return watcher_open(p->config.core, &how, &w) == OK ? w : NULL;
+    (void)end;
+    p->user.is_due = true;
+    wake_at(p, 0);
 }
 
-static void close_watch(struct user *u, void *handle)
+static void serve_sessions(struct proxy *p)
 {
-    (void)u;
-    watcher_close(handle);
+    for (struct session *s; (s = engine_next_woken(&p->engine)) != NULL;) {
+        session_advance(s);
+    }
 }
 
-struct proxy *proxy_open(const struct proxy_config *config)
+/* The server advances pipelines before it writes replies, so that their next writes leave early. */
+static bool advance_pipelines(struct proxy *p)
+{
+    bool has_advanced = false;
+    struct session *s;
+
+    TAILQ_FOREACH (s, &p->engine.woken, woken_link) {
+        if (session_has_backlog(s)) {
+            session_advance(s);
+            has_advanced = true;
+        }
+    }
+    return has_advanced;
+}
+
+/* Runs one turn in the order of the server's loop. Returns whether the next is due at once. */
+static bool turn(struct proxy *p)
+{
+    serve_sessions(p);
+    driver_serve(&p->engine);
+    if (advance_pipelines(p)) {
+        driver_serve(&p->engine);
+    }
+    serve_sessions(p);
+    p->user.is_due |= sim_client_is_due(p->user.client);
+    return driver_backlog(&p->engine) == BACKLOG_NOW;
+}
+
+static void draw_faults(struct proxy *p)
+{
+    const struct proxy_faults *f = &p->config.faults;
+    const uint64_t now_ns = p->system.now_ns;
+
+    if (p->run->healed || now_ns < p->system.stalled_until_ns ||
+        !txns_step_is_due(sim_client_txns(p->user.client))) {
+        return;
+    }
+    if (p->cut_until_ns < now_ns && prng_chance(&p->prng, f->cut_chance, 1000)) {
+        p->cut_host = (uint8_t)prng_below(&p->prng, p->run->swarm.hosts_n);
+        p->cut_until_ns = now_ns + prng_below(&p->prng, CUT_MS * MS);
+    }
+    if (prng_chance(&p->prng, f->stall_chance, 1000)) {
+        p->system.stalled_until_ns = now_ns + prng_below(&p->prng, f->stall_ns);
+    }
+}
+
+bool proxy_is_cut(const struct proxy *p, uint8_t host)
+{
+    return host == p->cut_host && p->run->world.now_ns < p->cut_until_ns;
+}
+
+static void plan_next_turn(struct proxy *p)
+{
+    const uint64_t now_ns = p->system.now_ns;
+    const enum backlog backlog = driver_backlog(&p->engine);
+    uint64_t at_ns = p->tick_at_ns;
+
+    if (backlog != BACKLOG_NONE) {
+        at_ns = now_ns + (backlog == BACKLOG_NOW ? BUSY_NS : SOON_MS * MS);
+    }
+    if (p->engine.due_ms <= at_ns / MS) {
+        at_ns = p->engine.due_ms * MS > now_ns ? p->engine.due_ms * MS : now_ns + BUSY_NS;
+    }
+    if (p->system.stalled_until_ns > now_ns && p->system.stalled_until_ns < at_ns) {
+        at_ns = p->system.stalled_until_ns;
+    }
+    wake_at(p, at_ns);
+}
+
+void proxy_event(struct proxy *p, const struct event *e)
+{
+    if (p == NULL || e->at_ns != p->turn_at_ns) {
+        return;
+    }
+    read_clock(p, e->at_ns);
+    sim_client_follow(p->user.client, p->run, p->config.end);
+    if (e->at_ns >= p->tick_at_ns) {
+        p->tick_at_ns = e->at_ns + TICK_MS * MS;
+        p->user.is_due = true;
+        driver_tick(&p->user, true);
+    }
+    draw_faults(p);
+    for (int i = 0; i < TURNS_AT_ONCE && turn(p); i++) {
+    }
+    replicas_flush(p->run, p->config.end);
+    p->turn_at_ns = UINT64_MAX;
+    p->user.is_due |= sim_client_is_due(p->user.client);
+    plan_next_turn(p);
+    if (p->config.after_turn != NULL) {
+        p->config.after_turn(p->run, p);
+    }
+}
+
+/* ---- life ---- */
+
+static void sha1_text(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
+{
+    uint8_t digest[SHA_DIGEST_LENGTH] = {0};
+
+    (void)SHA1(text.p, text.n, digest);
+    (void)hex_encode(digest, sizeof(digest), ret);
+}
+
+static void on_connected(struct driver_user *d)
+{
+    driver_tick(d, true);
+}
+
+/* The nodes' reports travel over control connections, which are not simulated. */
+static void fetch_usage(struct driver_user *d)
+{
+    usage_finish(d->engine, &d->user);
+}
+
+static const struct driver_hooks hooks = {on_connected, fetch_usage};
+
+struct proxy *proxy_open(struct run *r, const struct proxy_config *config)
 {
     struct proxy *p = zeroed(1, sizeof(*p));
 
+    p->run = r;
     p->config = *config;
+    p->prng.state = config->seed;
+    p->system.entropy.state = prng_u64(&p->prng);
     p->engine.allocator = (struct allocator){.take = malloc, .give = free, .limit = SIZE_MAX};
-    p->engine.sha1 = no_sha1;
-    p->engine.watch_driver = (struct watch_driver){open_watch, close_watch};
+    p->engine.sha1 = sha1_text;
+    p->engine.watch_driver = driver_watches;
     p->engine.plants = config->plants;
     p->engine.page_bytes = config->page_bytes;
     p->engine.sweep_ms = config->sweep_ms;
-    memcpy(p->engine.secret, &config->secret, sizeof(config->secret));
-    p->scans = (struct proxy_scans){config->core, config->now_ns, config->groups_n, 0};
-    p->user.replicas = config->sweep_ms != 0; /* The sweep waits until the cluster has answered. */
-    read_clock(p);
+    for (size_t i = 0; i < sizeof(p->engine.secret); i++) {
+        p->engine.secret[i] = (uint8_t)prng_u64(&p->prng);
+    }
+    read_clock(p, r->world.now_ns);
     engine_init(&p->engine);
-    p->user.name = "default";
-    p->user.habits = config->habits;
-    p->user.value_max = VALUE_MAX_DEFAULT; /* A store that takes less refuses the commit. */
-    engine_add_user(&p->engine, &p->user);
+    p->user.user.name = "default";
+    p->user.user.habits = config->habits;
+    driver_add_user(&p->engine, &p->user, &hooks);
+    driver_set_client(&p->user, sim_client_open(r, config->end, config->habits.timeout_ms));
+    p->user.readiness = AVO_OK;
+    replicas_of(r)->ends[config->end].proxy = p;
     p->sessions = zeroed(config->sessions_n, sizeof(*p->sessions));
     for (size_t i = 0; i < config->sessions_n; i++) {
         session_init(&p->sessions[i], &p->engine);
-        session_vouch(&p->sessions[i], &p->user, &p->user.access);
+        session_vouch(&p->sessions[i], &p->user.user, &(struct access){0});
     }
     p->memory = (struct memory){.allocator = &p->engine.allocator, .limit = SIZE_MAX};
     p->requests.buffer.memory = &p->memory;
-    TAILQ_INIT(&p->flights);
+    p->turn_at_ns = UINT64_MAX;
+    wake_at(p, 0);
     return p;
 }
+
+/* Frees the sessions that are over, and returns whether anything is left. */
+static bool has_work(struct proxy *p)
+{
+    for (struct session *s = LIST_FIRST(&p->engine.sessions), *next; s != NULL; s = next) {
+        next = LIST_NEXT(s, link);
+        if (session_is_over(s)) {
+            session_fini(s);
+        }
+    }
+    return p->user.user.references > 0 || !STAILQ_EMPTY(&p->user.user.asks) ||
+           avo_in_flight(p->user.client) > 0;
+}
+
+/* The process goes on by itself, without a network, until all that it had begun has timed out. So
+ * its memory is freed in the ordinary way, and a leak shows. */
+static void run_down(struct proxy *p)
+{
+    struct core *core = replicas_of(p->run)->ends[p->config.end].core;
+    uint64_t now_ns = p->run->world.now_ns;
+
+    p->engine.sweep_ms = 0;
+    p->system.stalled_until_ns = 0;
+    read_clock(p, now_ns);
+    for (uint8_t host = 0; host < p->run->swarm.hosts_n; host++) {
+        core_node_down(core, now_ns, host, false);
+    }
+    for (size_t i = 0; i < p->config.sessions_n; i++) {
+        session_stop(&p->sessions[i]);
+        session_wake(&p->sessions[i]);
+    }
+    for (uint32_t turns = 0; turn(p) || has_work(p); turns++) {
+        CHECK(turns < LAST_TURNS_MAX);
+        now_ns += TICK_MS * MS;
+        read_clock(p, now_ns);
+        core_tick(core, now_ns);
+        p->user.is_due = true;
+    }
+}
+
+void proxy_close(struct proxy *p)
+{
+    run_down(p);
+    driver_remove_user(&p->user);
+    sim_client_close(p->user.client);
+    engine_fini(&p->engine);
+    CHECK(p->engine.allocator.used == 0);
+    replicas_of(p->run)->ends[p->config.end].proxy = NULL;
+    sim_client_enter(NULL);
+    free(p->sessions);
+    free(p);
+}
+
+/* ---- what the liveness phase needs ---- */
 
 const struct engine_counters *proxy_counters(const struct proxy *p)
 {
     return &p->engine.counters;
 }
 
-uint64_t proxy_empty_passes(const struct proxy *p)
+bool proxy_is_idle(const struct proxy *p)
 {
-    return p->scans.empty_passes;
+    return txns_are_idle(sim_client_txns(p->user.client));
 }
 
-void proxy_set_timeout(struct proxy *p, uint32_t ms)
+void proxy_retire_records(struct proxy *p)
 {
-    p->user.habits.timeout_ms = ms;
+    txns_retire(sim_client_txns(p->user.client));
+    proxy_notice(p, p->config.end);
+}
+
+static void on_page(struct scan *s, const struct scan_entry *entry)
+{
+    (void)entry;
+    ((struct page_search *)s)->has_found = true;
+}
+
+static void on_search_ended(struct scan *s, enum avo_status status)
+{
+    struct page_search *search = (struct page_search *)s;
+
+    search->is_running = false;
+    search->is_empty = status == AVO_NOT_FOUND && !search->has_found;
+}
+
+bool proxy_sees_no_pages(struct proxy *p)
+{
+    struct page_search *s = &p->pages;
+    const struct bytes end = key_spaces_end();
+
+    if (!s->is_running && !s->is_empty) {
+        *s = (struct page_search){.scan = {.options = {.start = s->start,
+                                                       .start_len = sizeof(s->start),
+                                                       .end = end.p,
+                                                       .end_len = end.n,
+                                                       .limit = 1},
+                                           .found = on_page,
+                                           .done = on_search_ended},
+                                  .is_running = true};
+        (void)key_space_join(KEY_SPACE_PAGES, (struct bytes){0}, s->start);
+        read_clock(p, p->run->world.now_ns);
+        scan_start(&s->scan, &p->engine, &p->user.user);
+        wake_at(p, 0);
+    }
+    return s->is_empty;
 }
 
 void proxy_end_sweep(struct proxy *p)
 {
     p->engine.sweep_ms = 0;
+}
+
+void proxy_set_timeout(struct proxy *p, uint32_t ms)
+{
+    p->user.user.habits.timeout_ms = ms;
+    sim_client_set_timeout(p->user.client, ms);
 }
 
 /* ---- Redis clients ---- */
@@ -130,9 +366,10 @@ void proxy_command(struct proxy *p, const struct bytes *words, size_t n)
 
 void proxy_send(struct proxy *p, size_t session)
 {
-    read_clock(p);
+    read_clock(p, p->run->world.now_ns);
     session_receive(&p->sessions[session], buffer_bytes(&p->requests.buffer));
     buffer_clear(&p->requests.buffer);
+    wake_at(p, 0);
 }
 
 struct buffer *proxy_replies(struct proxy *p, size_t session)
@@ -172,233 +409,4 @@ bool proxy_parse(struct bytes output, struct proxy_reply *ret)
         }
     }
     return true;
-}
-
-/* ---- the store, as libavocado reaches it ---- */
-
-static enum err submit_plain(struct proxy *p, const struct avo_request *r, uint64_t user)
-{
-    static const enum client_rmw kinds[] = {[AVO_PUT] = CLIENT_RMW_SET,
-                                            [AVO_DELETE] = CLIENT_RMW_DELETE,
-                                            [AVO_INCR] = CLIENT_RMW_INCR,
-                                            [AVO_APPEND] = CLIENT_RMW_APPEND,
-                                            [AVO_EXPIRE] = CLIENT_RMW_EXPIRE};
-    struct writer w = {.to = {zeroed(TAG_WIRE_LEN + r->value_len, 1), TAG_WIRE_LEN + r->value_len}};
-    struct core_request q = {.op = (enum client_op)r->op,
-                             .timeout_ms = p->user.habits.timeout_ms,
-                             .user = user,
-                             .key = {r->key, r->key_len},
-                             .delta = r->delta,
-                             .terms = {.ttl_ms = r->ttl_ms,
-                                       .when = (uint8_t)r->when,
-                                       .flags = (uint8_t)r->flags,
-                                       .kind = (uint8_t)r->kind}};
-    enum err err;
-
-    CHECK(r->when != AVO_IF_VALUE);
-    if (r->op != AVO_GET && (r->op > AVO_DELETE || r->when != AVO_ALWAYS || r->flags != 0)) {
-        q.op = CLIENT_RMW;
-        q.rmw = kinds[r->op];
-    }
-    if (r->when == AVO_IF_VERSION) {
-        put_tag(&w, (struct tag){r->version.ts, r->version.writer, r->version.rmwc});
-        q.expect_len = TAG_WIRE_LEN;
-    }
-    put_bytes(&w, (struct bytes){r->value, r->value_len});
-    q.value = (struct bytes){w.len == 0 ? NULL : w.to.p, w.len};
-    err = core_submit(p->config.core, *p->config.now_ns, &q);
-    free(w.to.p);
-    return err;
-}
-
-static void begin_txn(const struct proxy *p, struct store_txn *t)
-{
-    const struct txn_options o = {.timeout_ms = p->user.habits.timeout_ms, .after = t->handle};
-    struct txn *former = t->handle, *txn;
-
-    CHECK(txn_begin(p->config.txns, *p->config.now_ns, &o, &txn) == OK);
-    if (former != NULL) {
-        txn_free(former);
-    }
-    txn_serve_proxy(txn);
-    t->handle = txn;
-}
-
-static enum err submit_in_txn(const struct proxy *p, const struct ask *a, uint64_t user)
-{
-    const struct avo_request *r = &a->request;
-    struct txn *txn = a->txn->handle;
-    enum err failure = txn_failure(txn, &(uint8_t){0});
-
-    if (failure != OK) {
-        return failure;
-    }
-    if (a->kind == ASK_SETTLED) {
-        txn_await_settling(txn, user);
-        return OK;
-    }
-    if (a->kind == ASK_COMMIT) {
-        if (a->txn->only_removes) {
-            txn_only_remove(txn);
-        }
-        return txn_commit(txn, *p->config.now_ns, user);
-    }
-    if (r->op == AVO_GET) {
-        return ((r->flags & AVO_NO_VALUE) != 0   ? txn_get_version
-                : (r->flags & AVO_ANY_KIND) != 0 ? txn_get_any_kind
-                                                 : txn_get)(txn, (struct bytes){r->key, r->key_len},
-                                                            (r->flags & AVO_RETURN_TTL) != 0, user);
-    }
-    return txn_write(txn, &(struct txn_write){.key = {r->key, r->key_len},
-                                              .value = {r->value, r->value_len},
-                                              .is_delete = r->op == AVO_DELETE,
-                                              .keeps_ttl = r->flags != 0,
-                                              .kind = (uint8_t)r->kind,
-                                              .ttl_ms = r->ttl_ms});
-}
-
-static void tidy(const struct proxy *p, const struct ask *a)
-{
-    if (a->kind == ASK_ABORT) {
-        txn_spoil(a->txn->handle, ERR_USAGE);
-    } else if (a->kind == ASK_RESTART) {
-        begin_txn(p, a->txn);
-    } else {
-        txn_free(a->txn->handle);
-        a->txn->handle = NULL;
-    }
-}
-
-/* False: the client has no room for it now. */
-static bool start(struct proxy *p, struct ask *a)
-{
-    struct flight *f = zeroed(1, sizeof(*f));
-    const uint64_t user = (uintptr_t)f | FLIGHT_BIT;
-    enum err err = OK;
-    bool flies = false;
-
-    if (a->kind > ASK_SETTLED) {
-        tidy(p, a);
-    } else if (p->engine.now_ms - a->since_ms > p->user.habits.timeout_ms) {
-        err = ERR_BUSY;
-    } else if (a->txn == NULL) {
-        err = submit_plain(p, &a->request, user);
-        flies = err == OK;
-        if (err == ERR_BUSY) {
-            free(f);
-            return false;
-        }
-    } else {
-        if (a->txn->handle == NULL) {
-            begin_txn(p, a->txn);
-        }
-        err = submit_in_txn(p, a, user);
-        flies = err == OK && (a->kind != ASK_REQUEST || a->request.op == AVO_GET);
-    }
-    STAILQ_REMOVE_HEAD(&p->user.asks, link);
-    if (flies) {
-        *f = (struct flight){.proxy = p, .ask = a};
-        TAILQ_INSERT_TAIL(&p->flights, f, link);
-    } else {
-        free(f);
-        ask_finish(a, &(struct avo_result){.status = status_of(err)});
-    }
-    return true;
-}
-
-static bool advance(struct proxy *p)
-{
-    struct session *s;
-    bool has_acted = p->engine.are_batches_due;
-
-    while ((s = engine_next_woken(&p->engine)) != NULL) {
-        session_advance(s);
-        has_acted = true;
-    }
-    engine_start_batches(&p->engine);
-    return has_acted;
-}
-
-static void take_watch_events(const struct proxy *p)
-{
-    for (struct watch_event e; watch_take(p->config.core, &e);) {
-        key_watch_deliver(&(struct avo_event){.user = e.user,
-                                              .type = (enum avo_event_type)e.kind,
-                                              .key = e.key.p,
-                                              .key_len = e.key.n});
-    }
-}
-
-bool proxy_serve(struct proxy *p)
-{
-    bool has_acted;
-
-    read_clock(p);
-    p->user.round_trip_us = core_round_trip_ns(p->config.core) / 1000;
-    take_watch_events(p);
-    has_acted = advance(p);
-    while (!STAILQ_EMPTY(&p->user.asks) && start(p, STAILQ_FIRST(&p->user.asks))) {
-        has_acted = true;
-    }
-    return proxy_scans_serve(&p->scans, &p->user) || has_acted;
-}
-
-static bool land(uint64_t user, enum err status, struct bytes value, struct tag tag,
-                 uint64_t ttl_ms, uint8_t kind)
-{
-    struct flight *f = (struct flight *)(uintptr_t)(user & ~FLIGHT_BIT);
-
-    if ((user & FLIGHT_BIT) == 0) {
-        return false;
-    }
-    read_clock(f->proxy);
-    TAILQ_REMOVE(&f->proxy->flights, f, link);
-    ask_finish(f->ask, &(struct avo_result){.status = status_of(status),
-                                            .value = value.p,
-                                            .value_len = value.n,
-                                            .version = {tag.ts, tag.writer, tag.rmwc},
-                                            .ttl_ms = ttl_ms,
-                                            .kind = (enum avo_kind)kind});
-    free(f);
-    return true;
-}
-
-bool proxy_takes_completion(const struct core_completion *done)
-{
-    return proxy_scans_take(done) ||
-           land(done->user, done->status, done->value, done->tag, done->ttl_ms, done->kind);
-}
-
-bool proxy_takes_event(const struct txn_event *e)
-{
-    return land(e->user, e->status, e->value, e->version, e->ttl_ms, e->value_kind);
-}
-
-void proxy_close(struct proxy *p)
-{
-    p->engine.sweep_ms = 0;
-    proxy_scans_close(&p->user);
-    for (size_t i = 0; i < p->config.sessions_n; i++) {
-        session_stop(&p->sessions[i]);
-        session_wake(&p->sessions[i]);
-    }
-    while (advance(p) || !TAILQ_EMPTY(&p->flights) || !STAILQ_EMPTY(&p->user.asks)) {
-        struct ask *a = STAILQ_FIRST(&p->user.asks);
-
-        if (a != NULL) {
-            STAILQ_REMOVE_HEAD(&p->user.asks, link);
-            ask_finish(a, &(struct avo_result){.status = AVO_UNAVAILABLE});
-        } else if (!TAILQ_EMPTY(&p->flights)) {
-            (void)land((uintptr_t)TAILQ_FIRST(&p->flights) | FLIGHT_BIT, ERR_UNAVAILABLE,
-                       (struct bytes){0}, (struct tag){0}, 0, 0);
-        }
-    }
-    proxy_scans_close(&p->user);
-    for (size_t i = 0; i < p->config.sessions_n; i++) {
-        session_fini(&p->sessions[i]);
-    }
-    engine_fini(&p->engine);
-    CHECK(p->engine.allocator.used == 0 && p->user.references == 0);
-    free(p->sessions);
-    free(p);
 }

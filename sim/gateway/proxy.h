@@ -2,32 +2,54 @@
 #ifndef SIM_GATEWAY_PROXY_H
 #define SIM_GATEWAY_PROXY_H
 
-/* The gateway's real engine on a simulated client. This file stands in for gateway/server. */
+/*
+ * One gateway process in virtual time. Its engine, its driver and the calls of libavocado are those
+ * of production. This module takes the place of gateway/server: it runs the turns of the event
+ * loop, and its sessions have buffers instead of sockets.
+ */
 
-#include "client/txn/txn.h"
 #include "gateway/engine/session.h"
 #include "gateway/resp/reply.h"
+#include "sim/run.h"
 
 struct proxy;
 
+/* Chances are in 1/1000, and are drawn at a turn until the network heals. */
+struct proxy_faults {
+    uint32_t stall_chance; /* The next steps of transactions are put off. */
+    uint32_t cut_chance;   /* The gateway loses its link to one host for a while. */
+    uint64_t stall_ns;
+};
+
 struct proxy_config {
-    struct core *core;
-    struct txns *txns;
-    const uint64_t *now_ns;
+    uint8_t end; /* The endpoint of its user's client. */
     struct gateway_habits habits;
     size_t sessions_n;
     unsigned plants;
-    uint64_t secret;
+    uint64_t seed;
     size_t page_bytes;
-    uint32_t sweep_ms, groups_n; /* 0: no sweep for pages */
+    uint32_t sweep_ms; /* 0: there is no sweep for pages. */
+    struct proxy_faults faults;
+    void (*after_turn)(struct run *r, struct proxy *p); /* It may take replies. NULL is allowed. */
 };
 
-struct proxy *proxy_open(const struct proxy_config *config);
-/* As if the process were killed: nothing more is sent. Call it right before txns_fini. */
+struct proxy *proxy_open(struct run *r, const struct proxy_config *config);
+/* Ends the process as if it were killed: nothing more is sent. Its cores must then be discarded. */
 void proxy_close(struct proxy *p);
+
+/* Something has happened to the core at one of its endpoints. */
+void proxy_notice(struct proxy *p, uint8_t end);
+/* Takes an EVENT_GATEWAY. The gateway may be NULL. */
+void proxy_event(struct proxy *p, const struct event *e);
+bool proxy_is_cut(const struct proxy *p, uint8_t host);
+
 const struct engine_counters *proxy_counters(const struct proxy *p);
-/* How often its sweep has found that the cluster holds no page. */
-uint64_t proxy_empty_passes(const struct proxy *p);
+/* Whether none of its transactions has anything left to do. */
+bool proxy_is_idle(const struct proxy *p);
+/* Lets it remove the records of its transactions, as a client does that closes. */
+void proxy_retire_records(struct proxy *p);
+/* Whether a scan has found that the cluster holds no page. If not, another scan begins. */
+bool proxy_sees_no_pages(struct proxy *p);
 void proxy_end_sweep(struct proxy *p);
 void proxy_set_timeout(struct proxy *p, uint32_t ms);
 
@@ -37,12 +59,6 @@ void proxy_command(struct proxy *p, const struct bytes *words, size_t n);
 void proxy_send(struct proxy *p, size_t session);
 /* The replies that the caller has not dropped. */
 struct buffer *proxy_replies(struct proxy *p, size_t session);
-
-/* Runs the engine, and submits what it asks for. Returns whether there was anything to do. */
-bool proxy_serve(struct proxy *p);
-/* These return false for what no proxy has asked for. */
-bool proxy_takes_completion(const struct core_completion *done);
-bool proxy_takes_event(const struct txn_event *e);
 
 enum { PROXY_LEAVES_MAX = 64 };
 

@@ -63,6 +63,8 @@ static void schedule(struct run *r, uint64_t within_ns, uint32_t what, uint64_t 
 
 /* ---- clients ---- */
 
+static void take_replies(struct run *r, struct proxy *gateway);
+
 static void open_engine(struct run *r, struct txn_client *client)
 {
     const struct end *e = &replicas_of(r)->ends[client->end];
@@ -83,18 +85,8 @@ static void open_engine(struct run *r, struct txn_client *client)
         txn_channels_open(r, client, prng_u64(&r->txn->prng));
     }
     if (r->swarm.txn.gateway_chance != 0) {
-        client->proxy = proxy_open(&(struct proxy_config){
-            .core = e->core,
-            .txns = client->engine,
-            .now_ns = &r->world.now_ns,
-            .habits.timeout_ms =
-                client->end % 2 == 0 ? r->swarm.timeout_ms_max : r->swarm.timeout_ms_min,
-            .secret = r->swarm.txn.page_bytes == 0 ? 0 : prng_u64(&r->txn->prng),
-            .page_bytes = r->swarm.txn.page_bytes,
-            .sweep_ms = r->swarm.txn.page_bytes == 0 ? 0 : OBJECTS_SWEEP_MS,
-            .groups_n = run_groups(r),
-            .sessions_n = r->swarm.txn.workers_n,
-            .plants = r->client_plants});
+        client->proxy = pipelines_open_gateway(r, (uint32_t)(client - r->txn->clients),
+                                               prng_u64(&r->txn->prng), take_replies);
     }
 }
 
@@ -137,6 +129,9 @@ static void vanish(struct run *r, struct txn_client *client)
     l->watches[client - l->clients] = (struct txn_watches){0};
     close_engine(client);
     replicas_replace_client(r, client->end);
+    if (client->proxy != NULL) {
+        replicas_replace_client(r, (uint8_t)(replicas_gateways_first(r) + (client - l->clients)));
+    }
     open_engine(r, client);
 }
 
@@ -336,19 +331,15 @@ static struct worker *worker_of(struct run *r, uint64_t user)
     return &r->txn->workers[user];
 }
 
-static bool serve_gateway(struct run *r, const struct txn_client *client)
+static void take_replies(struct run *r, struct proxy *gateway)
 {
-    if (client->proxy == NULL || !proxy_serve(client->proxy)) {
-        return false;
-    }
     for (struct worker *w = r->txn->workers; w < r->txn->workers + r->swarm.txn.workers_n; w++) {
-        if (w->client == client &&
+        if (w->client->proxy == gateway &&
             (w->pipeline != NULL ? pipelines_receive(w)
                                  : w->object_replies_n != 0 && objects_receive(w))) {
             after_step(r, w);
         }
     }
-    return true;
 }
 
 bool txn_load_serve(struct run *r, uint8_t end)
@@ -369,7 +360,7 @@ bool txn_load_serve(struct run *r, uint8_t end)
                                        &done);
                 continue;
             }
-            if (proxy_takes_completion(&done) || txn_watches_take(watches, &done) ||
+            if (txn_watches_take(watches, &done) ||
                 txn_cheat_takes(r, &r->txn->rights, client, &done)) {
                 continue;
             }
@@ -381,7 +372,7 @@ bool txn_load_serve(struct run *r, uint8_t end)
             job_on_completion(worker_of(r, done.user), &done);
             after_step(r, &r->txn->workers[done.user]);
         } else if (txns_take(client->engine, &event)) {
-            if (event.kind != TXN_SWEPT && !proxy_takes_event(&event)) {
+            if (event.kind != TXN_SWEPT) {
                 job_on_event(worker_of(r, event.user), &event);
                 after_step(r, &r->txn->workers[event.user]);
             }
@@ -390,7 +381,7 @@ bool txn_load_serve(struct run *r, uint8_t end)
             if (r->swarm.txn.steps_end) { /* Each client has one worker then. */
                 txn_watch_worker(r, &r->txn->rights, &r->txn->workers[client - r->txn->clients]);
             }
-        } else if (!serve_gateway(r, client) && !txn_channels_serve(r, client) &&
+        } else if (!txn_channels_serve(r, client) &&
                    (r->swarm.txn.watch_chance == 0 ||
                     !txn_watches_serve(r, watches, client->core, &r->txn->log))) {
             return serve_snapshot(r, client) || served;
@@ -415,8 +406,10 @@ static bool is_quiet(const struct run *r)
     bool quiet = txn_snapshots_are_idle(&r->txn->snapshots);
 
     for (uint32_t i = 0; i < r->swarm.txn.workers_n; i++) {
-        quiet = quiet && !r->txn->workers[i].is_busy &&
-                txns_are_idle(r->txn->workers[i].client->engine);
+        const struct txn_client *client = r->txn->workers[i].client;
+
+        quiet = quiet && !r->txn->workers[i].is_busy && txns_are_idle(client->engine) &&
+                (client->proxy == NULL || proxy_is_idle(client->proxy));
     }
     return quiet;
 }
@@ -453,6 +446,9 @@ static bool try_to_clear(struct run *r)
     }
     if (l->tries_n > FINAL_TRIES) {
         run_fault(r, VERDICT_NOT_LIVE, "records stay after %u sweeps", l->tries_n);
+    }
+    for (uint32_t i = 0; r->swarm.txn.gateway_chance != 0 && i < r->swarm.txn.clients_n; i++) {
+        proxy_retire_records(l->clients[i].proxy);
     }
     txns_retire(l->clients[1].engine);
     replicas_pump(r, l->clients[1].end);
@@ -559,7 +555,7 @@ void txn_load_open(struct run *r)
     for (uint32_t i = 0; i < t->clients_n; i++) {
         l->clients[i].end = (uint8_t)(FIRST_CLIENT + r->swarm.clients_n + i);
         open_engine(r, &l->clients[i]);
-        if (t->page_bytes != 0 || t->publishes) {
+        if (t->publishes) {
             schedule(r, ms, TICK, i);
         }
     }

@@ -189,18 +189,16 @@ static bool serve(struct trips *t, uint32_t client)
     for (; txns_step_is_due(x) || txns_have_event(x); has_acted = true) {
         txns_step(x, t->r->world.now_ns);
         while (txns_take(x, &e)) {
-            if (!proxy_takes_event(&e)) {
-                on_event(t, &e);
-            }
+            on_event(t, &e);
         }
     }
-    return (t->proxies[client] != NULL && proxy_serve(t->proxies[client])) || has_acted;
+    return has_acted;
 }
 
 static void serve_all(struct trips *t)
 {
     for (uint32_t client = 0; client < t->r->swarm.clients_n; client++) {
-        while (serve(t, client)) {
+        while (t->proxies[client] == NULL && serve(t, client)) {
             replicas_pump(t->r, (uint8_t)(FIRST_CLIENT + client));
         }
     }
@@ -220,10 +218,11 @@ static void step(struct trips *t)
 
 struct proxy *trips_gateway(struct trips *t, uint32_t client, struct proxy_config config)
 {
-    config.core = client_at(t, client)->core;
-    config.txns = t->txns[client];
-    config.now_ns = &t->r->world.now_ns;
-    t->proxies[client] = proxy_open(&config);
+    txns_fini(t->txns[client]);
+    t->txns[client] = NULL;
+    config.end = (uint8_t)(FIRST_CLIENT + client);
+    config.seed = client;
+    t->proxies[client] = proxy_open(t->r, &config);
     return t->proxies[client];
 }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/server/channels.h"
-
+/* Carries a user's outbox to the broker of channels, and the broker's messages back. */
 #include "client/channels/client_channels.h"
 #include "gateway/commands/cluster/gateways.h"
+#include "gateway/driver/internal.h"
 #include "gateway/pubsub/outbox.h"
 #include "gateway/resp/word.h"
 
@@ -46,13 +46,13 @@ static void send_list(struct user *u, struct channels *machine)
 }
 
 /* Until the cluster has told its level, the outbox waits as for any other answer. */
-static void follow_level(struct account *a)
+static void follow_level(struct driver_user *d)
 {
-    const struct engine *e = &a->gateway->engine;
-    struct user *u = &a->user;
+    const struct engine *e = d->engine;
+    struct user *u = &d->user;
 
-    u->has_no_watches = u->replicas != 0 && !client_has_channels(a->client);
-    if (!client_has_channels(a->client)) {
+    u->has_no_watches = u->replicas != 0 && !client_has_channels(d->client);
+    if (!client_has_channels(d->client)) {
         if (u->has_no_watches) {
             outbox_stay_local(u);
         }
@@ -63,27 +63,27 @@ static void follow_level(struct account *a)
         outbox_replay(u);
     }
     if (outbox_is_due(u)) {
-        a->channels = client_channels_open(a->client, siphash(e->secret, word_of("gateway")));
+        d->channels = client_channels_open(d->client, siphash(e->secret, word_of("gateway")));
     }
 }
 
-void account_serve_channels(struct account *a)
+void driver_serve_channels(struct driver_user *d)
 {
-    struct user *u = &a->user;
+    struct user *u = &d->user;
     struct channels *machine;
     unsigned dropped;
 
-    if (a->channels == NULL) {
-        follow_level(a);
+    if (d->channels == NULL) {
+        follow_level(d);
     }
-    if (a->channels == NULL) {
+    if (d->channels == NULL) {
         if ((outbox_expire(u, false) & OUTBOX_DROPPED_LISTEN) != 0) {
             outbox_replay(u);
         }
         return;
     }
-    machine = client_channels_machine(a->channels);
-    client_channels_update(a->channels, a->gateway->engine.now_us * 1000);
+    machine = client_channels_machine(d->channels);
+    client_channels_update(d->channels, d->engine->now_us * 1000);
     take_events(u, machine);
     dropped = outbox_expire(u, channels_has_majority(machine));
     if ((dropped & OUTBOX_DROPPED_LISTEN) != 0) {
@@ -95,17 +95,17 @@ void account_serve_channels(struct account *a)
     if (outbox_is_due(u) && channels_is_ready(machine)) {
         send_list(u, machine);
     }
-    a->is_due = a->is_due || avo_next_ms(a->client) == 0;
+    d->is_due = d->is_due || avo_next_ms(d->client) == 0;
 }
 
-enum backlog account_channels_backlog(const struct account *a)
+enum backlog driver_channels_backlog(const struct driver_user *d)
 {
     const struct channels *machine =
-        a->channels == NULL ? NULL : client_channels_machine(a->channels);
-    const bool is_due = outbox_is_due(&a->user);
+        d->channels == NULL ? NULL : client_channels_machine(d->channels);
+    const bool is_due = outbox_is_due(&d->user);
 
     if (machine == NULL) {
-        return !is_due ? BACKLOG_NONE : client_has_channels(a->client) ? BACKLOG_NOW : BACKLOG_SOON;
+        return !is_due ? BACKLOG_NONE : client_has_channels(d->client) ? BACKLOG_NOW : BACKLOG_SOON;
     }
     if (channels_has_events(machine) || (is_due && channels_is_ready(machine))) {
         return BACKLOG_NOW;
@@ -113,19 +113,13 @@ enum backlog account_channels_backlog(const struct account *a)
     return channels_is_waiting(machine) ? BACKLOG_SOON : BACKLOG_NONE;
 }
 
-void account_tick_channels(struct account *a)
+void driver_tick(struct driver_user *d, bool announces)
 {
-    if (account_is_open(a) && client_has_channels(a->client)) {
-        account_serve_channels(a);
-        pubsub_follow_setting(&a->gateway->engine, &a->user);
-        if (!a->is_guest) {
-            gateways_refresh(&a->gateway->engine, &a->user);
+    if (client_has_channels(d->client)) {
+        driver_serve_channels(d);
+        pubsub_follow_setting(d->engine, &d->user);
+        if (announces) {
+            gateways_refresh(d->engine, &d->user);
         }
     }
-}
-
-void account_close_channels(struct account *a)
-{
-    client_channels_close(a->channels);
-    a->channels = NULL;
 }

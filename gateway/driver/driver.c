@@ -1,0 +1,269 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Carries the engine's requests to libavocado, and the results back. */
+#include "client/channels/client_channels.h"
+#include "gateway/driver/internal.h"
+
+enum {
+    RESULTS_MAX = 256,
+    /* The first writes of a turn leave early, so that the replicas begin while the rest is made. */
+    EARLY_WRITES = 24,
+    SCANS_MAX = 16, /* of a user at a time; each holds pages of every shard */
+};
+
+static bool is_connected(const struct driver_user *d)
+{
+    return d->user.replicas != 0;
+}
+
+static bool is_overdue(const struct driver_user *d, uint64_t since_ms)
+{
+    return d->engine->now_ms - since_ms > d->user.habits.timeout_ms;
+}
+
+static bool is_tidying(const struct ask *ask)
+{
+    return ask->kind == ASK_ABORT || ask->kind == ASK_RESTART || ask->kind == ASK_END;
+}
+
+/* A transaction keeps its writes in this process until the commit. */
+static bool ends_at_once(const struct ask *ask)
+{
+    return ask->txn != NULL &&
+           (is_tidying(ask) || (ask->kind == ASK_REQUEST && ask->request.op != AVO_GET));
+}
+
+static void tidy(const struct ask *ask)
+{
+    if (ask->kind == ASK_ABORT) {
+        (void)avo_txn_abort(ask->txn->handle);
+    } else if (ask->kind == ASK_END || avo_txn_restart(ask->txn->handle) != AVO_OK) {
+        avo_txn_free(ask->txn->handle);
+        ask->txn->handle = NULL;
+    }
+}
+
+static enum avo_status start_ask(const struct driver_user *d, struct ask *ask)
+{
+    enum avo_status status;
+    struct avo_txn *txn;
+
+    if (ask->txn == NULL) {
+        return avo_start(d->client, &ask->request, (uintptr_t)ask);
+    }
+    txn = ask->txn->handle;
+    status = txn == NULL ? avo_txn_begin(d->client, 0, &txn) : AVO_OK;
+    if (status != AVO_OK) {
+        return status;
+    }
+    ask->txn->handle = txn;
+    client_txn_serve_proxy(txn);
+    if (ask->kind == ASK_SETTLED) {
+        client_txn_await_settling(txn, (uintptr_t)ask);
+        return AVO_OK;
+    }
+    if (ask->kind == ASK_COMMIT) {
+        if (ask->txn->only_removes) {
+            client_txn_only_remove(txn);
+        }
+        return avo_txn_start_commit(txn, (uintptr_t)ask);
+    }
+    return ends_at_once(ask) ? avo_txn_request(txn, &ask->request, NULL)
+                             : avo_txn_start_get(txn, &ask->request, (uintptr_t)ask);
+}
+
+static void start_asks(struct driver_user *d)
+{
+    unsigned writes = 0;
+    struct ask *ask;
+
+    d->is_blocked = false;
+    while ((ask = STAILQ_FIRST(&d->user.asks)) != NULL) {
+        enum avo_status status = d->readiness == AVO_OK ? AVO_BUSY : AVO_UNAVAILABLE;
+
+        if (is_tidying(ask)) {
+            tidy(ask);
+            status = AVO_OK;
+        } else if (!is_overdue(d, ask->since_ms)) {
+            status = is_connected(d) ? start_ask(d, ask) : AVO_BUSY;
+            d->is_blocked = status == AVO_BUSY || (status == AVO_NO_MEMORY && ask->txn == NULL &&
+                                                   avo_in_flight(d->client) > 0);
+        }
+        if (d->is_blocked) {
+            return;
+        }
+        STAILQ_REMOVE_HEAD(&d->user.asks, link);
+        if (status != AVO_OK || ends_at_once(ask)) {
+            ask_finish(ask, &(struct avo_result){.status = status});
+        } else if (ask->txn == NULL && ask->request.op == AVO_PUT && ++writes == EARLY_WRITES) {
+            (void)avo_collect(d->client, NULL, 0, 0);
+        }
+    }
+}
+
+static void collect(struct driver_user *d)
+{
+    static struct avo_result
+        results[RESULTS_MAX]; /* on the stack it would be zeroed at each call */
+    size_t n = avo_collect(d->client, results, RESULTS_MAX, 0);
+    bool was_connected = is_connected(d);
+
+    d->user.are_disks_full = client_are_disks_full(d->client);
+    for (size_t i = 0; i < n; i++) {
+        if (results[i].status == AVO_UNAVAILABLE) {
+            d->user.wait_text = client_wait_text(d->client);
+        }
+        ask_finish((struct ask *)(uintptr_t)results[i].user, &results[i]);
+    }
+    d->user.replicas = client_replication_factor(d->client);
+    if (is_connected(d)) {
+        d->user.value_max = avo_value_max(d->client);
+        d->user.round_trip_us = client_round_trip_ns(d->client) / 1000;
+        d->user.eviction = client_eviction(d->client, &d->user.host_memory);
+    } else {
+        d->user.wait_text = NULL;
+    }
+    if (!was_connected && is_connected(d)) { /* before the first write, which may have events */
+        d->hooks->connected(d);
+    }
+    d->is_due = n == RESULTS_MAX;
+    d->is_blocked = d->is_blocked && n == 0 && was_connected == is_connected(d);
+}
+
+/* AVO_BUSY: it goes on later. */
+static enum avo_status step_scan(struct driver_user *d, struct scan *s)
+{
+    enum avo_status status = AVO_OK;
+    struct avo_entry entry;
+
+    if (s->handle == NULL) {
+        if (is_overdue(d, s->since_ms)) {
+            return AVO_UNAVAILABLE;
+        }
+        s->options.flags |= AVO_SCAN_ANY_KIND;
+        status = is_connected(d) ? avo_scan_open(d->client, &s->options, &s->handle) : AVO_BUSY;
+    }
+    while (status == AVO_OK && (status = avo_scan_next(s->handle, &entry, 0)) == AVO_OK) {
+        scan_found(s, &(struct scan_entry){.key = {entry.key, entry.key_len},
+                                           .value = {entry.value, entry.value_len},
+                                           .kind = avo_scan_kind(s->handle),
+                                           .ttl_ms = avo_scan_ttl_ms(s->handle)});
+    }
+    if (status == AVO_BUSY && s->handle != NULL &&
+        scan_may_end(s, client_scan_position(s->handle))) {
+        return AVO_NOT_FOUND;
+    }
+    return status;
+}
+
+static void step_scans(struct driver_user *d)
+{
+    struct scan *s = TAILQ_FIRST(&d->user.scans), *next;
+    bool has_finished = false; /* which may queue another scan */
+
+    for (size_t busy = 0; s != NULL && busy < SCANS_MAX; s = next) {
+        enum avo_status status = step_scan(d, s);
+
+        next = TAILQ_NEXT(s, link);
+        if (status == AVO_BUSY) {
+            busy++;
+        } else {
+            avo_scan_close(s->handle);
+            if (status == AVO_UNAVAILABLE) {
+                d->user.wait_text = client_wait_text(d->client);
+            }
+            scan_finish(s, status);
+            has_finished = true;
+        }
+    }
+    d->is_due = (has_finished && !TAILQ_EMPTY(&d->user.scans)) || avo_next_ms(d->client) == 0;
+}
+
+void driver_serve(struct engine *e)
+{
+    struct user *u;
+
+    engine_start_batches(e);
+    LIST_FOREACH (u, &e->users, link) {
+        struct driver_user *d = (struct driver_user *)u;
+
+        if (driver_channels_backlog(d) != BACKLOG_NONE) {
+            driver_serve_channels(d);
+        }
+        if (d->is_due || !STAILQ_EMPTY(&d->user.asks)) {
+            start_asks(d);
+            collect(d);
+            driver_take_events(d);
+            driver_serve_channels(d);
+        }
+        if (!TAILQ_EMPTY(&d->user.scans)) {
+            step_scans(d);
+        }
+        if (d->user.wants_usage) {
+            d->hooks->fetch_usage(d);
+        }
+    }
+    engine_start_batches(e); /* Those that have their keys now are evaluated. */
+    /* Their writes start before the clock is read again, or a long evaluation would use their time
+     * up. */
+    LIST_FOREACH (u, &e->users, link) {
+        struct driver_user *d = (struct driver_user *)u;
+
+        if (!d->is_blocked && !STAILQ_EMPTY(&d->user.asks)) {
+            start_asks(d);
+            d->is_due = true;
+        }
+    }
+}
+
+/* One scan may receive the page of another, which no event then announces. */
+enum backlog driver_backlog(const struct engine *e)
+{
+    enum backlog backlog = BACKLOG_NONE;
+    const struct user *u;
+
+    if (e->are_batches_due) {
+        return BACKLOG_NOW;
+    }
+    LIST_FOREACH (u, &e->users, link) {
+        const struct driver_user *d = (const struct driver_user *)u;
+        const enum backlog channels = driver_channels_backlog(d);
+
+        if (d->is_due || channels == BACKLOG_NOW ||
+            (!d->is_blocked && !STAILQ_EMPTY(&d->user.asks))) {
+            return BACKLOG_NOW;
+        }
+        if (channels == BACKLOG_SOON || !STAILQ_EMPTY(&d->user.asks) ||
+            !TAILQ_EMPTY(&d->user.scans) || d->user.wants_usage) {
+            backlog = BACKLOG_SOON;
+        }
+    }
+    return backlog;
+}
+
+void driver_add_user(struct engine *e, struct driver_user *d, const struct driver_hooks *hooks)
+{
+    d->engine = e;
+    d->hooks = hooks;
+    d->is_due = true;
+    d->readiness = AVO_BUSY;
+    d->user.value_max = VALUE_MAX;
+    d->user.shares_channels = true;
+    engine_add_user(e, &d->user);
+}
+
+void driver_set_client(struct driver_user *d, struct avo_client *client)
+{
+    d->client = client;
+    client_extend_timeouts(client);
+    client_show_tombstones(client);
+}
+
+void driver_remove_user(struct driver_user *d)
+{
+    for (struct scan *s = TAILQ_FIRST(&d->user.scans); s != NULL; s = TAILQ_NEXT(s, link)) {
+        avo_scan_close(s->handle); /* Only scans of the background are left. */
+    }
+    engine_remove_user(d->engine, &d->user);
+    client_channels_close(d->channels);
+    d->channels = NULL;
+}

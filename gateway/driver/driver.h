@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_DRIVER_DRIVER_H
+#define GATEWAY_DRIVER_DRIVER_H
+
+/*
+ * The driver carries the engine's requests, scans, watches and messages to libavocado, and the
+ * results back. It has no sockets, timers or clock of its own, so the server and the simulator run
+ * the same code. Every user of a driven engine is the first member of a `struct driver_user`.
+ */
+
+#include "gateway/engine/engine.h"
+
+struct driver_user;
+
+/* What the driver needs from the program around it. */
+struct driver_hooks {
+    /* The user's client has reached the cluster, and has not started a request yet. */
+    void (*connected)(struct driver_user *d);
+    /* The driver calls this while the user `wants_usage`, until usage_finish has been called. */
+    void (*fetch_usage)(struct driver_user *d);
+};
+
+/* A user with a client of its own at the replicas. */
+struct driver_user {
+    struct user user; /* It comes first, so that the user leads back here. */
+    struct engine *engine;
+    const struct driver_hooks *hooks;
+    struct avo_client *client;
+    struct client_channels *channels; /* This is NULL until the user needs the broker. */
+    enum avo_status readiness;        /* The program keeps the last result of avo_ready here. */
+    bool is_due;                      /* The program sets this when the client has work to do. */
+    bool is_blocked;                  /* The client takes no more requests for now. */
+};
+
+/* The value for the engine's `watch_driver`. */
+extern const struct watch_driver driver_watches;
+
+/* Adds a user whose name and options are filled in. It needs a client before driver_serve. */
+void driver_add_user(struct engine *e, struct driver_user *d, const struct driver_hooks *hooks);
+/* The client must have been opened with `no_wait`, and not been used. The caller closes it. */
+void driver_set_client(struct driver_user *d, struct avo_client *client);
+/* Removes a user that has no references any more. */
+void driver_remove_user(struct driver_user *d);
+
+/* Starts what the engine asks of the store, and hands it the results. */
+void driver_serve(struct engine *e);
+/* When driver_serve must be called even if no event comes. */
+enum backlog { BACKLOG_NONE, BACKLOG_SOON, BACKLOG_NOW };
+enum backlog driver_backlog(const struct engine *e);
+/* Lets the user follow the settings that gateways share, and if it `announces`, the list of
+ * gateways. The program calls this about twice a second. */
+void driver_tick(struct driver_user *d, bool announces);
+
+#endif

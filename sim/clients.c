@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The endpoints of clients at level replica: their numbers, their maps and their lives. */
+#include "sim/check/once.h"
+#include "sim/faults/allocations.h"
+#include "sim/faults/splits.h"
+#include "sim/replicas.h"
+
+static const uint64_t ms = UINT64_C(1000000);
+
+uint8_t replicas_own_first(const struct replicas *c)
+{
+    return (uint8_t)(FIRST_CLIENT + c->clients_n);
+}
+
+uint32_t replicas_gateway_ends(const struct swarm *s)
+{
+    return s->txn.gateway_chance != 0 ? s->txn.clients_n : 0;
+}
+
+uint8_t replicas_gateways_first(const struct run *r)
+{
+    return (uint8_t)(replicas_own_first(replicas_of(r)) - replicas_gateway_ends(&r->swarm));
+}
+
+/* ---- maps of clients ---- */
+
+void replicas_take_map(struct run *r, uint8_t client, uint64_t epoch)
+{
+    struct end *e = &replicas_of(r)->ends[client];
+    struct core_map map = {.groups_n = 0};
+    const struct cluster *k;
+
+    if (r->swarm.groups_n == 0 || epoch <= e->epoch) {
+        return;
+    }
+    k = registrar_config(r, epoch);
+    map.groups_n = k->groups_n;
+    if (e->epoch != 0 && k->groups_n != core_groups(e->core)) {
+        splits_end_sessions(r, client);
+    }
+    for (uint32_t g = 0; g < map.groups_n; g++) {
+        for (uint32_t i = 0; i < k->members_n; i++) {
+            map.at[g] |= (k->groups[g].voters >> i & 1) << registrar_host(k->members[i].node);
+        }
+    }
+    e->epoch = epoch;
+    core_set_map(e->core, r->world.now_ns, &map);
+    replicas_pump(r, client);
+}
+
+void replicas_spread_map(struct run *r, uint64_t epoch)
+{
+    const struct replicas *c = replicas_of(r);
+
+    for (uint8_t i = FIRST_CLIENT; r->swarm.groups_n != 0 && i < c->ends_n; i++) {
+        uint64_t within = (r->healed ? 5 : 200) * ms;
+
+        if (c->ends[i].epoch < epoch && (r->healed || prng_chance(&r->faults, 1, 8))) {
+            world_push(&r->world, r->world.now_ns + prng_below(&r->faults, within), EVENT_MAP, i,
+                       (uint32_t)epoch, NULL);
+        }
+    }
+}
+
+/* ---- life ---- */
+
+void replicas_open_client(struct run *r, struct replicas *c, uint8_t end)
+{
+    uint8_t own = replicas_own_first(c);
+    uint32_t scattered = r->swarm.scattered ? end % (c->hosts_n + 1U) : 0;
+    uint32_t prefer = end < own ? scattered : end - own + 1U;
+    bool has_txns =
+        (end >= FIRST_CLIENT + r->swarm.clients_n || r->swarm.txn.clients_n == 0) && end < own;
+    bool do_clocks_agree = r->swarm.txn.clients_n == 0 && r->swarm.true_clocks_n != 0;
+    /* A snapshot asks all voters of all parts at once. */
+    uint32_t in_flight = r->swarm.txn.view_chance != 0 ? 64 : 16;
+    struct end *e = &c->ends[end];
+    struct core_config config = {
+        .aead = c->aead,
+        .nodes_n = c->hosts_n,
+        .shards_n = run_shards(r),
+        .datagram_bytes = r->swarm.datagram_bytes,
+        .value_max = r->swarm.value_limit,
+        .extends_timeouts = r->swarm.paths.extends_timeouts,
+        .in_flight_max = r->swarm.in_flight_max != 0 ? r->swarm.in_flight_max : in_flight,
+        .prefer = prefer,
+        .looks = prefer == 0 && r->swarm.looks,
+        .probes = prefer == 0 && r->swarm.looks,
+        .always_relays = r->swarm.relays,
+        .day_offset_ns = do_clocks_agree ? 0 : 1000 * ms * (end % 3U),
+        .inner_max = has_txns ? r->swarm.txn.inner_max : 0,
+        .seed = r->seed + end + r->world.now_ns};
+
+    if (r->swarm.groups_n != 0) { /* without, as runs were drawn before there were groups */
+        memcpy(config.cluster, run_cluster_id, sizeof(config.cluster));
+    }
+    replicas_open_heap(e,
+                       r->swarm.client_heap_bytes != 0 ? r->swarm.client_heap_bytes : CLIENT_HEAP);
+    c->host_of[end] = RUN_CLIENT;
+    config.heap = e->heap;
+    allocations_pause(true);
+    CHECK(core_init(&config, &e->core) == OK);
+    allocations_pause(false);
+    core_set_level(e->core, once_client_level(r, end));
+    core_plant(e->core, r->client_plants);
+}
+
+void replicas_replace_client(struct run *r, uint8_t end)
+{
+    struct replicas *c = replicas_of(r);
+    struct end *e = &c->ends[end];
+    uint64_t epoch = e->epoch;
+
+    core_fini(e->core);
+    replicas_close_heap(e);
+    sessions_drop(r, end, false);
+    *e = (struct end){0};
+    replicas_open_client(r, c, end);
+    world_push(&r->world, r->world.now_ns, EVENT_MAP, end, (uint32_t)epoch, NULL);
+    for (uint8_t host = 0; host < c->hosts_n; host++) {
+        if (c->runs[host] != NOBODY) {
+            world_push(&r->world, r->world.now_ns + prng_below(&r->faults, 20 * ms), EVENT_OPEN,
+                       c->runs[host], end, NULL);
+        }
+    }
+}
