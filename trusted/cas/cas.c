@@ -13,41 +13,7 @@
 #include <malloc.h>
 #include <stdlib.h>
 
-enum { SELF_DAYS = 30, SIGNATURE_MAX = 80 };
-
-RESULT cas_sign_cluster(const struct pki_pair *ca, const struct cluster *cluster, char **ret_yaml,
-                        char **ret_signature, struct explain *why)
-{
-    uint8_t sig[SIGNATURE_MAX];
-    size_t n = 0;
-    char *yaml = cluster_format(cluster), *text = NULL;
-    enum err err = ERR_IO;
-
-    if (yaml != NULL) {
-        err = pki_sign(ca, (struct bytes){(const uint8_t *)yaml, strlen(yaml)},
-                       (struct mbytes){sig, sizeof(sig)}, &n, why);
-    }
-    text = err == OK ? evidence_base64((struct bytes){sig, n}) : NULL;
-    if (text == NULL) {
-        free(yaml);
-        return ERR_IO;
-    }
-    *ret_yaml = yaml;
-    *ret_signature = text;
-    return OK;
-}
-
-bool cas_hash_key(EVP_PKEY *key, uint8_t ret[static EVIDENCE_KEY_HASH_LEN])
-{
-    unsigned char *der = NULL;
-    int n = key == NULL ? 0 : i2d_PUBKEY(key, &der);
-
-    if (n > 0) {
-        evidence_key_hash((struct bytes){der, (size_t)n}, ret);
-    }
-    OPENSSL_free(der);
-    return n > 0;
-}
+enum { SELF_DAYS = 30 };
 
 static enum err hash_pem(const char *pem, uint8_t ret[static EVIDENCE_KEY_HASH_LEN],
                          struct explain *why)
@@ -256,16 +222,6 @@ RESULT cas_host_certificate(const struct cas *c, const char *host, uint64_t now_
     const struct pki_dates dates = {now_s, (uint64_t)SELF_DAYS * 86400};
 
     return pki_issue_host(&c->ca, host, &dates, key, ret_pem, why);
-}
-
-const char *cas_ca_pem(const struct cas *c)
-{
-    return c->ca_bundle == NULL ? "" : c->ca_bundle;
-}
-
-const struct cas_policy *cas_policy(const struct cas *c)
-{
-    return c->policy;
 }
 
 uint64_t cas_epoch(const struct cas *c)

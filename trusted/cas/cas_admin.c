@@ -14,59 +14,6 @@
 
 enum { AUDIT_PAGE_MAX = 1000 };
 
-bool cas_is_current(struct cas_turn *t)
-{
-    const struct cluster *cluster = &t->c->cluster;
-
-    /* A replica out of date is still the process that has the incarnation: we were away for too
-     * long, and it cannot prove itself again (CAS-33). */
-    if (!t->has_name && !(t->is_late && t->name.role == ROLE_REPLICA)) {
-        cas_refuse(t, 403, "CERTIFICATE",
-                   "an old certificate, or one of somebody else's CA: it must "
-                   "be issued here and in date");
-        return false;
-    }
-    if (t->name.role != ROLE_REPLICA) {
-        return cas_acl_admits(t);
-    }
-    for (uint32_t i = 0; i < cluster->members_n; i++) {
-        if (cluster->members[i].node == t->name.node &&
-            cluster->members[i].incarnation == t->name.incarnation) {
-            return true;
-        }
-    }
-    cas_refuse(t, 403, "OLD_CERTIFICATE",
-               "an old certificate: incarnation %u of node %u is no member of epoch %llu",
-               t->name.incarnation, t->name.node, (unsigned long long)cluster->epoch);
-    return false;
-}
-
-EVP_PKEY *cas_read_key(struct cas_turn *t)
-{
-    const char *text = cas_text(t, "key");
-    const unsigned char *at = NULL;
-    EVP_PKEY *key = NULL;
-    uint8_t *der = NULL;
-    size_t n = 0;
-
-    if (text == NULL) {
-        return NULL;
-    }
-    der = evidence_unbase64(text, strlen(text), &n);
-    at = der;
-    key = der == NULL ? NULL : d2i_PUBKEY(NULL, &at, (long)n);
-    if (key != NULL && at != der + n) {
-        EVP_PKEY_free(key);
-        key = NULL;
-    }
-    free(der);
-    ERR_clear_error();
-    if (key == NULL) {
-        cas_refuse(t, 400, "MALFORMED", "'key' is no SubjectPublicKeyInfo in base64");
-    }
-    return key;
-}
-
 /* A new certificate, for a new key, for the name that the present one has. */
 void cas_on_renew(struct cas_turn *t)
 {

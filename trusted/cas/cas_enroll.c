@@ -8,24 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-uint32_t cas_vacancies(const struct cas *c)
-{
-    return strcmp(c->cluster.members[0].address, CLUSTER_VACANT) == 0
-               ? c->cluster.members_n - c->fleet.machines_n
-               : 0;
-}
-
-bool cas_is_founded(struct cas_turn *t)
-{
-    if (cas_vacancies(t->c) > 0) {
-        cas_refuse(
-            t, 503, "WAIT",
-            "the cluster is not founded yet: it waits for 'avocado join' on %u more of %u machines",
-            cas_vacancies(t->c), t->c->cluster.members_n);
-    }
-    return cas_vacancies(t->c) == 0;
-}
-
 static bool is_same_place(const struct register_wish *a, const struct register_wish *b)
 {
     return strcmp(a->address, b->address) == 0 && a->control_port == b->control_port &&
@@ -39,16 +21,6 @@ static struct register_wish place_of(const struct cluster_member *m)
 
     memcpy(w.address, m->address, sizeof(w.address));
     return w;
-}
-
-const struct cas_machine *cas_machine_of_key(const struct cas_turn *t)
-{
-    for (uint32_t i = 0; t->has_key && i < t->c->fleet.machines_n; i++) {
-        if (memcmp(t->c->fleet.machine[i].key_hash, t->key_hash, sizeof(t->key_hash)) == 0) {
-            return &t->c->fleet.machine[i];
-        }
-    }
-    return NULL;
 }
 
 /* For a machine that names no node: the one that is expected at its address, else a new one. */

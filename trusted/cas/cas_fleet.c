@@ -127,48 +127,15 @@ bool cas_fleet_read(struct cas_fleet *f, const json_t *row)
     return good;
 }
 
-/* No initializer: with -ftrivial-auto-var-init gcc 12 clears the padding of this struct at wrong
- * offsets after one, and with it parts of the members' addresses. */
-struct cas_change cas_change_start(const struct cas *c)
+uint32_t cas_free_node(const struct cas *c)
 {
-    struct cas_change next;
+    uint32_t node = 1;
 
-    next.reg = c->reg;
-    next.fleet = c->fleet;
-    return next;
-}
-
-static bool is_absent(const struct config_register *r, uint32_t node)
-{
-    return register_wish_find(r, node) == NULL && cas_find_member(&r->current, node) == NULL &&
-           cas_find_member(register_latest(r), node) == NULL;
-}
-
-bool cas_change_set_machine(struct cas_change *next, const struct cas_machine *m)
-{
-    const struct cas_machine *oldest = NULL;
-
-    if (cas_fleet_set(&next->fleet, m)) {
-        return true;
+    while (cas_fleet_find(&c->fleet, node) != NULL ||
+           (cas_vacancies(c) == 0 && (register_wish_find(&c->reg, node) != NULL ||
+                                      cas_find_member(&c->reg.current, node) != NULL ||
+                                      cas_find_member(&c->reg.next, node) != NULL))) {
+        node++;
     }
-    for (uint32_t i = 0; i < next->fleet.machines_n; i++) {
-        const struct cas_machine *other = &next->fleet.machine[i];
-
-        if (is_absent(&next->reg, other->place.node) &&
-            (oldest == NULL || other->enrolled_s < oldest->enrolled_s)) {
-            oldest = other;
-        }
-    }
-    return oldest != NULL && cas_fleet_forget(&next->fleet, oldest->place.node) &&
-           cas_fleet_set(&next->fleet, m);
-}
-
-bool cas_change_commit(struct cas_turn *t, struct cas_change *next, struct cas_batch *b)
-{
-    cas_fleet_put(b, &next->fleet);
-    if (!cas_register_commit(t, &next->reg, b)) {
-        return false;
-    }
-    t->c->fleet = next->fleet;
-    return true;
+    return node;
 }

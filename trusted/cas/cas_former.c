@@ -9,7 +9,6 @@ enum {
     DAY_S = 86400,
     GRACE_PART = 4,  /* of a certificate's life, and a day at most */
     REMOVED_MAX = 4, /* with each renewal: more than it adds */
-    SHOWN = 16,      /* digits of a key's hash in the log */
     ID_LEN = 2 * EVIDENCE_KEY_HASH_LEN,
 };
 
@@ -106,8 +105,8 @@ static void audit(const struct cas_turn *t, struct cas_batch *b, const struct ca
 
     (void)hex_encode(f->key_hash, sizeof(f->key_hash), was);
     (void)hex_encode(f->next, sizeof(f->next), next);
-    cas_batch_audit(b, t->r->now_s, "renew", cas_who(t, who), "key %.*s follows %.*s%s", SHOWN,
-                    next, SHOWN, was, how);
+    cas_batch_audit(b, t->r->now_s, "renew", cas_who(t, who), "key %.*s follows %.*s%s",
+                    CAS_HASH_SHOWN, next, CAS_HASH_SHOWN, was, how);
 }
 
 /* One key has two successors: two processes use it, or two people. */
@@ -179,23 +178,6 @@ bool cas_former_follow(struct cas_turn *t, EVP_PKEY *next)
     audit(t, &b, &f, "");
     return memcmp(f.key_hash, f.next, sizeof(f.next)) != 0 ? remember(t, &b, &f)
                                                            : cas_commit(t, &b);
-}
-
-void cas_former_log_members(struct cas_turn *t, struct cas_batch *b)
-{
-    for (uint32_t i = 0; i < t->c->claims_n && b->n < CAS_BATCH_MAX; i++) {
-        struct cas_claim *m = &t->c->claim[i];
-        char key[ID_LEN + 1];
-
-        if (m->renewals != 0) {
-            (void)hex_encode(m->newest, sizeof(m->newest), key);
-            cas_batch_audit(b, t->r->now_s, "renew", "replica",
-                            "incarnation %u has key %.*s, its new one number %u since the last "
-                            "entry",
-                            m->incarnation, SHOWN, key, m->renewals);
-            m->renewals = 0;
-        }
-    }
 }
 
 void cas_former_pardon(struct cas *c, struct cas_batch *b, EVP_PKEY *key)

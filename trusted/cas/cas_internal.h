@@ -168,8 +168,9 @@ const char *cas_text(struct cas_turn *t, const char *key);
 /* A member of an object; 0 unless it is a number that fits. */
 uint32_t cas_number(const json_t *object, const char *key);
 
-/* ---- records, cas_records.c ---- */
+/* ---- records: cas_batch.c and cas_commit.c write them, cas_records.c reads them ---- */
 
+enum { CAS_HASH_SHOWN = 16 }; /* digits of a key's hash in the log */
 enum { CAS_BATCH_MAX = 2 * CLUSTER_MAX + 8 };
 
 /* CAS-90: the entries of the audit log that stay, and at least so many names of former states. */
@@ -192,6 +193,9 @@ struct cas_batch {
     uint32_t level; /* of the cluster after this commit */
 };
 
+/* The hash of an entry: of the one before, and of this one's text without its own hash. */
+void cas_audit_chain(const uint8_t prev[static SHA256_LEN], const json_t *entry,
+                     uint8_t ret[static SHA256_LEN]);
 void cas_batch_start(const struct cas *c, struct cas_batch *b);
 /* Takes `value` over; NULL: removes the row. */
 void cas_batch_put(struct cas_batch *b, const char *table, const char *id, json_t *value);
@@ -219,6 +223,17 @@ void cas_put_las(struct cas_batch *b, const struct cas_las *las);
 RESULT cas_read_records(struct cas *c, json_t *core_rows, struct explain *why);
 
 /* ---- the parts ---- */
+
+static inline uint64_t cas_later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* Whether the process in this seat answers. */
+static inline bool cas_seat_is_live(const struct cas *c, int place)
+{
+    return c->present[place].hex[0] != '\0';
+}
 
 /* `c` becomes what a start from this core would give; or from what its store holds now. */
 RESULT cas_take_core(struct cas *c, const json_t *core, struct explain *why);
@@ -272,7 +287,7 @@ bool cas_is_current(struct cas_turn *t);
 /* CAS-23: false, and the answer is given, if we are not what a member has seen of us. */
 bool cas_check_seen(struct cas_turn *t);
 
-/* cas_health.c */
+/* cas_reach.c, cas_health.c */
 struct reach cas_reach(struct cas *c);
 /* It has missed CAS_LIVE_POLLS polls while we were listening. */
 bool cas_is_quiet(const struct cas *c, const struct cas_claim *claim);
@@ -405,8 +420,6 @@ bool cas_strictest_read(struct cas_strictest *s, const json_t *row);
 bool cas_former_follow(struct cas_turn *t, EVP_PKEY *next);
 /* The owner certifies this key himself: it is as good as new. */
 void cas_former_pardon(struct cas *c, struct cas_batch *b, EVP_PKEY *key);
-/* Entries for the renewals of members that were not logged, as many as fit. */
-void cas_former_log_members(struct cas_turn *t, struct cas_batch *b);
 bool cas_former_take(struct cas *c, const char *id, const json_t *row);
 
 /* cas_nonce.c: CAS-30. Times are clock.steady_s. */

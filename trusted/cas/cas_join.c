@@ -18,47 +18,6 @@ void cas_on_challenge(struct cas_turn *t)
     cas_answer(t, 200, json_pack("{s:s,s:i}", "nonce", hex, "expires_in_s", CAS_NONCE_LIFE_S));
 }
 
-bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *key, json_t *to)
-{
-    uint32_t lifetime_s = t->c->policy->certificate_s;
-    struct pki_dates dates = {cas_clock_dated(&t->c->clock), lifetime_s};
-    struct identity_name stamped = *name;
-    struct explain why = {0};
-    char *pem = NULL;
-
-    if (name->role == ROLE_CLIENT && name->acl_version != CAS_ACL_EXEMPT) {
-        stamped.acl_version = t->c->clients.version;
-        cas_issued_note(t, &stamped, key);
-    }
-    if (to == NULL || pki_issue_for(&t->c->ca, &stamped, &dates, key, &pem, &why) != OK) {
-        cas_refuse(t, 400, "CERTIFICATE", "%s", to == NULL ? "out of memory" : why.text);
-        return false;
-    }
-    (void)json_object_set_new(to, "certificate", json_string(pem));
-    (void)json_object_set_new(to, "renew_after_s", json_integer(lifetime_s / 2));
-    free(pem);
-    return true;
-}
-
-json_t *cas_public(const struct cas *c)
-{
-    uint8_t mark[CAS_MARK_LEN];
-    char hex[2 * CAS_MARK_LEN + 1];
-    json_t *all;
-
-    cas_store_mark(c->store, mark);
-    (void)hex_encode(mark, sizeof(mark), hex);
-    all = json_pack("{s:s,s:I,s:b,s:s,s:s,s:I,s:I,s:I,s:s,s:i,s:I,s:I}", "ca", c->ca_bundle,
-                    "ca_step", (json_int_t)c->ca_step.n, "ca_changes", c->ca_other.cert_pem != NULL,
-                    "cluster", c->cluster_text, "signature", c->cluster_signature, "epoch",
-                    (json_int_t)c->cluster.epoch, "policy", (json_int_t)c->policy->version,
-                    "state_version", (json_int_t)cas_store_version(c->store), "state_mark", hex,
-                    "look_s", (int)cas_poll_s(c), "time", (json_int_t)c->clock.time_s, "date",
-                    (json_int_t)cas_clock_dated(&c->clock));
-    cas_acl_describe(c, all);
-    return all;
-}
-
 static void add_secrets(const struct cas *c, enum cas_role_kind role, json_t *to)
 {
     json_t *secrets = json_object();
@@ -71,16 +30,6 @@ static void add_secrets(const struct cas *c, enum cas_role_kind role, json_t *to
         }
     }
     (void)json_object_set_new(to, "secrets", secrets);
-}
-
-const struct cluster_member *cas_find_member(const struct cluster *c, json_int_t node)
-{
-    for (uint32_t i = 0; i < c->members_n; i++) {
-        if (c->members[i].node == node) {
-            return &c->members[i];
-        }
-    }
-    return NULL;
 }
 
 /* CAS-50: a process that was started again comes before its former life is taken for gone. Whoever

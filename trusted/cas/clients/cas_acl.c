@@ -188,3 +188,58 @@ void cas_on_acl(struct cas_turn *t)
                              t->name.client, entry_of(c, t->name.client, false)));
     }
 }
+
+bool cas_is_current(struct cas_turn *t)
+{
+    const struct cluster *cluster = &t->c->cluster;
+
+    /* A replica out of date is still the process that has the incarnation: we were away for too
+     * long, and it cannot prove itself again (CAS-33). */
+    if (!t->has_name && !(t->is_late && t->name.role == ROLE_REPLICA)) {
+        cas_refuse(t, 403, "CERTIFICATE",
+                   "an old certificate, or one of somebody else's CA: it must "
+                   "be issued here and in date");
+        return false;
+    }
+    if (t->name.role != ROLE_REPLICA) {
+        return cas_acl_admits(t);
+    }
+    for (uint32_t i = 0; i < cluster->members_n; i++) {
+        if (cluster->members[i].node == t->name.node &&
+            cluster->members[i].incarnation == t->name.incarnation) {
+            return true;
+        }
+    }
+    cas_refuse(t, 403, "OLD_CERTIFICATE",
+               "an old certificate: incarnation %u of node %u is no member of epoch %llu",
+               t->name.incarnation, t->name.node, (unsigned long long)cluster->epoch);
+    return false;
+}
+
+bool cas_name_is_valid(struct cas_turn *t, const char *name)
+{
+    if (!identity_is_name(name)) {
+        cas_refuse(t, 400, "USAGE", "'%.64s' is no name of a client: " IDENTITY_NAME_RULE, name);
+    }
+    return identity_is_name(name);
+}
+
+bool cas_name_may_log_in(struct cas_turn *t, const char *name, struct access *ret)
+{
+    if (!cas_name_is_valid(t, name)) {
+        return false;
+    }
+    if (cas_is_revoked(t->c, name)) {
+        cas_refuse(t, 403, "CLIENT",
+                   "'%s' is revoked; the owner can bring the name back with 'avocado client add'",
+                   name);
+        return false;
+    }
+    if (cas_rules_of(t->c, name, ret) == CAS_RULES_NONE) {
+        cas_refuse(t, 403, "CLIENT",
+                   "the policy names no client '%s'; the owner adds one with 'avocado client add'",
+                   name);
+        return false;
+    }
+    return true;
+}

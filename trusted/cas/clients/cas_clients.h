@@ -111,5 +111,8 @@ json_t *cas_client_json(const struct cas *c, const char *name);
 void cas_on_clients(struct cas_turn *t);
 void cas_on_client_order(struct cas_turn *t);
 void cas_on_revoke(struct cas_turn *t);
+/* Stages the end of the newest certificate of a client.
+ * At level 0 all later rows share one (LVL-8), which is too small for these. */
+bool cas_stage_certificate(struct cas *c, struct cas_record *r, struct cas_batch *b);
 
 #endif

@@ -5,53 +5,6 @@
 
 #include <stdio.h>
 
-bool cas_name_is_valid(struct cas_turn *t, const char *name)
-{
-    if (!identity_is_name(name)) {
-        cas_refuse(t, 400, "USAGE", "'%.64s' is no name of a client: " IDENTITY_NAME_RULE, name);
-    }
-    return identity_is_name(name);
-}
-
-bool cas_name_may_log_in(struct cas_turn *t, const char *name, struct access *ret)
-{
-    if (!cas_name_is_valid(t, name)) {
-        return false;
-    }
-    if (cas_is_revoked(t->c, name)) {
-        cas_refuse(t, 403, "CLIENT",
-                   "'%s' is revoked; the owner can bring the name back with 'avocado client add'",
-                   name);
-        return false;
-    }
-    if (cas_rules_of(t->c, name, ret) == CAS_RULES_NONE) {
-        cas_refuse(t, 403, "CLIENT",
-                   "the policy names no client '%s'; the owner adds one with 'avocado client add'",
-                   name);
-        return false;
-    }
-    return true;
-}
-
-/* At level 0 all later rows share one (LVL-8), which is too small for these. */
-static bool stage_certificate(struct cas *c, struct cas_record *r, struct cas_batch *b)
-{
-    const uint64_t until_s = cas_clock_dated(&c->clock) + c->policy->certificate_s;
-
-    r->until_s = until_s > r->until_s ? until_s : r->until_s;
-    return c->cluster.level > LEVEL_0_1 && cas_record_stage(c, r, b);
-}
-
-/* If the commit fails, a later end in memory does no harm. */
-void cas_note_certificate(struct cas *c, const char *name, struct cas_batch *b)
-{
-    struct cas_record r = cas_record_of(c, name);
-
-    if (stage_certificate(c, &r, b)) {
-        cas_record_keep(c, &r);
-    }
-}
-
 /* The client for which `avocado client` made this invite; NULL: none. */
 static const struct cas_record *find_invited(const struct cas *c, const char *secret)
 {
@@ -109,7 +62,7 @@ static void acknowledge(struct cas_turn *t, struct login *l, EVP_PKEY *key, json
 
     cas_batch_start(t->c, &b);
     cas_batch_audit(&b, t->r->now_s, "client", l->who, CAS_AUDIT_CERTIFICATE "%s", l->record.name);
-    is_staged = stage_certificate(t->c, &l->record, &b);
+    is_staged = cas_stage_certificate(t->c, &l->record, &b);
     if (l->uses_fleet) {
         cas_fleet_put(&b, &l->fleet);
     } else if (json_object_get(t->body, "invite") != NULL) {

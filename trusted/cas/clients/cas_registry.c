@@ -309,3 +309,21 @@ bool cas_record_stage(struct cas *c, struct cas_record *r, struct cas_batch *b)
     b->failed |= row == NULL;
     return true;
 }
+
+bool cas_stage_certificate(struct cas *c, struct cas_record *r, struct cas_batch *b)
+{
+    const uint64_t until_s = cas_clock_dated(&c->clock) + c->policy->certificate_s;
+
+    r->until_s = until_s > r->until_s ? until_s : r->until_s;
+    return c->cluster.level > LEVEL_0_1 && cas_record_stage(c, r, b);
+}
+
+/* If the commit fails, a later end in memory does no harm. */
+void cas_note_certificate(struct cas *c, const char *name, struct cas_batch *b)
+{
+    struct cas_record r = cas_record_of(c, name);
+
+    if (cas_stage_certificate(c, &r, b)) {
+        cas_record_keep(c, &r);
+    }
+}

@@ -48,11 +48,6 @@ struct cas_id cas_seat_of(const struct secret *seal_key)
 
 /* ---- telling ---- */
 
-static bool is_live(const struct cas *c, int place)
-{
-    return c->present[place].hex[0] != '\0';
-}
-
 void cas_addresses(const struct cas *c, char to[static CAS_ADDRESSES_MAX])
 {
     int self = cas_seats_find(&c->seats, &c->self.seat), n = 0;
@@ -60,59 +55,14 @@ void cas_addresses(const struct cas *c, char to[static CAS_ADDRESSES_MAX])
     to[0] = '\0';
     for (int rank = 0; rank < 3; rank++) {
         for (int i = 0; i < CAS_SEATS_MAX; i++) {
-            if (c->seats.at[i].id.hex[0] != '\0' && rank == (i == self       ? 0
-                                                             : is_live(c, i) ? 1
-                                                                             : 2)) {
+            if (c->seats.at[i].id.hex[0] != '\0' && rank == (i == self                ? 0
+                                                             : cas_seat_is_live(c, i) ? 1
+                                                                                      : 2)) {
                 n += snprintf(to + n, CAS_ADDRESSES_MAX - (size_t)n, "%s%s", n == 0 ? "" : ",",
                               c->seats.at[i].address);
             }
         }
     }
-}
-
-static const char *role_of(const struct cas *c, int place)
-{
-    const struct cas_seat *s = &c->seats.at[place];
-
-    if (s->leaves || !s->counts) {
-        return s->leaves ? "leaving" : "standby";
-    }
-    if (is_live(c, place) && !cas_id_is(&s->voter, &c->present[place])) {
-        return "returning";
-    }
-    return cas_id_is(&s->id, &c->self.seat) ? "leader" : "voter";
-}
-
-/* A seat that an earlier release gave has no record, but this process knows its own evidence. */
-static const struct cas_tee *tee_of(const struct cas *c, int place)
-{
-    const struct cas_seat *s = &c->seats.at[place];
-
-    return cas_id_is(&s->id, &c->self.seat) ? &c->self.tee : &s->tee;
-}
-
-void cas_seats_describe(const struct cas *c, json_t *to)
-{
-    int voters = __builtin_popcount(cas_seats_counted(&c->seats)), live = 0;
-    json_t *list = json_array();
-
-    for (int i = 0; i < CAS_SEATS_MAX; i++) {
-        if (c->seats.at[i].id.hex[0] != '\0') {
-            live += cas_id_is(&c->seats.at[i].voter, &c->present[i]);
-            (void)json_array_append_new(list, json_pack("{s:s,s:s,s:s,s:b}", "zone",
-                                                        cas_zone_of_seat(c, &c->seats.at[i].id),
-                                                        "address", c->seats.at[i].address, "role",
-                                                        role_of(c, i), "live", is_live(c, i)));
-            cas_tee_describe(tee_of(c, i), json_array_get(list, json_array_size(list) - 1));
-        }
-    }
-    (void)json_object_update_new(
-        to, json_pack("{s:o,s:i,s:i,s:I,s:I,s:I}", "cas_members", list, "cas_voters",
-                      voters == 0 ? 1 : voters, "cas_voters_live", voters == 0 ? 1 : live, "line",
-                      (json_int_t)(cas_store_version(c->store) / CAS_LINE), "recovery_keys",
-                      (json_int_t)json_array_size(json_object_get(c->pack, "holders")),
-                      "recovery_keys_needed", (json_int_t)field_unsigned(c->pack, "need")));
-    cas_missed_describe(c, to);
 }
 
 /* ---- coming ---- */
@@ -165,7 +115,7 @@ static int find_room(struct cas_turn *t, const struct cas_seats *s, const char *
         if (strcmp(s->at[i].address, address) != 0) {
             continue;
         }
-        if (is_live(t->c, i) || cas_id_is(&s->at[i].id, &t->c->self.seat)) {
+        if (cas_seat_is_live(t->c, i) || cas_id_is(&s->at[i].id, &t->c->self.seat)) {
             cas_refuse(t, 503, "WAIT", "a member of the CAS answers at %s; choose another address",
                        address);
             return CAS_NO_SEAT;
@@ -173,7 +123,7 @@ static int find_room(struct cas_turn *t, const struct cas_seats *s, const char *
         place = s->at[i].counts ? place : i;
     }
     for (int i = 0; place == CAS_SEATS_MAX && i < CAS_SEATS_MAX; i++) {
-        place = s->at[i].counts || is_live(t->c, i) ? place : i;
+        place = s->at[i].counts || cas_seat_is_live(t->c, i) ? place : i;
     }
     if (place == CAS_SEATS_MAX) {
         cas_refuse(t, 409, "FULL", "the CAS has %d members; see 'avocado quorum remove'", place);
@@ -295,7 +245,7 @@ static uint32_t seats_at(const struct cas *c, const char *address)
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
         if (c->seats.at[i].id.hex[0] != '\0' && strcmp(c->seats.at[i].address, address) == 0) {
             all |= 1U << i;
-            silent |= (uint32_t)!is_live(c, i) << i;
+            silent |= (uint32_t)!cas_seat_is_live(c, i) << i;
         }
     }
     return silent != 0 ? silent : all;
@@ -320,8 +270,8 @@ void cas_on_unseat(struct cas_turn *t)
             s->leaves = true;
             found++;
         }
-        staying += !s->leaves && (s->counts || is_live(t->c, i));
-        live += !s->leaves && is_live(t->c, i);
+        staying += !s->leaves && (s->counts || cas_seat_is_live(t->c, i));
+        live += !s->leaves && cas_seat_is_live(t->c, i);
     }
     if (found == 0) {
         cas_refuse(t, 400, "USAGE", "no member of the CAS is at '%.100s'; see 'avocado quorum'",

@@ -55,65 +55,7 @@ void cas_on_recipients(struct cas_turn *t)
     cas_answer(t, 200, json_pack("{s:O}", "keys", json_object_get(t->c->keys, "recipients")));
 }
 
-/* Those that are heard, and whose capsule is under a former root key. */
-static uint32_t nodes_behind_root(const struct cas *c)
+bool cas_root_is_wanted(const struct cas *c)
 {
-    uint32_t n = 0;
-
-    for (const struct cas_claim *m = c->claim; m < c->claim + c->claims_n; m++) {
-        n += m->shown_version < field_unsigned(c->keys, "root_version") && !cas_is_quiet(c, m);
-    }
-    return n;
-}
-
-void cas_keys_describe(struct cas *c, json_t *to)
-{
-    json_t *keys = json_pack(
-        "{s:I,s:I,s:b}", "owner_at", (json_int_t)field_number(c->keys, "owner_at"), "root_at",
-        (json_int_t)field_number(c->keys, "root_at"), "root_wanted", cas_root_is_wanted(c));
-
-    field_set_unsigned(keys, "root_nodes_behind", nodes_behind_root(c));
-    cas_ca_describe(c, keys);
-    (void)json_object_set_new(to, "rotation", keys);
-}
-
-/* Health for the owner alone, so that it also tells whether a key is the owner's. */
-void cas_on_keys(struct cas_turn *t)
-{
-    if (cas_is_owner(t)) {
-        cas_on_health(t);
-        field_set_unsigned(t->to->body, "invites", t->c->fleet.invites_n);
-    }
-}
-
-void cas_on_owner(struct cas_turn *t)
-{
-    uint8_t hash[EVIDENCE_KEY_HASH_LEN];
-    char hex[2 * EVIDENCE_KEY_HASH_LEN + 1];
-    struct cas_batch b;
-    EVP_PKEY *key;
-    json_t *next;
-
-    if (!cas_is_owner(t) || (key = cas_read_key(t)) == NULL) {
-        return;
-    }
-    if (t->c->cluster.level < LEVEL_0_2) { /* LVL-8: this row holds others. */
-        cas_refuse(t, 409, "LEVEL",
-                   "the cluster may still go back to release 0.1; finish the upgrade first");
-    } else if (EVP_PKEY_is_a(key, "EC") != 1 || !cas_hash_key(key, hash) ||
-               memcmp(hash, t->c->owner_hash, sizeof(hash)) == 0) {
-        cas_refuse(t, 400, "USAGE", "the owner's next key must be an EC key, and another one");
-    } else {
-        (void)hex_encode(hash, sizeof(hash), hex);
-        next = cas_keys_copy(t->c);
-        field_set_unsigned(next, "owner_at", t->c->clock.time_s);
-        cas_batch_start(t->c, &b);
-        cas_batch_put(&b, "meta", "owner", json_pack("{s:s}", "key", hex));
-        cas_batch_audit(&b, t->r->now_s, "owner", "owner", "the owner's key is %.16s", hex);
-        if (cas_keys_commit(t, next, &b)) {
-            memcpy(t->c->owner_hash, hash, sizeof(hash));
-            cas_on_health(t);
-        }
-    }
-    EVP_PKEY_free(key);
+    return json_object_get(c->keys, "wanted") != NULL;
 }

@@ -7,11 +7,6 @@
 
 static const char superseded[] = "superseded";
 
-bool cas_root_is_wanted(const struct cas *c)
-{
-    return json_object_get(c->keys, "wanted") != NULL;
-}
-
 bool cas_root_is_superseded(const struct secret *root, const json_t *boxes)
 {
     bool is = false;

@@ -205,3 +205,9 @@ bool cas_strictest_read(struct cas_strictest *s, const json_t *row)
     }
     return true;
 }
+
+void cas_put_policy(struct cas_batch *b, const char *text, const struct cas_strictest *strictest)
+{
+    cas_strictest_put(b, strictest);
+    cas_batch_put(b, "policy", "now", json_pack("{s:s}", "text", text));
+}
