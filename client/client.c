@@ -87,17 +87,6 @@ void client_show_tombstones(struct avo_client *c)
     c->shows_tombstones = true;
 }
 
-bool client_is_dead(struct avo_client *c)
-{
-    if (life_goes_on(c->life)) {
-        return false;
-    }
-    (void)client_refuse(c, AVO_USAGE,
-                        "this client was opened before fork(), by another process, which alone can "
-                        "use it; open one in this process");
-    return true;
-}
-
 AVO_API const char *avo_last_error(const struct avo_client *c)
 {
     return c == NULL ? "" : c->last_error;

@@ -4,6 +4,7 @@ client_core_sources = files(
     'core/core_answer.c',
     'core/core_attempt.c',
     'core/core_channels.c',
+    'core/core_deadline.c',
     'core/core_intent.c',
     'core/core_lane.c',
     'core/core_look.c',
@@ -17,6 +18,7 @@ client_core_sources = files(
     'core/core_route.c',
     'core/core_shared.c',
     'core/core_speed.c',
+    'core/core_submit.c',
     'core/core_take.c',
     'core/core_turns.c',
     'txn/txn.c',
@@ -52,6 +54,7 @@ client_call_sources = files(
     'scan/scan_view.c',
     'status.c',
     'txn/transaction.c',
+    'txn/transaction_result.c',
     'watch/watcher.c',
     'write_id.c',
 )

@@ -119,3 +119,14 @@ void client_refuse_lacking(struct avo_client *c, const char *op, unsigned lacks)
                    "done; ask the cluster's owner for it",
                    op, rights);
 }
+
+bool client_is_dead(struct avo_client *c)
+{
+    if (life_goes_on(c->life)) {
+        return false;
+    }
+    (void)client_refuse(c, AVO_USAGE,
+                        "this client was opened before fork(), by another process, which alone can "
+                        "use it; open one in this process");
+    return true;
+}

@@ -312,4 +312,18 @@ void core_turn_await(struct core *c, struct op *o);
 /* A long answer has come, so the replica has room for another. */
 void core_turn_give(struct core *c, struct session *s);
 
+/* The operations of the application, and those that the core begins itself. */
+size_t core_ops_max(const struct core *c);
+
+/* Takes note of the time, which never goes back. */
+static inline void core_hear(struct core *c, uint64_t now_ns)
+{
+    if (now_ns > c->now_ns) {
+        if (now_ns - c->now_ns > OUTLIER_SLACK_NS) {
+            core_speed_note_gap(c, now_ns);
+        }
+        c->now_ns = now_ns;
+    }
+}
+
 #endif

@@ -57,6 +57,5 @@ enum avo_status scan_view_next(struct avo_scan *s, struct avo_entry *ret, uint64
 uint64_t scan_view_ticket(const struct scan_view *v);
 void scan_view_page(struct scan_view *v, uint32_t part, const struct scan_page *page);
 void scan_view_close(struct scan_view *v);
-void scan_views_detach(struct avo_txn *t);
 
 #endif

@@ -1,23 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A scan as a transaction sees it: with its own writes merged in, and with every key that has
  * passed shown to the range that the commit validates (TXN-9). A snapshot is such a transaction. */
-#include "client/scan/scan.h"
+#include "client/scan/scan_view.h"
+
 #include "client/status.h"
 #include "client/txn/transaction.h"
 #include "trusted/wire/key_space.h"
 
 #include <stdlib.h>
-
-struct scan_view {
-    struct scan_view *next; /* of the same transaction */
-    struct avo_txn *txn;    /* NULL: it was restarted or freed */
-    struct txn_range *range;
-    bool is_snapshot;
-    struct bytes low, high; /* of the scan, less what lies before its cursor */
-    uint8_t cursor[BOUND_MAX];
-    uint32_t writes_n, written; /* in the range, in rising order; how many have passed */
-    struct txn_write writes[];
-};
 
 static int compare_writes(const void *x, const void *y)
 {
@@ -110,13 +100,6 @@ AVO_API enum avo_status avo_txn_scan(struct avo_txn *t, const struct avo_scan_op
         status = AVO_NO_MEMORY;
     }
     return status == AVO_OK ? status : spoil(t, status);
-}
-
-void scan_views_detach(struct avo_txn *t)
-{
-    for (; t->views != NULL; t->views = t->views->next) {
-        t->views->txn = NULL;
-    }
 }
 
 void scan_view_close(struct scan_view *v)

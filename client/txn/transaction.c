@@ -4,7 +4,7 @@
 
 #include "client/embed.h"
 #include "client/profile.h"
-#include "client/scan/scan.h"
+#include "client/scan/scan_view.h"
 #include "client/status.h"
 #include "os/clock.h"
 #include "trusted/crypto/entropy.h"
@@ -19,76 +19,8 @@ enum { CLOSE_MS = 1000 };
 _Static_assert(AVO_TXN_KEYS_LIMIT == TXN_KEYS_MAX && AVO_TXN_BYTES_LIMIT == TXN_BYTES_MAX &&
                    AVO_TXN_KEYS_MAX == TXN_STEPS_MAX,
                "the same limits");
-_Static_assert(TXN_MEMORY_GIB == 2, "an error names it");
 
 /* ---- the client's part ---- */
-
-static enum avo_status explain_limits(struct avo_client *c, bool is_small)
-{
-    (void)snprintf(c->last_error, sizeof(c->last_error),
-                   "transaction: too large, nothing was done; it may name %d keys of up to %d "
-                   "bytes, and write %zu bytes of values in all, each of up to %zu (value_max)%s",
-                   is_small ? TXN_STEPS_MAX : TXN_KEYS_MAX, KEY_MAX,
-                   is_small ? avo_value_max(c) : (size_t)TXN_BYTES_MAX, avo_value_max(c),
-                   avo_value_max(c) < VALUE_MAX / 2
-                       ? ""
-                       : ", and the old and new value of a key must be below 16 MiB together");
-    return AVO_TOO_BIG;
-}
-
-static enum avo_status explain_failure(struct avo_client *c, enum err err, uint8_t lacks)
-{
-    enum avo_status status = status_of(err);
-    const char *more = "";
-
-    if (err == OK || err == ERR_NOT_FOUND) {
-        return status;
-    }
-    if (lacks != 0) {
-        client_refuse_lacking(c, "transaction", lacks);
-        return status;
-    }
-    if (err == ERR_TOO_BIG) {
-        return explain_limits(c, false);
-    }
-    if (err == ERR_INDETERMINATE) {
-        more = "all of it or none; read a key that it wrote before you try again";
-    } else if (err == ERR_FULL) {
-        more = "a transaction keeps what it reads and writes, up to 2 GiB; nothing was done";
-    } else if (err == ERR_UNAVAILABLE && core_sessions_up(c->core) == 0 &&
-               client_wait_text(c) == NULL) {
-        more = client_first_why(c);
-    }
-    (void)snprintf(c->last_error, sizeof(c->last_error), "%s%s%s%s",
-                   err == ERR_CONFLICT ? "" : "transaction: ", client_status_text(c, status),
-                   more[0] == '\0' ? "" : ": ", more);
-    return status;
-}
-
-static void result_of(struct avo_client *c, const struct txn_event *e, struct avo_result *ret)
-{
-    *ret = (struct avo_result){
-        .user = e->user,
-        .op = e->kind == TXN_GOT ? AVO_GET : AVO_COMMIT,
-        .status = e->status == OK ? AVO_OK : explain_failure(c, e->status, e->lacks),
-        .value = e->value.p,
-        .value_len = e->value.n,
-        .version = {e->version.ts, e->version.writer, e->version.rmwc},
-        .ttl_ms = e->ttl_ms,
-        .kind = (enum avo_kind)e->value_kind,
-    };
-}
-
-bool client_take_txn_result(struct avo_client *c, struct avo_result *ret)
-{
-    struct txn_event e;
-
-    if (!txns_take(c->txns, &e)) {
-        return false;
-    }
-    result_of(c, &e, ret);
-    return true;
-}
 
 /* Like the client's heap, this memory stays out of core dumps. */
 static void *map(size_t n)
@@ -122,7 +54,7 @@ static enum avo_status need_txns(struct avo_client *c)
     }
     k = (struct txns_config){.core = c->core, .heap = c->heap};
     entropy_fill(k.secret, sizeof(k.secret));
-    status = explain_failure(c, txns_init(&k, &c->txns), 0);
+    status = transaction_explain_failure(c, txns_init(&k, &c->txns), 0);
     if (status == AVO_OK) {
         txns_use_memory(c->txns, map, unmap);
     }
@@ -194,9 +126,9 @@ static enum avo_status failure_of(const struct avo_txn *t)
     enum err err = txn_failure(t->life, &lacks);
 
     if (err == ERR_TOO_BIG) {
-        return explain_limits(t->client, t->is_small);
+        return transaction_explain_limits(t->client, t->is_small);
     }
-    return err == OK ? AVO_OK : explain_failure(t->client, err, lacks);
+    return err == OK ? AVO_OK : transaction_explain_failure(t->client, err, lacks);
 }
 
 enum avo_status transaction_admit(struct avo_txn *t)
@@ -240,7 +172,7 @@ static enum avo_status begin_life(struct avo_txn *t)
     enum err err = txn_begin(c->txns, clock_now_ns(), &o, &t->life);
 
     if (err != OK) {
-        return explain_failure(c, err, 0);
+        return transaction_explain_failure(c, err, 0);
     }
     if (former != NULL) {
         txn_free(former);
@@ -266,7 +198,7 @@ enum avo_status transaction_begin(struct avo_client *c, uint32_t flags, bool is_
     }
     t = malloc(sizeof(*t));
     if (t == NULL) {
-        return explain_failure(c, ERR_FULL, 0);
+        return transaction_explain_failure(c, ERR_FULL, 0);
     }
     *t = (struct avo_txn){.client = c,
                           .is_read_only = flags == AVO_TXN_READ_ONLY,
@@ -419,7 +351,7 @@ static void get(struct avo_txn *t, const struct avo_request *r, struct avo_resul
         (void)run_until(t->client, has_come, &a, UINT64_MAX);
     }
     a.event.user = 0;
-    result_of(t->client, &a.event, ret);
+    transaction_result_of(t->client, &a.event, ret);
 }
 
 static enum avo_status buffer(struct avo_txn *t, const struct avo_request *r)

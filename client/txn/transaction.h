@@ -27,4 +27,10 @@ enum avo_status transaction_spoil(struct avo_txn *t, enum err why);
 /* Begins the commit at the first call, and waits for it. AVO_BUSY: `until_ns` came first. */
 enum avo_status transaction_commit(struct avo_txn *t, uint64_t until_ns);
 
+/* ---- transaction_result.c; the first two set last_error, and return the status ---- */
+
+enum avo_status transaction_explain_limits(struct avo_client *c, bool is_small);
+enum avo_status transaction_explain_failure(struct avo_client *c, enum err err, uint8_t lacks);
+void transaction_result_of(struct avo_client *c, const struct txn_event *e, struct avo_result *ret);
+
 #endif
