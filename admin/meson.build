@@ -7,7 +7,6 @@ admin_lib = static_library('admin', files(
     'cli.c',
     'cli_missing.c',
     'cluster_dir.c',
-    'cmd_eviction.c',
     'durable.c',
     'durable_policy.c',
     'escape.c',

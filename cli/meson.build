@@ -9,6 +9,7 @@ subdir('redis')
 cli_lib = static_library('cli', console_files, port_secret, cli_redis, files(
     'cmd_backup.c',
     'cmd_down.c',
+    'cmd_eviction.c',
     'cmd_grow.c',
     'cmd_init.c',
     'cmd_invite.c',
