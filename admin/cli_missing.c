@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Apart from cli.c, which needs the table of commands: programs without one ask, too. */
+/* Apart from cli.c, because avocado-bench asks too, and needs nothing else of it. */
 #include "admin/cli.h"
 #include "admin/nearest.h"
 

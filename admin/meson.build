@@ -17,6 +17,7 @@ admin_lib = static_library('admin', files(
     'owner_identity.c',
     'policy_edit.c',
     'protection.c',
+    'quorum.c',
     'utf.c',
     'verify_files.c',
     'backup/backup_chain.c',

@@ -4,7 +4,7 @@
  * of any cluster that a client.yaml describes. Options of the program may stand before or after the
  * command. docs/reference/man/avocado.1
  */
-#include "admin/cli.h"
+#include "cli/commands.h"
 #include "cli/help.h"
 
 #include <signal.h>
@@ -12,7 +12,7 @@
 #include <string.h>
 
 /* Within a group, the commands that are used most come first. */
-const struct cli_command cli_commands[] = {
+static const struct cli_command cli_commands[] = {
     {CLI_DATA, "put", "[--key-hex] KEY VALUE | KEY - | --value-file FILE KEY",
      "Writes a value, which expires if --ttl is given. '-' reads the value from standard input.",
      cmd_put},
@@ -179,20 +179,20 @@ static int run(struct cli *c, int argc, char **argv)
         return CLI_OK;
     }
     if (c->help || rest == argc) {
-        help_overview(specs);
+        help_overview(c, specs);
         return c->help ? CLI_OK : CLI_USAGE;
     }
     if (strcmp(argv[rest], "help") == 0) {
         return help_command(c, specs, argc - rest, argv + rest);
     }
-    command = cli_command_named(argv[rest]);
+    command = cli_command_named(c, argv[rest]);
     return command == NULL ? help_unknown(c, argc - rest, argv + rest)
                            : command->run(c, argc - rest, argv + rest);
 }
 
 int main(int argc, char **argv)
 {
-    struct cli c = {0};
+    struct cli c = {.commands = cli_commands};
     int code;
 
     (void)signal(SIGPIPE, SIG_IGN);

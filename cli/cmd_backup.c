@@ -3,6 +3,7 @@
 #include "admin/backup/backup_scan.h"
 #include "admin/backup/backup_take.h"
 #include "admin/supervisor/backup_schedule.h"
+#include "cli/commands.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado down: stops the processes of a cluster on this machine, and only those. */
-#include "admin/cli.h"
 #include "admin/cluster_dir.h"
 #include "admin/durable.h"
 #include "admin/nearest.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/node_process.h"
+#include "cli/commands.h"
 
 #include <stdio.h>
 #include <unistd.h>

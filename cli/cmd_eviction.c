@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado eviction: shows the eviction policy, or changes it while the cluster serves. */
 #include "admin/cas_link.h"
-#include "admin/cli.h"
 #include "admin/cluster_dir.h"
 #include "admin/owner.h"
 #include "admin/policy_edit.h"
+#include "cli/commands.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/replace.h"

@@ -7,6 +7,7 @@
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/room.h"
 #include "admin/upgrade/roll.h"
+#include "cli/commands.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "trusted/config/explain.h"

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado init: roots, owner's key, policy and CAS of a cluster that machines will join. */
-#include "admin/quorum.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/room.h"
 #include "admin/utf.h"
 #include "cli/cmd_join.h"
+#include "cli/cmd_quorum.h"
+#include "cli/commands.h"
 #include "common/hex.h"
 #include "os/json_field.h"
 #include "os/net/probe.h"

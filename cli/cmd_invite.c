@@ -2,6 +2,7 @@
 /* avocado invite: who may join or log in, how often and how long. */
 #include "admin/invite.h"
 #include "admin/owner.h"
+#include "cli/commands.h"
 #include "os/json_field.h"
 #include "trusted/control/identity.h"
 

@@ -3,6 +3,7 @@
 #include "cli/cmd_join.h"
 
 #include "admin/invite.h"
+#include "cli/commands.h"
 #include "common/decimal.h"
 #include "os/clock.h"
 #include "os/json_field.h"

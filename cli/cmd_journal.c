@@ -3,6 +3,7 @@
  * writes. */
 #include "admin/durable.h"
 #include "admin/owner.h"
+#include "cli/commands.h"
 #include "cli/journal_read.h"
 #include "common/decimal.h"
 #include "common/hex.h"

@@ -4,6 +4,7 @@
 #include "admin/nearest.h"
 #include "admin/owner_files.h"
 #include "cli/attest/cas_trust.h"
+#include "cli/commands.h"
 #include "client/login/login.h"
 
 #include <stdlib.h>

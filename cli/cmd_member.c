@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado member: who belongs to a cluster, and orders to change that. */
-#include "admin/cli.h"
 #include "admin/cluster_dir.h"
 #include "admin/owner.h"
 #include "admin/status_health.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/supervisor_call.h"
+#include "cli/commands.h"
 #include "cli/status/source.h"
 #include "cli/status/status_print.h"
 #include "common/decimal.h"

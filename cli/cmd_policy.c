@@ -2,11 +2,11 @@
 /* avocado policy: what the owner of a cluster tells its CAS, and what that has
  * done. */
 #include "admin/cas_link.h"
-#include "admin/cli.h"
 #include "admin/owner.h"
 #include "admin/policy_edit.h"
 #include "admin/supervisor/found.h"
 #include "admin/utf.h"
+#include "cli/commands.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"

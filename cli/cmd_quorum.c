@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado quorum: the members of the CAS, and the keys that recover it. */
+#include "cli/cmd_quorum.h"
 #include "admin/cluster_dir.h"
 #include "admin/owner.h"
 #include "admin/quorum.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/utf.h"
+#include "cli/commands.h"
 #include "cli/status/source.h"
 #include "cli/status/view.h"
 #include "os/json_field.h"
@@ -17,19 +19,6 @@
 #include <stdlib.h>
 
 enum { ANSWER_MS = 10000, KEYS_FILE_MAX = 64 << 10, HOLDERS_MAX = 9 };
-
-void quorum_print(const json_t *health)
-{
-    struct explain line;
-
-    if (view_cas_voters(health, &line)) {
-        cli_print("CAS: %s\n", line.text);
-    }
-    if (field_flag(health, "cas_changes_lost")) {
-        cli_print("CAS CHANGES LOST: it went on from an old disk ('avocado policy audit'). Check "
-                  "revocations and invites, then set the policy again to clear this\n");
-    }
-}
 
 RESULT quorum_read_keys(const char *path, uint64_t need, char **ret_pem, struct explain *why)
 {

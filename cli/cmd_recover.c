@@ -2,6 +2,7 @@
 /* avocado recover: brings a lost CAS back, in a folder here or as a holder of a key elsewhere. */
 #include "admin/supervisor/machine/recover.h"
 #include "cli/attest/cas_trust.h"
+#include "cli/commands.h"
 #include "cli/guests/guests.h"
 #include "common/hex.h"
 #include "os/clock.h"

@@ -4,7 +4,7 @@
  * ends. Clients that run go over to them by themselves (CLI-17).
  */
 #include "admin/cas_link.h"
-#include "admin/cli.h"
+#include "cli/commands.h"
 #include "client/identity/renew.h"
 #include "os/replace.h"
 #include "trusted/attest/attest.h"

@@ -5,6 +5,7 @@
  */
 #include "admin/supervisor/machine/machine.h"
 #include "admin/upgrade/roll.h"
+#include "cli/commands.h"
 #include "os/json_field.h"
 
 static int restart_all(struct roll *r)

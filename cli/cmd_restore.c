@@ -2,6 +2,7 @@
 /* avocado restore: checks all of a backup, and what it would meet, and only then writes (BAK-6). */
 #include "admin/backup/backup_chain.h"
 #include "admin/backup/backup_scan.h"
+#include "cli/commands.h"
 #include "cli/data/transfer.h"
 #include "gateway/objects/root_id.h"
 #include "os/clock.h"

@@ -21,6 +21,7 @@
 #include "admin/supervisor/room.h"
 #include "admin/supervisor/supervisor_call.h"
 #include "admin/upgrade/upgrade.h"
+#include "cli/commands.h"
 #include "os/clock.h"
 #include "os/net/ports.h"
 #include "os/replace.h"

@@ -2,6 +2,7 @@
 /* avocado upgrade: the options, and the order of the steps. upgrade.h has the overview. */
 #include "admin/supervisor/machine/machine.h"
 #include "admin/upgrade/upgrade.h"
+#include "cli/commands.h"
 #include "os/json_field.h"
 
 struct wishes {

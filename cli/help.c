@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/help.h"
+#include "cli/commands.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -41,7 +42,7 @@ static void print_line(const struct cli_command *command)
                  command->summary);
 }
 
-void help_overview(const struct option_spec *specs)
+void help_overview(const struct cli *c, const struct option_spec *specs)
 {
     static const char *const common[] = {"up", "put", "get", "del", "status", "down", NULL};
     static const char *const titles[CLI_GROUPS] = {
@@ -51,11 +52,11 @@ void help_overview(const struct option_spec *specs)
 
     (void)puts("usage: avocado [OPTION...] COMMAND [OPTION...] [OPERAND...]\n\nCommon commands:");
     for (const char *const *name = common; *name != NULL; name++) {
-        print_line(cli_command_named(*name));
+        print_line(cli_command_named(c, *name));
     }
     for (enum cli_group group = 0; group < CLI_GROUPS; group++) {
         (void)printf("\n%s:\n", titles[group]);
-        for (const struct cli_command *command = cli_commands; command->name != NULL; command++) {
+        for (const struct cli_command *command = c->commands; command->name != NULL; command++) {
             if (command->group == group) {
                 print_line(command);
             }
@@ -76,10 +77,10 @@ int help_command(struct cli *c, const struct option_spec *specs, int argc, char 
 
     if (!options_parse(argc, argv, specs, true, &rest, &why) || rest == argc ||
         strcmp(argv[rest], "help") == 0) {
-        help_overview(specs);
+        help_overview(c, specs);
         return CLI_OK;
     }
-    command = cli_command_named(argv[rest]);
+    command = cli_command_named(c, argv[rest]);
     if (command == NULL) {
         return help_unknown(c, argc - rest, argv + rest);
     }
@@ -115,7 +116,7 @@ static size_t distance(const char *word, const char *name)
 }
 
 /* The synonym of `typed`, else the nearest commands as "a' or 'b"; NULL if none is near. */
-static const char *suggest(const char *typed, char *to, size_t size)
+static const char *suggest(const struct cli *c, const char *typed, char *to, size_t size)
 {
     char word[WORD_MAX + 1] = "", blanked[WORD_MAX + 3];
     size_t n = strlen(typed), best = n > 4 ? 2 : 1, used = 0;
@@ -126,8 +127,8 @@ static const char *suggest(const char *typed, char *to, size_t size)
     for (size_t i = 0; i < n; i++) {
         word[i] = (char)tolower((unsigned char)typed[i]);
     }
-    if (cli_command_named(word) != NULL) {
-        return cli_command_named(word)->name;
+    if (cli_command_named(c, word) != NULL) {
+        return cli_command_named(c, word)->name;
     }
     (void)snprintf(blanked, sizeof(blanked), " %s ", word);
     for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++) {
@@ -135,7 +136,7 @@ static const char *suggest(const char *typed, char *to, size_t size)
             return synonyms[i].ours;
         }
     }
-    for (const struct cli_command *command = cli_commands; command->name != NULL; command++) {
+    for (const struct cli_command *command = c->commands; command->name != NULL; command++) {
         size_t d = distance(word, command->name);
 
         if (d < best) {
@@ -153,7 +154,7 @@ static const char *suggest(const char *typed, char *to, size_t size)
 int help_unknown(struct cli *c, int argc, char **argv)
 {
     char names[128];
-    const char *meant = suggest(argv[0], names, sizeof(names));
+    const char *meant = suggest(c, argv[0], names, sizeof(names));
 
     /* No command will parse the options behind the word. */
     for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {

@@ -7,7 +7,7 @@
 #include "admin/cli.h"
 
 /* Prints the commands by group, and the program's options `specs`. */
-void help_overview(const struct option_spec *specs);
+void help_overview(const struct cli *c, const struct option_spec *specs);
 
 /* `help [COMMAND [SUBCOMMAND]]`, with "help" in argv[0]. Returns the exit code. */
 int help_command(struct cli *c, const struct option_spec *specs, int argc, char **argv);

@@ -6,7 +6,6 @@
 #include "admin/supervisor/backup_schedule.h"
 #include "admin/supervisor/io_kind.h"
 #include "admin/supervisor/local/up_gateway.h"
-#include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/supervisor_call.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -323,45 +322,19 @@ static int serve(struct supervisor *s, const struct cli *c, bool is_split)
     return CLI_OK;
 }
 
-int cmd_supervise(struct cli *c, int argc, char **argv)
+int supervisor_run(struct supervisor *s, const struct cli *c, const char *dir, const char *io)
 {
-    struct supervisor *s = calloc(1, sizeof(*s));
-    const char *dir = cli_default_dir, *restart = "yes", *io = "udp";
     struct explain why = {{0}};
-    int rest, code = CLI_UNAVAILABLE;
     enum err err;
+    int code;
 
-    if (s == NULL) {
-        return cli_fail_status(c, AVO_NO_MEMORY, NULL);
-    }
     s->folder.fd = s->socket = -1;
-    const struct option_spec specs[] = {
-        TEXT_OPTION("dir", "D", &dir, "folder of the cluster (default ./avocado-data)"),
-        TEXT_OPTION("restart", "yes|no", &restart, "start members again that end (default yes)"),
-        FLAG_OPTION("found", &s->founds, "the folder is new: the CAS founds the cluster"),
-        TEXT_OPTION("io", "KIND", &io, "of members: udp, shm, ring, ring+shm or dpdk"),
-        TEXT_OPTION("poll", "KIND", &s->wishes.poll, "for avocadod"),
-        TEXT_OPTION("cpus", "LIST", &s->wishes.cpus, "for avocadod"),
-        TEXT_OPTION("homes", "LIST", &s->wishes.homes, "for avocadod"),
-        TEXT_OPTION("arena-dir", "DIR", &s->wishes.arena_dir, "for avocadod"),
-        TEXT_OPTION("memory", "KIND", &s->wishes.memory, "for avocadod"),
-        {0},
-    };
-    if (!cli_parse(c, &(struct cli_line){"supervise", specs, 0, 0}, argc, argv, &rest, &code)) {
-        free(s);
-        return code;
-    }
-    if (machine_is_folder(dir)) {
-        code = machine_command(c, dir, machine_supervise, NULL);
-    } else {
-        s->restarts = strcmp(restart, "no") != 0;
-        s->is_new = s->founds;
-        s->wishes.is_shm = io_has_shm(io);
-        s->wishes.is_dpdk = strcmp(io, "dpdk") == 0;
-        err = open_all(s, dir, &why);
-        code = err == OK ? serve(s, c, io_is_split(io))
-                         : cli_fail(c, CLI_UNAVAILABLE, err_name(err), "%s", why.text);
-    }
+    s->is_new = s->founds;
+    s->wishes.is_shm = io_has_shm(io);
+    s->wishes.is_dpdk = strcmp(io, "dpdk") == 0;
+    err = open_all(s, dir, &why);
+    code = err == OK ? serve(s, c, io_is_split(io))
+                     : cli_fail(c, CLI_UNAVAILABLE, err_name(err), "%s", why.text);
     while (s->n > 0) {
         forget(s, &s->members[0]);
     }
@@ -369,6 +342,5 @@ int cmd_supervise(struct cli *c, int argc, char **argv)
     supervisor_cas_close(s);
     identity_free(s->owner);
     cluster_dir_close(&s->folder);
-    free(s);
     return code;
 }

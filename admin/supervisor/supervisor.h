@@ -17,6 +17,7 @@
  */
 
 #include "admin/cas_link.h"
+#include "admin/cli.h"
 #include "admin/cluster_dir.h"
 #include "admin/node_link.h"
 #include "admin/supervisor/node_words.h"
@@ -73,6 +74,10 @@ struct supervisor {
     struct supervised members[SUPERVISED_MAX];
     uint64_t now_ms;
 };
+
+/* Supervises the folder until it is told to stop, and returns the exit code. `s` is zero but for
+ * `wishes`, `founds` and `restarts`. */
+int supervisor_run(struct supervisor *s, const struct cli *c, const char *dir, const char *io);
 
 /* Opens, feeds and closes the connection with a member. `ready`: poll said so. */
 void supervisor_link_step(struct supervisor *s, struct supervised *m, bool ready, bool urgent);

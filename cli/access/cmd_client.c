@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado client: who may use the cluster, and for what. This file reads the command line. */
 #include "cli/access/client.h"
+#include "cli/commands.h"
 #include "trusted/control/identity.h"
 
 #include <stdio.h>

@@ -2,6 +2,7 @@
 /* avocado rotate: replaces the cluster's long-lived keys while it serves. */
 #include "cli/access/rotate.h"
 
+#include "cli/commands.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"

@@ -3,8 +3,8 @@
  * docs/reference/man/avocado-attest.1 */
 #include "cli/attest/cmd_attest.h"
 
-#include "admin/cli.h"
 #include "cli/attest/attest_explain.h"
+#include "cli/commands.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado measure FILE...: what a policy must name, so that nobody has to copy it from a running
  * machine that he has no reason to trust yet. */
-#include "admin/cli.h"
 #include "cli/attest/measure_guest.h"
 #include "cli/attest/measure_image.h"
 #include "cli/attest/sigstruct.h"
+#include "cli/commands.h"
 #include "cli/image/gpt.h"
 #include "common/hex.h"
 #include "os/slurp.h"

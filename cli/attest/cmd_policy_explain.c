@@ -2,6 +2,7 @@
 /* avocado policy explain: which rules of a policy a piece of evidence meets and misses, offline. */
 #include "admin/utf.h"
 #include "cli/attest/cmd_attest.h"
+#include "cli/commands.h"
 #include "os/slurp.h"
 #include "trusted/cas/policy/cas_policy.h"
 #include "trusted/config/yaml_scan.h"

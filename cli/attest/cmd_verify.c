@@ -7,6 +7,7 @@
 #include "admin/verify_files.h"
 #include "cli/attest/cas_trust.h"
 #include "cli/attest/cmd_attest.h"
+#include "cli/commands.h"
 #include "os/json_field.h"
 #include "trusted/https/cas_call.h"
 

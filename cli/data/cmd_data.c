@@ -4,6 +4,7 @@
 #include "cli/data/terms.h"
 #include "os/slurp.h"
 
+#include "cli/commands.h"
 #include "common/limits.h"
 
 #include <errno.h>
@@ -113,7 +114,7 @@ int cmd_put(struct cli *c, int argc, char **argv)
     }
     if ((argc - rest == 2) == (file != NULL)) {
         return cli_fail(c, CLI_USAGE, "USAGE", "usage: avocado put %s",
-                        cli_command_named("put")->synopsis);
+                        cli_command_named(c, "put")->synopsis);
     }
     if (!terms_apply(c, &terms, &request, &code) ||
         !text_key(c, argv[rest], key_hex, &key, &code)) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado del: a key, several keys, or all that begin alike. */
+#include "cli/commands.h"
 #include "cli/data/terms.h"
 #include "os/clock.h"
 
@@ -206,7 +207,7 @@ int cmd_del(struct cli *c, int argc, char **argv)
     }
     if ((rest == argc) != (prefix != NULL)) {
         return cli_fail(c, CLI_USAGE, "USAGE", "usage: avocado del %s",
-                        cli_command_named("del")->synopsis);
+                        cli_command_named(c, "del")->synopsis);
     }
     if (argc - rest != 1 && (terms.if_present || terms.if_version != NULL)) {
         return cli_fail(c, CLI_USAGE, "USAGE", "a condition is for one key; nothing was deleted");

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado expire, stat: the time to live and the version of a key. */
+#include "cli/commands.h"
 #include "cli/data/records.h"
 #include "cli/data/terms.h"
 

@@ -3,7 +3,7 @@
  * avocado import, avocado check: every record of a file written, or read and compared. All of the
  * file is judged before anything is done with it.
  */
-#include "admin/cli.h"
+#include "cli/commands.h"
 #include "cli/data/transfer.h"
 #include "cli/redis/redis.h"
 

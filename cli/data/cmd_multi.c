@@ -2,6 +2,7 @@
 /* avocado mget, mput, and del of several keys: in one round. */
 #include "cli/data/cmd_data.h"
 
+#include "cli/commands.h"
 #include "client/embed.h"
 #include "common/limits.h"
 
@@ -150,7 +151,7 @@ static int multi(struct cli *c, int argc, char **argv, bool is_get)
     }
     if (!is_get && (argc - rest) % 2 != 0) {
         return cli_fail(c, CLI_USAGE, "USAGE", "usage: avocado mput %s",
-                        cli_command_named(name)->synopsis);
+                        cli_command_named(c, name)->synopsis);
     }
     words.n = (size_t)(argc - rest) / each;
     if (read_words(c, argv + rest, each, key_hex, &words, &code)) {

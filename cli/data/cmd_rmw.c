@@ -2,6 +2,7 @@
 /* avocado cas, putnx, incr, append, getset, delif: one read-modify-write each. */
 #include "cli/data/terms.h"
 
+#include "cli/commands.h"
 #include "common/decimal.h"
 
 #include <string.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado scan, avocado export: the keys of a range. */
 #include "admin/backup/range_scan.h"
-#include "admin/cli.h"
+#include "cli/commands.h"
 #include "cli/data/records.h"
 #include "cli/redis/redis.h"
 

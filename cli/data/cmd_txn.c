@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado txn: runs the commands of a file as one transaction, and prints what it read. */
 #include "admin/backup/snapshot.h"
-#include "admin/cli.h"
+#include "cli/commands.h"
 #include "cli/data/txn_script.h"
 
 #include <inttypes.h>

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado watch: prints the changes of a key or a prefix as they happen. */
+#include "cli/commands.h"
 #include "cli/data/terms.h"
 #include "common/hex.h"
 #include "common/limits.h"

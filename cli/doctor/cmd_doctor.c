@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado doctor: what this machine offers, and what is missing for what. */
-#include "admin/cli.h"
+#include "cli/commands.h"
 #include "cli/doctor/doctor.h"
 #include "cli/status/status_udp.h"
 #include "os/json_field.h"

@@ -3,6 +3,7 @@
 #include "cli/guests/guests.h"
 
 #include "admin/supervisor/machine/recover.h"
+#include "cli/commands.h"
 #include "common/hex.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"

@@ -2,10 +2,11 @@
 /* avocado guests init: the owner's keys and the first policy. It asks nobody. */
 #include "cli/guests/guests.h"
 
-#include "admin/quorum.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/utf.h"
+#include "cli/cmd_quorum.h"
+#include "cli/commands.h"
 #include "cli/image/boot.h"
 #include "common/hex.h"
 #include "os/slurp.h"

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado console: the live state of a cluster as a page on loopback. It changes nothing. */
 #include "admin/cas_link.h"
+#include "cli/commands.h"
 #include "cli/status/console/files.h"
 #include "cli/status/watch.h"
 #include "common/hex.h"

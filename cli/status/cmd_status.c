@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado status: one survey of the cluster, and its view. */
+#include "cli/commands.h"
 #include "cli/status/source.h"
 #include "cli/status/status_connections.h"
 #include "cli/status/status_print.h"

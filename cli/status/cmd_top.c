@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado top: the live state of a cluster in a terminal. */
+#include "cli/commands.h"
 #include "cli/status/screen.h"
 #include "cli/status/status_print.h"
 #include "cli/status/watch.h"

@@ -38,8 +38,6 @@ bool view_is_refused(const struct survey *s, const char **ret_why);
 json_t *view_alarms(const struct view *v);
 json_t *view_facts(const struct view *v);
 json_t *view_not_shown(const struct view *v);
-/* How many members of the CAS answer, by its health. False for a CAS that is alone. */
-bool view_cas_voters(const json_t *health, struct explain *ret);
 const char *view_process_name(enum node_state process);
 /* "node 2", "nodes 1, 3", or "" for an empty list. */
 const char *view_name_nodes(const json_t *nodes, struct explain *room);

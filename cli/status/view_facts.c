@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The parts of a cluster beside its nodes, a line each; and what could not be learned. */
+#include "admin/quorum.h"
 #include "cli/status/view.h"
 
 #include "admin/certificates.h"
@@ -40,24 +41,12 @@ static const char *age_text(long long s, char to[static 32])
     return to;
 }
 
-bool view_cas_voters(const json_t *health, struct explain *ret)
-{
-    long long voters = field_number(health, "cas_voters"),
-              live = field_number(health, "cas_voters_live");
-
-    explain(ret, "%lld of %lld voting members answer%s", live, voters,
-            2 * (live - 1) > voters ? ""
-            : live < voters         ? "; it stops if another fails, see 'avocado quorum'"
-                                    : "; it takes three to bear a loss, see 'avocado join --cas'");
-    return json_array_size(json_object_get(health, "cas_members")) > 1;
-}
-
 static void add_services(json_t *list, const struct survey *s)
 {
     const json_t *health = s->health;
     struct explain voters;
 
-    if (view_cas_voters(health, &voters)) {
+    if (quorum_voters(health, &voters)) {
         add(list, "CAS", number(health, "cas_voters_live") == number(health, "cas_voters"), "%s",
             voters.text);
     } else if (health != NULL) {

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/cli.h"
 #include "admin/supervisor/node_process.h"
 
 #include <fcntl.h>
@@ -10,8 +9,6 @@
 #include <unistd.h>
 
 #include <cmocka.h>
-
-const struct cli_command cli_commands[] = {{0}};
 
 /* `avocado down` stops the supervisor and then the processes that have a record, so the record of
  * a node must be there when the supervisor can next be stopped. */

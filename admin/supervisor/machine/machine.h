@@ -184,6 +184,9 @@ RESULT machine_start_replica(const struct machine *m, struct service *replica, s
 /* The duty that tells the service manager when the machine is ready, and until then why not. */
 RESULT machine_notify(struct supervision *v, void *machine, struct explain *why);
 
+/* A rolling restart goes on when this says yes. So a node without a vote is ready only while the
+ * cluster is whole without it, and no node is ready without the CAS, which the next one needs. */
+bool machine_is_ready(const struct machine *m, struct explain *why);
 /* For machine_command. */
 int machine_supervise(struct machine *m, const void *unused);
 int machine_down(struct machine *m, const void *at_once); /* bool */

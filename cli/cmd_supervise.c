@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado supervise: keeps the processes of a folder running. */
+#include "admin/supervisor/machine/machine.h"
+#include "admin/supervisor/supervisor.h"
+#include "cli/commands.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+int cmd_supervise(struct cli *c, int argc, char **argv)
+{
+    struct supervisor *s = calloc(1, sizeof(*s));
+    const char *dir = cli_default_dir, *restart = "yes", *io = "udp";
+    int rest, code = CLI_UNAVAILABLE;
+
+    if (s == NULL) {
+        return cli_fail_status(c, AVO_NO_MEMORY, NULL);
+    }
+    const struct option_spec specs[] = {
+        TEXT_OPTION("dir", "D", &dir, "folder of the cluster (default ./avocado-data)"),
+        TEXT_OPTION("restart", "yes|no", &restart, "start members again that end (default yes)"),
+        FLAG_OPTION("found", &s->founds, "the folder is new: the CAS founds the cluster"),
+        TEXT_OPTION("io", "KIND", &io, "of members: udp, shm, ring, ring+shm or dpdk"),
+        TEXT_OPTION("poll", "KIND", &s->wishes.poll, "for avocadod"),
+        TEXT_OPTION("cpus", "LIST", &s->wishes.cpus, "for avocadod"),
+        TEXT_OPTION("homes", "LIST", &s->wishes.homes, "for avocadod"),
+        TEXT_OPTION("arena-dir", "DIR", &s->wishes.arena_dir, "for avocadod"),
+        TEXT_OPTION("memory", "KIND", &s->wishes.memory, "for avocadod"),
+        {0},
+    };
+    if (!cli_parse(c, &(struct cli_line){"supervise", specs, 0, 0}, argc, argv, &rest, &code)) {
+        free(s);
+        return code;
+    }
+    s->restarts = strcmp(restart, "no") != 0;
+    code = machine_is_folder(dir) ? machine_command(c, dir, machine_supervise, NULL)
+                                  : supervisor_run(s, c, dir, io);
+    free(s);
+    return code;
+}

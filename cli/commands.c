@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/commands.h"
+
+#include <stdio.h>
+#include <string.h>
+
+const struct cli_command *cli_command_named(const struct cli *c, const char *name)
+{
+    for (const struct cli_command *command = c->commands; command->name != NULL; command++) {
+        if (strcmp(command->name, name) == 0) {
+            return command;
+        }
+    }
+    return NULL;
+}
+
+int cli_common_options(struct cli *c, struct option_spec to[static CLI_COMMON_OPTIONS])
+{
+    const struct option_spec specs[CLI_COMMON_OPTIONS] = {
+        TEXT_OPTION("cluster", "FILE", &c->cluster,
+                    "client.yaml (else $AVOCADO_CLUSTER, or that in ./avocado-data or .)"),
+        {"timeout", "TIME", "give up after so many seconds, or e.g. 500ms", OPTION_MS,
+         &c->timeout_ms, 1, 600000, NULL},
+        FLAG_OPTION("json", &c->json, "print one JSON object"),
+        FLAG_OPTION("help", &c->help, "show this"),
+    };
+
+    memcpy(to, specs, sizeof(specs));
+    return CLI_COMMON_OPTIONS;
+}
+
+/* Every command takes every common option; its help is silent about those that do nothing there. */
+static bool matters(const char *command, const char *option)
+{
+    static const char of_folders[] = " ready up init join login down verify supervise ";
+    static const char offline[] = " attest measure doctor ";
+    char word[32];
+
+    (void)snprintf(word, sizeof(word), " %s ", command);
+    if (strcmp(option, "cluster") == 0) {
+        return strstr(of_folders, word) == NULL && strstr(offline, word) == NULL;
+    }
+    return strcmp(option, "timeout") != 0 ||
+           (strstr(offline, word) == NULL && strstr(" top console ready ", word) == NULL);
+}
+
+static void print_help(const struct cli_command *c, const struct option_spec *specs)
+{
+    struct option_spec shown[OPTIONS_MAX + 1] = {0};
+    int n = 0;
+
+    for (const struct option_spec *s = specs; s->name != NULL; s++) {
+        if (matters(c->name, s->name)) {
+            shown[n++] = *s;
+        }
+    }
+    n = printf("usage: avocado %s ", c->name);
+    print_wrapped(n, c->synopsis);
+    (void)putchar('\n');
+    print_wrapped(0, c->summary);
+    (void)putchar('\n');
+    options_print(shown);
+}
+
+bool cli_parse(struct cli *c, const struct cli_line *line, int argc, char **argv, int *ret_rest,
+               int *ret_exit)
+{
+    const struct cli_command *command = cli_command_named(c, line->command);
+    struct option_spec specs[OPTIONS_MAX + 1] = {0};
+    struct option_error why;
+    int n = 0, rest;
+
+    for (const struct option_spec *s = line->specs; s != NULL && s->name != NULL; s++) {
+        specs[n++] = *s;
+    }
+    (void)cli_common_options(c, specs + n);
+    if (!options_parse(argc, argv, specs, false, &rest, &why)) {
+        *ret_exit =
+            cli_fail(c, CLI_USAGE, "USAGE", "%s; see avocado %s --help", why.text, line->command);
+        return false;
+    }
+    if (c->help) {
+        print_help(command, specs);
+        *ret_exit = CLI_OK;
+        return false;
+    }
+    if (argc - rest < line->operands_min || argc - rest > line->operands_max) {
+        *ret_exit = cli_fail(c, CLI_USAGE, "USAGE", "usage: avocado %s %s", command->name,
+                             command->synopsis);
+        return false;
+    }
+    *ret_rest = rest;
+    return true;
+}
