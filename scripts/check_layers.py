@@ -7,6 +7,7 @@ usage: check_layers.py ROOT
 
 import collections
 import fnmatch
+import functools
 import graphlib
 import re
 import sys
@@ -53,6 +54,17 @@ class Layers:
         except graphlib.CycleError as e:
             return " -> ".join(e.args[1])
         return None
+
+    @functools.cache
+    def below(self, room):
+        """The room itself, and all that it may include directly or through others."""
+        found, todo = {room}, [room]
+        while todo:
+            above = todo.pop()
+            more = {target for target in self.rooms if self.may(above, target)} - found
+            found |= more
+            todo += [] if "*" in self.rooms[above] else more
+        return found
 
     def may(self, room, target):
         allowed = self.rooms[room]

@@ -28,6 +28,9 @@ if not sanitized
     test('symbols', python, suite: 'tidy', args: [files('check_symbols.py'),
         meson.project_source_root(), meson.project_build_root()] + pure_archives,
         depends: [avocado, avocado_bench, avocado_cas, avocado_hostd, avocado_las, avocadod])
+    test('calls', python, suite: 'tidy', timeout: 120, args: [files('check_calls.py'),
+        meson.project_source_root(), meson.project_build_root(), programs.keys()],
+        depends: executables)
     test('trust', python, suite: 'trust', timeout: 120, args: [files('check_trust.py'),
         meson.project_source_root(), meson.project_build_root()],
         depends: [avocado, avocado_bench, avocado_cas, avocado_gateway, avocado_hostd, avocado_las,

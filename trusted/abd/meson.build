@@ -54,6 +54,7 @@ abd_sources = files(
     'once/abd_request.c',
     'dispatch/abd.c',
     'dispatch/abd_answer.c',
+    'dispatch/abd_background.c',
     'dispatch/abd_batch_events.c',
     'dispatch/abd_coordinator.c',
     'dispatch/abd_disk.c',

@@ -4,10 +4,11 @@
 
 /* The top of the machine, which knows all parts and hands each event to one of them. */
 
+#include "trusted/abd/eviction/abd_evict.h"
 #include "trusted/abd/expiry/abd_expiry.h"
+#include "trusted/abd/expiry/abd_reaper.h"
 #include "trusted/abd/gc/abd_gc.h"
 #include "trusted/abd/once/abd_once.h"
-#include "trusted/abd/reclaim/abd_reclaim.h"
 
 /* ---- abd_answer.c: what peers ask ---- */
 
@@ -32,5 +33,12 @@ void abd_batch_on_call_ended(struct abd *a, const struct abd_in *in, struct abd_
 bool abd_batch_serve(struct abd *a, struct abd_out *out);
 /* After a peer or the members changed, for the batch at a place. */
 void abd_batch_sweep(struct abd *a, uint32_t place, struct abd_out *out);
+
+/* ---- abd_background.c ---- */
+
+void abd_reclaim_init(struct abd *a);
+void abd_reclaim_fini(struct abd *a);
+/* Its time is a->expiry.at_ns. It begins one batch at most. */
+void abd_reclaim_step(struct abd *a, struct abd_out *out);
 
 #endif

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* EVI-5: chooses victims while memory is short, and has them deleted in batches. */
-#include "trusted/abd/reclaim/abd_reclaim.h"
+#include "trusted/abd/eviction/abd_evict.h"
 
 enum {
     VICTIM_SHARE = 8,  /* Victims come from this part of the keys with the lowest ranks. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* EXP-7: takes expired keys from the wheel and from a walk, and has them deleted in batches. */
-#include "trusted/abd/reclaim/abd_reclaim.h"
+#include "trusted/abd/expiry/abd_reaper.h"
 
 enum {
     STEP_KEYS = 256,        /* that the walk looks at in one step, */

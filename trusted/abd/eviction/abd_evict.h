@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef EVICTION_ABD_EVICT_H
+#define EVICTION_ABD_EVICT_H
+
+/* Background deletion of keys while memory is short (EVI-5). */
+
+#include "trusted/abd/reclaim/abd_reclaim.h"
+
+void abd_evict_step(struct abd *a, struct abd_out *out);
+void abd_evict_ended(struct abd *a, const struct abd_batch *b);
+
+#endif
