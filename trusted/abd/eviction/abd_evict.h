@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef EVICTION_ABD_EVICT_H
-#define EVICTION_ABD_EVICT_H
+#ifndef TRUSTED_ABD_EVICTION_ABD_EVICT_H
+#define TRUSTED_ABD_EVICTION_ABD_EVICT_H
 
 /* Background deletion of keys while memory is short (EVI-5). */
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef EXPIRY_ABD_REAPER_H
-#define EXPIRY_ABD_REAPER_H
+#ifndef TRUSTED_ABD_EXPIRY_ABD_REAPER_H
+#define TRUSTED_ABD_EXPIRY_ABD_REAPER_H
 
 /* Background deletion of expired keys (EXP-7). */
 
