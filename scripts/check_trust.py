@@ -4,9 +4,9 @@
 
 usage: check_trust.py ROOT BUILD [--write | --lines | --size]
 
-  --write   first writes the tables of docs/security/threat-model.md anew from trust.toml
+  --write   first writes the tables of docs/security/threat-model.md anew, from trust.toml and the build
   --lines   instead prints the lines of the source files that each program links
-  --size    instead prints the threat model's table of a replica's size under Gramine
+  --size    instead prints the threat model's table of a replica's machine code under Gramine
 """
 
 import fnmatch
@@ -18,7 +18,7 @@ import subprocess
 import sys
 import tomllib
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import tree
@@ -26,6 +26,9 @@ import tree
 THREAT_MODEL = "docs/security/threat-model.md"
 ARCHITECTURE = "docs/internals/architecture.md"
 TABLES = re.compile(r"(?<=<!-- scripts/check_trust.py --write -->\n).*?(?=<!-- end -->)", re.S)
+LINES = re.compile(r"(?<=<!-- scripts/check_trust.py --write: lines -->\n).*?(?=<!-- end -->)", re.S)
+COUNTED = ["avocadod", "avocadod-enclave", "avocado-cas", "avocado-gateway"]
+LINES_TOLERANCE = 0.05  # so that not every edit has to change the page
 KINDS = {"libraries": "direct", "indirect": "indirect", "dlopen": "dlopen", "optional": "static"}
 GRAMINE_BYTES = 990_000  # of machine code in libsysdb.so and the SGX libpal.so of release 1.9
 
@@ -109,14 +112,24 @@ def own_lines(build: Build, program: str) -> Counter[str]:
     return lines
 
 
-def print_sizes(build: Build, programs: list[str]) -> None:
-    print(f"| | {' | '.join(f'`{name}`' for name in programs)} |\n|---|{'---:|' * len(programs)}")
-    for title, count, show in (("machine code, MB", machine_code, lambda n: f"{n / 1e6:.1f}"),
-                               ("Avocado's own lines", own_lines, lambda n: f"{round(n, -2):,}")):
-        columns = [count(build, name) for name in programs]
-        print(f"| **{title}** | {' | '.join(f'**{show(c.total())}**' for c in columns)} |")
-        for part, _ in columns[0].most_common():
-            print(f"| {part} | {' | '.join(show(c[part]) for c in columns)} |")
+def size_table(title: str, columns: dict[str, Counter[str]], show: Callable[[int], str]) -> str:
+    rows = [["", *(f"`{name}`" for name in columns)], [f"**{title}**", *(f"**{show(c.total())}**" for c in columns.values())]]
+    rows += [[part, *(show(c[part]) for c in columns.values())] for part, _ in next(iter(columns.values())).most_common()]
+    lines = [f"| {' | '.join(row)} |\n" for row in rows]
+    return lines[0] + f"|---|{'---:|' * len(columns)}\n" + "".join(lines[1:])
+
+
+def lines_table(build: Build) -> str:
+    columns = {name: own_lines(build, name) for name in COUNTED}
+    return "\n" + size_table("Avocado's own lines", columns, lambda n: f"{round(n, -2):,}") + "\n"
+
+
+def stale_lines(build: Build) -> Iterator[str]:
+    table = "".join(LINES.findall((build.root / THREAT_MODEL).read_text()))
+    stated = [int(n.replace(",", "")) for n in re.findall(r"\*\*([\d,]+)\*\*", table)]
+    for name, n in zip(COUNTED, stated + [0] * len(COUNTED)):
+        if abs((counted := own_lines(build, name).total()) - n) > LINES_TOLERANCE * n:
+            yield f"{THREAT_MODEL} gives {name} {n:,} lines, but it has {counted:,}: run this check with --write"
 
 
 def folder_of(source: str, trust: dict) -> str:
@@ -186,13 +199,15 @@ def main() -> int:
             print_lines(build, name)
         return 0
     if "--size" in sys.argv:
-        print_sizes(build, ["avocadod", "avocadod-enclave"])
+        sizes = {name: machine_code(build, name) for name in ("avocadod", "avocadod-enclave")}
+        print(size_table("machine code, MB", sizes, lambda n: f"{n / 1e6:.1f}"), end="")
         return 0
     if "--write" in sys.argv:
         page = root / THREAT_MODEL
-        page.write_text(TABLES.sub(tables(programs), page.read_text()))
+        page.write_text(LINES.sub(lines_table(build), TABLES.sub(tables(programs), page.read_text())))
     errors = [error for name in programs for error in wrongly_named(build, trust, name)]
-    return tree.finish(f"what {len(programs)} programs link", errors + list(wrongly_documented(root, programs)))
+    errors += [*wrongly_documented(root, programs), *stale_lines(build)]
+    return tree.finish(f"what {len(programs)} programs link", errors)
 
 
 if __name__ == "__main__":
