@@ -82,7 +82,8 @@ def headline(data: Data) -> str | None:
     get_ms, put_ms = (max(middle(zones[Avocado.name][f"{place}: {w}"], "p50_us") for place in Zones.places) / 1000
                       for w in ("get", "put"))
     gets, puts = (figure(middle(deep[Avocado.name][share])) for share in ("100", "0"))
-    return wrap(f"With three replicas in zones that are 1~ms apart, a get takes {get_ms:.1f}~ms and a put {put_ms:.1f}~ms. "
+    return wrap(f"With three replicas in zones that are 1~ms apart, the native client (libavocado) takes {get_ms:.1f}~ms "
+                f"for a get and {put_ms:.1f}~ms for a put. "
                 f"Without delay it does about {gets} gets or {puts} puts a second with deep queues, and under load "
                 f"{min(ratios):.1f} to {max(ratios):.1f} times as many as a Redis with TLS. The nodes have separate "
                 f"addresses, and share one machine ({data['machine'].rsplit(', Linux', 1)[0]}) with their load "

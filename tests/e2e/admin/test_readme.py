@@ -22,7 +22,6 @@ OUTPUTS = {
     "build/avocado top": "SOFTWARE, NOT PROTECTED",
     "build/avocado console": r"http://127\.0\.0\.1:\d+",
     "build/avocado help": "^Common commands",
-    "build/avocado-sim": "held",
     "./scripts/test": r"^\d+ passed, 0 failed$",
 }
 MARK = "@@ readme"
