@@ -45,6 +45,7 @@ def calls_per_operation(runs: list[dict[str, Any]]) -> float | None:
 class Enclave(Experiment):
     name, title = "enclave", "What the enclave's path to the network costs"
     text = ("Three replicas as ordinary processes, under Gramine with sockets, and under Gramine with rings to avocado-hostd. "
+            "8 clients keep 64 operations of 64 B in flight each, or 4 of 64 KiB. "
             "Calls are the host's system calls of one replica with all its threads, for one operation of the cluster. In SGX "
             "nearly each of them is an exit from the enclave; under gramine-direct it costs far less. With rings a busy worker "
             "spins, so its throughput suffers most where workers share processors.")
