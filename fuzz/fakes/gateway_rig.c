@@ -2,6 +2,9 @@
 #include "fuzz/fakes/gateway_rig.h"
 
 #include "common/check.h"
+#include "gateway/commands/commands.h"
+#include "gateway/commands/connection/login.h"
+#include "gateway/commands/server/usage.h"
 #include "gateway/engine/call.h"
 #include "trusted/wire/key_space.h"
 
@@ -37,7 +40,7 @@ struct rig *rig_new_with(size_t keys_max, size_t value_max)
     r->engine.unix_us = INT64_C(1800000000000000);
     r->engine.default_has_password = true;
     r->engine.watch_driver = rig_watch_driver;
-    engine_init(&r->engine);
+    engine_init(&r->engine, &redis_commands);
     r->user.name = "default";
     r->user.value_max = value_max;
     r->user.replicas = 3;

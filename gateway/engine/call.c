@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/batch.h"
-#include "gateway/engine/blocking/blocking.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
-#include "gateway/engine/handlers.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/transaction.h"
 
 struct call *call_new(struct session *s, const struct resp_event *event, const uint8_t *request)
 {
@@ -52,7 +51,7 @@ void call_release(struct call *c)
         transaction_free(c);
     }
     if (c->waiter != NULL) {
-        blocking_forget(c);
+        blocker_of(c)->released(c);
     }
     c->uses_n += c->keys_skipped;
     if (c->uses_n > 1) {
@@ -82,7 +81,7 @@ size_t call_evaluate(struct call *c, struct batch *b)
     c->command->run(c);
     stored_end_command(c);
     if (c->session->tracking != NULL) {
-        tracking_note_evaluation(c);
+        observer_of(c)->evaluated(c);
     }
     c->is_on_copies = false;
     return buffer_length(&c->reply.buffer);
@@ -133,7 +132,7 @@ static void go_on(struct ask *a, const struct avo_result *result)
             dates_keep(e, siphash(e->secret, call_stored_key(c, 0)), c->date_ms, a->since_ms);
         }
     }
-    notify_note_request(c, &a->request, result);
+    observer_of(c)->request_ended(c, &a->request, result);
     c->then(c, result);
 }
 

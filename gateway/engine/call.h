@@ -127,6 +127,13 @@ static inline bool call_is_step(const struct call *c)
            (c->command->flags & COMMAND_OPENS) != 0;
 }
 
+/* False in MULTI and in scripts. */
+static inline bool call_may_block(const struct call *c)
+{
+    return c->session->barrier == c && c->stage != CALL_QUEUED && !c->is_spliced &&
+           (c->command->flags & COMMAND_BLOCKING) != 0;
+}
+
 /* Only while the call runs on copies. */
 static inline struct cell *call_cell(const struct call *c, size_t i)
 {
@@ -214,28 +221,6 @@ bool call_object(struct call *c, struct cell *cell, enum avo_kind kind, bool cre
 void call_copy_value(struct call *c, struct cell *to, struct cell *from);
 /* The same in both directions. Either key may be absent. */
 void call_swap_values(struct call *c, struct cell *const pair[static 2]);
-
-/* ---- gateway/pubsub/notify.c: keyspace events ---- */
-
-/* The letters of notify-keyspace-events. */
-enum event_class {
-    EVENT_GENERIC = 'g',
-    EVENT_STRING = '$',
-    EVENT_LIST = 'l',
-    EVENT_SET = 's',
-    EVENT_HASH = 'h',
-    EVENT_ZSET = 'z',
-    EVENT_STREAM = 't',
-};
-
-void call_notify_in(struct call *c, unsigned database, enum event_class kind, const char *event,
-                    struct bytes key);
-
-static inline void call_notify(struct call *c, enum event_class kind, const char *event,
-                               struct bytes key)
-{
-    call_notify_in(c, c->database, kind, event, key);
-}
 
 /* ---- each_key.c: the same request for every key of a call ---- */
 

@@ -4,12 +4,11 @@
  * changed. One key takes a conditional write, and several a transaction of the store.
  */
 #include "gateway/engine/batch.h"
-#include "gateway/engine/blocking/blocking.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
-#include "gateway/engine/handlers.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/recent.h"
+#include "gateway/engine/transaction.h"
 #include "gateway/engine/versions.h"
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
@@ -130,12 +129,12 @@ static void answer_steps(struct batch *b)
         }
         pipeline_end(c, b->bytes_read / b->steps_n);
         if (call_may_block(c)) {
-            blocking_end_attempt(b, c);
+            blocker_of(c)->attempt_ended(b, c);
         }
         call_settle(c);
     }
     if (b->failure == AVO_OK) {
-        blocking_end_batch(b);
+        b->engine->commands->blocker->committed(b);
     }
 }
 
@@ -213,7 +212,7 @@ static void conclude(struct batch *b)
 
     stored_conclude(b);
     if (b->failure == AVO_OK) {
-        notify_note_commit(b);
+        b->engine->commands->observer.committed(b);
     }
     evaluation_conclude(b);
     if (b->has_guessed && b->failure != AVO_OK && !is_failure_of_store(b->failure)) {
@@ -320,14 +319,14 @@ void commit_evaluate(struct batch *b)
          c = TAILQ_NEXT(c, step_link)) {
         b->step = c;
         note_keys_seen(c);
-        if (c->waiter == NULL || blocking_may_evaluate(c)) {
+        if (c->waiter == NULL || blocker_of(c)->may_evaluate(c)) {
             reply_bytes += c->multi != NULL ? transaction_evaluate(c, b) : call_evaluate(c, b);
         }
         note_keys_seen(c);
         if (reply_bytes > bytes_max(b) || c->session->memory.failed || b->memory.failed) {
             b->failure = AVO_NO_MEMORY;
         }
-        blocking_invite(b, c);
+        blocker_of(c)->evaluated(b, c);
     }
     (void)evaluation_wait(b); /* for what was guessed, or prefetched and not used */
     if (b->has_guessed_wrong && b->failure == AVO_OK) {

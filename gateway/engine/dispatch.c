@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a command must pass before its handler runs. All of it follows from its row in the table. */
 #include "gateway/engine/batch.h"
-#include "gateway/engine/blocking/blocking.h"
 #include "gateway/engine/evaluate.h"
-#include "gateway/engine/handlers.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/transaction.h"
 
 static void refuse_unknown(struct call *c)
 {
@@ -162,30 +161,17 @@ bool call_may_take_effect(struct call *c)
 
 /* ---- steps, GW-5 ---- */
 
-static unsigned value_need_of(const struct call *c)
-{
-    command_handler *run = c->command->run;
-
-    if ((c->command->flags & COMMAND_NO_VALUE) != 0) {
-        return NEED_VERSION;
-    }
-    if (run == cmd_expire || run == cmd_persist) {
-        return NEED_VALUE_IN_TXN;
-    }
-    return (c->command->flags & COMMAND_READ) != 0 || (run == cmd_set && set_may_read(c))
-               ? NEED_VALUE
-               : NEED_NOTHING;
-}
-
 unsigned call_need(const struct call *c)
 {
-    const struct command *command = c->command;
-    bool reads_ttl = (command->flags & COMMAND_READS_TTL) != 0 ||
-                     (command->run == cmd_expire && c->argc > 3) ||
-                     (command->run == cmd_getex && c->argc == 3);
+    const unsigned flags = c->command->flags;
+    const struct family *family = c->row->family;
+    unsigned need = (flags & COMMAND_NO_VALUE) != 0 ? NEED_VERSION
+                    : (flags & COMMAND_READ) != 0   ? NEED_VALUE
+                                                    : NEED_NOTHING;
 
-    return value_need_of(c) | (reads_ttl ? NEED_TTL : 0U) |
-           (notify_needs_existence(c) ? NEED_VERSION : 0U);
+    need |= (flags & COMMAND_READS_TTL) != 0 ? NEED_TTL : 0U;
+    need = family->need != NULL ? family->need(c, need) : need;
+    return need | (observer_of(c)->needs_existence(c) ? NEED_VERSION : 0U);
 }
 
 bool step_init(struct call *c, size_t n)
@@ -238,12 +224,12 @@ static void submit_command(struct call *c)
         step_add_keys(c, c);
         c->is_direct =
             is_divided || (c->keys.n == 1 && (flags & COMMAND_DIRECT) != 0 &&
-                           (c->uses->need & NEED_TTL) == 0 && !notify_needs_existence(c));
+                           (c->uses->need & NEED_TTL) == 0 && !observer_of(c)->needs_existence(c));
         c->runs_apart = (flags & COMMAND_APART) != 0;
         c->runs_alone = is_divided || c->runs_apart;
         step_submit(c);
         if ((flags & COMMAND_BLOCKING) != 0) {
-            blocking_choose_keys(c);
+            blocker_of(c)->submitted(c);
         }
     }
 }
@@ -278,7 +264,7 @@ void dispatch(struct call *c)
     s->engine->counters.commands += c->stage == CALL_DIRECT;
     c->database = s->transaction.is_open ? s->transaction.database : s->database;
     if (s->tracking != NULL) {
-        tracking_note_dispatch(c);
+        observer_of(c)->dispatching(c);
     }
     if (!call_is_well_formed(c) || !fits_session(c) || !call_has_good_keys(c) ||
         !call_may_take_effect(c)) {

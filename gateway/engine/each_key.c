@@ -30,7 +30,7 @@ static void on_part(struct ask *a, const struct avo_result *result)
 
     e->succeeded += result->status == AVO_OK;
     if (!result_is_failure(result) || result->status == AVO_WRONG_KIND) {
-        notify_note_request(a->call, &a->request, result);
+        observer_of(a->call)->request_ended(a->call, &a->request, result);
     }
     if (result_is_failure(result) && result->status != AVO_WRONG_KIND) {
         e->failure = e->failure == AVO_INDETERMINATE ? e->failure : result->status;

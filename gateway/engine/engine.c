@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
-#include "gateway/engine/handlers.h"
+#include "gateway/engine/hooks.h"
 #include "gateway/engine/recent.h"
 #include "gateway/engine/versions.h"
 
-void engine_init(struct engine *e)
+void engine_init(struct engine *e, const struct command_set *commands)
 {
+    e->commands = commands;
     e->memory = (struct memory){.allocator = &e->allocator, .limit = SIZE_MAX};
     e->began_ms = e->now_ms;
     e->sha1((struct bytes){e->secret, sizeof(e->secret)}, e->run_id);
     e->prng.state = siphash(e->secret, word_of("prng"));
     e->due_ms = e->sweep_ms == 0 ? UINT64_MAX : e->now_ms;
-    command_table_init(&e->table);
+    command_table_init(&e->table, commands->families);
     STAILQ_INIT(&e->logins);
     TAILQ_INIT(&e->woken);
     TAILQ_INIT(&e->batches);
@@ -26,7 +27,7 @@ void engine_fini(struct engine *e)
     while (!LIST_EMPTY(&e->users)) {
         engine_remove_user(e, LIST_FIRST(&e->users));
     }
-    for (const struct family *const *f = families; *f != NULL; f++) {
+    for (const struct family *const *f = e->commands->families; *f != NULL; f++) {
         if ((*f)->end_engine != NULL) {
             (*f)->end_engine(e);
         }
@@ -41,6 +42,11 @@ void engine_fini(struct engine *e)
 void engine_add_user(struct engine *e, struct user *u)
 {
     u->id = ++e->users_made;
+    u->numbers = (struct user_numbers){.busy_reply_threshold = 5000,
+                                       .slowlog_log_slower_than = 10000,
+                                       .slowlog_max_len = 128,
+                                       .stream_node_max_entries = 100,
+                                       .tracking_table_max_keys = 100000};
     STAILQ_INIT(&u->asks);
     TAILQ_INIT(&u->scans);
     LIST_INSERT_HEAD(&e->users, u, link);
@@ -48,7 +54,7 @@ void engine_add_user(struct engine *e, struct user *u)
 
 void engine_remove_user(struct engine *e, struct user *u)
 {
-    for (const struct family *const *f = families; *f != NULL; f++) {
+    for (const struct family *const *f = e->commands->families; *f != NULL; f++) {
         if ((*f)->end_user != NULL) {
             (*f)->end_user(e, u);
         }
@@ -65,7 +71,7 @@ void engine_start_batches(struct engine *e)
 {
     if (e->now_ms >= e->due_ms) {
         e->due_ms = UINT64_MAX;
-        for (const struct family *const *f = families; *f != NULL; f++) {
+        for (const struct family *const *f = e->commands->families; *f != NULL; f++) {
             if ((*f)->tick != NULL) {
                 (*f)->tick(e);
             }

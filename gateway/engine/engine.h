@@ -113,11 +113,18 @@ struct cluster_usage {
     uint64_t keys_expired, keys_evicted;
 };
 
+/* The settings of CONFIG SET that take effect, for one user at one gateway. */
+struct user_numbers {
+    int64_t busy_reply_threshold, latency_monitor_threshold, slowlog_log_slower_than;
+    int64_t slowlog_max_len, stream_node_max_entries, tracking_table_max_keys;
+};
+
 struct user {
     const char *name;
     uint64_t id; /* never used for another */
     struct access access;
     struct gateway_habits habits;
+    struct user_numbers numbers;
     size_t value_max;
     uint32_t replicas;               /* of each key; 0 until the cluster has answered */
     uint64_t host_memory;            /* of a node; likewise */
@@ -161,6 +168,8 @@ struct watch_driver {
     void (*close)(struct user *u, void *handle);
 };
 
+struct command_set;
+
 struct engine {
     /* Set by the driver before engine_init; all else is zero then. */
     struct allocator allocator;
@@ -181,6 +190,7 @@ struct engine {
     uint64_t due_ms; /* UINT64_MAX: nothing waits for a time */
     struct engine_counters counters;
     struct prng prng; /* for commands that choose at random */
+    const struct command_set *commands;
     struct command_table table;
     LIST_HEAD(, user) users;
     struct logins logins;
@@ -212,7 +222,7 @@ struct engine {
     struct cursors *cursors;
 };
 
-void engine_init(struct engine *e);
+void engine_init(struct engine *e, const struct command_set *commands);
 void engine_fini(struct engine *e); /* after all sessions */
 /* Makes the queues of a user whose description is filled in. */
 void engine_add_user(struct engine *e, struct user *u);
@@ -239,11 +249,5 @@ void scan_found(struct scan *s, const struct scan_entry *entry);
  * there, with scan_finish(AVO_NOT_FOUND). */
 bool scan_may_end(struct scan *s, struct bytes position);
 void scan_finish(struct scan *s, enum avo_status status);
-/* The driver has tried to bring the user's `usage` up to date. */
-void usage_finish(struct engine *e, struct user *u);
-/* For a login that was taken from its queue. NULL: name and password do not belong together. */
-void login_finish(struct login *l, struct user *user);
-/* The same for one that has waited too long to be checked. */
-void login_give_up(struct login *l);
 
 #endif

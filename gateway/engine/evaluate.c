@@ -4,7 +4,7 @@
 #include "gateway/engine/evaluate.h"
 
 #include "gateway/engine/fiber/fiber.h"
-#include "gateway/engine/handlers.h"
+#include "gateway/engine/transaction.h"
 
 /* Paused batches may stay so for long, and must leave fibers to the others. */
 enum { FIBERS_MAX = 256, FIBERS_KEPT = 16, PAUSED_MAX = FIBERS_MAX / 2 };

@@ -2,30 +2,58 @@
 #ifndef GATEWAY_ENGINE_HOOKS_H
 #define GATEWAY_ENGINE_HOOKS_H
 
-/* Where commands tell gateway/pubsub what they have done, for keyspace events and tracking. */
+/* The engine calls the layers above it only through these tables. gateway/commands fills them. */
 
 #include "gateway/engine/call.h"
 
-/* Whether a write has to read if its key exists, for the event `new`. */
-bool notify_needs_existence(const struct call *c);
-/* A request of the call has had this result, from a copy or from the store. */
-void notify_note_request(struct call *c, const struct avo_request *q,
-                         const struct avo_result *result);
-/* A batch has committed. Its deferred effects follow. */
-void notify_note_commit(const struct batch *b);
-/* The setting notify-keyspace-events, as CONFIG needs it. */
-void notify_get_setting(const struct session *s, struct buffer *to);
-bool notify_set_setting(struct call *c, struct bytes value);
+/* Is told what commands do, for keyspace events, client tracking and statistics. */
+struct observer {
+    /* Whether a write has to read if its key exists, for the event `new`. */
+    bool (*needs_existence)(const struct call *c);
+    /* A request of the call has had this result, from a copy or from the store. */
+    void (*request_ended)(struct call *c, const struct avo_request *q,
+                          const struct avo_result *result);
+    /* These two are called only for connections that have CLIENT TRACKING on. */
+    void (*dispatching)(struct call *c);
+    void (*evaluated)(struct call *c);
+    /* The deferred effects of the batch follow. */
+    void (*committed)(const struct batch *b);
+    /* The call's reply is about to be sent. */
+    void (*replying)(const struct call *c);
+};
 
-/* A call of a connection that has `tracking` has run on copies. */
-void tracking_note_evaluation(struct call *c);
-/* The call is about to be dispatched. */
-void tracking_note_dispatch(struct call *c);
-/* The call's batch empties databases. */
-void tracking_note_flush(const struct call *c);
-/* The setting tracking-table-max-keys may have changed. */
-void tracking_configure(struct user *u);
-/* Lines of INFO. */
-void pubsub_put_info(struct buffer *to, const struct session *s);
+/* Implements commands that wait for a key (blocking/blocking.h). */
+struct blocker {
+    /* A blocking command has just become a step. */
+    void (*submitted)(struct call *c);
+    /* Before each evaluation of a step that has a waiter. False: it must not run. */
+    bool (*may_evaluate)(struct call *c);
+    /* After each evaluation of a step. */
+    void (*evaluated)(struct batch *b, struct call *c);
+    /* When a batch ends, for each step that may block. */
+    void (*attempt_ended)(struct batch *b, struct call *c);
+    /* For a batch that has committed, after its steps. */
+    void (*committed)(struct batch *b);
+    /* A session whose barrier has a waiter is advanced. */
+    void (*session_woken)(struct session *s);
+    /* A call that has a waiter is freed. */
+    void (*released)(struct call *c);
+};
+
+struct command_set {
+    const struct family *const *families; /* ends with NULL */
+    struct observer observer;
+    const struct blocker *blocker;
+};
+
+static inline const struct observer *observer_of(const struct call *c)
+{
+    return &c->session->engine->commands->observer;
+}
+
+static inline const struct blocker *blocker_of(const struct call *c)
+{
+    return c->session->engine->commands->blocker;
+}
 
 #endif

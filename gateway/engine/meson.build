@@ -14,6 +14,7 @@ gateway_sources += files(
     'each_key.c',
     'engine.c',
     'evaluate.c',
+    'help.c',
     'key_watch.c',
     'locks.c',
     'nest.c',

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/batch.h"
-#include "gateway/engine/blocking/blocking.h"
-#include "gateway/engine/handlers.h"
+#include "gateway/engine/hooks.h"
+#include "gateway/engine/transaction.h"
 
 enum {
     /* GW-8: how far a session reads ahead of the store. */
@@ -43,7 +43,7 @@ void session_init(struct session *s, struct engine *e)
 void session_reset(struct session *s)
 {
     transaction_discard(s);
-    for (const struct family *const *f = families; *f != NULL; f++) {
+    for (const struct family *const *f = s->engine->commands->families; *f != NULL; f++) {
         if ((*f)->reset_session != NULL) {
             (*f)->reset_session(s);
         }
@@ -333,7 +333,7 @@ static void retire_calls(struct session *s)
         s->calls_bytes -= c->size;
         note_reply(s, c);
         note_latency(s->engine, c);
-        stats_note(c);
+        s->engine->commands->observer.replying(c);
         if (c->is_silent) {
             buffer_clear(&c->reply.buffer);
         } else if (c->stage == CALL_QUEUED) { /* Its own reply belongs to the EXEC. */
@@ -354,7 +354,7 @@ static void retire_calls(struct session *s)
 void session_advance(struct session *s)
 {
     if (s->barrier != NULL && s->barrier->waiter != NULL) {
-        blocking_advance(s);
+        s->engine->commands->blocker->session_woken(s);
     }
     do {
         retire_calls(s);

@@ -133,6 +133,12 @@ bool session_may(const struct session *s, unsigned rights, struct bytes key);
 bool session_may_see_status(const struct session *s);
 /* GW-8: whether it is too far behind to get another message, with so much memory free. */
 bool session_is_behind(const struct session *s, size_t free_memory);
+/* In RESP2 messages cannot be told from replies, so a subscriber may send few commands. */
+static inline bool pubsub_is_exclusive(const struct session *s)
+{
+    return !s->resp3 && !LIST_EMPTY(&s->subscriptions);
+}
+
 /* Puts the queued commands into the pipeline, directly behind their EXEC, which is its barrier. */
 void session_splice(struct call *exec, struct multi *m);
 

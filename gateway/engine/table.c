@@ -2,13 +2,7 @@
 #include "gateway/engine/table.h"
 
 #include "common/check.h"
-#include "gateway/commands/families.h"
 #include "gateway/resp/word.h"
-
-#define DECLARE(name) extern const struct family name##_family;
-#define LIST(name) &name##_family,
-FAMILIES(DECLARE)
-const struct family *const families[] = {FAMILIES(LIST) NULL};
 
 const char *command_name_within(const struct command *sub, const struct command *container)
 {
@@ -58,7 +52,7 @@ static void add_row(struct command_table *t, struct table_row row)
     t->rows[i] = row;
 }
 
-void command_table_init(struct command_table *t)
+void command_table_init(struct command_table *t, const struct family *const *families)
 {
     memset(t, 0, sizeof(*t));
     for (const struct family *const *f = families; *f != NULL; f++) {
@@ -104,6 +98,17 @@ const struct table_row *command_find(const struct command_table *t, const struct
         sub = find(t, hash_word(hash_word(hash, word_of("|")), argv[1]), row->command, argv[1]);
     }
     return sub != NULL ? sub : row;
+}
+
+size_t command_subcommands_n(const struct command_table *t, const struct table_row *row)
+{
+    const struct table_row *end = t->rows + t->n;
+    size_t n = 0;
+
+    while (row + n + 1 < end && command_name_within(row[n + 1].command, row->command) != NULL) {
+        n++;
+    }
+    return n;
 }
 
 bool command_takes(const struct command *command, size_t argc)

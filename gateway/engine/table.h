@@ -3,7 +3,7 @@
 #define GATEWAY_ENGINE_TABLE_H
 
 /* Every command is one row in the table of its family. Dispatch, access checks, COMMAND, the manual
- * page and the compatibility page come from it. families.h lists the families. */
+ * page and the compatibility page come from it. commands/commands.c lists the families. */
 
 #include "trusted/access/access.h"
 
@@ -87,11 +87,15 @@ struct family {
     void (*reset_session)(struct session *s); /* at RESET, and when it ends */
     void (*end_user)(struct engine *e, struct user *u);
     void (*end_engine)(struct engine *e);
+    /* Corrects what a command has to read of its keys (enum cell_need), where that depends on
+     * more than its flags. */
+    unsigned (*need)(const struct call *c, unsigned by_flags);
 };
 
 #define FAMILY_COMMANDS(rows) .commands = (rows), .commands_n = sizeof(rows) / sizeof((rows)[0])
 
-extern const struct family *const families[]; /* ends with NULL */
+/* The handler of every subcommand HELP. */
+command_handler cmd_help;
 
 struct key_places {
     uint32_t first, step, n;
@@ -115,13 +119,16 @@ struct command_table {
     uint16_t slots[COMMAND_SLOTS]; /* by hash of the name: the row's number + 1 */
 };
 
-void command_table_init(struct command_table *t);
+/* `families` ends with NULL. */
+void command_table_init(struct command_table *t, const struct family *const *families);
 /* The subcommand if it is known, else the command, else NULL. */
 const struct table_row *command_find(const struct command_table *t, const struct bytes *argv,
                                      size_t argc);
 bool command_is_subcommand(const struct command *command);
 /* The part of a subcommand's name behind the bar, or NULL if it is not one of `container`. */
 const char *command_name_within(const struct command *sub, const struct command *container);
+/* How many rows behind that of a container are its subcommands. */
+size_t command_subcommands_n(const struct command_table *t, const struct table_row *row);
 bool command_takes(const struct command *command, size_t argc);
 /* No places if the arguments do not fit the command. Its handler then has to say why. */
 struct key_places command_keys(const struct command *command, const struct bytes *argv,

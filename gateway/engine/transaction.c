@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* MULTI, EXEC and WATCH, GW-5 and GW-33. */
+#include "gateway/engine/transaction.h"
 #include "gateway/engine/batch.h"
-#include "gateway/engine/handlers.h"
 #include "gateway/engine/key_watch.h"
 
 struct watch {
@@ -13,6 +13,8 @@ struct watch {
     struct avo_tag version;         /* or that of its tombstone */
     struct bytes key;               /* its bytes follow */
 };
+
+static command_handler cmd_watch;
 
 static void unwatch(struct session *s, struct multi *m)
 {
@@ -84,7 +86,7 @@ void transaction_queue(struct call *c)
     m->queued_n++;
     m->queued_bytes += c->request_bytes;
     m->has_keyless |= !call_is_step(c);
-    if (c->command->run == cmd_select) {
+    if (word_is(c->argv[0], "select")) {
         (void)call_database(c, c->argv[1], &t->database);
         buffer_clear(&c->reply.buffer); /* It is refused again when it runs. */
     }
@@ -165,7 +167,7 @@ static void watch_key(struct call *c, struct bytes key)
     call_send(c, 0, &w->ask);
 }
 
-void cmd_watch(struct call *c)
+static void cmd_watch(struct call *c)
 {
     struct transaction *t = &c->session->transaction;
 
@@ -181,7 +183,7 @@ void cmd_watch(struct call *c)
     }
 }
 
-void cmd_unwatch(struct call *c)
+static void cmd_unwatch(struct call *c)
 {
     unwatch(c->session, &c->session->transaction.multi);
     reply_ok(&c->reply);
@@ -198,7 +200,7 @@ void cmd_multi(struct call *c)
     reply_ok(&c->reply);
 }
 
-void cmd_discard(struct call *c)
+static void cmd_discard(struct call *c)
 {
     if (!c->session->transaction.is_open) {
         reply_error(&c->reply, "ERR DISCARD without MULTI");

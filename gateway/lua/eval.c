@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* EVAL, EVALSHA and SCRIPT. */
-#include "gateway/engine/handlers.h"
 #include "gateway/lua/run.h"
 
 /* Each interpreter compiles a script once, and keeps it in its registry. */

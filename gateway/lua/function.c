@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* FCALL and FUNCTION. */
-#include "gateway/engine/handlers.h"
 #include "gateway/lua/library.h"
 #include "gateway/rdb/input.h"
 #include "gateway/rdb/writer.h"

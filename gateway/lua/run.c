@@ -2,8 +2,6 @@
 /* The interpreters of a user, and how long a script may keep one (LUA-4, LUA-5). */
 #include "gateway/lua/run.h"
 
-#include "gateway/engine/handlers.h"
-
 enum {
     SLICE_US = 2000, /* shared by a user's slow scripts */
     SLICE_LEAST_US = 100,
@@ -127,7 +125,7 @@ static void become_slow(struct run *r)
 static void check_busy(struct run *r)
 {
     struct user *user = r->call->session->user;
-    const int64_t ms = setting_number(user, "busy-reply-threshold");
+    const int64_t ms = user->numbers.busy_reply_threshold;
 
     if (!r->is_busy && ms > 0 && r->used_us / 1000 > (uint64_t)ms) {
         r->is_busy = true;

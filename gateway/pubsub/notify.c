@@ -2,8 +2,8 @@
 /* PUB-8: keyspace events are messages of the gateway that has made the change. Their setting lies
  * in a system key, which every gateway watches. */
 #include "gateway/engine/batch.h"
-#include "gateway/engine/hooks.h"
 #include "gateway/engine/key_watch.h"
+#include "gateway/pubsub/events.h"
 #include "gateway/pubsub/state.h"
 
 enum { RETRY_MS = 500 };

@@ -367,7 +367,7 @@ static void cmd_channels(struct call *c)
 
 /* ---- the family ---- */
 
-/* It owns the state of this folder, so it comes last of its families in families.h. */
+/* It owns the state of this folder, so it comes last of its families in commands.c. */
 static void end_engine(struct engine *e)
 {
     if (e->pubsub != NULL) {

@@ -13,7 +13,7 @@
  *   tracking*.c    CLIENT TRACKING (tracking.h)
  */
 
-#include "gateway/engine/handlers.h"
+#include "gateway/engine/call.h"
 #include "gateway/pubsub/name_map.h"
 #include "gateway/pubsub/outbox.h"
 

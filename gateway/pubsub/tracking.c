@@ -3,7 +3,8 @@
 
 #include "gateway/engine/batch.h"
 #include "gateway/engine/blocking/blocking.h"
-#include "gateway/engine/hooks.h"
+#include "gateway/engine/transaction.h"
+#include "gateway/pubsub/events.h"
 
 /* A key that a connection has read, and may have cached. */
 struct tracked_key {
@@ -131,7 +132,7 @@ static void make_room(struct user_pubsub *p)
 
 void tracking_configure(struct user *u)
 {
-    const int64_t most = setting_number(u, "tracking-table-max-keys");
+    const int64_t most = u->numbers.tracking_table_max_keys;
 
     if (u->pubsub != NULL) {
         u->pubsub->tracked_max = most < 0 ? 0 : (size_t)most;

@@ -3,6 +3,7 @@
 
 #include "common/hex.h"
 #include "common/sanitizer.h"
+#include "gateway/commands/commands.h"
 #include "gateway/server/account.h"
 #include "gateway/server/connection.h"
 #include "gateway/server/listener.h"
@@ -88,7 +89,7 @@ struct gateway *gateway_new(const struct gateway_options *options)
     gateway_awake(g);
     g->engine.sweep_ms = SWEEP_MS;
     g->engine.watch_driver = driver_watches;
-    engine_init(&g->engine);
+    engine_init(&g->engine, &redis_commands);
     return g;
 }
 

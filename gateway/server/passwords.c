@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/passwords.h"
 
+#include "gateway/commands/connection/login.h"
 #include "gateway/engine/call.h"
 #include "gateway/server/acl_poll.h"
 #include "gateway/server/directory.h"

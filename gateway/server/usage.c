@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Sums up the nodes' reports for INFO, without waiting for them. */
+#include "gateway/commands/server/usage.h"
 #include "gateway/server/account.h"
 #include "os/json_field.h"
 

@@ -3,6 +3,8 @@
 
 #include "client/txn/txn.h"
 #include "common/hex.h"
+#include "gateway/commands/commands.h"
+#include "gateway/commands/server/usage.h"
 #include "gateway/driver/driver.h"
 #include "gateway/resp/word.h"
 #include "sim/gateway/sim_client.h"
@@ -213,7 +215,7 @@ struct proxy *proxy_open(struct run *r, const struct proxy_config *config)
         p->engine.secret[i] = (uint8_t)prng_u64(&p->prng);
     }
     read_clock(p, r->world.now_ns);
-    engine_init(&p->engine);
+    engine_init(&p->engine, &redis_commands);
     p->user.user.name = "default";
     p->user.user.habits = config->habits;
     driver_add_user(&p->engine, &p->user, &hooks);

@@ -5,6 +5,8 @@
  * usage: gateway_manual PAGE [--write]     checks that it is up to date, or makes it so
  */
 #include "common/check.h"
+#include "gateway/commands/commands.h"
+#include "gateway/engine/hooks.h"
 #include "gateway/engine/table.h"
 
 #include <stdio.h>
@@ -119,7 +121,7 @@ int main(int argc, char **argv)
     f = argc > 2 ? fopen(argv[1], "we") : fmemopen(wanted, sizeof(wanted), "w");
     CHECK(f != NULL);
     (void)fprintf(f, "%.*s\n", (int)(at - page), page);
-    command_table_init(&table);
+    command_table_init(&table, redis_commands.families);
     if (page[0] == '#') {
         put_list(f);
     } else {

@@ -2,7 +2,7 @@
 /* The commands of Redis Cluster. The primary has all slots, and the other gateways stand as its
  * replicas. None ever redirects, so keys of different slots can be used together. */
 #include "gateway/commands/cluster/gateways.h"
-#include "gateway/engine/handlers.h"
+#include "gateway/engine/call.h"
 
 enum { REDIS_SLOTS = 16384, CRC_POLYNOMIAL = 0x1021, BUS_PORT = 0 };
 

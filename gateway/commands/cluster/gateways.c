@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/commands/cluster/gateways.h"
 
-#include "gateway/engine/handlers.h"
+#include "gateway/engine/call.h"
 #include "gateway/pubsub/outbox.h"
 
 /* An announcement is began_unix_ms u64 | port u16 | id | host. */

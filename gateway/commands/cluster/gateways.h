@@ -51,4 +51,12 @@ bool gateways_start(struct engine *e, const struct cluster_options *options);
 void gateways_refresh(struct engine *e, struct user *u);
 void gateways_end(struct engine *e);
 
+/* Whether the gateways pose as a Redis Cluster. */
+bool cluster_is_enabled(const struct engine *e);
+
+static inline const char *cluster_mode(const struct engine *e)
+{
+    return cluster_is_enabled(e) ? "cluster" : "standalone";
+}
+
 #endif

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The commands of Redis Sentinel. Every gateway is a sentinel as well as a server. */
 #include "gateway/commands/cluster/gateways.h"
-#include "gateway/engine/handlers.h"
+#include "gateway/engine/call.h"
 
 /* NULL: it has replied. */
 static const struct engine_cluster *cluster_of(struct call *c)

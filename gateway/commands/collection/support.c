@@ -2,6 +2,7 @@
 #include "gateway/commands/collection/support.h"
 
 #include "gateway/objects/sequence_layout.h"
+#include "gateway/pubsub/events.h"
 #include "gateway/resp/number.h"
 
 /* ---- keys ---- */

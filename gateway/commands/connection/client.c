@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The subcommands of CLIENT. */
+#include "gateway/commands/connection/client.h"
 #include "gateway/engine/blocking/blocking.h"
-#include "gateway/engine/handlers.h"
 
 enum { LABEL_MAX = 256, IDS_MAX = 256 };
 
@@ -36,12 +36,12 @@ static void set_label(struct call *c, const char *what, struct buffer *label)
     }
 }
 
-void cmd_client_setname(struct call *c)
+static void cmd_client_setname(struct call *c)
 {
     set_label(c, "Client names", &c->session->name);
 }
 
-void cmd_client_setinfo(struct call *c)
+static void cmd_client_setinfo(struct call *c)
 {
     if (word_is(c->argv[2], "lib-name")) {
         set_label(c, "lib-name", &c->session->library_name);
@@ -52,7 +52,7 @@ void cmd_client_setinfo(struct call *c)
     }
 }
 
-void cmd_client_getname(struct call *c)
+static void cmd_client_getname(struct call *c)
 {
     if (buffer_length(&c->session->name) == 0) {
         reply_null(&c->reply);
@@ -61,12 +61,12 @@ void cmd_client_getname(struct call *c)
     }
 }
 
-void cmd_client_id(struct call *c)
+static void cmd_client_id(struct call *c)
 {
     reply_integer(&c->reply, (int64_t)c->session->id);
 }
 
-void cmd_client_switch(struct call *c)
+static void cmd_client_switch(struct call *c)
 {
     if (word_is(c->argv[2], "on") || word_is(c->argv[2], "off")) {
         reply_ok(&c->reply);
@@ -122,7 +122,7 @@ static void describe(struct buffer *to, const struct session *s)
     buffer_append(to, word_of("\n"));
 }
 
-void cmd_client_info(struct call *c)
+static void cmd_client_info(struct call *c)
 {
     struct buffer text = {.memory = &c->session->memory};
 
@@ -184,7 +184,7 @@ static bool filter_is_good(struct call *c)
     return true;
 }
 
-void cmd_client_list(struct call *c)
+static void cmd_client_list(struct call *c)
 {
     struct buffer text = {.memory = &c->session->memory};
     bool sees_all = session_may_see_status(c->session);
@@ -260,7 +260,7 @@ static bool is_victim(const struct victims *v, const struct session *me, const s
            (v->type.p == NULL || word_is(v->type, is_listener(s) ? "pubsub" : "normal"));
 }
 
-void cmd_client_kill(struct call *c)
+static void cmd_client_kill(struct call *c)
 {
     struct victims v = {0};
     struct session *s;

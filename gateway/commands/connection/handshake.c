@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Logging in, choosing the protocol, and the other commands with which clients begin and end. */
-#include "gateway/engine/handlers.h"
+#include "gateway/commands/cluster/gateways.h"
+#include "gateway/commands/connection/client.h"
+#include "gateway/commands/connection/login.h"
+#include "gateway/engine/call.h"
 
 enum { LOGINS_FAILED_MAX = 5 }; /* GW-12 */
 
@@ -77,7 +80,7 @@ static void greet(struct call *c, const struct hello *h)
     reply_pair(r, "avocado_version", AVOCADO_VERSION);
 }
 
-void cmd_hello(struct call *c)
+static void cmd_hello(struct call *c)
 {
     struct hello h;
 
@@ -94,7 +97,7 @@ void cmd_hello(struct call *c)
     }
 }
 
-void cmd_auth(struct call *c)
+static void cmd_auth(struct call *c)
 {
     if (c->argc > 3) {
         call_fail_syntax(c);
@@ -140,7 +143,7 @@ void login_give_up(struct login *l)
     call_settle(l->call);
 }
 
-void cmd_reset(struct call *c)
+static void cmd_reset(struct call *c)
 {
     struct session *s = c->session;
 
@@ -154,13 +157,18 @@ void cmd_reset(struct call *c)
     reply_status(&c->reply, "RESET");
 }
 
-void cmd_quit(struct call *c)
+static void cmd_quit(struct call *c)
 {
     session_stop(c->session);
     reply_ok(&c->reply);
 }
 
-void cmd_ping(struct call *c)
+static void cmd_echo(struct call *c)
+{
+    reply_bulk(&c->reply, c->argv[1]);
+}
+
+static void cmd_ping(struct call *c)
 {
     if (c->argc > 2) {
         call_fail_arity(c);
@@ -175,12 +183,7 @@ void cmd_ping(struct call *c)
     }
 }
 
-void cmd_echo(struct call *c)
-{
-    reply_bulk(&c->reply, c->argv[1]);
-}
-
-void cmd_select(struct call *c)
+static void cmd_select(struct call *c)
 {
     if (call_database(c, c->argv[1],
                       c->parent != NULL ? &c->parent->nested_database : &c->session->database)) {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-22: commands that list, count, empty and exchange whole databases. */
 #include "gateway/commands/keys/cursor.h"
+#include "gateway/commands/keys/keys.h"
 #include "gateway/commands/keys/keyspace.h"
 #include "gateway/engine/evaluate.h"
-#include "gateway/engine/handlers.h"
-#include "gateway/engine/hooks.h"
+#include "gateway/pubsub/events.h"
 
 enum { DELETES_MAX = 512 }; /* under way at a time */
 

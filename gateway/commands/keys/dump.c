@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* DUMP and RESTORE, and AVOCADO.EXTEND, with which an import restores a large object in parts. */
+#include "gateway/commands/keys/keys.h"
 #include "gateway/engine/dates.h"
-#include "gateway/engine/handlers.h"
+#include "gateway/pubsub/events.h"
 #include "gateway/rdb/object_items.h"
 #include "gateway/rdb/reader.h"
 #include "gateway/rdb/writer.h"

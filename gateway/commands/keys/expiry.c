@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The EXPIRE and TTL families. The store knows durations; dates are converted here. */
+#include "gateway/commands/keys/keys.h"
 #include "gateway/engine/dates.h"
-#include "gateway/engine/handlers.h"
+#include "gateway/pubsub/events.h"
 
 enum { IF_NONE = 1, IF_SOME = 2, IF_GREATER = 4, IF_LESS = 8 };
 
@@ -101,7 +102,7 @@ static void expire_on_condition(struct call *c, unsigned wanted, int64_t ms)
     reply_integer(&c->reply, applies);
 }
 
-void cmd_expire(struct call *c)
+static void cmd_expire(struct call *c)
 {
     unsigned conditions;
     int64_t ms;
@@ -119,7 +120,7 @@ void cmd_expire(struct call *c)
     }
 }
 
-void cmd_persist(struct call *c)
+static void cmd_persist(struct call *c)
 {
     if (call_cell(c, 0)->ttl_ms == 0) {
         reply_integer(&c->reply, 0);
@@ -129,7 +130,7 @@ void cmd_persist(struct call *c)
     }
 }
 
-void cmd_ttl(struct call *c)
+static void cmd_ttl(struct call *c)
 {
     const struct cell *cell = call_cell(c, 0);
     unsigned unit = c->command->flags;
@@ -175,4 +176,12 @@ static const struct command rows[] = {
      "Returns the seconds that a key has left."},
 };
 
-const struct family expiry_family = {.group = "generic", FAMILY_COMMANDS(rows)};
+static unsigned need(const struct call *c, unsigned by_flags)
+{
+    if (c->command->run != cmd_expire && c->command->run != cmd_persist) {
+        return by_flags;
+    }
+    return NEED_VALUE_IN_TXN | (c->argc > 3 ? NEED_TTL : by_flags & NEED_TTL);
+}
+
+const struct family expiry_family = {.group = "generic", FAMILY_COMMANDS(rows), .need = need};

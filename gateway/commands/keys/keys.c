@@ -1,18 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Commands about keys as such. */
-#include "gateway/engine/handlers.h"
+#include "gateway/commands/keys/keys.h"
+#include "gateway/engine/call.h"
+#include "gateway/pubsub/events.h"
 
 void cmd_del(struct call *c)
 {
     each_key(c, AVO_DELETE, AVO_IF_PRESENT, EACH_COUNT);
 }
 
-void cmd_exists(struct call *c)
+static void cmd_exists(struct call *c)
 {
     each_key(c, AVO_GET, AVO_ALWAYS, EACH_COUNT);
 }
 
-void cmd_delifeq(struct call *c)
+static void cmd_delifeq(struct call *c)
 {
     struct avo_request *q = call_request(c, AVO_DELETE);
 
@@ -22,7 +24,7 @@ void cmd_delifeq(struct call *c)
     call_ask(c, then_boolean);
 }
 
-void cmd_delex(struct call *c)
+static void cmd_delex(struct call *c)
 {
     if (c->argc == 2) {
         cmd_del(c);
@@ -64,12 +66,12 @@ static void rename_key(struct call *c, bool replaces)
     }
 }
 
-void cmd_rename(struct call *c)
+static void cmd_rename(struct call *c)
 {
     rename_key(c, true);
 }
 
-void cmd_renamenx(struct call *c)
+static void cmd_renamenx(struct call *c)
 {
     rename_key(c, false);
 }
@@ -104,7 +106,7 @@ static struct cell *open_target(struct call *c, uint8_t database, struct bytes k
     return to;
 }
 
-void cmd_copy(struct call *c)
+static void cmd_copy(struct call *c)
 {
     struct cell *from = call_cell(c, 0), *to;
     uint8_t database;
@@ -153,7 +155,7 @@ static void then_type(struct call *c, const struct avo_result *result)
     reply_status(&c->reply, result->status == AVO_OK ? kind_name(result->kind) : "none");
 }
 
-void cmd_type(struct call *c)
+static void cmd_type(struct call *c)
 {
     call_request(c, AVO_GET)->flags = AVO_NO_VALUE;
     call_ask(c, then_type);
@@ -176,7 +178,7 @@ static void then_tag(struct call *c, const struct avo_result *result)
     buffer_clear(&text);
 }
 
-void cmd_tag(struct call *c)
+static void cmd_tag(struct call *c)
 {
     (void)call_request(c, AVO_GET);
     call_ask(c, then_tag);

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* SCAN. A page begins at the position of its cursor, which may have to be searched (GW-10). */
 #include "gateway/commands/keys/cursor.h"
+#include "gateway/commands/keys/keys.h"
 #include "gateway/commands/keys/keyspace.h"
-#include "gateway/engine/handlers.h"
+#include "gateway/engine/transaction.h"
 
 enum {
     COUNT_DEFAULT = 100,

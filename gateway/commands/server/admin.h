@@ -4,7 +4,7 @@
 
 /* What the commands for tools and operators offer to each other. */
 
-#include "gateway/engine/handlers.h"
+#include "gateway/engine/call.h"
 
 /* ---- census.c: the keys that a user may scan, counted in the background (GW-23) ---- */
 
@@ -30,6 +30,8 @@ command_handler cmd_refuse;
 
 /* ---- stats.c ---- */
 
+/* For a call whose reply is about to be sent. */
+void stats_note(const struct call *c);
 void stats_put_commands(struct buffer *to, const struct session *s);
 void stats_put_errors(struct buffer *to, const struct session *s);
 uint64_t stats_errors(const struct engine *e);

@@ -3,6 +3,7 @@
 #include "gateway/commands/keys/cursor.h"
 #include "gateway/commands/keys/keyspace.h"
 #include "gateway/commands/server/admin.h"
+#include "gateway/commands/server/usage.h"
 
 enum {
     WAIT_MS = 250, /* of an INFO, for a count that is under way */

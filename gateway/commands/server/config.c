@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* CONFIG. A setting either takes effect, or has no meaning here, or cannot be changed. */
 #include "gateway/commands/server/admin.h"
-#include "gateway/engine/hooks.h"
+#include "gateway/pubsub/events.h"
 
 enum { VALUE_MAX_LEN = 31 };
 
@@ -14,6 +14,7 @@ enum setting_kind {
 struct setting {
     const char *name, *initial;
     enum setting_kind kind;
+    size_t offset; /* of a NUMBER in struct user_numbers */
     /* For a value that is kept elsewhere. `set` returns false if it has replied. */
     void (*get)(const struct session *s, struct buffer *to);
     bool (*set)(struct call *c, struct bytes value);
@@ -49,6 +50,11 @@ static void get_value_max(const struct session *s, struct buffer *to)
         .name = (setting_name), .initial = (value), .kind = (of_kind)                              \
     }
 
+#define NUMBER_SETTING(setting_name, member)                                                       \
+    {                                                                                              \
+        .name = (setting_name), .kind = NUMBER, .offset = offsetof(struct user_numbers, member)    \
+    }
+
 static const struct setting settings[] = {
     {.name = "maxclients", .get = get_clients},
     {.name = "maxmemory", .get = get_memory},
@@ -62,12 +68,12 @@ static const struct setting settings[] = {
     SETTING("save", "", FIXED),
     SETTING("slave-read-only", "yes", FIXED),
     SETTING("timeout", "0", FIXED),
-    SETTING("busy-reply-threshold", "5000", NUMBER),
-    SETTING("latency-monitor-threshold", "0", NUMBER),
-    SETTING("slowlog-log-slower-than", "10000", NUMBER),
-    SETTING("slowlog-max-len", "128", NUMBER),
-    SETTING("stream-node-max-entries", "100", NUMBER),
-    SETTING("tracking-table-max-keys", "100000", NUMBER),
+    NUMBER_SETTING("busy-reply-threshold", busy_reply_threshold),
+    NUMBER_SETTING("latency-monitor-threshold", latency_monitor_threshold),
+    NUMBER_SETTING("slowlog-log-slower-than", slowlog_log_slower_than),
+    NUMBER_SETTING("slowlog-max-len", slowlog_max_len),
+    NUMBER_SETTING("stream-node-max-entries", stream_node_max_entries),
+    NUMBER_SETTING("tracking-table-max-keys", tracking_table_max_keys),
     SETTING("active-expire-effort", "1", IGNORED),
     SETTING("activedefrag", "no", IGNORED),
     SETTING("activerehashing", "yes", IGNORED),
@@ -131,22 +137,17 @@ static struct bytes kept_value(const struct user *u, const struct setting *setti
     return word_of(value[0] != '\0' ? value : setting->initial);
 }
 
-int64_t setting_number(const struct user *u, const char *name)
+static int64_t *number_of(struct user *u, const struct setting *setting)
 {
-    const struct setting *setting = find(word_of(name));
-    int64_t number = 0;
-
-    CHECK(setting != NULL);
-    if (!word_to_integer(kept_value(u, setting), &number)) {
-        (void)word_to_integer(word_of(setting->initial), &number);
-    }
-    return number;
+    return (int64_t *)(void *)((uint8_t *)&u->numbers + setting->offset);
 }
 
 static void get_value(const struct session *s, const struct setting *setting, struct buffer *to)
 {
     if (setting->get != NULL) {
         setting->get(s, to);
+    } else if (setting->kind == NUMBER) {
+        buffer_format(to, "%lld", (long long)*number_of(s->user, setting));
     } else {
         buffer_append(to, kept_value(s->user, setting));
     }
@@ -257,7 +258,9 @@ static void cmd_config_set(struct call *c)
         if (setting->set != NULL && !setting->set(c, c->argv[i + 1])) {
             return;
         }
-        if (setting->set == NULL && setting->kind != FIXED) {
+        if (setting->kind == NUMBER) {
+            (void)word_to_integer(c->argv[i + 1], number_of(u, setting));
+        } else if (setting->kind == IGNORED) {
             char *to = u->settings->values[setting - settings];
 
             memcpy(to, c->argv[i + 1].p, c->argv[i + 1].n);

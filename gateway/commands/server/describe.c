@@ -1,22 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* COMMAND and HELP: the table as clients want to see it. */
-#include "gateway/engine/handlers.h"
+#include "gateway/engine/call.h"
 
 static const struct command_table *table_of(const struct call *c)
 {
     return &c->session->engine->table;
-}
-
-/* The subcommands of a row follow it in the table. */
-static size_t count_subcommands(const struct call *c, const struct table_row *row)
-{
-    const struct table_row *end = table_of(c)->rows + table_of(c)->n;
-    size_t n = 0;
-
-    while (row + n + 1 < end && command_name_within(row[n + 1].command, row->command) != NULL) {
-        n++;
-    }
-    return n;
 }
 
 static const struct table_row *find_named(const struct call *c, struct bytes name)
@@ -208,14 +196,14 @@ static void reply_info(const struct call *c, struct reply *r, const struct table
     reply_names(r, categories, CATEGORIES);
     reply_set(r, 0); /* tips */
     reply_key_specs(r, command);
-    reply_array(r, count_subcommands(c, row));
+    reply_array(r, command_subcommands_n(table_of(c), row));
 }
 
 /* Ends with the head of the map of subcommands, if there are any. */
 static void reply_docs(const struct call *c, struct reply *r, const struct table_row *row)
 {
     const struct command *command = row->command;
-    const size_t n = count_subcommands(c, row);
+    const size_t n = command_subcommands_n(table_of(c), row);
 
     reply_text(r, command->name);
     reply_map(r, n > 0 ? 4 : 3);
@@ -251,7 +239,7 @@ static size_t describe(const struct call *c, struct reply *r, row_writer *write_
             c->argc > 2 ? find_named(c, c->argv[2 + i]) : &table_of(c)->rows[i];
 
         if (row != NULL && (c->argc > 2 || !command_is_subcommand(row->command))) {
-            for (size_t k = 0, last = count_subcommands(c, row); k <= last; k++) {
+            for (size_t k = 0, last = command_subcommands_n(table_of(c), row); k <= last; k++) {
                 write_row(c, r, row + k);
             }
             n++;
@@ -263,7 +251,7 @@ static size_t describe(const struct call *c, struct reply *r, row_writer *write_
     return n;
 }
 
-void cmd_command_info(struct call *c)
+static void cmd_command_info(struct call *c)
 {
     struct reply rows = {.buffer.memory = &c->session->memory, .resp3 = c->reply.resp3};
 
@@ -271,7 +259,7 @@ void cmd_command_info(struct call *c)
     buffer_move(&c->reply.buffer, &rows.buffer);
 }
 
-void cmd_command_docs(struct call *c)
+static void cmd_command_docs(struct call *c)
 {
     struct reply pairs = {.buffer.memory = &c->session->memory, .resp3 = c->reply.resp3};
 
@@ -279,7 +267,7 @@ void cmd_command_docs(struct call *c)
     buffer_move(&c->reply.buffer, &pairs.buffer);
 }
 
-void cmd_command_count(struct call *c)
+static void cmd_command_count(struct call *c)
 {
     int64_t n = 0;
 
@@ -308,7 +296,7 @@ static bool passes_filter(const struct call *c, const struct table_row *row)
     return has_category && word_is(c->argv[3], "aclcat");
 }
 
-void cmd_command_list(struct call *c)
+static void cmd_command_list(struct call *c)
 {
     struct reply names = {.buffer.memory = &c->session->memory};
     size_t n = 0;
@@ -346,7 +334,7 @@ static size_t place_of_destination(const struct command *command, const struct b
     return place;
 }
 
-void cmd_command_getkeys(struct call *c)
+static void cmd_command_getkeys(struct call *c)
 {
     const struct bytes *argv = c->argv + 2;
     const struct table_row *row = command_find(table_of(c), argv, c->argc - 2);
@@ -373,26 +361,6 @@ void cmd_command_getkeys(struct call *c)
                 reply_key_flags(&c->reply, row->command, i == 0);
             }
         }
-    }
-}
-
-void cmd_help(struct call *c)
-{
-    const struct table_row *container = command_find(table_of(c), c->argv, 1);
-    struct buffer line = {.memory = &c->session->memory};
-    char title[COMMAND_TITLE_MAX];
-    size_t n;
-
-    CHECK(container != NULL);
-    n = count_subcommands(c, container);
-    reply_array(&c->reply, n);
-    for (size_t i = 1; i <= n; i++) {
-        const struct command *sub = container[i].command;
-
-        buffer_format(&line, "%s%s%s: %s", command_title(sub, title),
-                      sub->syntax[0] == '\0' ? "" : " ", sub->syntax, sub->summary);
-        reply_bulk(&c->reply, buffer_bytes(&line));
-        buffer_clear(&line);
     }
 }
 

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What clients ask about the server. Several refuse to work unless they find these very fields. */
+#include "gateway/commands/cluster/gateways.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/engine/blocking/blocking.h"
-#include "gateway/engine/hooks.h"
 #include "gateway/lua/scripts.h"
+#include "gateway/pubsub/events.h"
 
 static void put_number(struct buffer *to, const char *name, uint64_t value)
 {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* OBJECT and MEMORY: how a key is stored. */
+#include "gateway/commands/keys/keys.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/objects/storage.h"
 

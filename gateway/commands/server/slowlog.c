@@ -31,10 +31,10 @@ void slowlog_configure(struct engine *e, struct user *u)
         memset(u->log, 0, sizeof(*u->log));
     }
     if (u->log != NULL) {
-        const int64_t most = setting_number(u, "slowlog-max-len");
+        const int64_t most = u->numbers.slowlog_max_len;
 
-        u->log->slow_us = setting_number(u, "slowlog-log-slower-than");
-        u->log->spike_ms = setting_number(u, "latency-monitor-threshold");
+        u->log->slow_us = u->numbers.slowlog_log_slower_than;
+        u->log->spike_ms = u->numbers.latency_monitor_threshold;
         u->log->entries_max = most < 0 ? 0 : most > ENTRIES_MAX ? ENTRIES_MAX : most;
     }
 }

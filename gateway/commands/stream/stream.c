@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The commands that add, list and remove the entries of a stream. */
-#include "gateway/commands/list/handlers.h"
-#include "gateway/engine/handlers.h"
+#include "gateway/commands/stream/handlers.h"
 
 enum {
     BLOCK_MAX = 10000,
@@ -196,7 +195,7 @@ static bool is_consistent(struct call *c, const struct trim *t, bool is_adding)
 
 uint64_t stream_block(const struct call *c)
 {
-    const int64_t n = setting_number(c->session->user, "stream-node-max-entries");
+    const int64_t n = c->session->user->numbers.stream_node_max_entries;
 
     return n < 1 || n > BLOCK_MAX ? BLOCK_MAX : (uint64_t)n;
 }

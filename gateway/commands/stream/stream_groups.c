@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* XGROUP, and how a consumer group counts what it has read. */
-#include "gateway/commands/list/handlers.h"
+#include "gateway/commands/stream/handlers.h"
 
 enum { UNKNOWN = -1 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The ids of a stream's entries, as arguments and in replies. */
-#include "gateway/commands/list/handlers.h"
+#include "gateway/commands/stream/handlers.h"
 
 enum { ID_TEXT_MAX = 127, DIGITS_MAX = 20 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* XINFO. */
-#include "gateway/commands/list/handlers.h"
+#include "gateway/commands/stream/handlers.h"
 
 enum { FULL_COUNT = 10 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The commands on entries that a group has delivered: acknowledging, listing and claiming. */
-#include "gateway/commands/list/handlers.h"
+#include "gateway/commands/stream/handlers.h"
 
 enum { AUTOCLAIM_COUNT = 100, AUTOCLAIM_TRIES_PER_COUNT = 10 };
 #define AUTOCLAIM_COUNT_MAX (INT64_MAX / 16)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* XREAD and XREADGROUP. */
-#include "gateway/commands/list/handlers.h"
+#include "gateway/commands/stream/handlers.h"
 #include "gateway/objects/storage.h"
 
 struct reading {

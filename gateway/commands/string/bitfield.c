@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* BITFIELD. The arguments are read twice: to judge all of them, and then to apply them. */
 #include "gateway/commands/string/parts.h"
+#include "gateway/pubsub/events.h"
 
 __extension__ typedef __int128 wide;
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Strings as arrays of bits. */
 #include "gateway/commands/string/parts.h"
+#include "gateway/pubsub/events.h"
 
 bool bits_read_offset(struct call *c, struct bytes word, unsigned width, uint64_t *ret)
 {

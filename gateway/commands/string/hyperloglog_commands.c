@@ -2,6 +2,7 @@
 /* PFADD, PFCOUNT and PFMERGE. Unlike Redis', PFCOUNT stores no count, so that it is a read. */
 #include "gateway/commands/string/hyperloglog.h"
 #include "gateway/commands/string/parts.h"
+#include "gateway/pubsub/events.h"
 
 enum { KEYS_PER_TURN = 128 };
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/commands/string/parts.h"
 
+#include "gateway/pubsub/events.h"
 #include "gateway/resp/number.h"
 
 bool string_read(struct call *c, size_t i, struct bytes *ret)

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Strings and counters. Nearly every command here is one request to the store. */
-#include "gateway/engine/handlers.h"
+#include "gateway/commands/keys/keys.h"
+#include "gateway/engine/call.h"
+#include "gateway/pubsub/events.h"
 
 static struct avo_request *write_request(struct call *c, enum avo_op op, struct bytes value)
 {
@@ -112,7 +114,8 @@ static bool read_options(struct call *c, unsigned command, struct options *ret)
            expiry_read(c, ret->argument[OPTION_TIME], limit->meaning, &ret->ttl_ms);
 }
 
-bool set_may_read(const struct call *c)
+/* Whether this SET may depend on what its key holds. */
+static bool set_may_read(const struct call *c)
 {
     const struct option *o = c->argc == 5 ? find_option(c->argv[3], FOR_SET) : NULL;
 
@@ -121,24 +124,24 @@ bool set_may_read(const struct call *c)
 
 /* ---- reads ---- */
 
-void cmd_get(struct call *c)
+static void cmd_get(struct call *c)
 {
     (void)call_request(c, AVO_GET);
     call_ask(c, then_value);
 }
 
-void cmd_mget(struct call *c)
+static void cmd_mget(struct call *c)
 {
     each_key(c, AVO_GET, AVO_ALWAYS, EACH_VALUE);
 }
 
-void cmd_strlen(struct call *c)
+static void cmd_strlen(struct call *c)
 {
     (void)call_request(c, AVO_GET);
     call_ask(c, then_length);
 }
 
-void cmd_getdel(struct call *c)
+static void cmd_getdel(struct call *c)
 {
     struct avo_request *q = call_request(c, AVO_DELETE);
 
@@ -156,7 +159,7 @@ static void then_null_if_absent(struct call *c, const struct avo_result *result)
     }
 }
 
-void cmd_getex(struct call *c)
+static void cmd_getex(struct call *c)
 {
     struct options o;
 
@@ -183,7 +186,7 @@ void cmd_getex(struct call *c)
 
 /* ---- writes ---- */
 
-void cmd_set(struct call *c)
+static void cmd_set(struct call *c)
 {
     struct avo_request *q;
     struct options o;
@@ -207,7 +210,7 @@ void cmd_set(struct call *c)
     }
 }
 
-void cmd_setex(struct call *c)
+static void cmd_setex(struct call *c)
 {
     int64_t ms;
 
@@ -217,13 +220,13 @@ void cmd_setex(struct call *c)
     }
 }
 
-void cmd_setnx(struct call *c)
+static void cmd_setnx(struct call *c)
 {
     write_request(c, AVO_PUT, c->argv[2])->when = AVO_IF_ABSENT;
     call_ask(c, then_boolean);
 }
 
-void cmd_getset(struct call *c)
+static void cmd_getset(struct call *c)
 {
     write_request(c, AVO_PUT, c->argv[2])->flags = AVO_RETURN_OLD;
     call_ask(c, then_old_value);
@@ -241,14 +244,14 @@ static bool values_fit(struct call *c)
     return true;
 }
 
-void cmd_mset(struct call *c)
+static void cmd_mset(struct call *c)
 {
     if (values_fit(c)) {
         each_key(c, AVO_PUT, AVO_ALWAYS, EACH_OK);
     }
 }
 
-void cmd_msetnx(struct call *c)
+static void cmd_msetnx(struct call *c)
 {
     bool are_absent = true;
 
@@ -265,7 +268,7 @@ void cmd_msetnx(struct call *c)
     reply_integer(&c->reply, are_absent);
 }
 
-void cmd_append(struct call *c)
+static void cmd_append(struct call *c)
 {
     (void)write_request(c, AVO_APPEND, c->argv[2]);
     call_ask(c, then_number);
@@ -279,17 +282,17 @@ static void add(struct call *c, int64_t delta)
     call_ask(c, then_number);
 }
 
-void cmd_incr(struct call *c)
+static void cmd_incr(struct call *c)
 {
     add(c, 1);
 }
 
-void cmd_decr(struct call *c)
+static void cmd_decr(struct call *c)
 {
     add(c, -1);
 }
 
-void cmd_incrby(struct call *c)
+static void cmd_incrby(struct call *c)
 {
     int64_t amount;
 
@@ -298,7 +301,7 @@ void cmd_incrby(struct call *c)
     }
 }
 
-void cmd_decrby(struct call *c)
+static void cmd_decrby(struct call *c)
 {
     int64_t amount;
 
@@ -350,4 +353,12 @@ static const struct command rows[] = {
     {"strlen", 2, KEYS_FIRST, R | ONE, cmd_strlen, "key", "Returns the length of a value."},
 };
 
-const struct family strings_family = {.group = "string", FAMILY_COMMANDS(rows)};
+static unsigned need(const struct call *c, unsigned by_flags)
+{
+    if (c->command->run == cmd_set && set_may_read(c)) {
+        return by_flags | NEED_VALUE;
+    }
+    return c->command->run == cmd_getex && c->argc == 3 ? by_flags | NEED_TTL : by_flags;
+}
+
+const struct family strings_family = {.group = "string", FAMILY_COMMANDS(rows), .need = need};

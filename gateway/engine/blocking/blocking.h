@@ -8,7 +8,7 @@
  * docs/internals/protocol/blocking.md
  */
 
-#include "gateway/engine/call.h"
+#include "gateway/engine/hooks.h"
 
 struct batch;
 struct object;
@@ -32,13 +32,6 @@ bool call_timeout_ms(struct call *c, struct bytes word, uint64_t *ret_ms);
  * of that key. NULL: the call has its reply or waits, so just return. */
 struct object *call_await(struct call *c, const struct wait *w, size_t *ret_key);
 
-/* False in MULTI and in scripts. */
-static inline bool call_may_block(const struct call *c)
-{
-    return c->session->barrier == c && c->stage != CALL_QUEUED && !c->is_spliced &&
-           (c->command->flags & COMMAND_BLOCKING) != 0;
-}
-
 /* An earlier attempt has found nothing. */
 bool call_has_waited(const struct call *c);
 /* BLK-3: false if what key i holds is first offered to an older waiter. The call has to block. */
@@ -48,22 +41,9 @@ void call_block(struct call *c, const struct wait *w);
 /* Two words for each key that last from one attempt to the next. NULL before call_block. */
 uint64_t *call_wait_memo(const struct call *c, size_t i);
 
-/* ---- for the core ---- */
+/* ---- for the engine, and for commands that report on connections ---- */
 
-/* For a blocking command that has just become a step. */
-void blocking_choose_keys(struct call *c);
-/* Before each evaluation of a step that has a waiter. False: it must not run. */
-bool blocking_may_evaluate(struct call *c);
-/* After each evaluation of a step: makes a waiter that it has left something for the next step. */
-void blocking_invite(struct batch *b, struct call *c);
-/* When a batch ends, for each step that may block. One that waits on becomes pending. */
-void blocking_end_attempt(struct batch *b, struct call *c);
-/* For a batch that has committed, after its steps. */
-void blocking_end_batch(struct batch *b);
-/* For a session whose barrier has a waiter. */
-void blocking_advance(struct session *s);
-/* For a call that has a waiter, and its reply. */
-void blocking_forget(struct call *c);
+extern const struct blocker wait_queues;
 
 /* Whether the attempt that is ending has found nothing. */
 bool call_is_blocked(const struct call *c);

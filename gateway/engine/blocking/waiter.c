@@ -347,6 +347,14 @@ static void end_engine(struct engine *e)
     e->blocking = NULL;
 }
 
+const struct blocker wait_queues = {.submitted = blocking_choose_keys,
+                                    .may_evaluate = blocking_may_evaluate,
+                                    .evaluated = blocking_invite,
+                                    .attempt_ended = blocking_end_attempt,
+                                    .committed = blocking_end_batch,
+                                    .session_woken = blocking_advance,
+                                    .released = blocking_forget};
+
 /* ---- CLIENT UNBLOCK ---- */
 
 static void cmd_client_unblock(struct call *c)

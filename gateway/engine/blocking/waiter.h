@@ -144,4 +144,21 @@ void waiter_unpark(struct waiter *w);
 /* Starts an attempt for a parked waiter that needs its first n keys. */
 void waiter_run(struct waiter *w, size_t n);
 
+/* ---- the members of wait_queues ---- */
+
+/* For a blocking command that has just become a step. */
+void blocking_choose_keys(struct call *c);
+/* Before each evaluation of a step that has a waiter. False: it must not run. */
+bool blocking_may_evaluate(struct call *c);
+/* After each evaluation of a step: makes a waiter that it has left something for the next step. */
+void blocking_invite(struct batch *b, struct call *c);
+/* When a batch ends, for each step that may block. One that waits on becomes pending. */
+void blocking_end_attempt(struct batch *b, struct call *c);
+/* For a batch that has committed, after its steps. */
+void blocking_end_batch(struct batch *b);
+/* For a session whose barrier has a waiter. */
+void blocking_advance(struct session *s);
+/* For a call that has a waiter, and its reply. */
+void blocking_forget(struct call *c);
+
 #endif

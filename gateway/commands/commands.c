@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_COMMANDS_FAMILIES_H
-#define GATEWAY_COMMANDS_FAMILIES_H
+#include "gateway/commands/commands.h"
+
+#include "gateway/commands/server/admin.h"
+#include "gateway/engine/blocking/blocking.h"
+#include "gateway/pubsub/events.h"
 
 /* Each family NAME is defined as NAME_family, beside its handlers. */
 #define FAMILIES(X)                                                                                \
@@ -46,4 +49,18 @@
     X(zset_ranges)                                                                                 \
     X(zsets)
 
-#endif
+#define DECLARE(name) extern const struct family name##_family;
+#define LIST(name) &name##_family,
+FAMILIES(DECLARE)
+static const struct family *const families[] = {FAMILIES(LIST) NULL};
+
+const struct command_set redis_commands = {
+    .families = families,
+    .observer = {.needs_existence = notify_needs_existence,
+                 .request_ended = notify_note_request,
+                 .dispatching = tracking_note_dispatch,
+                 .evaluated = tracking_note_evaluation,
+                 .committed = notify_note_commit,
+                 .replying = stats_note},
+    .blocker = &wait_queues,
+};

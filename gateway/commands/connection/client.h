@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_CONNECTION_CLIENT_H
+#define GATEWAY_COMMANDS_CONNECTION_CLIENT_H
+
+#include "gateway/engine/call.h"
+
+/* False: it has replied. */
+bool client_name_is_good(struct call *c, struct bytes name);
+
+#endif

@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_CONNECTION_LOGIN_H
+#define GATEWAY_COMMANDS_CONNECTION_LOGIN_H
+
+/* How the driver answers the logins that wait in engine.logins. */
+
+#include "gateway/engine/engine.h"
+
+/* For a login that was taken from its queue. NULL: name and password do not belong together. */
+void login_finish(struct login *l, struct user *user);
+/* The same for one that has waited too long to be checked. */
+void login_give_up(struct login *l);
+
+#endif

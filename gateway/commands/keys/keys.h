@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_KEYS_KEYS_H
+#define GATEWAY_COMMANDS_KEYS_KEYS_H
+
+/* What the commands for keys of any type offer to other commands. */
+
+#include "gateway/engine/call.h"
+
+/* ---- keys.c ---- */
+
+command_handler cmd_del;
+/* Copies value and time to live. */
+void copy_cell(struct call *c, struct cell *to, struct cell *from);
+/* As TYPE says it. */
+const char *kind_name(enum avo_kind kind);
+
+/* ---- expiry.c ---- */
+
+/* Reads the positive time of SET and its kin as milliseconds from now, which are zero for a
+ * date that has passed. `unit` has COMMAND_SECONDS and COMMAND_UNIX_TIME. False: it has replied. */
+bool expiry_read(struct call *c, struct bytes word, unsigned unit, int64_t *ret_ms);
+/* When a key with a time to live ends, in Unix milliseconds. */
+int64_t expiry_date(const struct call *c, const struct cell *cell);
+/* A date that has passed deletes the key. */
+void expiry_set_date(const struct call *c, struct cell *cell, int64_t date_ms);
+
+#endif

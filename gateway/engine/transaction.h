@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_TRANSACTION_H
+#define GATEWAY_ENGINE_TRANSACTION_H
+
+/* MULTI, EXEC and WATCH (GW-5, GW-33). */
+
+#include "gateway/engine/call.h"
+
+command_handler cmd_exec, cmd_multi;
+void transaction_queue(struct call *c);
+/* Whether the session's EXEC would be one (call_is_barrier). */
+bool transaction_is_barrier(const struct session *s);
+/* For an EXEC that is a step: as call_evaluate; after the commit; when it is freed. */
+size_t transaction_evaluate(struct call *exec, struct batch *b);
+void transaction_answer(struct call *exec);
+void transaction_free(struct call *exec);
+void transaction_discard(struct session *s);
+/* Ends what its WATCH holds of the present user. */
+void transaction_leave_user(struct session *s);
+void transaction_saw_refusal(struct call *c);
+/* The session has learned that this key exists. */
+void transaction_saw_key(struct session *s, struct bytes key);
+
+#endif
