@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clusters and loads for the measuring scripts: everything on loopback, in temporary folders."""
+"""The loads of the measuring scripts, and how they print their results."""
 
-import contextlib
 import json
 import os
 import platform
 import statistics
 import subprocess
-import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -30,20 +28,6 @@ def machine():
     model = next((line.split(":", 1)[1].strip() for line in open("/proc/cpuinfo")
                   if line.startswith("model name")), platform.machine())
     return f"{model}, {os.cpu_count()} cores, Linux {platform.release()}"
-
-
-@contextlib.contextmanager
-def cluster(build, up=()):
-    """A running cluster; its client.yaml. `up`: further words for `avocado up`."""
-    with tempfile.TemporaryDirectory() as folder:
-        data = Path(folder) / "c"
-        subprocess.run([str(build / "avocado"), "up", "--dir", str(data), *up], check=True,
-                       env=os.environ | {"AVOCADO_REDIS": "no"}, stdout=subprocess.DEVNULL)
-        try:
-            yield data / "client.yaml"
-        finally:
-            subprocess.run([str(build / "avocado"), "down", "--dir", str(data)],
-                           stdout=subprocess.DEVNULL)
 
 
 def bench(build, client_yaml, case, seconds, load):

@@ -11,9 +11,10 @@ import subprocess
 from contextlib import ExitStack
 
 from benchlib import ROOT
+from local import free_ports
 
 from .experiments import Experiment
-from .systems import System, free_ports
+from .systems import System
 
 POLICY = """version: 1
 policy: 1

@@ -86,10 +86,10 @@ class Backup(Experiment):
         c.progress.step(f"{self.title}: {records:,} records")
         with ExitStack() as stack:
             old = c.up(stack, Avocado)
-            shutil.copy(old.deployment.cas.dir / "cas/recovery.pub", old.app.dir)
+            shutil.copy(old.app.dir / "cas/recovery.pub", old.app.dir)
             share = self.load_beside(c, old, records)
             backup = self.command(old, "backup", old.folder / "file")
-            key = shutil.copy(old.deployment.cas.dir / "cas/recovery.key", old.folder)
+            key = shutil.copy(old.app.dir / "cas/recovery.key", old.folder)
         with ExitStack() as stack:
             restore = self.command(c.up(stack, Avocado), "restore", old.folder / "file", "--key", key)
         return dict(zip(self.columns, (*backup, *restore, share)))

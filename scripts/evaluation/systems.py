@@ -6,13 +6,10 @@ those) that it started. `cluster` is what --cluster of bench-peers takes. `guara
 write and a read mean there, because figures without that mislead.
 """
 
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import time
-from contextlib import suppress
 from pathlib import Path
 
 import lab
@@ -24,19 +21,6 @@ OUTSIDE = "outside"  # The zone of an application that is as far from every serv
 
 class Missing(Exception):
     """A program that the system needs is not installed."""
-
-
-def free_ports(n):
-    """So many TCP ports that nobody has at the moment. They lie below those that the kernel gives to connections,
-    or a server that calls its peers could take the port of one that has not started yet."""
-    ports = []
-    for port in random.sample(range(10000, 20000), 1000):
-        with socket.socket() as s, suppress(OSError):
-            s.bind(("127.0.0.1", port))
-            ports.append(port)
-        if len(ports) == n:
-            return ports
-    raise RuntimeError(f"found no {n} free TCP ports between 10000 and 20000")
 
 
 class System:

@@ -238,7 +238,7 @@ class ZoneLoss(Experiment):
             s = c.up(stack, Avocado, app_zone=OUTSIDE, init=("--groups", 16))
             s.deployment.avocado("mput", *(word for key in self.keys for word in (key, "v"))).check_returncode()
             for host in s.lab.servers(3):
-                s.deployment.join(host)
+                s.deployment.add(host)
             s.lab.delay(1)
             for zone in ZONES:
                 wait_for(lambda: self.is_balanced(s), "six nodes to hold their shares")

@@ -13,7 +13,7 @@ from .clients import Resp, bench, tcp_flow
 from .hosts import Box, Host, LabError, Lacks, wait_for
 from .network import ZONES, Lab, lacks
 from .quota import Quotas
-from .stores import Cluster, Redis
+from .stores import Cluster, Commands, Redis
 
-__all__ = ["ZONES", "Box", "Cluster", "Host", "Lab", "LabError", "Lacks", "Quotas", "Redis", "Resp", "bench", "lacks",
-           "tcp_flow", "wait_for"]
+__all__ = ["ZONES", "Box", "Cluster", "Commands", "Host", "Lab", "LabError", "Lacks", "Quotas", "Redis", "Resp", "bench",
+           "lacks", "tcp_flow", "wait_for"]

@@ -47,6 +47,13 @@ def wait_for(check: Callable[[], object], what: str, seconds: float = PATIENCE_S
     raise LabError(f"waited {seconds:g} s in vain for {what}{why}")
 
 
+def succeeded(done: subprocess.CompletedProcess[bytes]) -> subprocess.CompletedProcess[bytes]:
+    if done.returncode != 0:
+        said = (done.stdout[-400:] + done.stderr[-800:]).decode(errors="replace").strip()
+        raise LabError(f"{' '.join(done.args)[-300:]}: exit {done.returncode}: {said}")
+    return done
+
+
 class Box:
     """A set of namespaces. Commands run in its folder, and find the programs of the build first."""
 
@@ -87,11 +94,7 @@ class Box:
 
     def output(self, *words: object, **how: Any) -> str:
         """Of a command that must succeed."""
-        done = self.run(*words, **how)
-        if done.returncode != 0:
-            said = (done.stdout[-400:] + done.stderr[-800:]).decode(errors="replace").strip()
-            raise LabError(f"{' '.join(map(str, words))[:300]}: exit {done.returncode}: {said}")
-        return done.stdout.decode()
+        return succeeded(self.run(*words, **how)).stdout.decode()
 
     def sh(self, script: str) -> str:
         return self.output("sh", "-ec", script)
@@ -149,6 +152,7 @@ class Host(Box):
         self.lab, self.number, self.zone, self.boots, self.port = lab, number, zone, 0, ""
         self.ip, self.ip6 = f"10.77.0.{10 + number}", f"fd77::{10 + number}"
         self.data = self.dir / "avocado-data"
+        self.program: object = "avocado"  # what avocado() runs
         (self.dir / "etc").mkdir(parents=True)
         shutil.copy("/etc/ld.so.cache", self.dir / "etc")
         (self.dir / "etc/nsswitch.conf").write_text("hosts: files\n")
@@ -190,7 +194,7 @@ class Host(Box):
         (self.dir / "etc/ld.so.preload").write_text(f"{module}\n")
 
     def avocado(self, *words: object, **how: Any) -> subprocess.CompletedProcess[bytes]:
-        return self.run("avocado", *words, **how)
+        return self.run(self.program, *words, **how)
 
     def pid(self, name: str) -> str:
         """Of one of Avocado's daemons, as the machine itself numbers it."""

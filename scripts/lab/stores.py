@@ -10,34 +10,59 @@ from pathlib import Path
 from typing import Any
 
 from .clients import Resp
-from .hosts import PATIENCE_S, Host, Lacks, wait_for
+from .hosts import PATIENCE_S, Host, Lacks, succeeded, wait_for
+
+Done = subprocess.CompletedProcess[bytes]
 
 
-class Cluster:
-    """Node N runs on nodes[N - 1]. The client is on `app`, and so is the CAS unless it is given a host."""
+class Commands:
+    """The commands that set a cluster up, with further `words` of the caller. `cas` is the address of the CAS."""
 
-    def __init__(self, nodes: Sequence[Host], app: Host, cas: Host | None = None, init: Sequence[object] = (),
-                 join: Sequence[object] = (), program: object = "avocado") -> None:
+    owner: Host
+    cas: str
+    invite: str
+
+    def init(self, *words: object, folder: str = "") -> Done:
+        done = succeeded(self.owner.avocado("init", "--listen", self.cas, *(("--dir", folder) if folder else ()), *words))
+        self.invite = (self.owner.dir / (folder or self.owner.data) / "invite").read_text().strip()
+        return done
+
+    def join(self, host: Host, *words: object) -> Done:
+        """The caller checks whether it succeeded."""
+        return host.avocado("join", self.cas, "--invite", self.invite, *words)
+
+    def login(self, host: Host) -> None:
+        """Leaves client.yaml in the host's folder."""
+        succeeded(host.avocado("login", self.cas, "--invite", self.invite))
+
+
+class Cluster(Commands):
+    """Node N runs on nodes[N - 1]. The client and the CAS are on `app`."""
+
+    def __init__(self, nodes: Sequence[Host], app: Host, init: Sequence[object] = (), join: Sequence[object] = (),
+                 program: object = "avocado") -> None:
         """`init` and `join` are further words for these commands. Returns when all nodes vote."""
-        self.nodes, self.app, self.cas, self.join_words, self.program = list(nodes), app, cas or app, join, program
-        self.address, self.invite, self.yaml = f"{self.cas.ip}:7000", self.cas.dir / "cas/invite", app.dir / "client.yaml"
+        self.nodes, self.app, self.owner, self.join_words = list(nodes), app, app, join
+        self.cas, self.yaml = f"{app.ip}:7000", app.dir / "client.yaml"
+        app.program = program
         self.has_zones = "--zone " in app.output(program, "join", "--help")  # Release 0.2 has none.
-        self.cas.output(program, "init", "--listen", self.address, "--dir", "cas", "--nodes", len(nodes), *init)
+        self.init("--nodes", len(nodes), *init, folder="cas")
         with ThreadPoolExecutor(len(nodes)) as pool:
-            list(pool.map(self.join, nodes))
-        app.output(program, "login", self.address, "--invite", self.invite, "--out", self.yaml)
+            list(pool.map(self.add, nodes))
+        self.login(app)
         wait_for(self.is_whole, "all nodes to vote")
 
-    def join(self, host: Host) -> None:
+    def add(self, host: Host) -> None:
         """Adds a machine, or brings one back that has booted again."""
         if host not in self.nodes:
             self.nodes.append(host)
-        host.output(self.program, "join", self.address, "--invite", self.invite, "--node", self.nodes.index(host) + 1,
-                    *(("--zone", host.zone) if self.has_zones else ()), "--timeout", PATIENCE_S, *self.join_words)
+        host.program = self.app.program
+        succeeded(self.join(host, "--node", self.nodes.index(host) + 1, *(("--zone", host.zone) if self.has_zones else ()),
+                            "--timeout", PATIENCE_S, *self.join_words))
 
-    def avocado(self, *words: object, **how: Any) -> subprocess.CompletedProcess[bytes]:
+    def avocado(self, *words: object, **how: Any) -> Done:
         """A command of the client."""
-        return self.app.run(self.program, "--cluster", self.yaml, *words, **how)
+        return self.app.avocado("--cluster", self.yaml, *words, **how)
 
     def status(self) -> dict[str, Any]:
         status: dict[str, Any] = json.loads(self.avocado("status", "--json").stdout or "{}")

@@ -5,24 +5,19 @@ import contextlib
 import json
 import os
 import secrets
-import signal
 import socket
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import local
+
 Fault = Callable[[], None]
-HANG_S = 120
 
 
 def wait_for(what: str, check: Callable[[], object]) -> None:
-    until = time.monotonic() + HANG_S
-    while not check():
-        if time.monotonic() > until:
-            raise TimeoutError(f"waited {HANG_S} s until {what}")
-        time.sleep(0.02)
+    local.wait_for(what, check, 2 * local.HANG_S)
 
 
 class Store(contextlib.ExitStack):
@@ -67,16 +62,10 @@ class Avocado(Store):
         self.build, self.gateways_n, self.replicas_killed = build, gateways, 0
         self.gateways: dict[int, subprocess.Popen[bytes]] = {}
 
-    def avocado(self, *words: str) -> "subprocess.CompletedProcess[str]":
-        return subprocess.run([str(self.build / "avocado"), *words], cwd=self.folder, capture_output=True, text=True,
-                              env={k: v for k, v in os.environ.items() if k != "AVOCADO_CLUSTER"})
-
     def start(self) -> None:
-        self.callback(self.avocado, "down")
-        if (up := self.avocado("up", "--redis", "no")).returncode != 0:
-            raise RuntimeError(up.stderr)
+        self.cluster = self.enter_context(local.Cluster.of_build(self.build))
         hashed = subprocess.check_output([self.build / "avocado-gateway", "--hash-password"], input=self.password, text=True)
-        user = {"user": "default", "client": "avocado-data/client.yaml", "password_hash": hashed.strip()}
+        user = {"user": "default", "client": str(self.cluster.yaml), "password_hash": hashed.strip()}
         (self.folder / "users.yaml").touch(0o600)
         (self.folder / "users.yaml").write_text(json.dumps({"users": [user]}))
         self.sockets = [self.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(self.gateways_n)]
@@ -98,9 +87,8 @@ class Avocado(Store):
         self.start_gateway(i)
 
     def kill_replica(self) -> None:
-        wait_for("the cluster is whole", lambda: "\nwhole" in "\n" + self.avocado("status").stdout)
-        pid_file = self.folder / f"avocado-data/run/node-{self.replicas_killed % 3 + 1}.pid"
-        os.kill(int(pid_file.read_text().split()[0]), signal.SIGKILL)
+        wait_for("the cluster is whole", lambda: self.cluster.status()[1].get("state") == "whole")
+        self.cluster.kill(self.replicas_killed % 3 + 1)
         self.replicas_killed += 1
 
     def faults(self) -> list[Fault]:

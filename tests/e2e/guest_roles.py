@@ -15,8 +15,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, OK, Case, run
-from world import free_ports
+from cluster import BUILD, HANG_S, OK, Case, free_ports, run
 
 PROGRAMS = ("avocado-cas", "avocadod", "avocado-gateway")
 

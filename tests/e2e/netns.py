@@ -2,14 +2,10 @@
 """Replicas that are started by hand, each on a machine of the network lab (scripts/lab) behind a router."""
 
 import subprocess
-import sys
 
-from cluster import BUILD, ROOT
-from world import World, WorldCase
-
-sys.path.append(str(ROOT / "scripts"))
-
+from cluster import BUILD
 from lab import Lab, lacks
+from world import World, WorldCase
 
 
 def namespaces_work():

@@ -1,17 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Power cuts that drop what was not flushed and tear sectors, on a real file system."""
 
-import contextlib
 import ctypes
 import fcntl
 import os
-import select
 import shutil
-import signal
 import struct
 import subprocess
 import time
-from pathlib import Path
 
 from cluster import HANG_S
 
@@ -19,34 +15,6 @@ CLONE_NEWNS = 0x20000
 # From linux/ext4.h: every write fails from now on, and neither data nor the journal is flushed.
 EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH = 0x8004587D, 2
 SECTOR, SMALL_SECTOR = 4096, 512
-
-
-def processes(folder):
-    """The running processes of the cluster in this folder, its supervisor first."""
-    found = []
-    for file in sorted(folder.glob("run/*.pid"), key=lambda f: f.stem != "supervisor"):
-        with contextlib.suppress(OSError, IndexError, ValueError):
-            pid = int(file.read_text().split()[0])
-            # A file may outlive its process, whose number another one then gets.
-            if os.path.commonpath([folder, os.readlink(f"/proc/{pid}/cwd")]) == str(folder) or \
-                    os.fsencode(folder) in Path(f"/proc/{pid}/cmdline").read_bytes():
-                found.append(pid)
-    return found
-
-
-def kill_all(folder):
-    """Ends every process of a cluster at one moment, and waits until they are gone."""
-    while pids := processes(folder):
-        handles = []
-        for pid in pids:
-            with contextlib.suppress(ProcessLookupError):
-                handles.append(os.pidfd_open(pid))
-                signal.pidfd_send_signal(handles[-1], signal.SIGSTOP)
-        for handle in reversed(handles):  # The end of the supervisor would continue its stopped children.
-            with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(handle, signal.SIGKILL)
-            select.select([handle], [], [], HANG_S)
-            os.close(handle)
 
 
 def tear(flushed, cached, rng, is_noisy):

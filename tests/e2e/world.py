@@ -1,22 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """Deployments piece by piece: software root, CAS, LAS and replicas that join with nothing but the CAS's address and CA,
-in a folder of their own. cluster.py has the ones that `avocado up` starts."""
+in a folder of their own. scripts/local has the ones that `avocado` starts."""
 
 import base64
 import hashlib
 import json
-import random
-import shutil
 import signal
-import socket
 import ssl
 import subprocess
-import tempfile
 import urllib.error
 import urllib.request
-from pathlib import Path
 
-from cluster import BUILD, OK, Case, run
+from cluster import BUILD, OK, Case, Deployment, free_ports, run
 
 BY_EVIDENCE = ("--evidence", "software:sw/platform")  # in the place of the LAS's word
 
@@ -54,35 +49,12 @@ def digest(path):
     return json.loads(done.stdout)["files"][0]["sha256"]
 
 
-claims = []  # one socket for each port that this process was given; their names are machine-wide
-
-
-def free_ports(n):
-    """Ports of both kinds that stay free while their node is down: the kernel gives outgoing connections
-    higher ones, `avocado up` chooses from 20000 on, and other tests see the claim."""
-    found = []
-    while len(found) < n:
-        port = random.randrange(10000, 20000)
-        claim = socket.socket(socket.AF_UNIX)
-        with socket.socket() as tcp, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
-            try:
-                claim.bind(f"\0avocado-test-port-{port}")
-                tcp.bind(("127.0.0.1", port))
-                udp.bind(("127.0.0.1", port))
-            except OSError:
-                claim.close()
-                continue
-        claims.append(claim)
-        found.append(port)
-    return found
-
-
-class World:
+class World(Deployment):
     """A deployment in a folder of its own: software root, CAS, LAS, replicas."""
 
     def __init__(self, lifetime="24h"):
-        self.lifetime = lifetime
-        self.dir = Path(tempfile.mkdtemp(prefix="avocado-cas-"))
+        super().__init__()
+        self.lifetime, self.dir = lifetime, self.base
         self.ports = free_ports(4)
         self.running = {}
         assert run("avocado", "attest", "found", self.dir / "sw").returncode == OK
@@ -212,10 +184,9 @@ class World:
         new.write_text(text)
         new.rename(self.dir / name)
 
-    def close(self):
+    def end_processes(self):
         for name in list(self.running):
             self.stop(name, signal.SIGKILL)
-        shutil.rmtree(self.dir, ignore_errors=True)
 
 
 class WorldCase(Case):

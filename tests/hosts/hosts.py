@@ -5,22 +5,18 @@ import functools
 import json
 import shutil
 import signal
-import sys
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import BUILD, OK, ROOT, Case, run
-
-sys.path.append(str(ROOT / "scripts"))
-
-from lab import Lab, lacks
+from cluster import BUILD, OK, Case, run
+from lab import Commands, Lab, lacks
 from lab.hosts import PATIENCE_S
 
 HOSTS = unittest.skipIf(lacks(), lacks())
 
 
-class HostsCase(Case):
+class HostsCase(Case, Commands):
     """Host 0 has the CAS, the owner and the client; host N becomes node N."""
 
     cas = "cas.test:7000"
@@ -75,17 +71,6 @@ class HostsCase(Case):
         except AssertionError as e:
             raise AssertionError(f"{e}\n{self.owner.avocado('member', 'list').stdout.decode()}") from None
 
-    def init(self, *words):
-        done = self.expect(self.owner.avocado("init", "--listen", self.cas, *words), OK)
-        self.invite = (self.owner.data / "invite").read_text().strip()
-        return done
-
-    def join(self, host, *words):
-        return host.avocado("join", self.cas, "--invite", self.invite, *words)
-
-    def login(self):
-        self.expect(self.owner.avocado("login", self.cas, "--invite", "avocado-data/invite"), OK)
-
     def found(self, *words):
         self.init(*words)
         for h in self.hosts[1:]:
@@ -93,7 +78,7 @@ class HostsCase(Case):
         self.fill()
 
     def fill(self):
-        self.login()
+        self.login(self.owner)
         self.becomes("whole")
         (self.owner.dir / "records").write_text("".join(f"kept{k}\tvalue {k}\n" for k in range(1000)))
         self.expect(self.client("import", "records"), OK)

@@ -127,7 +127,7 @@ class ThreeMachines(HostsCase):
         for h in machines:
             self.expect(self.start_cas(h), OK)
             self.expect(self.join(h), OK)
-        self.expect(self.owner.avocado("login", self.cas, "--invite", self.invite), OK)
+        self.login(self.owner)
         self.holds(state="whole", cas_voters_live=3)
         (self.owner.dir / "records").write_text("".join(f"kept{k}\tvalue {k}\n" for k in range(1000)))
         self.expect(self.client("import", "records"), OK)

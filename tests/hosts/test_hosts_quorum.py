@@ -49,7 +49,7 @@ class Group(QuorumCase):
             self.expect(self.join(h), OK)
         self.expect(self.join(self.seats[1], "--cas"), OK, "it takes three")
         self.expect(self.join(self.seats[2], "--cas"), OK)
-        self.expect(self.owner.avocado("login", self.cas, "--invite", self.invite), OK)
+        self.login(self.owner)
         self.holds(state="whole", cas_voters_live=3)
         (self.owner.dir / "records").write_text("kept\tvalue\n")
         self.expect(self.client("import", "records"), OK)
@@ -144,7 +144,7 @@ class Recovery(QuorumCase):
         self.expect(owner.avocado("recover", "--listen", self.cas, "--key", "lost/recovery.key", "--owner-key",
                                   "admin.key", "--from", "lost/cas/cas.db"), OK, "fenced")
         owner.sh("rm client.*")  # its certificate has ended
-        self.expect(owner.avocado("login", self.cas, "--invite", self.invite), OK)
+        self.login(owner)
         self.assertEqual([m["incarnation"] for m in self.members()["members"]], incarnations)
         self.nothing_is_lost()
 

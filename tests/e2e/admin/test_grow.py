@@ -9,10 +9,8 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import BUILD, HANG_S, OK, REFUSED, USAGE, Case, Cluster, run, total
+from cluster import BUILD, HANG_S, OK, REFUSED, USAGE, Case, Cluster, Machines, kill_all, run, total
 from gateway import Gateway
-from machines import Machines
-from power import kill_all
 from releases import Load, install
 
 MIB = 1 << 20

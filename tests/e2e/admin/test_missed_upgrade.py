@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A machine that comes back with programs which the policy does not name."""
 
-from cluster import OK, UNAVAILABLE, Case, public_programs, run
-from machines import Machines
+from cluster import OK, UNAVAILABLE, Case, Machines, public_programs, run
 
 
 class MissedUpgrade(Case):

@@ -9,9 +9,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, OK, USAGE, Case, Cluster, public_programs, run
-from power import kill_all
-from world import free_ports
+from cluster import BUILD, HANG_S, OK, USAGE, Case, Cluster, free_ports, kill_all, public_programs, run
 
 
 class Pods(Case):

@@ -11,9 +11,7 @@ import shutil
 import signal
 import subprocess
 
-from cluster import BUILD, HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Case, run
-from machines import Machines
-from power import kill_all
+from cluster import BUILD, HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Case, Machines, kill_all, run
 
 DRAWS = 12 if os.environ.get("AVOCADO_LONG") else 1
 

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clusters of several machines that an earlier release founded with `init` and `join`."""
 
-import functools
 import sys
 
 import surface
@@ -22,7 +21,7 @@ class OldMachines(HostsCase, ReleaseCase):
 
     def type_commands_of(self, folder):
         for h in self.hosts:
-            h.avocado = functools.partial(h.run, folder / "avocado")
+            h.program = folder / "avocado"
 
     def expect_programs(self, folder):
         self.becomes("whole")

@@ -16,10 +16,10 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import BUILD, HANG_S, OK, ROOT, Case, Cluster, run
+from cluster import BUILD, HANG_S, OK, ROOT, Case, Cluster, kill_all, processes, run
 from crash_loads import Loads, Refused, Unknown, User
 from gateway import Gateway
-from power import Disk, kill_all, processes
+from power import Disk
 
 
 class Faults:

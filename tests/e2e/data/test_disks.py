@@ -10,9 +10,9 @@ import struct
 import tempfile
 from pathlib import Path
 
-from cluster import OK, UNAVAILABLE, Case, Cluster, preload, run, total
+from cluster import OK, UNAVAILABLE, Case, Cluster, kill_all, preload, run, total
 from gateway import Connection
-from power import Disk, kill_all
+from power import Disk
 from test_top import FAST
 
 MIB = 1 << 20

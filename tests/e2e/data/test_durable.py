@@ -9,7 +9,7 @@ import signal
 
 from cluster import OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
 from test_backup import HARD, amend_policy, content, load
-from machines import mark_in
+from marks import mark_in
 
 
 def cut_power(c):

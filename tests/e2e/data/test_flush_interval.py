@@ -6,8 +6,7 @@ import importlib
 import sys
 import time
 
-from cluster import BUILD, HANG_S, OK, ROOT, Case, Cluster
-from power import kill_all
+from cluster import BUILD, HANG_S, OK, ROOT, Case, Cluster, kill_all
 
 
 class FlushInterval(Case):

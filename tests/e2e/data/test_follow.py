@@ -11,10 +11,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPSConnection
 
-from cluster import BUILD, OK, ROOT, UNAVAILABLE, Case, run
-from machines import Machines
-from power import kill_all
-from world import free_ports
+from cluster import BUILD, OK, ROOT, UNAVAILABLE, Case, Machines, free_ports, kill_all, run
 
 IDLE = """import avocado_kv, sys
 with avocado_kv.Client(sys.argv[1], timeout=40) as c:

@@ -6,10 +6,9 @@ import re
 import subprocess
 import sys
 
-from cluster import BUILD, HANG_S, OK, REFUSED, ROOT, USAGE, Case, Cluster, run
+from cluster import BUILD, HANG_S, OK, REFUSED, ROOT, USAGE, Case, Cluster, kill_all, run
 from gateway import Gateway
 from orphans import login_readers
-from power import kill_all
 
 HIGH = b"\xff\xff\xff"  # Its root sorts above all pages.
 LIBRARY = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)"

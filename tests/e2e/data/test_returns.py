@@ -10,9 +10,8 @@ import subprocess
 import sys
 import unittest
 
-from cluster import BUILD, INDETERMINATE, NOT_FOUND, OK, REFUSED, ROOT, UNAVAILABLE, USAGE, Case, Cluster, run
-from machines import Machines
-from power import kill_all
+from cluster import BUILD, INDETERMINATE, NOT_FOUND, OK, REFUSED, ROOT, UNAVAILABLE, USAGE, Case, Cluster, kill_all, run
+from marks import MarkedMachines
 
 LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
 
@@ -60,7 +59,7 @@ class Returns(Case):
         self.assertEqual(generation(m.yaml), m.generation)
 
     def test_an_old_disk_is_refused_although_its_witness_is_late(self):
-        with Machines("--flush-interval", 0) as m:
+        with MarkedMachines("--flush-interval", 0) as m:
             self.found(m)
             above = self.spend_beside_a_paused_node(m)
             self.eventually("the CAS has stored it", lambda: m.seen_by_cas(1) >= above)
@@ -69,7 +68,7 @@ class Returns(Case):
 
     @LONG
     def test_a_cas_of_three_knows_the_marks_without_its_leader(self):
-        with Machines("--flush-interval", 0) as m:
+        with MarkedMachines("--flush-interval", 0) as m:
             self.found(m)
             (m.base / "cas-invite").write_bytes(self.expect(m.owner("invite", "--for", "cas", "--uses", 2), OK).stdout)
             for member in 4, 5:
@@ -84,7 +83,7 @@ class Returns(Case):
             self.refuses_the_old_disk(m)
 
     def test_a_late_witness_reveals_an_old_disk_and_keeps_its_journal(self):
-        with Machines("--flush-interval", 0) as m:
+        with MarkedMachines("--flush-interval", 0) as m:
             self.found(m)
             kill_all(m.cas)
             above = self.spend_beside_a_paused_node(m)
@@ -126,7 +125,7 @@ class Returns(Case):
         m.cut()
 
     def test_a_late_disk_changes_nothing(self):
-        with Machines("--flush-interval", 0) as m:
+        with MarkedMachines("--flush-interval", 0) as m:
             self.found(m)
             self.leave_a_put_at_node_2(m)
             self.expect(m.start_cas(), OK)

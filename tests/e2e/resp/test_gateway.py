@@ -5,9 +5,8 @@ import json
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import HANG_S, NOT_FOUND, OK, UNAVAILABLE, USAGE, Case, Cluster, run
+from cluster import HANG_S, NOT_FOUND, OK, UNAVAILABLE, USAGE, Case, Cluster, free_ports, run
 from gateway import Connection, Error, Gateway, GatewayCase, Push, request, requests
-from world import free_ports
 
 MIB = 1 << 20
 HELLO = ("HELLO 3 AUTH default secret SETNAME app", dict)

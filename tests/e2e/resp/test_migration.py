@@ -14,12 +14,11 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from cluster import HANG_S, OK, REFUSED, ROOT, UNAVAILABLE, USAGE, Cluster
+from cluster import HANG_S, OK, REFUSED, ROOT, UNAVAILABLE, USAGE, Cluster, free_ports
 from gateway import Connection, GatewayCase, request, server_certificate
 from oracle import SERVER as SYSTEM_SERVER
 from rdb_samples import YEAR_2100_MS, contents, fill, pairs, run_all
 from redis_forms import FAMILIES, Draw
-from world import free_ports
 
 SERVER = os.environ.get("AVOCADO_REDIS_SERVER", SYSTEM_SERVER)
 SAMPLES = ROOT / "fuzz/corpus/rdb"

@@ -1,15 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Real job queues through two gateways, while replicas and gateways are killed."""
 
-import sys
 import tempfile
 from pathlib import Path
 
 from cluster import BUILD, Case
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "scripts"))
-from queues.run import LIBRARIES, WORKERS, is_installed, run  # noqa: E402
-from queues.stores import Avocado  # noqa: E402
+from queues.run import LIBRARIES, WORKERS, is_installed, run
+from queues.stores import Avocado
 
 
 class Queues(Case):

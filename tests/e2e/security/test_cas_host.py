@@ -3,10 +3,10 @@
 
 import os
 
-from cluster import OK, UNAVAILABLE, run
+from cluster import OK, UNAVAILABLE, free_ports, run
 from memory_scan import Scan
 from rights import LOOKING, SECRET_MEMORY
-from world import WorldCase, free_ports
+from world import WorldCase
 
 
 class Host(WorldCase):

@@ -15,8 +15,8 @@ import unittest
 import unittest.mock
 import urllib.parse
 
-from cluster import OK, REFUSED, ROOT, UNAVAILABLE, USAGE, run
-from world import WorldCase, free_ports
+from cluster import OK, REFUSED, ROOT, UNAVAILABLE, USAGE, free_ports, run
+from world import WorldCase
 
 HAS_CRYPTOGRAPHY = importlib.util.find_spec("cryptography") is not None
 if HAS_CRYPTOGRAPHY:

@@ -10,11 +10,11 @@ import tempfile
 import time
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, OK, ROOT, UNAVAILABLE, USAGE, Case, Cluster, run, total
+from cluster import BUILD, HANG_S, OK, ROOT, UNAVAILABLE, USAGE, Case, Cluster, free_ports, run, total
 from releases import Load
 from rights import LOOKING
 from test_enclaves import PATIENT, STAND_IN, needs_gramine
-from world import World, free_ports
+from world import World
 
 
 def host_of(pid):

@@ -15,10 +15,10 @@ import tomllib
 import unittest
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, OK, ROOT, UNAVAILABLE, USAGE, Case, Cluster, run, total
+from cluster import BUILD, HANG_S, OK, ROOT, UNAVAILABLE, USAGE, Case, Cluster, free_ports, run, total
 from gateway import PATIENT_MS, Connection, tls_context
 from releases import Load
-from world import World, free_ports
+from world import World
 
 PROGRAMS = ("avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-hostd", "avocado-gateway",
             "avocadod-enclave", "avocado-enclave")

@@ -9,9 +9,8 @@ import ssl
 import threading
 import unittest
 
-from cluster import HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
+from cluster import HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, Machines, run
 from gateway import Gateway
-from machines import Machines
 
 LONG_S = 240
 WAIT = ("--timeout", LONG_S - 20)

@@ -15,11 +15,8 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import INDETERMINATE, OK, REFUSED, UNAVAILABLE, Case, run
+from cluster import INDETERMINATE, OK, REFUSED, UNAVAILABLE, Case, Machines, free_ports, kill_all, run
 from gateway import Gateway
-from machines import Machines
-from power import kill_all
-from world import free_ports
 
 PATIENCE_S = 120
 CLIENTS_PER_MACHINE = 5
