@@ -341,6 +341,20 @@ static void restart_nodes(void)
     }
 }
 
+/* The second broker dies when the first has just restarted, and so becomes the third. The listener
+ * is 150 ms slower than the publisher. */
+static void restart_two_brokers(void)
+{
+    if (w.now_ms == 3000) {
+        restart_node(0, 3000);
+    } else if (w.now_ms == 6020) {
+        for (uint32_t i = 0; i < NODES; i++) {
+            cut(&w.links[LISTENER][i], 400);
+        }
+        restart_node(1, 3000);
+    }
+}
+
 static bool is_correct(uint64_t seed, void (*harm)(void), unsigned broker_plants,
                        unsigned client_plants)
 {
@@ -412,6 +426,16 @@ static void the_death_of_a_broker_costs_no_message(void **state)
     assert_true(losses_if_open > 0);
 }
 
+static void a_restarted_broker_waits_for_listeners_that_it_has_not_heard(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        assert_true(is_correct(seed, restart_two_brokers, 0, 0));
+        assert_true(w.heard_n > 1000);
+        assert_int_equal(w.losses, 0);
+    }
+}
+
 static void injected_bugs_are_found(void **state)
 {
     static const unsigned plants[][2] = {
@@ -438,6 +462,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_listener_misses_nothing_unless_it_is_told),
         cmocka_unit_test(the_death_of_a_broker_costs_no_message),
+        cmocka_unit_test(a_restarted_broker_waits_for_listeners_that_it_has_not_heard),
         cmocka_unit_test(injected_bugs_are_found)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -165,11 +165,19 @@ static uint64_t origin_of(uint64_t client)
     return siphash(key, (struct bytes){0});
 }
 
+/* A replica that has just started may not have had a heartbeat of each listener. Nobody has
+ * listened before the first round. */
+static bool knows_listeners(const struct broker *b)
+{
+    return b->epoch.term.round <= 1 || b->now_ns - b->hears_since_ns > AWAIT_MS * MS;
+}
+
 /* PUB-12 */
 static bool is_open(struct broker *b)
 {
     b->is_open = b->is_open || b->now_ns - b->term_began_ns > AWAIT_MS * MS ||
-                 !peers_are_awaited(b) || planted(b->plants, BROKER_PLANT_OPENS_AT_ONCE);
+                 (knows_listeners(b) && !peers_are_awaited(b)) ||
+                 planted(b->plants, BROKER_PLANT_OPENS_AT_ONCE);
     return b->is_open;
 }
 
@@ -332,6 +340,10 @@ size_t broker_serve(struct broker *b, uint64_t now_ns, uint32_t session,
     struct channel_answer answer = {0};
 
     broker_tick(b, now_ns);
+    if (b->heard_ns == 0 || now_ns - b->heard_ns > BROKER_SILENCE_MS * MS) {
+        b->hears_since_ns = now_ns;
+    }
+    b->heard_ns = now_ns;
     if (take_term(b, m) || planted(b->plants, BROKER_PLANT_ANY_TERM)) {
         struct peer *from = peers_note(b, m);
 

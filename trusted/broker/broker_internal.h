@@ -52,6 +52,8 @@ struct broker {
     bool serves;  /* It is the broker of the term. */
     bool is_open; /* PUB-12 */
     uint64_t now_ns, swept_ns, term_began_ns;
+    uint64_t heard_ns;       /* the last request; 0: there has been none */
+    uint64_t hears_since_ns; /* the first request after its start, or after a silence */
 
     struct peer peers[BROKER_PEERS_MAX];
     uint32_t peers_n;
