@@ -6,9 +6,12 @@ import os
 import platform
 import statistics
 import subprocess
+import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
+# The programs as the packages have them. The quickstart's build/ lacks link-time optimization.
+OPTIMIZED = ROOT / "build-lto"
 
 # name, workload, clients, depth
 CASES = [
@@ -28,6 +31,16 @@ def machine():
     model = next((line.split(":", 1)[1].strip() for line in open("/proc/cpuinfo")
                   if line.startswith("model name")), platform.machine())
     return f"{model}, {os.cpu_count()} cores, Linux {platform.release()}"
+
+
+def build_optimized(*targets: str, folder: Path = OPTIMIZED) -> Path:
+    """Brings the targets up to date and returns the folder. A new folder gets the options of a release."""
+    if not (folder / "build.ninja").exists():
+        print(f"building {folder}; that takes some minutes the first time", file=sys.stderr)
+        subprocess.run(["meson", "setup", "--buildtype=release", str(folder)], cwd=ROOT, check=True,
+                       stdout=subprocess.DEVNULL)
+    subprocess.run(["ninja", "-C", str(folder), "--quiet", *targets], check=True, stdout=sys.stderr)
+    return folder
 
 
 def bench(build, client_yaml, case, seconds, load):
