@@ -1,8 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The README's commands, read from the README: its first block line by line, and those in its text."""
+"""The README's commands, read from the README: its first block line by line, and those in its text.
+
+The first steps of the C and Python pages run with them, because the quickstart has to build their library.
+"""
 
 import os
 import re
+import shlex
 import subprocess
 import tempfile
 import unittest
@@ -22,9 +26,20 @@ OUTPUTS = {
     "build/avocado top": "SOFTWARE, NOT PROTECTED",
     "build/avocado console": r"http://127\.0\.0\.1:\d+",
     "build/avocado help": "^Common commands",
+    "(export PKG_CONFIG_PATH=": r"^hello, world$",
+    "(export PYTHONPATH=": r"^b'hello' \d+$",
     "./scripts/test": r"^\d+ passed, 0 failed$",
 }
 MARK = "@@ readme"
+
+
+def applications() -> list[str]:
+    """The first example of each page, in a subshell with the page's settings for a checkout."""
+    c_page, python_page = ((ROOT / "docs/use" / name).read_text() for name in ("c-api.md", "python.md"))
+    c_steps = re.findall(r"```sh\n(.*?)```", c_page, re.S)[0].splitlines()
+    settings = re.findall(r"^export [^#\n]*", python_page, re.M)[0]
+    program = re.findall(r"```python\n(.*?)```", python_page, re.S)[0]
+    return [f"({' && '.join(c_steps)})", f"({settings} && python3 -c {shlex.quote(program)})"]
 
 
 def commands():
@@ -33,7 +48,8 @@ def commands():
     lines = [line for line in block.splitlines() if line.strip()]
     in_text = re.findall(r"`((?:build/|\./|scripts/|man |redis-cli )[^`]+)`", before + after)
     down = next(i for i, line in enumerate(lines) if line.startswith("build/avocado down"))
-    return lines[:down] + [" ".join(c.split()) for c in in_text if not c.startswith("./scripts/test")] + lines[down:]
+    in_text = [" ".join(c.split()) for c in in_text if not c.startswith("./scripts/test")]
+    return lines[:down] + in_text + applications() + lines[down:]
 
 
 def script(lines):
@@ -71,7 +87,8 @@ class Here(Readme):
             self.skipTest("takes redis-tools")
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.addCleanup(run, "avocado", "down", "--dir", folder / "avocado-data")
-        (folder / "scripts").symlink_to(ROOT / "scripts")
+        for name in ("bindings", "examples", "scripts"):
+            (folder / name).symlink_to(ROOT / name)
         (folder / "build").symlink_to(BUILD)
         self.follow(cwd=folder, env=os.environ | {"AVOCADO_REDIS": "any"})
 
