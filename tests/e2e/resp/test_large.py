@@ -29,11 +29,14 @@ class Large(GatewayCase):
 
     def test_commands(self):
         r, data = self.redis, rows("command")
-        r.send(mset(data))
-        done = self.cluster.avocado("scan", "--snapshot", "--prefix", "command", "--timeout", 50, timeout=900)
-        if done.returncode != UNAVAILABLE:  # On a very busy machine it may not keep up.
-            self.assertIn(len(self.expect(done, OK).stdout.split()), (0, KEYS))
-        self.assertEqual(r.reply(), "OK")
+        for _ in range(5):  # On a very busy machine a snapshot may not keep up with the write.
+            r.send(mset(data))
+            done = self.cluster.avocado("scan", "--snapshot", "--prefix", "command", "--timeout", 50, timeout=900)
+            self.assertEqual(r.reply(), "OK")
+            if done.returncode != UNAVAILABLE:
+                break
+            self.assertEqual(r("DEL", *data), KEYS)
+        self.assertIn(len(self.expect(done, OK).stdout.split()), (0, KEYS))
         self.assertTrue(r("MGET", *data) == list(data.values()))
         self.assertEqual(r("EXISTS", "absent", *data), KEYS)
         r.send(request("MULTI") + b"".join(request("APPEND", key, "+") for key in data) + request("EXEC"))
