@@ -5,6 +5,7 @@ import json
 import os
 import pty
 import select
+import signal
 import subprocess
 import sys
 import unittest
@@ -85,6 +86,34 @@ class Case(unittest.TestCase):
             return wait_for(what, check, seconds)
         except Overdue as overdue:
             raise self.failureException(overdue) from None
+
+    def start_load(self, cluster, history, *options):
+        """avocado-bench until end_load, which returns its JSON. This returns when it has measured for a second."""
+        words = [BUILD / "avocado-bench", "--cluster", cluster.yaml, "--seconds", 600, "--warmup", 0, "--history", history,
+                 "--json", "-", *options]
+        bench = self.enterContext(subprocess.Popen([str(w) for w in words], stdout=subprocess.PIPE, stderr=subprocess.PIPE))
+        self.addCleanup(bench.kill)
+        while bench.stderr.readline().startswith(b"load "):  # It first writes its records.
+            pass
+        return bench
+
+    def end_load(self, bench, history, more):
+        """Interrupts avocado-bench once its history has so many more operations that succeeded. A load that ran
+        for a fixed time would do too little on a busy machine, or end before the faults that it is to meet."""
+        def has_enough():
+            self.assertIsNone(bench.poll(), "the load has ended early")
+            text.extend(lines.read())
+            return text.count(b'"ok":true') >= more
+
+        self.eventually("the load has begun", history.exists)
+        with open(history, "rb") as lines:
+            lines.seek(0, os.SEEK_END)
+            text = bytearray()
+            self.eventually(f"{more} more operations succeed", has_enough)
+        bench.send_signal(signal.SIGINT)
+        out, err = bench.communicate(timeout=HANG_S)
+        self.assertEqual(bench.returncode, OK, err.decode(errors="replace"))
+        return json.loads(out)
 
     def ends(self, process, seconds=HANG_S):
         """Waits for the end of a process; `process` is its pidfd, opened while it certainly ran."""

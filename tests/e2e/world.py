@@ -11,7 +11,7 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from cluster import BUILD, OK, Case, Deployment, free_ports, run
+from cluster import BUILD, HANG_S, OK, Case, Deployment, free_ports, run
 
 BY_EVIDENCE = ("--evidence", "software:sw/platform")  # in the place of the LAS's word
 
@@ -139,7 +139,7 @@ class World(Deployment):
             f"https://{self.cas_address}{path}",
             data=None if body is None else json.dumps(body).encode())
         try:
-            with urllib.request.urlopen(asked, context=context, timeout=10) as answer:
+            with urllib.request.urlopen(asked, context=context, timeout=HANG_S) as answer:
                 return json.load(answer)
         except urllib.error.HTTPError as refusal:
             return json.load(refusal)

@@ -80,18 +80,15 @@ class Bench(ClusterCase):
     def test_open_loop_counts_the_wait_of_everybody(self):
         """While the cluster stands still, a closed loop has a few slow operations; but everybody who would
         have come had to wait."""
-        args = [BUILD / "avocado-bench", "--cluster", self.cluster.yaml, "--workload", "get",
-                "--records", "100", "--seconds", "2.6", "--warmup", "0", "--clients", "1", "--depth",
-                "4", "--rate", "1000", "--json", "-"]
-        p = subprocess.Popen(args, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-        p.stderr.read(1)  # the first line of progress: one second is over
+        history = self.cluster.base / "open-loop"
+        bench = self.start_load(self.cluster, history, "--workload", "get", "--records", 100, "--clients", 1, "--depth", 4,
+                                "--rate", 1000)
         for n in (1, 2):
             self.cluster.pause(n)
         time.sleep(0.4)
         for n in (1, 2):
             self.cluster.resume(n)
-        out, _ = p.communicate(timeout=60)
-        got = json.loads(out)
+        got = self.end_load(bench, history, 1000)
         self.assertEqual(got["config"]["loop"], "open")
         self.assertGreater(got["ops"] + got["behind"], 1000)
         slow = sum(n for top, n in got["by_op"]["get"]["histogram_ns"] if top > 50_000_000)
@@ -139,12 +136,7 @@ class HistoryUnderFaults(Case):
     def test_linearizable_while_replicas_die_and_hosts_attack(self):
         with Cluster(nodes=5) as c, tempfile.TemporaryDirectory() as d:
             path = Path(d) / "h.jsonl"
-            bench = subprocess.Popen(
-                [BUILD / "avocado-bench", "--cluster", c.yaml, "--workload", "mix", "--records",
-                 "8", "--seconds", "6", "--warmup", "0", "--clients", "5", "--depth", "2",
-                 "--timeout", "1", "--history", path, "--json", "-"],
-                stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-            bench.stderr.read(1)  # progress: it runs
+            bench = self.start_load(c, path, "--workload", "mix", "--records", 8, "--clients", 5, "--depth", 2, "--timeout", 1)
             for act in (lambda: hostile("memory", c.pid(1)),
                         lambda: c.pause(2),
                         lambda: hostile("network", "%s:%d" % c.address(1)),
@@ -153,9 +145,7 @@ class HistoryUnderFaults(Case):
                         lambda: hostile("memory", c.pid(4))):
                 act()
                 time.sleep(0.3)
-            out, err = bench.communicate(timeout=60)
-            self.assertEqual(bench.returncode, OK, err.decode())
-            self.assertGreater(json.loads(out)["ops"], 1000)
+            self.assertGreater(self.end_load(bench, path, 1000)["ops"], 1000)
             verdict = run("avocado-sim", "--check-history", path)
             self.expect(verdict, OK, "linearizable")
 

@@ -44,7 +44,7 @@ class Lifecycle(Case):
                                    "subjectAltName"], capture_output=True, text=True).stdout
             client = name.rsplit(":client:", 1)[1].split()[0]
             self.expect(policy("revoke", client), OK, "is revoked")
-            self.eventually("it is out", lambda: c.avocado("get", "k").returncode == REFUSED, 15)
+            self.eventually("it is out", lambda: c.avocado("get", "k").returncode == REFUSED)
             log = json.loads(self.expect(policy("audit", "--json"), OK).stdout)
             self.assertEqual([e["detail"] for e in log["log"] if e["what"] == "policy"],
                              ["version 7 follows version 1"])

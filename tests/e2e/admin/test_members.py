@@ -50,17 +50,13 @@ class Members(Case):
         """MEM-14: SIGTERM, and no client notices."""
         with Cluster(restart=True) as c, tempfile.TemporaryDirectory() as d:
             before = self.incarnations(c)
-            report = Path(d) / "report"
-            bench = subprocess.Popen(
-                [BUILD / "avocado-bench", "--cluster", c.yaml, "--workload", "mix", "--records", "500",
-                 "--seconds", "3", "--clients", "4", "--depth", "8", "--coordinator", "spread", "--json", report],
-                stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+            history = Path(d) / "history"
+            bench = self.start_load(c, history, "--workload", "mix", "--records", 500, "--clients", 4, "--depth", 8,
+                                    "--coordinator", "spread")
             self.eventually("there is load", lambda: sum(s["abd"]["puts"] for s in c.shards(2)) > 100)
             os.kill(c.pid(2), signal.SIGTERM)
             self.eventually("it is a new member", lambda: self.incarnations(c)[2] > before[2])
-            _, said = bench.communicate(timeout=60)
-            self.assertEqual(bench.returncode, OK, said.decode(errors="replace"))
-            done = json.loads(report.read_text())
+            done = self.end_load(bench, history, 1000)
             self.assertGreater(done["ops"], 1000)
             self.assertEqual(done["errors"], 0, done)
             self.assertIn("stopped: 0 operations of clients were not finished",
@@ -193,7 +189,7 @@ class Members(Case):
                 [BUILD / "avocado-bench", "--cluster", c.yaml, "--workload", "a", "--records", "500",
                  "--seconds", "3", "--clients", "1", "--depth", "2", "--history", history],
                 stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
-            pause_ends = time.monotonic() + 9  # At the earliest. A busy machine may get past it.
+            damaged_at = time.monotonic()
             hostile("memory", c.pid(2))
             self.expect(c.avocado("check", "--coordinator", 2, "-", stdin=some), OK)
             self.eventually("it is a new member", lambda: self.incarnations(c)[2] > before[2])
@@ -204,14 +200,23 @@ class Members(Case):
             self.assertEqual(bench.returncode, OK, said.decode(errors="replace"))
             self.expect(run("avocado-sim", "--check-history", history), OK, "linearizable")
 
-            hostile("memory", c.pid(3))  # the next within seconds: reported, not obeyed
-            self.expect(c.avocado("check", "--coordinator", 3, "-", stdin=some), OK)
-            self.eventually("it is noticed", lambda: self.node_lost_keys(c, 3) > 0 or self.incarnations(c)[3] > before[3])
-            listed, incarnation = c.member("list"), self.incarnations(c)[3]
-            if time.monotonic() < pause_ends:
-                self.expect(listed, OK, "keys lost to its host")
-                self.assertEqual(incarnation, before[3])
-            self.expect(c.avocado("check", "--coordinator", 3, "-", stdin=some), OK)
+            # The next loss within the pause is reported, not obeyed. A busy machine may get past the pause. Then
+            # that node is replaced too, which doubles the pause for the next attempt.
+            for node, pause_s in ((3, 10), (1, 20), (2, 40)):
+                before, pause_ends, damaged_at = self.incarnations(c), damaged_at + pause_s - 1, time.monotonic()
+                hostile("memory", c.pid(node))
+                self.expect(c.avocado("check", "--coordinator", node, "-", stdin=some), OK)
+                self.eventually("it is noticed",
+                                lambda: self.node_lost_keys(c, node) > 0 or self.incarnations(c)[node] > before[node])
+                listed, incarnation = c.member("list"), self.incarnations(c)[node]
+                if time.monotonic() < pause_ends:
+                    break
+                self.eventually("it is replaced", lambda: self.incarnations(c)[node] > before[node] and c.whole())
+            else:
+                self.skipTest("this machine is too slow to look at a cluster within a pause of 40 s")
+            self.expect(listed, OK, "keys lost to its host")
+            self.assertEqual(incarnation, before[node])
+            self.expect(c.avocado("check", "--coordinator", node, "-", stdin=some), OK)
 
     def test_three_five_three(self):
         with Cluster(restart=True) as c, tempfile.TemporaryDirectory() as d:
@@ -271,22 +276,14 @@ class Members(Case):
         and what each event costs is printed."""
         with Cluster(restart=True) as c, tempfile.TemporaryDirectory() as d:
             history = Path(d) / "history"
-            bench = subprocess.Popen(
-                [BUILD / "avocado-bench", "--cluster", c.yaml, "--workload", "a", "--records", "5000",
-                 "--value-size", "64", "--seconds", "14", "--clients", "2", "--depth", "4",
-                 "--json", Path(d) / "json", "--history", history],
-                stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
-            self.eventually("the load is done", lambda: history.exists() and
-                            b'"get"' in history.read_bytes(), 60)
-            time.sleep(1)
+            bench = self.start_load(c, history, "--workload", "a", "--records", 5000, "--value-size", 64, "--clients", 2,
+                                    "--depth", 4)
             spans = []
             for name, happen in self.events(c):
                 begin = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
                 happen()
                 spans.append((name, begin, time.clock_gettime_ns(time.CLOCK_MONOTONIC)))
-            _, said = bench.communicate(timeout=60)
-            self.assertEqual(bench.returncode, OK, said.decode(errors="replace"))
-            result = json.loads((Path(d) / "json").read_text())
+            result = self.end_load(bench, history, 1000)
             operations = [json.loads(line) for line in history.read_text().splitlines()]
             for name, begin, end in spans:
                 print(f"    {name}: {(end - begin) / 1e9:.1f} s, longest gap "
@@ -295,4 +292,4 @@ class Members(Case):
                   f"p99 {result['p99_us'] / 1000:.1f} ms", flush=True)
             judged = run("avocado-sim", "--check-history", history)
             self.expect(judged, OK, "linearizable")
-            self.assertGreater(result["ops"], 1000, said)
+            self.assertGreater(result["ops"], 1000)

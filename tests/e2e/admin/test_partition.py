@@ -2,7 +2,6 @@
 """Replicas on machines of their own (netns.py), whose cables are pulled and put back under load."""
 
 import json
-import signal
 import time
 import unittest
 
@@ -42,11 +41,7 @@ class Partition(ApartCase):
             time.sleep(0.4)
         self.eventually("it serves again when the cables are back",
                         lambda: max(self.served(history), default=0) > events[-1][2], 60)
-        time.sleep(0.5)
-        bench.send_signal(signal.SIGINT)
-        out, err = bench.communicate(timeout=60)
-        self.assertEqual(bench.returncode, OK, err.decode())
-        self.assertGreater(json.loads(out)["ops"], 500)
+        self.assertGreater(self.end_load(bench, history, 500)["ops"], 500)
         operations = [json.loads(line) for line in history.read_text().splitlines()]
         done = self.served(history)
         for name, begin, end in events:

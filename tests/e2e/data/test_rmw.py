@@ -74,16 +74,9 @@ class RmwHistory(Case):
     def test_history_with_a_replica_killed_is_linearizable(self):
         with Cluster() as c, tempfile.TemporaryDirectory() as d:
             path = Path(d) / "h.jsonl"
-            bench = subprocess.Popen(
-                [BUILD / "avocado-bench", "--cluster", c.yaml, "--workload", "rmw", "--records",
-                 "8", "--uniform", "--seconds", "2", "--warmup", "0", "--clients", "8",
-                 "--history", path, "--json", "-"],
-                stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-            bench.stderr.read(1)  # progress: it runs
+            bench = self.start_load(c, path, "--workload", "rmw", "--records", 8, "--uniform", "--clients", 8)
             c.kill(2)
-            out, err = bench.communicate(timeout=60)
-            self.assertEqual(bench.returncode, OK, err.decode())
-            kinds = json.loads(out)["by_op"]
+            kinds = self.end_load(bench, path, 2000)["by_op"]
             self.assertGreater(kinds["incr"]["ops"], 50)
             self.assertGreater(kinds["cas"]["ops"], 50)
             self.expect(run("avocado-sim", "--check-history", path), OK, "linearizable")

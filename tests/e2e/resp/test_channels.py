@@ -111,7 +111,7 @@ class Channels(TwoGateways, ClusterCase):
         self.addCleanup(self.there, "CONFIG", "SET", "notify-keyspace-events", "")
         self.eventually("the other gateway knows", lambda: self.here("CONFIG", "GET", "notify-*")[1] == b"g$xE")
         listener = self.listen(self.two, "PSUBSCRIBE", "__keyevent@3__:*")
-        self.here.pipeline("SELECT 3", "SET gone 1 PX 1500", "SET kept 1 PX 1500", "SET ends 1 PX 2000")
+        self.here.pipeline("SELECT 3", "SET gone 1 PX 5500", "SET kept 1 PX 5500", "SET ends 1 PX 6000")
         self.assertEqual([listener.reply()[2][15:] for _ in range(6)], [b"set", b"expire"] * 3)
         self.there.pipeline("SELECT 3", "DEL gone", "PERSIST kept")
         self.assertEqual([listener.reply()[2:] for _ in range(3)],

@@ -87,13 +87,13 @@ class Access(WorldCase):
             return done.stdout.count(b'"peer":"client"')  # status itself holds no session
 
         bench = subprocess.Popen([BUILD / "avocado-bench", "--cluster", w.dir / "web.yaml", "--workload", "get",
-                                  "--records", "10", "--seconds", "30", "--clients", "1"],
+                                  "--records", "10", "--seconds", "600", "--clients", "1"],
                                  stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.addCleanup(bench.wait)
         self.addCleanup(bench.kill)
         self.eventually("it is connected with all", lambda: clients() >= 3)
         self.assertEqual(w.owner("/v1/revoke", {"name": "web"}), {"revoked": "web"})
-        self.eventually("it is connected with none", lambda: clients() == 0, seconds=10)
+        self.eventually("it is connected with none", lambda: clients() == 0)
         for node in (1, 2, 3):
             self.says(f"n{node}", "refused client web: its name is revoked")
         self.expect(of_b("get", "b/1"), OK, "hidden")

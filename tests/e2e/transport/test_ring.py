@@ -173,7 +173,7 @@ class HostileHost(Case):
             for n in (1, 2, 3):
                 self.assertTrue(Path(f"/proc/{c.pid(n)}").exists(), "a replica crashed")
             # Denied service is allowed while it lasts; afterwards all is well.
-            self.eventually("all vote again", lambda: c.status()[1]["voting"] == 3, 30)
+            self.eventually("all vote again", lambda: c.status()[1]["voting"] == 3)
             for n in (1, 2):
                 bad += total(c.shards(n), "ring_bad")
             self.assertGreater(bad, 0)

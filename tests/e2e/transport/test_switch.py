@@ -10,7 +10,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from cluster import BUILD, INDETERMINATE, NOT_FOUND, OK, UNAVAILABLE, Case, Cluster, run, total
+from cluster import BUILD, HANG_S, INDETERMINATE, NOT_FOUND, OK, UNAVAILABLE, Case, Cluster, run, total
 
 REFUSALS = ("malformed", "unknown_index", "replay_old", "replay_dup", "auth_failed", "old_phase")
 SERVED = 100  # operations, at least
@@ -53,14 +53,14 @@ class Switch:
 
     def did(self, node):
         """What a switch did so far; it says so first when it looks at the first packet."""
-        path, until = self.says / f"{self.ports[node]}.did", time.monotonic() + 20
+        path, until = self.says / f"{self.ports[node]}.did", time.monotonic() + HANG_S
         while not path.exists() and time.monotonic() < until:
             time.sleep(0.01)
         return json.loads(path.read_text())
 
     def told_anew(self, node):
         """The same, written later than now: it is, ten times a second and more."""
-        now, until = self.did(node)["told"], time.monotonic() + 10
+        now, until = self.did(node)["told"], time.monotonic() + HANG_S
         while (did := self.did(node))["told"] == now and time.monotonic() < until:
             time.sleep(0.01)
         return did
@@ -128,7 +128,7 @@ class Hostile(Case):
         return sum(json.loads(line)["ok"] is True for line in lines)
 
     def well_again(self, cluster):
-        self.eventually("all vote", lambda: cluster.status()[1]["voting"] == 3, 30)
+        self.eventually("all vote", lambda: cluster.status()[1]["voting"] == 3)
         self.expect(cluster.avocado("put", "after", "1"), OK)
         self.assertEqual(self.expect(cluster.avocado("get", "after"), OK).stdout, b"1")
 
