@@ -125,7 +125,6 @@ def main() -> int:
     policy = tree.policy(root)
     layers, rules = Layers(policy), policy["calls"]
     calls = read_calls(Build(root, Path(sys.argv[2]).resolve()), programs, rules.get("substitutes", []))
-    calls = without(calls, rules.get("unchecked", []))
     errors = [error for header in rules.get("upcalls", []) for error in drop_upcalls(root, layers, calls, header)]
     errors += against_layers(root, layers, calls, rules.get("interfaces", {}))
     errors += cycles(without(calls, rules.get("may_have_cycles", [])))

@@ -25,11 +25,12 @@ bool batch_is_ahead(struct call *c)
     }
     /* Such writes do not queue behind each other, or a busy key would never return to them. */
     TAILQ_FOREACH (k, &l->waiters, lock_link) {
-        if (!k->batch->is_optional) {
+        if (k->batch->purpose != PURPOSE_SAVES_REQUESTS) {
             return true;
         }
     }
-    return !TAILQ_EMPTY(&l->holders) && !TAILQ_FIRST(&l->holders)->batch->is_optional;
+    return !TAILQ_EMPTY(&l->holders) &&
+           TAILQ_FIRST(&l->holders)->batch->purpose != PURPOSE_SAVES_REQUESTS;
 }
 
 /* ---- gathering ---- */
@@ -57,7 +58,7 @@ static struct batch *find_batch(const struct session *s, const struct sequence *
 {
     const struct engine *e = s->engine;
     struct call *c = TAILQ_FIRST(&s->ready);
-    const bool may_join = !c->runs_apart && !TAILQ_EMPTY(&e->batches);
+    const bool may_join = c->company == COMPANY_ANY && !TAILQ_EMPTY(&e->batches);
     struct batch *b = NULL;
 
     for (size_t i = 0; i < q->n; i++, c = TAILQ_NEXT(c, step_link)) {
@@ -84,8 +85,7 @@ static struct batch *new_batch(const struct session *s, const struct sequence *q
                         .memory = {.allocator = &e->allocator, .limit = MEMORY_MAX},
                         .number = e->batches_made++,
                         .writes = q->writes,
-                        .is_closed = TAILQ_FIRST(&s->ready)->runs_apart,
-                        .is_optional = true,
+                        .is_closed = TAILQ_FIRST(&s->ready)->company != COMPANY_ANY,
                         .since_ms = e->now_ms};
     b->effects.memory = &b->memory;
     b->user->references++;
@@ -141,7 +141,15 @@ static struct copy *copy_for(struct batch *b, const struct key_use *u)
     return k;
 }
 
-static void add_step(struct batch *b, struct call *c)
+static enum batch_purpose purpose_of(const struct call *c, const struct sequence *q)
+{
+    if (c->writes ? !c->is_direct : !c->has_one_key) {
+        return PURPOSE_ATOMIC;
+    }
+    return c->is_direct && q->n == 1 ? PURPOSE_SAVES_REQUESTS : PURPOSE_KEEPS_ORDER;
+}
+
+static void add_step(struct batch *b, struct call *c, enum batch_purpose purpose)
 {
     for (struct key_use *u = c->uses; u < c->uses + c->uses_n && b->failure == AVO_OK; u++) {
         struct copy *k = copy_for(b, u);
@@ -151,10 +159,10 @@ static void add_step(struct batch *b, struct call *c)
             u->cell = &k->cell;
         }
     }
-    b->has_atomic |= c->writes ? !c->is_direct : !c->has_one_key;
-    b->is_optional &= c->is_direct;
+    b->purpose = purpose > b->purpose ? purpose : b->purpose;
     b->opens |= c->opens;
     c->batch = b;
+    c->evaluation = 0;
     TAILQ_INSERT_TAIL(&b->steps, c, step_link);
     b->steps_n++;
 }
@@ -167,18 +175,17 @@ void batch_add(struct session *s, const struct sequence *q)
     for (size_t i = 0; i < q->n; i++) {
         struct call *c = TAILQ_FIRST(&s->ready);
 
-        TAILQ_REMOVE(&s->ready, c, step_link);
+        pipeline_take(c, CALL_BATCHED);
         if (b == NULL) {
             call_fail(c, AVO_NO_MEMORY);
             pipeline_end(c, 0);
-            call_settle(c);
+            call_finish(c);
         } else {
-            add_step(b, c);
+            add_step(b, c, purpose_of(c, q));
         }
     }
     if (b != NULL) {
         b->bytes += q->bytes;
-        b->is_optional &= q->n == 1;
     }
 }
 
@@ -192,7 +199,7 @@ static bool may_lock(const struct copy *k)
         other = TAILQ_NEXT(other, lock_link);
     }
     if (other != NULL && (other->batch->writes || k->batch->writes) &&
-        !(other->batch->is_settling && k->need == NEED_NOTHING)) {
+        !(other->batch->state == BATCH_SETTLING && k->need == NEED_NOTHING)) {
         return false;
     }
     for (other = TAILQ_FIRST(&k->lock->waiters); other != k; other = TAILQ_NEXT(other, lock_link)) {
@@ -223,7 +230,7 @@ void batches_start(struct engine *e)
         next = TAILQ_NEXT(b, link);
         if (try_to_lock(b)) {
             TAILQ_REMOVE(&e->batches, b, link);
-            commit_begin(b);
+            attempt_begin(b);
         }
     }
 }
@@ -295,17 +302,12 @@ void batch_yield(struct batch *b)
         TAILQ_REMOVE(&k->lock->holders, k, lock_link);
         TAILQ_INSERT_TAIL(&k->lock->waiters, k, lock_link);
     }
+    batch_enter(b, BATCH_WAITING);
     b->number = e->batches_made++;
     b->is_closed = true;
     b->has_passed_lock = false;
     TAILQ_INSERT_TAIL(&e->batches, b, link);
     e->are_batches_due = true;
-}
-
-void batch_admit_overwrites(struct batch *b)
-{
-    b->is_settling = true;
-    b->engine->are_batches_due |= !TAILQ_EMPTY(&b->engine->batches);
 }
 
 void batch_unlock(struct batch *b, bool has_store_answered)

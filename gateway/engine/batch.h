@@ -8,7 +8,9 @@
  *
  *   pipeline.c   which steps of a connection start together (GW-4, GW-17)
  *   batch.c      which batch they join, and when it has its keys (GW-18)
- *   commit.c     read, evaluate, commit, and what follows a failure (GW-5, GW-19)
+ *   attempts.c   the course of a batch, and what follows a failure (GW-5, GW-19)
+ *   reads.c      how it reads or guesses its keys (GW-5, GW-32, LUA-7)
+ *   commit.c     how it evaluates its steps and writes the result
  *   evaluate.c   the fibers on which steps run, and what they may wait for (GW-21)
  */
 
@@ -16,6 +18,10 @@
 
 /* What a batch of several steps may grow to. One step may be as large as a transaction. */
 enum { BATCH_STEPS_MAX = 1024, BATCH_COPIES_MAX = 1024, BATCH_BYTES_MAX = 512 << 10 };
+enum { SHARED_BYTES_MAX = 32 << 20 };
+/* A restarted transaction holds or fences its keys (TXN-14, TXN-25). That makes rivals wait, so a
+ * batch first makes attempts without. */
+enum { CONFLICTS_BEFORE_RESTART = 3 };
 
 /* A batch's copy of one key, and its place at the lock of that key. */
 struct copy {
@@ -46,6 +52,13 @@ struct sequence {
     bool writes;
 };
 
+/* What the steps of a batch would do without it. That decides when it is split (GW-19). */
+enum batch_purpose {
+    PURPOSE_SAVES_REQUESTS, /* Each step could have gone to the store by itself. */
+    PURPOSE_KEEPS_ORDER,    /* Some steps are consecutive ones of one connection. */
+    PURPOSE_ATOMIC,         /* A step could meet a conflict even by itself. */
+};
+
 struct batch {
     struct ask ask; /* about the whole transaction; first, so that it leads back to the batch */
     TAILQ_ENTRY(batch) link;
@@ -53,15 +66,14 @@ struct batch {
     struct user *user;
     struct memory memory;
     uint64_t number; /* The lower goes first. */
+    enum batch_state state;
+    enum batch_purpose purpose;
     struct steps steps;
     struct copy *copies;
     size_t steps_n, copies_n, bytes;
     bool writes;
-    bool is_closed;   /* no other connection may join */
-    bool is_optional; /* each step could have gone to the store by itself */
-    bool has_atomic;  /* a step could meet a conflict even by itself */
-    bool is_settling; /* its steps are answered */
-    bool opens;       /* a step may use keys that it does not name */
+    bool is_closed; /* no other connection may join */
+    bool opens;     /* a step may use keys that it does not name */
     bool is_transaction;
     bool has_guessed;       /* This attempt has not read its key (recent.h). */
     bool shares_keys;       /* Its locks hold up no other batch. */
@@ -70,6 +82,7 @@ struct batch {
 
     /* Of the present evaluation. */
     TAILQ_ENTRY(batch) evaluation_link;
+    unsigned evaluation; /* counts them, from 1 */
     struct fiber *fiber;
     struct call *step; /* that is running */
     struct buffer effects;
@@ -86,15 +99,25 @@ struct batch {
     unsigned conflicts;
     unsigned wrong_guesses; /* evaluations that they have spoiled */
     bool has_guessed_wrong;
-    /* The asks of one phase are under way together. */
+    /* The asks of one state are under way together. */
     size_t awaited, bytes_read;
     enum avo_status failure;
-    void (*next)(struct batch *b);
 };
 
 static inline size_t batch_bytes_max(const struct user *u)
 {
     return u->value_max < BATCH_BYTES_MAX ? u->value_max : BATCH_BYTES_MAX;
+}
+
+/* Of the values that it reads, and of its replies. Several steps can be split, and stop sooner. */
+static inline size_t batch_read_bytes_max(const struct batch *b)
+{
+    return b->steps_n == 1 ? STEP_BYTES_MAX : SHARED_BYTES_MAX;
+}
+
+static inline bool batch_has_plant(const struct batch *b, enum gateway_plant plant)
+{
+    return planted(b->engine->plants, plant);
 }
 
 /* ---- pipeline.c ---- */
@@ -103,6 +126,8 @@ static inline size_t batch_bytes_max(const struct user *u)
 void pipeline_add(struct call *c);
 /* Starts the next steps if they may. False: nothing has changed. */
 bool pipeline_start(struct session *s);
+/* Takes a ready step out of its connection's queue, to run as CALL_DIRECT or CALL_BATCHED. */
+void pipeline_take(struct call *c, enum call_state state);
 /* For a step that has its reply. `bytes_read`: its share of what its batch has read. */
 void pipeline_end(struct call *c, size_t bytes_read);
 /* Returns the steps of a batch that did nothing to their connections, to run in smaller ones. */
@@ -124,26 +149,51 @@ void batch_drop_scratch(struct batch *b);
 void batch_share_keys(struct batch *b);
 /* Lets the batches go first that wait for its keys. Then it begins again. */
 void batch_yield(struct batch *b);
-/* It has committed, and keeps its locks only against batches that read its keys. */
-void batch_admit_overwrites(struct batch *b);
 /* Frees the copies, and lets the batches go on that wait for them. */
 void batch_unlock(struct batch *b, bool has_store_answered);
 void batch_free(struct batch *b);
 
+/* ---- attempts.c ---- */
+
+/* For a batch that has just got its locks. */
+void attempt_begin(struct batch *b);
+/* Enters a state that lasts until all asks of the batch are answered. */
+void batch_await(struct batch *b, enum batch_state state);
+/* An answer that the batch awaits has come. The first failure becomes that of the batch. */
+void batch_note_answer(struct batch *b, enum avo_status status);
+/* Queues an ask that has its `done`. `txn` may be NULL. */
+void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store_txn *txn);
+/* Asks for something about the batch's whole transaction. */
+void batch_ask_txn(struct batch *b, enum ask_kind kind);
+/* Sends the request in the copy's ask for its key, in the batch's transaction if there is one. */
+void batch_ask_key(struct copy *k, void (*done)(struct ask *a, const struct avo_result *result));
+/* The time that it has just spent was no waiting, for a minute and a few attempts. */
+void batch_note_progress(struct batch *b);
+/* The same if it has transferred long values or many keys. */
+void batch_note_bytes(struct batch *b, size_t n);
+/* Drops the present evaluation, and makes another within the same attempt (LUA-7). */
+void attempt_evaluate_again(struct batch *b);
+
+/* ---- reads.c ---- */
+
+/* Begins an attempt. The batch is evaluated when the reads are answered. */
+void reads_begin(struct batch *b);
+/* Fills the copies anew from what the transaction has read. */
+void reads_repeat(struct batch *b);
+/* Reads a key that was added during the evaluation. The batch becomes a transaction. */
+void reads_add_key(struct copy *k);
+/* Lets steps use such a key while it is being read. */
+void reads_guess_key(struct copy *k);
+/* Adds the time to live to a copy that was read without it. */
+void reads_add_ttl(struct copy *k);
+/* Reads the versions of its keys again. One that has changed is a conflict. */
+void reads_check_versions(struct batch *b);
+
 /* ---- commit.c ---- */
 
-void commit_begin(struct batch *b);
-/* Runs on a fiber, when the keys are read. */
+/* Runs on a fiber, when the keys are read. It leaves the batch writing, or reading again. */
 void commit_evaluate(struct batch *b);
-/* Reads a key that was added during the evaluation. The batch becomes a transaction. */
-void commit_add_key(struct copy *k);
-/* Lets steps use such a key while it is being read. */
-void commit_guess_key(struct copy *k);
-/* Adds the time to live to a copy that was read without it. */
-void commit_add_ttl(struct copy *k);
-/* Reads the versions of its keys again. One that has changed is a conflict. */
-void commit_check_versions(struct batch *b);
-/* The time that it has just spent was no waiting, for a minute and a few attempts. */
-void commit_note_progress(struct batch *b);
+/* For a batch whose writes are answered. */
+void commit_begin(struct batch *b);
 
 #endif

@@ -87,23 +87,28 @@ size_t call_evaluate(struct call *c, struct batch *b)
     return buffer_length(&c->reply.buffer);
 }
 
-void call_settle(struct call *c)
+void call_finish(struct call *c)
 {
     struct session *s = c->session;
 
-    if (c->pending > 0) {
+    call_enter(c, CALL_DONE);
+    s->barrier = s->barrier == c ? NULL : s->barrier;
+    session_wake(s);
+}
+
+void call_settle(struct call *c)
+{
+    if (c->pending > 0 || (c->state != CALL_RUNNING && c->state != CALL_DIRECT)) {
         return;
     }
     if (c->parent != NULL) {
-        evaluation_note_answer(c->batch, AVO_OK);
+        batch_note_answer(c->batch, AVO_OK);
         return;
     }
-    if (c->is_step) {
+    if (c->state == CALL_DIRECT) {
         pipeline_end(c, 0);
     }
-    c->is_done = true;
-    s->barrier = s->barrier == c ? NULL : s->barrier;
-    session_wake(s);
+    call_finish(c);
 }
 
 /* ---- the store ---- */

@@ -17,6 +17,7 @@
 #include "common/check.h"
 #include "gateway/engine/cell.h"
 #include "gateway/engine/session.h"
+#include "gateway/engine/states.h"
 #include "gateway/engine/table.h"
 #include "gateway/resp/reply.h"
 #include "gateway/resp/word.h"
@@ -25,10 +26,11 @@
 /* Gets AVO_OK, AVO_NOT_FOUND and AVO_MISMATCH. Any other status becomes the call's error. */
 typedef void call_then(struct call *c, const struct avo_result *result);
 
-enum call_stage {
-    CALL_DIRECT,
-    CALL_QUEUED,  /* by MULTI */
-    CALL_AWAITED, /* no message may come before its reply, as within the reply to EXEC */
+/* Which other steps may share a batch with a step. */
+enum step_company {
+    COMPANY_ANY,
+    COMPANY_OWN_CONNECTION,
+    COMPANY_NONE,
 };
 
 /* What has to be read of a key, as bits. Any of them brings its version. */
@@ -63,13 +65,14 @@ struct call {
     uint8_t database;
     uint8_t nested_database; /* of the commands that its script calls */
     enum resp_kind kind;
-    enum call_stage stage;
-    bool is_done, is_first_of_write, is_last_of_write;
+    enum call_state state;
+    bool is_first_of_write, is_last_of_write;
+    bool holds_messages;         /* No message may come before its reply, as within an EXEC's. */
     bool is_refused, is_spliced; /* by dispatch; behind its EXEC */
     bool is_tracked;             /* CLIENT TRACKING covers the keys that it reads */
     bool is_silent;              /* by CLIENT REPLY */
     bool is_shared;              /* The pipeline and a MULTI both have to release it. */
-    unsigned pending;
+    unsigned pending;            /* answers that its handler waits for */
     uint64_t began_us;
     uint64_t ends_at; /* in the bytes that the session has received */
     struct reply reply;
@@ -80,11 +83,11 @@ struct call {
     bool keeps_date;
 
     /* As a step. */
-    bool is_step, is_in_batch, is_on_copies;
+    bool is_on_copies;
     bool writes, has_one_key, opens;
-    bool is_direct;  /* it can go to the store without a batch */
-    bool runs_alone; /* with no other step */
-    bool runs_apart; /* with no step of another connection */
+    bool is_direct; /* it can go to the store without a batch */
+    enum step_company company;
+    unsigned evaluation; /* the last one of its batch that has reached it, or 0 */
     struct key_use *uses;
     size_t uses_n;
     struct multi *multi;   /* of an EXEC */
@@ -106,8 +109,15 @@ void call_look_up(struct call *c);
 void call_release(struct call *c);
 /* Runs the handler on the copies, and returns the length of its reply. */
 size_t call_evaluate(struct call *c, struct batch *b);
-/* Marks the call as done unless something is pending. */
+/* Ends a call that runs outside of a batch, unless its handler still waits for something. */
 void call_settle(struct call *c);
+/* Lets the reply leave, and the commands behind it start. */
+void call_finish(struct call *c);
+
+static inline bool call_is_answered(const struct call *c)
+{
+    return c->state == CALL_DONE || c->state == CALL_QUEUED;
+}
 
 static inline struct bytes call_key(const struct call *c, size_t i)
 {
@@ -130,7 +140,7 @@ static inline bool call_is_step(const struct call *c)
 /* False in MULTI and in scripts. */
 static inline bool call_may_block(const struct call *c)
 {
-    return c->session->barrier == c && c->stage != CALL_QUEUED && !c->is_spliced &&
+    return c->session->barrier == c && !c->is_spliced &&
            (c->command->flags & COMMAND_BLOCKING) != 0;
 }
 

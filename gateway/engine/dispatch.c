@@ -207,7 +207,7 @@ void step_submit(struct call *c)
         }
     }
     /* TXN-15: a transaction needs the right to read even the keys that it only writes. */
-    c->runs_alone |= unreadable != NULL;
+    c->company = unreadable != NULL ? COMPANY_NONE : c->company;
     if (unreadable == NULL || c->is_direct || (c->has_one_key && is_blind) ||
         call_may(c, ACCESS_READ, key_space_strip(unreadable->key))) {
         pipeline_add(c);
@@ -225,8 +225,7 @@ static void submit_command(struct call *c)
         c->is_direct =
             is_divided || (c->keys.n == 1 && (flags & COMMAND_DIRECT) != 0 &&
                            (c->uses->need & NEED_TTL) == 0 && !observer_of(c)->needs_existence(c));
-        c->runs_apart = (flags & COMMAND_APART) != 0;
-        c->runs_alone = is_divided || c->runs_apart;
+        c->company = is_divided || (flags & COMMAND_APART) != 0 ? COMPANY_NONE : COMPANY_ANY;
         step_submit(c);
         if ((flags & COMMAND_BLOCKING) != 0) {
             blocker_of(c)->submitted(c);
@@ -256,12 +255,13 @@ void dispatch(struct call *c)
 {
     struct session *s = c->session;
 
+    call_enter(c, CALL_RUNNING);
     c->reply.resp3 = s->resp3;
     c->is_silent = s->replies != REPLIES_ON &&
                    (c->command == NULL || (c->command->flags & COMMAND_SUBSCRIBED) == 0 ||
                     (c->command->flags & COMMAND_PUBSUB) == 0);
     s->replies = s->replies == REPLIES_SKIP ? REPLIES_ON : s->replies;
-    s->engine->counters.commands += c->stage == CALL_DIRECT;
+    s->engine->counters.commands += !c->is_spliced;
     c->database = s->transaction.is_open ? s->transaction.database : s->database;
     if (s->tracking != NULL) {
         observer_of(c)->dispatching(c);

@@ -206,6 +206,7 @@ struct engine {
     size_t pipelines_n;          /* sessions that have had more than one step to do */
     TAILQ_HEAD(, batch) batches; /* that have not started, the oldest first */
     uint64_t batches_made, reads_begun;
+    size_t wait_queues_n; /* While this is 0, batches need not tell the blocker of their keys. */
     uint64_t wait_clock;  /* orders reads and the changes that waiters hear of */
     bool are_batches_due; /* engine_start_batches has something to do */
     struct evaluator *evaluator;

@@ -63,6 +63,7 @@ void evaluation_begin(struct batch *b)
 {
     struct engine *e = b->engine;
 
+    batch_enter(b, BATCH_RUNNABLE);
     if (e->evaluator == NULL) {
         e->evaluator = memory_take(&e->memory, sizeof(*e->evaluator));
         if (e->evaluator == NULL) {
@@ -106,6 +107,7 @@ void evaluator_run(struct engine *e)
         return;
     }
     while ((b = pop(&v->resumable)) != NULL) {
+        batch_enter(b, BATCH_EVALUATING);
         v->running = b->fiber;
         fiber_resume(v->running);
     }
@@ -122,9 +124,8 @@ void evaluator_run(struct engine *e)
 
 void evaluator_unpause(struct engine *e)
 {
-    if (evaluator_has_paused(e)) {
-        TAILQ_CONCAT(&e->evaluator->resumable, &e->evaluator->paused, evaluation_link);
-        e->are_batches_due = true;
+    while (evaluator_has_paused(e)) {
+        evaluation_resume(pop(&e->evaluator->paused));
     }
 }
 
@@ -144,19 +145,9 @@ void evaluator_fini(struct engine *e)
 
 /* ---- waiting ---- */
 
-void evaluation_note_answer(struct batch *b, enum avo_status status)
+void evaluation_resume(struct batch *b)
 {
-    b->failure = b->failure == AVO_OK ? status : b->failure;
-    if (--b->awaited == 0 && b->next != NULL) {
-        void (*next)(struct batch * b) = b->next;
-
-        b->next = NULL;
-        next(b);
-    }
-}
-
-static void make_resumable(struct batch *b)
-{
+    batch_enter(b, BATCH_RUNNABLE);
     TAILQ_INSERT_TAIL(&b->engine->evaluator->resumable, b, evaluation_link);
     b->engine->are_batches_due = true;
 }
@@ -164,10 +155,10 @@ static void make_resumable(struct batch *b)
 bool evaluation_wait(struct batch *b)
 {
     if (b->awaited > 0) {
-        b->next = make_resumable;
+        batch_enter(b, BATCH_SUSPENDED);
         fiber_yield(b->fiber);
         if (b->failure == AVO_OK) {
-            commit_note_progress(b);
+            batch_note_progress(b);
         }
     }
     return b->failure == AVO_OK;
@@ -178,20 +169,15 @@ static void on_side_answer(struct ask *ask, const struct avo_result *result)
     struct side_ask *a = (struct side_ask *)ask;
     struct batch *b = a->batch;
 
-    evaluation_note_answer(b, a->done(a, result));
+    batch_note_answer(b, a->done(a, result));
 }
 
 void evaluation_send(struct batch *b, struct side_ask *a)
 {
     a->batch = b;
-    a->ask.call = NULL;
-    a->ask.txn = NULL;
-    a->ask.kind = ASK_REQUEST;
     a->ask.done = on_side_answer;
-    a->ask.since_ms = b->since_ms;
-    STAILQ_INSERT_TAIL(&b->user->asks, &a->ask, link);
-    b->awaited++;
-    b->has_atomic = true;
+    batch_send(b, &a->ask, ASK_REQUEST, NULL);
+    b->purpose = PURPOSE_ATOMIC;
 }
 
 bool call_has_failed(const struct call *c)
@@ -207,18 +193,19 @@ bool call_pause(struct call *c)
     if (call_has_failed(c) || v->paused_n == PAUSED_MAX) {
         return false;
     }
+    batch_enter(b, BATCH_PAUSED);
     TAILQ_INSERT_TAIL(&v->paused, b, evaluation_link);
     v->paused_n++;
     fiber_yield(b->fiber);
     v->paused_n--;
-    commit_note_progress(b);
+    batch_note_progress(b);
     return !call_has_failed(c);
 }
 
 bool call_validate(struct call *c)
 {
     if (evaluation_wait(c->batch)) {
-        commit_check_versions(c->batch);
+        reads_check_versions(c->batch);
     }
     return evaluation_wait(c->batch);
 }
@@ -235,7 +222,7 @@ bool call_isolate(struct call *c)
     struct batch *b = c->batch;
 
     if (b->steps_n > 1) {
-        b->step->runs_alone = true;
+        b->step->company = COMPANY_NONE;
         b->failure = b->failure == AVO_OK ? AVO_USAGE : b->failure;
     }
     return b->steps_n == 1;
@@ -268,7 +255,7 @@ static struct copy *open_copy(struct batch *b, struct bytes key, unsigned need)
         k->need = need;
         k->is_scratch = need == NEED_NOTHING;
         k->is_opened = !k->is_scratch;
-        commit_add_key(k);
+        reads_add_key(k);
     }
     return k;
 }
@@ -299,7 +286,7 @@ static struct cell *open_cell(struct call *c, unsigned space, struct bytes key, 
         return NULL;
     }
     if (k->is_reading && !k->is_guessed && may_guess) {
-        commit_guess_key(k);
+        reads_guess_key(k);
     }
     /* A guess has no time to live, and a WATCH must not take one for something that it has seen. */
     needs_read = !k->is_guessed || ((need & NEED_TTL) != 0 && k->cell.existed) ||
@@ -311,7 +298,7 @@ static struct cell *open_cell(struct call *c, unsigned space, struct bytes key, 
         return &k->cell;
     }
     if ((need & ~k->need & NEED_TTL) != 0 && k->cell.existed && !k->cell.has_new_ttl) {
-        commit_add_ttl(k);
+        reads_add_ttl(k);
         if (!evaluation_wait(b)) {
             return NULL;
         }
@@ -386,9 +373,9 @@ void call_defer(struct call *c, call_effect *effect, const struct bytes *parts, 
     buffer_clear(&at_once);
 }
 
-void evaluation_conclude(struct batch *b)
+void evaluation_conclude(struct batch *b, bool has_committed)
 {
-    if (b->failure == AVO_OK) {
+    if (has_committed) {
         run_effects(&b->effects);
     }
     buffer_clear(&b->effects);

@@ -6,14 +6,14 @@
 
 #include "gateway/engine/batch.h"
 
-/* ---- for the engine and commit.c ---- */
+/* ---- for the engine and attempts.c ---- */
 
 /* Queues a batch that has read its keys, for commit_evaluate. */
 void evaluation_begin(struct batch *b);
-/* An answer that the batch awaits has come. The first failure becomes that of the batch. */
-void evaluation_note_answer(struct batch *b, enum avo_status status);
+/* Queues a suspended or paused batch, so that its fiber goes on. */
+void evaluation_resume(struct batch *b);
 /* Runs the deferred effects if the batch has committed, and drops them. */
-void evaluation_conclude(struct batch *b);
+void evaluation_conclude(struct batch *b, bool has_committed);
 void evaluator_run(struct engine *e);
 void evaluator_unpause(struct engine *e);
 bool evaluator_has_paused(const struct engine *e);
@@ -42,8 +42,13 @@ struct cell *evaluation_overwrite(struct batch *b, struct bytes key);
 void stored_end_command(struct call *c);
 /* On the fiber, after the last step: encodes the changed objects into their cells. */
 void stored_flush(struct batch *b);
-/* After each attempt. It has committed if its failure is AVO_OK. */
-void stored_conclude(struct batch *b);
+/* After each evaluation, when its outcome is known. */
+void stored_conclude(struct batch *b, bool has_committed);
+
+/* ---- parking.c ---- */
+
+/* On the fiber, after a step: lets a blocking command for which it has left something run next. */
+void parking_offer_turn(struct batch *b, struct call *c);
 
 /* call_open for a nested command, which may have to do with a guess (LUA-7). */
 struct cell *evaluation_open_nested(struct call *c, struct bytes key);

@@ -22,18 +22,25 @@ struct observer {
     void (*replying)(const struct call *c);
 };
 
-/* Implements commands that wait for a key (blocking/blocking.h). */
+/* How an attempt of a batch has ended. */
+struct attempt {
+    enum avo_status status;
+    uint64_t read_at; /* the engine's wait_clock when its reads left */
+};
+
+/* Implements commands that wait for a key (blocking/blocking.h). It calls back through parking.h. */
 struct blocker {
     /* A blocking command has just become a step. */
     void (*submitted)(struct call *c);
     /* Before each evaluation of a step that has a waiter. False: it must not run. */
     bool (*may_evaluate)(struct call *c);
-    /* After each evaluation of a step. */
-    void (*evaluated)(struct batch *b, struct call *c);
-    /* When a batch ends, for each step that may block. */
-    void (*attempt_ended)(struct batch *b, struct call *c);
-    /* For a batch that has committed, after its steps. */
-    void (*committed)(struct batch *b);
+    /* After each evaluation of a step. If the batch `has_room`, this may return a command that is
+     * to run next: a parked one that may join, or a step that the evaluation has passed. */
+    struct call *(*next_step)(struct call *c, bool has_room);
+    /* When a batch ends, for each step that may block. True: the step is parked. */
+    bool (*attempt_ended)(struct call *c, const struct attempt *a);
+    /* For each key of a batch that has committed, after its steps. */
+    void (*key_committed)(struct engine *e, const struct key_use *key, const struct attempt *a);
     /* A session whose barrier has a waiter is advanced. */
     void (*session_woken)(struct session *s);
     /* A call that has a waiter is freed. */

@@ -1,6 +1,7 @@
 # Fibers are apart from the pure archive, because they map their stacks.
 gateway_needs += declare_dependency(link_with: static_library('fiber', 'fiber/fiber.c', include_directories: root))
 gateway_sources += files(
+    'attempts.c',
     'batch.c',
     'blocking/await.c',
     'blocking/invite.c',
@@ -19,9 +20,12 @@ gateway_sources += files(
     'locks.c',
     'nest.c',
     'page_io.c',
+    'parking.c',
     'pipeline.c',
+    'reads.c',
     'recent.c',
     'session.c',
+    'states.c',
     'stored.c',
     'sweep.c',
     'table.c',

@@ -14,6 +14,7 @@ struct call *call_nest(struct call *script, const struct bytes *argv, size_t arg
     memset(c, 0, offsetof(struct call, only_use));
     memcpy(c->argv, argv, argc * sizeof(*argv));
     c->session = script->session;
+    c->state = CALL_RUNNING;
     c->parent = script;
     c->batch = script->batch;
     c->database = script->nested_database;

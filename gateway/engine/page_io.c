@@ -145,7 +145,7 @@ static void note_missing(struct batch *b)
         b->failure = AVO_CONFLICT;
         return;
     }
-    commit_check_versions(b);
+    reads_check_versions(b);
     if (evaluation_wait(b)) {
         stored_refuse(b,
                       "ERR A page of this key's value is missing; nothing was done. If a restore "
@@ -242,7 +242,7 @@ static void note_written(struct engine *e, const struct copy *k)
     }
 }
 
-void pages_conclude(struct batch *b, struct page_pins *pins)
+void pages_conclude(struct batch *b, struct page_pins *pins, bool has_committed)
 {
     const struct bytes all = buffer_bytes(&pins->pages);
 
@@ -253,7 +253,7 @@ void pages_conclude(struct batch *b, struct page_pins *pins)
         page_cache_unpin(b->engine->objects->cache, p);
     }
     buffer_clear(&pins->pages);
-    for (const struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
+    for (const struct copy *k = b->copies; k != NULL && has_committed; k = k->next) {
         if (k->is_scratch && key_space_of(k->lock->key) >= KEY_SPACE_PAGES) {
             note_written(b->engine, k);
         }

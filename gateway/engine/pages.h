@@ -45,7 +45,7 @@ size_t page_key_len(struct bytes owner);
 struct page_source pages_source(struct page_owner *owner);
 struct object_sink pages_sink(struct page_owner *owner);
 /* Updates the cache with what the batch has committed, and unpins. */
-void pages_conclude(struct batch *b, struct page_pins *pins);
+void pages_conclude(struct batch *b, struct page_pins *pins, bool has_committed);
 void pages_fini(struct engine *e);
 
 #endif

@@ -33,8 +33,7 @@ void pipeline_add(struct call *c)
 {
     struct session *s = c->session;
 
-    c->pending++;
-    c->is_step = true;
+    call_enter(c, CALL_READY);
     TAILQ_INSERT_TAIL(&s->ready, c, step_link);
     if (++s->steps_n > 1) {
         note_pipelining(s, true);
@@ -65,13 +64,11 @@ void pipeline_end(struct call *c, size_t bytes_read)
     struct session *s = c->session;
 
     if (s->window != 0) {
-        set_window(s, s->window + (c->is_in_batch ? PARTS : 1));
+        set_window(s, s->window + (c->state == CALL_BATCHED ? PARTS : 1));
     }
     if (bytes > READ_BYTES_WANTED / BATCH_STEPS_MAX && bytes * window_of(s) > READ_BYTES_WANTED) {
         set_window(s, READ_BYTES_WANTED / bytes * PARTS);
     }
-    c->is_step = false;
-    c->pending -= c->is_in_batch;
     s->running_n--;
     if (--s->steps_n == 0) {
         note_pipelining(s, false);
@@ -87,8 +84,8 @@ void pipeline_take_back(struct steps *steps)
 
         TAILQ_REMOVE(steps, c, step_link);
         buffer_clear(&c->reply.buffer);
-        c->runs_apart = true;
-        c->is_in_batch = false;
+        c->company = c->company == COMPANY_ANY ? COMPANY_OWN_CONNECTION : c->company;
+        call_enter(c, CALL_READY);
         if (planted(s->engine->plants, GATEWAY_PLANT_SPLIT_REORDERS)) {
             TAILQ_INSERT_TAIL(&s->ready, c, step_link);
         } else {
@@ -138,7 +135,7 @@ static struct sequence measure(const struct session *s,
                                bool (*alike)(const struct call *first, const struct call *c))
 {
     const struct call *first = TAILQ_FIRST(&s->ready), *c = first;
-    const size_t window = first->runs_alone ? 1 : window_of(s);
+    const size_t window = first->company == COMPANY_NONE ? 1 : window_of(s);
     struct sequence q = {0};
 
     do {
@@ -147,7 +144,7 @@ static struct sequence measure(const struct session *s,
         q.bytes += c->writes ? c->request_bytes : 0;
         q.writes |= c->writes;
         c = TAILQ_NEXT(c, step_link);
-    } while (c != NULL && q.n < window && alike(first, c) && !c->runs_alone &&
+    } while (c != NULL && q.n < window && alike(first, c) && c->company != COMPANY_NONE &&
              q.keys_n + c->uses_n <= BATCH_COPIES_MAX &&
              q.bytes + c->request_bytes <= batch_bytes_max(s->user));
     return q;
@@ -188,7 +185,8 @@ static bool may_overtake(const struct session *s, const struct call *c)
         return false;
     }
     for (const struct call *e = STAILQ_FIRST(&s->calls); e != c; e = STAILQ_NEXT(e, link)) {
-        if (e->is_step && (!e->has_one_key || have_same_key(c, e))) {
+        if (e->state != CALL_RUNNING && !call_is_answered(e) &&
+            (!e->has_one_key || have_same_key(c, e))) {
             return false;
         }
     }
@@ -197,11 +195,16 @@ static bool may_overtake(const struct session *s, const struct call *c)
 
 /* ---- starting ---- */
 
-static void run_alone(struct call *c, bool may_run)
+void pipeline_take(struct call *c, enum call_state state)
 {
     TAILQ_REMOVE(&c->session->ready, c, step_link);
     c->session->running_n++;
-    c->pending--;
+    call_enter(c, state);
+}
+
+static void run_alone(struct call *c, bool may_run)
+{
+    pipeline_take(c, CALL_DIRECT);
     if (may_run) {
         c->command->run(c);
     }
@@ -222,14 +225,10 @@ bool pipeline_start(struct session *s)
     }
     q = choose(s);
     if (q.n == 1 && c->is_direct &&
-        (!c->writes || c->runs_alone || c->runs_apart || !batch_is_ahead(c))) {
+        (!c->writes || c->company != COMPANY_ANY || !batch_is_ahead(c))) {
         run_alone(c, true);
         return true;
     }
-    for (size_t i = 0; i < q.n; i++, c = TAILQ_NEXT(c, step_link)) {
-        c->is_in_batch = true;
-    }
-    s->running_n += q.n;
     batch_add(s, &q);
     return true;
 }

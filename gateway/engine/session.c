@@ -276,7 +276,7 @@ static bool dispatch_next(struct session *s)
     }
     if (s->barrier != NULL) { /* Messages keep their order on the way, and so can leave together. */
         s->barrier = c;
-    } else if (!c->is_done && call_is_barrier(c)) {
+    } else if (c->state == CALL_RECEIVED && call_is_barrier(c)) {
         if (s->started_n > 0) {
             return false;
         }
@@ -284,7 +284,7 @@ static bool dispatch_next(struct session *s)
     }
     s->waiting = STAILQ_NEXT(c, link);
     s->started_n++;
-    if (!c->is_done) {
+    if (c->state == CALL_RECEIVED) {
         dispatch(c);
     }
     return true;
@@ -311,7 +311,7 @@ static void note_reply(struct session *s, const struct call *c)
 /* The clock is read once in a turn of the loop, so timing a command takes no system call. */
 static void note_latency(struct engine *e, const struct call *c)
 {
-    const unsigned flags = c->command == NULL || c->stage == CALL_QUEUED ? 0 : c->command->flags;
+    const unsigned flags = c->command == NULL || c->state == CALL_QUEUED ? 0 : c->command->flags;
     struct latency *kind = c->multi != NULL               ? &e->counters.execs
                            : (flags & COMMAND_WRITE) != 0 ? &e->counters.writes
                            : (flags & COMMAND_READ) != 0  ? &e->counters.reads
@@ -326,7 +326,7 @@ static void retire_calls(struct session *s)
 {
     struct call *c;
 
-    while ((c = STAILQ_FIRST(&s->calls)) != NULL && s->started_n > 0 && c->is_done) {
+    while ((c = STAILQ_FIRST(&s->calls)) != NULL && s->started_n > 0 && call_is_answered(c)) {
         STAILQ_REMOVE_HEAD(&s->calls, link);
         s->started_n--;
         s->calls_n--;
@@ -336,7 +336,7 @@ static void retire_calls(struct session *s)
         s->engine->commands->observer.replying(c);
         if (c->is_silent) {
             buffer_clear(&c->reply.buffer);
-        } else if (c->stage == CALL_QUEUED) { /* Its own reply belongs to the EXEC. */
+        } else if (c->state == CALL_QUEUED) { /* Its own reply belongs to the EXEC. */
             struct reply queued = {.buffer = s->output};
 
             reply_status(&queued, "QUEUED");
@@ -344,7 +344,7 @@ static void retire_calls(struct session *s)
         } else {
             buffer_move(&s->output, &c->reply.buffer);
         }
-        if (c->stage == CALL_AWAITED && --s->awaited_n == 0) {
+        if (c->holds_messages && --s->awaited_n == 0) {
             buffer_move(&s->output, &s->held);
         }
         call_release(c);
@@ -373,10 +373,10 @@ void session_splice(struct call *exec, struct multi *m)
     while ((c = TAILQ_FIRST(&m->queued)) != NULL) {
         TAILQ_REMOVE(&m->queued, c, step_link);
         STAILQ_INSERT_AFTER(&s->calls, before, c, link);
-        c->stage = CALL_AWAITED;
+        c->holds_messages = true;
         c->is_spliced = true;
         c->is_silent = exec->is_silent;
-        c->is_done = m->has_evaluated && call_is_step(c);
+        call_enter(c, m->has_evaluated && call_is_step(c) ? CALL_DONE : CALL_RECEIVED);
         c->ends_at = exec->ends_at;
         c->is_first_of_write = c->is_last_of_write = false;
         s->calls_n++;
@@ -403,7 +403,7 @@ void session_refuse_rest(struct session *s)
     blocks_clear(&s->read_ahead);
     c = enqueue(s, &(struct resp_event){.kind = RESP_MALFORMED});
     if (c != NULL) {
-        c->is_done = true;
+        call_enter(c, CALL_DONE);
         reply_error(&c->reply,
                     "OOM The pipeline exceeds the gateway's --memory, so this command and "
                     "those behind it were not run. Read replies while you send");

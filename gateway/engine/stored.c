@@ -310,20 +310,14 @@ void stored_flush(struct batch *b)
     }
 }
 
-void stored_conclude(struct batch *b)
+void stored_conclude(struct batch *b, bool has_committed)
 {
-    /* OBJ-7: a removal can make a root longer. A full store takes that only in a transaction. */
-    if ((b->failure == AVO_HOST_MEMORY || b->failure == AVO_ENCLAVE_MEMORY) &&
-        b->txn.only_removes && !b->is_transaction) {
-        b->needs_transaction = true;
-        b->failure = AVO_CONFLICT;
-    }
     b->txn.only_removes = false;
     if (b->objects != NULL) {
         while (!LIST_EMPTY(&b->objects->all)) {
             free_holder(b, LIST_FIRST(&b->objects->all));
         }
-        pages_conclude(b, &b->objects->pins);
+        pages_conclude(b, &b->objects->pins, has_committed);
         memory_give(&b->memory, b->objects, sizeof(*b->objects));
         b->objects = NULL;
     }

@@ -80,7 +80,7 @@ void transaction_queue(struct call *c)
                     SESSION_QUEUED_MAX, STEP_BYTES_MAX >> 20);
         return;
     }
-    c->stage = CALL_QUEUED;
+    call_enter(c, CALL_QUEUED);
     c->is_shared = true;
     TAILQ_INSERT_TAIL(&m->queued, c, step_link);
     m->queued_n++;

@@ -274,8 +274,8 @@ void push_end(struct session *s, struct reply *r)
 
 void push_await(struct call *c)
 {
-    if (c->stage == CALL_DIRECT) {
-        c->stage = CALL_AWAITED;
+    if (!c->holds_messages && c->state != CALL_QUEUED) {
+        c->holds_messages = true;
         c->session->awaited_n++;
     }
 }

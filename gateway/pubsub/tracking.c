@@ -25,7 +25,7 @@ static struct trackers *trackers_of(const struct engine *e)
 
 static bool may_wait(const struct call *c)
 {
-    return !c->is_done && c->stage == CALL_DIRECT && call_may_block(c);
+    return !c->holds_messages && call_may_block(c);
 }
 
 /* A read that is under way may bring the old value, so its reply has to come first. A command that

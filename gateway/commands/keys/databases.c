@@ -159,7 +159,7 @@ static void cmd_flush(struct call *c)
 {
     const bool is_all = (c->command->flags & COMMAND_VARIANT_A) != 0;
     const unsigned end = is_all ? KEY_SPACE_DATABASES : c->database + 1U;
-    const bool is_alone = c->parent == NULL && c->is_step;
+    const bool is_alone = c->state == CALL_BATCHED;
     struct flush f = {0};
     bool goes_on = true;
 

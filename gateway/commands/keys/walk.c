@@ -40,7 +40,7 @@ static void on_found(struct scan *s, const struct scan_entry *entry)
 
 static void on_done(struct scan *s, enum avo_status status)
 {
-    evaluation_note_answer(((struct listing *)s)->batch, status == AVO_NOT_FOUND ? AVO_OK : status);
+    batch_note_answer(((struct listing *)s)->batch, status == AVO_NOT_FOUND ? AVO_OK : status);
 }
 
 bool list_keys(struct call *c, const struct key_range *range, size_t limit, struct buffer *to)

@@ -41,7 +41,7 @@ void stats_note(const struct call *c)
 {
     struct engine *e = c->session->engine;
     const struct bytes reply = buffer_bytes(&c->reply.buffer);
-    const bool has_failed = c->stage != CALL_QUEUED && reply.n > 0 && reply.p[0] == '-';
+    const bool has_failed = c->state != CALL_QUEUED && reply.n > 0 && reply.p[0] == '-';
     const uint64_t us = e->now_us - c->began_us;
     struct command_stats *n;
 

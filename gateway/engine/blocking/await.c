@@ -60,7 +60,7 @@ bool call_has_turn(struct call *c, const struct wait *w, size_t i)
 
     while (n != NULL && n->waiter != c->waiter &&
            (waiter_must_end(n->waiter) ||
-            (waiter_has_run(n->waiter, c->batch) && !n->waiter->is_blocked))) {
+            (step_was_evaluated(n->waiter->call, c) && !n->waiter->is_blocked))) {
         n = TAILQ_NEXT(n, link);
     }
     if (n == NULL || n->waiter == c->waiter ||

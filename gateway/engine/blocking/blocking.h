@@ -10,7 +10,6 @@
 
 #include "gateway/engine/hooks.h"
 
-struct batch;
 struct object;
 
 /* What a command waits for. */

@@ -8,7 +8,7 @@ struct wait_queue *queue_next(const struct engine *e, const struct key_use *key,
 {
     struct wait_queue *q = NULL;
 
-    if (engine_has_waiters(e)) {
+    if (e->wait_queues_n > 0) {
         q = after != NULL ? LIST_NEXT(after, link)
                           : LIST_FIRST(&e->blocking->buckets[key->hash % WAIT_BUCKETS]);
     }
@@ -46,7 +46,7 @@ static void count(struct engine *e, const struct wait_queue *q, size_t one)
         is_only = is_only && other == q;
         is_only_group = is_only_group && (other == q || !is_of_group(other));
     }
-    e->blocking->queues_n += one;
+    e->wait_queues_n += one;
     e->blocking->keys_n += is_only ? one : 0;
     e->blocking->group_keys_n += is_only_group ? one : 0;
 }
@@ -170,7 +170,7 @@ static void start_watch(struct wait_queue *q, struct avo_tag version)
     }
 }
 
-void queue_note_empty(struct wait_queue *q, const struct batch *b, const struct cell *cell)
+void queue_note_empty(struct wait_queue *q, const struct attempt *a, const struct cell *cell)
 {
     /* If the batch has written a value, the watch reports that, which costs one more attempt. */
     const struct avo_tag version =
@@ -183,7 +183,7 @@ void queue_note_empty(struct wait_queue *q, const struct batch *b, const struct 
         start_watch(q, version);
     }
     q->burst = 1;
-    if (!is_watched_version && b->read_at < q->changed_at &&
+    if (!is_watched_version && a->read_at < q->changed_at &&
         !planted(q->engine->plants, GATEWAY_PLANT_WAKE_LOST)) {
         q->is_due = true; /* The change may have come behind this read. */
     } else if (!q->is_shared) {
@@ -192,22 +192,16 @@ void queue_note_empty(struct wait_queue *q, const struct batch *b, const struct 
     queue_schedule(q);
 }
 
-void blocking_end_batch(struct batch *b)
+void blocking_note_key(struct engine *e, const struct key_use *key, const struct attempt *a)
 {
-    for (const struct copy *k = b->copies; k != NULL && engine_has_waiters(b->engine);
-         k = k->next) {
-        const struct key_use key = {.key = k->lock->key, .hash = k->lock->hash};
-
-        for (struct wait_queue *q = queue_next(b->engine, &key, NULL); q != NULL;
-             q = queue_next(b->engine, &key, q)) {
-            if (q->kind == AVO_STREAM) {
-                continue; /* Only its waiters can tell whether it has something for them. */
-            }
-            if (cell_has_kind(&k->cell, q->kind)) {
-                queue_note_change(q);
-            } else if (k->need != NEED_NOTHING) {
-                queue_note_empty(q, b, &k->cell);
-            }
+    for (struct wait_queue *q = queue_next(e, key, NULL); q != NULL; q = queue_next(e, key, q)) {
+        if (q->kind == AVO_STREAM) {
+            continue; /* Only its waiters can tell whether it has something for them. */
+        }
+        if (cell_has_kind(key->cell, q->kind)) {
+            queue_note_change(q);
+        } else if (key->need != NEED_NOTHING) {
+            queue_note_empty(q, a, key->cell);
         }
     }
 }
@@ -219,13 +213,13 @@ void queue_serve(struct wait_queue *q)
     size_t left = q->is_shared ? SIZE_MAX : q->burst;
 
     if (!needs_attempt(q) ||
-        (!q->is_shared && (!oldest(q)->is_parked || oldest(q)->retry_ms > now_ms))) {
+        (!q->is_shared && (!waiter_is_parked(oldest(q)) || oldest(q)->retry_ms > now_ms))) {
         return;
     }
     q->is_due = q->is_due && !q->is_shared;
     for (struct queue_entry *n = TAILQ_FIRST(&q->entries); n != NULL && left > 0;
          n = TAILQ_NEXT(n, link), left--) {
-        if (n->waiter->is_parked && !waiter_must_end(n->waiter)) {
+        if (waiter_is_parked(n->waiter) && !waiter_must_end(n->waiter)) {
             waiter_run(n->waiter, entry_index(n) + 1);
         }
     }

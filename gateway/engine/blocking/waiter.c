@@ -2,7 +2,7 @@
 /* A blocking command from the attempt that finds nothing to its reply. */
 #include "gateway/engine/blocking/waiter.h"
 
-enum { RETRY_MS = 100, WAKES_MAX = BATCH_STEPS_MAX / 2 };
+enum { RETRY_MS = 100, WAKES_MAX = 512 };
 
 static struct engine *engine_of(const struct waiter *w)
 {
@@ -16,22 +16,6 @@ static size_t size_for(size_t entries_n)
 
 /* ---- keys ---- */
 
-static size_t keys_named(const struct call *c)
-{
-    return c->keys.n + c->keys_skipped;
-}
-
-static void use_keys(struct call *c, size_t n)
-{
-    c->keys_skipped = (uint32_t)(keys_named(c) - n);
-    c->keys.n = (uint32_t)n;
-    c->uses_n = n;
-    c->has_one_key = true;
-    for (size_t i = 1; i < n; i++) {
-        c->has_one_key = c->has_one_key && bytes_equal(c->uses[i].key, c->uses->key);
-    }
-}
-
 static bool takes_first_key(const struct call *c)
 {
     return c->command->keys == KEYS_BUT_LAST || c->command->keys == KEYS_COUNTED;
@@ -39,7 +23,7 @@ static bool takes_first_key(const struct call *c)
 
 void waiter_use_keys(struct waiter *w, size_t n)
 {
-    use_keys(w->call, takes_first_key(w->call) ? n : keys_named(w->call));
+    step_use_keys(w->call, takes_first_key(w->call) ? n : step_keys_named(w->call));
 }
 
 static struct key_use key_at(const struct call *c, size_t i)
@@ -51,7 +35,7 @@ static struct key_use key_at(const struct call *c, size_t i)
 
 /* One key takes a conditional write, and several a transaction. So the first attempt reads only the
  * first key if that has just had elements to spare, or if others already watch the rest. */
-void blocking_choose_keys(struct call *c)
+static void blocking_choose_keys(struct call *c)
 {
     struct key_use second;
 
@@ -60,7 +44,7 @@ void blocking_choose_keys(struct call *c)
     }
     second = key_at(c, 1);
     if (c->session->has_busy_queue || queue_next(c->session->engine, &second, NULL) != NULL) {
-        use_keys(c, 1);
+        step_use_keys(c, 1);
     }
 }
 
@@ -110,7 +94,7 @@ static bool has_state(struct engine *e)
 
 void waiter_new(struct call *c, const struct wait *wait)
 {
-    const size_t n = wait->moves ? 1 : keys_named(c);
+    const size_t n = wait->moves ? 1 : step_keys_named(c);
     struct session *s = c->session;
     struct engine *e = s->engine;
     struct waiter *w;
@@ -125,12 +109,11 @@ void waiter_new(struct call *c, const struct wait *wait)
     memset(w, 0, size_for(n));
     c->waiter = w;
     w->call = c;
-    w->evaluation = evaluation_of(c->batch);
     w->number = e->blocking->waiters_made++;
     /* The present millisecond has partly passed. */
     w->deadline_ms = wait->timeout_ms == 0 ? 0 : e->now_ms + wait->timeout_ms + 1;
     w->entries_n = n;
-    for (size_t i = c->uses_n; i < keys_named(c); i++) {
+    for (size_t i = c->uses_n; i < step_keys_named(c); i++) {
         c->uses[i].hash = key_at(c, i).hash; /* No batch has set it. */
     }
     for (size_t i = 0; i < n; i++) {
@@ -139,7 +122,7 @@ void waiter_new(struct call *c, const struct wait *wait)
     }
 }
 
-void blocking_forget(struct call *c)
+static void blocking_forget(struct call *c)
 {
     struct waiter *w = c->waiter;
 
@@ -167,15 +150,14 @@ static void give_up(struct waiter *w)
     }
     c->began_us = engine_of(w)->now_us; /* Waiting is no latency. */
     blocking_forget(c);
-    c->pending--;
-    call_settle(c);
+    call_finish(c);
 }
 
-void blocking_advance(struct session *s)
+static void blocking_advance(struct session *s)
 {
     struct waiter *w = s->barrier->waiter;
 
-    if (w->is_parked && (waiter_must_end(w) || s->memory.failed)) {
+    if (waiter_is_parked(w) && (waiter_must_end(w) || s->memory.failed)) {
         /* The commands behind it must not run as if it had timed out. */
         if (s->has_input_ended) {
             session_stop(s);
@@ -193,58 +175,37 @@ bool session_is_blocked(const struct session *s)
 
 void waiter_unpark(struct waiter *w)
 {
-    struct call *c = w->call;
-
-    w->is_parked = w->is_blocked = false;
-    w->retry_ms = w->evaluation = 0;
-    c->began_us = engine_of(w)->now_us;
-    c->pending--;
-    pipeline_add(c);
+    w->is_blocked = false;
+    w->retry_ms = 0;
 }
 
 /* BLK-3: waiters go before the commands that have joined their batch in the meantime. */
-static void move_to_front(const struct waiter *w, struct batch *b)
+static bool is_older_waiter(const struct call *other, const struct call *c)
 {
-    struct call *next = TAILQ_FIRST(&b->steps);
-
-    while (next->waiter != NULL && next->waiter->number < w->number) {
-        next = TAILQ_NEXT(next, step_link);
-    }
-    if (next != w->call) {
-        TAILQ_REMOVE(&b->steps, w->call, step_link);
-        TAILQ_INSERT_BEFORE(next, w->call, step_link);
-    }
+    return other->waiter != NULL && other->waiter->number < c->waiter->number;
 }
 
 void waiter_run(struct waiter *w, size_t n)
 {
     struct call *c = w->call;
 
-    waiter_use_keys(w, w->has_waited ? n : keys_named(c));
+    waiter_use_keys(w, w->has_waited ? n : step_keys_named(c));
     waiter_unpark(w);
-    (void)pipeline_start(c->session);
-    if (c->is_step && c->is_in_batch) {
-        move_to_front(w, c->batch);
-    }
+    step_resume(c, is_older_waiter);
 }
 
-bool blocking_may_evaluate(struct call *c)
+static bool blocking_may_evaluate(struct call *c)
 {
     struct waiter *w = c->waiter;
 
-    w->evaluation = evaluation_of(c->batch);
     w->is_blocked = w->has_deferred = w->was_parked && waiter_must_end(w);
     return !w->is_blocked;
 }
 
 static void park(struct waiter *w)
 {
-    struct call *c = w->call;
-    struct session *s = c->session;
+    struct session *s = w->call->session;
 
-    c->pending++;
-    c->runs_apart = false;
-    w->is_parked = true;
     w->is_guest = false;
     w->host = NULL;
     s->engine->counters.clients_blocked += !w->was_parked;
@@ -261,7 +222,7 @@ static void park(struct waiter *w)
     }
 }
 
-static void note_attempt(struct waiter *w, const struct batch *b)
+static void note_attempt(struct waiter *w, const struct attempt *a)
 {
     const struct call *c = w->call;
 
@@ -271,34 +232,35 @@ static void note_attempt(struct waiter *w, const struct batch *b)
         if (q->kind != AVO_STREAM) {
             q->burst += !w->is_blocked && q->burst < WAKES_MAX;
         } else if (w->is_blocked && !w->has_deferred) {
-            queue_note_empty(q, b, call_cell(c, i));
+            queue_note_empty(q, a, call_cell(c, i));
         }
     }
     w->has_waited |= w->is_blocked && !w->has_deferred && c->keys_skipped == 0;
 }
 
-void blocking_end_attempt(struct batch *b, struct call *c)
+static bool blocking_end_attempt(struct call *c, const struct attempt *a)
 {
     const bool did_nothing =
-        b->failure == AVO_UNAVAILABLE || b->failure == AVO_BUSY || b->failure == AVO_CONFLICT;
+        a->status == AVO_UNAVAILABLE || a->status == AVO_BUSY || a->status == AVO_CONFLICT;
     struct waiter *w = c->waiter;
 
-    if (b->failure == AVO_OK && c->uses_n > 0) {
+    if (a->status == AVO_OK && c->uses_n > 0) {
         c->session->has_busy_queue = call_cell(c, 0)->exists;
     }
     if (w == NULL || c->session->memory.failed) {
-        return;
+        return false;
     }
-    if (b->failure == AVO_OK) {
-        note_attempt(w, b);
+    if (a->status == AVO_OK) {
+        note_attempt(w, a);
     }
-    if (b->failure == AVO_OK ? !w->is_blocked : !did_nothing || !w->has_waited) {
+    if (a->status == AVO_OK ? !w->is_blocked : !did_nothing || !w->has_waited) {
         blocking_forget(c);
-        return;
+        return false;
     }
     c->session->doomed_up_to = 0; /* GW-7 is for failures that the client sees. */
-    w->retry_ms = did_nothing ? b->engine->now_ms + RETRY_MS : 0; /* BLK-7 */
+    w->retry_ms = did_nothing ? engine_of(w)->now_ms + RETRY_MS : 0; /* BLK-7 */
     park(w);
+    return true;
 }
 
 /* BLK-1: null is the answer of an attempt that found every key empty, so one has to be made. */
@@ -308,13 +270,13 @@ static void ring(struct waiter *w)
 
     w->retry_ms = 0;
     set_alarm(w, waiter_is_overdue(w) ? 0 : w->deadline_ms);
-    if (!w->is_parked) {
+    if (!waiter_is_parked(w)) {
         return; /* It sets its alarm again when it is parked. */
     }
     if (waiter_is_overdue(w) && w->has_waited) {
         give_up(w);
     } else if ((waiter_is_overdue(w) || has_failed) && !waiter_must_end(w)) {
-        waiter_run(w, keys_named(w->call));
+        waiter_run(w, step_keys_named(w->call));
     }
 }
 
@@ -342,16 +304,16 @@ static void tick(struct engine *e)
 
 static void end_engine(struct engine *e)
 {
-    CHECK(!engine_has_waiters(e));
+    CHECK(e->wait_queues_n == 0);
     memory_give(&e->memory, e->blocking, sizeof(*e->blocking));
     e->blocking = NULL;
 }
 
 const struct blocker wait_queues = {.submitted = blocking_choose_keys,
                                     .may_evaluate = blocking_may_evaluate,
-                                    .evaluated = blocking_invite,
+                                    .next_step = blocking_invite,
                                     .attempt_ended = blocking_end_attempt,
-                                    .committed = blocking_end_batch,
+                                    .key_committed = blocking_note_key,
                                     .session_woken = blocking_advance,
                                     .released = blocking_forget};
 

@@ -11,8 +11,8 @@
  *   invite.c     waiters that join the batch of a push
  */
 
-#include "gateway/engine/batch.h"
 #include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/parking.h"
 
 enum { WAIT_BUCKETS = 4096 };
 
@@ -32,12 +32,10 @@ struct waiter {
     uint64_t deadline_ms, retry_ms, alarm_ms; /* 0: none */
     TAILQ_ENTRY(waiter) alarm_link;
     enum wait_end end; /* as CLIENT UNBLOCK has asked */
-    bool is_parked;    /* Otherwise it is a step. */
     bool was_parked;
     bool has_waited; /* An attempt has committed that found all its keys empty. */
 
     /* Of the present evaluation. */
-    unsigned evaluation; /* as its batch counts them; 0: it has not run there */
     bool is_blocked, has_deferred, is_guest;
     struct call *host; /* the step behind which it was last put */
 
@@ -69,15 +67,10 @@ struct wait_queue {
 struct engine_blocking {
     TAILQ_HEAD(, wait_queue) ready;
     TAILQ_HEAD(alarms, waiter) alarms; /* the earliest first */
-    size_t queues_n, keys_n, group_keys_n;
+    size_t keys_n, group_keys_n;
     uint64_t waiters_made;
     LIST_HEAD(, wait_queue) buckets[WAIT_BUCKETS];
 };
-
-static inline bool engine_has_waiters(const struct engine *e)
-{
-    return e->blocking != NULL && e->blocking->queues_n > 0;
-}
 
 static inline size_t entry_index(const struct queue_entry *n)
 {
@@ -94,16 +87,9 @@ static inline bool waiter_is_overdue(const struct waiter *w)
     return w->deadline_ms != 0 && w->deadline_ms <= w->call->session->engine->now_ms;
 }
 
-static inline unsigned evaluation_of(const struct batch *b)
+static inline bool waiter_is_parked(const struct waiter *w)
 {
-    return b->conflicts + 1;
-}
-
-/* Whether the present evaluation of the batch has come to it. */
-static inline bool waiter_has_run(const struct waiter *w, const struct batch *b)
-{
-    return w->call->is_step && w->call->is_in_batch && w->call->batch == b &&
-           w->evaluation == evaluation_of(b);
+    return w->call->state == CALL_PARKED;
 }
 
 /* BLK-6: its client has gone or has been told to stop waiting. */
@@ -129,7 +115,7 @@ void queue_leave(struct queue_entry *n);
 void queue_schedule(struct wait_queue *q);
 void queue_note_change(struct wait_queue *q);
 /* A batch has committed, and has found nothing for this queue in the cell. */
-void queue_note_empty(struct wait_queue *q, const struct batch *b, const struct cell *cell);
+void queue_note_empty(struct wait_queue *q, const struct attempt *a, const struct cell *cell);
 /* Runs the waiters whose turn it is. */
 void queue_serve(struct wait_queue *q);
 
@@ -139,26 +125,14 @@ void queue_serve(struct wait_queue *q);
 void waiter_new(struct call *c, const struct wait *wait);
 /* Makes the next attempt use only its first n keys, if it can do with them. */
 void waiter_use_keys(struct waiter *w, size_t n);
-/* Makes a parked waiter a step that is ready in its session. */
+/* For a parked waiter that is about to become a step. */
 void waiter_unpark(struct waiter *w);
 /* Starts an attempt for a parked waiter that needs its first n keys. */
 void waiter_run(struct waiter *w, size_t n);
 
-/* ---- the members of wait_queues ---- */
+/* ---- members of wait_queues, which hooks.h describes ---- */
 
-/* For a blocking command that has just become a step. */
-void blocking_choose_keys(struct call *c);
-/* Before each evaluation of a step that has a waiter. False: it must not run. */
-bool blocking_may_evaluate(struct call *c);
-/* After each evaluation of a step: makes a waiter that it has left something for the next step. */
-void blocking_invite(struct batch *b, struct call *c);
-/* When a batch ends, for each step that may block. One that waits on becomes pending. */
-void blocking_end_attempt(struct batch *b, struct call *c);
-/* For a batch that has committed, after its steps. */
-void blocking_end_batch(struct batch *b);
-/* For a session whose barrier has a waiter. */
-void blocking_advance(struct session *s);
-/* For a call that has a waiter, and its reply. */
-void blocking_forget(struct call *c);
+struct call *blocking_invite(struct call *c, bool has_room);
+void blocking_note_key(struct engine *e, const struct key_use *key, const struct attempt *a);
 
 #endif

@@ -1,0 +1,317 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * GW-5: a batch reads its keys, runs its steps on the copies, and writes the result if no key has
+ * changed. This file moves it from state to state, and decides what follows a failed attempt.
+ */
+#include "gateway/engine/batch.h"
+#include "gateway/engine/dates.h"
+#include "gateway/engine/evaluate.h"
+#include "gateway/engine/hooks.h"
+#include "gateway/engine/recent.h"
+#include "gateway/engine/transaction.h"
+
+enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
+/* GW-18: a batch that others keep from committing gives its locks up after so many attempts. A
+ * reader does so before its first fence, which would hold up the writer that took them. */
+enum { TURN = 4, TURN_OF_READER = 2 };
+/* GW-19: a batch is split after so many conflicts while it held its keys. */
+enum { HELD_CONFLICTS_DIRECT = 2, HELD_CONFLICTS_ATOMIC = 10 };
+
+/* ---- asks ---- */
+
+void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store_txn *txn)
+{
+    a->call = NULL;
+    a->txn = txn;
+    a->kind = kind;
+    a->since_ms = b->since_ms; /* Waiting and all attempts share one deadline. */
+    STAILQ_INSERT_TAIL(&b->user->asks, a, link);
+    b->awaited++;
+}
+
+static void on_txn_answer(struct ask *a, const struct avo_result *result)
+{
+    batch_note_answer((struct batch *)a, result->status);
+}
+
+void batch_ask_txn(struct batch *b, enum ask_kind kind)
+{
+    b->ask.done = on_txn_answer;
+    batch_send(b, &b->ask, kind, &b->txn);
+}
+
+void batch_ask_key(struct copy *k, void (*done)(struct ask *a, const struct avo_result *result))
+{
+    struct batch *b = k->batch;
+
+    k->ask.request.key = k->lock->key.p;
+    k->ask.request.key_len = k->lock->key.n;
+    k->ask.done = done;
+    batch_send(b, &k->ask, ASK_REQUEST, b->is_transaction ? &b->txn : NULL);
+}
+
+void batch_note_progress(struct batch *b)
+{
+    if (b->conflicts < PROGRESS_ATTEMPTS && b->engine->now_ms - b->began_ms < PROGRESS_MS_MAX) {
+        b->since_ms = b->engine->now_ms;
+    }
+}
+
+void batch_note_bytes(struct batch *b, size_t n)
+{
+    if (n + KEY_BYTES * b->copies_n > LONG_BYTES) {
+        batch_note_progress(b);
+    }
+}
+
+/* ---- the end of a batch ---- */
+
+/* GW-19: any batch would meet these. All other failures may be due to one step. */
+static bool is_failure_of_store(enum avo_status status)
+{
+    return status == AVO_UNAVAILABLE || status == AVO_BUSY || status == AVO_INDETERMINATE;
+}
+
+static void fail_step(const struct batch *b, struct call *c)
+{
+    enum avo_status status = b->failure;
+
+    if (status == AVO_INDETERMINATE &&
+        (!c->writes || batch_has_plant(b, GATEWAY_PLANT_DOUBT_DENIED))) {
+        status = AVO_UNAVAILABLE; /* Its reply may rest on writes that never happened. */
+    }
+    if (b->refusal != NULL) {
+        buffer_clear(&c->reply.buffer);
+        reply_error(&c->reply, "%s", b->refusal);
+    } else if (status == AVO_TOO_BIG && b->copies_n > 1) {
+        call_fail_too_large(c);
+    } else {
+        call_fail(c, status);
+    }
+}
+
+static void answer_steps(struct batch *b)
+{
+    const struct blocker *blocker = b->engine->commands->blocker;
+    const struct attempt attempt = {b->failure, b->read_at};
+    struct call *c;
+
+    while ((c = TAILQ_FIRST(&b->steps)) != NULL) {
+        TAILQ_REMOVE(&b->steps, c, step_link);
+        if (b->failure != AVO_OK) {
+            fail_step(b, c);
+        } else if (c->multi != NULL) {
+            transaction_answer(c);
+        }
+        pipeline_end(c, b->bytes_read / b->steps_n);
+        if (call_may_block(c) && blocker->attempt_ended(c, &attempt)) {
+            call_enter(c, CALL_PARKED);
+            c->company = c->company == COMPANY_OWN_CONNECTION ? COMPANY_ANY : c->company;
+        } else {
+            call_finish(c);
+        }
+    }
+    if (b->failure != AVO_OK || b->engine->wait_queues_n == 0) {
+        return;
+    }
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        const struct key_use key = {k->lock->key, k->need, k->lock->hash, &k->cell};
+
+        blocker->key_committed(b->engine, &key, &attempt);
+    }
+}
+
+static void leave(struct batch *b)
+{
+    batch_unlock(b, !is_failure_of_store(b->failure));
+    if (b->txn.handle != NULL) {
+        batch_ask_txn(b, ASK_END);
+    }
+    batch_await(b, BATCH_ENDING);
+}
+
+/* A read that meets an intent takes several round trips more than one that waits for the locks. So
+ * the batch keeps them, but not against batches that only overwrite its keys. */
+static void settle(struct batch *b)
+{
+    b->since_ms = b->engine->now_ms;
+    b->engine->are_batches_due |= !TAILQ_EMPTY(&b->engine->batches);
+    batch_ask_txn(b, ASK_SETTLED);
+    batch_await(b, BATCH_SETTLING);
+}
+
+/* ---- the end of an attempt ---- */
+
+static bool may_try_again(const struct batch *b, bool can_split)
+{
+    unsigned held = b->purpose == PURPOSE_ATOMIC ? HELD_CONFLICTS_ATOMIC : HELD_CONFLICTS_DIRECT;
+
+    if (b->engine->now_ms - b->since_ms > b->user->habits.timeout_ms) {
+        return false;
+    }
+    if (b->purpose == PURPOSE_SAVES_REQUESTS || (!b->writes && b->purpose != PURPOSE_ATOMIC)) {
+        /* Holding costs more than these steps do by themselves. The first conflict of a reader may
+         * be with writes that had left before it took its locks. */
+        return !b->writes && b->conflicts == 1;
+    }
+    return !can_split || !b->writes || b->conflicts < CONFLICTS_BEFORE_RESTART + held;
+}
+
+static void try_again(struct batch *b)
+{
+    const bool yields =
+        b->has_passed_lock || b->conflicts % TURN == (b->writes ? 0 : TURN_OF_READER);
+
+    if (b->txn.handle != NULL) {
+        batch_ask_txn(b, b->conflicts >= CONFLICTS_BEFORE_RESTART ? ASK_RESTART : ASK_END);
+    }
+    b->failure = AVO_OK;
+    b->shares_keys = false;
+    batch_drop_scratch(b);
+    batch_await(b, yields ? BATCH_YIELDING : BATCH_RESTARTING);
+}
+
+/* Whatever has gone wrong may be due to the guess, so it does not count. */
+static void read_after_guess(struct batch *b)
+{
+    if (b->txn.handle != NULL) {
+        batch_ask_txn(b, ASK_END);
+    }
+    b->failure = AVO_OK;
+    b->refusal = NULL;
+    batch_drop_scratch(b);
+    batch_await(b, BATCH_RESTARTING);
+}
+
+static void note_commit(struct batch *b)
+{
+    struct engine_counters *counters = &b->engine->counters;
+
+    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+        if (k->cell.has_new_ttl && k->cell.keeps_date) {
+            dates_keep(b->engine, k->lock->hash, k->cell.date_ms, b->asked_ms);
+        }
+        if (b->is_transaction && k->is_opened && k->cell.exists && k->cell.has_new_value) {
+            recent_keep(k, NULL);
+        }
+    }
+    counters->batches++;
+    counters->batched_commands += b->steps_n;
+    counters->keyspace_hits += b->hits;
+    counters->keyspace_misses += b->misses;
+}
+
+static void conclude(struct batch *b)
+{
+    const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
+
+    /* OBJ-7: a removal can make a root longer. A full store takes that only in a transaction. */
+    if ((b->failure == AVO_HOST_MEMORY || b->failure == AVO_ENCLAVE_MEMORY) &&
+        b->txn.only_removes && !b->is_transaction) {
+        b->needs_transaction = true;
+        b->failure = AVO_CONFLICT;
+    }
+    stored_conclude(b, b->failure == AVO_OK);
+    if (b->failure == AVO_OK) {
+        b->engine->commands->observer.committed(b);
+    }
+    evaluation_conclude(b, b->failure == AVO_OK);
+    if (b->has_guessed && b->failure != AVO_OK && !is_failure_of_store(b->failure)) {
+        read_after_guess(b);
+        return;
+    }
+    if (b->failure == AVO_CONFLICT) {
+        batch_note_bytes(b, b->bytes + b->bytes_read);
+        b->engine->counters.updates_repeated++;
+        b->conflicts++;
+        if (may_try_again(b, can_split)) {
+            try_again(b);
+            return;
+        }
+    } else if (b->failure == AVO_BUSY && b->conflicts > 0) {
+        b->failure = AVO_CONFLICT; /* Its attempts have used the time up. */
+    }
+    if (b->failure == AVO_OK) {
+        note_commit(b);
+    } else if (can_split && (!is_failure_of_store(b->failure) ||
+                             batch_has_plant(b, GATEWAY_PLANT_DOUBT_SPLITS))) {
+        b->engine->counters.batches_split++;
+        pipeline_take_back(&b->steps);
+        leave(b);
+        return;
+    }
+    answer_steps(b);
+    if (b->failure == AVO_OK && b->writes && b->copies_n > 1 && b->txn.handle != NULL) {
+        settle(b);
+    } else {
+        leave(b);
+    }
+}
+
+void attempt_evaluate_again(struct batch *b)
+{
+    stored_conclude(b, false);
+    evaluation_conclude(b, false);
+    b->wrong_guesses++;
+    reads_repeat(b);
+}
+
+/* ---- from state to state ---- */
+
+/* Nothing is awaited any more. */
+static void advance(struct batch *b)
+{
+    switch (b->state) {
+    case BATCH_READING:
+        evaluation_begin(b);
+        break;
+    case BATCH_SUSPENDED:
+        evaluation_resume(b);
+        break;
+    case BATCH_WRITING:
+        commit_begin(b);
+        break;
+    case BATCH_COMMITTING:
+        conclude(b);
+        break;
+    case BATCH_RESTARTING:
+        reads_begin(b);
+        break;
+    case BATCH_YIELDING:
+        batch_yield(b);
+        break;
+    case BATCH_SETTLING:
+        leave(b);
+        break;
+    case BATCH_ENDING:
+        batch_free(b);
+        break;
+    case BATCH_WAITING: /* These four end without an answer from the store. */
+    case BATCH_RUNNABLE:
+    case BATCH_EVALUATING:
+    case BATCH_PAUSED:
+        break;
+    }
+}
+
+void batch_await(struct batch *b, enum batch_state state)
+{
+    batch_enter(b, state);
+    if (b->awaited == 0) {
+        advance(b);
+    }
+}
+
+void batch_note_answer(struct batch *b, enum avo_status status)
+{
+    b->failure = b->failure == AVO_OK ? status : b->failure;
+    if (--b->awaited == 0) {
+        advance(b);
+    }
+}
+
+void attempt_begin(struct batch *b)
+{
+    b->began_ms = b->conflicts == 0 ? b->engine->now_ms : b->began_ms;
+    reads_begin(b);
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/engine/parking.h"
+
+#include "gateway/engine/evaluate.h"
+#include "gateway/engine/hooks.h"
+
+void step_use_keys(struct call *c, size_t n)
+{
+    c->keys_skipped = (uint32_t)(step_keys_named(c) - n);
+    c->keys.n = (uint32_t)n;
+    c->uses_n = n;
+    c->has_one_key = true;
+    for (size_t i = 1; i < n; i++) {
+        c->has_one_key = c->has_one_key && bytes_equal(c->uses[i].key, c->uses->key);
+    }
+}
+
+bool step_was_evaluated(const struct call *step, const struct call *current)
+{
+    return step->state == CALL_BATCHED && step->batch == current->batch &&
+           step->evaluation == current->batch->evaluation;
+}
+
+static void unpark(struct call *c)
+{
+    c->began_us = c->session->engine->now_us; /* The time of waiting is no latency. */
+    pipeline_add(c);
+}
+
+void step_resume(struct call *c, bool (*goes_first)(const struct call *other, const struct call *c))
+{
+    struct call *next;
+
+    unpark(c);
+    (void)pipeline_start(c->session);
+    if (c->state != CALL_BATCHED) {
+        return;
+    }
+    next = TAILQ_FIRST(&c->batch->steps);
+    while (next != c && goes_first(next, c)) {
+        next = TAILQ_NEXT(next, step_link);
+    }
+    if (next != c) {
+        TAILQ_REMOVE(&c->batch->steps, c, step_link);
+        TAILQ_INSERT_BEFORE(next, c, step_link);
+    }
+}
+
+/* ---- joining a batch that is being evaluated, BLK-4 ---- */
+
+bool step_may_join(const struct call *parked, const struct call *current, bool may_add_keys)
+{
+    const struct batch *b = current->batch;
+
+    if (parked->session->user != b->user || b->is_closed || b->steps_n >= BATCH_STEPS_MAX) {
+        return false;
+    }
+    for (const struct key_use *u = parked->uses; u < parked->uses + parked->uses_n; u++) {
+        const struct copy *k = batch_find_copy(b, u->key);
+
+        if (k != NULL ? (k->need & NEED_VALUE) == 0
+                      : !may_add_keys || b->copies_n + parked->uses_n > BATCH_COPIES_MAX ||
+                            locks_find(&b->engine->locks, u->key, u->hash) != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Makes a parked command a step of the batch, and starts the reads of the keys that it adds. */
+static void adopt(struct batch *b, struct call *c)
+{
+    unpark(c);
+    pipeline_take(c, CALL_BATCHED);
+    c->batch = b;
+    b->steps_n++;
+    b->purpose = PURPOSE_ATOMIC;
+    for (struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+        struct copy *k = batch_find_copy(b, u->key);
+
+        if (k == NULL) {
+            if ((k = batch_add_copy(b, u->key)) == NULL) {
+                return;
+            }
+            k->need = b->opens ? NEED_ALL : NEED_VALUE;
+            reads_add_key(k);
+        }
+        u->cell = &k->cell;
+    }
+}
+
+/* A step may change its place because a blocking command is the only step of its connection. */
+void parking_offer_turn(struct batch *b, struct call *c)
+{
+    struct call *next = blocker_of(c)->next_step(c, b->writes && b->failure == AVO_OK);
+
+    if (next == NULL) {
+        return;
+    }
+    if (next->state == CALL_PARKED) {
+        adopt(b, next);
+    } else {
+        TAILQ_REMOVE(&b->steps, next, step_link);
+    }
+    next->evaluation = 0;
+    TAILQ_INSERT_AFTER(&b->steps, c, next, step_link);
+    (void)evaluation_wait(b);
+}

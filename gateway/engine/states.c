@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/engine/states.h"
+
+#include "gateway/engine/batch.h"
+
+#define TO(state) (1U << (state))
+
+static const unsigned call_transitions[] = {
+    [CALL_RECEIVED] = TO(CALL_RUNNING) | TO(CALL_DONE),
+    [CALL_RUNNING] = TO(CALL_QUEUED) | TO(CALL_READY) | TO(CALL_DONE),
+    [CALL_QUEUED] = TO(CALL_RECEIVED) | TO(CALL_DONE), /* by session_splice */
+    [CALL_READY] = TO(CALL_DIRECT) | TO(CALL_BATCHED),
+    [CALL_DIRECT] = TO(CALL_DONE),
+    [CALL_BATCHED] = TO(CALL_READY) | TO(CALL_PARKED) | TO(CALL_DONE),
+    [CALL_PARKED] = TO(CALL_READY) | TO(CALL_DONE),
+    [CALL_DONE] = 0,
+};
+
+static const unsigned batch_transitions[] = {
+    [BATCH_WAITING] = TO(BATCH_READING),
+    [BATCH_READING] = TO(BATCH_RUNNABLE),
+    [BATCH_RUNNABLE] = TO(BATCH_EVALUATING),
+    [BATCH_EVALUATING] =
+        TO(BATCH_SUSPENDED) | TO(BATCH_PAUSED) | TO(BATCH_READING) | TO(BATCH_WRITING),
+    [BATCH_SUSPENDED] = TO(BATCH_RUNNABLE),
+    [BATCH_PAUSED] = TO(BATCH_RUNNABLE),
+    [BATCH_WRITING] = TO(BATCH_COMMITTING),
+    [BATCH_COMMITTING] =
+        TO(BATCH_RESTARTING) | TO(BATCH_YIELDING) | TO(BATCH_SETTLING) | TO(BATCH_ENDING),
+    [BATCH_RESTARTING] = TO(BATCH_READING),
+    [BATCH_YIELDING] = TO(BATCH_WAITING),
+    [BATCH_SETTLING] = TO(BATCH_ENDING),
+    [BATCH_ENDING] = 0,
+};
+
+void call_enter(struct call *c, enum call_state next)
+{
+    CHECK((call_transitions[c->state] & TO(next)) != 0);
+    c->state = next;
+}
+
+void batch_enter(struct batch *b, enum batch_state next)
+{
+    CHECK((batch_transitions[b->state] & TO(next)) != 0);
+    b->state = next;
+}
