@@ -42,6 +42,7 @@ sim_lib = static_library('sim', files(
     'check/linear.c',
     'members.c',
     'check/once.c',
+    'check/order.c',
     'check/verdict.c',
     'faults/paths.c',
     'faults/paged.c',

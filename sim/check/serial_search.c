@@ -1,52 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
-/*
- * The search of linear.c with all keys as one register: take a transaction that nothing must
- * precede, and go back when a read does not fit. Lists are compared by 64-bit digests.
- */
+/* The model of lists for the search of order.h. Lists are compared by 64-bit digests. */
 #include "common/prng.h"
+#include "sim/check/order.h"
 #include "sim/check/serial.h"
 #include "sim/grow.h"
 
 #include <string.h>
 
-enum { VISITS_MAX = 1 << 20, BUCKETS = 1 << 18, OPTIONAL_MAX = 64 };
-/* A batch of unknown outcome leaves many optional transactions, and so many visits of one state. */
-enum { COMPARISONS_MAX = 1 << 25 };
-
 struct cell {
-    uint64_t digest;  /* 0: the list is empty. */
-    uint64_t expires; /* From then on it may be empty; 0: never. */
+    uint64_t digest;   /* 0: the list is empty. */
+    uint64_t expires;  /* From then on it may be empty; 0: never. */
+    uint64_t sighting; /* Unless 0, the index + 1 of that of its last number that has one. */
 };
 
-struct candidate {
-    const struct serial_txn *txn;
-    const struct candidate *follows;
-    uint64_t *digests; /* Of each step that reads. */
-    uint64_t ret;
-    uint64_t optional; /* Its bit, if an order may leave it out. */
-    bool writes, taken;
+/* The committed transactions that have read a list with a certain number in it. */
+struct sighting {
+    size_t *txns;
+    size_t n, cap;
 };
 
-/* One position of the order under construction. */
-struct frame {
-    struct cell cells[SERIAL_SEARCH_KEYS];
-    uint64_t required, optional; /* What is taken: a digest of the former, the latter as bits. */
-    size_t next;                 /* Counts the candidates twice: the required ones come first. */
-    struct candidate *last;
+/* What the search needs to know of a step. */
+struct step_facts {
+    /* The list that a read has found, or to which an append with a sighting was made. */
+    uint64_t digest;
+    size_t sighting; /* As in struct cell. */
 };
 
-struct visit {
-    uint64_t state, optional;
-    uint32_t next; /* In its bucket, + 1. */
-};
-
-struct search {
-    struct candidate *candidates;
-    size_t n, optional_n;
+struct lists {
+    const struct serial_txn *txns;
+    size_t n, keys_n;
     uint64_t all_expired;
-    struct visit *visits;
-    size_t visits_n, visits_cap, comparisons_n;
-    uint32_t *buckets;
+    struct step_facts **facts; /* By transaction and step. */
+    struct sighting *sightings;
+    size_t sightings_n, sightings_cap;
 };
 
 static uint64_t mix(uint64_t digest, uint64_t more)
@@ -57,202 +43,194 @@ static uint64_t mix(uint64_t digest, uint64_t more)
     return prng_u64(&second) | 1;
 }
 
-/* ---- which transactions count ---- */
+static uint64_t digest_of(const int64_t *list, size_t n)
+{
+    uint64_t digest = 0;
 
-static bool shows(const struct serial_txn *t, const struct serial_step *append)
+    for (size_t i = 0; i < n; i++) {
+        digest = mix(digest, (uint64_t)list[i]);
+    }
+    return digest;
+}
+
+/* ---- what the reads tell about the writes ---- */
+
+/* Returns the read of `t` that shows the appended number, and its place there; or NULL. */
+static const struct serial_step *find_number(const struct serial_txn *t,
+                                             const struct serial_step *append, size_t *ret_place)
 {
     for (const struct serial_step *s = t->steps; s < t->steps + t->steps_n; s++) {
         for (size_t i = 0; s->kind == SERIAL_READ && s->key == append->key && i < s->list_n; i++) {
             if (s->list[i] == append->number) {
-                return true;
+                *ret_place = i;
+                return s;
             }
         }
     }
-    return false;
+    return NULL;
 }
 
-/* A transaction of unknown outcome has happened if a committed one saw it. It can be left out if it
- * explains no read: nobody saw its numbers, and it leaves no key empty. */
-static enum serial_status infer(const struct serial_txn *txns, size_t n, const struct serial_txn *t)
+/* A transaction has happened before a committed one that saw its number has ended. Returns whether
+ * any other may have seen it. */
+static bool study_append(struct lists *l, size_t txn, size_t step, struct order_op *op)
 {
-    enum serial_status status = SERIAL_FAILED;
+    struct sighting seen = {0};
+    bool may_be_seen = false;
+
+    for (size_t i = 0; i < l->n; i++) {
+        const struct serial_txn *reader = &l->txns[i];
+        size_t place = 0;
+        const struct serial_step *read =
+            i == txn || reader->status == SERIAL_FAILED
+                ? NULL
+                : find_number(reader, &l->txns[txn].steps[step], &place);
+
+        may_be_seen = may_be_seen || read != NULL;
+        if (read != NULL && reader->status == SERIAL_OK) {
+            op->ret =
+                op->presence == ORDER_REQUIRED && op->ret < reader->ret ? op->ret : reader->ret;
+            op->presence = ORDER_REQUIRED;
+            l->facts[txn][step].digest = digest_of(read->list, place);
+            seen.txns = grow(seen.txns, seen.n, &seen.cap, sizeof(*seen.txns));
+            seen.txns[seen.n++] = i;
+        }
+    }
+    if (seen.n != 0) {
+        l->sightings = grow(l->sightings, l->sightings_n, &l->sightings_cap, sizeof(seen));
+        l->sightings[l->sightings_n++] = seen;
+        l->facts[txn][step].sighting = l->sightings_n;
+    }
+    return may_be_seen;
+}
+
+/* A transaction of unknown outcome can be left out if it explains no read: nobody saw its numbers,
+ * and it leaves no key empty. */
+static struct order_op study(struct lists *l, size_t txn)
+{
+    const struct serial_txn *t = &l->txns[txn];
+    struct order_op op = {.presence = t->status == SERIAL_OK ? ORDER_REQUIRED : ORDER_OPTIONAL,
+                          .call = t->call,
+                          .ret = t->ret,
+                          .likely_by = t->ret,
+                          .follows = t->follows == 0 ? 0 : t->follows - 1,
+                          .follows_n = t->follows != 0};
+    bool may_be_seen = false;
     uint32_t emptied = 0;
 
-    for (const struct serial_step *s = t->steps; s < t->steps + t->steps_n; s++) {
+    l->facts[txn] = zeroed(t->steps_n, sizeof(**l->facts));
+    for (size_t i = 0; i < t->steps_n; i++) {
+        const struct serial_step *s = &t->steps[i];
+
+        CHECK(s->key < SERIAL_SEARCH_KEYS);
+        l->keys_n = s->key < l->keys_n ? l->keys_n : s->key + 1;
+        op.keys |= 1U << s->key;
+        op.writes = op.writes || s->kind != SERIAL_READ;
         if (s->kind == SERIAL_CLEAR || s->ttl != 0) {
             emptied |= 1U << s->key;
         } else if (s->kind == SERIAL_APPEND) {
             emptied &= ~(1U << s->key);
         }
-        for (size_t i = 0; s->kind == SERIAL_APPEND && i < n; i++) {
-            if (&txns[i] != t && txns[i].status != SERIAL_FAILED && shows(&txns[i], s)) {
-                status = status == SERIAL_OK ? status : txns[i].status;
-            }
+        if (s->kind == SERIAL_READ) {
+            l->facts[txn][i].digest = digest_of(s->list, s->list_n);
+        } else if (s->kind == SERIAL_APPEND) {
+            may_be_seen |= study_append(l, txn, i, &op);
         }
     }
-    return status == SERIAL_FAILED && emptied != 0 ? SERIAL_UNKNOWN : status;
+    if (op.presence == ORDER_OPTIONAL && !may_be_seen && emptied == 0) {
+        op.presence = ORDER_EXCLUDED;
+    }
+    return op;
 }
 
-static void add_candidate(struct search *s, const struct serial_txn *txns,
-                          const struct serial_txn *t, bool optional)
+/* ---- the model ---- */
+
+/* No number comes back, so a list may not end while a transaction that saw it is still to come. */
+static bool may_end(const struct lists *l, const struct cell *cell, size_t txn,
+                    const uint64_t *taken)
 {
-    struct candidate *c = &s->candidates[s->n++];
+    const struct sighting *seen = cell->sighting == 0 ? NULL : &l->sightings[cell->sighting - 1];
 
-    c->txn = t;
-    for (const struct candidate *e = c; t->follows != 0 && c->follows == NULL; e--) {
-        CHECK(e > s->candidates);
-        c->follows = e[-1].txn == &txns[t->follows - 1] ? e - 1 : NULL;
-    }
-    c->ret = t->status == SERIAL_OK ? t->ret : LINEAR_NEVER;
-    c->optional = optional ? UINT64_C(1) << s->optional_n++ % OPTIONAL_MAX : 0;
-    c->digests = zeroed(t->steps_n, sizeof(*c->digests));
-    for (size_t i = 0; i < t->steps_n; i++) {
-        CHECK(t->steps[i].key < SERIAL_SEARCH_KEYS);
-        c->writes = c->writes || t->steps[i].kind != SERIAL_READ;
-        for (size_t j = 0; j < t->steps[i].list_n; j++) {
-            c->digests[i] = mix(c->digests[i], (uint64_t)t->steps[i].list[j]);
-        }
-    }
-}
-
-/* ---- the search ---- */
-
-/* Returns false if a read does not fit. A key expires when the first read needs it to. */
-static bool execute(const struct search *s, const struct candidate *c, struct cell *cells)
-{
-    for (size_t i = 0; i < c->txn->steps_n; i++) {
-        const struct serial_step *step = &c->txn->steps[i];
-        struct cell *cell = &cells[step->key];
-        bool may_expire = cell->expires != 0 && cell->expires <= c->ret;
-
-        if (step->kind == SERIAL_APPEND) {
-            cell->digest = mix(cell->digest, (uint64_t)step->number);
-            cell->expires = step->ttl != 0 ? c->txn->call + step->ttl : 0;
-        } else if (step->kind == SERIAL_CLEAR || (may_expire && step->list_n == 0)) {
-            *cell = (struct cell){0};
-        } else if (cell->digest != c->digests[i] || (may_expire && c->txn->call > s->all_expired)) {
+    for (size_t i = 0; seen != NULL && i < seen->n; i++) {
+        if (seen->txns[i] != txn && !order_has(taken, seen->txns[i])) {
             return false;
         }
     }
     return true;
 }
 
-/* A state is not new if it was reached before with a subset of its optional transactions. */
-static bool is_new(struct search *s, const struct frame *f)
+/* Returns false if the step does not fit. A key expires when the first read needs it to. */
+static bool execute(const struct lists *l, size_t txn, size_t index, const uint64_t *taken,
+                    struct cell *cell)
 {
-    uint64_t state = f->required;
-    uint32_t *bucket;
+    const struct serial_txn *t = &l->txns[txn];
+    const struct serial_step *step = &t->steps[index];
+    const struct step_facts *facts = &l->facts[txn][index];
+    const bool may_expire =
+        cell->expires != 0 && (t->status != SERIAL_OK || cell->expires <= t->ret);
 
-    for (size_t i = 0; i < SERIAL_SEARCH_KEYS; i++) {
-        state = mix(state, f->cells[i].digest);
+    if (step->kind == SERIAL_APPEND) {
+        if (facts->sighting != 0 && facts->digest != cell->digest) {
+            return false;
+        }
+        cell->digest = mix(cell->digest, (uint64_t)step->number);
+        cell->expires = step->ttl != 0 ? t->call + step->ttl : 0;
+        cell->sighting = facts->sighting != 0 ? facts->sighting : cell->sighting;
+        return true;
     }
-    bucket = &s->buckets[(state >> 1) % BUCKETS];
-    s->visits = grow(s->visits, s->visits_n, &s->visits_cap, sizeof(*s->visits));
-    for (uint32_t i = *bucket; i != 0; i = s->visits[i - 1].next) {
-        s->comparisons_n += s->visits[i - 1].state == state;
-        if (s->visits[i - 1].state == state && (s->visits[i - 1].optional & ~f->optional) == 0) {
+    if (step->kind == SERIAL_CLEAR || (may_expire && step->list_n == 0)) {
+        const bool is_free = may_end(l, cell, txn, taken);
+
+        *cell = (struct cell){0};
+        return is_free;
+    }
+    return cell->digest == facts->digest && !(may_expire && t->call > l->all_expired);
+}
+
+static bool apply(const void *model, size_t txn, const uint64_t *taken, struct bytes state,
+                  struct mbytes *to)
+{
+    const struct lists *l = model;
+    struct cell cells[SERIAL_SEARCH_KEYS];
+
+    memcpy(cells, state.p, state.n);
+    for (size_t i = 0; i < l->txns[txn].steps_n; i++) {
+        if (!execute(l, txn, i, taken, &cells[l->txns[txn].steps[i].key])) {
             return false;
         }
     }
-    s->visits[s->visits_n++] = (struct visit){state, f->optional, *bucket};
-    *bucket = (uint32_t)s->visits_n;
+    memcpy(to->p, cells, state.n);
+    to->n = state.n;
     return true;
-}
-
-/* The required transaction that returned first of those that are left; NULL if none is. */
-static const struct candidate *most_urgent(const struct search *s)
-{
-    const struct candidate *first = NULL;
-
-    for (const struct candidate *c = s->candidates; c < s->candidates + s->n; c++) {
-        if (!c->taken && c->optional == 0 && (first == NULL || c->ret < first->ret)) {
-            first = c;
-        }
-    }
-    return first;
-}
-
-/* Fills `to` with the next untried successor of `f`, if there is one. */
-static bool advance(struct search *s, struct frame *f, uint64_t called_by, struct frame *to)
-{
-    while (f->next < 2 * s->n) {
-        bool optional = f->next >= s->n;
-        size_t place = f->next++ - (optional ? s->n : 0);
-        struct candidate *c = &s->candidates[place];
-
-        if (c->taken || (c->optional != 0) != optional || c->txn->call > called_by ||
-            (c->follows != NULL && !c->follows->taken)) {
-            continue;
-        }
-        *to = *f;
-        if (!execute(s, c, to->cells)) {
-            continue;
-        }
-        if (!c->writes && memcmp(to->cells, f->cells, sizeof(f->cells)) == 0) {
-            f->next = 2 * s->n; /* Nothing is gained by putting off a read that fits. */
-        }
-        to->required += optional ? 0 : mix(0, place);
-        to->optional |= c->optional;
-        to->next = 0;
-        to->last = c;
-        if (is_new(s, to)) {
-            c->taken = true;
-            return true;
-        }
-    }
-    return false;
-}
-
-static enum linear_verdict explore(struct search *s, struct frame *frames, uint64_t *ret_stuck)
-{
-    uint64_t furthest = 0;
-
-    for (struct frame *f = frames; s->visits_n < VISITS_MAX && s->comparisons_n < COMPARISONS_MAX &&
-                                   s->optional_n <= OPTIONAL_MAX;) {
-        const struct candidate *urgent = most_urgent(s);
-
-        if (urgent == NULL) {
-            return LINEAR_YES;
-        }
-        if (urgent->ret >= furthest) {
-            furthest = urgent->ret;
-            *ret_stuck = urgent->txn->name;
-        }
-        if (advance(s, f, urgent->ret, f + 1)) {
-            f++;
-        } else if (f == frames) {
-            return LINEAR_NO;
-        } else {
-            f->last->taken = false;
-            f--;
-        }
-    }
-    return LINEAR_GAVE_UP;
 }
 
 enum linear_verdict serial_search(const struct serial_txn *txns, size_t n, uint64_t all_expired,
                                   uint64_t *ret_stuck)
 {
-    struct search s = {.candidates = zeroed(n, sizeof(*s.candidates)),
-                       .buckets = zeroed(BUCKETS, sizeof(*s.buckets)),
-                       .all_expired = all_expired};
-    struct frame *frames = zeroed(n + 1, sizeof(*frames));
+    static const struct cell empty[SERIAL_SEARCH_KEYS];
+    struct lists l = {.txns = txns, .n = n, .all_expired = all_expired};
+    struct order_op *ops = zeroed(n, sizeof(*ops));
+    struct order_problem problem = {
+        .ops = ops, .n = n, .state_max = sizeof(empty), .apply = apply, .model = &l};
     enum linear_verdict verdict;
+    size_t stuck = 0;
 
-    for (const struct serial_txn *t = txns; t < txns + n; t++) {
-        enum serial_status status = t->status == SERIAL_UNKNOWN ? infer(txns, n, t) : t->status;
-
-        if (status != SERIAL_FAILED) {
-            add_candidate(&s, txns, t, status == SERIAL_UNKNOWN);
+    l.facts = zeroed(n, sizeof(struct step_facts *));
+    for (size_t i = 0; i < n; i++) {
+        if (txns[i].status != SERIAL_FAILED) {
+            ops[i] = study(&l, i);
         }
     }
-    verdict = explore(&s, frames, ret_stuck);
-    for (size_t i = 0; i < s.n; i++) {
-        free(s.candidates[i].digests);
+    problem.initial = (struct bytes){(const uint8_t *)empty, l.keys_n * sizeof(struct cell)};
+    verdict = order_search(&problem, &stuck);
+    *ret_stuck = stuck < n ? txns[stuck].name : 0;
+    for (size_t i = 0; i < n; i++) {
+        free(l.facts[i]);
     }
-    free(s.candidates);
-    free(s.buckets);
-    free(s.visits);
-    free(frames);
+    for (size_t i = 0; i < l.sightings_n; i++) {
+        free(l.sightings[i].txns);
+    }
+    free(l.sightings);
+    free(l.facts);
+    free(ops);
     return verdict;
 }
