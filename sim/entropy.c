@@ -119,6 +119,10 @@ static bool key_agrees(struct run *r, struct bytes key)
         struct store_entry e;
         enum err err = store == NULL ? OK : store_find(store, key, &e);
 
+        /* SYNC-6: a replica whose host has destroyed a page of its index gets no copy of it. */
+        if (err == ERR_LOST && node < r->swarm.tampered_n) {
+            continue;
+        }
         if (store != NULL && !is_sealed(r, node, err, &newest) &&
             (err != OK || tag_compare(e.tag, newest.tag) != 0 || e.damaged)) {
             return false;

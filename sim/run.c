@@ -8,6 +8,7 @@
 #include "sim/entropy.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/shortage.h"
+#include "trusted/store/store.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -318,6 +319,18 @@ static bool follows_a_put(const struct run *r, const struct history_op *o)
     return false;
 }
 
+/* ABD-20: a replica whose host has destroyed a page of its index coordinates nothing for those
+ * keys. The CAS would replace it, but the simulated keeper does not. */
+static bool has_lost_key(struct run *r, const struct history_op *o)
+{
+    const struct sim_key key = sim_key(o->key);
+    struct store *store = r->ops->store(r, (uint8_t)o->node, run_key_group(r, o->key));
+    struct store_entry entry;
+
+    return o->node < r->swarm.tampered_n && store != NULL &&
+           store_find(store, (struct bytes){key.b, SIM_KEY_LEN}, &entry) == ERR_LOST;
+}
+
 /* What an operation may say once the network is well. A get may meet a value that a write without
  * majority left at a tampering host alone; a put that has room makes that good. */
 static bool is_fine(struct run *r, const struct history_op *o)
@@ -332,6 +345,7 @@ static bool is_fine(struct run *r, const struct history_op *o)
            (r->swarm.is_cache && o->op != CLIENT_GET && o->status == ERR_BUSY) || /* EXP-9 */
            (o->op == CLIENT_RMW && r->swarm.rmws_may_fail && (memory || o->status == ERR_BUSY)) ||
            (o->op == CLIENT_RMW && o->status == ERR_UNAVAILABLE && waits_for_the_dead(r)) ||
+           (o->status == ERR_INTEGRITY && has_lost_key(r, o)) ||
            (r->swarm.tampered_n != 0 && o->client != FINAL_CLIENT + 1 &&
             o->status == ERR_INTEGRITY && !follows_a_put(r, o));
 }
