@@ -147,11 +147,12 @@ bool replicas_awake(struct run *r, uint8_t end, struct event *e)
     if (!is_alive(replicas_of(r), end)) {
         return false;
     }
-    if (!is_process(end)) {
-        return true;
+    if (is_process(end)) {
+        until = at->is_ghost ? 0 : r->paused_until_ns[at->host];
+        until = at->asleep_until_ns > until ? at->asleep_until_ns : until;
+    } else {
+        until = at->proxy == NULL ? 0 : proxy_paused_until(at->proxy);
     }
-    until = at->is_ghost ? 0 : r->paused_until_ns[at->host];
-    until = at->asleep_until_ns > until ? at->asleep_until_ns : until;
     if (until > r->world.now_ns) {
         world_push(&r->world, until, e->kind, e->a, e->b, e->p);
         e->p = NULL;
@@ -295,6 +296,9 @@ static void event(struct run *r, struct event *e)
         break;
     case EVENT_GATEWAY:
         proxy_event(c->ends[e->a].proxy, e);
+        break;
+    case EVENT_REDIS:
+        redis_load_event(r, e);
         break;
     case EVENT_FLUSH:
         power_on_interval(r, e);
@@ -452,6 +456,7 @@ static void open_cluster(struct run *r)
         world_push(&r->world, 0, EVENT_KEEPER, 0, 0, NULL);
     }
     txn_load_open(r);
+    redis_load_open(r);
     greed_open(r);
 }
 
@@ -461,6 +466,7 @@ static void close_cluster(struct run *r)
 
     undone_excuse(r);
     txn_load_close(r);
+    redis_load_close(r);
     for (uint8_t i = 0; i < c->ends_n; i++) {
         if (is_process(i) && is_alive(c, i)) {
             process_end(r, i, false);

@@ -51,6 +51,7 @@ enum {
     EVENT_TXN,     /* txn_load.h */
     EVENT_GATEWAY, /* a: the first endpoint of a gateway, whose turn it is (proxy.h) */
     EVENT_FLUSH,   /* a: process, b: boot; its flush interval is over */
+    EVENT_REDIS,   /* redis/load.h */
 
     GHOSTS_MAX = 5,
     PROCESSES_MAX = NODES_MAX + GHOSTS_MAX,

@@ -46,6 +46,14 @@ uint32_t run_key_group(const struct run *r, uint32_t key)
     return run_group_of(r, (struct bytes){k.b, SIM_KEY_LEN});
 }
 
+bool run_may_stay_broken(const struct run *r)
+{
+    const struct swarm *s = &r->swarm;
+
+    return s->tampered_n != 0 || s->rmws_may_fail || s->limits.records_max <= KEYS_MAX ||
+           (r->crashes_n != 0 && s->collect_ns != 0);
+}
+
 void run_fault(struct run *r, enum verdict verdict, const char *format, ...)
 {
     va_list args;
@@ -270,6 +278,7 @@ static void final_begin(struct run *r)
 {
     const char *wanting = r->ops->wants != NULL ? r->ops->wants(r) : NULL;
 
+    wanting = wanting != NULL ? wanting : redis_load_wants(r);
     wanting = wanting != NULL ? wanting : txn_load_wants(r);
     wanting = wanting != NULL ? wanting : entropy_wants(r);
     wanting = wanting != NULL ? wanting : leases_want(r);
@@ -433,7 +442,7 @@ static void handle(struct run *r, struct event *e)
         squeeze_end(r, (uint8_t)e->a);
         break;
     case EVENT_HEAL:
-        if (txn_load_has_jobs(r)) {
+        if (txn_load_has_jobs(r) || redis_load_has_jobs(r)) {
             world_push(&r->world, r->world.now_ns + 20 * ms, EVENT_HEAL, 0, 0, NULL);
             break;
         }

@@ -21,6 +21,7 @@
 #include "common/siphash.h"
 #include "sim/check/history.h"
 #include "sim/faults/paths.h"
+#include "sim/redis/load.h"
 #include "sim/trace.h"
 #include "sim/txn/txn_load.h"
 #include "sim/world.h"
@@ -87,6 +88,7 @@ struct swarm {
     bool execute_again;
     bool late_answers; /* level protocol: answers to calls that have ended are delivered */
     struct txn_swarm txn;
+    struct redis_swarm redis;
     struct zones zones;
     struct paths paths;
     size_t client_heap_bytes; /* 0: CLIENT_HEAP */
@@ -227,7 +229,8 @@ struct run {
     uint32_t kept_n, fillers_n; /* cache.h */
 
     /* clients */
-    struct txn_load *txn; /* NULL: there are no transactions */
+    struct txn_load *txn;     /* NULL: there are no transactions */
+    struct redis_load *redis; /* NULL: there are no Redis clients */
     uint32_t started_n, pending_n, commits_n;
     uint64_t settle_by_ns; /* liveness phase: the living must hold the same */
     uint32_t final_step;   /* liveness phase: which operation comes next */
@@ -282,6 +285,9 @@ static inline uint32_t run_groups(const struct run *r)
 }
 uint32_t run_group_of(const struct run *r, struct bytes key);
 uint32_t run_key_group(const struct run *r, uint32_t key);
+/* Whether faults may outlast the healing: destroyed values, used-up ballots, and keys that wait for
+ * a collection with the dead (COL-8). */
+bool run_may_stay_broken(const struct run *r);
 /* The first reason stays. */
 void run_fault(struct run *r, enum verdict verdict, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

@@ -530,6 +530,11 @@ const struct aim aims[] = {
     {"watches", "clients watch keys and prefixes under the faults of other aims", true,
      aim_watches},
     {"channels", "clients publish and listen under the faults of other aims", true, aim_channels},
+    {"redis", "Redis clients use every data type through gateways that pause and die", true,
+     aim_redis},
+    {"scans", "MULTI and scripts list, flush and swap databases beside writers", true, aim_scans},
+    {"limits", "MULTI and scripts pass limits that Redis does not have", true, aim_limits},
+    {"revocations", "rights are withdrawn from queued and blocked commands", true, aim_revocations},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

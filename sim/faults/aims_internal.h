@@ -26,6 +26,11 @@ void aim_gateways(struct swarm *s, struct prng *p, enum level level);
 void aim_watches(struct swarm *s, struct prng *p, enum level level);
 void aim_channels(struct swarm *s, struct prng *p, enum level level);
 
+void aim_redis(struct swarm *s, struct prng *p, enum level level);
+void aim_scans(struct swarm *s, struct prng *p, enum level level);
+void aim_limits(struct swarm *s, struct prng *p, enum level level);
+void aim_revocations(struct swarm *s, struct prng *p, enum level level);
+
 void aim_paged(struct swarm *s, struct prng *p, enum level level);
 void aim_allocations(struct swarm *s, struct prng *p, enum level level);
 

@@ -249,6 +249,7 @@ void aim_gateways(struct swarm *s, struct prng *p, enum level level)
      * lack the room to write one back (STORE-29), so only safety is judged. */
     s->rmws_may_fail |= s->tight && !s->ballast;
     s->txn.gateway_chance = (uint32_t)PICK(p, 600, 1000);
+    s->txn.pause_chance = (uint32_t)PICK(p, 0, 0, 3);
     s->txn.has_old_client = false;
 }
 

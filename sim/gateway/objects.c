@@ -122,7 +122,7 @@ bool objects_try_to_end(struct objects_end *end, struct worker *workers, bool mu
         return false;
     }
     for (uint32_t i = 0; r->swarm.txn.page_bytes != 0 && i < r->swarm.txn.clients_n; i++) {
-        proxy_end_sweep(workers[i].client->proxy);
+        proxy_set_sweep(workers[i].client->proxy, 0);
     }
     return true;
 }

@@ -9,6 +9,7 @@
 #include "sim/replicas.h"
 
 enum { JOBS_MAX = 12, NO_KEY = SERIAL_SEARCH_KEYS };
+enum { PAUSE_NS = 500000000, SKEW_US = 1000000000 };
 
 /* What one value in a reply stands for. */
 struct part {
@@ -42,7 +43,7 @@ struct proxy *pipelines_open_gateway(struct run *r, uint32_t index, uint64_t see
         .sweep_ms = t->page_bytes == 0 ? 0 : OBJECTS_SWEEP_MS,
         .sessions_n = t->workers_n,
         .plants = r->client_plants,
-        .faults = {t->stall_chance, t->cut_chance, t->stall_ns},
+        .faults = {t->stall_chance, t->cut_chance, t->stall_ns, t->pause_chance, PAUSE_NS, SKEW_US},
         .after_turn = after_turn};
 
     return proxy_open(r, &config);

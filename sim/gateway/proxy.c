@@ -45,7 +45,13 @@ struct proxy {
     uint64_t turn_at_ns, tick_at_ns;
     uint64_t cut_until_ns;
     uint8_t cut_host;
+    uint64_t paused_until_ns;
+    uint64_t computed_ns; /* It has computed for so long in the present turn. */
+    int64_t skew_us;
 };
+
+/* The gateway whose code is running. The engine's clock takes no argument. */
+static struct proxy *running;
 
 /* ---- the event loop ---- */
 
@@ -55,12 +61,27 @@ static void read_clock(struct proxy *p, uint64_t now_ns)
     p->system.now_ns = now_ns;
     p->engine.now_us = now_ns / 1000;
     p->engine.now_ms = now_ns / MS;
-    p->engine.unix_us = (int64_t)p->engine.now_us;
+    p->engine.unix_us =
+        PROXY_START_DATE * INT64_C(1000000) + (int64_t)p->engine.now_us + p->skew_us;
+    running = p;
+}
+
+static uint64_t computing_clock_us(void)
+{
+    return (running->system.now_ns + running->computed_ns) / 1000;
+}
+
+static void draw_skew(struct proxy *p)
+{
+    const uint64_t most_us = p->config.faults.skew_us;
+
+    p->skew_us = most_us == 0 ? 0 : (int64_t)prng_below(&p->prng, 2 * most_us) - (int64_t)most_us;
 }
 
 static void wake_at(struct proxy *p, uint64_t at_ns)
 {
     at_ns = at_ns < p->run->world.now_ns ? p->run->world.now_ns : at_ns;
+    at_ns = at_ns < p->paused_until_ns ? p->paused_until_ns : at_ns;
     if (at_ns < p->turn_at_ns) {
         p->turn_at_ns = at_ns;
         world_push(&p->run->world, at_ns, EVENT_GATEWAY, p->config.end, 0, NULL);
@@ -132,6 +153,24 @@ bool proxy_is_cut(const struct proxy *p, uint8_t host)
     return host == p->cut_host && p->run->world.now_ns < p->cut_until_ns;
 }
 
+static void draw_pause(struct proxy *p)
+{
+    const struct proxy_faults *f = &p->config.faults;
+
+    p->paused_until_ns = p->system.now_ns + p->computed_ns;
+    if (!p->run->healed && f->pause_chance != 0 && prng_chance(&p->prng, f->pause_chance, 1000)) {
+        p->paused_until_ns += prng_below(&p->prng, f->pause_ns);
+        draw_skew(p);
+        trace_event(&p->run->trace, p->system.now_ns, "gateway pauses", p->config.end,
+                    p->paused_until_ns / MS, 0);
+    }
+}
+
+uint64_t proxy_paused_until(const struct proxy *p)
+{
+    return p->paused_until_ns;
+}
+
 static void plan_next_turn(struct proxy *p)
 {
     const uint64_t now_ns = p->system.now_ns;
@@ -163,9 +202,11 @@ void proxy_event(struct proxy *p, const struct event *e)
         driver_tick(&p->user, true);
     }
     draw_faults(p);
-    for (int i = 0; i < TURNS_AT_ONCE && turn(p); i++) {
+    p->computed_ns = 0;
+    for (int i = 0; i < TURNS_AT_ONCE && turn(p) && p->computed_ns == 0; i++) {
     }
     replicas_flush(p->run, p->config.end);
+    draw_pause(p);
     p->turn_at_ns = UINT64_MAX;
     p->user.is_due |= sim_client_is_due(p->user.client);
     plan_next_turn(p);
@@ -180,6 +221,9 @@ static void sha1_text(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
 {
     uint8_t digest[SHA_DIGEST_LENGTH] = {0};
 
+    if (bytes_equal(text, word_of(PROXY_SLOW_TEXT))) {
+        running->computed_ns += running->config.computing_us * UINT64_C(1000);
+    }
     (void)SHA1(text.p, text.n, digest);
     (void)hex_encode(digest, sizeof(digest), ret);
 }
@@ -197,6 +241,12 @@ static void fetch_usage(struct driver_user *d)
 
 static const struct driver_hooks hooks = {on_connected, fetch_usage};
 
+static void connect_session(struct proxy *p, struct session *s)
+{
+    session_init(s, &p->engine);
+    session_vouch(s, &p->user.user, &(struct access){0});
+}
+
 struct proxy *proxy_open(struct run *r, const struct proxy_config *config)
 {
     struct proxy *p = zeroed(1, sizeof(*p));
@@ -208,12 +258,15 @@ struct proxy *proxy_open(struct run *r, const struct proxy_config *config)
     p->engine.allocator = (struct allocator){.take = malloc, .give = free, .limit = SIZE_MAX};
     p->engine.sha1 = sha1_text;
     p->engine.watch_driver = driver_watches;
+    p->engine.clock_us = computing_clock_us;
+    p->engine.memory_max = config->memory_max;
     p->engine.plants = config->plants;
     p->engine.page_bytes = config->page_bytes;
     p->engine.sweep_ms = config->sweep_ms;
     for (size_t i = 0; i < sizeof(p->engine.secret); i++) {
         p->engine.secret[i] = (uint8_t)prng_u64(&p->prng);
     }
+    draw_skew(p);
     read_clock(p, r->world.now_ns);
     engine_init(&p->engine, &redis_commands);
     p->user.user.name = "default";
@@ -224,8 +277,7 @@ struct proxy *proxy_open(struct run *r, const struct proxy_config *config)
     replicas_of(r)->ends[config->end].proxy = p;
     p->sessions = zeroed(config->sessions_n, sizeof(*p->sessions));
     for (size_t i = 0; i < config->sessions_n; i++) {
-        session_init(&p->sessions[i], &p->engine);
-        session_vouch(&p->sessions[i], &p->user.user, &(struct access){0});
+        connect_session(p, &p->sessions[i]);
     }
     p->memory = (struct memory){.allocator = &p->engine.allocator, .limit = SIZE_MAX};
     p->requests.buffer.memory = &p->memory;
@@ -282,6 +334,7 @@ void proxy_close(struct proxy *p)
     CHECK(p->engine.allocator.used == 0);
     replicas_of(p->run)->ends[p->config.end].proxy = NULL;
     sim_client_enter(NULL);
+    running = NULL;
     free(p->sessions);
     free(p);
 }
@@ -340,15 +393,20 @@ bool proxy_sees_no_pages(struct proxy *p)
     return s->is_empty;
 }
 
-void proxy_end_sweep(struct proxy *p)
+void proxy_set_sweep(struct proxy *p, uint32_t ms)
 {
-    p->engine.sweep_ms = 0;
+    p->engine.sweep_ms = ms;
 }
 
 void proxy_set_timeout(struct proxy *p, uint32_t ms)
 {
     p->user.user.habits.timeout_ms = ms;
     sim_client_set_timeout(p->user.client, ms);
+}
+
+void proxy_set_rights(struct proxy *p, const struct access *rights)
+{
+    p->user.user.access = *rights;
 }
 
 /* ---- Redis clients ---- */
@@ -377,6 +435,31 @@ void proxy_send(struct proxy *p, size_t session)
 struct buffer *proxy_replies(struct proxy *p, size_t session)
 {
     return &p->sessions[session].output;
+}
+
+uint64_t proxy_client_id(const struct proxy *p, size_t session)
+{
+    return p->sessions[session].id;
+}
+
+void proxy_hang_up(struct proxy *p, size_t session)
+{
+    session_end_input(&p->sessions[session]);
+    wake_at(p, 0);
+}
+
+bool proxy_reconnect(struct proxy *p, size_t session)
+{
+    struct session *s = &p->sessions[session];
+
+    if (!session_is_over(s)) {
+        return false;
+    }
+    read_clock(p, p->run->world.now_ns);
+    session_fini(s);
+    connect_session(p, s);
+    wake_at(p, 0);
+    return true;
 }
 
 bool proxy_parse(struct bytes output, struct proxy_reply *ret)

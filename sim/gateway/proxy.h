@@ -14,11 +14,22 @@
 
 struct proxy;
 
+/* The true date at which a run begins, in seconds since 1970. */
+enum { PROXY_START_DATE = 1800000000 };
+
+/* Computing takes no virtual time, except when a script hashes this text. The process then handles
+ * no event until that time has passed. Counting a script's work instead would make runs differ,
+ * because Lua's collector depends on addresses. */
+#define PROXY_SLOW_TEXT "a slow computation"
+
 /* Chances are in 1/1000, and are drawn at a turn until the network heals. */
 struct proxy_faults {
     uint32_t stall_chance; /* The next steps of transactions are put off. */
     uint32_t cut_chance;   /* The gateway loses its link to one host for a while. */
     uint64_t stall_ns;
+    uint32_t pause_chance; /* The whole process stands still, as after SIGSTOP. */
+    uint64_t pause_ns;
+    uint64_t skew_us; /* Its date is off by up to so much, and is set anew with each pause. */
 };
 
 struct proxy_config {
@@ -28,7 +39,9 @@ struct proxy_config {
     unsigned plants;
     uint64_t seed;
     size_t page_bytes;
-    uint32_t sweep_ms; /* 0: there is no sweep for pages. */
+    uint32_t sweep_ms;     /* 0: there is no sweep for pages. */
+    size_t memory_max;     /* 0: the default. */
+    uint32_t computing_us; /* Hashing PROXY_SLOW_TEXT takes so long. */
     struct proxy_faults faults;
     void (*after_turn)(struct run *r, struct proxy *p); /* It may take replies. NULL is allowed. */
 };
@@ -42,6 +55,8 @@ void proxy_notice(struct proxy *p, uint8_t end);
 /* Takes an EVENT_GATEWAY. The gateway may be NULL. */
 void proxy_event(struct proxy *p, const struct event *e);
 bool proxy_is_cut(const struct proxy *p, uint8_t host);
+/* The process handles no event before this time. */
+uint64_t proxy_paused_until(const struct proxy *p);
 
 const struct engine_counters *proxy_counters(const struct proxy *p);
 /* Whether none of its transactions has anything left to do. */
@@ -50,8 +65,10 @@ bool proxy_is_idle(const struct proxy *p);
 void proxy_retire_records(struct proxy *p);
 /* Whether a scan has found that the cluster holds no page. If not, another scan begins. */
 bool proxy_sees_no_pages(struct proxy *p);
-void proxy_end_sweep(struct proxy *p);
+void proxy_set_sweep(struct proxy *p, uint32_t ms); /* 0 ends the sweep for pages. */
 void proxy_set_timeout(struct proxy *p, uint32_t ms);
+/* Changes the rights of its user. As for a user of the access list, replicas do not judge them. */
+void proxy_set_rights(struct proxy *p, const struct access *rights);
 
 /* Add requests to this with proxy_command or reply.h, and then send them in one write. */
 struct reply *proxy_requests(struct proxy *p);
@@ -59,6 +76,11 @@ void proxy_command(struct proxy *p, const struct bytes *words, size_t n);
 void proxy_send(struct proxy *p, size_t session);
 /* The replies that the caller has not dropped. */
 struct buffer *proxy_replies(struct proxy *p, size_t session);
+uint64_t proxy_client_id(const struct proxy *p, size_t session);
+/* The client closes its sending side, and can still read replies. */
+void proxy_hang_up(struct proxy *p, size_t session);
+/* Replaces the session with a new one if it is over, and returns whether it was. */
+bool proxy_reconnect(struct proxy *p, size_t session);
 
 enum { PROXY_LEAVES_MAX = 64 };
 

@@ -391,16 +391,6 @@ bool txn_load_serve(struct run *r, uint8_t end)
 
 /* ---- the liveness phase ---- */
 
-/* Faults that outlast the healing: destroyed values, used-up ballots, and keys that wait for a
- * collection with the dead (COL-8). */
-static bool may_stay_broken(const struct run *r)
-{
-    const struct swarm *s = &r->swarm;
-
-    return s->tampered_n != 0 || s->rmws_may_fail || s->limits.records_max <= KEYS_MAX ||
-           (r->crashes_n != 0 && s->collect_ns != 0);
-}
-
 static bool is_quiet(const struct run *r)
 {
     bool quiet = txn_snapshots_are_idle(&r->txn->snapshots);
@@ -419,7 +409,7 @@ static bool try_all_keys(struct run *r, uint32_t worker, enum action_kind kind)
 {
     struct txn_load *l = r->txn;
     struct worker *w = &l->workers[worker];
-    bool may_fail = may_stay_broken(r) || (kind != ACTION_GET && r->swarm.tight);
+    bool may_fail = run_may_stay_broken(r) || (kind != ACTION_GET && r->swarm.tight);
 
     if (l->tries_n != 0 && (w->status == OK || may_fail)) {
         return true;
@@ -441,7 +431,8 @@ static bool try_to_clear(struct run *r)
 {
     struct txn_load *l = r->txn;
 
-    if (may_stay_broken(r) || (l->tries_n != 0 && txns_records_left(l->clients[0].engine) == 0)) {
+    if (run_may_stay_broken(r) ||
+        (l->tries_n != 0 && txns_records_left(l->clients[0].engine) == 0)) {
         return true;
     }
     if (l->tries_n > FINAL_TRIES) {
@@ -461,8 +452,8 @@ static bool try_snapshot(struct run *r)
     struct txn_load *l = r->txn;
 
     /* A split, which may come late, ends the views. */
-    if (l->tries_n != 0 && l->snapshots.failure != OK && !may_stay_broken(r) && !r->swarm.tight &&
-        r->swarm.groups_first == 0) {
+    if (l->tries_n != 0 && l->snapshots.failure != OK && !run_may_stay_broken(r) &&
+        !r->swarm.tight && r->swarm.groups_first == 0) {
         run_fault(r, VERDICT_NOT_LIVE, "a snapshot ended %s after the network healed",
                   err_name(l->snapshots.failure));
     }
@@ -471,7 +462,7 @@ static bool try_snapshot(struct run *r)
 
 static bool are_watches_current(struct run *r)
 {
-    for (uint32_t i = 0; i < r->swarm.txn.clients_n && !may_stay_broken(r); i++) {
+    for (uint32_t i = 0; i < r->swarm.txn.clients_n && !run_may_stay_broken(r); i++) {
         if (!txn_watches_are_current(r, &r->txn->watches[i])) {
             return r->swarm.tight; /* A full replica may have no room for a feed. */
         }
@@ -494,15 +485,15 @@ static bool try_stage(struct run *r)
     case STAGE_REREAD:
         return try_all_keys(r, 0, ACTION_GET);
     case STAGE_EXPIRE:
-        if (may_stay_broken(r) || job_keys_have_leases(r)) {
-            return may_stay_broken(r);
+        if (run_may_stay_broken(r) || job_keys_have_leases(r)) {
+            return run_may_stay_broken(r);
         }
         r->txn->log.all_expired_ns = r->world.now_ns - 1;
         return true;
     case STAGE_WRITE:
         return try_all_keys(r, 0, ACTION_APPEND);
     case STAGE_LISTS:
-        return objects_try_to_end(&r->txn->lists, r->txn->workers, !may_stay_broken(r));
+        return objects_try_to_end(&r->txn->lists, r->txn->workers, !run_may_stay_broken(r));
     case STAGE_SWEEP:
         return try_to_clear(r);
     case STAGE_SNAPSHOT:

@@ -26,6 +26,7 @@ struct txn_swarm {
     uint32_t cut_chance;     /* At such a step the client loses its link to one host for a while. */
     uint32_t page_bytes;     /* Unless 0, gateways get jobs on lists with such pages. */
     uint32_t gateway_chance; /* A pipeline through the client's gateway takes a job's place. */
+    uint32_t pause_chance;   /* At a turn of its loop a gateway stands still for a while. */
     uint32_t blackout_chance; /* The power fails soon after a commit. */
     uint32_t inner_max; /* As in core.h. With 1 a client takes the keys of a commit one by one. */
     uint32_t window;    /* As in txns_scale, like the next. 0: no transaction is large. */

@@ -203,6 +203,7 @@ foreach aimed : [
     ['contention', '1', ['ageless', 'no-holds']],
     ['gateways', '15', []],
     ['objects', '10', []],
+    ['redis', '12', []],
     ['large', '15', ['stamp-aborts']],
     ['watches', '30', []],
     ['channels', '30', []],

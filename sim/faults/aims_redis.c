@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The aims whose load is that of redis/load.h. */
+#include "sim/faults/aims_internal.h"
+#include "sim/pick.h"
+#include "sim/redis/forms.h"
+
+static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
+
+enum { CALM_TIMEOUT_MS = 10000, VALUE_LIMIT = 32 << 10 };
+
+static void draw_calm_cluster(struct swarm *s, struct prng *p)
+{
+    aims_crowd(s, p);
+    s->loss = s->slow = s->skew = s->partition = s->pause = s->reset = s->duplicate = 0;
+    s->delay_min_ns = 100 * us;
+    s->delay_max_ns = 2 * s->delay_min_ns;
+    s->groups_n = (uint8_t)PICK(p, 0, 2);
+    s->collect_ns = PICK(p, 0, 5 * ms);
+    s->think_ns = 1 * ms;
+}
+
+/* Draws the faults of the cluster and of the gateways, and the Redis clients. */
+static void draw_run(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const worlds[] = {"votes", "collection", "leaving", "full",
+                                         "power", "repeats",    "direct"};
+    const uint64_t lot = prng_below(p, 8);
+
+    if (lot < 3) {
+        draw_calm_cluster(s, p);
+    } else if (lot < 7) { /* Otherwise the cluster has the faults of an ordinary seed. */
+        aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
+    }
+    redis_load_draw(s, p);
+    /* A few native transactions run beside them, and sweep the records of the gateways too. */
+    txn_load_draw(s, p);
+    s->txn.clients_n = s->txn.workers_n = 2;
+    s->txn.has_old_client = false;
+    s->clients_n = s->keys_n = 1;
+    s->txn.jobs_n = s->ops_n = (s->ops_n + 19) / 20;
+    s->value_limit = VALUE_LIMIT;
+    if (s->sync_ns == 0 && s->tampered_n == 0) { /* Watches need anti-entropy (WCH-5). */
+        s->sync_ns = 200 * ms;
+    }
+    /* The values have more lengths than a full store has spans for (STORE-29). */
+    s->rmws_may_fail |= s->tight;
+    if (lot == 0) {
+        s->redis.is_calm = true;
+        s->redis.death_chance = s->redis.pause_chance = 0;
+        s->txn.stall_chance = s->txn.cut_chance = s->txn.sweep_chance = 0;
+        s->timeout_ms_min = s->timeout_ms_max = CALM_TIMEOUT_MS;
+    }
+    s->redis.avoided = FORM_TOO_BIG | (s->redis.is_calm ? FORM_SLOW : 0);
+    s->redis.scans_alone = true;
+}
+
+static void add_revocations(struct redis_swarm *d)
+{
+    d->rights_chance = 200;
+    d->shares_database = true;
+    d->probe_chance = 0;
+}
+
+void aim_redis(struct swarm *s, struct prng *p, enum level level)
+{
+    draw_run(s, p, level);
+}
+
+void aim_scans(struct swarm *s, struct prng *p, enum level level)
+{
+    draw_run(s, p, level);
+    s->redis.multi_chance = s->redis.script_chance = 350;
+    s->redis.keys_n = MODEL_KEYS;
+    s->redis.favored = FORM_SCANS;
+    s->redis.scans_alone = false;
+}
+
+void aim_limits(struct swarm *s, struct prng *p, enum level level)
+{
+    draw_run(s, p, level);
+    s->redis.multi_chance = s->redis.script_chance = 350;
+    s->redis.favored = FORM_TOO_BIG;
+    s->redis.avoided &= ~(unsigned)FORM_TOO_BIG;
+}
+
+void aim_revocations(struct swarm *s, struct prng *p, enum level level)
+{
+    draw_run(s, p, level);
+    add_revocations(&s->redis);
+    s->redis.types[0] = (enum model_type)PICK(p, TYPE_LIST, TYPE_ZSET, TYPE_STREAM);
+    s->redis.keys_n = (uint32_t)PICK(p, 2, 4);
+    s->redis.multi_chance = (uint32_t)PICK(p, 0, 300);
+    s->redis.favored = FORM_BLOCKS;
+}

@@ -1,0 +1,249 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Runs the gateways and connections of the Redis clients, and the faults that concern them. */
+#include "sim/grow.h"
+#include "sim/redis/internal.h"
+#include "sim/replicas.h"
+
+#include <stdio.h>
+
+enum { HEALED_SWEEP_MS = 1000, CALM_START_NS = 100000000, ROUND_TRIPS = 20 };
+
+/* The field `a` of EVENT_REDIS; `b` is a connection or a gateway. */
+enum { NEXT_PIPELINE, SEND_EXEC, HANG_UP, DEATH, CHANGE_RIGHTS };
+
+static void schedule(struct redis_load *l, uint64_t within_ns, uint32_t what, size_t whom)
+{
+    struct world *w = &l->run->world;
+
+    world_push(w, w->now_ns + 1 + prng_below(&l->prng, within_ns), EVENT_REDIS, what,
+               (uint32_t)whom, NULL);
+}
+
+static void plan_next_pipeline(struct redis_load *l, struct redis_connection *c)
+{
+    const size_t index = (size_t)(c - l->connections);
+
+    c->waits_for_ever = false;
+    if (index < l->swarm->connections_n) {
+        schedule(l, 2 * l->swarm->think_ns, NEXT_PIPELINE, index);
+    }
+}
+
+/* ---- gateways ---- */
+
+static void after_turn(struct run *r, struct proxy *gateway)
+{
+    struct redis_load *l = r->redis;
+
+    if (r->healed) { /* Frequent passes would only cost time now. */
+        proxy_set_sweep(gateway, HEALED_SWEEP_MS);
+    }
+    for (size_t i = 0; i <= l->swarm->connections_n; i++) {
+        struct redis_connection *c = &l->connections[i];
+        const bool was_busy = connection_is_busy(c);
+
+        if (l->gateways[c->gateway] != gateway) {
+            continue;
+        }
+        connection_receive(l, c);
+        if (c->has_hung_up && proxy_reconnect(gateway, c->session)) {
+            connection_reset(l, c);
+            plan_next_pipeline(l, c);
+        } else if (was_busy && !connection_is_busy(c) && !c->has_hung_up) {
+            plan_next_pipeline(l, c);
+        }
+    }
+}
+
+void load_apply_rights(struct redis_load *l, uint8_t gateway)
+{
+    struct access rights = {0};
+
+    if (redis_history_revocation(&l->history, gateway) != NULL) {
+        CHECK(access_add(&rights, "scan:r") == OK);
+        CHECK(access_add(&rights, "read,write,scan:rz") == OK);
+        for (unsigned key = GUARDED_KEY + 1; key < MODEL_KEYS; key++) {
+            char rule[ACCESS_RULE_TEXT];
+
+            (void)snprintf(rule, sizeof(rule), "read,write,scan:r%c", key_letter(key));
+            CHECK(access_add(&rights, rule) == OK);
+        }
+    } else if (l->swarm->shares_database) {
+        CHECK(access_add(&rights, "read,write,scan:r") == OK);
+    }
+    proxy_set_rights(l->gateways[gateway], &rights);
+}
+
+static void start_gateway(struct redis_load *l, uint8_t gateway)
+{
+    const struct swarm *s = &l->run->swarm;
+    const struct redis_swarm *d = l->swarm;
+    const struct proxy_config config = {
+        .end = (uint8_t)(replicas_gateways_first(l->run) + gateway),
+        .habits.timeout_ms = gateway % 2 == 0 ? s->timeout_ms_max : s->timeout_ms_min,
+        .habits.pipeline = gateway == 2 ? PIPELINE_SERIAL : PIPELINE_ORDERED,
+        .sessions_n = d->connections_n / d->gateways_n + 1,
+        .plants = l->run->client_plants,
+        .seed = prng_u64(&l->prng),
+        .page_bytes = d->page_bytes,
+        .sweep_ms = d->sweep_ms,
+        .computing_us = d->computing_us,
+        .faults = {s->txn.stall_chance, s->txn.cut_chance, s->txn.stall_ns, d->pause_chance,
+                   d->pause_ns, d->skew_us},
+        .after_turn = after_turn};
+
+    l->gateways[gateway] = proxy_open(l->run, &config);
+    load_apply_rights(l, gateway);
+}
+
+void load_end_gateway(struct redis_load *l, uint8_t gateway)
+{
+    const uint8_t end = (uint8_t)(replicas_gateways_first(l->run) + gateway);
+
+    trace_event(&l->run->trace, l->run->world.now_ns, "gateway ends", end, gateway, 0);
+    proxy_close(l->gateways[gateway]);
+    l->gateways[gateway] = NULL;
+    replicas_replace_client(l->run, end);
+}
+
+/* ---- faults ---- */
+
+static void restart_gateway(struct redis_load *l, uint8_t gateway)
+{
+    load_end_gateway(l, gateway);
+    start_gateway(l, gateway);
+    for (size_t i = 0; i <= l->swarm->connections_n; i++) {
+        struct redis_connection *c = &l->connections[i];
+
+        if (c->gateway == gateway) {
+            if (connection_is_busy(c) || c->has_hung_up) {
+                plan_next_pipeline(l, c);
+            }
+            connection_reset(l, c);
+        }
+    }
+}
+
+static void change_rights(struct redis_load *l, uint8_t gateway)
+{
+    struct revocation *present = redis_history_revocation(&l->history, gateway);
+
+    trace_event(&l->run->trace, l->run->world.now_ns, present == NULL ? "revoke" : "grant", gateway,
+                0, 0);
+    if (present == NULL) {
+        redis_history_revoke(&l->history, gateway, l->run->world.now_ns);
+    } else {
+        present->until_ns = l->run->world.now_ns;
+    }
+    load_apply_rights(l, gateway);
+}
+
+static void hang_up(struct redis_load *l, struct redis_connection *c)
+{
+    if (connection_is_busy(c) && !c->has_hung_up) {
+        trace_event(&l->run->trace, l->run->world.now_ns, "hang up", (size_t)(c - l->connections),
+                    0, 0);
+        c->has_hung_up = true;
+        proxy_hang_up(l->gateways[c->gateway], c->session);
+    }
+}
+
+/* ---- events ---- */
+
+static void send_next_pipeline(struct redis_load *l, size_t index)
+{
+    const struct redis_swarm *d = l->swarm;
+    const uint64_t soon_ns = ROUND_TRIPS * l->run->swarm.delay_max_ns;
+    struct redis_connection *c = &l->connections[index];
+    const size_t first = l->history.n;
+    bool holds_exec;
+
+    l->pipelines_n++;
+    draw_pipeline(l, c);
+    holds_exec =
+        l->history.requests[l->history.n - 1].style == STYLE_MULTI && prng_chance(&l->prng, 1, 2);
+    connection_send(l, c, first, holds_exec);
+    if (holds_exec) {
+        schedule(l, soon_ns, SEND_EXEC, index);
+    }
+    if (prng_chance(&l->prng, d->hang_up_chance, 1000)) {
+        schedule(l, soon_ns, HANG_UP, prng_below(&l->prng, d->connections_n));
+    }
+    if (prng_chance(&l->prng, d->death_chance, 1000)) {
+        schedule(l, soon_ns, DEATH, c->gateway);
+    }
+    if (prng_chance(&l->prng, d->rights_chance, 1000)) {
+        schedule(l, soon_ns, CHANGE_RIGHTS, c->gateway);
+    }
+}
+
+bool redis_load_has_jobs(const struct run *r)
+{
+    return r->redis != NULL && r->redis->pipelines_n < r->swarm.redis.pipelines_n;
+}
+
+void redis_load_event(struct run *r, const struct event *e)
+{
+    struct redis_load *l = r->redis;
+
+    if (e->a == NEXT_PIPELINE && redis_load_has_jobs(r)) {
+        send_next_pipeline(l, e->b);
+    } else if (e->a == SEND_EXEC) {
+        connection_send_exec(l, &l->connections[e->b]);
+    } else if (e->a == HANG_UP && !r->healed) {
+        hang_up(l, &l->connections[e->b]);
+    } else if (e->a == DEATH && !r->healed) {
+        restart_gateway(l, (uint8_t)e->b);
+    } else if (e->a == CHANGE_RIGHTS && !r->healed) {
+        change_rights(l, (uint8_t)e->b);
+    }
+}
+
+/* ---- life ---- */
+
+void redis_load_open(struct run *r)
+{
+    const struct redis_swarm *d = &r->swarm.redis;
+    struct redis_load *l;
+
+    if (d->gateways_n == 0) {
+        return;
+    }
+    CHECK(r->swarm.txn.gateway_chance == 0);
+    r->redis = l = zeroed(1, sizeof(*l));
+    l->run = r;
+    l->swarm = d;
+    l->prng.state = r->seed ^ 0x7265646973;
+    l->naming = (struct naming){d->shares_database ? 0 : 1, r->swarm.value_limit};
+    for (uint32_t i = 0; i < d->gateways_n; i++) {
+        start_gateway(l, (uint8_t)i);
+    }
+    for (uint32_t i = 0; i <= d->connections_n; i++) {
+        struct redis_connection *c = &l->connections[i];
+
+        c->gateway = (uint8_t)(i % d->gateways_n);
+        c->session = i / d->gateways_n;
+        if (i < d->connections_n) {
+            c->is_tracking = prng_chance(&l->prng, d->tracking_chance, 1000);
+            world_push(&r->world, d->is_calm ? CALM_START_NS : 0, EVENT_REDIS, NEXT_PIPELINE, i,
+                       NULL);
+        }
+    }
+}
+
+void redis_load_close(struct run *r)
+{
+    struct redis_load *l = r->redis;
+
+    if (l == NULL) {
+        return;
+    }
+    redis_history_judge(r, &l->history);
+    for (uint32_t i = 0; i < l->swarm->gateways_n; i++) {
+        if (l->gateways[i] != NULL) {
+            proxy_close(l->gateways[i]);
+        }
+    }
+    free(l);
+    r->redis = NULL;
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef SIM_REDIS_LOAD_H
+#define SIM_REDIS_LOAD_H
+
+/*
+ * Redis clients at level replica. Their connections send pipelines of commands, MULTI blocks and
+ * scripts to several gateways, and their replies must fit the model of model.h. They have keys and
+ * random numbers of their own, so they can be added to any run in which no other load has gateways.
+ */
+
+#include "common/prng.h"
+#include "sim/redis/model.h"
+#include "sim/world.h"
+
+enum { REDIS_GATEWAYS_MAX = 3, REDIS_CONNECTIONS_MAX = 8 };
+
+/* Chances are in 1/1000. */
+struct redis_swarm {
+    uint32_t gateways_n; /* 0: the run has no Redis clients. */
+    uint32_t connections_n, pipelines_n, keys_n;
+    enum model_type types[MODEL_KEYS / 2]; /* Each pair of keys has one. */
+    bool shares_database; /* It uses database 0, with rights only to its own prefix. */
+    uint32_t page_bytes, sweep_ms;
+    uint32_t computing_us; /* As in struct proxy_config. */
+    uint64_t think_ns;
+
+    /* What a request is. */
+    uint32_t multi_chance, script_chance, probe_chance;
+    uint32_t second_database_chance;
+    unsigned favored, avoided; /* Forms with these flags are drawn often, or never. */
+    bool scans_alone;          /* Scans are never part of a transaction. */
+    uint32_t tracking_chance;  /* A connection caches what it reads. */
+
+    /* These happen beside a pipeline. */
+    uint32_t death_chance, hang_up_chance, rights_chance;
+    /* As in struct proxy_faults. */
+    uint32_t pause_chance;
+    uint64_t pause_ns, skew_us;
+    bool is_calm; /* There are no faults, so no command may fail. */
+};
+
+struct run;
+struct swarm;
+
+void redis_load_draw(struct swarm *s, struct prng *p);
+
+/* All that follows does nothing in a run without Redis clients. */
+void redis_load_open(struct run *r);
+/* Judges the history. The cores of the gateways must still exist. */
+void redis_load_close(struct run *r);
+void redis_load_event(struct run *r, const struct event *e);
+/* Whether the faults should go on. */
+bool redis_load_has_jobs(const struct run *r);
+/* Drives the liveness phase. Returns what is still to come, or NULL when the gateways are gone. */
+const char *redis_load_wants(struct run *r);
+
+#endif
