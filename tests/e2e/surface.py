@@ -12,10 +12,10 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import HANG_S, ROOT, Cluster, run
+from cluster import HANG_S, ROOT, Cluster, run, wait_for
 from gateway import Connection
 
-RELEASES = ("0.1", "0.2")
+RELEASES = ("0.1", "0.2", "0.3")
 
 # These tables say what each release has added.
 PROGRAMS = {"0.1": "avocado | avocado-bench | avocadod | avocado-cas | avocado-las | avocado-hostd",
@@ -32,7 +32,8 @@ get K9 | mget K9 | scan K9 K: --values""", "0.2": """\
 put Ka 1 --if-absent | put Ka 2 --if-absent | put Kb 1 --if-present | put Ka 3 --if-present --ttl 1h
 put Ka 4 --keep-ttl | put Ka 5 --ttl soon | put Ka 5 --if-version 00000000000000010000000100000000 | stat Ka
 stat K0 | expire Ka 2h | expire Ka never | expire K0 1h | del K0 --if-present | txn | txn /nonexistent
-export --prefix Ka | export --prefix Ka --snapshot | del --prefix Ka | del --prefix Ka --yes | get Ka"""}
+export --prefix Ka | export --prefix Ka --snapshot | del --prefix Ka | del --prefix Ka --yes | get Ka""", "0.3": """\
+watch | watch K0 --after nonsense | watch K2 --after absent --count 1 --keys-only"""}
 
 # With --json, on a cluster that serves. Words in capitals stand for its files.
 OWNER_COMMANDS = {"0.1": """\
@@ -44,7 +45,10 @@ attest verify --kind sgx --evidence QUOTE --collateral COLLATERAL --at 2040-01-0
 up --dir D --redis any | quorum --dir D | invite --dir D | invite list --dir D | login CAS --invite INVITE --out LOGIN
 renew --cluster LOGIN | backup FULL --cluster CLIENT | backup FULL --cluster CLIENT --prefix a
 backup SINCE --since FULL --cluster CLIENT | backup --verify SINCE --key KEY --ca CA
-restore SINCE --cluster CLIENT | restore POLICY --cluster CLIENT | upgrade --dir D | ready --dir NEW"""}
+restore SINCE --cluster CLIENT | restore POLICY --cluster CLIENT | upgrade --dir D | ready --dir NEW""", "0.3": """\
+client add web --prefix web: --dir D | client list --dir D | client show web --dir D | client show nobody --dir D
+client grant web read:web: --dir D | client rotate web --dir D | client revoke web --dir D | eviction --dir D
+eviction volatile-ttl cache: --dir D | eviction nonsense --dir D | grow --dir D --groups 0 | rotate nonsense --dir D"""}
 
 # These are there or not by the machine and the moment, and not by the release.
 VARYING = re.compile(r"json: .*(copy_waits_for|\.checks\[\]\.(remedy|hint))")
@@ -114,10 +118,12 @@ def of_data_commands(c, programs, release):
     return found
 
 
-def of_monitoring_and_redis(c, programs):
+def of_monitoring_and_redis(c, programs, release):
     metrics = c.avocado("status", "--metrics", programs=programs).stdout.decode()
     port = int((c.dir / "gateway.port").read_text())
     with Connection(socket.create_connection(("127.0.0.1", port), HANG_S)) as redis:
+        if release != "0.2":
+            wait_for("the gateway has counted the keys", lambda: b"\ndb0:" in redis("INFO"))
         return {"metrics": sorted(re.findall(r"^# TYPE (.*)", metrics, re.M)),
                 "Redis commands": sorted(name.decode() for name in redis("COMMAND", "LIST")),
                 "Redis INFO": sorted(re.findall(r"^(\w+):", redis("INFO").decode(), re.M))}
@@ -148,7 +154,7 @@ def of_everything(programs, release, commands=()):
         with Cluster("--memory", "huge", *(["--redis", "any"] if has_gateway else []), programs=programs,
                      restart=True) as c:
             found = {**of_data_commands(c, programs, release),
-                     **(of_monitoring_and_redis(c, programs) if has_gateway else {}),
+                     **(of_monitoring_and_redis(c, programs, release) if has_gateway else {}),
                      **of_owner_commands(c, programs, release)}
         return {**helps.result(), **found}
 

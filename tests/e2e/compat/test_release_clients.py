@@ -93,6 +93,7 @@ class Clients(ReleaseCase):
             self.assertEqual(c.members()["level"], newest_level())
             self.use(c, OLD)
 
+    @only("0.1", "0.2")
     def test_old_clients_take_no_object_for_a_string(self):
         """KND-3, KND-9"""
         with Cluster() as c, Gateway(c) as gateway, gateway.connect() as redis:
@@ -110,6 +111,7 @@ class Clients(ReleaseCase):
             self.expect(c.avocado("del", "h", programs=OLD), OK)
             self.assertEqual(redis("EXISTS", "h"), 0)
 
+    @only("0.1", "0.2")
     def test_objects_wait_for_the_end_of_the_upgrade(self):
         """KND-1"""
         with OldCluster() as c:
@@ -121,7 +123,7 @@ class Clients(ReleaseCase):
                 self.expect(c.upgrade("--finish"), OK)
                 self.eventually("the gateway knows", lambda: redis("HSET", "h", "f", 1) == 1)
 
-    @only("0.2")
+    @only("0.2", "0.3")
     def test_the_transactions_of_an_old_application(self):
         """It checks every answer itself, and needs an empty cluster."""
         for nodes, library in ((NEW, OLD), (OLD, NEW)):

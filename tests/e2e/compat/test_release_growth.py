@@ -4,7 +4,7 @@
 import subprocess
 
 from cluster import HANG_S, OK, REFUSED, run
-from releases import NEW, OLD, Load, OldCluster, ReleaseCase
+from releases import NEW, OLD, Load, OldCluster, ReleaseCase, only
 
 
 class Growth(ReleaseCase):
@@ -30,6 +30,7 @@ class Growth(ReleaseCase):
                              table.read_bytes())
 
 
+@only("0.1", "0.2")
 class Eviction(ReleaseCase):
     def test_it_waits_for_the_level_and_serves_older_clients(self):
         with OldCluster("--host-memory", "8M") as c:

@@ -33,7 +33,7 @@ class OldMachines(HostsCase, ReleaseCase):
         self.nothing_is_lost()
 
 
-@only("0.2")
+@only("0.2", "0.3")
 @HOSTS
 class Remote(OldMachines):
     def test_forward_and_back_under_load(self):
@@ -47,7 +47,7 @@ class Remote(OldMachines):
         self.judge_load()
 
 
-@only("0.2")
+@only("0.2", "0.3")
 @HOSTS
 class Folders(OldMachines):
     def json_of_commands(self):

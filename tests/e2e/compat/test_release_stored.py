@@ -7,7 +7,7 @@ import signal
 
 from cluster import OK, REFUSED, Cluster, run
 from gateway import PATIENT_MS, Gateway
-from releases import NEW, OLD, OldCluster, ReleaseCase, newest_level, only, version
+from releases import NEW, OLD, OLD_LEVEL, OldCluster, ReleaseCase, newest_level, only, version
 
 # Every byte in keys and values, the longest of both, and an empty value.
 RECORDS = {**{bytes([i]) + b"k": bytes(range(i)) for i in range(256)},
@@ -44,7 +44,7 @@ class Folder(ReleaseCase):
             self.expect(run("avocado", "--cluster", c.base / "mallory/client.yaml", "get", "a"), REFUSED)
 
 
-@only("0.2")
+@only("0.2", "0.3")
 class Data(ReleaseCase):
     def write(self, c):
         """By the release, with every kind of write. Returns the records."""
@@ -112,13 +112,15 @@ class Data(ReleaseCase):
             self.expect(old.avocado("put", "last", "z"), OK)
             self.expect(old.avocado("backup", own, "--since", since), OK, "records of one instant")
             self.expect(run("avocado", "backup", "--verify", own, *keys, programs=OLD), OK)
-            self.expect(run("avocado", "backup", "--verify", since, *keys), OK, "may hold parts of transactions")
+            self.expect(run("avocado", "backup", "--verify", since, *keys), OK,
+                        "may hold parts of transactions" if OLD_LEVEL < 2 else "\nof one instant\n")
             for words, records in ((["restore", full, *keys], first), (["restore", since, *keys], second),
                                    (["restore", own, *keys], second | {b"last": b"z"}), (["import", export], second)):
                 self.expect(new.avocado(*words), OK)
                 self.expect_content(new, records)
                 self.expect(new.avocado("del", "--key-hex", *(key.hex() for key in records)), OK)
 
+    @only("0.2")
     def test_a_backup_below_level_2_says_that_it_was_written_meanwhile(self):
         with OldCluster(nodes=1) as old:
             self.expect(old.avocado("import", "-", stdin=b"".join(b"k%03d\t%0900d\n" % (i, 0) for i in range(900))), OK)

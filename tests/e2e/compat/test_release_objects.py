@@ -1,0 +1,82 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Gateways of an earlier release and of this build share Redis' data types, as during a rolling upgrade."""
+
+import contextlib
+
+from cluster import OK
+from gateway import Error, Gateway
+from releases import NEW, OLD, OldCluster, ReleaseCase, only
+
+LIBRARY = "#!lua name=lib\nredis.register_function('length', function(keys) return redis.call('LLEN', keys[1]) end)"
+# In each database one collection of every type fits into a value, or takes many pages.
+SIZES = {0: 4, 9: 3000}
+
+
+def element(i: int) -> bytes:
+    return b"element-%05d" % i
+
+
+@only("0.3")
+class Objects(ReleaseCase):
+    def call(self, redis, *words):
+        reply = redis(*words)
+        self.assertNotIsInstance(reply, Error, words[:2])
+        return reply
+
+    def add(self, redis, numbers: range) -> None:
+        elements = list(map(element, numbers))
+        self.call(redis, "RPUSH", "list", *elements)
+        self.call(redis, "SADD", "set", *elements)
+        self.call(redis, "HSET", "hash", *(word for i in numbers for word in (element(i), i)))
+        self.call(redis, "ZADD", "zset", *(word for i in numbers for word in (i, element(i))))
+        self.call(redis, "PFADD", "sketch", *elements)
+        self.call(redis, "EVAL", "for i = ARGV[1], ARGV[2] do redis.call('XADD', KEYS[1], i + 1, 'n', i) end", 1, "stream",
+                  numbers[0], numbers[-1])
+        self.call(redis, "XREADGROUP", "GROUP", "group", "reader", "STREAMS", "stream", ">")
+
+    def remove_first(self, redis, numbers: range) -> None:
+        for command, key in (("SREM", "set"), ("HDEL", "hash"), ("ZREM", "zset")):
+            self.call(redis, command, key, *map(element, numbers))
+        self.call(redis, "LTRIM", "list", len(numbers), -1)
+        self.call(redis, "XACK", "stream", "group", *(i + 1 for i in numbers))
+        self.call(redis, "XTRIM", "stream", "MINID", numbers[-1] + 2)
+
+    def expect_content(self, redis, numbers: range) -> None:
+        elements, hashed = list(map(element, numbers)), redis("HGETALL", "hash")
+        self.assertEqual(redis("LRANGE", "list", 0, -1), elements)
+        self.assertEqual(sorted(redis("SMEMBERS", "set")), elements)
+        self.assertEqual(dict(zip(hashed[::2], hashed[1::2])), {element(i): b"%d" % i for i in numbers})
+        self.assertEqual(redis("ZRANGE", "zset", 0, -1, "WITHSCORES"), [w for i in numbers for w in (element(i), b"%d" % i)])
+        self.assertEqual(redis("ZRANK", "zset", elements[-1]), len(numbers) - 1)
+        self.assertEqual(redis("XRANGE", "stream", "-", "+"), [[b"%d-0" % (i + 1), [b"n", b"%d" % i]] for i in numbers])
+        self.assertEqual(redis("XPENDING", "stream", "group")[0], len(numbers))
+        self.assertAlmostEqual(redis("PFCOUNT", "sketch"), numbers.stop, delta=numbers.stop / 20)
+        self.assertEqual(redis("FCALL", "length", 1, "list"), len(numbers))
+        self.assertTrue(0 < redis("TTL", "hash") <= 3600)
+
+    @contextlib.contextmanager
+    def gateway_of(self, c, programs):
+        gateway = Gateway(c)
+        gateway.words[0] = programs / "avocado-gateway"
+        with gateway, gateway.connect() as redis:
+            yield redis
+
+    def test_each_reads_and_changes_what_the_other_has_written(self) -> None:
+        with OldCluster() as c, self.gateway_of(c, OLD) as old:
+            self.call(old, "FUNCTION", "LOAD", LIBRARY)
+            for db, n in SIZES.items():
+                self.call(old, "SELECT", db)
+                self.call(old, "XGROUP", "CREATE", "stream", "group", 0, "MKSTREAM")
+                self.add(old, range(n))
+                self.call(old, "EXPIRE", "hash", 3600)
+            self.expect(c.upgrade("--to", NEW, "--hold"), OK)
+            with self.gateway_of(c, NEW) as new:
+                for db, n in SIZES.items():
+                    for redis in (old, new):
+                        self.call(redis, "SELECT", db)
+                    self.expect_content(new, range(n))
+                    self.add(new, range(n, 2 * n))
+                    self.remove_first(new, range(n // 2))
+                    self.expect_content(old, range(n // 2, 2 * n))
+                    self.remove_first(old, range(n // 2, n))
+                    self.expect_content(new, range(n, 2 * n))
