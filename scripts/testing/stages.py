@@ -144,7 +144,7 @@ def tidy(job: Job) -> None:
 
 
 def instructions(job: Job) -> None:
-    """no operation takes more instructions than recorded"""
+    """no operation takes more instructions than in the last release"""
     meson(job, O2.make(job, "tests/replica/operation_cost"), "--suite=cost")
 
 

@@ -3,6 +3,8 @@
 
 import importlib.machinery
 import importlib.util
+import json
+import runpy
 import tempfile
 import unittest
 from pathlib import Path
@@ -43,6 +45,19 @@ class Guard(unittest.TestCase):
     def test_a_case_without_a_record_fails(self):
         worse, _ = instructions.complaints({}, {"get": case()})
         self.assertIn("not in the record", worse[0])
+
+    def test_an_accepted_rise_has_a_limit_without_a_margin(self):
+        def worse(messages):
+            now = {"get": case(messages={"client": messages})}
+            return instructions.complaints({"get": case()}, now, {"get, messages": {"limit": 5, "reason": "a test"}})[0]
+
+        self.assertEqual(worse(5), [])
+        self.assertEqual(worse(5.1), ["get, messages: 5.1, was 4 (+27.5 %)"])
+
+    def test_the_record_is_of_the_last_release_and_gives_its_reasons(self):
+        record = json.loads(instructions.RECORD.read_text())
+        self.assertEqual(record["release"], list(runpy.run_path(str(ROOT / "scripts/upgrade"))["RELEASES"])[-1])
+        self.assertEqual([what for what, rise in record["accepted"].items() if not rise.get("reason")], [])
 
     def test_costs_are_told_apart(self):
         text = """fl=(1) ../trusted/rpc/rpc.c
