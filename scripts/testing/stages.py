@@ -15,8 +15,10 @@ CORES = len(os.sched_getaffinity(0))
 # Tests with processes mostly wait. More than this at once take more memory than small machines have.
 WAITING_JOBS = min(3 * CORES, 8)
 MAIN_FEATURES = "@tests/e2e/quick.txt"
+FROM_NPM = ("test_node_redis", "test_node_cluster", "test_node_sentinel")
 SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
 FUZZ_SECONDS = 60
+ACTIONLINT = ROOT / "build-tools/bin/actionlint"
 # meson gives each test a session of its own. Where the kernel schedules by session (autogroup in sched(7)), the
 # test's nice value has no effect on other programs, so the session needs one too.
 NICE_SESSION = """sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' sh"""
@@ -73,7 +75,7 @@ def e2e(job: Job) -> None:
         processes(job, DEV.make(job), MAIN_FEATURES)
     else:
         # Other stages run the excluded ones.
-        processes(job, DEV.make(job), "--exclude", "test_release_", "NewDebian", "test_node_redis",
+        processes(job, DEV.make(job), "--exclude", "test_release_", "NewDebian", *FROM_NPM,
                   env={"AVOCADO_GUEST_KERNEL": ""} | ({"AVOCADO_LONG": "1"} if job.run.size == Size.FULL else {}))
 
 
@@ -166,7 +168,7 @@ def models(job: Job) -> None:
 
 def npm(job: Job) -> None:
     """Redis clients from npm, which it downloads"""
-    processes(job, DEV.make(job), "test_node_redis")
+    processes(job, DEV.make(job), *FROM_NPM)
 
 
 def dpdk(job: Job) -> None:
