@@ -10,6 +10,7 @@ checks = {
     'shell': [],
     'abd': [],
     'helpers': [],
+    'workflows': [],
 }
 foreach name, extra : checks
     test(name, python, suite: 'tidy', timeout: 120,

@@ -80,7 +80,11 @@ def e2e(job: Job) -> None:
 
 
 def lint(job: Job) -> None:
-    """layers, format, documents, flake8, mypy and shellcheck"""
+    """layers, format, documents, flake8, mypy, shellcheck and actionlint"""
+    # Debian has no package of actionlint. If this fails, its check says that it was left out.
+    if shutil.which("micromamba") and not (shutil.which("actionlint") or ACTIONLINT.exists()):
+        job.command("timeout", 300, "micromamba", "create", "--yes", "--quiet", "--prefix", ACTIONLINT.parents[1],
+                    "--channel", "conda-forge", "actionlint=1.7.12")
     meson(job, DEV.make(job), "--suite=tidy")
 
 
