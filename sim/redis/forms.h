@@ -9,7 +9,7 @@
  *   K, L   the key and its partner          D, O   the database and the other one
  *   E      the fresh elements               X      the element that it looks for
  *   F      each of them with a value        Z      each of them behind its score
- *   N      the count                        -N, <N the ranks -N and -N-1
+ *   N      the count                        -N, <N the negated count, and one less
  *   T      a timeout in seconds             M      a timeout in milliseconds
  *   A      a date far ahead                 B      a value that is too long to be stored
  *
