@@ -72,6 +72,13 @@ bool client_take_event(struct avo_client *c, struct avo_event *ret);
 /* Whether events are left, or watches have something to send at once. */
 bool client_has_watch_work(const struct avo_client *c);
 
+/* TXN-26: the transaction holds the keys that it reads. Call this before its first read, and before
+ * a restart. Then call client_txn_keep_alive every 50 ms, which returns what has spoilt it. */
+void client_txn_declare_long(struct avo_txn *t);
+enum avo_status client_txn_keep_alive(struct avo_txn *t);
+/* How often an operation has waited on because the holder of its key was alive (TXN-22). */
+uint64_t client_heartbeats_heard(const struct avo_client *c);
+
 /* A sweep that clears, and txns_records_left (txn.h). The result comes through avo_collect. */
 enum avo_status client_start_sweep(struct avo_client *c);
 uint32_t client_records_left(const struct avo_client *c);

@@ -102,9 +102,10 @@ const struct core_wait *core_last_wait(const struct core *c);
 
 struct core_counters {
     uint64_t submitted, completed, hedges, retries, busy, failed_over, indeterminate, unavailable;
-    uint64_t repeated;       /* writes (ONCE-7) */
-    uint64_t intents_helped; /* TXN-5 */
-    uint64_t held_bytes;     /* at present, of the keys and values that are not inline */
+    uint64_t repeated;         /* writes (ONCE-7) */
+    uint64_t intents_helped;   /* TXN-5 */
+    uint64_t heartbeats_heard; /* TXN-22 */
+    uint64_t held_bytes;       /* at present, of the keys and values that are not inline */
     uint64_t answers_malformed, answers_stale;
     uint64_t looked, look_differed, look_late; /* gets (CLI-19) */
 };

@@ -120,6 +120,7 @@ static void wait_on(struct core *c, struct help *h, uint64_t stamp)
     free_help(c, h);
     if (o != NULL) {
         if (o->met_stamp != 0) {
+            c->counters.heartbeats_heard++;
             core_progress_heartbeat(c, o);
         }
         o->met_stamp = stamp;

@@ -23,11 +23,12 @@ struct core_inner {
     /* GET: an intent of its own counts as this version, or ends it with INTENT. */
     struct tag version;
     bool needs_no_value;
-    bool is_repeatable; /* RMW: it moves between coordinators as a read does. */
-    bool is_help;       /* It is the core's own. */
-    bool is_of_watch;   /* It ends in watch_on_read. */
-    uint8_t only_at;    /* the place of the only coordinator to ask + 1; 0: any */
-    bool was_repeated;  /* Set at its end: it may have reached more than one coordinator. */
+    bool is_repeatable;        /* RMW: it moves between coordinators as a read does. */
+    bool is_help;              /* It is the core's own. */
+    bool is_of_watch;          /* It ends in watch_on_read. */
+    uint8_t only_at;           /* the place of the only coordinator to ask + 1; 0: any */
+    bool was_repeated;         /* Set at its end: it may have reached more than one coordinator. */
+    bool has_heard_heartbeats; /* It is a gateway's, and has waited for a live owner (TXN-26). */
 };
 
 /* Whether fewer than inner_max such operations are under way. */

@@ -75,7 +75,13 @@ void core_progress_follow(struct op *o)
 
 void core_progress_heartbeat(const struct core *c, struct op *o)
 {
-    if (may_extend(c, o) && o->naming != OP_REPEATS) {
+    const bool is_of_proxy =
+        o->inner != NULL && o->inner->rank != NULL && o->inner->rank->is_of_proxy;
+
+    if (is_of_proxy) {
+        o->inner->has_heard_heartbeats = true;
+    }
+    if ((may_extend(c, o) || is_of_proxy) && o->naming != OP_REPEATS) {
         extend(o, c->now_ns + timeout_of(o));
     }
 }

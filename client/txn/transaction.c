@@ -230,6 +230,22 @@ void client_txn_only_remove(struct avo_txn *t)
     txn_only_remove(t->life);
 }
 
+void client_txn_declare_long(struct avo_txn *t)
+{
+    txn_declare_long(t->life);
+}
+
+enum avo_status client_txn_keep_alive(struct avo_txn *t)
+{
+    txn_keep_alive(t->life);
+    return transaction_admit(t);
+}
+
+uint64_t client_heartbeats_heard(const struct avo_client *c)
+{
+    return c->core == NULL ? 0 : core_counters(c->core)->heartbeats_heard;
+}
+
 void client_txn_serve_proxy(struct avo_txn *t)
 {
     txn_serve_proxy(t->life);

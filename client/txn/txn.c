@@ -84,6 +84,14 @@ void txn_serve_proxy(struct txn *t)
     t->rank.is_of_proxy = true;
 }
 
+void txn_declare_long(struct txn *t)
+{
+    t->has_written = true; /* Its next life holds its keys, even if this one only reads. */
+    if (t->state == TXN_RUNNING && t->keys_n == 0) {
+        t->holds = t->is_large = true;
+    }
+}
+
 void txn_only_remove(struct txn *t)
 {
     t->only_removes = true;

@@ -106,6 +106,10 @@ RESULT txn_write(struct txn *t, const struct txn_write *w);
 RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user);
 /* TXN-25, for it and its later lives. The caller never stops calling, and may delay writers. */
 void txn_serve_proxy(struct txn *t);
+/* TXN-26, for it and its later lives. If it has named a key already, only for the later ones. */
+void txn_declare_long(struct txn *t);
+/* TXN-26: tells those who wait for its keys that its owner is working. */
+void txn_keep_alive(struct txn *t);
 /* OBJ-7, before the commit: its puts may use the reserve of a full store. */
 void txn_only_remove(struct txn *t);
 /* After ENDED with OK was taken: promises another, for when its keys are settled. */

@@ -171,6 +171,9 @@ static void end_job(struct txns *x, struct job *j, const struct core_completion 
     if (t != NULL) {
         t->flying_n--;
         t->flying_bytes -= j->bytes;
+        if (j->inner.has_heard_heartbeats) { /* TXN-26 */
+            txn_extend_deadline(t);
+        }
     }
     j->kind = NULL;
     x->jobs_n--;

@@ -58,6 +58,14 @@ static void send_heartbeat(struct txn *t)
     }
 }
 
+void txn_keep_alive(struct txn *t)
+{
+    if (t->is_large && t->rank.ticket != 0 && t->state < TXN_DECIDING &&
+        core_steps_end(t->txns->config.core) && !txn_has_plant(t, CORE_PLANT_TXN_NO_HEARTBEATS)) {
+        send_heartbeat(t);
+    }
+}
+
 void txn_note_progress(struct txn *t)
 {
     const struct txns *x = t->txns;
@@ -65,9 +73,7 @@ void txn_note_progress(struct txn *t)
     if (t->attempts_n < EXTENDED_ATTEMPTS || t->is_committed || t->failure != OK) {
         txn_extend_deadline(t);
     }
-    if (t->is_large && t->rank.ticket != 0 && t->state < TXN_DECIDING &&
-        x->now_ns - t->heartbeat_at_ns >= x->heartbeat_ns && core_steps_end(x->config.core) &&
-        !txn_has_plant(t, CORE_PLANT_TXN_NO_HEARTBEATS)) {
-        send_heartbeat(t);
+    if (x->now_ns - t->heartbeat_at_ns >= x->heartbeat_ns) {
+        txn_keep_alive(t);
     }
 }

@@ -84,26 +84,81 @@ static struct bytes judged_key(struct bytes stored)
     return key;
 }
 
-static void serve_scan(struct rig *r, struct scan *s)
-{
-    struct bytes start = {s->options.start, s->options.start_len};
-    struct bytes prefix = {s->options.prefix, s->options.prefix_len};
-    struct bytes end = {s->options.end, s->options.end_len};
-    uint64_t left = s->options.limit == 0 ? UINT64_MAX : s->options.limit;
+enum { TXN_REQUESTS_MAX = 2048, TXN_RANGES_MAX = 64 };
 
-    CHECK(access_lacks_key(&r->user.access, ACCESS_SCAN,
-                           key_space_strip(end.n > 0 ? start : prefix)) == 0);
+/* What a transaction has asked for, with the versions that its gets and scans have found. */
+struct rig_txn {
+    size_t n, ranges_n;
+    struct avo_request requests[TXN_REQUESTS_MAX];
+    struct rig_range {
+        struct avo_scan_options options;
+        uint64_t digest;
+        uint8_t prefix[KEY_MAX], start[KEY_MAX];
+    } ranges[TXN_RANGES_MAX];
+};
+
+static struct rig_txn *txn_of(struct store_txn *txn)
+{
+    struct rig_txn *t = txn->handle;
+
+    if (t == NULL) {
+        txn->handle = t = malloc(sizeof(*t));
+        CHECK(t != NULL);
+        t->n = t->ranges_n = 0;
+    }
+    return t;
+}
+
+/* Shows the keys to `s`, unless that is NULL. Returns a digest of their versions. */
+static uint64_t read_range(struct rig *r, const struct avo_scan_options *o, struct scan *s)
+{
+    struct bytes start = {o->start, o->start_len};
+    struct bytes prefix = {o->prefix, o->prefix_len};
+    struct bytes end = {o->end, o->end_len};
+    uint64_t left = o->limit == 0 ? UINT64_MAX : o->limit, digest = 0;
+
     for (size_t k = 0; k < r->keys_n && left > 0; k++) {
-        const size_t i = (s->options.flags & AVO_SCAN_REVERSE) != 0 ? r->keys_n - 1 - k : k;
+        const size_t i = (o->flags & AVO_SCAN_REVERSE) != 0 ? r->keys_n - 1 - k : k;
         struct bytes key = buffer_bytes(&r->keys[i].name);
         const struct cell *cell = &r->keys[i].cell;
 
         if (cell->exists && word_has_prefix(key, prefix) && bytes_compare(key, start) >= 0 &&
             (end.n > 0 ? bytes_compare(key, end) < 0 : key_space_of(key) == key_space_of(prefix))) {
-            scan_found(
-                s, &(struct scan_entry){key, buffer_bytes(&cell->value), cell->ttl_ms, cell->kind});
+            if (s != NULL) {
+                scan_found(s, &(struct scan_entry){key, buffer_bytes(&cell->value), cell->ttl_ms,
+                                                   cell->kind});
+            }
+            digest = digest * 1000003 + r->keys[i].written;
             left--;
         }
+    }
+    return digest;
+}
+
+static void serve_scan(struct rig *r, struct scan *s)
+{
+    const struct bytes start = {s->options.start, s->options.start_len};
+    const struct bytes prefix = {s->options.prefix, s->options.prefix_len};
+    struct rig_txn *t = s->txn == NULL ? NULL : txn_of(s->txn);
+    uint64_t digest;
+
+    CHECK(start.n <= KEY_MAX && prefix.n <= KEY_MAX);
+    CHECK(access_lacks_key(&r->user.access, ACCESS_SCAN,
+                           key_space_strip(s->options.end_len > 0 ? start : prefix)) == 0);
+    if (t != NULL && t->ranges_n == TXN_RANGES_MAX) {
+        scan_finish(s, AVO_NO_MEMORY);
+        return;
+    }
+    digest = read_range(r, &s->options, s);
+    if (t != NULL) {
+        struct rig_range *range = &t->ranges[t->ranges_n++];
+
+        bytes_copy(range->prefix, prefix);
+        bytes_copy(range->start, start);
+        range->options = s->options;
+        range->options.prefix = range->prefix;
+        range->options.start = range->start;
+        range->digest = digest;
     }
     scan_finish(s, AVO_NOT_FOUND);
 }
@@ -190,17 +245,14 @@ static struct avo_result serve_request(struct rig *r, const struct avo_request *
     return result;
 }
 
-enum { TXN_REQUESTS_MAX = 2048 };
-
-/* What a transaction has asked for, with the versions that its gets have found. */
-struct rig_txn {
-    size_t n;
-    struct avo_request requests[TXN_REQUESTS_MAX];
-};
-
 static enum avo_status commit(struct rig *r, const struct rig_txn *t)
 {
     r->commits++;
+    for (size_t i = 0; i < t->ranges_n; i++) {
+        if (read_range(r, &t->ranges[i].options, NULL) != t->ranges[i].digest) {
+            return AVO_CONFLICT;
+        }
+    }
     for (const struct avo_request *q = t->requests; q < t->requests + t->n; q++) {
         if (q->op == AVO_GET && serve_request(r, q).version.ts != q->version.ts) {
             return AVO_CONFLICT;
@@ -216,11 +268,9 @@ static enum avo_status commit(struct rig *r, const struct rig_txn *t)
 
 static struct avo_result serve_in_txn(struct rig *r, const struct ask *a)
 {
-    struct rig_txn *t = a->txn->handle != NULL ? a->txn->handle : calloc(1, sizeof(*t));
+    struct rig_txn *t = txn_of(a->txn);
     struct avo_result result = {.status = AVO_OK};
 
-    CHECK(t != NULL);
-    a->txn->handle = t;
     if (a->kind == ASK_COMMIT) {
         return (struct avo_result){.status = commit(r, t)};
     }

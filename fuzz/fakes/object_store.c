@@ -91,7 +91,7 @@ struct object *object_store_open(struct object_store *s)
     s->allocator.limit = SIZE_MAX;
     s->memory.allocator = &s->allocator;
     s->memory.limit = s->memory_max == 0 ? SIZE_MAX : s->memory_max;
-    s->source = (struct page_source){read_page, prefetch, s};
+    s->source = (struct page_source){.read = read_page, .prefetch = prefetch, .context = s};
     return object_open(&s->memory, &s->source, (struct bytes){s->root.p, s->root.n});
 }
 

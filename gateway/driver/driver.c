@@ -28,18 +28,37 @@ static bool is_tidying(const struct ask *ask)
 /* A transaction keeps its writes in this process until the commit. */
 static bool ends_at_once(const struct ask *ask)
 {
-    return ask->txn != NULL &&
-           (is_tidying(ask) || (ask->kind == ASK_REQUEST && ask->request.op != AVO_GET));
+    return ask->txn != NULL && (is_tidying(ask) || ask->kind == ASK_HEARTBEAT ||
+                                (ask->kind == ASK_REQUEST && ask->request.op != AVO_GET));
 }
 
 static void tidy(const struct ask *ask)
 {
+    if (ask->kind == ASK_RESTART && ask->txn->is_long) {
+        client_txn_declare_long(ask->txn->handle);
+    }
     if (ask->kind == ASK_ABORT) {
         (void)avo_txn_abort(ask->txn->handle);
     } else if (ask->kind == ASK_END || avo_txn_restart(ask->txn->handle) != AVO_OK) {
         avo_txn_free(ask->txn->handle);
         ask->txn->handle = NULL;
     }
+}
+
+/* Begins the transaction, unless an earlier ask or scan has. */
+static enum avo_status open_txn(const struct driver_user *d, struct store_txn *txn)
+{
+    struct avo_txn *handle = txn->handle;
+    const enum avo_status status = handle == NULL ? avo_txn_begin(d->client, 0, &handle) : AVO_OK;
+
+    if (status == AVO_OK) {
+        txn->handle = handle;
+        client_txn_serve_proxy(handle);
+        if (txn->is_long) {
+            client_txn_declare_long(handle);
+        }
+    }
+    return status;
 }
 
 static enum avo_status start_ask(const struct driver_user *d, struct ask *ask)
@@ -50,13 +69,14 @@ static enum avo_status start_ask(const struct driver_user *d, struct ask *ask)
     if (ask->txn == NULL) {
         return avo_start(d->client, &ask->request, (uintptr_t)ask);
     }
-    txn = ask->txn->handle;
-    status = txn == NULL ? avo_txn_begin(d->client, 0, &txn) : AVO_OK;
+    status = open_txn(d, ask->txn);
     if (status != AVO_OK) {
         return status;
     }
-    ask->txn->handle = txn;
-    client_txn_serve_proxy(txn);
+    txn = ask->txn->handle;
+    if (ask->kind == ASK_HEARTBEAT) {
+        return client_txn_keep_alive(txn);
+    }
     if (ask->kind == ASK_SETTLED) {
         client_txn_await_settling(txn, (uintptr_t)ask);
         return AVO_OK;
@@ -108,6 +128,10 @@ static void collect(struct driver_user *d)
     bool was_connected = is_connected(d);
 
     d->user.are_disks_full = client_are_disks_full(d->client);
+    if (d->heartbeats_heard != client_heartbeats_heard(d->client)) {
+        d->heartbeats_heard = client_heartbeats_heard(d->client);
+        d->user.heartbeat_ms = d->engine->now_ms;
+    }
     for (size_t i = 0; i < n; i++) {
         if (results[i].status == AVO_UNAVAILABLE) {
             d->user.wait_text = client_wait_text(d->client);
@@ -129,6 +153,18 @@ static void collect(struct driver_user *d)
     d->is_blocked = d->is_blocked && n == 0 && was_connected == is_connected(d);
 }
 
+static enum avo_status open_scan(const struct driver_user *d, struct scan *s)
+{
+    enum avo_status status;
+
+    s->options.flags |= AVO_SCAN_ANY_KIND;
+    if (s->txn == NULL) {
+        return avo_scan_open(d->client, &s->options, &s->handle);
+    }
+    status = open_txn(d, s->txn);
+    return status == AVO_OK ? avo_txn_scan(s->txn->handle, &s->options, &s->handle) : status;
+}
+
 /* AVO_BUSY: it goes on later. */
 static enum avo_status step_scan(struct driver_user *d, struct scan *s)
 {
@@ -139,8 +175,7 @@ static enum avo_status step_scan(struct driver_user *d, struct scan *s)
         if (is_overdue(d, s->since_ms)) {
             return AVO_UNAVAILABLE;
         }
-        s->options.flags |= AVO_SCAN_ANY_KIND;
-        status = is_connected(d) ? avo_scan_open(d->client, &s->options, &s->handle) : AVO_BUSY;
+        status = is_connected(d) ? open_scan(d, s) : AVO_BUSY;
     }
     while (status == AVO_OK && (status = avo_scan_next(s->handle, &entry, 0)) == AVO_OK) {
         scan_found(s, &(struct scan_entry){.key = {entry.key, entry.key_len},

@@ -28,6 +28,7 @@ struct driver_user {
     struct avo_client *client;
     struct client_channels *channels; /* This is NULL until the user needs the broker. */
     enum avo_status readiness;        /* The program keeps the last result of avo_ready here. */
+    uint64_t heartbeats_heard;        /* This is the last value of client_heartbeats_heard. */
     bool is_due;                      /* The program sets this when the client has work to do. */
     bool is_blocked;                  /* The client takes no more requests for now. */
 };

@@ -7,6 +7,7 @@
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/ranges.h"
 #include "gateway/engine/recent.h"
 #include "gateway/engine/transaction.h"
 
@@ -16,6 +17,9 @@ enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_
 enum { TURN = 4, TURN_OF_READER = 2 };
 /* GW-19: a batch is split after so many conflicts while it held its keys. */
 enum { HELD_CONFLICTS_DIRECT = 2, HELD_CONFLICTS_ATOMIC = 10 };
+
+/* GW-34: fences do not keep keys from expiring, so a batch that scans holds its keys in the end. */
+enum { CONFLICTS_BEFORE_HOLDING_RANGES = CONFLICTS_BEFORE_RESTART + 2 };
 
 /* ---- asks ---- */
 
@@ -64,6 +68,24 @@ void batch_note_bytes(struct batch *b, size_t n)
     }
 }
 
+/* TXN-26: waiting for a transaction that is alive does not use up the timeout. */
+static void note_heartbeats(struct batch *b)
+{
+    const uint64_t heard_ms = b->user->heartbeat_ms;
+
+    if (heard_ms > b->since_ms && b->engine->now_ms - b->began_ms < PROGRESS_MS_MAX) {
+        b->since_ms = heard_ms;
+    }
+}
+
+void batch_refuse(struct batch *b, const char *error)
+{
+    if (b->failure == AVO_OK) {
+        b->failure = AVO_USAGE;
+        reply_error(&b->refusal, "%s", error);
+    }
+}
+
 /* ---- the end of a batch ---- */
 
 /* GW-19: any batch would meet these. All other failures may be due to one step. */
@@ -80,9 +102,9 @@ static void fail_step(const struct batch *b, struct call *c)
         (!c->writes || batch_has_plant(b, GATEWAY_PLANT_DOUBT_DENIED))) {
         status = AVO_UNAVAILABLE; /* Its reply may rest on writes that never happened. */
     }
-    if (b->refusal != NULL) {
+    if (buffer_length(&b->refusal.buffer) > 0) {
         buffer_clear(&c->reply.buffer);
-        reply_error(&c->reply, "%s", b->refusal);
+        buffer_append(&c->reply.buffer, buffer_bytes(&b->refusal.buffer));
     } else if (status == AVO_TOO_BIG && b->copies_n > 1) {
         call_fail_too_large(c);
     } else {
@@ -123,6 +145,7 @@ static void answer_steps(struct batch *b)
 
 static void leave(struct batch *b)
 {
+    buffer_clear(&b->refusal.buffer);
     batch_unlock(b, !is_failure_of_store(b->failure));
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_END);
@@ -157,29 +180,90 @@ static bool may_try_again(const struct batch *b, bool can_split)
     return !can_split || !b->writes || b->conflicts < CONFLICTS_BEFORE_RESTART + held;
 }
 
-static void try_again(struct batch *b)
+static bool has_changes(const struct batch *b)
 {
-    const bool yields =
-        b->has_passed_lock || b->conflicts % TURN == (b->writes ? 0 : TURN_OF_READER);
-
-    if (b->txn.handle != NULL) {
-        batch_ask_txn(b, b->conflicts >= CONFLICTS_BEFORE_RESTART ? ASK_RESTART : ASK_END);
+    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+        if (k->cell.has_new_value || k->cell.has_new_ttl) {
+            return true;
+        }
     }
-    b->failure = AVO_OK;
-    b->shares_keys = false;
-    batch_drop_scratch(b);
-    batch_await(b, yields ? BATCH_YIELDING : BATCH_RESTARTING);
+    return false;
 }
 
-/* Whatever has gone wrong may be due to the guess, so it does not count. */
-static void read_after_guess(struct batch *b)
+/* GW-36. A snapshot delays no writer, and also survives plain writes, which ignore holds. */
+static enum attempt_mode mode_after_conflict(const struct batch *b)
 {
+    if (b->ranges != NULL && (b->is_long || b->conflicts >= CONFLICTS_BEFORE_HOLDING_RANGES)) {
+        return ATTEMPT_HOLDING;
+    }
+    if (!b->is_long) {
+        return ATTEMPT_OPTIMISTIC;
+    }
+    switch (b->mode) {
+    case ATTEMPT_OPTIMISTIC:
+        return b->writes ? ATTEMPT_HOLDING : ATTEMPT_SNAPSHOT;
+    case ATTEMPT_SNAPSHOT:
+        return ATTEMPT_SNAPSHOT;
+    case ATTEMPT_HOLDING:
+        return b->step == NULL && !has_changes(b) ? ATTEMPT_SNAPSHOT : ATTEMPT_HOLDING;
+    case ATTEMPT_VALIDATED:
+        break;
+    }
+    return ATTEMPT_HOLDING;
+}
+
+static void restart(struct batch *b, enum attempt_mode mode, bool keeps_age)
+{
+    b->mode = mode;
+    b->txn.is_long = mode == ATTEMPT_HOLDING;
     if (b->txn.handle != NULL) {
-        batch_ask_txn(b, ASK_END);
+        batch_ask_txn(b, keeps_age ? ASK_RESTART : ASK_END);
     }
     b->failure = AVO_OK;
-    b->refusal = NULL;
-    batch_drop_scratch(b);
+    buffer_clear(&b->refusal.buffer);
+    batch_drop_temporary_copies(b);
+}
+
+static void try_again(struct batch *b)
+{
+    const enum attempt_mode mode = mode_after_conflict(b);
+    const bool stops_holding = b->mode == ATTEMPT_HOLDING && mode != ATTEMPT_HOLDING;
+
+    restart(b, mode,
+            mode == ATTEMPT_HOLDING ||
+                (b->conflicts >= CONFLICTS_BEFORE_RESTART && !stops_holding));
+    b->shares_keys = false;
+    if (b->ranges != NULL) {
+        ranges_add_listed_keys(b);
+    }
+    batch_await(b, b->has_passed_lock || b->conflicts % TURN == (b->writes ? 0 : TURN_OF_READER)
+                       ? BATCH_YIELDING
+                       : BATCH_RESTARTING);
+}
+
+/* Whether the attempt may have failed only for a guess (GW-5), or for keys that it has read ahead
+ * and not used (LUA-8). A conflict on such keys still counts, so that the batch gets to hold. */
+static bool may_be_due_to_speculation(const struct batch *b)
+{
+    if (is_failure_of_store(b->failure)) {
+        return false;
+    }
+    if (b->failure != AVO_CONFLICT && buffer_length(&b->refusal.buffer) == 0) {
+        for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+            if (k->origin == COPY_READ_AHEAD) {
+                return true;
+            }
+        }
+    }
+    return b->has_guessed;
+}
+
+static void try_without_speculation(struct batch *b)
+{
+    const bool holds = b->mode == ATTEMPT_HOLDING;
+
+    b->avoids_read_ahead = true;
+    restart(b, holds ? ATTEMPT_HOLDING : ATTEMPT_OPTIMISTIC, holds);
     batch_await(b, BATCH_RESTARTING);
 }
 
@@ -191,7 +275,8 @@ static void note_commit(struct batch *b)
         if (k->cell.has_new_ttl && k->cell.keeps_date) {
             dates_keep(b->engine, k->lock->hash, k->cell.date_ms, b->asked_ms);
         }
-        if (b->is_transaction && k->is_opened && k->cell.exists && k->cell.has_new_value) {
+        if (b->is_transaction && k->origin == COPY_OPENED && k->cell.exists &&
+            k->cell.has_new_value) {
             recent_keep(k, NULL);
         }
     }
@@ -216,8 +301,8 @@ static void conclude(struct batch *b)
         b->engine->commands->observer.committed(b);
     }
     evaluation_conclude(b, b->failure == AVO_OK);
-    if (b->has_guessed && b->failure != AVO_OK && !is_failure_of_store(b->failure)) {
-        read_after_guess(b);
+    if (b->failure != AVO_OK && may_be_due_to_speculation(b)) {
+        try_without_speculation(b);
         return;
     }
     if (b->failure == AVO_CONFLICT) {
@@ -258,12 +343,36 @@ void attempt_evaluate_again(struct batch *b)
 
 /* ---- from state to state ---- */
 
+static void end_reading(struct batch *b)
+{
+    if (b->mode == ATTEMPT_SNAPSHOT && b->failure == AVO_OK && b->txn.handle != NULL) {
+        batch_ask_txn(b, ASK_COMMIT);
+        batch_enter(b, BATCH_VALIDATING);
+    } else {
+        evaluation_begin(b);
+    }
+}
+
+/* A step that needs the store after this begins a new transaction, which commit_begin refuses. */
+static void end_validation(struct batch *b)
+{
+    if (b->failure == AVO_OK) {
+        b->mode = ATTEMPT_VALIDATED;
+        batch_ask_txn(b, ASK_END);
+    }
+    evaluation_begin(b);
+}
+
 /* Nothing is awaited any more. */
 static void advance(struct batch *b)
 {
+    note_heartbeats(b);
     switch (b->state) {
     case BATCH_READING:
-        evaluation_begin(b);
+        end_reading(b);
+        break;
+    case BATCH_VALIDATING:
+        end_validation(b);
         break;
     case BATCH_SUSPENDED:
         evaluation_resume(b);
@@ -313,5 +422,6 @@ void batch_note_answer(struct batch *b, enum avo_status status)
 void attempt_begin(struct batch *b)
 {
     b->began_ms = b->conflicts == 0 ? b->engine->now_ms : b->began_ms;
+    note_heartbeats(b);
     reads_begin(b);
 }

@@ -3,6 +3,8 @@
  * batch takes all its locks at once, and waits only for older ones and those under way. */
 #include "gateway/engine/batch.h"
 
+#include "gateway/engine/ranges.h"
+
 enum { MEMORY_MAX = 6 * STEP_BYTES_MAX };
 
 static uint64_t hash_of(const struct engine *e, struct bytes key)
@@ -16,6 +18,9 @@ bool batch_is_ahead(struct call *c)
     const struct lock *l;
     const struct copy *k;
 
+    if (!LIST_EMPTY(&e->range_locks) && ranges_lock_key(e, c->uses->key)) {
+        return true;
+    }
     if (e->locks.n == 0) {
         return false;
     }
@@ -87,7 +92,7 @@ static struct batch *new_batch(const struct session *s, const struct sequence *q
                         .writes = q->writes,
                         .is_closed = TAILQ_FIRST(&s->ready)->company != COMPANY_ANY,
                         .since_ms = e->now_ms};
-    b->effects.memory = &b->memory;
+    b->effects.memory = b->refusal.buffer.memory = &b->memory;
     b->user->references++;
     TAILQ_INIT(&b->steps);
     TAILQ_INSERT_TAIL(&e->batches, b, link);
@@ -112,7 +117,8 @@ static struct copy *new_copy(struct batch *b, struct lock *l)
     k->next = b->copies;
     k->lock = l;
     k->need = NEED_NOTHING;
-    k->is_scratch = k->is_reading = k->is_opened = k->is_guessed = false;
+    k->origin = COPY_NAMED;
+    k->state = COPY_LOADED;
     cell_init(&k->cell, &b->memory, 0, &(struct avo_result){.status = AVO_NOT_FOUND});
     b->copies = k;
     b->copies_n++;
@@ -212,6 +218,9 @@ static bool may_lock(const struct copy *k)
 
 static bool try_to_lock(struct batch *b)
 {
+    if (!LIST_EMPTY(&b->engine->range_locks) && !ranges_let_start(b)) {
+        return false;
+    }
     for (const struct copy *k = b->copies; k != NULL; k = k->next) {
         if (!may_lock(k) && !planted(b->engine->plants, GATEWAY_PLANT_NO_LOCKS)) {
             return false;
@@ -230,6 +239,7 @@ void batches_start(struct engine *e)
         next = TAILQ_NEXT(b, link);
         if (try_to_lock(b)) {
             TAILQ_REMOVE(&e->batches, b, link);
+            TAILQ_INSERT_TAIL(&e->running, b, link);
             attempt_begin(b);
         }
     }
@@ -247,7 +257,8 @@ struct copy *batch_find_copy(const struct batch *b, struct bytes key)
 }
 
 /* To wait here could deadlock. If the other holder commits first, the store reports a conflict. */
-struct copy *batch_add_copy(struct batch *b, struct bytes key)
+struct copy *batch_add_copy(struct batch *b, struct bytes key, enum copy_origin origin,
+                            unsigned need)
 {
     struct copy *k = new_copy(b, locks_take(&b->engine->locks, key, hash_of(b->engine, key)));
     const struct copy *other = k == NULL ? NULL : TAILQ_FIRST(&k->lock->holders);
@@ -255,6 +266,8 @@ struct copy *batch_add_copy(struct batch *b, struct bytes key)
     if (k == NULL) {
         return NULL;
     }
+    k->origin = origin;
+    k->need = need;
     b->has_passed_lock |= other != NULL && (other->batch->writes || b->writes);
     if (b->writes) {
         TAILQ_INSERT_HEAD(&k->lock->holders, k, lock_link);
@@ -275,10 +288,10 @@ static void free_copy(struct copy *k)
     memory_give(&b->memory, k, sizeof(*k));
 }
 
-void batch_drop_scratch(struct batch *b)
+void batch_drop_temporary_copies(struct batch *b)
 {
     for (struct copy **at = &b->copies, *k; (k = *at) != NULL;) {
-        if (k->is_scratch) {
+        if (k->origin == COPY_SCRATCH || k->origin == COPY_READ_AHEAD) {
             *at = k->next;
             b->copies_n--;
             free_copy(k);
@@ -306,27 +319,49 @@ void batch_yield(struct batch *b)
     b->number = e->batches_made++;
     b->is_closed = true;
     b->has_passed_lock = false;
+    ranges_lock(b);
+    TAILQ_REMOVE(&e->running, b, link);
     TAILQ_INSERT_TAIL(&e->batches, b, link);
     e->are_batches_due = true;
 }
 
+/* A queue that moves uses up nobody's time. After a conflict, a batch gets new time only behind
+ * one that `was_slow`. */
+static void note_queue_moved(struct batch *waiter, bool was_slow)
+{
+    if (waiter->conflicts == 0) {
+        waiter->since_ms = waiter->engine->now_ms;
+    } else if (was_slow) {
+        batch_note_progress(waiter);
+    }
+}
+
+/* Behind a silent store the time of the waiting batches has run. */
 void batch_unlock(struct batch *b, bool has_store_answered)
 {
     struct engine *e = b->engine;
 
     for (struct copy *k = b->copies, *next; k != NULL; k = next) {
-        const struct copy *waiter;
-
         next = k->next;
-        /* A queue that moves uses up nobody's time. Behind a silent store the time has run. */
-        TAILQ_FOREACH (waiter, &k->lock->waiters, lock_link) {
-            if (has_store_answered && waiter->batch->conflicts == 0) {
-                waiter->batch->since_ms = e->now_ms;
-            }
+        for (const struct copy *waiter = TAILQ_FIRST(&k->lock->waiters);
+             waiter != NULL && has_store_answered; waiter = TAILQ_NEXT(waiter, lock_link)) {
+            note_queue_moved(waiter->batch, b->is_long);
         }
         free_copy(k);
     }
     b->copies = NULL;
+    TAILQ_REMOVE(&e->running, b, link);
+    if (!LIST_EMPTY(&e->range_locks)) { /* Any batch may have waited for this one. */
+        for (struct batch *waiter = TAILQ_FIRST(&e->batches);
+             waiter != NULL && has_store_answered && (b->ranges != NULL || b->is_long);
+             waiter = TAILQ_NEXT(waiter, link)) {
+            note_queue_moved(waiter, true);
+        }
+        e->are_batches_due = true;
+    }
+    if (b->ranges != NULL) {
+        ranges_free(b);
+    }
 }
 
 void batch_free(struct batch *b)

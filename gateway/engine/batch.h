@@ -11,7 +11,9 @@
  *   attempts.c   the course of a batch, and what follows a failure (GW-5, GW-19)
  *   reads.c      how it reads or guesses its keys (GW-5, GW-32, LUA-7)
  *   commit.c     how it evaluates its steps and writes the result
- *   evaluate.c   the fibers on which steps run, and what they may wait for (GW-21)
+ *   evaluate.c   the fibers on which steps run, and their time slices (GW-21, GW-36)
+ *   open_keys.c  keys that a step does not name, and read_ahead.c for those of scripts (LUA-8)
+ *   ranges.c     scans (GW-34)
  */
 
 #include "gateway/engine/call.h"
@@ -23,6 +25,22 @@ enum { SHARED_BYTES_MAX = 32 << 20 };
  * batch first makes attempts without. */
 enum { CONFLICTS_BEFORE_RESTART = 3 };
 
+/* Why a batch has a copy of a key. */
+enum copy_origin {
+    COPY_NAMED,      /* A step names the key. */
+    COPY_OPENED,     /* A step has added it while it ran. */
+    COPY_LISTED,     /* A scan of an earlier attempt has passed it. It is read without its value. */
+    COPY_READ_AHEAD, /* A script may ask for it. It is dropped after this attempt. */
+    COPY_SCRATCH,    /* It is only written, and dropped after this attempt. */
+};
+
+enum copy_state {
+    COPY_LOADED,
+    COPY_READING,
+    COPY_GUESSED, /* Its cell is made from a guess until its read returns (LUA-7). */
+    COPY_READING_TTL,
+};
+
 /* A batch's copy of one key, and its place at the lock of that key. */
 struct copy {
     struct ask ask; /* first, so that the ask leads back to the copy */
@@ -31,10 +49,8 @@ struct copy {
     struct lock *lock;
     TAILQ_ENTRY(copy) lock_link;
     unsigned need;
-    bool is_scratch; /* only written, and by this evaluation alone */
-    bool is_reading;
-    bool is_opened;  /* A step has added it while it ran. */
-    bool is_guessed; /* Its cell is made from a guess until its read returns. LUA-7 */
+    enum copy_origin origin;
+    enum copy_state state;
     enum avo_kind guessed_kind;
     struct buffer guessed_value;
     struct avo_tag written; /* the version that its write has made, outside of a transaction */
@@ -59,6 +75,14 @@ enum batch_purpose {
     PURPOSE_ATOMIC,         /* A step could meet a conflict even by itself. */
 };
 
+/* How an attempt keeps writers from spoiling it (GW-36). */
+enum attempt_mode {
+    ATTEMPT_OPTIMISTIC, /* It is validated when it commits. */
+    ATTEMPT_SNAPSHOT,   /* Its reads will be validated before the evaluation. */
+    ATTEMPT_VALIDATED,  /* That has happened, so it must neither read more nor write. */
+    ATTEMPT_HOLDING,    /* It holds its keys, and sends heartbeats. */
+};
+
 struct batch {
     struct ask ask; /* about the whole transaction; first, so that it leads back to the batch */
     TAILQ_ENTRY(batch) link;
@@ -68,8 +92,10 @@ struct batch {
     uint64_t number; /* The lower goes first. */
     enum batch_state state;
     enum batch_purpose purpose;
+    enum attempt_mode mode;
     struct steps steps;
     struct copy *copies;
+    struct batch_ranges *ranges; /* NULL until it has scanned within its transaction */
     size_t steps_n, copies_n, bytes;
     bool writes;
     bool is_closed; /* no other connection may join */
@@ -78,16 +104,24 @@ struct batch {
     bool has_guessed;       /* This attempt has not read its key (recent.h). */
     bool shares_keys;       /* Its locks hold up no other batch. */
     bool needs_transaction; /* even for one key */
-    bool has_passed_lock;   /* It has opened a key that another batch holds. */
+    bool has_passed_lock;   /* It has used a key or a range without waiting for its lock. */
+    bool is_long;           /* An evaluation has taken long (GW-36). */
+    bool avoids_read_ahead; /* Reading ahead has made an attempt fail. */
 
     /* Of the present evaluation. */
     TAILQ_ENTRY(batch) evaluation_link;
     unsigned evaluation; /* counts them, from 1 */
     struct fiber *fiber;
-    struct call *step; /* that is running */
+    struct call *step; /* that is running or has failed; NULL when all have run */
     struct buffer effects;
     struct batch_objects *objects; /* stored.c */
-    const char *refusal;           /* the error for its failure, or NULL */
+    struct read_ahead *read_ahead; /* or NULL */
+    struct reply refusal;          /* the error for its failure, if that has one of its own */
+    unsigned turns_n;              /* how often it was suspended or paused */
+    uint64_t work;                 /* calls of evaluation_poll */
+    uint64_t slice_began_us;       /* 0: the clock has not been read in this turn */
+    uint64_t paused_us;            /* the sum of the slices that evaluation_poll has ended */
+    uint64_t heartbeat_ms;
     uint64_t hits, misses;
 
     struct store_txn txn;
@@ -144,8 +178,10 @@ void batches_start(struct engine *e);
 /* The copy of a stored key in a batch that has started, or NULL. */
 struct copy *batch_find_copy(const struct batch *b, struct bytes key);
 /* Adds one, without waiting for its lock. NULL: the batch has failed. */
-struct copy *batch_add_copy(struct batch *b, struct bytes key);
-void batch_drop_scratch(struct batch *b);
+struct copy *batch_add_copy(struct batch *b, struct bytes key, enum copy_origin origin,
+                            unsigned need);
+/* Drops the copies that last for one attempt. */
+void batch_drop_temporary_copies(struct batch *b);
 void batch_share_keys(struct batch *b);
 /* Lets the batches go first that wait for its keys. Then it begins again. */
 void batch_yield(struct batch *b);
@@ -171,6 +207,8 @@ void batch_ask_key(struct copy *k, void (*done)(struct ask *a, const struct avo_
 void batch_note_progress(struct batch *b);
 /* The same if it has transferred long values or many keys. */
 void batch_note_bytes(struct batch *b, size_t n);
+/* Fails the batch with an error that is due to one step, unless it has failed already. */
+void batch_refuse(struct batch *b, const char *error);
 /* Drops the present evaluation, and makes another within the same attempt (LUA-7). */
 void attempt_evaluate_again(struct batch *b);
 
@@ -180,7 +218,9 @@ void attempt_evaluate_again(struct batch *b);
 void reads_begin(struct batch *b);
 /* Fills the copies anew from what the transaction has read. */
 void reads_repeat(struct batch *b);
-/* Reads a key that was added during the evaluation. The batch becomes a transaction. */
+/* On the fiber: makes the attempt a transaction. `added` is a copy that is not read yet, or NULL. */
+void reads_need_transaction(struct batch *b, const struct copy *added);
+/* Reads a key that was added during the evaluation. It may make the batch a transaction. */
 void reads_add_key(struct copy *k);
 /* Lets steps use such a key while it is being read. */
 void reads_guess_key(struct copy *k);

@@ -78,6 +78,7 @@ size_t call_evaluate(struct call *c, struct batch *b)
     c->nested_database = c->database;
     c->is_on_copies = true;
     count_lookups(c);
+    evaluation_poll(b);
     c->command->run(c);
     stored_end_command(c);
     if (c->session->tracking != NULL) {
@@ -250,6 +251,9 @@ void call_fail(struct call *c, enum avo_status status)
     } else {
         reply_error(&c->reply, "%s", errors[status]);
     }
+    if (status == AVO_TOO_BIG || status == AVO_NO_MEMORY) {
+        call_note_limit(c);
+    }
 }
 
 void call_fail_syntax(struct call *c)
@@ -302,10 +306,12 @@ bool call_may_use(struct call *c, unsigned space, struct bytes key, unsigned rig
 
     if (key.n == 0 || key.n > most) {
         reply_error(&c->reply, "ERR a key has 1 to %zu bytes, not %zu", most, key.n);
+        call_note_limit(c);
         return false;
     }
     if (space == 0 && key_space_of(key) != 0) {
         reply_error(&c->reply, "ERR The first 8 bytes of this key are reserved; choose another");
+        call_note_limit(c);
         return false;
     }
     if (space == KEY_SPACE_SYSTEM) { /* LUA-6 */

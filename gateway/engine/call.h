@@ -168,6 +168,9 @@ void call_send(struct call *c, size_t i, struct ask *a);
 
 /* Replaces the reply with the error for a status, GW-6. */
 void call_fail(struct call *c, enum avo_status status);
+/* GW-35: the call's reply is an error that Redis would not give, such as that of a limit. On copies
+ * this aborts its whole step. call_fail does so by itself. */
+void call_note_limit(struct call *c);
 void call_fail_syntax(struct call *c);
 void call_fail_arity(struct call *c);
 void call_fail_too_large(struct call *c);
@@ -183,10 +186,10 @@ bool call_expect_kind(struct call *c, const struct cell *cell, enum avo_kind kin
 /* Replies with the value or null; with 1 if the request took effect, else 0. */
 call_then then_value, then_boolean;
 
-/* ---- evaluate.c: only while the call runs on copies ---- */
+/* ---- evaluate.c and open_keys.c: only while the call runs on copies ---- */
 
-/* The copy of any key of a database or of KEY_SPACE_SYSTEM, with its value and its time to live.
- * It needs COMMAND_OPENS. NULL: it has replied, or the batch has failed. */
+/* The copy of any key of a database or of KEY_SPACE_SYSTEM, with its value. It needs COMMAND_OPENS,
+ * and COMMAND_READS_TTL for the time to live. NULL: it has replied, or the batch has failed. */
 struct cell *call_open(struct call *c, unsigned space, struct bytes key, unsigned rights);
 /* Starts the read for a later call_open, so that several share a round trip. */
 void call_prefetch(struct call *c, unsigned space, struct bytes key);
@@ -194,6 +197,11 @@ void call_prefetch(struct call *c, unsigned space, struct bytes key);
 bool call_has_failed(const struct call *c);
 /* Lets other connections run. False: the batch has failed, or too many are paused. */
 bool call_pause(struct call *c);
+/* Counts a small piece of work of a `struct call`, and pauses when a time slice is over. Work on
+ * objects counts by itself. */
+void call_poll(void *call);
+/* How long the batch has computed in the slices that have ended in this way. */
+uint64_t call_paused_us(const struct call *c);
 /* Whether all that the batch has read is still as it was. If not, the batch has failed, and will
  * be evaluated again. */
 bool call_validate(struct call *c);
@@ -244,9 +252,11 @@ void each_key(struct call *c, enum avo_op op, enum avo_condition when, enum each
 bool call_is_barrier(const struct call *c);
 /* Judges the call. Then it is refused, queued by MULTI, run, or left to pipeline_start. */
 void dispatch(struct call *c);
-/* Checks the arguments against the command's row, and its keys. False: it has replied. */
+/* Checks the arguments against the command's row, and then limits and rights. False: it has replied. */
 bool call_is_well_formed(struct call *c);
 bool call_has_good_keys(struct call *c);
+/* GW-37: judges a step or an EXEC again, by the present rights. False: it has replied. */
+bool step_is_still_allowed(struct call *c);
 /* False: it has replied. GW-7, GW-9 */
 bool call_may_take_effect(struct call *c);
 /* Gives a step room for n uses. False: out of memory. */

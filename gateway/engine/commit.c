@@ -11,9 +11,15 @@
 
 void commit_begin(struct batch *b)
 {
-    if (b->failure == AVO_OK && b->txn.handle != NULL && b->unchanged_n != b->copies_n &&
-        (b->writes || !batch_has_plant(b, GATEWAY_PLANT_READS_UNCHECKED))) {
-        batch_ask_txn(b, ASK_COMMIT);
+    const bool is_unchanged = b->copies_n > 0 && b->unchanged_n == b->copies_n; /* GW-32 */
+
+    if (b->failure == AVO_OK && b->txn.handle != NULL) {
+        if (b->mode == ATTEMPT_VALIDATED) {
+            b->failure = AVO_CONFLICT;
+        } else if (!is_unchanged &&
+                   (b->writes || !batch_has_plant(b, GATEWAY_PLANT_READS_UNCHECKED))) {
+            batch_ask_txn(b, ASK_COMMIT);
+        }
     }
     batch_await(b, BATCH_COMMITTING);
 }
@@ -67,6 +73,18 @@ static void note_keys_seen(const struct call *c)
     }
 }
 
+/* Returns the length of the step's reply. */
+static size_t evaluate_step(struct batch *b, struct call *c)
+{
+    if (c->waiter != NULL && !blocker_of(c)->may_evaluate(c)) {
+        return 0;
+    }
+    if (c->multi != NULL) {
+        return transaction_evaluate(c, b);
+    }
+    return step_is_still_allowed(c) ? call_evaluate(c, b) : 0;
+}
+
 void commit_evaluate(struct batch *b)
 {
     size_t reply_bytes = 0;
@@ -74,6 +92,9 @@ void commit_evaluate(struct batch *b)
     batch_enter(b, BATCH_EVALUATING);
     b->asked_ms = b->engine->now_ms;
     b->evaluation++;
+    b->step = TAILQ_FIRST(&b->steps);
+    b->turns_n = 0;
+    b->slice_began_us = 0;
     b->hits = b->misses = 0;
     b->has_guessed_wrong = false;
     for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && b->failure == AVO_OK;
@@ -81,9 +102,7 @@ void commit_evaluate(struct batch *b)
         b->step = c;
         c->evaluation = b->evaluation;
         note_keys_seen(c);
-        if (c->waiter == NULL || blocker_of(c)->may_evaluate(c)) {
-            reply_bytes += c->multi != NULL ? transaction_evaluate(c, b) : call_evaluate(c, b);
-        }
+        reply_bytes += evaluate_step(b, c);
         note_keys_seen(c);
         if (reply_bytes > batch_read_bytes_max(b) || c->session->memory.failed ||
             b->memory.failed) {
@@ -93,6 +112,7 @@ void commit_evaluate(struct batch *b)
             parking_offer_turn(b, c);
         }
     }
+    b->step = b->failure == AVO_OK ? NULL : b->step;
     (void)evaluation_wait(b); /* for what was guessed, or prefetched and not used */
     if (b->has_guessed_wrong && b->failure == AVO_OK) {
         attempt_evaluate_again(b);

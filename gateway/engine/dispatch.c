@@ -141,7 +141,23 @@ bool call_has_good_keys(struct call *c)
             return false;
         }
     }
+    if (c->row->family->admits != NULL && !c->row->family->admits(c)) {
+        return false;
+    }
     return c->database == 0 || c->keys.n == 0 || c->stored_keys != NULL || make_stored_keys(c);
+}
+
+bool step_is_still_allowed(struct call *c)
+{
+    const struct session *s = c->session;
+
+    buffer_clear(&c->reply.buffer);
+    /* A client without rules may do everything. */
+    if ((s->user->access.rules_n == 0 && s->peer_access.rules_n == 0) ||
+        planted(s->engine->plants, GATEWAY_PLANT_RIGHTS_STALE)) {
+        return true;
+    }
+    return c->multi != NULL ? transaction_is_allowed(c) : call_has_good_keys(c);
 }
 
 bool call_may_take_effect(struct call *c)

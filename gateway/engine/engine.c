@@ -17,6 +17,7 @@ void engine_init(struct engine *e, const struct command_set *commands)
     STAILQ_INIT(&e->logins);
     TAILQ_INIT(&e->woken);
     TAILQ_INIT(&e->batches);
+    TAILQ_INIT(&e->running);
     e->locks.memory = &e->memory;
     e->memory_max = e->memory_max == 0 ? ENGINE_MEMORY_DEFAULT : e->memory_max;
 }

@@ -49,18 +49,23 @@ enum gateway_plant {
     GATEWAY_PLANT_WAKE_LOST,
     GATEWAY_PLANT_SEEN_LATE,
     GATEWAY_PLANT_WATCH_UNSUBSCRIBED,
+    GATEWAY_PLANT_SCAN_UNCHECKED,
+    GATEWAY_PLANT_LIMIT_TEARS,
+    GATEWAY_PLANT_RIGHTS_STALE,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
 struct store_txn {
     void *handle;      /* for the driver */
     bool only_removes; /* Its puts may use the reserve of a full store (OBJ-7). */
+    bool is_long;      /* It holds the keys that it reads, and gets heartbeats (TXN-26). */
 };
 
 enum ask_kind {
     ASK_REQUEST, /* in a transaction: a get, put or delete without condition */
     ASK_COMMIT,
-    ASK_SETTLED, /* after a commit: ends when its intents are gone */
+    ASK_SETTLED,   /* after a commit: ends when its intents are gone */
+    ASK_HEARTBEAT, /* of a long transaction; ends at once, with what has spoilt that */
     /* These never fail. */
     ASK_ABORT,   /* makes the gets that are under way end soon */
     ASK_RESTART, /* empties the transaction, which keeps its age */
@@ -89,6 +94,7 @@ struct scan {
     TAILQ_ENTRY(scan) link;
     struct user *user;
     uint64_t since_ms;
+    struct store_txn *txn; /* whose commit validates the range, or NULL */
     struct avo_scan_options options;
     void (*found)(struct scan *s, const struct scan_entry *entry);
     bool (*may_end)(struct scan *s, struct bytes position); /* or NULL */
@@ -134,6 +140,7 @@ struct user {
     bool has_no_watches;             /* The cluster is below level 2. */
     bool are_disks_full;             /* That is what AVO_HOST_MEMORY means at present. */
     const char *wait_text; /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
+    uint64_t heartbeat_ms; /* when a request last waited on for a live transaction (TXN-22) */
     size_t busy_n;         /* scripts that have passed its busy-reply-threshold */
     size_t references;     /* by sessions and batches */
     STAILQ_HEAD(, ask) asks;
@@ -174,7 +181,7 @@ struct engine {
     /* Set by the driver before engine_init; all else is zero then. */
     struct allocator allocator;
     void (*sha1)(struct bytes text, char ret[static ENGINE_SHA1_TEXT]);
-    uint64_t (*clock_us)(void); /* for the time slices of scripts; NULL: their work is counted */
+    uint64_t (*clock_us)(void); /* for time slices; NULL: the work is counted */
     struct watch_driver watch_driver;
     uint8_t secret[SIPHASH_KEY_LEN];
     uint32_t pid, connections_max, threads;
@@ -205,6 +212,8 @@ struct engine {
     uint64_t peak_ms;
     size_t pipelines_n;          /* sessions that have had more than one step to do */
     TAILQ_HEAD(, batch) batches; /* that have not started, the oldest first */
+    TAILQ_HEAD(, batch) running; /* that have their locks */
+    LIST_HEAD(, batch_ranges) range_locks;
     uint64_t batches_made, reads_begun;
     size_t wait_queues_n; /* While this is 0, batches need not tell the blocker of their keys. */
     uint64_t wait_clock;  /* orders reads and the changes that waiters hear of */

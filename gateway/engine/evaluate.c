@@ -4,11 +4,12 @@
 #include "gateway/engine/evaluate.h"
 
 #include "gateway/engine/fiber/fiber.h"
-#include "gateway/engine/transaction.h"
 
 /* Paused batches may stay so for long, and must leave fibers to the others. */
 enum { FIBERS_MAX = 256, FIBERS_KEPT = 16, PAUSED_MAX = FIBERS_MAX / 2 };
-enum { SHARED_ATTEMPTS = 2, WRONG_GUESSES_MAX = 4 };
+/* GW-36 */
+enum { SLICE_US = 2000, LONG_MS = 50, LONG_TURNS = 8, HEARTBEAT_MS = 50 };
+enum { WORK_PER_US = 5 }; /* for an engine without a clock */
 
 TAILQ_HEAD(batch_queue, batch);
 
@@ -152,16 +153,10 @@ void evaluation_resume(struct batch *b)
     b->engine->are_batches_due = true;
 }
 
-bool evaluation_wait(struct batch *b)
+static enum avo_status on_heartbeat(struct side_ask *a, const struct avo_result *result)
 {
-    if (b->awaited > 0) {
-        batch_enter(b, BATCH_SUSPENDED);
-        fiber_yield(b->fiber);
-        if (b->failure == AVO_OK) {
-            batch_note_progress(b);
-        }
-    }
-    return b->failure == AVO_OK;
+    memory_give(&a->batch->memory, a, sizeof(*a));
+    return result->status;
 }
 
 static void on_side_answer(struct ask *ask, const struct avo_result *result)
@@ -170,6 +165,43 @@ static void on_side_answer(struct ask *ask, const struct avo_result *result)
     struct batch *b = a->batch;
 
     batch_note_answer(b, a->done(a, result));
+}
+
+static void send_heartbeat(struct batch *b)
+{
+    struct side_ask *a = memory_take(&b->memory, sizeof(*a));
+
+    if (a != NULL) {
+        *a = (struct side_ask){.ask.done = on_side_answer, .batch = b, .done = on_heartbeat};
+        b->heartbeat_ms = b->engine->now_ms;
+        batch_send(b, &a->ask, ASK_HEARTBEAT, &b->txn);
+    }
+}
+
+/* Leaves the fiber, and returns when the batch has been resumed. */
+static void take_turn(struct batch *b, enum batch_state state)
+{
+    const struct engine *e = b->engine;
+
+    batch_enter(b, state);
+    fiber_yield(b->fiber);
+    b->slice_began_us = 0;
+    b->is_long |= ++b->turns_n >= LONG_TURNS && e->now_ms - b->asked_ms >= LONG_MS;
+    if (b->failure != AVO_OK) {
+        return;
+    }
+    batch_note_progress(b);
+    if (b->mode == ATTEMPT_HOLDING && e->now_ms - b->heartbeat_ms >= HEARTBEAT_MS) {
+        send_heartbeat(b);
+    }
+}
+
+bool evaluation_wait(struct batch *b)
+{
+    if (b->awaited > 0) {
+        take_turn(b, BATCH_SUSPENDED);
+    }
+    return b->failure == AVO_OK;
 }
 
 void evaluation_send(struct batch *b, struct side_ask *a)
@@ -185,21 +217,48 @@ bool call_has_failed(const struct call *c)
     return c->batch->failure != AVO_OK || c->batch->memory.failed || c->session->memory.failed;
 }
 
-bool call_pause(struct call *c)
+/* False: too many batches are paused. */
+static bool pause_batch(struct batch *b)
 {
-    struct batch *b = c->batch;
     struct evaluator *v = b->engine->evaluator;
 
-    if (call_has_failed(c) || v->paused_n == PAUSED_MAX) {
+    if (v->paused_n == PAUSED_MAX) {
         return false;
     }
-    batch_enter(b, BATCH_PAUSED);
     TAILQ_INSERT_TAIL(&v->paused, b, evaluation_link);
     v->paused_n++;
-    fiber_yield(b->fiber);
+    take_turn(b, BATCH_PAUSED);
     v->paused_n--;
-    batch_note_progress(b);
-    return !call_has_failed(c);
+    return true;
+}
+
+bool call_pause(struct call *c)
+{
+    return !call_has_failed(c) && pause_batch(c->batch) && !call_has_failed(c);
+}
+
+void evaluation_check_slice(struct batch *b)
+{
+    const struct engine *e = b->engine;
+    const uint64_t now_us = e->clock_us != NULL ? e->clock_us() : b->work / WORK_PER_US;
+
+    if (b->slice_began_us == 0) {
+        b->slice_began_us = now_us;
+    } else if (now_us > b->slice_began_us + SLICE_US) {
+        b->paused_us += now_us - b->slice_began_us;
+        b->slice_began_us = now_us;
+        (void)pause_batch(b);
+    }
+}
+
+void call_poll(void *call)
+{
+    evaluation_poll(((struct call *)call)->batch);
+}
+
+uint64_t call_paused_us(const struct call *c)
+{
+    return c->batch->paused_us;
 }
 
 bool call_validate(struct call *c)
@@ -231,110 +290,38 @@ bool call_isolate(struct call *c)
 /* A step that others have overtaken keeps its locks, or it might never commit. */
 void call_share_keys(struct call *c)
 {
-    if (c->batch->conflicts < SHARED_ATTEMPTS) {
-        batch_share_keys(c->batch);
+    struct batch *b = c->batch;
+
+    b->is_long = true;
+    if (b->mode == ATTEMPT_VALIDATED || b->conflicts == 0) {
+        batch_share_keys(b);
     }
 }
 
 void call_abort(struct call *c, const char *error)
 {
-    if (call_isolate(c) && c->batch->failure == AVO_OK) {
-        c->batch->failure = AVO_USAGE;
-        c->batch->refusal = error;
+    if (call_isolate(c)) {
+        batch_refuse(c->batch, error);
     }
 }
 
-/* ---- further keys ---- */
-
-/* NULL: the batch has failed. */
-static struct copy *open_copy(struct batch *b, struct bytes key, unsigned need)
+void call_note_limit(struct call *c)
 {
-    struct copy *k = b->failure == AVO_OK ? batch_find_copy(b, key) : NULL;
-
-    if (k == NULL && b->failure == AVO_OK && (k = batch_add_copy(b, key)) != NULL) {
-        k->need = need;
-        k->is_scratch = need == NEED_NOTHING;
-        k->is_opened = !k->is_scratch;
-        reads_add_key(k);
-    }
-    return k;
-}
-
-struct cell *evaluation_overwrite(struct batch *b, struct bytes key)
-{
-    struct copy *k = open_copy(b, key, NEED_NOTHING);
-
-    return k == NULL || (k->is_reading && !evaluation_wait(b)) ? NULL : &k->cell;
-}
-
-/* A key that is read with its time to live cannot share a quorum read with others. */
-static unsigned usual_need(const struct batch *b)
-{
-    return b->is_transaction ? NEED_VALUE : NEED_ALL;
-}
-
-static struct cell *open_cell(struct call *c, unsigned space, struct bytes key, unsigned need,
-                              bool may_guess)
-{
+    const struct bytes reply = buffer_bytes(&c->reply.buffer);
     struct batch *b = c->batch;
-    uint8_t room[KEY_MAX];
-    struct copy *k = open_copy(b, key_space_join(space, key, room), need | usual_need(b));
-    bool needs_read;
 
-    CHECK(b->opens);
-    if (k == NULL) {
-        return NULL;
+    /* Values that were never of one instant can send a correct script to a limit (LUA-5). */
+    if (!c->is_on_copies || batch_has_plant(b, GATEWAY_PLANT_LIMIT_TEARS) || !call_isolate(c) ||
+        (c->parent != NULL && b->copies_n > 1 && !call_validate(c)) || b->failure != AVO_OK) {
+        return;
     }
-    if (k->is_reading && !k->is_guessed && may_guess) {
-        reads_guess_key(k);
-    }
-    /* A guess has no time to live, and a WATCH must not take one for something that it has seen. */
-    needs_read = !k->is_guessed || ((need & NEED_TTL) != 0 && k->cell.existed) ||
-                 c->session->transaction.multi.watches_n > 0;
-    if (k->is_reading && needs_read && !evaluation_wait(b)) {
-        return NULL;
-    }
-    if (b->has_guessed_wrong) { /* It will be evaluated again. */
-        return &k->cell;
-    }
-    if ((need & ~k->need & NEED_TTL) != 0 && k->cell.existed && !k->cell.has_new_ttl) {
-        reads_add_ttl(k);
-        if (!evaluation_wait(b)) {
-            return NULL;
-        }
-    }
-    if (k->cell.exists) {
-        transaction_saw_key(c->session, k->lock->key);
-    }
-    return &k->cell;
-}
-
-struct cell *call_open(struct call *c, unsigned space, struct bytes key, unsigned rights)
-{
-    return call_may_use(c, space, key, rights | ACCESS_READ)
-               ? open_cell(c, space, key, NEED_ALL, false)
-               : NULL;
-}
-
-/* Steps that wait for their keys one after the other would take a round trip for each. */
-struct cell *evaluation_open_nested(struct call *c, struct bytes key)
-{
-    const struct batch *b = c->batch;
-    const bool may_guess =
-        b->is_transaction && b->steps_n > 1 && b->wrong_guesses < WRONG_GUESSES_MAX;
-
-    return call_may_use(c, c->database, key, ACCESS_READ)
-               ? open_cell(c, c->database, key, call_need(c) & NEED_TTL, may_guess)
-               : NULL;
-}
-
-void call_prefetch(struct call *c, unsigned space, struct bytes key)
-{
-    uint8_t room[KEY_MAX];
-
-    if (key.n > 0 && key.n <= KEY_MAX - key_space_head_len(space) &&
-        (space != 0 || key_space_of(key) == 0) && session_may(c->session, ACCESS_READ, key)) {
-        (void)open_copy(c->batch, key_space_join(space, key, room), usual_need(c->batch));
+    b->failure = reply.n < strlen("-\r\n") ? AVO_NO_MEMORY : AVO_USAGE;
+    if (b->failure == AVO_USAGE) {
+        reply_error(&b->refusal, "%.*s%s", (int)(reply.n - strlen("-\r\n")),
+                    (const char *)reply.p + 1,
+                    c == b->step             ? ""
+                    : b->step->multi != NULL ? "; the whole transaction was discarded"
+                                             : "; the script has written nothing");
     }
 }
 
@@ -379,4 +366,7 @@ void evaluation_conclude(struct batch *b, bool has_committed)
         run_effects(&b->effects);
     }
     buffer_clear(&b->effects);
+    if (b->read_ahead != NULL) {
+        read_ahead_free(b);
+    }
 }

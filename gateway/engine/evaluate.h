@@ -32,6 +32,23 @@ struct side_ask {
 void evaluation_send(struct batch *b, struct side_ask *a);
 /* Returns when everything is answered. False: the batch has failed. */
 bool evaluation_wait(struct batch *b);
+/* Counts a small piece of work, and pauses the batch if its time slice is over (GW-36). */
+void evaluation_check_slice(struct batch *b);
+static inline void evaluation_poll(struct batch *b)
+{
+    enum { WORK_PER_CHECK = 256 };
+
+    if (++b->work % WORK_PER_CHECK == 0) {
+        evaluation_check_slice(b);
+    }
+}
+
+/* ---- open_keys.c, on the fiber ---- */
+
+/* call_open for a nested command, which may have to do with a guess (LUA-7). */
+struct cell *evaluation_open_nested(struct call *c, struct bytes key);
+/* call_prefetch for a key that the step may never use. */
+void evaluation_read_ahead(struct call *c, struct bytes key);
 /* Adds a stored key to the batch's transaction without reading it, for this evaluation alone. Its
  * cell exists and is empty, so that cell_set and cell_delete are written. NULL: it has failed. */
 struct cell *evaluation_overwrite(struct batch *b, struct bytes key);
@@ -50,9 +67,19 @@ void stored_conclude(struct batch *b, bool has_committed);
 /* On the fiber, after a step: lets a blocking command for which it has left something run next. */
 void parking_offer_turn(struct batch *b, struct call *c);
 
-/* call_open for a nested command, which may have to do with a guess (LUA-7). */
-struct cell *evaluation_open_nested(struct call *c, struct bytes key);
-/* dispatch.c: what a command needs of its keys */
+/* ---- read_ahead.c (LUA-8) ---- */
+
+/* After a nested command has replied. */
+void read_ahead_note_reply(const struct call *c);
+/* A nested command is about to wait for this key. Starts the reads of those that may follow. */
+void read_ahead_note_miss(struct call *c, struct bytes key);
+/* A key that was read ahead is being used. */
+void read_ahead_note_use(struct batch *b);
+void read_ahead_free(struct batch *b);
+
+/* ---- dispatch.c ---- */
+
+/* What a command needs of its keys. */
 unsigned call_need(const struct call *c);
 
 #endif

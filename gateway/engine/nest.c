@@ -59,6 +59,7 @@ void call_run_nested(struct call *c)
 {
     struct batch *b = c->batch;
 
+    c->is_on_copies = true;
     if (!call_is_well_formed(c)) {
         return;
     }
@@ -73,5 +74,6 @@ void call_run_nested(struct call *c)
             b->awaited++;
             (void)evaluation_wait(b);
         }
+        read_ahead_note_reply(c);
     }
 }

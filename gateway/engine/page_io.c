@@ -147,9 +147,8 @@ static void note_missing(struct batch *b)
     }
     reads_check_versions(b);
     if (evaluation_wait(b)) {
-        stored_refuse(b,
-                      "ERR A page of this key's value is missing; nothing was done. If a restore "
-                      "or an import is under way, wait for it; else delete or restore the key");
+        batch_refuse(b, "ERR A page of this key's value is missing; nothing was done. If a restore "
+                        "or an import is under way, wait for it; else delete or restore the key");
     }
 }
 
@@ -175,9 +174,14 @@ static bool read_page(void *context, const struct page_name *name, struct bytes 
     return pin(owner, p);
 }
 
+static void poll(void *context)
+{
+    evaluation_poll(((const struct page_owner *)context)->batch);
+}
+
 struct page_source pages_source(struct page_owner *owner)
 {
-    return (struct page_source){read_page, prefetch, owner};
+    return (struct page_source){read_page, prefetch, poll, owner};
 }
 
 /* ---- writing ---- */
@@ -254,7 +258,7 @@ void pages_conclude(struct batch *b, struct page_pins *pins, bool has_committed)
     }
     buffer_clear(&pins->pages);
     for (const struct copy *k = b->copies; k != NULL && has_committed; k = k->next) {
-        if (k->is_scratch && key_space_of(k->lock->key) >= KEY_SPACE_PAGES) {
+        if (k->origin == COPY_SCRATCH && key_space_of(k->lock->key) >= KEY_SPACE_PAGES) {
             note_written(b->engine, k);
         }
     }

@@ -32,11 +32,6 @@ struct page_owner {
     struct bytes key; /* stored */
 };
 
-/* ---- stored.c ---- */
-
-/* Fails the batch with an error of its own. */
-void stored_refuse(struct batch *b, const char *error);
-
 /* ---- page_io.c ---- */
 
 /* The length of the key of a page. A key for which that exceeds KEY_MAX has none. */

@@ -79,12 +79,13 @@ static void adopt(struct batch *b, struct call *c)
         struct copy *k = batch_find_copy(b, u->key);
 
         if (k == NULL) {
-            if ((k = batch_add_copy(b, u->key)) == NULL) {
+            k = batch_add_copy(b, u->key, COPY_NAMED, b->opens ? NEED_ALL : NEED_VALUE);
+            if (k == NULL) {
                 return;
             }
-            k->need = b->opens ? NEED_ALL : NEED_VALUE;
             reads_add_key(k);
         }
+        k->origin = k->origin == COPY_READ_AHEAD ? COPY_NAMED : k->origin;
         u->cell = &k->cell;
     }
 }

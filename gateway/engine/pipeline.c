@@ -219,7 +219,7 @@ bool pipeline_start(struct session *s)
     if (c == NULL || (s->running_n > 0 && !may_overtake(s, c))) {
         return false;
     }
-    if (!call_may_take_effect(c)) {
+    if (!step_is_still_allowed(c) || !call_may_take_effect(c)) {
         run_alone(c, false);
         return true;
     }

@@ -26,7 +26,7 @@ void reads_guess_key(struct copy *k)
         (void)recent_find(k, &guess);
     }
     load(k, &guess);
-    k->is_guessed = true;
+    k->state = COPY_GUESSED;
     k->guessed_kind = guess.kind;
     k->guessed_value = (struct buffer){.memory = &k->batch->memory};
     buffer_append(&k->guessed_value, result_value(&guess));
@@ -42,7 +42,6 @@ static void judge_guess(struct copy *k, const struct avo_result *result)
     } else if (k->cell.existed) {
         k->cell.version = result->version;
     }
-    k->is_guessed = false;
     buffer_clear(&k->guessed_value);
 }
 
@@ -57,9 +56,10 @@ static void on_read(struct ask *a, const struct avo_result *result)
     struct copy *k = (struct copy *)a;
     struct batch *b = k->batch;
     enum avo_status status = result_is_failure(result) ? result->status : AVO_OK;
+    const bool was_guessed = k->state == COPY_GUESSED;
 
-    k->is_reading = false;
-    if (k->is_guessed) {
+    k->state = COPY_LOADED;
+    if (was_guessed) {
         judge_guess(k, result);
     } else if (status == AVO_OK && b->failure == AVO_OK) {
         b->bytes_read += result->value_len;
@@ -89,7 +89,7 @@ static void read_key(struct copy *k)
         (struct avo_request){.op = AVO_GET,
                              .flags = ((k->need & NEED_TTL) != 0 ? AVO_RETURN_TTL : 0U) |
                                       ((k->need & value_needs) == 0 ? AVO_NO_VALUE : AVO_ANY_KIND)};
-    k->is_reading = true;
+    k->state = COPY_READING;
     if (may_skip_validation(k->batch)) {
         versions_prefetch(k);
     }
@@ -118,8 +118,8 @@ void reads_begin(struct batch *b)
     struct avo_result guess;
 
     /* Only a transaction that has had an attempt can be restarted. */
-    b->is_transaction =
-        b->copies_n > 1 || b->needs_transaction || b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
+    b->is_transaction = b->copies_n > 1 || b->needs_transaction || b->mode != ATTEMPT_OPTIMISTIC ||
+                        b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
     b->bytes_read = 0;
     b->read_at = b->engine->wait_clock;
     b->read_number = ++b->engine->reads_begun;
@@ -131,7 +131,7 @@ void reads_begin(struct batch *b)
     }
     for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK && !b->has_guessed;
          k = k->next) {
-        if (b->opens) { /* Any step may open it. */
+        if (b->opens && k->origin != COPY_LISTED) { /* Any step may open it. */
             k->need |= b->is_transaction ? NEED_VALUE : NEED_ALL;
         }
         read_key(k);
@@ -154,10 +154,11 @@ static void on_ttl(struct ask *a, const struct avo_result *result)
     struct batch *b = k->batch;
     enum avo_status status = result_is_failure(result) ? result->status : AVO_OK;
 
+    k->state = COPY_LOADED;
     if (status == AVO_OK && (result->status != AVO_OK || memcmp(&result->version, &k->cell.version,
                                                                 sizeof(result->version)) != 0)) {
         status = AVO_CONFLICT;
-    } else if (status == AVO_OK && result->ttl_ms != 0) {
+    } else if (status == AVO_OK && result->ttl_ms != 0 && !k->cell.has_new_ttl) {
         k->cell.ttl_ms = result->ttl_ms;
         k->cell.date_ms = dates_find(b->engine, k->lock->hash, k->cell.ttl_ms, b->asked_ms);
     }
@@ -167,6 +168,7 @@ static void on_ttl(struct ask *a, const struct avo_result *result)
 void reads_add_ttl(struct copy *k)
 {
     k->need |= NEED_TTL;
+    k->state = COPY_READING_TTL;
     k->ask.request = (struct avo_request){.op = AVO_GET, .flags = AVO_RETURN_TTL | AVO_NO_VALUE};
     batch_ask_key(k, on_ttl);
 }
@@ -190,14 +192,17 @@ static void check_version(struct copy *k)
     batch_ask_key(k, on_version);
 }
 
-/* A transaction would answer from what it has read. A restarted one holds or fences its keys. */
+/* A transaction would answer from what it has read, so these reads go beside it. They would abort
+ * one that holds its keys. */
 void reads_check_versions(struct batch *b)
 {
     const bool was_transaction = b->is_transaction;
 
+    if (b->mode != ATTEMPT_OPTIMISTIC || b->conflicts >= CONFLICTS_BEFORE_RESTART) {
+        return;
+    }
     b->is_transaction = false;
-    for (struct copy *k = b->copies; k != NULL && b->conflicts < CONFLICTS_BEFORE_RESTART;
-         k = k->next) {
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
         if (k->need != NEED_NOTHING) {
             check_version(k);
         }
@@ -206,19 +211,27 @@ void reads_check_versions(struct batch *b)
 }
 
 /* A transaction validates only what was read through it, so the first key is read once more. */
+void reads_need_transaction(struct batch *b, const struct copy *added)
+{
+    struct copy *first = added == NULL ? b->copies : added->next;
+
+    if (b->is_transaction) {
+        return;
+    }
+    if (first != NULL && first->state != COPY_LOADED) {
+        (void)evaluation_wait(b);
+    }
+    b->is_transaction = true;
+    if (first != NULL && first->need != NEED_NOTHING) {
+        check_version(first);
+    }
+}
+
 void reads_add_key(struct copy *k)
 {
-    struct batch *b = k->batch;
-
-    if (!b->is_transaction && k->next != NULL) {
-        if (k->next->is_reading) {
-            (void)evaluation_wait(b);
-        }
-        b->is_transaction = true;
-        if (k->next->need != NEED_NOTHING) {
-            check_version(k->next);
-        }
+    if (k->batch->copies_n > 1) {
+        reads_need_transaction(k->batch, k);
     }
-    b->purpose = PURPOSE_ATOMIC;
+    k->batch->purpose = PURPOSE_ATOMIC;
     read_key(k);
 }

@@ -105,7 +105,7 @@ void recent_keep(const struct copy *k, const struct avo_tag *version)
     if (is_distrusted(e, root_of(k))) {
         return;
     }
-    if ((k->cell.kind == AVO_STRING && !k->is_opened) || value.n > ROOT_BYTES_MAX) {
+    if ((k->cell.kind == AVO_STRING && k->origin != COPY_OPENED) || value.n > ROOT_BYTES_MAX) {
         recent_forget(k);
     } else if ((r = make_room(e, k->lock->hash % SLOTS, size)) != NULL) {
         *r = (struct root){.user = k->batch->user->id,

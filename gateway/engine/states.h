@@ -24,6 +24,7 @@ enum call_state {
 enum batch_state {
     BATCH_WAITING,    /* It waits for the locks of its keys. Steps can still join it. */
     BATCH_READING,    /* The reads of its keys are under way. */
+    BATCH_VALIDATING, /* A long reader has its reads validated before it is evaluated. */
     BATCH_RUNNABLE,   /* It waits for a fiber, or for its fiber to be resumed. */
     BATCH_EVALUATING, /* Its steps run. */
     BATCH_SUSPENDED,  /* A step waits for a page, a scan or a further key. */

@@ -24,29 +24,20 @@ struct batch_objects {
 static const char DAMAGED[] = "ERR The stored value of this key is malformed; nothing was done. "
                               "Delete or restore the key";
 
-void stored_refuse(struct batch *b, const char *error)
-{
-    if (b->failure == AVO_OK) {
-        b->failure = AVO_TOO_BIG; /* Like it, this is due to one step. */
-        b->refusal = error;
-    }
-}
-
 static void note_failure(const struct cell_object *h)
 {
     struct batch *b = h->source.batch;
     const enum object_failure failure = object_failure(h->object);
 
     if (failure == OBJECT_DAMAGED) {
-        stored_refuse(b, DAMAGED);
+        batch_refuse(b, DAMAGED);
     } else if (failure == OBJECT_TOO_BIG && page_key_len(copy_of(h->cell)->lock->key) > KEY_MAX) {
-        stored_refuse(b, "ERR Under a key of more than 999 bytes, a whole collection must fit into "
-                         "value_max; nothing was done. Use a shorter key");
+        batch_refuse(b, "ERR Under a key of more than 999 bytes, a whole collection must fit into "
+                        "value_max; nothing was done. Use a shorter key");
     } else if (failure == OBJECT_TOO_BIG) {
-        stored_refuse(b,
-                      "ERR An element with its field name must be shorter than value_max, and a "
-                      "collection holds fewer than 2^32; nothing was done. Use shorter elements, "
-                      "or raise value_max");
+        batch_refuse(b, "ERR An element with its field name must be shorter than value_max, and a "
+                        "collection holds fewer than 2^32; nothing was done. Use shorter elements, "
+                        "or raise value_max");
     } else if (failure != OBJECT_OK && b->failure == AVO_OK) {
         b->failure = AVO_NO_MEMORY;
     }
@@ -116,8 +107,9 @@ static bool open_object(struct call *c, struct cell *cell)
         cell->object = h;
         return true;
     }
-    reply_error(&c->reply, "%s", DAMAGED);
     free_holder(b, h);
+    reply_error(&c->reply, "%s", DAMAGED);
+    call_note_limit(c);
     return false;
 }
 

@@ -113,9 +113,6 @@ size_t command_subcommands_n(const struct command_table *t, const struct table_r
 
 bool command_takes(const struct command *command, size_t argc)
 {
-    if (command->keys == KEYS_PAIRS && argc % 2 == 0) {
-        return false;
-    }
     return command->arity < 0 ? argc >= (size_t)-command->arity : argc == (size_t)command->arity;
 }
 
@@ -155,7 +152,7 @@ struct key_places command_keys(const struct command *command, const struct bytes
     case KEYS_ALL:
         return (struct key_places){1, 1, n, 0};
     case KEYS_PAIRS:
-        return (struct key_places){1, 2, n / 2, 0};
+        return n % 2 == 0 ? (struct key_places){1, 2, n / 2, 0} : (struct key_places){0};
     case KEYS_SECOND:
         return (struct key_places){2, 1, 1, 0};
     case KEYS_FROM_SECOND:

@@ -90,6 +90,9 @@ struct family {
     /* Corrects what a command has to read of its keys (enum cell_need), where that depends on
      * more than its flags. */
     unsigned (*need)(const struct call *c, unsigned by_flags);
+    /* Checks the rights and limits of a command that its keys do not show. It may be called several
+     * times before the handler. False: it has replied. */
+    bool (*admits)(struct call *c);
 };
 
 #define FAMILY_COMMANDS(rows) .commands = (rows), .commands_n = sizeof(rows) / sizeof((rows)[0])

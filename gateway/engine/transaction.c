@@ -232,6 +232,27 @@ static bool has_changed(const struct engine *e, const struct multi *m, const str
                          : !cell_has_version(cell, w->version);
 }
 
+bool transaction_is_allowed(struct call *exec)
+{
+    const struct watch *w;
+    struct call *c;
+
+    SLIST_FOREACH(w, &exec->multi->watches, link)
+    {
+        if (!call_may(exec, ACCESS_READ, key_space_strip(w->key))) {
+            return false;
+        }
+    }
+    TAILQ_FOREACH (c, &exec->multi->queued, step_link) {
+        buffer_clear(&c->reply.buffer);
+        if (!call_has_good_keys(c)) {
+            buffer_move(&exec->reply.buffer, &c->reply.buffer);
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Only commands with keys run here. The others, such as PUBLISH, must happen once and only after
  * the write, so they run when they are back in the pipeline. */
 size_t transaction_evaluate(struct call *exec, struct batch *b)
@@ -243,6 +264,9 @@ size_t transaction_evaluate(struct call *exec, struct batch *b)
     struct call *c;
 
     m->has_evaluated = false;
+    if (!step_is_still_allowed(exec)) {
+        return 0;
+    }
     SLIST_FOREACH(w, &m->watches, link)
     {
         if (has_changed(exec->session->engine, m, w, use++->cell)) {
@@ -264,6 +288,9 @@ void transaction_answer(struct call *exec)
     struct multi *m = exec->multi;
     struct call *c;
 
+    if (buffer_length(&exec->reply.buffer) > 0) { /* It was refused. */
+        return;
+    }
     if (!m->has_evaluated) {
         reply_null_array(&exec->reply);
         return;

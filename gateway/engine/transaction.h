@@ -14,6 +14,8 @@ bool transaction_is_barrier(const struct session *s);
 size_t transaction_evaluate(struct call *exec, struct batch *b);
 void transaction_answer(struct call *exec);
 void transaction_free(struct call *exec);
+/* For an EXEC that is a step: judges its watches and commands. False: the EXEC has replied. */
+bool transaction_is_allowed(struct call *exec);
 void transaction_discard(struct session *s);
 /* Ends what its WATCH holds of the present user. */
 void transaction_leave_user(struct session *s);

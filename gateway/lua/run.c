@@ -160,7 +160,7 @@ static void end_slice(struct run *r)
 }
 
 /* The engine's time moves only between turns of the loop, so it tells whether the fiber has been
- * suspended. Such a stretch does not count. */
+ * suspended. Of such a stretch only the time slices of nested commands count. */
 static void read_clock(struct run *r)
 {
     const struct engine *e = r->call->session->engine;
@@ -168,12 +168,14 @@ static void read_clock(struct run *r)
 
     if (r->turn_us != e->now_us) {
         r->turn_us = e->now_us;
-        r->slice_us = 0;
+        r->slice_us = call_paused_us(r->call) - r->paused_us;
+        r->used_us += r->slice_us;
     } else if (now_us > r->polled_us) {
         r->used_us += now_us - r->polled_us;
         r->slice_us += now_us - r->polled_us;
     }
     r->polled_us = now_us;
+    r->paused_us = call_paused_us(r->call);
 }
 
 static void poll(struct vm *vm)
@@ -222,6 +224,7 @@ static void start_clock(struct run *r)
     const struct user_scripts *u = r->user;
 
     r->began_ms = e->now_ms;
+    r->paused_us = call_paused_us(r->call);
     r->turn_us = e->now_us + 1;
     read_clock(r);
     if (u->slice_batch == r->call->batch && u->slice_turn_us == e->now_us) {

@@ -32,6 +32,7 @@ struct run {
 
     /* What it has used. */
     uint64_t began_ms, turn_us, polled_us, used_us, slice_us;
+    uint64_t paused_us;     /* the last value of call_paused_us */
     uint64_t load_began_us; /* in used_us */
     uint64_t validated_us;  /* likewise */
     size_t validated_n;     /* keys of the batch at that time */

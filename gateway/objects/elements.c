@@ -3,6 +3,8 @@
 
 #include "gateway/resp/word.h"
 
+enum { MERGES_PER_POLL = 8 };
+
 int by_name(const struct element *a, const struct element *b)
 {
     return bytes_compare(a->name, b->name);
@@ -73,8 +75,8 @@ void elements_add_all(struct elements *list, const struct collection *s)
 }
 
 /* Merges from[0, middle) and from[middle, n). */
-static void merge(struct element *to, const struct element *from, size_t middle, size_t n,
-                  element_order *order, bool is_descending)
+static void merge(const struct elements *list, struct element *to, const struct element *from,
+                  size_t middle, size_t n, element_order *order, bool is_descending)
 {
     for (size_t left = 0, right = middle, i = 0; i < n; i++) {
         bool takes_left = right == n;
@@ -85,6 +87,9 @@ static void merge(struct element *to, const struct element *from, size_t middle,
             takes_left = is_descending ? sign >= 0 : sign <= 0;
         }
         to[i] = from[takes_left ? left++ : right++];
+        if (i % MERGES_PER_POLL == 0 && list->poll != NULL) {
+            list->poll(list->context);
+        }
     }
 }
 
@@ -103,7 +108,7 @@ void elements_sort(struct elements *list, element_order *order, bool is_descendi
         for (size_t at = 0; at < n; at += 2 * width) {
             size_t run = n - at < 2 * width ? n - at : 2 * width;
 
-            merge(to + at, from + at, run < width ? run : width, run, order, is_descending);
+            merge(list, to + at, from + at, run < width ? run : width, run, order, is_descending);
         }
         to = from;
         from = merged;

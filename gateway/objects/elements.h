@@ -11,6 +11,9 @@ struct elements {
     struct memory *memory;
     struct element *at;
     size_t n, capacity;
+    /* A sort calls this now and then, and it may block. May be NULL. */
+    void (*poll)(void *context);
+    void *context;
 };
 
 typedef int element_order(const struct element *a, const struct element *b);

@@ -56,6 +56,13 @@ struct object *object_new(struct memory *m, size_t bytes);
 /* NULL: the object has failed. */
 void *object_take(struct object *o, size_t n);
 
+static inline void object_poll(const struct object *o)
+{
+    if (o->source.poll != NULL) {
+        o->source.poll(o->source.context);
+    }
+}
+
 /* Keeps the first cause, and returns false. */
 static inline bool object_fail(struct object *o, enum object_failure failure)
 {

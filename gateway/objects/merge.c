@@ -42,6 +42,7 @@ static bool append(const struct flush *f, struct buffer *to, const void *element
 void items_add(const struct flush *f, struct buffer *items, const struct item *item)
 {
     (void)append(f, items, item, sizeof(*item));
+    object_poll(f->object);
 }
 
 void items_add_child(const struct flush *f, struct buffer *items, const struct child *c,

@@ -152,6 +152,7 @@ bool tree_at(struct object *o, unsigned tree, uint64_t rank, struct entry *ret)
     if (rank >= tree_count(o, tree)) {
         return false;
     }
+    object_poll(o);
     p = pieces_at(o->trees[tree].pieces, (uint32_t)rank, &offset);
     if (p->is_run) {
         return base_at(o, &o->trees[tree], p->from + offset, ret);
@@ -219,6 +220,7 @@ static void insert(struct object *o, struct tree *t, uint32_t rank, struct bytes
                                 .value_len = (uint32_t)value.n,
                                 .n = 1};
 
+    object_poll(o);
     split(o, t, rank);
     add(o, t, rank, &entry);
     o->is_changed = o->has_grown = true;
@@ -289,6 +291,7 @@ static bool search(struct object *o, unsigned tree, struct bytes key, uint32_t *
     if (tree_count(o, tree) == 0) {
         return false;
     }
+    object_poll(o);
     for (const struct piece *p = o->trees[tree].pieces; p != NULL;) {
         uint32_t lower; /* how many of the piece's entries are */
         bool is_found;

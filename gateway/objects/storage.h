@@ -24,6 +24,8 @@ struct page_source {
     bool (*read)(void *context, const struct page_name *name, struct bytes *ret);
     /* Announces reads. May be NULL. */
     void (*prefetch)(void *context, const struct page_name *names, size_t n);
+    /* Is called for each small piece of work on the object, and may block. May be NULL. */
+    void (*poll)(void *context);
     void *context;
 };
 

@@ -26,6 +26,7 @@ static bool name_fits(struct call *c, struct bytes name, bool is_pattern)
     if (name.n > (size_t)most) {
         reply_error(&c->reply, "ERR a %s has at most %d bytes", is_pattern ? "pattern" : "channel",
                     most);
+        call_note_limit(c);
     }
     return name.n <= (size_t)most;
 }
@@ -176,14 +177,6 @@ static void cmd_publish(struct call *c)
     const struct channel_item message = {CHANNEL_PUBLISH, kind_of(c), 0, c->argv[1], c->argv[2]};
     struct session *s = c->session;
 
-    if (!name_fits(c, message.name, false) ||
-        !call_may(c, ACCESS_WRITE, channel_subject(message.name, message.message))) {
-        return;
-    }
-    if (s->user->shares_channels && message.message.n > s->user->value_max) {
-        call_fail(c, AVO_TOO_BIG);
-        return;
-    }
     if (c->parent != NULL) {
         publish_from_script(c, &message);
         return;
@@ -195,6 +188,25 @@ static void cmd_publish(struct call *c)
     outbox_add(s->engine, s->user, &message, on_published, c,
                topics_deliver(s->engine, NULL, &message, true));
     c->pending--;
+}
+
+/* MULTI publishes after its commit, so a message must be refused before that. */
+static bool admits(struct call *c)
+{
+    const struct user *u = c->session->user;
+
+    if (c->command->run != cmd_publish) {
+        return true;
+    }
+    if (!name_fits(c, c->argv[1], false) ||
+        !call_may(c, ACCESS_WRITE, channel_subject(c->argv[1], c->argv[2]))) {
+        return false;
+    }
+    if (u->shares_channels && c->argv[2].n > u->value_max) {
+        call_fail(c, AVO_TOO_BIG);
+        return false;
+    }
+    return true;
 }
 
 /* ---- PUBSUB NUMSUB ---- */
@@ -419,4 +431,5 @@ const struct family pubsub_family = {.group = "pubsub",
                                      FAMILY_COMMANDS(rows),
                                      .reset_session = topics_leave_all,
                                      .end_user = topics_end_user,
-                                     .end_engine = end_engine};
+                                     .end_engine = end_engine,
+                                     .admits = admits};

@@ -135,8 +135,8 @@ class Draw:
         return words
 
 
-# Without their last word these choose at random, scan in steps, or are refused by MULTI sooner than in Redis.
-KEPT_WHOLE = ("spop", "srandmember", "hrandfield", "zrandmember", "hscan", "sscan", "zscan", "mset", "msetnx")
+# Without their last word these choose at random, or scan in steps.
+KEPT_WHOLE = ("spop", "srandmember", "hrandfield", "zrandmember", "hscan", "sscan", "zscan")
 
 
 def fill(draw):

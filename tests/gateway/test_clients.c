@@ -226,11 +226,13 @@ TEST(a_long_search_answers_in_time_and_goes_on_where_it_was)
                    (unsigned long long)wanted);
     session_receive(me, word_of(text));
     session_advance(me);
+    engine_start_batches(&rig->engine);
     stall_behind("a", "i");
     (void)snprintf(keys, sizeof(keys), "*2 $16 %llu *0", (unsigned long long)wanted);
     HEARS(me, keys);
     session_receive(me, word_of(text));
     session_advance(me);
+    engine_start_batches(&rig->engine);
     assert_memory_equal(TAILQ_FIRST(&rig->user.scans)->options.start, "i", 1);
     HEARS(me, "*2 $1 0 *1 $5 job:2");
 }

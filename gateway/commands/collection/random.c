@@ -81,6 +81,7 @@ static void reply_repeats(struct call *c, const struct collection *s, uint64_t n
     if (n > REPEATS_MAX) {
         reply_error(&c->reply, "ERR value is out of range, a negative count is at least -%d",
                     REPEATS_MAX);
+        call_note_limit(c);
         return;
     }
     expect_draws(s, n);

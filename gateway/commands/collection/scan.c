@@ -53,6 +53,7 @@ static bool read_options(struct call *c, struct scan_options *o)
     }
     if (o->pattern.n > WORD_PATTERN_MAX) {
         reply_error(&c->reply, "ERR a pattern has at most %d bytes", WORD_PATTERN_MAX);
+        call_note_limit(c);
         return false;
     }
     return true;

@@ -56,7 +56,7 @@ void reply_each(struct call *c, enum avo_kind kind, const struct elements *list,
 
 static inline struct elements no_elements(struct call *c)
 {
-    return (struct elements){.memory = &c->session->memory};
+    return (struct elements){.memory = &c->session->memory, .poll = call_poll, .context = c};
 }
 
 /* ---- commands that differ only in the kind ---- */

@@ -32,6 +32,7 @@ static bool add_matches(struct call *c, unsigned database, struct bytes list, vo
     }
     if (m->to != NULL && buffer_length(&m->to->buffer) > STEP_BYTES_MAX) {
         reply_error(&c->reply, "ERR The keys have over %d MiB; use SCAN", STEP_BYTES_MAX >> 20);
+        call_note_limit(c);
         return false;
     }
     return true;
@@ -47,7 +48,8 @@ static void cmd_keys(struct call *c)
 
     if (m.pattern.n > WORD_PATTERN_MAX) {
         reply_error(&c->reply, "ERR a pattern has at most %d bytes", WORD_PATTERN_MAX);
-    } else if (may_scan(c) && walk_keys(c, c->database, wanted, add_matches, &m)) {
+        call_note_limit(c);
+    } else if (walk_keys(c, c->database, wanted, add_matches, &m)) {
         reply_array(&c->reply, (size_t)m.n);
         buffer_move(&c->reply.buffer, &keys.buffer);
     }
@@ -58,7 +60,7 @@ static void cmd_dbsize(struct call *c)
 {
     struct matches m = {0};
 
-    if (may_scan(c) && walk_keys(c, c->database, (struct bytes){0}, add_matches, &m)) {
+    if (walk_keys(c, c->database, (struct bytes){0}, add_matches, &m)) {
         reply_integer(&c->reply, m.n);
     }
 }
@@ -126,6 +128,7 @@ static bool delete_copies(struct call *c, unsigned database, struct bytes list, 
             struct cell *cell = call_open(c, database, key, ACCESS_WRITE);
 
             if (cell == NULL) {
+                call_note_limit(c); /* Some keys may have been deleted. */
                 return false;
             }
             cell_delete(cell);
@@ -168,9 +171,8 @@ static void cmd_flush(struct call *c)
         call_fail_syntax(c);
         return;
     }
-    if (!may_flush(c) ||
-        (is_alone && (f.deletions = memory_take(&c->session->memory,
-                                                DELETES_MAX * sizeof(*f.deletions))) == NULL)) {
+    if (is_alone && (f.deletions = memory_take(&c->session->memory,
+                                               DELETES_MAX * sizeof(*f.deletions))) == NULL) {
         return;
     }
     tracking_note_flush(c);
@@ -188,33 +190,28 @@ static void cmd_flush(struct call *c)
 
 /* ---- SWAPDB ---- */
 
+struct swap {
+    uint8_t pair[2];
+    struct buffer keys[2]; /* of each database, that the connection may write */
+};
+
 static bool gather(struct call *c, unsigned database, struct bytes list, void *arg)
 {
-    const uint8_t *pair = arg;
+    struct swap *s = arg;
+    struct bytes key;
 
-    (void)database;
-    prefetch(c, pair[0], list);
-    prefetch(c, pair[1], list);
+    while (key_list_next(&list, &key)) {
+        if (session_may(c->session, ACCESS_WRITE, key)) {
+            call_prefetch(c, s->pair[0], key);
+            call_prefetch(c, s->pair[1], key);
+            key_list_add(&s->keys[database == s->pair[1]], key);
+        }
+    }
     return !call_has_failed(c);
 }
 
-/* The key of a copy that stands for a pair of keys, of which one exists. Else empty. */
-static struct bytes pair_key(const struct call *c, const struct copy *k,
-                             const uint8_t pair[static 2])
-{
-    const struct bytes key = key_space_strip(k->lock->key);
-    const unsigned space = key_space_of(k->lock->key);
-    uint8_t room[KEY_SPACE_HEAD_LEN + KEY_MAX];
-    const struct copy *first;
-
-    if (!k->cell.exists || (space != pair[0] && space != pair[1])) {
-        return (struct bytes){0};
-    }
-    first = batch_find_copy(c->batch, key_space_join(pair[0], key, room));
-    return first == k || first == NULL || !first->cell.exists ? key : (struct bytes){0};
-}
-
-static void swap_key(struct call *c, struct bytes key, const uint8_t pair[static 2])
+/* False: it has replied, or the batch has failed. */
+static bool swap_key(struct call *c, struct bytes key, const uint8_t pair[static 2])
 {
     struct cell *a = call_open(c, pair[0], key, ACCESS_WRITE);
     struct cell *b = a == NULL ? NULL : call_open(c, pair[1], key, ACCESS_WRITE);
@@ -222,7 +219,7 @@ static void swap_key(struct call *c, struct bytes key, const uint8_t pair[static
     int64_t dates_ms[2];
 
     if (b == NULL) {
-        return;
+        return false;
     }
     for (size_t i = 0; i < 2; i++) {
         dates_ms[i] = cells[i]->ttl_ms == 0 ? 0 : expiry_date(c, cells[i]);
@@ -233,6 +230,25 @@ static void swap_key(struct call *c, struct bytes key, const uint8_t pair[static
             expiry_set_date(c, cells[1 - i], dates_ms[i]);
         }
     }
+    return true;
+}
+
+/* Both lists are sorted. A key that is in both is swapped once. */
+static bool swap_all(struct call *c, const struct swap *s)
+{
+    struct bytes lists[] = {buffer_bytes(&s->keys[0]), buffer_bytes(&s->keys[1])}, keys[2];
+    bool has[] = {key_list_next(&lists[0], &keys[0]), key_list_next(&lists[1], &keys[1])};
+
+    while (has[0] || has[1]) {
+        const int order = has[0] && has[1] ? bytes_compare(keys[0], keys[1]) : has[0] ? -1 : 1;
+
+        if (!swap_key(c, keys[order > 0], s->pair)) {
+            return false;
+        }
+        has[0] = order <= 0 ? key_list_next(&lists[0], &keys[0]) : has[0];
+        has[1] = order >= 0 ? key_list_next(&lists[1], &keys[1]) : has[1];
+    }
+    return true;
 }
 
 static bool read_pair(struct call *c, uint8_t ret[static 2])
@@ -250,30 +266,26 @@ static bool read_pair(struct call *c, uint8_t ret[static 2])
 
 static void cmd_swapdb(struct call *c)
 {
-    struct buffer keys = {.memory = &c->session->memory};
-    struct bytes list, key;
-    bool is_good = true;
-    uint8_t pair[2];
+    const struct buffer empty = {.memory = &c->session->memory};
+    struct swap s = {.keys = {empty, empty}};
 
-    if (!read_pair(c, pair) || !may_flush(c) ||
-        !walk_keys(c, pair[0], (struct bytes){0}, gather, pair) ||
-        !walk_keys(c, pair[1], (struct bytes){0}, gather, pair) || !evaluation_wait(c->batch)) {
+    if (!read_pair(c, s.pair)) {
         return;
     }
-    for (const struct copy *k = c->batch->copies; is_good && k != NULL; k = k->next) {
-        key = pair_key(c, k, pair);
-        if (key.n > 0 && pair[0] != pair[1] && session_may(c->session, ACCESS_WRITE, key)) {
-            is_good = call_may_use(c, pair[0], key, 0) && call_may_use(c, pair[1], key, 0);
-            key_list_add(&keys, key);
-        }
-    }
-    for (list = buffer_bytes(&keys); is_good && key_list_next(&list, &key);) {
-        swap_key(c, key, pair);
-    }
-    buffer_clear(&keys);
-    if (is_good) {
+    if (s.pair[0] == s.pair[1] ||
+        (walk_keys(c, s.pair[0], (struct bytes){0}, gather, &s) &&
+         walk_keys(c, s.pair[1], (struct bytes){0}, gather, &s) && swap_all(c, &s))) {
         reply_ok(&c->reply);
+    } else if (buffer_length(&c->reply.buffer) > 0) {
+        call_note_limit(c); /* Some keys may have been swapped. */
     }
+    buffer_clear(&s.keys[0]);
+    buffer_clear(&s.keys[1]);
+}
+
+static bool admits(struct call *c)
+{
+    return (c->command->flags & COMMAND_WRITE) != 0 ? may_flush(c) : may_scan(c);
 }
 
 enum {
@@ -289,11 +301,11 @@ static const struct command rows[] = {
      "Deletes the keys of the database that the user may write, one by one."},
     {"keys", 2, KEYS_NONE, LISTS, cmd_keys, "pattern", "Lists the keys that match."},
     {"randomkey", 1, KEYS_NONE, LISTS, cmd_randomkey, "", "Returns some key."},
-    {"scan", -2, KEYS_NONE, COMMAND_SCAN | COMMAND_IN_SCRIPT, cmd_scan,
-     "cursor [MATCH pattern] [COUNT n] [TYPE type]", "Lists keys in bytewise order."},
-    {"swapdb", 3, KEYS_NONE, EMPTIES | COMMAND_READ, cmd_swapdb, "database database",
-     "Exchanges the keys that the user may write, in one transaction."},
+    {"scan", -2, KEYS_NONE, LISTS, cmd_scan, "cursor [MATCH pattern] [COUNT n] [TYPE type]",
+     "Lists keys in bytewise order."},
+    {"swapdb", 3, KEYS_NONE, EMPTIES | COMMAND_READ | COMMAND_READS_TTL, cmd_swapdb,
+     "database database", "Exchanges the keys that the user may write, in one transaction."},
 };
 
 const struct family databases_family = {
-    .group = "generic", FAMILY_COMMANDS(rows), .end_engine = cursors_fini};
+    .group = "generic", FAMILY_COMMANDS(rows), .end_engine = cursors_fini, .admits = admits};

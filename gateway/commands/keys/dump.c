@@ -116,6 +116,7 @@ static bool read_payload(struct restore *r, rdb_visitor *visit)
         call_fail(r->call, AVO_NO_MEMORY);
     } else if (reader.fault == RDB_UNSUPPORTED) {
         reply_error(&r->call->reply, "ERR Bad data format: %s", reader.why);
+        call_note_limit(r->call);
     } else if (reader.fault == RDB_CUT || reader.fault == RDB_DAMAGED ||
                (reader.fault == RDB_OK && r->elements_n == 0)) {
         reply_error(&r->call->reply, "ERR Bad data format");

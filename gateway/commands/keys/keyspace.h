@@ -4,7 +4,7 @@
 
 /* Commands about all keys of a database (GW-10, GW-22). */
 
-#include "gateway/engine/call.h"
+#include "gateway/engine/ranges.h"
 
 command_handler cmd_randomkey, cmd_scan;
 
@@ -24,21 +24,12 @@ bool may_scan(struct call *c);
 
 /* ---- walk.c: only while the call runs on copies ---- */
 
-struct key_range {
-    unsigned database;
-    struct bytes prefix, start;
-    bool is_reversed;
-};
-
-/* Appends up to `limit` keys of the store to a list. False: the batch has failed. */
-bool list_keys(struct call *c, const struct key_range *range, size_t limit, struct buffer *to);
-void key_list_add(struct buffer *list, struct bytes key);
-/* Takes the first key off the bytes of a list. False: there is none. */
-bool key_list_next(struct bytes *list, struct bytes *ret);
+/* call_scan without its callbacks: appends the keys to a list. False: the batch has failed. */
+bool list_keys(struct call *c, struct key_scan range, struct buffer *to);
 
 /* Gets a list of keys. False: the walk ends. */
 typedef bool key_visitor(struct call *c, unsigned database, struct bytes list, void *arg);
-/* Visits all keys with a prefix that the connection may scan, as the batch has left them so far.
+/* Visits all keys with a prefix that the connection may scan, in order.
  * False: a visit has ended it, or the batch has failed. */
 bool walk_keys(struct call *c, unsigned database, struct bytes wanted, key_visitor *visit,
                void *arg);

@@ -3,13 +3,11 @@
  * few keys. Any key can be drawn, but not each with the same probability. */
 #include "gateway/commands/keys/cursor.h"
 #include "gateway/commands/keys/keyspace.h"
-#include "gateway/engine/batch.h"
 
 enum { FEW = 256 };
 
 struct draw {
     uint64_t seen;
-    bool may_stop;
     struct position key;
 };
 
@@ -33,18 +31,18 @@ static bool sample(struct call *c, unsigned database, struct bytes list, void *a
             position_set(&d->key, key);
         }
     }
-    return d->seen == 0 || !d->may_stop;
+    return d->seen == 0;
 }
 
 /* Returns how many keys the range has, up to `limit`, and the first of them. */
-static size_t peek(struct call *c, const struct key_range *range, size_t limit,
-                   struct position *ret)
+static size_t peek(struct call *c, struct key_scan range, size_t limit, struct position *ret)
 {
     struct buffer keys = {.memory = &c->session->memory};
     struct bytes list, key;
     size_t n = 0;
 
-    (void)list_keys(c, range, limit, &keys);
+    range.limit = limit;
+    (void)list_keys(c, range, &keys);
     for (list = buffer_bytes(&keys); key_list_next(&list, &key); n++) {
         if (n == 0) {
             position_set(ret, key);
@@ -57,15 +55,15 @@ static size_t peek(struct call *c, const struct key_range *range, size_t limit,
 /* Lengthens the prefix to the first byte in which its keys differ. False: it has few keys. */
 static bool narrow(struct call *c, struct position *prefix)
 {
-    struct key_range range = {.database = c->database, .prefix = position_bytes(prefix)};
+    struct key_scan range = {.database = c->database, .prefix = position_bytes(prefix)};
     struct position first = {0}, last = {0};
     size_t n = prefix->n;
 
-    if (peek(c, &range, FEW, &first) < FEW) {
+    if (peek(c, range, FEW, &first) < FEW) {
         return false;
     }
     range.is_reversed = true;
-    (void)peek(c, &range, 1, &last);
+    (void)peek(c, range, 1, &last);
     while (n < first.n && n < last.n && first.p[n] == last.p[n]) {
         n++;
     }
@@ -75,8 +73,9 @@ static bool narrow(struct call *c, struct position *prefix)
     }
     first.p[n] = n < first.n && first.p[n] < last.p[n] ? first.p[n] : 0;
     first.p[n] += (uint8_t)random_below(c->session->engine, 1U + last.p[n] - first.p[n]);
-    range = (struct key_range){c->database, range.prefix, {first.p, n + 1}, false};
-    if (peek(c, &range, 1, &last) == 0 || last.n <= prefix->n) {
+    range.start = (struct bytes){first.p, n + 1};
+    range.is_reversed = false;
+    if (peek(c, range, 1, &last) == 0 || last.n <= prefix->n) {
         return false;
     }
     position_set(prefix, (struct bytes){last.p, n < last.n ? n + 1 : last.n});
@@ -99,16 +98,11 @@ void cmd_randomkey(struct call *c)
     struct position prefix = {0};
     struct draw d = {0};
 
-    if (!may_scan(c)) {
-        return;
-    }
     draw_prefix(c, &prefix);
     while (narrow(c, &prefix)) {
     }
-    d.may_stop = c->batch->copies_n == 0;
     (void)walk_keys(c, c->database, position_bytes(&prefix), sample, &d);
     if (d.seen == 0 && prefix.n > 0) { /* That prefix is empty, but another may not be. */
-        d.may_stop = true;
         (void)walk_keys(c, c->database, (struct bytes){0}, sample, &d);
     }
     if (d.seen == 0) {

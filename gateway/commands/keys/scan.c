@@ -24,7 +24,6 @@ enum phase {
 };
 
 struct page {
-    struct scan scan; /* first, so that the scan leads back to the page */
     struct call *call;
     struct bytes pattern, wanted; /* every match begins with `wanted` */
     struct bytes type;            /* p is NULL: any */
@@ -33,12 +32,11 @@ struct page {
     size_t places_tried;
     struct reply keys;
     /* Of the scan of the store that is under way. */
-    uint64_t seen;
+    uint64_t seen, limit, scanned_ms;
     bool has_more;
     struct position prefix, start, next;
     struct position last; /* the last key, or where it began */
     uint8_t wanted_room[WORD_PATTERN_MAX];
-    uint8_t stored_prefix[KEY_SPACE_HEAD_LEN + KEY_MAX], stored_start[KEY_SPACE_HEAD_LEN + KEY_MAX];
 };
 
 static bool read_cursor(struct page *p)
@@ -77,6 +75,7 @@ static bool read_options(struct page *p)
     }
     if (p->pattern.n > WORD_PATTERN_MAX) {
         reply_error(&c->reply, "ERR a pattern has at most %d bytes", WORD_PATTERN_MAX);
+        call_note_limit(c);
         return false;
     }
     p->count = count < COUNT_MAX ? (uint64_t)count : COUNT_MAX;
@@ -88,32 +87,9 @@ static bool read_options(struct page *p)
 
 /* ---- scans of the store ---- */
 
-static void on_found(struct scan *s, const struct scan_entry *entry);
-static bool may_end(struct scan *s, struct bytes stored);
-static void on_done(struct scan *s, enum avo_status status);
-
-static void start_scan(struct page *p, uint64_t limit)
-{
-    const struct call *c = p->call;
-    const struct bytes start =
-        key_space_join(c->database, position_bytes(&p->start), p->stored_start);
-    const struct bytes prefix =
-        key_space_join(c->database, position_bytes(&p->prefix), p->stored_prefix);
-
-    p->scan = (struct scan){.found = on_found,
-                            .may_end = may_end,
-                            .done = on_done,
-                            .options = {.start = start.p,
-                                        .start_len = start.n,
-                                        .prefix = prefix.p,
-                                        .prefix_len = prefix.n,
-                                        .limit = limit}};
-    scan_start(&p->scan, c->session->engine, c->session->user);
-}
-
-/* Scans from `start` to the end of a prefix. It asks for one key more than it takes, which shows
- * where to go on. False: nothing is left to scan. */
-static bool scan_store(struct page *p)
+/* Plans a scan from `start` to the end of a prefix. It asks for one key more than it takes, which
+ * shows where to go on. False: nothing is left to scan. */
+static bool plan_scan(struct page *p)
 {
     const struct bytes start = position_bytes(&p->start);
     const uint64_t keys_n = p->phase == LISTING         ? p->count
@@ -134,29 +110,29 @@ static bool scan_store(struct page *p)
         p->phase = RESOLVED;
         return false;
     }
-    start_scan(p, keys_n + 1);
+    p->limit = keys_n + 1;
     return true;
 }
 
-static void on_found(struct scan *s, const struct scan_entry *entry)
+static void on_found(void *arg, struct bytes key, enum avo_kind kind)
 {
-    const struct bytes key = key_space_strip(entry->key);
-    struct page *p = (struct page *)s;
+    struct page *p = arg;
+    uint8_t room[KEY_SPACE_HEAD_LEN + KEY_MAX];
 
     if (p->phase == RESOLVED) {
         return;
     }
     if (p->phase != LISTING && cursor_resolve(p->cursor, key, position_bytes(&p->last), &p->next)) {
         p->phase = RESOLVED;
-    } else if (++p->seen == s->options.limit) {
+    } else if (++p->seen == p->limit) {
         position_set(&p->next, position_between(position_bytes(&p->last), key));
         p->has_more = true;
     } else {
         position_set(&p->last, key);
         if (p->phase == LISTING && word_matches(p->pattern, key) &&
-            (p->type.p == NULL || word_is(p->type, kind_name(entry->kind))) &&
+            (p->type.p == NULL || word_is(p->type, kind_name(kind))) &&
             session_may(p->call->session, ACCESS_SCAN, key)) {
-            transaction_saw_key(p->call->session, entry->key);
+            transaction_saw_key(p->call->session, key_space_join(p->call->database, key, room));
             reply_bulk(&p->keys, key);
             p->found++;
         }
@@ -164,16 +140,16 @@ static void on_found(struct scan *s, const struct scan_entry *entry)
 }
 
 /* Expired and deleted keys take time and fill no page. SCAN may answer with fewer keys. */
-static bool may_end(struct scan *s, struct bytes stored)
+static bool may_end(void *arg, struct bytes stored)
 {
     const struct bytes position = key_space_strip(stored);
-    struct page *p = (struct page *)s;
+    struct page *p = arg;
     const struct bytes last = position_bytes(&p->last);
 
     if (p->phase == RESOLVED) {
         return true;
     }
-    if (p->call->session->engine->now_ms < s->since_ms + PAGE_MS || p->has_more ||
+    if (p->call->session->engine->now_ms < p->scanned_ms + PAGE_MS || p->has_more ||
         key_space_of(stored) != p->call->database || position.n > KEY_MAX ||
         bytes_compare(position, last) <= 0) {
         return false;
@@ -181,6 +157,19 @@ static bool may_end(struct scan *s, struct bytes stored)
     position_set(&p->next, p->seen > 0 ? position_between(last, position) : position);
     p->has_more = true;
     return true;
+}
+
+/* False: the batch has failed. */
+static bool scan_store(struct page *p)
+{
+    p->scanned_ms = p->call->session->engine->now_ms;
+    return call_scan(p->call, &(struct key_scan){.database = p->call->database,
+                                                 .prefix = position_bytes(&p->prefix),
+                                                 .start = position_bytes(&p->start),
+                                                 .limit = p->limit,
+                                                 .found = on_found,
+                                                 .may_end = may_end,
+                                                 .arg = p});
 }
 
 /* ---- pages ---- */
@@ -218,7 +207,7 @@ static void next_phase(struct page *p)
 /* False: it has replied. */
 static bool go_on(struct page *p)
 {
-    while (!scan_store(p)) {
+    while (!plan_scan(p)) {
         if (p->phase == LISTING) {
             reply_page(p, 0);
             return false;
@@ -234,9 +223,6 @@ static bool begin(struct page *p)
     const struct session *s = p->call->session;
     enum cursor_state state = CURSOR_KNOWN;
 
-    if (!may_scan(p->call)) {
-        return false;
-    }
     if (p->cursor != 0) {
         state = cursors_use(s->engine, s->user, p->cursor, &p->start);
     }
@@ -247,26 +233,6 @@ static bool begin(struct page *p)
         next_phase(p);
     }
     return go_on(p);
-}
-
-void cmd_scan(struct call *c)
-{
-    struct memory *m = &c->session->memory;
-    struct page *p = memory_take(m, sizeof(*p));
-
-    if (p == NULL) {
-        return;
-    }
-    memset(p, 0, sizeof(*p));
-    p->call = c;
-    p->pattern = word_of("*");
-    p->began_ms = c->session->engine->now_ms;
-    p->keys.buffer.memory = m;
-    if (read_cursor(p) && read_options(p) && begin(p)) {
-        c->pending++;
-    } else {
-        memory_give(m, p, sizeof(*p));
-    }
 }
 
 /* After a scan of the store. A long search is spread over several SCANs, which return no keys and
@@ -302,18 +268,22 @@ static bool conclude(struct page *p)
     return go_on(p);
 }
 
-static void on_done(struct scan *s, enum avo_status status)
+void cmd_scan(struct call *c)
 {
-    struct page *p = (struct page *)s;
-    struct call *c = p->call;
+    struct memory *m = &c->session->memory;
+    struct page *p = memory_take(m, sizeof(*p));
 
-    if (status != AVO_NOT_FOUND) {
-        call_fail(c, status);
-    } else if (conclude(p)) {
+    if (p == NULL) {
         return;
     }
+    memset(p, 0, sizeof(*p));
+    p->call = c;
+    p->pattern = word_of("*");
+    p->began_ms = c->session->engine->now_ms;
+    p->keys.buffer.memory = m;
+    for (bool goes_on = read_cursor(p) && read_options(p) && begin(p); goes_on;) {
+        goes_on = scan_store(p) && conclude(p);
+    }
     buffer_clear(&p->keys.buffer);
-    memory_give(&c->session->memory, p, sizeof(*p));
-    c->pending--;
-    call_settle(c);
+    memory_give(m, p, sizeof(*p));
 }

@@ -137,6 +137,7 @@ void cmd_lcs(struct call *c)
     if ((l.a.n + 1) * (l.b.n + 1) > CELLS_MAX) {
         reply_error(&c->reply,
                     "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
+        call_note_limit(c);
         return;
     }
     l.rows = memory_take(m, size);

@@ -235,6 +235,10 @@ static void cmd_getset(struct call *c)
 /* False: it has replied. */
 static bool values_fit(struct call *c)
 {
+    if (c->argc % 2 == 0) { /* As in Redis, MULTI queues such a command. */
+        call_fail_arity(c);
+        return false;
+    }
     for (size_t i = 2; i < c->argc; i += 2) {
         if (c->argv[i].n > c->session->user->value_max) {
             call_fail(c, AVO_TOO_BIG);

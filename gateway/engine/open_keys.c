@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+/* GW-21: keys that a step adds to its batch while it runs. */
+#include "gateway/engine/evaluate.h"
+#include "gateway/engine/transaction.h"
+
+enum { WRONG_GUESSES_MAX = 4 };
+
+/* Finds or adds the copy, and starts the read of its value. NULL: the batch has failed. */
+static struct copy *request_copy(struct batch *b, struct bytes key, enum copy_origin origin,
+                                 unsigned need)
+{
+    struct copy *k = b->failure == AVO_OK ? batch_find_copy(b, key) : NULL;
+
+    if (k == NULL) {
+        k = b->failure == AVO_OK ? batch_add_copy(b, key, origin, need) : NULL;
+    } else if (k->origin == COPY_LISTED) {
+        k->origin = origin;
+        k->need |= need;
+    } else {
+        return k;
+    }
+    if (k != NULL) {
+        reads_add_key(k);
+    }
+    return k;
+}
+
+struct cell *evaluation_overwrite(struct batch *b, struct bytes key)
+{
+    struct copy *k = request_copy(b, key, COPY_SCRATCH, NEED_NOTHING);
+
+    return k == NULL || (k->state != COPY_LOADED && !evaluation_wait(b)) ? NULL : &k->cell;
+}
+
+/* A key that is read with its time to live cannot share a quorum read with others. So a transaction
+ * reads that only for a command that needs it. */
+static unsigned need_to_read(const struct call *c)
+{
+    return c->batch->is_transaction ? NEED_VALUE | (call_need(c) & NEED_TTL) : NEED_ALL;
+}
+
+static bool lacks_ttl(const struct call *c, const struct copy *k)
+{
+    return (call_need(c) & ~k->need & NEED_TTL) != 0 && k->cell.existed && !k->cell.has_new_ttl;
+}
+
+/* A guess has no time to live, and a WATCH must not take one for something that it has seen. */
+static bool can_use_guess(const struct call *c, const struct copy *k)
+{
+    return k->state == COPY_GUESSED && ((call_need(c) & NEED_TTL) == 0 || !k->cell.existed) &&
+           c->session->transaction.multi.watches_n == 0;
+}
+
+/* False: the batch has failed. */
+static bool wait_for_key(struct call *c, struct bytes key)
+{
+    if (c->batch->read_ahead != NULL && c->parent != NULL) {
+        read_ahead_note_miss(c, key);
+    }
+    return evaluation_wait(c->batch);
+}
+
+static struct cell *open_cell(struct call *c, unsigned space, struct bytes key, bool may_guess)
+{
+    struct batch *b = c->batch;
+    uint8_t room[KEY_MAX];
+    struct copy *k =
+        request_copy(b, key_space_join(space, key, room), COPY_OPENED, need_to_read(c));
+
+    CHECK(b->opens);
+    if (k == NULL) {
+        return NULL;
+    }
+    if (k->origin == COPY_READ_AHEAD) {
+        k->origin = COPY_OPENED;
+        read_ahead_note_use(b);
+    }
+    if (k->state == COPY_READING && may_guess) {
+        reads_guess_key(k);
+    }
+    if (k->state != COPY_LOADED && !can_use_guess(c, k) && !wait_for_key(c, key)) {
+        return NULL;
+    }
+    if (b->has_guessed_wrong) { /* It will be evaluated again. */
+        return &k->cell;
+    }
+    if (lacks_ttl(c, k)) {
+        reads_add_ttl(k);
+        if (!wait_for_key(c, key)) {
+            return NULL;
+        }
+    }
+    if (k->cell.exists) {
+        transaction_saw_key(c->session, k->lock->key);
+    }
+    return &k->cell;
+}
+
+struct cell *call_open(struct call *c, unsigned space, struct bytes key, unsigned rights)
+{
+    return call_may_use(c, space, key, rights | ACCESS_READ) ? open_cell(c, space, key, false)
+                                                             : NULL;
+}
+
+/* Steps that wait for their keys one after the other would take a round trip for each. */
+struct cell *evaluation_open_nested(struct call *c, struct bytes key)
+{
+    const struct batch *b = c->batch;
+    const bool may_guess =
+        b->is_transaction && b->steps_n > 1 && b->wrong_guesses < WRONG_GUESSES_MAX;
+
+    return call_may_use(c, c->database, key, ACCESS_READ)
+               ? open_cell(c, c->database, key, may_guess)
+               : NULL;
+}
+
+static void prefetch(struct call *c, unsigned space, struct bytes key, enum copy_origin origin)
+{
+    uint8_t room[KEY_MAX];
+    struct copy *k;
+
+    if (key.n == 0 || key.n > KEY_MAX - key_space_head_len(space) ||
+        (space == 0 && key_space_of(key) != 0) || !session_may(c->session, ACCESS_READ, key)) {
+        return;
+    }
+    evaluation_poll(c->batch);
+    k = request_copy(c->batch, key_space_join(space, key, room), origin, need_to_read(c));
+    if (k != NULL && k->state == COPY_LOADED && lacks_ttl(c, k)) {
+        reads_add_ttl(k);
+    }
+}
+
+void call_prefetch(struct call *c, unsigned space, struct bytes key)
+{
+    prefetch(c, space, key, COPY_OPENED);
+}
+
+void evaluation_read_ahead(struct call *c, struct bytes key)
+{
+    prefetch(c, c->database, key, COPY_READ_AHEAD);
+}

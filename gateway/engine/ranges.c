@@ -1,0 +1,324 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/engine/ranges.h"
+
+#include "gateway/engine/evaluate.h"
+#include "gateway/objects/elements.h"
+
+/* Further prefixes are not locked, and further keys not held. The commit still validates them. */
+enum { PREFIXES_MAX = 16, LISTED_KEYS_MAX = 32768 };
+
+struct batch_ranges {
+    LIST_ENTRY(batch_ranges) link;
+    struct batch *batch;
+    struct buffer prefixes, listed; /* lists of stored keys */
+    size_t prefixes_n, listed_n;
+    bool is_locked;
+};
+
+/* One call_scan. It may take several scans of the store, if the batch has deleted keys. */
+struct listing {
+    struct scan scan; /* It comes first, so that the scan leads back here. */
+    struct call *call;
+    const struct key_scan *wanted;
+    uint64_t left, fetched_n;
+    bool is_merged, skips_start;
+    /* The batch's new values in the range, sorted. `arrival` is the kind. */
+    struct elements changed;
+    size_t changed_at;
+    struct bytes prefix, start, last;
+    uint8_t prefix_room[KEY_SPACE_HEAD_LEN + KEY_MAX], start_room[KEY_SPACE_HEAD_LEN + KEY_MAX];
+    uint8_t last_room[KEY_MAX];
+};
+
+void key_list_add(struct buffer *list, struct bytes key)
+{
+    const uint16_t n = (uint16_t)key.n;
+
+    buffer_append(list, (struct bytes){(const uint8_t *)&n, sizeof(n)});
+    buffer_append(list, key);
+}
+
+bool key_list_next(struct bytes *list, struct bytes *ret)
+{
+    uint16_t n;
+
+    if (list->n < sizeof(n)) {
+        return false;
+    }
+    memcpy(&n, list->p, sizeof(n));
+    return bytes_slice(*list, sizeof(n), n, ret) &&
+           bytes_slice(*list, sizeof(n) + n, list->n - sizeof(n) - n, list);
+}
+
+static bool is_within(struct bytes key, struct bytes prefix)
+{
+    return word_has_prefix(key, prefix) && key_space_of(key) == key_space_of(prefix);
+}
+
+/* ---- locks on prefixes ---- */
+
+static bool covers(const struct batch_ranges *r, struct bytes key)
+{
+    struct bytes list = buffer_bytes(&r->prefixes), prefix;
+
+    while (key_list_next(&list, &prefix)) {
+        if (is_within(key, prefix)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A script may write any key. Only those of the same user count, so that users stay apart. */
+static bool may_write_within(const struct batch *writer, const struct batch_ranges *r)
+{
+    if (!writer->writes || writer == r->batch) {
+        return false;
+    }
+    for (const struct copy *k = writer->copies; k != NULL; k = k->next) {
+        if (covers(r, k->lock->key)) {
+            return true;
+        }
+    }
+    return writer->opens && writer->user == r->batch->user;
+}
+
+/* As at the locks of keys, a batch waits only for older ones and for those under way. */
+bool ranges_let_start(const struct batch *b)
+{
+    const struct batch_ranges *r;
+    const struct batch *other;
+
+    LIST_FOREACH (r, &b->engine->range_locks, link) {
+        other = r->batch;
+        if ((other->state == BATCH_WAITING ? other->number < b->number : !other->shares_keys) &&
+            may_write_within(b, r)) {
+            return false;
+        }
+    }
+    for (other = b->ranges == NULL ? NULL : TAILQ_FIRST(&b->engine->running); other != NULL;
+         other = TAILQ_NEXT(other, link)) {
+        if (!other->shares_keys && may_write_within(other, b->ranges)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool ranges_lock_key(const struct engine *e, struct bytes key)
+{
+    const struct batch_ranges *r = LIST_FIRST(&e->range_locks);
+
+    while (r != NULL && !covers(r, key)) {
+        r = LIST_NEXT(r, link);
+    }
+    return r != NULL;
+}
+
+void ranges_lock(struct batch *b)
+{
+    if (b->ranges != NULL && !b->ranges->is_locked) {
+        b->ranges->is_locked = true;
+        LIST_INSERT_HEAD(&b->engine->range_locks, b->ranges, link);
+    }
+}
+
+void ranges_add_listed_keys(struct batch *b)
+{
+    struct bytes list = buffer_bytes(&b->ranges->listed), key;
+
+    while (b->failure == AVO_OK && b->copies_n < LISTED_KEYS_MAX && key_list_next(&list, &key)) {
+        if (batch_find_copy(b, key) == NULL) {
+            (void)batch_add_copy(b, key, COPY_LISTED, NEED_VERSION);
+        }
+    }
+    buffer_clear(&b->ranges->listed);
+    b->ranges->listed_n = 0;
+}
+
+void ranges_free(struct batch *b)
+{
+    struct batch_ranges *r = b->ranges;
+
+    if (r->is_locked) {
+        LIST_REMOVE(r, link);
+    }
+    buffer_clear(&r->prefixes);
+    buffer_clear(&r->listed);
+    memory_give(&b->memory, r, sizeof(*r));
+    b->ranges = NULL;
+}
+
+/* Makes the range a part of the batch's transaction. False: the batch has failed. */
+static bool join_transaction(struct batch *b, struct bytes prefix)
+{
+    struct batch_ranges *r = b->ranges;
+
+    if (r == NULL) {
+        if ((r = b->ranges = memory_take(&b->memory, sizeof(*r))) == NULL) {
+            return false;
+        }
+        *r = (struct batch_ranges){
+            .batch = b, .prefixes.memory = &b->memory, .listed.memory = &b->memory};
+    }
+    if (r->prefixes_n < PREFIXES_MAX && !covers(r, prefix)) {
+        key_list_add(&r->prefixes, prefix);
+        r->prefixes_n++;
+        b->has_passed_lock = true;
+    }
+    b->needs_transaction = true;
+    b->purpose = PURPOSE_ATOMIC;
+    reads_need_transaction(b, NULL);
+    /* A scan that leaves before the transaction's first HOLD would take that for a rival's. */
+    return evaluation_wait(b);
+}
+
+/* ---- scans ---- */
+
+static bool is_ahead(const struct listing *l, struct bytes key)
+{
+    return bytes_compare(key, l->start) >= (l->skips_start ? 1 : 0);
+}
+
+/* Only the first `left` of them can be reported, so the others are dropped from time to time. */
+static void gather_changes(struct listing *l)
+{
+    struct batch *b = l->call->batch;
+    struct elements *list = &l->changed;
+    struct bytes bound = {0};
+
+    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+        const struct element e = {.name = k->lock->key, .arrival = k->cell.kind};
+
+        if (k->cell.has_new_value && k->cell.exists && is_within(e.name, l->prefix) &&
+            is_ahead(l, e.name) && (bound.n == 0 || bytes_compare(e.name, bound) < 0) &&
+            elements_add(list, &e) && list->n > 2 * l->left) {
+            elements_sort(list, by_name, false);
+            list->n = l->left;
+            bound = list->at[list->n - 1].name;
+        }
+    }
+    elements_sort(list, by_name, false);
+}
+
+static void report(struct listing *l, struct bytes key, enum avo_kind kind)
+{
+    if (l->left > 0) {
+        l->left--;
+        l->wanted->found(l->wanted->arg, key_space_strip(key), kind);
+    }
+}
+
+/* Reports the batch's new values below a key, or all that are left if `key` is empty. */
+static void report_changes(struct listing *l, struct bytes key)
+{
+    for (; l->changed_at < l->changed.n; l->changed_at++) {
+        const struct element *e = &l->changed.at[l->changed_at];
+
+        if (key.n > 0 && bytes_compare(e->name, key) >= 0) {
+            return;
+        }
+        report(l, e->name, (enum avo_kind)e->arrival);
+    }
+}
+
+static void on_found(struct scan *s, const struct scan_entry *entry)
+{
+    struct listing *l = (struct listing *)s;
+    const struct batch *b = l->call->batch;
+    const struct copy *k = l->is_merged ? batch_find_copy(b, entry->key) : NULL;
+
+    if (++l->fetched_n == s->options.limit) {
+        l->last = (struct bytes){memcpy(l->last_room, entry->key.p, entry->key.n), entry->key.n};
+    }
+    if (l->skips_start && bytes_equal(entry->key, l->start)) {
+        return;
+    }
+    report_changes(l, entry->key);
+    if (k == NULL || !k->cell.has_new_value) {
+        report(l, entry->key, entry->kind);
+    }
+    if (s->txn != NULL && b->ranges->listed_n < LISTED_KEYS_MAX &&
+        session_may(l->call->session, ACCESS_READ, key_space_strip(entry->key))) {
+        key_list_add(&b->ranges->listed, entry->key);
+        b->ranges->listed_n++;
+    }
+}
+
+static bool may_end(struct scan *s, struct bytes position)
+{
+    const struct key_scan *wanted = ((struct listing *)s)->wanted;
+
+    return s->txn == NULL && wanted->may_end != NULL && wanted->may_end(wanted->arg, position);
+}
+
+static void on_done(struct scan *s, enum avo_status status)
+{
+    batch_note_answer(((struct listing *)s)->call->batch,
+                      status == AVO_NOT_FOUND ? AVO_OK : status);
+}
+
+/* False: the batch has failed. */
+static bool scan_store(struct listing *l, uint64_t limit)
+{
+    struct batch *b = l->call->batch;
+
+    l->scan.options =
+        (struct avo_scan_options){.prefix = l->prefix.p,
+                                  .prefix_len = l->prefix.n,
+                                  .start = l->start.p,
+                                  .start_len = l->start.n,
+                                  .limit = limit,
+                                  .flags = l->wanted->is_reversed ? AVO_SCAN_REVERSE : 0};
+    l->fetched_n = 0;
+    scan_start(&l->scan, b->engine, b->user);
+    b->awaited++;
+    return evaluation_wait(b) && !call_has_failed(l->call);
+}
+
+/* A command that is a step by itself scans key by key, unless it reads values too, as SWAPDB. */
+static bool is_atomic(const struct call *c)
+{
+    return c != c->batch->step || (c->command->flags & COMMAND_READ) != 0;
+}
+
+bool call_scan(struct call *c, const struct key_scan *wanted)
+{
+    struct batch *b = c->batch;
+    struct listing l = {.scan = {.found = on_found, .may_end = may_end, .done = on_done},
+                        .call = c,
+                        .wanted = wanted,
+                        .left = wanted->limit,
+                        .is_merged = is_atomic(c) && !wanted->is_reversed,
+                        .changed.memory = &b->memory};
+    uint64_t limit;
+    bool is_good;
+
+    l.prefix = key_space_join(wanted->database, wanted->prefix, l.prefix_room);
+    l.start = key_space_join(wanted->database, wanted->start, l.start_room);
+    l.skips_start = wanted->skips_start || l.start.n > KEY_MAX;
+    l.start.n = l.start.n < KEY_MAX ? l.start.n : KEY_MAX;
+    if (l.prefix.n > KEY_MAX || call_has_failed(c)) {
+        return !call_has_failed(c);
+    }
+    if (is_atomic(c) && !batch_has_plant(b, GATEWAY_PLANT_SCAN_UNCHECKED)) {
+        if (!join_transaction(b, l.prefix)) {
+            return false;
+        }
+        l.scan.txn = &b->txn;
+    }
+    if (l.is_merged) {
+        gather_changes(&l);
+    }
+    limit = l.left + l.skips_start;
+    while ((is_good = scan_store(&l, limit)) && l.left > 0 && l.fetched_n == limit) {
+        l.start = (struct bytes){memcpy(l.start_room, l.last.p, l.last.n), l.last.n};
+        l.skips_start = true;
+        limit *= 2;
+    }
+    if (is_good) {
+        report_changes(&l, (struct bytes){0});
+    }
+    elements_fini(&l.changed);
+    return is_good;
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_RANGES_H
+#define GATEWAY_ENGINE_RANGES_H
+
+/* GW-34: the scans of a step, and the gateway's locks on the prefixes that they cover. */
+
+#include "gateway/engine/call.h"
+
+/* ---- for handlers that run on copies; their rows have COMMAND_OPENS ---- */
+
+struct key_scan {
+    unsigned database;
+    struct bytes prefix, start;
+    bool skips_start; /* It begins behind `start`. */
+    bool is_reversed; /* Such a scan does not see the changes of the batch. */
+    uint64_t limit;   /* not 0 */
+    /* These two run outside of the fiber, and must not wait. `may_end` is as scan_may_end, may be
+     * NULL, and is not asked within a transaction. */
+    void (*found)(void *arg, struct bytes key, enum avo_kind kind);
+    bool (*may_end)(void *arg, struct bytes stored_position);
+    void *arg;
+};
+
+/* Reports the keys of a range in order. In MULTI, in a script and in SWAPDB it sees the changes of
+ * the batch, whose commit validates the range. False: the batch has failed. */
+bool call_scan(struct call *c, const struct key_scan *wanted);
+
+void key_list_add(struct buffer *list, struct bytes key);
+/* Takes the first key off the bytes of a list. False: there is none. */
+bool key_list_next(struct bytes *list, struct bytes *ret);
+
+/* ---- for batches ---- */
+
+/* After a conflict: gives the batch copies of the keys that its scans have passed. It then locks
+ * and holds them like its other keys. */
+void ranges_add_listed_keys(struct batch *b);
+/* For a batch that goes back into the queue. Its prefixes stay locked until ranges_free. */
+void ranges_lock(struct batch *b);
+/* Whether the locks on prefixes let a waiting batch start. */
+bool ranges_let_start(const struct batch *b);
+/* Whether a stored key has a locked prefix. */
+bool ranges_lock_key(const struct engine *e, struct bytes key);
+void ranges_free(struct batch *b);
+
+#endif
