@@ -218,7 +218,7 @@ void attempt_evaluate_again(struct batch *b);
 void reads_begin(struct batch *b);
 /* Fills the copies anew from what the transaction has read. */
 void reads_repeat(struct batch *b);
-/* On the fiber: makes the attempt a transaction. `added` is a copy that is not read yet, or NULL. */
+/* On the fiber: makes the attempt a transaction. `added` is its newest, unread copy, or NULL. */
 void reads_need_transaction(struct batch *b, const struct copy *added);
 /* Reads a key that was added during the evaluation. It may make the batch a transaction. */
 void reads_add_key(struct copy *k);

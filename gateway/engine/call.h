@@ -252,7 +252,7 @@ void each_key(struct call *c, enum avo_op op, enum avo_condition when, enum each
 bool call_is_barrier(const struct call *c);
 /* Judges the call. Then it is refused, queued by MULTI, run, or left to pipeline_start. */
 void dispatch(struct call *c);
-/* Checks the arguments against the command's row, and then limits and rights. False: it has replied. */
+/* Checks the arguments against the command's row; and limits and rights. False: it has replied. */
 bool call_is_well_formed(struct call *c);
 bool call_has_good_keys(struct call *c);
 /* GW-37: judges a step or an EXEC again, by the present rights. False: it has replied. */

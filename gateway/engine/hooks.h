@@ -28,7 +28,7 @@ struct attempt {
     uint64_t read_at; /* the engine's wait_clock when its reads left */
 };
 
-/* Implements commands that wait for a key (blocking/blocking.h). It calls back through parking.h. */
+/* Implements commands that wait for a key (blocking/blocking.h). It uses parking.h. */
 struct blocker {
     /* A blocking command has just become a step. */
     void (*submitted)(struct call *c);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* How a batch gets the copies of its keys: by reading them, or by a guess that is confirmed later. */
+/* How a batch gets the copies of its keys: by reading them, or by guesses that are confirmed. */
 #include "gateway/engine/batch.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"

@@ -307,10 +307,12 @@ TEST(a_script_reads_the_keys_of_a_reply_in_few_round_trips)
         "for _, k in ipairs(redis.call('keys', 'job:*')) do redis.call('get', k) "
         "n = n - redis.call('ttl', k) end",
         "for _, id in ipairs(redis.call('smembers', 'ids')) do "
-        "n = n + redis.call('exists', 'job:' .. id) - redis.call('exists', 'log2:' .. id .. ':x') end",
+        "n = n + redis.call('exists', 'job:' .. id) "
+        "n = n - redis.call('exists', 'log2:' .. id .. ':x') end",
         "local ids = redis.call('smembers', 'ids') "
         "for i = #ids, 1, -1 do n = n + redis.call('exists', 'job:' .. ids[i]) end",
-        "local cursor = '0' repeat local page = redis.call('scan', cursor, 'match', 'job:*', 'count', 200) "
+        "local cursor = '0' repeat "
+        "local page = redis.call('scan', cursor, 'match', 'job:*', 'count', 200) "
         "cursor = page[1] for _, k in ipairs(page[2]) do n = n + redis.call('del', k) end "
         "until cursor == '0'",
     };
