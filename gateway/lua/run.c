@@ -2,6 +2,8 @@
 /* The interpreters of a user, and how long a script may keep one (LUA-4, LUA-5). */
 #include "gateway/lua/run.h"
 
+#include "gateway/engine/batch.h"
+
 enum {
     SLICE_US = 2000, /* shared by a user's slow scripts */
     SLICE_LEAST_US = 100,
@@ -227,7 +229,7 @@ static void start_clock(struct run *r)
     r->paused_us = call_paused_us(r->call);
     r->turn_us = e->now_us + 1;
     read_clock(r);
-    if (u->slice_batch == r->call->batch && u->slice_turn_us == e->now_us) {
+    if (u->slice_batch == r->call->batch->number && u->slice_turn_us == e->now_us) {
         r->slice_us = u->slice_used_us;
     }
     r->vm->random =
@@ -240,7 +242,7 @@ static void stop_clock(struct run *r)
     struct user_scripts *u = r->user;
 
     read_clock(r);
-    u->slice_batch = r->call->batch;
+    u->slice_batch = r->call->batch->number;
     u->slice_turn_us = r->turn_us;
     u->slice_used_us = r->slice_us;
     r->call->session->user->busy_n -= r->is_busy;

@@ -36,7 +36,7 @@ struct user_scripts {
     size_t slow_n;
     uint64_t runs_n;
     /* Scripts of one batch that follow each other in one turn of the loop share a time slice. */
-    const struct batch *slice_batch;
+    uint64_t slice_batch; /* Its number. A later batch may have the same address. */
     uint64_t slice_turn_us, slice_used_us;
 };
 
