@@ -46,12 +46,11 @@ static void draw_run(struct swarm *s, struct prng *p, enum level level)
     s->rmws_may_fail |= s->tight;
     if (lot == 0) {
         s->redis.is_calm = true;
+        s->redis.computing_us = 200; /* A request may have to wait for all other scripts. */
         s->redis.death_chance = s->redis.pause_chance = 0;
         s->txn.stall_chance = s->txn.cut_chance = s->txn.sweep_chance = 0;
         s->timeout_ms_min = s->timeout_ms_max = CALM_TIMEOUT_MS;
     }
-    s->redis.avoided = FORM_TOO_BIG | (s->redis.is_calm ? FORM_SLOW : 0);
-    s->redis.scans_alone = true;
 }
 
 static void add_revocations(struct redis_swarm *d)
@@ -64,6 +63,9 @@ static void add_revocations(struct redis_swarm *d)
 void aim_redis(struct swarm *s, struct prng *p, enum level level)
 {
     draw_run(s, p, level);
+    if (prng_chance(p, 1, 5)) {
+        add_revocations(&s->redis);
+    }
 }
 
 void aim_scans(struct swarm *s, struct prng *p, enum level level)
@@ -72,7 +74,6 @@ void aim_scans(struct swarm *s, struct prng *p, enum level level)
     s->redis.multi_chance = s->redis.script_chance = 350;
     s->redis.keys_n = MODEL_KEYS;
     s->redis.favored = FORM_SCANS;
-    s->redis.scans_alone = false;
 }
 
 void aim_limits(struct swarm *s, struct prng *p, enum level level)
@@ -80,7 +81,6 @@ void aim_limits(struct swarm *s, struct prng *p, enum level level)
     draw_run(s, p, level);
     s->redis.multi_chance = s->redis.script_chance = 350;
     s->redis.favored = FORM_TOO_BIG;
-    s->redis.avoided &= ~(unsigned)FORM_TOO_BIG;
 }
 
 void aim_revocations(struct swarm *s, struct prng *p, enum level level)

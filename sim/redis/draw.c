@@ -77,7 +77,7 @@ static bool fits(const struct redis_load *l, const struct request *q, const stru
     const bool is_lone = q->style == STYLE_LONE, is_script = request_is_script(q);
     const bool names_guarded_key = key / 2 == GUARDED_KEY / 2;
 
-    if ((f->types >> d->types[key / 2] & 1) == 0 || (f->flags & d->avoided) != 0 ||
+    if ((f->types >> d->types[key / 2] & 1) == 0 ||
         (is_script ? (f->flags & FORM_NO_SCRIPT) != 0 : form_is_routine(f)) ||
         (is_lone && (f->flags & FORM_TOO_BIG) != 0) ||
         (uses_fresh(f) && l->elements_n + COUNT_MAX + ELEMENTS_RESERVED > MODEL_ELEMENTS_MAX)) {
@@ -86,10 +86,6 @@ static bool fits(const struct redis_load *l, const struct request *q, const stru
     /* With all rights FLUSHALL would delete the keys of other clients. By itself it is an operation
      * for each key, and the search for an order tries every subset of those. */
     if (f->verb == VERB_FLUSH_ALL && (!d->shares_database || (is_lone && d->keys_n > 2))) {
-        return false;
-    }
-    if (d->scans_alone && (f->flags & FORM_SCANS) != 0 &&
-        (!is_lone || (f->flags & FORM_BY_KEY) == 0)) {
         return false;
     }
     /* With an unknown outcome, nobody could say which of its writes the rights have permitted. */

@@ -27,8 +27,7 @@ struct redis_swarm {
     /* What a request is. */
     uint32_t multi_chance, script_chance, probe_chance;
     uint32_t second_database_chance;
-    unsigned favored, avoided; /* Forms with these flags are drawn often, or never. */
-    bool scans_alone;          /* Scans are never part of a transaction. */
+    unsigned favored; /* Forms with these flags are drawn more often. */
     uint32_t tracking_chance;  /* A connection caches what it reads. */
 
     /* These happen beside a pipeline. */
