@@ -133,7 +133,8 @@ bool call_has_good_keys(struct call *c)
 {
     const unsigned flags = c->command->flags;
 
-    for (size_t i = 0; i < c->keys.n; i++) {
+    /* A blocked command needs its rights to all keys, also to those that this attempt skips. */
+    for (size_t i = 0; i < c->keys.n + c->keys_skipped; i++) {
         const bool is_kept = (flags & (i == 0 ? COMMAND_KEEPS_FIRST : COMMAND_KEEPS_OTHERS)) != 0;
 
         if (!call_may_use(c, c->database, call_key(c, i),

@@ -245,6 +245,15 @@ TEST(a_waiter_without_rights_takes_nothing)
     HEARS(other, "*2 $8 pay:jobs $6 secret");
 }
 
+TEST(a_waiter_needs_its_rights_to_all_of_its_keys)
+{
+    TALK(me, "blpop web:jobs pay:jobs 0", "");
+    keep_only("read,write:web:");
+    TALK(other, "rpush web:jobs a", ":1");
+    HEARS(me, "-NOPERM");
+    TALK(other, "llen web:jobs", ":1");
+}
+
 /* ---- long steps ---- */
 
 TEST(a_long_command_lets_other_connections_run)
@@ -360,6 +369,7 @@ int main(void)
         CASE(queued_commands_need_their_rights_at_exec),
         CASE(a_command_behind_a_slow_one_needs_its_rights_when_it_starts),
         CASE(a_waiter_without_rights_takes_nothing),
+        CASE(a_waiter_needs_its_rights_to_all_of_its_keys),
         CASE_WITH_OBJECTS(a_long_command_lets_other_connections_run),
         CASE(a_long_reader_ends_while_another_gateway_overwrites_its_keys),
         CASE_WITH_OBJECTS(a_script_reads_the_keys_of_a_reply_in_few_round_trips),
