@@ -217,7 +217,15 @@ static void track_after_commit(struct call *step, struct bytes data)
     }
 }
 
-/* If the batch changes the key too, the version is outdated, and its watch reports at once. */
+static void invalidate_after_commit(struct call *step, struct bytes key)
+{
+    if (step->session->tracking != NULL) {
+        tracking_invalidate_key(step->session->tracking, key);
+    }
+}
+
+/* If the batch changes the key too, the version is outdated, and its watch reports at once. But a
+ * key that the batch creates and deletes again is never written, so no watch would report it. */
 void tracking_note_evaluation(struct call *c)
 {
     /* The keys of a script count when its commands read them. */
@@ -230,7 +238,11 @@ void tracking_note_evaluation(struct call *c)
         const struct bytes parts[] = {{(const uint8_t *)&version, sizeof(version)},
                                       call_stored_key(c, i)};
 
-        call_defer(c, track_after_commit, parts, 2);
+        if (cell->exists && !cell->existed) {
+            call_defer(c, invalidate_after_commit, &parts[1], 1);
+        } else {
+            call_defer(c, track_after_commit, parts, 2);
+        }
     }
 }
 

@@ -81,6 +81,12 @@ TEST(an_invalidation_follows_the_reply_that_it_outdates)
     HEARS(me, "$1 1 >2 $10 invalidate *1 $1 k");
 }
 
+TEST(a_key_that_exists_only_within_a_batch_is_invalidated)
+{
+    track("client tracking on");
+    TALK(me, "set k 1;get k;del k", "+OK $1 1 :1 >2 $10 invalidate *1 $1 k");
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -91,6 +97,7 @@ int main(void)
         CASE(an_event_comes_once_after_the_commit),
         CASE(a_cache_hears_of_another_client_of_the_store),
         CASE(an_invalidation_follows_the_reply_that_it_outdates),
+        CASE(a_key_that_exists_only_within_a_batch_is_invalidated),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
