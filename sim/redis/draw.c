@@ -83,6 +83,11 @@ static bool fits(const struct redis_load *l, const struct request *q, const stru
         (uses_fresh(f) && l->elements_n + COUNT_MAX + ELEMENTS_RESERVED > MODEL_ELEMENTS_MAX)) {
         return false;
     }
+    /* A list that is too long passes no limit if its transaction deletes it again. */
+    if ((request_flags(q) & FORM_TOO_BIG) != 0 &&
+        (f->verb == VERB_FLUSH || f->verb == VERB_FLUSH_ALL)) {
+        return false;
+    }
     /* With all rights FLUSHALL would delete the keys of other clients. By itself it is an operation
      * for each key, and the search for an order tries every subset of those. */
     if (f->verb == VERB_FLUSH_ALL && (!d->shares_database || (is_lone && d->keys_n > 2))) {

@@ -203,7 +203,10 @@ foreach aimed : [
     ['contention', '1', ['ageless', 'no-holds']],
     ['gateways', '15', []],
     ['objects', '10', []],
-    ['redis', '12', []],
+    ['redis', '10', []],
+    ['scans', '3', []],
+    ['limits', '3', []],
+    ['revocations', '3', []],
     ['large', '15', ['stamp-aborts']],
     ['watches', '30', []],
     ['channels', '30', []],
@@ -231,6 +234,11 @@ endforeach
 test('sim-aim-objects-finds-sweep-guesses', python, suite: 'plants', timeout: 600,
     args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'objects', '--plant', 'gateway-sweep-guesses',
         '--seeds', '1000', '--twice', '1000'])
+foreach aimed : [['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale']]
+    test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
+        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', 'gateway-' + aimed[1],
+            '--seeds', '1000', '--twice', '1000'])
+endforeach
 foreach plant : ['loses-wake-up', 'no-probe', 'hides-gap']
     test('sim-aim-watches-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'watches', '--plant', 'watch-' + plant,
