@@ -11,10 +11,10 @@ CLAIM = "if #redis.call('keys', ARGV[1] .. '*') > 0 then return 0 end redis.call
 DELETE_ALL = """local n = 0
 for _, key in ipairs(redis.call('keys', 'cache:*')) do n = n + redis.call('del', key) end
 return n"""
-# It computes for a second of the gateway's clock, however fast the machine is.
+# It computes for 1.5 s of the gateway's clock, however fast the machine is.
 SLOW_INCREMENT = """local function now() local t = redis.call('time') return t[1] + t[2] / 1e6 end
 local began = now()
-while now() - began < 1 do for i = 1, 1000 do end end
+while now() - began < 1.5 do for i = 1, 1000 do end end
 return redis.call('hincrby', KEYS[1], 'slow', 1)"""
 
 
