@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Reads the B-tree of pages. Levels fall by one with each step, so every descent ends. */
+#include "common/check.h"
 #include "gateway/objects/internal.h"
 
 enum {
@@ -309,11 +310,32 @@ static bool search_table(struct object *o, const struct child *c, struct search 
     return (!table.reader.failed && rank + is_found <= c->count) || object_fail(o, OBJECT_DAMAGED);
 }
 
+/* Finds the child of an inner page in which a key belongs. */
+static bool find_child(struct object *o, const struct page *inner, struct bytes key,
+                       struct child *ret, uint32_t *ret_from)
+{
+    uint32_t low = 1;
+
+    for (uint32_t high = inner->n; low < high;) {
+        const uint32_t middle = low + (high - low) / 2;
+
+        if (!base_child(o, inner, middle, ret, ret_from)) {
+            return false;
+        }
+        if (begins_above(o, ret, key)) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    return base_child(o, inner, low - 1, ret, ret_from);
+}
+
 static bool search_subtree(struct object *o, const struct subtree *subtree, struct search *s)
 {
     struct page page;
     struct child c;
-    uint32_t low = 1, from;
+    uint32_t from;
 
     if (!base_read(o, subtree, &page)) {
         return false;
@@ -321,19 +343,7 @@ static bool search_subtree(struct object *o, const struct subtree *subtree, stru
     if (page.level == 0) {
         return search_leaf(o, &page, s);
     }
-    for (uint32_t high = page.n; low < high;) {
-        const uint32_t middle = low + (high - low) / 2;
-
-        if (!base_child(o, &page, middle, &c, &from)) {
-            return false;
-        }
-        if (begins_above(o, &c, s->key)) {
-            high = middle;
-        } else {
-            low = middle + 1;
-        }
-    }
-    if (!base_child(o, &page, low - 1, &c, &from) || !search_subtree(o, &c.base, s) ||
+    if (!find_child(o, &page, s->key, &c, &from) || !search_subtree(o, &c.base, s) ||
         !search_table(o, &c, s)) {
         return false;
     }
@@ -355,4 +365,46 @@ bool base_rank(struct object *o, struct tree *t, struct bytes key, uint32_t *ret
     *ret_rank = s.rank;
     *ret_is_found = s.is_found;
     return true;
+}
+
+bool tree_has_inner_pages(const struct object *o, unsigned tree)
+{
+    return tree_count(o, tree) > 0 && o->trees[tree].base.count > 0 &&
+           o->trees[tree].base.level > 0;
+}
+
+void tree_prefetch_keys(struct object *o, unsigned tree, const struct bytes *keys, size_t n)
+{
+    struct subtree at[TREE_PREFETCH_KEYS_MAX];
+    struct page_names names = {0};
+
+    CHECK(n <= TREE_PREFETCH_KEYS_MAX);
+    if (!tree_has_inner_pages(o, tree)) {
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        at[i] = o->trees[tree].base;
+    }
+    for (unsigned level = o->trees[tree].base.level; level > 0; level--) {
+        for (size_t i = 0; i < n; i++) {
+            struct page page;
+            struct child c;
+            uint32_t from;
+            size_t first = 0;
+
+            object_poll(o);
+            if (!base_read(o, &at[i], &page) || page.level == 0 ||
+                !find_child(o, &page, keys[i], &c, &from)) {
+                return;
+            }
+            at[i] = c.base;
+            while (at[first].serial != c.base.serial) {
+                first++;
+            }
+            if (first == i) {
+                base_announce(o, &names, &c.base);
+            }
+        }
+        base_prefetch(o, &names);
+    }
 }

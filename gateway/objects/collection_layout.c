@@ -197,12 +197,22 @@ void collection_prefetch(const struct collection *s, uint64_t rank, uint64_t n)
     }
 }
 
-void collection_expect(const struct collection *s, uint64_t n)
+void collection_expect(const struct collection *s, uint64_t n, name_source *name_at,
+                       const void *arg)
 {
-    uint64_t count = collection_count(s);
+    for (uint64_t i = 0;
+         i < n && n > 1 && s->object != NULL && tree_has_inner_pages(s->object, BY_NAME);) {
+        uint8_t rooms[TREE_PREFETCH_KEYS_MAX][POSITION_BYTES + 1];
+        struct bytes keys[TREE_PREFETCH_KEYS_MAX];
+        size_t keys_n = 0;
 
-    if (n > 1 && count > 0 && n >= count / ENTRIES_PER_LOOKUP) {
-        tree_prefetch(s->object, BY_NAME, 0, count);
+        /* The position, with a high byte in the place of the name, leads to the same page. */
+        for (; i < n && keys_n < TREE_PREFETCH_KEYS_MAX; i++, keys_n++) {
+            put_big_endian(rooms[keys_n], POSITION_BYTES, name_position(name_at(arg, i)));
+            rooms[keys_n][POSITION_BYTES] = UINT8_MAX;
+            keys[keys_n] = (struct bytes){rooms[keys_n], sizeof(rooms[keys_n])};
+        }
+        tree_prefetch_keys(s->object, BY_NAME, keys, keys_n);
     }
 }
 
@@ -339,6 +349,20 @@ bool collection_remove(const struct collection *s, struct bytes name)
     return remove_name(s, name);
 }
 
+struct ranks {
+    const struct collection *collection;
+    uint64_t first;
+};
+
+static struct bytes name_of_rank(const void *arg, uint64_t i)
+{
+    const struct ranks *ranks = arg;
+    struct element e = {0};
+
+    (void)collection_at(ranks->collection, ranks->first + i, &e);
+    return e.name;
+}
+
 void collection_remove_range(const struct collection *s, uint64_t rank, uint64_t n)
 {
     struct element e;
@@ -350,7 +374,7 @@ void collection_remove_range(const struct collection *s, uint64_t rank, uint64_t
         tree_remove_range(s->object, BY_NAME, 0, tree_count(s->object, BY_NAME));
     } else if (s->kind == AVO_ZSET) {
         collection_prefetch(s, rank, n);
-        collection_expect(s, n);
+        collection_expect(s, n, name_of_rank, &(struct ranks){s, rank});
         for (uint64_t i = 0; i < n && collection_at(s, rank + i, &e); i++) {
             (void)remove_name(s, e.name);
         }

@@ -70,8 +70,10 @@ static inline uint64_t name_position(struct bytes name)
 /* The number of elements with a lower position. */
 uint64_t position_rank(const struct collection *s, uint64_t position);
 bool position_at(const struct collection *s, uint64_t rank, struct element *ret);
-/* Announces that n names will be looked up, so that their pages are fetched together. */
-void collection_expect(const struct collection *s, uint64_t n);
+/* Fetches the pages together in which n names will be looked up. */
+typedef struct bytes name_source(const void *arg, uint64_t i);
+void collection_expect(const struct collection *s, uint64_t n, name_source *name_at,
+                       const void *arg);
 
 /* ---- sorted sets ---- */
 

@@ -74,6 +74,16 @@ void elements_add_all(struct elements *list, const struct collection *s)
     }
 }
 
+static struct bytes name_in_list(const void *list, uint64_t i)
+{
+    return ((const struct elements *)list)->at[i].name;
+}
+
+void elements_expect(const struct elements *list, const struct collection *s)
+{
+    collection_expect(s, list->n, name_in_list, list);
+}
+
 /* Merges from[0, middle) and from[middle, n). */
 static void merge(const struct elements *list, struct element *to, const struct element *from,
                   size_t middle, size_t n, element_order *order, bool is_descending)

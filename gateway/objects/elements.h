@@ -26,6 +26,8 @@ void elements_add_range(struct elements *list, const struct collection *s, uint6
                         uint64_t n);
 /* Adds all, in the order in which Redis lists them if they are few. */
 void elements_add_all(struct elements *list, const struct collection *s);
+/* collection_expect for the names of the list. */
+void elements_expect(const struct elements *list, const struct collection *s);
 /* Stable, and n log n for any input. */
 void elements_sort(struct elements *list, element_order *order, bool is_descending);
 /* Sorts a few members that are all integers by value, as Redis keeps such a set. False: it has

@@ -37,6 +37,11 @@ uint64_t tree_count(const struct object *o, unsigned tree);
 bool tree_find(struct object *o, unsigned tree, struct bytes key, struct bytes *ret_value);
 /* The number of entries whose keys are lower. */
 uint64_t tree_rank(struct object *o, unsigned tree, struct bytes key);
+/* Fetches the pages that lookups of these keys will read, a level at a time. */
+enum { TREE_PREFETCH_KEYS_MAX = 96 };
+void tree_prefetch_keys(struct object *o, unsigned tree, const struct bytes *keys, size_t n);
+/* Whether a lookup can need more than one page. */
+bool tree_has_inner_pages(const struct object *o, unsigned tree);
 /* True: the key is new. */
 bool tree_put(struct object *o, unsigned tree, struct bytes key, struct bytes value);
 /* True: the key was there. */

@@ -27,8 +27,8 @@ struct redis_swarm {
     /* What a request is. */
     uint32_t multi_chance, script_chance, probe_chance;
     uint32_t second_database_chance;
-    unsigned favored; /* Forms with these flags are drawn more often. */
-    uint32_t tracking_chance;  /* A connection caches what it reads. */
+    unsigned favored;         /* Forms with these flags are drawn more often. */
+    uint32_t tracking_chance; /* A connection caches what it reads. */
 
     /* These happen beside a pipeline. */
     uint32_t death_chance, hang_up_chance, rights_chance;

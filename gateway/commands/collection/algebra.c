@@ -203,7 +203,7 @@ static void filter(struct algebra *a, const struct source *s)
     size_t kept = 0;
     struct element e;
 
-    collection_expect(&s->collection, r->n);
+    elements_expect(r, &s->collection);
     for (size_t i = 0; i < r->n; i++) {
         bool is_there = collection_find(&s->collection, r->at[i].name, &e);
 

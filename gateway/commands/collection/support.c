@@ -119,6 +119,23 @@ void store_elements(struct call *c, size_t key, enum avo_kind kind, struct eleme
 
 /* ---- arguments ---- */
 
+struct arguments {
+    const struct bytes *first;
+    size_t step;
+};
+
+static struct bytes argument_at(const void *arg, uint64_t i)
+{
+    const struct arguments *a = arg;
+
+    return a->first[i * a->step];
+}
+
+void expect_arguments(const struct call *c, const struct collection *s, size_t step)
+{
+    collection_expect(s, (c->argc - 2) / step, argument_at, &(struct arguments){c->argv + 2, step});
+}
+
 bool refuse(struct call *c, const char *text)
 {
     reply_error(&c->reply, "ERR %s", text);
@@ -205,7 +222,7 @@ void run_remove(struct call *c, enum avo_kind kind, const char *event)
     if (!open_collection(c, 1, kind, &s)) {
         return;
     }
-    collection_expect(&s, c->argc - 2);
+    expect_arguments(c, &s, 1);
     for (size_t i = 2; i < c->argc; i++) {
         removed += collection_remove(&s, c->argv[i]);
     }

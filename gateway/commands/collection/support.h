@@ -54,6 +54,9 @@ void reply_element(struct call *c, enum avo_kind kind, const struct element *e, 
 /* The elements without a head. */
 void reply_each(struct call *c, enum avo_kind kind, const struct elements *list, enum shape shape);
 
+/* collection_expect for every `step`th argument, from the one behind the key on. */
+void expect_arguments(const struct call *c, const struct collection *s, size_t step);
+
 static inline struct elements no_elements(struct call *c)
 {
     return (struct elements){.memory = &c->session->memory, .poll = call_poll, .context = c};

@@ -19,7 +19,7 @@ static int64_t put_pairs(struct call *c)
     if (!make_collection(c, 1, AVO_HASH, &s)) {
         return -1;
     }
-    collection_expect(&s, c->argc / 2 - 1);
+    expect_arguments(c, &s, 2);
     for (size_t i = 2; i < c->argc; i += 2) {
         added += collection_put(&s, &(struct element){.name = c->argv[i], .value = c->argv[i + 1]});
     }
@@ -137,7 +137,7 @@ static void reply_values(struct call *c, bool is_array)
     }
     if (is_array) {
         reply_array(&c->reply, c->argc - 2);
-        collection_expect(&s, c->argc - 2);
+        expect_arguments(c, &s, 1);
     }
     for (size_t i = 2; i < c->argc && !call_has_failed(c); i++) {
         if (collection_find(&s, c->argv[i], &e)) {

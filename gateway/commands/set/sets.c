@@ -11,7 +11,7 @@ static void do_sadd(struct call *c)
     if (!make_collection(c, 1, AVO_SET, &s)) {
         return;
     }
-    collection_expect(&s, c->argc - 2);
+    expect_arguments(c, &s, 1);
     for (size_t i = 2; i < c->argc; i++) {
         added += collection_put(&s, &(struct element){.name = c->argv[i]});
     }
@@ -30,7 +30,7 @@ static void reply_memberships(struct call *c, bool is_array)
     }
     if (is_array) {
         reply_array(&c->reply, c->argc - 2);
-        collection_expect(&s, c->argc - 2);
+        expect_arguments(c, &s, 1);
     }
     for (size_t i = 2; i < c->argc; i++) {
         reply_integer(&c->reply, collection_find(&s, c->argv[i], NULL));

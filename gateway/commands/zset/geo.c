@@ -120,7 +120,7 @@ static void reply_members(struct call *c, bool as_text)
     if (!open_collection(c, 1, AVO_ZSET, &s)) {
         return;
     }
-    collection_expect(&s, c->argc - 2);
+    expect_arguments(c, &s, 1);
     reply_array(&c->reply, c->argc - 2);
     for (size_t i = 2; i < c->argc; i++) {
         if (!find_point(&s, c->argv[i], &p)) {

@@ -23,7 +23,7 @@ void zadd_elements(struct call *c, const struct zadd_options *o, const struct el
     if (!(o->xx ? open_collection : make_collection)(c, 1, AVO_ZSET, &s)) {
         return;
     }
-    collection_expect(&s, list->n);
+    elements_expect(list, &s);
     for (size_t i = 0; i < list->n; i++) {
         e = list->at[i];
         bool exists = collection_find(&s, e.name, &old);
@@ -125,7 +125,7 @@ static void reply_scores(struct call *c, bool is_array)
     }
     if (is_array) {
         reply_array(&c->reply, c->argc - 2);
-        collection_expect(&s, c->argc - 2);
+        expect_arguments(c, &s, 1);
     }
     for (size_t i = 2; i < c->argc; i++) {
         if (collection_find(&s, c->argv[i], &e)) {

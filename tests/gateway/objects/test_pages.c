@@ -173,6 +173,36 @@ TEST(a_reader_that_misses_a_page_begins_again)
     assert_int_equal(rig->engine.counters.updates_repeated, 1);
 }
 
+static unsigned count_cold_round_trips(const char *command)
+{
+    unsigned n = 0;
+
+    empty_cache();
+    for (say(me, command); buffer_length(&me->output) == 0; n++) {
+        rig_answer_round(rig);
+    }
+    assert_int_equal(heard(me)[0], '*');
+    return n;
+}
+
+TEST(the_pages_of_many_names_are_fetched_together)
+{
+    char text[1024];
+    int length;
+
+    rig->engine.page_bytes = 256;
+    for (unsigned i = 0; i < 2000; i++) {
+        (void)snprintf(text, sizeof(text), "zadd board %u m%u", i, i);
+        TALK(me, text, ":1");
+    }
+    length = snprintf(text, sizeof(text), "zmscore board");
+    for (unsigned i = 0; i < 90; i++) {
+        length += snprintf(text + length, sizeof(text) - (size_t)length, " m%u", 20 * i);
+    }
+    assert_in_range(count_cold_round_trips(text), 1, 15);
+    assert_in_range(count_cold_round_trips("zpopmin board 90"), 1, 45);
+}
+
 TEST(damage_is_an_error_of_its_key_alone)
 {
     fill("list", 100);
@@ -211,6 +241,7 @@ int main(void)
         PAGES_TEST(the_sweep_frees_what_is_gone_and_nothing_else),
         PAGES_TEST(a_user_with_rules_sweeps_its_own_prefixes),
         PAGES_TEST(a_reader_that_misses_a_page_begins_again),
+        PAGES_TEST(the_pages_of_many_names_are_fetched_together),
         PAGES_TEST(damage_is_an_error_of_its_key_alone),
         PAGES_TEST(what_is_too_long_is_refused),
     };
