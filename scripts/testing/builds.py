@@ -32,7 +32,9 @@ class Build:
         werror = f"-Dwerror={str(job.run.size > Size.QUICK).lower()}"
         if not (folder / "build.ninja").exists():
             shutil.rmtree(folder, ignore_errors=True)
-            job.prepare(self.name, "meson", "setup", folder, werror, *self.options, env={"CC": self.compiler})
+            # Every program gets a copy of the sanitizer's runtime, which lld links in half the time.
+            linker = ["-Dc_link_args=-fuse-ld=lld"] if self is ASAN and shutil.which("ld.lld") else []
+            job.prepare(self.name, "meson", "setup", folder, werror, *self.options, *linker, env={"CC": self.compiler})
         elif job.run.size > Size.QUICK:
             # This also finds libraries that were installed since.
             job.prepare(self.name, "meson", "setup", "--reconfigure", folder, werror)
