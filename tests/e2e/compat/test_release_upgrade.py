@@ -162,7 +162,7 @@ class Resumed(UnderLoad):
 
 
 class Trouble(ReleaseCase):
-    def broken(self, c, name, program, levels=f"0 {OLD_LEVEL}"):
+    def broken(self, c, name, program, levels=f"0 {OLD_LEVEL or 1}"):
         """This build, but for one program that tells its version and does not start."""
         folder = c.copy_of(NEW, name)
         (folder / program).write_text(f'#!/bin/sh\ncase $1 in\n--version) echo "{program} {version(NEW)}";;\n'
