@@ -2,6 +2,7 @@
 """What each size of scripts/test runs. The docstring of a stage is its line in --help."""
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -24,10 +25,11 @@ ACTIONLINT = ROOT / "build-tools/bin/actionlint"
 NICE_SESSION = """sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' sh"""
 
 
-def meson(job: Job, build: Path, *selection: str, env: dict[str, str] | None = None) -> None:
+def meson(job: Job, build: Path, *selection: str, env: dict[str, str] | None = None, through: str = "") -> None:
+    """A stage in the background can run each test `through` a command."""
     # A timeout is only there to end a test that hangs; in the background a test may get little of a processor.
     patience = 60 if job.stage.in_background else 5
-    wrapper = ["--wrapper", NICE_SESSION] if job.stage.in_background else []
+    wrapper = ["--wrapper", f"{NICE_SESSION} {through}"] if job.stage.in_background else []
     log = job.stage.name + ("-sh" if wrapper else "")  # meson adds the wrapper's name
     job.tests(build / f"meson-logs/{log}.json", "meson", "test", "-C", build, "--no-rebuild",
               "--num-processes", CORES, "--logbase", job.stage.name, "--timeout-multiplier", patience, *wrapper,
@@ -49,11 +51,6 @@ def required_in_ci(job: Job) -> None:
                 result.outcome = "failed"
 
 
-def slow_from(job: Job, size: Size) -> list[str]:
-    """Leaves out the longest random runs of the unit tests, unless the run has this size."""
-    return [] if job.run.size >= size else ["--no-suite=slow"]
-
-
 def build(job: Job) -> None:
     """build-dev/: gcc -O1, without link-time optimization"""
     DEV.make(job)
@@ -61,7 +58,7 @@ def build(job: Job) -> None:
 
 def unit(job: Job) -> None:
     """unit tests, the fuzzers' corpora, and what each program links"""
-    meson(job, DEV.make(job), "--suite=unit", "--suite=fuzz", "--suite=trust", *slow_from(job, Size.CI))
+    meson(job, DEV.make(job), "--suite=unit", "--suite=fuzz", "--suite=trust", "--no-suite=slow")
 
 
 def sim(job: Job) -> None:
@@ -89,8 +86,13 @@ def lint(job: Job) -> None:
 
 
 def bugs(job: Job) -> None:
-    """the simulators must find every injected bug"""
-    meson(job, DEV.make(job), "--suite=plants")
+    """the simulators must find the injected bugs that have an aim"""
+    meson(job, DEV.make(job), "--suite=plants", "--no-suite=slow")
+
+
+def slow(job: Job) -> None:
+    """the longest random runs of the unit tests, and the searches for injected bugs without an aim"""
+    meson(job, DEV.make(job), "--suite=slow")
 
 
 def seeds(job: Job) -> None:
@@ -127,8 +129,10 @@ def upgrade_0_1(job: Job) -> None:
 def asan_sim(job: Job) -> None:
     """build-asan/ with clang, and the simulator under its sanitizers"""
     folder = ASAN.make(job)
-    # The same seeds take five times as long here, so CI runs a few of each aim.
-    meson(job, folder, "--suite=sim" if job.run.size == Size.FULL else "--suite=aims")
+    if job.run.size == Size.FULL:
+        meson(job, folder, "--suite=sim")
+    else:  # The stage sim runs all these seeds, and here they take four times as long.
+        meson(job, folder, "--suite=aims", through=shlex.join([sys.executable, str(ROOT / "scripts/testing/fewer_seeds.py")]))
     runs = [job.command(b / "avocado-sim", "--seeds", 20, "--twice", 1000, "--json", env=SANITIZERS)
             for b in (DEV.make(job), folder)]
     is_same = runs[0] == runs[1] and runs[0][0] == 0
@@ -138,7 +142,7 @@ def asan_sim(job: Job) -> None:
 
 def asan(job: Job) -> None:
     """unit tests, a hostile host and the Redis protocol under address and undefined-behaviour sanitizers"""
-    meson(job, ASAN.make(job), "--suite=unit", "--suite=fuzz", *slow_from(job, Size.FULL))
+    meson(job, ASAN.make(job), "--suite=unit", "--suite=fuzz", *([] if job.run.size == Size.FULL else ["--no-suite=slow"]))
     processes(job, ASAN.make(job), "test_tamper", "test_gateway.Protocol")
 
 
@@ -242,15 +246,15 @@ def guest(job: Job) -> None:
     processes(job, DEV.make(job), "test_guest.Guest", jobs=1)
 
 
-# Each queue runs in this order. The background begins with the sanitizers' build, which the foreground needs later.
+# Each queue runs in this order. The background begins with the sanitizers' build, which the foreground needs last.
 STAGES = [
     Stage("build", Size.QUICK, build),
     Stage("unit", Size.QUICK, unit),
     Stage("e2e", Size.QUICK, e2e),
     Stage("sim", Size.QUICK, sim, in_background=True),
     Stage("upgrade", Size.CI, upgrade),
-    Stage("asan", Size.CI, asan),
     Stage("readme", Size.CI, readme),
+    Stage("asan", Size.CI, asan),
     Stage("asan-sim", Size.CI, asan_sim, in_background=True),
     Stage("lint", Size.CI, lint, in_background=True),
     Stage("bugs", Size.CI, bugs, in_background=True),
@@ -268,5 +272,6 @@ STAGES = [
     Stage("arm64", Size.FULL, arm64),
     # A minute in the background would be a few seconds of a processor.
     Stage("fuzz", Size.FULL, fuzz),
+    Stage("slow", Size.FULL, slow, in_background=True),
     Stage("models", Size.FULL, models, in_background=True),
 ]

@@ -78,7 +78,7 @@ foreach plant : [
     ['look-epochs', 'replica'],
     ['lazy-counts', 'replica'],
 ]
-    test('sim-finds-@0@-@1@'.format(plant[0], plant[1]), python, suite: 'plants', timeout: 600,
+    test('sim-finds-@0@-@1@'.format(plant[0], plant[1]), python, suite: ['plants', 'slow'], timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--plant', plant[0], '--level', plant[1],
             '--seeds', '10000', '--aim', 'none', '--twice', '1000'])
 endforeach
@@ -254,7 +254,7 @@ foreach clean : [['protocol', '400'], ['replica', '100']]
     test('sim-clean-collect-' + clean[0], avocado_sim, suite: 'sim', timeout: 600,
         args: ['--seeds', clean[1], '--twice', '20', '--level', clean[0], '--collect'])
 endforeach
-test('sim-finds-look-strangers-replica', python, suite: 'plants', timeout: 600, args: [expect, '1',
+test('sim-finds-look-strangers-replica', python, suite: ['plants', 'slow'], timeout: 600, args: [expect, '1',
     'Planted bug found', avocado_sim, '--plant', 'look-strangers', '--level', 'replica', '--collect',
     '--seeds', '5000', '--twice', '1000'])
 # look-lives needs a whole collection between the two answers of a look, which random runs meet less
@@ -262,7 +262,7 @@ test('sim-finds-look-strangers-replica', python, suite: 'plants', timeout: 600, 
 # no-fence, notes-uncopied and same-lives are rare, too: tests/abd/test_abd_once.c finds them.
 # tests/abd/test_abd_flush.c finds write-back-unflushed and commit-unflushed.
 # A group has to come back to a process that left it, after something was deleted and collected.
-test('sim-finds-keeps-left-replica', python, suite: 'plants', timeout: 600, args: [expect, '1',
+test('sim-finds-keeps-left-replica', python, suite: ['plants', 'slow'], timeout: 600, args: [expect, '1',
     'Planted bug found', avocado_sim, '--plant', 'keeps-left', '--level', 'replica', '--groups', '2',
     '--seeds', '5000', '--twice', '1000'])
 test('sim-says-not-found', python, suite: 'sim', args: [expect, '0', 'NOT FOUND', avocado_sim,
