@@ -44,11 +44,14 @@ static void draw_run(struct swarm *s, struct prng *p, enum level level)
     }
     /* The values have more lengths than a full store has spans for (STORE-29). */
     s->rmws_may_fail |= s->tight;
+    /* A squeeze pages the index out. A learner whose host then destroys it never gets to vote. */
+    s->squeeze = s->tampered_n != 0 ? 0 : s->squeeze;
     if (lot == 0) {
         s->redis.is_calm = true;
         s->redis.computing_us = 200; /* A request may have to wait for all other scripts. */
         s->redis.death_chance = s->redis.pause_chance = 0;
         s->txn.stall_chance = s->txn.cut_chance = s->txn.sweep_chance = 0;
+        s->txn.inner_max = 64; /* With very few, waiters can keep a holder from committing. */
         s->timeout_ms_min = s->timeout_ms_max = CALM_TIMEOUT_MS;
     }
 }

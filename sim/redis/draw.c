@@ -132,6 +132,16 @@ static enum request_style draw_style(struct redis_load *l, const struct redis_co
     return lot < d->script_chance + d->multi_chance ? STYLE_MULTI : STYLE_LONE;
 }
 
+void draw_for_all_keys(struct redis_load *l, enum model_verb verb, uint8_t database)
+{
+    struct request q = {.style = STYLE_MULTI, .database = database};
+
+    for (uint32_t key = 0; key < l->swarm->keys_n; key++) {
+        draw_command(l, &q, form_for(verb, l->swarm->types[key / 2]), (uint8_t)key);
+    }
+    (void)redis_history_add(&l->history, &q);
+}
+
 static void add_watched_read(struct redis_load *l, uint8_t database, uint8_t key)
 {
     struct request read = {.style = STYLE_LONE, .database = database, .is_watched = true};
@@ -179,8 +189,13 @@ static bool may_wait_for_ever(const struct redis_load *l, const struct request *
 void draw_pipeline(struct redis_load *l, struct redis_connection *c)
 {
     const uint8_t database = prng_chance(&l->prng, l->swarm->second_database_chance, 1000);
-    struct request *last = add_request(l, c, database);
+    struct request *last;
 
+    /* Such reads also show the search for an order soon when it has taken a wrong turn. */
+    if (prng_chance(&l->prng, 1, 6)) {
+        draw_for_all_keys(l, VERB_READ, (uint8_t)prng_below(&l->prng, MODEL_DATABASES));
+    }
+    last = add_request(l, c, database);
     for (uint64_t more = PICK(&l->prng, 0, 0, 0, 0, 1, 1, 3, 5); more > 0; more--) {
         last = add_request(l, c, database);
     }

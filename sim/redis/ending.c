@@ -16,17 +16,11 @@ static struct redis_connection *auditor(struct redis_load *l)
     return &l->connections[l->swarm->connections_n];
 }
 
-/* Adds a MULTI for each database, with this verb for each key. */
 static void send_for_all_keys(struct redis_load *l, enum model_verb verb)
 {
     l->last_pipeline = l->history.n;
     for (unsigned database = 0; database < MODEL_DATABASES; database++) {
-        struct request q = {.style = STYLE_MULTI, .database = (uint8_t)database};
-
-        for (unsigned key = 0; key < MODEL_KEYS; key++) {
-            draw_command(l, &q, form_for(verb, l->swarm->types[key / 2]), (uint8_t)key);
-        }
-        (void)redis_history_add(&l->history, &q);
+        draw_for_all_keys(l, verb, (uint8_t)database);
     }
     connection_send(l, auditor(l), l->last_pipeline, false);
 }

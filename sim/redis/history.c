@@ -171,6 +171,18 @@ static void add_request(struct parts *all, const struct redis_history *h, size_t
     }
 }
 
+/* A command that fails, or answers zero or nothing, has written nothing. */
+static bool may_have_written(const struct request *q)
+{
+    for (const struct model_command *c = q->commands; c < q->commands + q->n; c++) {
+        if (model_writes(c->verb) &&
+            (c->seen != SEEN_RESULT || (c->result != 0 && c->result != MODEL_ERROR))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum order_presence presence_of(const struct request *q)
 {
     if (q->outcome == OUTCOME_DONE) {
@@ -191,7 +203,7 @@ static void divide(const struct redis_history *h, struct parts *all)
         const struct request *q = &h->requests[i];
         const size_t first = all->n;
         struct order_op op = {.presence = presence_of(q),
-                              .writes = request_writes(q),
+                              .writes = may_have_written(q),
                               .call = q->call_ns,
                               .ret = q->ret_ns,
                               .likely_by = q->ret_ns,

@@ -55,6 +55,8 @@ static inline bool connection_is_busy(const struct redis_connection *c)
 
 /* Appends a command of this form to the request. */
 void draw_command(struct redis_load *l, struct request *q, const struct form *form, uint8_t key);
+/* Appends a MULTI with this verb for each key to the history. */
+void draw_for_all_keys(struct redis_load *l, enum model_verb verb, uint8_t database);
 /* Appends the requests of a pipeline to the history. */
 void draw_pipeline(struct redis_load *l, struct redis_connection *c);
 
