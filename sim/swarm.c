@@ -232,7 +232,7 @@ static void draw_txns(struct swarm *s, const struct run_spec *spec)
     struct prng prng = {.state = spec->seed ^ 0x74786e73};
 
     if (spec->level == LEVEL_REPLICA && spec->aim == NULL && !spec->collects && spec->groups == 0 &&
-        prng_chance(&prng, 1, 6)) {
+        s->redis.gateways_n == 0 && prng_chance(&prng, 1, 6)) {
         txn_load_draw(s, &prng);
     }
 }
@@ -321,6 +321,9 @@ const struct trait traits[] = {
     TRAIT("stall", txn.stall_chance),
     TRAIT("client-cut", txn.cut_chance),
     TRAIT("old-client", txn.has_old_client),
+    TRAIT("gateway-death", redis.death_chance),
+    TRAIT("gateway-pause", redis.pause_chance),
+    TRAIT("hang-up", redis.hang_up_chance),
     TRAIT("shards", two_shards),
     TRAIT("flush-interval", flush_ns),
 };

@@ -554,6 +554,14 @@ static bool can_draw(const struct aim *aim, enum level level)
     return aim != NULL && aim->draw != NULL && (level == LEVEL_REPLICA || !aim->needs_replicas);
 }
 
+/* It has a source of its own, so that other runs stay as their seeds drew them. */
+static bool has_redis_clients(const struct run_spec *spec)
+{
+    struct prng prng = {.state = spec->seed ^ 0x72657370};
+
+    return prng_chance(&prng, 1, 20);
+}
+
 bool aim_draw(struct swarm *s, const struct run_spec *spec)
 {
     struct prng prng = {.state = spec->seed ^ 0x61696d6564};
@@ -563,6 +571,9 @@ bool aim_draw(struct swarm *s, const struct run_spec *spec)
         while (!can_draw(aim, spec->level)) {
             aim = &aims[prng_below(&prng, AIMS_DRAWN)];
         }
+    }
+    if (aim == NULL && !spec->collects && spec->groups == 0 && has_redis_clients(spec)) {
+        aim = aim_find("redis");
     }
     if (can_draw(aim, spec->level)) {
         aim->draw(s, &prng, spec->level);
