@@ -109,7 +109,10 @@ static bool has_ended(struct objects_end *end, struct worker *w)
     }
     job_for_all_keys(&w->run->swarm, end->stage == OBJECTS_READ ? ACTION_GET : ACTION_DELETE,
                      &w->job);
-    proxy_set_timeout(w->client->proxy, w->job.timeout_ms);
+    /* A sweep with a timeout of some milliseconds would abort every attempt of this long job. */
+    for (uint32_t i = 0; i < w->run->swarm.txn.clients_n; i++) {
+        proxy_set_timeout(w[i].client->proxy, w->job.timeout_ms);
+    }
     send_job(w, false);
     return false;
 }
