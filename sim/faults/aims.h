@@ -22,8 +22,8 @@ extern const size_t aims_n;
 
 /* Returns NULL if there is no such aim. */
 const struct aim *aim_find(const char *name);
-/* Applies the aim that the run asks for. Of the runs that ask for nothing, a tenth draws one,
- * and a twentieth of the others at level replica gets the aim "redis". Returns whether the run has an aim. */
+/* Applies the aim that the run asks for. Of the runs that ask for nothing, a tenth draws one, and
+ * at level replica a twentieth of the others gets "redis". Returns whether the run has an aim. */
 bool aim_draw(struct swarm *s, const struct run_spec *spec);
 
 #endif
