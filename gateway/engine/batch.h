@@ -29,7 +29,7 @@ enum { CONFLICTS_BEFORE_RESTART = 3 };
 enum copy_origin {
     COPY_NAMED,      /* A step names the key. */
     COPY_OPENED,     /* A step has added it while it ran. */
-    COPY_LISTED,     /* A scan of an earlier attempt has passed it. It is read without its value. */
+    COPY_LISTED,     /* A scan of an earlier attempt has passed it. */
     COPY_READ_AHEAD, /* A script may ask for it. It is dropped after this attempt. */
     COPY_SCRATCH,    /* It is only written, and dropped after this attempt. */
 };

@@ -5,21 +5,13 @@
 
 enum { WRONG_GUESSES_MAX = 4 };
 
-/* Finds or adds the copy, and starts the read of its value. NULL: the batch has failed. */
+/* Finds the copy, or adds it and starts its read. NULL: the batch has failed. */
 static struct copy *request_copy(struct batch *b, struct bytes key, enum copy_origin origin,
                                  unsigned need)
 {
     struct copy *k = b->failure == AVO_OK ? batch_find_copy(b, key) : NULL;
 
-    if (k == NULL) {
-        k = b->failure == AVO_OK ? batch_add_copy(b, key, origin, need) : NULL;
-    } else if (k->origin == COPY_LISTED) {
-        k->origin = origin;
-        k->need |= need;
-    } else {
-        return k;
-    }
-    if (k != NULL) {
+    if (k == NULL && b->failure == AVO_OK && (k = batch_add_copy(b, key, origin, need)) != NULL) {
         reads_add_key(k);
     }
     return k;
@@ -39,9 +31,32 @@ static unsigned need_to_read(const struct call *c)
     return c->batch->is_transaction ? NEED_VALUE | (call_need(c) & NEED_TTL) : NEED_ALL;
 }
 
-static bool lacks_ttl(const struct call *c, const struct copy *k)
+/* Whether the command only deletes or replaces the keys that it opens. Other steps than scripts and
+ * flushes may open keys for more than their rows say. */
+static bool ignores_values(const struct call *c)
 {
-    return (call_need(c) & ~k->need & NEED_TTL) != 0 && k->cell.existed && !k->cell.has_new_ttl;
+    return (c->command->flags & COMMAND_WRITE) != 0 &&
+           (call_need(c) & ~(unsigned)NEED_VERSION) == 0 &&
+           (c->parent != NULL || (c->command->flags & COMMAND_SCAN) != 0);
+}
+
+/* Starts the read of what the command needs and the copy lacks. False: it lacks nothing. */
+static bool complete_copy(const struct call *c, struct copy *k)
+{
+    const struct cell *cell = &k->cell;
+
+    if (cell->existed && !cell->has_new_value && (k->need & NEED_VALUE) == 0 &&
+        !ignores_values(c)) {
+        k->need |= need_to_read(c);
+        reads_add_key(k);
+        return true;
+    }
+    if (cell->existed && !cell->has_new_ttl && (call_need(c) & ~k->need & NEED_TTL) != 0 &&
+        !c->batch->has_guessed_wrong) {
+        reads_add_ttl(k);
+        return true;
+    }
+    return false;
 }
 
 /* A guess has no time to live, and a WATCH must not take one for something that it has seen. */
@@ -75,22 +90,16 @@ static struct cell *open_cell(struct call *c, unsigned space, struct bytes key, 
         k->origin = COPY_OPENED;
         read_ahead_note_use(b);
     }
-    if (k->state == COPY_READING && may_guess) {
+    if (k->state == COPY_READING && may_guess && (k->need & NEED_VALUE) != 0) {
         reads_guess_key(k);
     }
     if (k->state != COPY_LOADED && !can_use_guess(c, k) && !wait_for_key(c, key)) {
         return NULL;
     }
-    if (b->has_guessed_wrong) { /* It will be evaluated again. */
-        return &k->cell;
+    if (complete_copy(c, k) && !wait_for_key(c, key)) {
+        return NULL;
     }
-    if (lacks_ttl(c, k)) {
-        reads_add_ttl(k);
-        if (!wait_for_key(c, key)) {
-            return NULL;
-        }
-    }
-    if (k->cell.exists) {
+    if (k->cell.exists && !b->has_guessed_wrong) {
         transaction_saw_key(c->session, k->lock->key);
     }
     return &k->cell;
@@ -124,9 +133,11 @@ static void prefetch(struct call *c, unsigned space, struct bytes key, enum copy
         return;
     }
     evaluation_poll(c->batch);
-    k = request_copy(c->batch, key_space_join(space, key, room), origin, need_to_read(c));
-    if (k != NULL && k->state == COPY_LOADED && lacks_ttl(c, k)) {
-        reads_add_ttl(k);
+    k = request_copy(c->batch, key_space_join(space, key, room), origin,
+                     c->batch->is_transaction && ignores_values(c) ? NEED_VERSION
+                                                                   : need_to_read(c));
+    if (k != NULL && k->state == COPY_LOADED) {
+        (void)complete_copy(c, k);
     }
 }
 

@@ -131,7 +131,8 @@ void reads_begin(struct batch *b)
     }
     for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK && !b->has_guessed;
          k = k->next) {
-        if (b->opens && k->origin != COPY_LISTED) { /* Any step may open it. */
+        if (b->opens &&
+            (k->origin == COPY_NAMED || !b->is_transaction)) { /* Any step may open it. */
             k->need |= b->is_transaction ? NEED_VALUE : NEED_ALL;
         }
         read_key(k);

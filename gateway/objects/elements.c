@@ -84,21 +84,27 @@ void elements_expect(const struct elements *list, const struct collection *s)
     collection_expect(s, list->n, name_in_list, list);
 }
 
+struct sorting {
+    const struct elements *list;
+    element_order *order;
+    bool is_descending;
+};
+
 /* Merges from[0, middle) and from[middle, n). */
-static void merge(const struct elements *list, struct element *to, const struct element *from,
-                  size_t middle, size_t n, element_order *order, bool is_descending)
+static void merge(struct element *to, const struct element *from, size_t middle, size_t n,
+                  const struct sorting *s)
 {
     for (size_t left = 0, right = middle, i = 0; i < n; i++) {
         bool takes_left = right == n;
 
         if (left < middle && right < n) {
-            int sign = order(&from[left], &from[right]);
+            int sign = s->order(&from[left], &from[right]);
 
-            takes_left = is_descending ? sign >= 0 : sign <= 0;
+            takes_left = s->is_descending ? sign >= 0 : sign <= 0;
         }
         to[i] = from[takes_left ? left++ : right++];
-        if (i % MERGES_PER_POLL == 0 && list->poll != NULL) {
-            list->poll(list->context);
+        if (i % MERGES_PER_POLL == 0 && s->list->poll != NULL) {
+            s->list->poll(s->list->context);
         }
     }
 }
@@ -108,6 +114,7 @@ void elements_sort(struct elements *list, element_order *order, bool is_descendi
     size_t n = list->n, size = n * sizeof(struct element);
     struct element *spare = n < 2 ? NULL : memory_take(list->memory, size);
     struct element *from = list->at, *to = spare;
+    const struct sorting sorting = {list, order, is_descending};
 
     if (spare == NULL) {
         return;
@@ -118,7 +125,7 @@ void elements_sort(struct elements *list, element_order *order, bool is_descendi
         for (size_t at = 0; at < n; at += 2 * width) {
             size_t run = n - at < 2 * width ? n - at : 2 * width;
 
-            merge(list, to + at, from + at, run < width ? run : width, run, order, is_descending);
+            merge(to + at, from + at, run < width ? run : width, run, &sorting);
         }
         to = from;
         from = merged;

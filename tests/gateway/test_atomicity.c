@@ -11,7 +11,7 @@ _Static_assert(sizeof(TOO_LONG) - 1 == RIG_VALUE_MAX + 1, "it is one byte too lo
 
 static int set_up_with(size_t value_max)
 {
-    rig = rig_new_with(4 * MANY, value_max);
+    rig = rig_new_with((size_t)4 * MANY, value_max);
     me = &rig->sessions[0];
     other = &rig->sessions[1];
     for (size_t i = 0; i < RIG_SESSIONS; i++) {
@@ -352,6 +352,28 @@ TEST(a_script_that_uses_few_keys_of_a_reply_reads_few)
     assert_in_range(reads, 3, 40);
 }
 
+TEST(keys_that_are_only_deleted_are_read_without_their_values)
+{
+    const struct ask *a;
+    unsigned values_n = 0;
+
+    put_many("job:");
+    send_script(me, "eval",
+                "local keys = redis.call('keys', 'job:*') "
+                "for i = 1, #keys - 1 do redis.call('del', keys[i]) end "
+                "return redis.call('get', keys[#keys])",
+                NULL);
+    while (!is_answered(me)) {
+        STAILQ_FOREACH (a, &rig->user.asks, link) {
+            values_n += a->kind == ASK_REQUEST && a->request.op == AVO_GET &&
+                        (a->request.flags & AVO_NO_VALUE) == 0;
+        }
+        rig_answer_round(rig);
+    }
+    HEARS(me, "$1 v");
+    assert_in_range(values_n, 1, 10);
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up_all, tear_down)
@@ -374,6 +396,7 @@ int main(void)
         CASE(a_long_reader_ends_while_another_gateway_overwrites_its_keys),
         CASE_WITH_OBJECTS(a_script_reads_the_keys_of_a_reply_in_few_round_trips),
         CASE(a_script_that_uses_few_keys_of_a_reply_reads_few),
+        CASE(keys_that_are_only_deleted_are_read_without_their_values),
     };
 
     (void)set_up;
