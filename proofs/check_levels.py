@@ -31,6 +31,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
                               "IGNORES_RECORDS", "WITNESS"],
              "split.pml": ["DROPS_PROPOSALS", "ANSWERS_EARLY", "PARENT_SERVES", "KEEPS_SESSIONS", "USES_OLDER",
                            "UNBOUND", "WITNESS"],
+             "long_steps.pml": ["NO_VALIDATION", "READS_MORE", "WRITES", "WITNESS"],
              "versions.pml": ["SEEN_LATE", "ONE_IS_NEW", "WITNESS"],
              "watch.pml": ["NO_FIRST_NOTICE", "TRUSTS_ONE", "NO_PROBE", "PROBES_ANYWHERE", "NO_RESCAN", "NO_SYNC", "WITNESS"],
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]

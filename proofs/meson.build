@@ -8,6 +8,7 @@ if not sanitized
     test('model-blocking', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'blocking.pml'])
     test('model-channels', python, suite: 'proof', timeout: 600, args: [files('check_levels.py'), 'channels.pml'])
     test('model-levels', python, suite: 'proof', timeout: 120, args: [files('check_levels.py')])
+    test('model-long-steps', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'long_steps.pml'])
     test('model-once', python, suite: 'proof', timeout: 300, args: [files('check_once.py')])
     test('model-orphans', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'orphans.pml'])
     test('model-pages', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'pages.pml'])

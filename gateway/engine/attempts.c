@@ -201,7 +201,8 @@ static enum attempt_mode mode_after_conflict(const struct batch *b)
     }
     switch (b->mode) {
     case ATTEMPT_OPTIMISTIC:
-        return b->writes ? ATTEMPT_HOLDING : ATTEMPT_SNAPSHOT;
+        return b->writes && !batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS) ? ATTEMPT_HOLDING
+                                                                              : ATTEMPT_SNAPSHOT;
     case ATTEMPT_SNAPSHOT:
         return ATTEMPT_SNAPSHOT;
     case ATTEMPT_HOLDING:

@@ -14,7 +14,7 @@ void commit_begin(struct batch *b)
     const bool is_unchanged = b->copies_n > 0 && b->unchanged_n == b->copies_n; /* GW-32 */
 
     if (b->failure == AVO_OK && b->txn.handle != NULL) {
-        if (b->mode == ATTEMPT_VALIDATED) {
+        if (b->mode == ATTEMPT_VALIDATED && !batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS)) {
             b->failure = AVO_CONFLICT;
         } else if (!is_unchanged &&
                    (b->writes || !batch_has_plant(b, GATEWAY_PLANT_READS_UNCHECKED))) {

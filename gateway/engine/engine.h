@@ -52,6 +52,7 @@ enum gateway_plant {
     GATEWAY_PLANT_SCAN_UNCHECKED,
     GATEWAY_PLANT_LIMIT_TEARS,
     GATEWAY_PLANT_RIGHTS_STALE,
+    GATEWAY_PLANT_SNAPSHOT_GROWS,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */

@@ -535,6 +535,8 @@ const struct aim aims[] = {
     {"scans", "MULTI and scripts list, flush and swap databases beside writers", true, aim_scans},
     {"limits", "MULTI and scripts pass limits that Redis does not have", true, aim_limits},
     {"revocations", "rights are withdrawn from queued and blocked commands", true, aim_revocations},
+    {"slow-scripts", "scripts compute for long while others write their keys", true,
+     aim_slow_scripts},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

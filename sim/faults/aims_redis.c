@@ -86,6 +86,15 @@ void aim_limits(struct swarm *s, struct prng *p, enum level level)
     s->redis.favored = FORM_TOO_BIG;
 }
 
+void aim_slow_scripts(struct swarm *s, struct prng *p, enum level level)
+{
+    draw_run(s, p, level);
+    s->redis.script_chance = 400;
+    s->redis.keys_n = 2;
+    s->redis.second_database_chance = 0;
+    s->redis.favored = FORM_SLOW;
+}
+
 void aim_revocations(struct swarm *s, struct prng *p, enum level level)
 {
     draw_run(s, p, level);

@@ -330,6 +330,8 @@ const struct plant plants[] = {
      GATEWAY_PLANT_LIMIT_TEARS, false, true},
     {"gateway-rights-stale", "a queued or blocked command keeps the rights that it arrived with", 0,
      GATEWAY_PLANT_RIGHTS_STALE, false, true},
+    {"gateway-snapshot-grows", "a long step is evaluated on a snapshot, and may then write", 0,
+     GATEWAY_PLANT_SNAPSHOT_GROWS, false, true},
     {"gateway-watch-stale", "EXEC overlooks a write of its own batch to a watched key", 0,
      GATEWAY_PLANT_WATCH_STALE, false, true},
     {"split-drops-state", "a child takes over no proposals, clock or state of collection",

@@ -207,6 +207,7 @@ foreach aimed : [
     ['scans', '2', []],
     ['limits', '2', []],
     ['revocations', '2', []],
+    ['slow-scripts', '2', []],
     ['large', '15', ['stamp-aborts']],
     ['watches', '30', []],
     ['channels', '30', []],
@@ -234,7 +235,8 @@ endforeach
 test('sim-aim-objects-finds-sweep-guesses', python, suite: 'plants', timeout: 600,
     args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'objects', '--plant', 'gateway-sweep-guesses',
         '--seeds', '1000', '--twice', '1000'])
-foreach aimed : [['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale']]
+foreach aimed : [['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale'],
+        ['slow-scripts', 'snapshot-grows']]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', 'gateway-' + aimed[1],
             '--seeds', '1000', '--twice', '1000'])
