@@ -75,6 +75,9 @@ const char *once_wants(struct run *r)
         r->settle_by_ns = r->all_here_ns + 60 * second;
         return "a host is still away";
     }
+    if (redis_load_has_gateways(r)) { /* Each of their last writes would begin the wait anew. */
+        return wanting;
+    }
     for (uint8_t host = 0; wanting == NULL && r->swarm.all_named && host < c->hosts_n; host++) {
         struct replica_report report;
 

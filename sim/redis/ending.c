@@ -155,11 +155,16 @@ static void take_step(struct redis_load *l)
     }
 }
 
+bool redis_load_has_gateways(const struct run *r)
+{
+    return r->redis != NULL && r->redis->stage != REDIS_DONE;
+}
+
 const char *redis_load_wants(struct run *r)
 {
     struct redis_load *l = r->redis;
 
-    if (l == NULL || l->stage == REDIS_DONE) {
+    if (!redis_load_has_gateways(r)) {
         return NULL;
     }
     if (is_quiet(l)) {

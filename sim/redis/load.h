@@ -50,6 +50,7 @@ void redis_load_close(struct run *r);
 void redis_load_event(struct run *r, const struct event *e);
 /* Whether the faults should go on. */
 bool redis_load_has_jobs(const struct run *r);
+bool redis_load_has_gateways(const struct run *r);
 /* Drives the liveness phase. Returns what is still to come, or NULL when the gateways are gone. */
 const char *redis_load_wants(struct run *r);
 
