@@ -277,14 +277,13 @@ static enum err serve(const struct options *o, struct cas_home *home, struct exp
     TRY(https_peer_parse(o->listen, &at, why));
     ho.address = at.host;
     ho.port = at.port;
+    TRY(cas_http_start(&ho, home, &http, why));
     if (home->recovery != NULL || policy == NULL) {
         node_log("info", "avocado-cas %s: waiting at %s for %s", AVOCADO_VERSION, o->listen,
                  home->guest != NULL      ? "the other members, or its owner"
                  : home->recovery != NULL ? "'avocado recover'"
                                           : "the leader's state");
-    }
-    TRY(cas_http_start(&ho, home, &http, why));
-    if (home->recovery == NULL && policy != NULL) {
+    } else {
         node_log("info", "avocado-cas %s: cluster %s, epoch %llu, serving at %s", AVOCADO_VERSION,
                  cas_policy(home->cas)->cluster.name, (unsigned long long)cas_epoch(home->cas),
                  o->listen);
