@@ -16,9 +16,10 @@ enum {
     LEVEL_0_2 = 1,
     LEVEL_0_3 = 2,
     LEVEL_0_4 = 3,
+    LEVEL_0_5 = 4,
 
     LEVEL_OLDEST = LEVEL_0_1, /* the levels at which this build can work */
-    LEVEL_NEWEST = LEVEL_0_4,
+    LEVEL_NEWEST = LEVEL_0_5,
 
     LEVEL_LIMIT = 255, /* no release will have a higher one */
 };
