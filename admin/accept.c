@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/accept.h"
 
+#include "admin/measurement_list.h"
 #include "admin/role_rules.h"
 #include "admin/utf.h"
 #include "common/hex.h"
@@ -13,6 +14,19 @@
 #include <stdlib.h>
 
 enum { RULES_MAX = 64 << 10 };
+
+/* Replaces a list of measurements by its rules. Rules stay as they are. */
+static enum err convert_list(char **text, struct explain *why)
+{
+    char *rules = NULL;
+
+    if (measurement_list_detect(*text)) {
+        TRY(measurement_list_to_rules(*text, &rules, why));
+        free(*text);
+        *text = rules;
+    }
+    return OK;
+}
 
 /* A measurement alone is enough for SGX and SNP. TDX also needs the RTMRs, and so a file. */
 RESULT accept_read(const char *option, const char *value, const char *role, struct accepted *ret,
@@ -40,6 +54,7 @@ RESULT accept_read(const char *option, const char *value, const char *role, stru
     }
     if (rules != NULL && ret->rules != NULL &&
         utf_decode((uint8_t **)&ret->rules, &n, &inner) == OK && strlen(ret->rules) == n &&
+        convert_list(&ret->rules, &inner) == OK &&
         role_rules_select(ret->rules, role, &selected, rules, &inner) == OK) {
         ret->names_programs =
             rules->section[ATTEST_SGX].given || rules->section[ATTEST_SOFTWARE].given;

@@ -12,8 +12,9 @@ struct accepted {
     bool names_programs; /* They name single programs (SGX, software), not only whole guests. */
 };
 
-/* `value` is a measurement of SGX or SNP, or a file with rules of evidence (role_rules.h). The
- * rules are checked for this role, and returned as they were written. USAGE */
+/* `value` is a measurement of SGX or SNP, or a file with rules of evidence (role_rules.h) or a list
+ * of measurements (measurement_list.h). The rules are checked for this role, and returned for all
+ * roles. USAGE */
 RESULT accept_read(const char *option, const char *value, const char *role, struct accepted *ret,
                    struct explain *why);
 /* The n-th program that a role may run in software mode. If there is none, `to` stays. */

@@ -44,7 +44,8 @@ static bool parse_list_line(const char *at, struct list_line *ret)
     /* The parser of the result reports a misspelled role as an unknown key. */
     return n > 0 && *at == ']' && is_blank_or_comment(at + 1) &&
            (ret->role[0] == '\0' || strcmp(ret->role, "replica") == 0 ||
-            strcmp(ret->role, "cas") == 0 || strcmp(ret->role, "gateway") == 0);
+            strcmp(ret->role, "cas") == 0 || strcmp(ret->role, "gateway") == 0 ||
+            strcmp(ret->role, "las") == 0 || strcmp(ret->role, "backup") == 0);
 }
 
 /* Prints each value that the rest of this section gives to `key` for the role, once. Returns how
