@@ -4,7 +4,7 @@
 #include "admin/supervisor/machine/recover.h"
 #include "cli/attest/cas_trust.h"
 #include "cli/commands.h"
-#include "cli/guests/guests.h"
+#include "cli/owner/owner_home.h"
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -34,7 +34,7 @@ struct recover {
     const char *remote, *code, *key, *share, *shares_out, *owner_key, *new_owner;
     bool is_alone, cancels;
     struct machine m;
-    struct guests guests; /* with a policy only in a folder of `avocado guests` */
+    struct owner_home guests; /* with a policy only in a folder of `avocado guests` */
     struct recover_keys keys;
     struct cas_link cas;
     uint8_t key_hash[HTTPS_KEY_HASH_LEN];
@@ -92,10 +92,10 @@ static enum err begin_here(struct recover *r, struct explain *why)
 /* QRM-32: a guest has no file for its code, and tells it to its owner once it is attested. */
 static enum err ask_guest(struct recover *r, const char *address, struct explain *why)
 {
-    struct guests *g = &r->guests;
+    struct owner_home *g = &r->guests;
     json_t *answer = NULL;
 
-    TRY(guests_attest(g, address, why));
+    TRY(owner_home_attest(g, address, why));
     TRY(cas_link_call(&g->cas,
                       &(struct cas_link_ask){"POST", "/v1/recover-code", json_object(), ANSWER_MS},
                       &answer, why));
@@ -138,7 +138,7 @@ static enum err find_guest(struct recover *r, struct explain *why)
 static enum err begin_at_guest(struct recover *r, struct explain *why)
 {
     const struct recover_place *p = &r->place;
-    char path[GUESTS_PATH_MAX];
+    char path[OWNER_PATH_MAX];
 
     if (p->listen != NULL || p->address != NULL || p->evidence != NULL || p->from != NULL ||
         r->cancels || r->owner_key != NULL || r->trust.policy != NULL ||
@@ -147,11 +147,11 @@ static enum err begin_at_guest(struct recover *r, struct explain *why)
                      "give only HOST:PORT, keys, shares, --new-owner or --alone");
         return ERR_USAGE;
     }
-    TRY(guests_open(&r->guests, p->dir, why));
-    (void)guests_path(p->dir, "recovery.key", path);
+    TRY(owner_home_open(&r->guests, p->dir, why));
+    (void)owner_home_path(p->dir, "recovery.key", path);
     TRY(recover_keys_read(&r->keys, r->key == NULL && access(path, F_OK) == 0 ? path : r->key,
                           r->share, why));
-    TRY(show_key(r, guests_path(p->dir, "owner.key", path), why));
+    TRY(show_key(r, owner_home_path(p->dir, "owner.key", path), why));
     TRY(find_guest(r, why));
     TRY(https_peer_parse(r->remote, &r->cas.at, why));
     r->cas.at.key_hash = r->key_hash;
@@ -483,6 +483,6 @@ int cmd_recover(struct cli *c, int argc, char **argv)
     recover_keys_free(&r.keys);
     cas_link_close(&r.cas);
     machine_close(&r.m);
-    guests_close(&r.guests);
+    owner_home_close(&r.guests);
     return code;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado guests init: the owner's keys and the first policy. It asks nobody. */
-#include "cli/guests/guests.h"
+#include "cli/owner/owner_home.h"
 
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
@@ -101,7 +101,7 @@ static void print_addresses(FILE *f, const char *list)
     (void)fputs("\"]\n", f);
 }
 
-/* guests_apply_rules fills in the evidence. */
+/* owner_apply_rules fills in the evidence. */
 static void print_roles(FILE *f, const struct init *o)
 {
     (void)fputs("roles:\n", f);
@@ -158,7 +158,7 @@ static enum err check_policy(const struct init *o, struct explain *why)
     good =
         parsed->role[CAS_ROLE_CAS].evidence.section[ATTEST_SOFTWARE].given == (o->software != NULL);
     if (good) {
-        guests_warn(parsed);
+        owner_warn(parsed);
     }
     cas_policy_free(parsed);
     explain(why, "--accept %s: a section `software` and the option --software need each other",
@@ -180,7 +180,7 @@ static enum err prepare_policy(struct init *o, struct explain *why)
         }
     }
     TRY(make_policy(o, &roots, why));
-    TRY(guests_apply_rules(&o->policy, o->gateway != NULL, o->accept, why));
+    TRY(owner_apply_rules(&o->policy, o->gateway != NULL, o->accept, why));
     TRY(durable_add_to_policy(&o->cluster.durable, &o->policy, why));
     return check_policy(o, why);
 }
@@ -252,7 +252,7 @@ static void release(struct init *o)
     }
 }
 
-int guests_init(struct cli *c, int argc, char **argv)
+int owner_init(struct cli *c, int argc, char **argv)
 {
     const uint64_t mib = UINT64_C(1) << 20;
     struct init o = {.dir = cli_default_dir};
@@ -287,7 +287,7 @@ int guests_init(struct cli *c, int argc, char **argv)
     if (cli_parse(c, &(struct cli_line){"guests", specs, 0, 0}, argc, argv, &rest, &code)) {
         enum err err = run(&o, &why);
 
-        code = err == OK ? guests_print_settings(c, o.dir) : cli_fail_err(c, err, why.text);
+        code = err == OK ? owner_print_settings(c, o.dir) : cli_fail_err(c, err, why.text);
     }
     release(&o);
     return code;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado guests found, QRM-32. After an interruption the same command goes on where it was. */
-#include "cli/guests/guests.h"
+#include "cli/owner/owner_home.h"
 
 #include "admin/verify_files.h"
 #include "common/hex.h"
@@ -17,18 +17,18 @@
 enum { PATIENCE_MS = 120000, PAUSE_US = 250000 };
 
 struct founding {
-    struct guests g;
+    struct owner_home g;
     json_t *request;
-    char ca_file[GUESTS_PATH_MAX];
+    char ca_file[OWNER_PATH_MAX];
     json_t *health;
 };
 
 static enum err add_file(struct founding *f, const char *key, const char *name, struct explain *why)
 {
-    char path[GUESTS_PATH_MAX], *text = NULL;
+    char path[OWNER_PATH_MAX], *text = NULL;
     int failed;
 
-    TRY(verify_files_read(guests_path(f->g.dir, name, path), &text, why));
+    TRY(verify_files_read(owner_home_path(f->g.dir, name, path), &text, why));
     failed = json_object_set_new(f->request, key, json_string(text));
     free(text);
     explain(why, "%s is not UTF-8 text", path);
@@ -37,8 +37,8 @@ static enum err add_file(struct founding *f, const char *key, const char *name, 
 
 static enum err read_request(struct founding *f, struct explain *why)
 {
-    char path[GUESTS_PATH_MAX];
-    json_t *settings = json_load_file(guests_path(f->g.dir, "machine.json", path), 0, NULL);
+    char path[OWNER_PATH_MAX];
+    json_t *settings = json_load_file(owner_home_path(f->g.dir, "machine.json", path), 0, NULL);
 
     f->request = json_pack("{s:s,s:I}", "policy", f->g.policy_text, "recovery_need",
                            (json_int_t)field_number(settings, "recovery-need"));
@@ -72,12 +72,12 @@ static enum err store_ca(const struct founding *f, struct explain *why)
     static const char *const links[][2] = {{"../ca.crt", "ca/ca.crt"},
                                            {"../ca.crt.cas", "ca/ca.crt.cas"}};
     const char *pem = f->g.proof->ca_pem;
-    char path[GUESTS_PATH_MAX];
+    char path[OWNER_PATH_MAX];
     bool good = true;
 
     for (size_t i = 0; good && i < sizeof(links) / sizeof(links[0]); i++) {
-        good =
-            symlink(links[i][0], guests_path(f->g.dir, links[i][1], path)) == 0 || errno == EEXIST;
+        good = symlink(links[i][0], owner_home_path(f->g.dir, links[i][1], path)) == 0 ||
+               errno == EEXIST;
     }
     if (!good || !replace_file(AT_FDCWD, f->ca_file, 0644, pem, strlen(pem))) {
         explain(why, "cannot write the CA into %s: %s", f->g.dir, strerror(errno));
@@ -92,10 +92,10 @@ static enum err get_ca(struct founding *f, struct explain *why)
     const char *address = f->g.policy->guest[0];
     json_t *answer = NULL;
 
-    TRY(guests_attest(&f->g, address, why));
+    TRY(owner_home_attest(&f->g, address, why));
     if (f->g.proof->ca_pem[0] == '\0') {
         const struct cas_link_ask ask = {"POST", "/v1/found", json_incref(f->request),
-                                         GUESTS_ANSWER_MS};
+                                         OWNER_ANSWER_MS};
 
         TRY(cas_link_call(&f->g.cas, &ask, &answer, why));
         json_decref(answer);
@@ -115,15 +115,15 @@ static enum err get_ca(struct founding *f, struct explain *why)
 static enum err get_client(const struct founding *f, const struct cas_link *cas,
                            struct explain *why)
 {
-    char yaml[GUESTS_PATH_MAX], key[GUESTS_PATH_MAX];
+    char yaml[OWNER_PATH_MAX], key[OWNER_PATH_MAX];
     struct verify_written written = {0};
-    const struct verify_wishes wishes = {.out = guests_path(f->g.dir, "client.yaml", yaml),
+    const struct verify_wishes wishes = {.out = owner_home_path(f->g.dir, "client.yaml", yaml),
                                          .client = "owner",
-                                         .owner_key = guests_path(f->g.dir, "owner.key", key),
+                                         .owner_key = owner_home_path(f->g.dir, "owner.key", key),
                                          .cas = cas->address,
                                          .ca_pem = cas->ca_pem,
                                          .peer = &cas->at,
-                                         .timeout_ms = GUESTS_ANSWER_MS};
+                                         .timeout_ms = OWNER_ANSWER_MS};
 
     return access(yaml, F_OK) == 0 ? OK : verify_files_write(&wishes, &written, why);
 }
@@ -131,7 +131,7 @@ static enum err get_client(const struct founding *f, const struct cas_link *cas,
 /* Of an even number of members one stands by. */
 static enum err await_members(struct founding *f, const struct cas_link *cas, struct explain *why)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, GUESTS_ANSWER_MS};
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, OWNER_ANSWER_MS};
     const uint32_t all = f->g.policy->guests_n, voters = all >= 5 ? 5 : all >= 3 ? 3 : 1;
 
     json_decref(f->health);
@@ -198,13 +198,13 @@ static void report(const struct cli *c, const struct founding *f)
               f->g.dir);
 }
 
-int guests_found(struct cli *c, const char *dir)
+int owner_bootstrap(struct cli *c, const char *dir)
 {
     struct founding f = {0};
     struct explain why = {{0}};
-    enum err err = guests_open(&f.g, dir, &why);
+    enum err err = owner_home_open(&f.g, dir, &why);
 
-    (void)guests_path(dir, "ca.crt", f.ca_file);
+    (void)owner_home_path(dir, "ca.crt", f.ca_file);
     err = err == OK ? read_request(&f, &why) : err;
     err = err == OK ? converse(c, &f, &why) : err;
     if (err == OK) {
@@ -212,6 +212,6 @@ int guests_found(struct cli *c, const char *dir)
     }
     json_decref(f.health);
     json_decref(f.request);
-    guests_close(&f.g);
+    owner_home_close(&f.g);
     return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado guests accept: gives every role of the policy the rules of one file. */
-#include "cli/guests/guests.h"
+#include "cli/owner/owner_home.h"
 
 #include "admin/accept.h"
 #include "admin/policy_edit.h"
@@ -69,7 +69,7 @@ static enum err set_role(char **policy, size_t role, const char *rules, struct e
     return OK;
 }
 
-RESULT guests_apply_rules(char **policy, bool has_gateway, const char *path, struct explain *why)
+RESULT owner_apply_rules(char **policy, bool has_gateway, const char *path, struct explain *why)
 {
     struct accepted file = {0};
     struct explain flaw;
@@ -85,7 +85,7 @@ RESULT guests_apply_rules(char **policy, bool has_gateway, const char *path, str
     return err;
 }
 
-void guests_warn(const struct cas_policy *policy)
+void owner_warn(const struct cas_policy *policy)
 {
     struct explain risk;
 
@@ -98,7 +98,7 @@ void guests_warn(const struct cas_policy *policy)
 }
 
 /* Brings g->policy up to date with g->policy_text. */
-static enum err parse_again(struct guests *g, struct explain *why)
+static enum err parse_again(struct owner_home *g, struct explain *why)
 {
     struct cas_policy *parsed = NULL;
 
@@ -110,18 +110,18 @@ static enum err parse_again(struct guests *g, struct explain *why)
     return OK;
 }
 
-static enum err edit_policy(struct guests *g, const char *path, struct explain *why)
+static enum err edit_policy(struct owner_home *g, const char *path, struct explain *why)
 {
-    TRY(guests_apply_rules(&g->policy_text, g->policy->role[CAS_ROLE_GATEWAY].given, path, why));
+    TRY(owner_apply_rules(&g->policy_text, g->policy->role[CAS_ROLE_GATEWAY].given, path, why));
     return parse_again(g, why);
 }
 
 /* Starts from the CAS's policy, because the folder's may lack changes that were made elsewhere. */
-static enum err update_cas(const struct cli *c, struct guests *g, const struct cas_link *cas,
+static enum err update_cas(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
                            const char *path, struct explain *why)
 {
     struct cas_link_ask ask = {"GET", "/v1/policy", NULL,
-                               c->timeout_ms == 0 ? GUESTS_ANSWER_MS : (uint32_t)c->timeout_ms};
+                               c->timeout_ms == 0 ? OWNER_ANSWER_MS : (uint32_t)c->timeout_ms};
     json_t *answer = NULL;
     char *next;
 
@@ -143,12 +143,12 @@ static enum err update_cas(const struct cli *c, struct guests *g, const struct c
     return OK;
 }
 
-static enum err send_rules(const struct cli *c, struct guests *g, const char *path,
+static enum err send_rules(const struct cli *c, struct owner_home *g, const char *path,
                            struct explain *why)
 {
-    char ca[GUESTS_PATH_MAX], key[GUESTS_PATH_MAX];
-    const struct cas_link_files files = {g->policy->guest[0], guests_path(g->dir, "ca.crt", ca),
-                                         guests_path(g->dir, "owner.key", key)};
+    char ca[OWNER_PATH_MAX], key[OWNER_PATH_MAX];
+    const struct cas_link_files files = {g->policy->guest[0], owner_home_path(g->dir, "ca.crt", ca),
+                                         owner_home_path(g->dir, "owner.key", key)};
     struct cas_link cas;
     struct explain flaw = {{0}};
     enum err err;
@@ -161,25 +161,25 @@ static enum err send_rules(const struct cli *c, struct guests *g, const char *pa
     return err;
 }
 
-int guests_accept(const struct cli *c, const char *dir, bool is_offline, const char *path)
+int owner_accept(const struct cli *c, const char *dir, bool is_offline, const char *path)
 {
-    char file[GUESTS_PATH_MAX];
-    const bool is_founded = access(guests_path(dir, "ca.crt", file), F_OK) == 0;
+    char file[OWNER_PATH_MAX];
+    const bool is_founded = access(owner_home_path(dir, "ca.crt", file), F_OK) == 0;
     const bool sends = is_founded && !is_offline;
-    struct guests g = {0};
+    struct owner_home g = {0};
     struct explain why = {{0}};
-    enum err err = guests_open(&g, dir, &why);
+    enum err err = owner_home_open(&g, dir, &why);
 
     if (err == OK) {
         err = sends ? send_rules(c, &g, path, &why) : edit_policy(&g, path, &why);
     }
-    if (err == OK && !replace_file(AT_FDCWD, guests_path(dir, "policy.yaml", file), 0600,
+    if (err == OK && !replace_file(AT_FDCWD, owner_home_path(dir, "policy.yaml", file), 0600,
                                    g.policy_text, strlen(g.policy_text))) {
         explain(&why, "cannot write %s: %s; repeat this command", file, strerror(errno));
         err = ERR_IO;
     }
     if (err == OK) {
-        guests_warn(g.policy);
+        owner_warn(g.policy);
         if (c->json) {
             cli_json_print(json_pack("{s:s,s:I,s:b}", "status", "OK", "policy",
                                      (json_int_t)g.policy->version, "in_force", sends));
@@ -192,6 +192,6 @@ int guests_accept(const struct cli *c, const char *dir, bool is_offline, const c
                                  : "'avocado guests found' puts them in force.");
         }
     }
-    guests_close(&g);
+    owner_home_close(&g);
     return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
 }

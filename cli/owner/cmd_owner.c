@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado guests: founds a cluster of confidential VMs from the owner's machine. */
-#include "cli/guests/guests.h"
+#include "cli/owner/owner_home.h"
 
 #include "admin/supervisor/machine/recover.h"
 #include "cli/commands.h"
@@ -12,17 +12,17 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-const char *guests_path(const char *dir, const char *name, char to[static GUESTS_PATH_MAX])
+const char *owner_home_path(const char *dir, const char *name, char to[static OWNER_PATH_MAX])
 {
-    return snprintf(to, GUESTS_PATH_MAX, "%s/%s", dir, name) < GUESTS_PATH_MAX ? to : "";
+    return snprintf(to, OWNER_PATH_MAX, "%s/%s", dir, name) < OWNER_PATH_MAX ? to : "";
 }
 
-static enum err read_policy(struct guests *g, struct explain *why)
+static enum err read_policy(struct owner_home *g, struct explain *why)
 {
     struct explain flaw = {"the role cas has no `addresses`; list those of its guests"};
-    char path[GUESTS_PATH_MAX];
+    char path[OWNER_PATH_MAX];
     size_t n = 0;
-    enum slurp_result got = slurp_at(AT_FDCWD, guests_path(g->dir, "policy.yaml", path),
+    enum slurp_result got = slurp_at(AT_FDCWD, owner_home_path(g->dir, "policy.yaml", path),
                                      CAS_POLICY_TEXT_MAX, (uint8_t **)&g->policy_text, &n);
 
     if (got != SLURP_OK) {
@@ -35,9 +35,9 @@ static enum err read_policy(struct guests *g, struct explain *why)
     return ERR_USAGE;
 }
 
-RESULT guests_open(struct guests *g, const char *dir, struct explain *why)
+RESULT owner_home_open(struct owner_home *g, const char *dir, struct explain *why)
 {
-    char path[GUESTS_PATH_MAX];
+    char path[OWNER_PATH_MAX];
 
     g->dir = dir;
     if (!machine_is_of_guests(dir)) {
@@ -45,11 +45,11 @@ RESULT guests_open(struct guests *g, const char *dir, struct explain *why)
         return ERR_USAGE;
     }
     TRY(read_policy(g, why));
-    TRY(recover_read_key(guests_path(dir, "owner.key", path), &g->cas.key, why));
+    TRY(recover_read_key(owner_home_path(dir, "owner.key", path), &g->cas.key, why));
     return https_show_key(g->cas.key, &g->cas.cert, why);
 }
 
-static void forget_proof(struct guests *g)
+static void forget_proof(struct owner_home *g)
 {
     if (g->proof != NULL) {
         cas_proof_end(g->proof);
@@ -58,7 +58,7 @@ static void forget_proof(struct guests *g)
     g->proof = NULL;
 }
 
-void guests_close(struct guests *g)
+void owner_home_close(struct owner_home *g)
 {
     forget_proof(g);
     cas_link_close(&g->cas);
@@ -85,7 +85,7 @@ static enum err judge(struct cas_proof *proof, struct explain *why)
     return err;
 }
 
-RESULT guests_attest(struct guests *g, const char *address, struct explain *why)
+RESULT owner_home_attest(struct owner_home *g, const char *address, struct explain *why)
 {
     forget_proof(g);
     g->proof = calloc(1, sizeof(*g->proof));
@@ -97,19 +97,19 @@ RESULT guests_attest(struct guests *g, const char *address, struct explain *why)
     g->proof->software_roots = g->policy->software_roots;
     TRY(https_peer_parse(address, &g->cas.at, why));
     g->cas.at.key_hash = g->proof->binding.key_hash;
-    TRY(cas_proof_ask(g->proof, address, GUESTS_ANSWER_MS, why));
+    TRY(cas_proof_ask(g->proof, address, OWNER_ANSWER_MS, why));
     return judge(g->proof, why);
 }
 
-static void print_settings(const struct cli *c, const struct guests *g, const char *owner)
+static void print_settings(const struct cli *c, const struct owner_home *g, const char *owner)
 {
-    char cas[CAS_GUESTS_MAX * (CAS_GUEST_ADDRESS_LEN + 1)], ca[GUESTS_PATH_MAX];
+    char cas[CAS_GUESTS_MAX * (CAS_GUEST_ADDRESS_LEN + 1)], ca[OWNER_PATH_MAX];
     int n = 0;
 
     for (uint32_t i = 0; i < g->policy->guests_n; i++) {
         n += snprintf(cas + n, sizeof(cas) - (size_t)n, i == 0 ? "%s" : ",%s", g->policy->guest[i]);
     }
-    (void)guests_path(g->dir, "ca.crt", ca);
+    (void)owner_home_path(g->dir, "ca.crt", ca);
     if (c->json) {
         json_t *o = json_pack("{s:s,s:s,s:s}", "status", "OK", "cas", cas, "owner", owner);
 
@@ -124,13 +124,13 @@ static void print_settings(const struct cli *c, const struct guests *g, const ch
               cas, owner, ca);
 }
 
-int guests_print_settings(const struct cli *c, const char *dir)
+int owner_print_settings(const struct cli *c, const char *dir)
 {
     uint8_t hash[HTTPS_KEY_HASH_LEN];
     char owner[2 * sizeof(hash) + 1];
     struct explain why = {"the owner's key cannot be hashed"}, flaw;
-    struct guests g = {0};
-    enum err err = guests_open(&g, dir, &flaw);
+    struct owner_home g = {0};
+    enum err err = owner_home_open(&g, dir, &flaw);
 
     why = err == OK ? why : flaw;
     err = err == OK ? https_key_hash(g.cas.cert, hash) : err;
@@ -138,7 +138,7 @@ int guests_print_settings(const struct cli *c, const char *dir)
         (void)hex_encode(hash, sizeof(hash), owner);
         print_settings(c, &g, owner);
     }
-    guests_close(&g);
+    owner_home_close(&g);
     return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
 }
 
@@ -155,23 +155,23 @@ int cmd_guests(struct cli *c, int argc, char **argv)
     int rest, code;
 
     if (argc > 1 && strcmp(argv[1], "init") == 0) { /* It has its own options. */
-        return guests_init(c, argc - 1, argv + 1);
+        return owner_init(c, argc - 1, argv + 1);
     }
     if (!cli_parse(c, &(struct cli_line){"guests", specs, 1, 2}, argc, argv, &rest, &code)) {
         return code;
     }
     if (strcmp(argv[rest], "accept") == 0) {
-        return argc - rest == 2 ? guests_accept(c, dir, is_offline, argv[rest + 1])
+        return argc - rest == 2 ? owner_accept(c, dir, is_offline, argv[rest + 1])
                                 : cli_fail(c, CLI_USAGE, "USAGE", "accept needs the file of rules");
     }
     if (argc - rest == 2 || is_offline) {
         return cli_fail(c, CLI_USAGE, "USAGE", "only 'guests accept' takes a file and --offline");
     }
     if (strcmp(argv[rest], "found") == 0) {
-        return guests_found(c, dir);
+        return owner_bootstrap(c, dir);
     }
     return strcmp(argv[rest], "settings") == 0
-               ? guests_print_settings(c, dir)
+               ? owner_print_settings(c, dir)
                : cli_fail(
                      c, CLI_USAGE, "USAGE",
                      "the first word must be init, found, accept or settings; see avocado guests "
