@@ -306,7 +306,8 @@ static RESULT reconcile(struct controller *c, struct explain *why)
         return act_without_cas(c, err, why);
     }
     TRY(restore_prepare(c, why));
-    TRY(users_invite_pods(c, why));
+    TRY(credentials_reset(c, why));
+    TRY(credentials_invite_pods(c, why));
     for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
         struct explain reason = {{0}};
         const enum err result = steps[i](c, &reason);

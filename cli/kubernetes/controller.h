@@ -6,11 +6,12 @@
  * The controller of the Helm chart makes a cluster agree with the chart's values (ADR 262). Each
  * pass reads Kubernetes and the CAS anew, so the process may be killed at any time.
  *
- *   controller.c  one pass, the order of its steps, and the status
- *   rollout.c     decides which pod to replace and which node to remove, without any I/O
- *   settings.c    the policy: programs, memory, durability, eviction and backups
- *   users.c       invites, gateways, and the Secrets of users
- *   restore.c     fills a new cluster from a backup
+ *   controller.c   one pass, the order of its steps, and the status
+ *   rollout.c      decides which pod to replace and which node to remove, without any I/O
+ *   settings.c     the policy: programs, memory, durability, eviction and backups
+ *   credentials.c  the invites of pods, and revocation after the loss of a Secret
+ *   users.c        gateways, users and their Secrets
+ *   restore.c      fills a new cluster from a backup
  *
  * A step returns OK if its part agrees with the values. POLICY and USAGE mean that a person has to
  * act, and any other error that the next pass goes on. *why becomes the status message.
@@ -56,7 +57,10 @@ RESULT settings_after_rollout(struct controller *c, struct explain *why);
 RESULT settings_eviction(struct controller *c, struct explain *why);
 RESULT settings_backup(struct controller *c, struct explain *why);
 
-RESULT users_invite_pods(struct controller *c, struct explain *why);
+/* Revokes all clients and invites, once, if the owner's Secret is new. */
+RESULT credentials_reset(struct controller *c, struct explain *why);
+RESULT credentials_invite_pods(struct controller *c, struct explain *why);
+
 RESULT users_reconcile(struct controller *c, struct explain *why);
 RESULT users_open_gateways(struct controller *c, struct explain *why);
 

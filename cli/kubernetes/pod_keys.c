@@ -78,7 +78,11 @@ static RESULT share_owner_key(struct sharing *s, struct explain *why)
         }
     }
     TRY(check_owner_key(s, "owner.key", why));
-    return kube_update_secret(s->pod->kube, &s->owner, json_pack("{s:s}", "owner.key", ours), why);
+    /* An empty Secret has also lost its record of the users; see credentials.c. */
+    return kube_update_secret(
+        s->pod->kube, &s->owner,
+        json_pack("{s:s,s:s*}", "owner.key", ours, "reset", theirs[0] == '\0' ? "pending" : NULL),
+        why);
 }
 
 /* A copy of what was last shared tells whether this folder or the Secret has changed. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Who may connect: pods by their invites, and applications by the Secret of their user.
+ * Adds and revokes the users of the values, and fills the Secret of each.
  *
  * The key "users" of the owner's Secret is a JSON object with a record for each user of the values:
  * its generated "password" with that one's "version", and the "granted" rights and the "applied"
@@ -8,7 +8,6 @@
  * reaches the user's Secret last, so a crash at any point loses none.
  */
 #include "admin/gateways.h"
-#include "admin/invite.h"
 #include "cli/kubernetes/controller.h"
 #include "common/hex.h"
 #include "os/log.h"
@@ -19,47 +18,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-enum { POD_INVITE_USES = 1000000, POD_INVITE_VALID_S = 3650 * 86400, PASSWORD_BYTES = 16 };
-enum { GATEWAYS_FOLLOW_S = 6 };
-
-static RESULT invite_pods(struct controller *c, const json_t *open, bool for_cas,
-                          struct explain *why)
-{
-    struct kube_secret secret;
-    json_t *invite;
-    size_t i;
-
-    TRY(kube_read_secret(c->kube, c->name, for_cas ? "-cas-invite" : "-invite", &secret, why));
-    json_array_foreach(json_object_get(open, "invites"), i, invite)
-    {
-        if (field_is(invite, "id", field_text(secret.data, "id"))) {
-            return OK;
-        }
-    }
-    TRY(controller_call(c, "/v1/invite",
-                        json_pack("{s:b,s:b,s:i,s:i}", "cas", for_cas, "machines", !for_cas, "uses",
-                                  POD_INVITE_USES, "valid_s", POD_INVITE_VALID_S),
-                        &invite, why));
-    invite_compose(invite);
-    if (kube_update_secret(c->kube, &secret,
-                           json_pack("{s:s,s:s}", "invite", field_text(invite, "invite"), "id",
-                                     field_text(invite, "id")),
-                           why) != OK) {
-        TRY(controller_call(c, "/v1/invite", json_pack("{s:s}", "revoke", field_text(invite, "id")),
-                            NULL, why));
-        return ERR_UNAVAILABLE;
-    }
-    return OK;
-}
-
-RESULT users_invite_pods(struct controller *c, struct explain *why)
-{
-    json_t *open;
-
-    TRY(controller_call(c, "/v1/invite", NULL, &open, why));
-    TRY(invite_pods(c, open, true, why));
-    return invite_pods(c, open, false, why);
-}
+enum { PASSWORD_BYTES = 16, GATEWAYS_FOLLOW_S = 6 };
 
 struct user {
     const char *name;
