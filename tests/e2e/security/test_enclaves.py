@@ -287,6 +287,12 @@ class ByHand(EnclaveCase):
             self.assertEqual([f for f in m["sgx"]["trusted_files"] if not f["uri"].startswith("file:bundle/")], [])
             self.assertEqual([f for f in m["sgx"]["allowed_files"] if "bundle" in f or ":/" in f or "." in f], [])
 
+    def test_the_measurements_of_emulation(self):
+        listed = self.expect(run("avocado-enclave", "measure", "--emulated", self.bundle), OK).stdout.decode().splitlines()
+        self.assertEqual(len(listed), len(list(self.bundle.glob("*.manifest"))))
+        self.assertIn(f"software:{sha256(BUILD / 'avocadod-enclave')}  avocadod", listed)
+        self.assertIn(f"software:{sha256(BUILD / 'avocado-cas')}  avocado-cas", listed)
+
     def test_one_measurement_in_any_folder_and_its_own_libraries(self):
         d = self.folder()
         programs, other = install(d / "elsewhere"), d / "deeper/other"
