@@ -20,7 +20,7 @@ import conda
 from cluster import BUILD, ROOT, Case
 
 CHART = ROOT / "packaging/helm/avocado"
-PROGRAMS = ("avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-gateway")
+PROGRAMS = ("avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-gateway", "avocado-resolver")
 HOSTS, HANG_S = 5, 480
 # Each write has a key of its own, so that any acknowledged one can be looked for.
 WRITER = """trap exit TERM; for ((i = 0; ; i++)); do

@@ -293,6 +293,25 @@ class ByHand(EnclaveCase):
         self.assertIn(f"software:{sha256(BUILD / 'avocadod-enclave')}  avocadod", listed)
         self.assertIn(f"software:{sha256(BUILD / 'avocado-cas')}  avocado-cas", listed)
 
+    @unittest.skipUnless(os.geteuid() == 0, "chroot takes root")
+    def test_the_container_image(self):
+        d = self.folder()
+        image = ("avocado-enclave", "image", "--enclave-memory=600M", "--workers=12", "localhost/avocado:1", d / "out")
+        listed = self.expect(run(*image, timeout=SLOW_S), OK).stdout
+        self.expect(run(*image), USAGE, "is not empty")
+        self.expect(run("avocado-enclave", "image", "no-tag", d / "other"), USAGE, "ends in a tag")
+        subprocess.run("mkdir root && tar -xOf out/image.tar layer.tar | tar -xC root && mkdir root/proc root/dev root/sys"
+                       " && touch root/etc/resolv.conf",
+                       shell=True, cwd=d, check=True)
+        own = d / "root/usr/lib/avocado"
+        self.assertRegex(listed, rb"(?m)^\w{64}  avocado-cas$")
+        self.assertEqual([(f / "measurements.txt").read_bytes() for f in (own, d / "out")], [listed] * 2)
+        self.expect(run("avocado", "measure", own / "bundle/avocadod.sig"), OK, listed[:64].decode())
+        self.assertEqual(json.loads((own / "replica.json").read_text()), {"enclave_memory": 1616 << 20, "workers": 12})
+        inside = ("for f in proc dev sys; do mount --rbind /$f root/$f; done && chroot --userspec=65532:65532 root "
+                  "/usr/bin/env -i -C /data PATH=/usr/bin avocado-enclave run --bundle /usr/lib/avocado/bundle avocadod --version")
+        self.expect(subprocess.run(["unshare", "-m", "sh", "-c", inside], cwd=d, capture_output=True, timeout=SLOW_S), OK, "avocadod 0.")
+
     def test_one_measurement_in_any_folder_and_its_own_libraries(self):
         d = self.folder()
         programs, other = install(d / "elsewhere"), d / "deeper/other"
