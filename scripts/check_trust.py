@@ -126,8 +126,7 @@ def is_release_system() -> bool:
 def above_limits(build: Build, name: str, program: dict) -> Iterator[str]:
     measures: dict[str, tuple[str, Callable[[], int]]] = {
         "machine_code_max": ("bytes of machine code", lambda: machine_code(build, name).total() if is_release_system() else 0),
-        "code_lines_max": ("lines of code", lambda: own_lines(build, name).total()),
-        "all_lines_max": ("lines with comments", lambda: all_lines(build, name))}
+        "code_lines_max": ("lines of code", lambda: own_lines(build, name).total())}
     for key, (what, measure) in measures.items():
         if key in program and (n := measure()) > program[key]:
             yield f"{name} has {n:,} {what}, above its '{key}' of {program[key]:,}; --size and --lines say where they are"

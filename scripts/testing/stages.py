@@ -112,7 +112,12 @@ def upgrade_from(job: Job, release: str) -> None:
 
 
 def upgrade(job: Job) -> None:
-    """upgrades from release 0.3, its clients, its files and its ABI"""
+    """upgrades from release 0.4, its clients, its files and its ABI"""
+    upgrade_from(job, "0.4")
+
+
+def upgrade_0_3(job: Job) -> None:
+    """upgrades from release 0.3, and what a cluster does below level 3"""
     upgrade_from(job, "0.3")
 
 
@@ -272,6 +277,7 @@ STAGES = [
     Stage("seeds", Size.CI, seeds, in_background=True),
     Stage("instructions", Size.CI, instructions, in_background=True),
     Stage("tidy", Size.CI, tidy, in_background=True),
+    Stage("upgrade-0.3", Size.FULL, upgrade_0_3),
     Stage("upgrade-0.2", Size.FULL, upgrade_0_2),
     Stage("upgrade-0.1", Size.FULL, upgrade_0_1),
     Stage("npm", Size.FULL, npm),

@@ -15,7 +15,7 @@ from pathlib import Path
 from cluster import HANG_S, ROOT, Cluster, run, wait_for
 from gateway import Connection
 
-RELEASES = ("0.1", "0.2", "0.3")
+RELEASES = ("0.1", "0.2", "0.3", "0.4")
 
 # These tables say what each release has added.
 PROGRAMS = {"0.1": "avocado | avocado-bench | avocadod | avocado-cas | avocado-las | avocado-hostd",
@@ -33,7 +33,8 @@ put Ka 1 --if-absent | put Ka 2 --if-absent | put Kb 1 --if-present | put Ka 3 -
 put Ka 4 --keep-ttl | put Ka 5 --ttl soon | put Ka 5 --if-version 00000000000000010000000100000000 | stat Ka
 stat K0 | expire Ka 2h | expire Ka never | expire K0 1h | del K0 --if-present | txn | txn /nonexistent
 export --prefix Ka | export --prefix Ka --snapshot | del --prefix Ka | del --prefix Ka --yes | get Ka""", "0.3": """\
-watch | watch K0 --after nonsense | watch K2 --after absent --count 1 --keys-only"""}
+watch | watch K0 --after nonsense | watch K2 --after absent --count 1 --keys-only""", "0.4": """\
+get K2 --db 1 | stat K2 --db 1 | get K2 --db 16 | check | check --repair"""}
 
 # With --json, on a cluster that serves. Words in capitals stand for its files.
 OWNER_COMMANDS = {"0.1": """\
@@ -48,7 +49,9 @@ backup SINCE --since FULL --cluster CLIENT | backup --verify SINCE --key KEY --c
 restore SINCE --cluster CLIENT | restore POLICY --cluster CLIENT | upgrade --dir D | ready --dir NEW""", "0.3": """\
 client add web --prefix web: --dir D | client list --dir D | client show web --dir D | client show nobody --dir D
 client grant web read:web: --dir D | client rotate web --dir D | client revoke web --dir D | eviction --dir D
-eviction volatile-ttl cache: --dir D | eviction nonsense --dir D | grow --dir D --groups 0 | rotate nonsense --dir D"""}
+eviction volatile-ttl cache: --dir D | eviction nonsense --dir D | grow --dir D --groups 0 | rotate nonsense --dir D""", "0.4": """\
+client add app --all --password --deny flushall --dir D | client rotate app --overlap 1h --dir D | client show app --dir D
+client rotate app --end-overlap --dir D | client pause --dir D | client resume --dir D"""}
 
 # These are there or not by the machine and the moment, and not by the release.
 VARYING = re.compile(r"json: .*(copy_waits_for|\.checks\[\]\.(remedy|hint))")

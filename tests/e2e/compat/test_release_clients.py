@@ -123,7 +123,7 @@ class Clients(ReleaseCase):
                 self.expect(c.upgrade("--finish"), OK)
                 self.eventually("the gateway knows", lambda: redis("HSET", "h", "f", 1) == 1)
 
-    @only("0.2", "0.3")
+    @only("0.2", "0.3", "0.4")
     def test_the_transactions_of_an_old_application(self):
         """It checks every answer itself, and needs an empty cluster."""
         for nodes, library in ((NEW, OLD), (OLD, NEW)):
@@ -144,7 +144,7 @@ class Clients(ReleaseCase):
             self.eventually("an answer", lambda: b"before" in c.avocado("get", "held", programs=OLD).stdout, 60)
             self.eventually("no record", lambda: count("txn_records") == 0, 60)
 
-    @only("0.3")
+    @only("0.3", "0.4")
     def test_the_resolver_works_under_the_policy_of_the_release(self):
         """TXN-18"""
         with OldCluster() as c:

@@ -5,7 +5,7 @@ import sys
 
 import surface
 from cluster import OK, REFUSED, ROOT
-from releases import NEW, OLD, ReleaseCase, install, measurement, only
+from releases import NEW, OLD, OLD_LEVEL, ReleaseCase, install, measurement, only
 
 sys.path.append(str(ROOT / "tests/hosts"))
 from hosts import HOSTS, HostsCase  # noqa: E402
@@ -33,7 +33,7 @@ class OldMachines(HostsCase, ReleaseCase):
         self.nothing_is_lost()
 
 
-@only("0.2", "0.3")
+@only("0.2", "0.3", "0.4")
 @HOSTS
 class Remote(OldMachines):
     def test_forward_and_back_under_load(self):
@@ -47,7 +47,7 @@ class Remote(OldMachines):
         self.judge_load()
 
 
-@only("0.2", "0.3")
+@only("0.2", "0.3", "0.4")
 @HOSTS
 class Folders(OldMachines):
     def json_of_commands(self):
@@ -71,7 +71,8 @@ class Folders(OldMachines):
         for done in self.at_once(lambda h: h.avocado("join", self.cas), self.hosts[1:]):
             self.expect(done, OK)
         self.expect_programs(self.new)
-        self.expect(self.owner.avocado("gateway", "on"), REFUSED, "finish 'avocado upgrade'")
+        if OLD_LEVEL < 3:
+            self.expect(self.owner.avocado("gateway", "on"), REFUSED, "finish 'avocado upgrade'")
         self.expect(self.owner.avocado("upgrade", "--finish"), OK)
         self.expect(self.owner.avocado("gateway", "on"), OK, "rediss://default:", f"{self.hosts[3].ip}:6379  serving")
         self.assertEqual(promised - self.json_of_commands(), set())

@@ -17,7 +17,7 @@ def element(i: int) -> bytes:
     return b"element-%05d" % i
 
 
-@only("0.3")
+@only("0.3", "0.4")
 class Objects(ReleaseCase):
     def call(self, redis, *words):
         reply = redis(*words)
@@ -110,7 +110,7 @@ class Objects(ReleaseCase):
             tool(NEW, "check", "-", stdin=exports[OLD])
             tool(OLD, "restore", c.base / "new", "--existing", "replace")
             expect_whole_then_delete(OLD)
-            tool(NEW, "restore", c.base / "old")  # at level 2
+            tool(NEW, "restore", c.base / "old")  # at the old level
             expect_whole_then_delete(OLD)
             tool(OLD, "import", "-", stdin=exports[NEW])
             kill_all(c.dir)
@@ -122,6 +122,7 @@ class Objects(ReleaseCase):
             tool(NEW, "import", "-", stdin=exports[OLD])
             expect_whole_then_delete(NEW)
 
+    @only("0.3")
     def test_old_programs_neither_misread_nor_free_large_values(self) -> None:
         value = bytes(range(256)) * 36000  # long enough for a staged write
         with OldCluster() as c, self.gateway_of(c, OLD) as old:
@@ -155,6 +156,7 @@ class Objects(ReleaseCase):
             self.assertEqual(old("LRANGE", "items", 0, -1), [b"first"])
             self.assertEqual(old("LRANGE", "ordinary", 0, -1), [element(i) for i in range(3000) if i != 1])
 
+    @only("0.3")
     def test_an_old_gateway_refuses_a_hash_while_its_fields_expire(self) -> None:
         expire = ("HEXPIRE", "h", 1000, "FIELDS", 1, "f")
         with OldCluster() as c, self.gateway_of(c, OLD) as old:
@@ -191,7 +193,8 @@ class Objects(ReleaseCase):
             self.expect(c.upgrade("--to", NEW, "--hold"), OK)
             with MixedLoad(self, [gateway.connect for gateway in gateways]) as load:
                 load.goes_on(20)
-                self.assertEqual([redis.info("avocado_forwarded") for redis in new], [0, 0])
+                if OLD_LEVEL < 3:
+                    self.assertEqual([redis.info("avocado_forwarded") for redis in new], [0, 0])
                 self.expect(c.upgrade("--finish"), OK)
                 load.until("the new gateways forward", lambda: sum(redis.info("avocado_forwarded") for redis in new) >= 100)
                 load.goes_on(20)

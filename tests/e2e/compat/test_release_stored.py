@@ -44,7 +44,7 @@ class Folder(ReleaseCase):
             self.expect(run("avocado", "--cluster", c.base / "mallory/client.yaml", "get", "a"), REFUSED)
 
 
-@only("0.2", "0.3")
+@only("0.2", "0.3", "0.4")
 class Data(ReleaseCase):
     def write(self, c):
         """By the release, with every kind of write. Returns the records."""

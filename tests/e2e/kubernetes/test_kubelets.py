@@ -8,7 +8,7 @@ import subprocess
 import conda
 from cluster import ROOT
 from kubelets import CHART, HANG_S, Lab
-from releases import OLD, OLD_SOURCE, RELEASE
+from releases import OLD, OLD_SOURCE, RELEASE, newest_level
 
 
 class Kubelets(Lab):
@@ -150,7 +150,7 @@ class Kubelets(Lab):
         self.follow("From the manifests of release 0.3", "compatibility.md", CHART=str(CHART))
         self.settle()
         self.check("the upgrade to the chart")
-        self.assertEqual(self.cluster()["level"], 3)
+        self.assertEqual(self.cluster()["level"], newest_level())
         self.assertIn("durable on 3 of 3", self.owner("status"))
         self.values["workers"] = self.cluster()["shards"]
         self.change("a change by Helm", {"memory": "1100Mi"})

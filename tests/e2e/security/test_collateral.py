@@ -16,6 +16,7 @@ import unittest.mock
 import urllib.parse
 
 from cluster import OK, REFUSED, ROOT, UNAVAILABLE, USAGE, free_ports, run
+from releases import newest_level
 from world import WorldCase
 
 HAS_CRYPTOGRAPHY = importlib.util.find_spec("cryptography") is not None
@@ -222,7 +223,7 @@ class Fleet(VendorCase):
                  AmdMachine(v, "Turin"), AmdMachine(v, "Milan", "vlek")]
         self.start(*self.sources)
         for node, m in enumerate(fleet, 1):
-            self.admitted(m, "/v1/join", role="replica", node=node, levels=[0, 3])
+            self.admitted(m, "/v1/join", role="replica", node=node, levels=[0, newest_level()])
         for day in range(DAYS_PER_STEP, 91, DAYS_PER_STEP):
             is_away = 40 < day <= 65
             self.server.answer = (lambda url: (503, {}, b"")) if is_away else v.answer
@@ -255,7 +256,7 @@ class Fleet(VendorCase):
         wanted = [("sgx", True), ("tdx", True), ("snp", True), ("snp-debug", False)]
         self.start(*self.sources, debug="allowed")
         for node, m in enumerate(fleet, 1):
-            self.admitted(m, "/v1/join", role="replica", node=node, levels=[0, 3], tee="sgx", protected=True)
+            self.admitted(m, "/v1/join", role="replica", node=node, levels=[0, newest_level()], tee="sgx", protected=True)
             self.assertEqual((self.answer["tee"], self.answer["protected"]), wanted[node - 1])
         self.assertEqual(self.world.stop("cas"), OK)
         self.run_cas(*self.sources)
