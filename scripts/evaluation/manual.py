@@ -6,7 +6,8 @@ import textwrap
 from pathlib import Path
 from typing import Any
 
-from .experiments import ROUNDS, SECONDS, Experiment, failed_operations, spread
+from . import enclave, gateway_zones, shared_keys
+from .experiments import ROUNDS, SECONDS, Experiment, failed_operations, median_ratio, spread
 from .gateway import Gateway
 from .gateway_types import Types
 from .report import remarks
@@ -17,8 +18,9 @@ Data = dict[str, Any]
 TEMPLATE = Path(__file__).with_name("performance.md.in")
 PAGE = "docs/reference/performance.md"
 FIELD = re.compile(r"^\{\{(\w+)\}\}$", re.M)
-# This table of the README is ours, with the paragraph after it.
+# These tables of the README are ours, each with the paragraph after it.
 HEADLINE = re.compile(r"^\| client \| GET/s .*?\n\n.*?(?=\n\n)", re.M | re.S)
+ZONES_HEADLINE = re.compile(r"^\| in three zones \| .*?\n\n.*?(?=\n\n)", re.M | re.S)
 
 
 def wrap(text: str) -> str:
@@ -70,6 +72,31 @@ def page(data: Data, known: dict[str, Experiment]) -> str:
     return FIELD.sub(lambda m: fields[m[1]], TEMPLATE.read_text())
 
 
+def zones_headline(data: Data) -> str | None:
+    """None if the run lacks something that it quotes."""
+    zones, jobs = measured(data, gateway_zones.GatewayZones.name), measured(data, shared_keys.Jobs.name)
+    if not zones or "Redis" not in zones:
+        return None
+    rows = list(gateway_zones.GatewayZones().tables({name: zones[name] for name in ("gateway", "Redis")})[0].rows)
+    text = (f"Three zones are the recommended layout. Here they are {gateway_zones.RTT_MS}~ms apart, and Redis has its primary "
+            "in another zone and waits for one replica after writes.")
+    if jobs and shared_keys.REDIS in jobs:
+        rows += [[f"{library}, jobs/s", spread(runs), spread(jobs[shared_keys.REDIS][library])]
+                 for library, runs in jobs[shared_keys.TWELVE].items()]
+        text += (f" For the job queues the zones are {shared_keys.RTT_MS}~ms apart, twelve gateways share a queue, and Redis "
+                 "waits for no replica.")
+    return Table(["in three zones", "Avocado", "Redis"], rows).markdown() + "\n\n" + wrap(text)
+
+
+def enclave_summary(data: Data) -> str:
+    ratios = [median_ratio(ways[enclave.RINGS], ways["ordinary"])
+              for ways in (measured(data, enclave.Enclave.name) or {}).values() if enclave.RINGS in ways]
+    if not ratios:
+        return ""
+    return (f"Under Gramine without SGX, where polling threads compete for the cores, replicas reach {min(ratios):.2f} to "
+            f"{max(ratios):.2f} times their ordinary rate.")
+
+
 def headline(data: Data) -> str | None:
     """None if the run lacks something that it quotes."""
     clients = {Gateway.name: "Redis client, through the gateway", Avocado.name: "native client",
@@ -85,7 +112,7 @@ def headline(data: Data) -> str | None:
     machine = data["machine"].rsplit(", Linux", 1)[0]
     return (Table(["client", *columns], rows).markdown() + "\n\n" +
             wrap(f"Three nodes and their load share one machine ({machine}), without a TEE or network delay. "
-                 f"{rounds_text(data)} {Types().summary(types) if types else ''}"))
+                 f"{rounds_text(data)} {Types().summary(types) if types else ''} {enclave_summary(data)}"))
 
 
 def write(root: Path, data: Data, known: dict[str, Experiment]) -> list[str]:
@@ -97,5 +124,6 @@ def write(root: Path, data: Data, known: dict[str, Experiment]) -> list[str]:
         return [f"wrote {root / PAGE}", f"{readme} is unchanged: its figures need the experiment gateway, with Redis"]
     if not readme.exists() or not HEADLINE.search(readme.read_text()):
         return [f"wrote {root / PAGE}", f"{readme} has no table that begins like this one, which belongs there:\n{text}"]
-    readme.write_text(HEADLINE.sub(lambda _: text or "", readme.read_text(), 1))
+    updated = HEADLINE.sub(lambda _: text or "", readme.read_text(), 1)
+    readme.write_text(ZONES_HEADLINE.sub(lambda old: zones_headline(data) or old[0], updated, 1))
     return [f"wrote {root / PAGE} and the figures in {readme}"]

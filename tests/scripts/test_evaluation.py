@@ -193,7 +193,8 @@ class Page(unittest.TestCase):
 
 
 class Manual(unittest.TestCase):
-    README = "Before.\n\n| client | GET/s |\n|---|---|\n| any | 1 |\n\nIt\nwas slow.\n\nAfter.\n"
+    README = ("Before.\n\n| client | GET/s |\n|---|---|\n| any | 1 |\n\nIt\nwas slow.\n\n"
+              "| in three zones | Avocado |\n|---|---|\n| any | 1 |\n\nIt was slow too.\n\nAfter.\n")
 
     def written(self, **others):
         """The page and the README."""
@@ -219,6 +220,9 @@ class Manual(unittest.TestCase):
         self.assertNotIn("{{", page)
         self.assertNotRegex(page + readme, r"\brough\b")
         self.assertRegex(" ".join(readme.split()), r"^Before\. \| client .* native client \| 1,000 \| 1,000 \|.* 0.25 to 2.75 times.* After\.$")
+        for text in ("| SET/s, 50 × 16 | 200,000 ±25% | 200,000 ±25% |", "| BullMQ, jobs/s | 200 | 200 |", "0.50 to 0.50 times"):
+            self.assertIn(text, " ".join(readme.split()))
+        self.assertNotIn("slow", readme)
 
     def test_a_failed_experiment_leaves_its_heading_and_the_others(self):
         page, readme = self.written(gateway={"failed": "no such luck"})
