@@ -3,6 +3,7 @@
 #include "admin/accept.h"
 #include "admin/gateways.h"
 #include "admin/owner_files.h"
+#include "admin/redis_ca.h"
 #include "admin/supervisor/machine/machine.h"
 #include "cli/commands.h"
 #include "os/clock.h"
@@ -140,14 +141,30 @@ static void format_url(const char *password, const char *address, char to[static
     (void)snprintf(to + n, URL_MAX - n, "%s%s", password[0] == '\0' ? "" : "@", address);
 }
 
+/* The Redis CA goes to --ca-out, or beside the cluster's CA. A cluster that is still being
+ * upgraded has none, and the cluster's CA stands in for it. */
 static enum err find_ca(const struct command *k, char to[static PATH_MAX], struct explain *why)
 {
-    const char *dir = owner_folder(&k->owner);
+    const char *dir = owner_folder(&k->owner), *slash;
     struct owner_files files;
-    const char *path = k->ca_out != NULL ? k->ca_out : files.ca;
+    char beside[sizeof(files.ca) + sizeof(REDIS_CA_FILE)];
+    const char *path = k->ca_out != NULL ? k->ca_out : beside;
+    enum err err;
 
     (void)(dir != NULL ? owner_files_in(dir, &files) : owner_find_files(k->cli, &k->owner, &files));
-    if ((k->ca_out != NULL &&
+    slash = strrchr(files.ca, '/');
+    (void)snprintf(beside, sizeof(beside), "%.*s" REDIS_CA_FILE,
+                   slash == NULL ? 0 : (int)(slash - files.ca + 1), files.ca);
+    err = redis_ca_fetch(&k->cas, AT_FDCWD, path, why);
+    if (err == ERR_POLICY || (err == ERR_IO && k->ca_out == NULL)) {
+        cli_error("%s. The CA below also certifies clients, so applications must check the host "
+                  "name%s",
+                  why->text, err == ERR_IO ? "; --ca-out FILE writes one that does not" : "");
+        path = k->ca_out != NULL ? k->ca_out : files.ca;
+    } else if (err != OK) {
+        return err;
+    }
+    if ((err != OK && k->ca_out != NULL &&
          !replace_file(AT_FDCWD, path, 0644, k->cas.ca_pem, strlen(k->cas.ca_pem))) ||
         realpath(path, to) == NULL) {
         explain(why, "%s: %s", path, strerror(errno));
@@ -293,8 +310,8 @@ int cmd_gateway(struct cli *c, int argc, char **argv)
 {
     struct command k = {.cli = c, .dir = -1};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] = TEXT_OPTION("ca-out", "FILE", &k.ca_out,
-                                      "write the CA's certificate there, for applications"),
+        [OWNER_OPTIONS] =
+            TEXT_OPTION("ca-out", "FILE", &k.ca_out, "write the CA file for Redis clients there"),
         TEXT_OPTION("names", "LIST", &k.settings.names,
                     "DNS names or balancers by which applications reach the machines"),
         {"port", "P", "port for Redis clients (default 6379)", OPTION_NUMBER, &k.settings.port, 1,

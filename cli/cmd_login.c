@@ -71,6 +71,8 @@ int cmd_login(struct cli *c, int argc, char **argv)
                     "or a policy of evidence that it must meet (docs/reference/policy.md)"),
         TEXT_OPTION("software", "FILE", &trust.software,
                     "accept software evidence under this root: not protected"),
+        FLAG_OPTION("old-library", &l.for_old_library,
+                    "for a library before 0.5, whose certificate must be valid for servers too"),
         {0},
     };
     char own_invite[PATH_MAX];

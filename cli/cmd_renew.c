@@ -24,7 +24,7 @@ enum { ANSWER_MS = 10000, NODE_MS = 1000, WHY_MAX = 256 };
 struct renew {
     struct cli *cli;
     const char *yaml;
-    bool is_auto;
+    bool is_auto, client_only;
     struct profile profile;
     struct cas_link owner; /* without a key unless the owner's lies beside client.yaml */
 };
@@ -131,6 +131,7 @@ static int exit_of(enum err err)
 static int go(struct renew *r, const char *cas)
 {
     struct renew_order order = {
+        .client_only = r->client_only,
         .timeout_ms = r->cli->timeout_ms == 0 ? ANSWER_MS : (uint32_t)r->cli->timeout_ms};
     struct explain why = {{0}};
     char silent[WHY_MAX] = "";
@@ -177,13 +178,15 @@ int cmd_renew(struct cli *c, int argc, char **argv)
     struct renew *r = calloc(1, sizeof(*r));
     char yaml[PATH_MAX + 16];
     const char *cas = NULL, *dir = NULL;
-    bool is_auto = false;
+    bool is_auto = false, client_only = false;
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &dir, "folder of a cluster on this machine: the client.yaml there"),
         TEXT_OPTION("cas", "HOST:PORT", &cas,
                     "the cluster's CAS (default: as client.yaml or the nodes say)"),
         FLAG_OPTION("auto", &is_auto,
                     "also name the CAS in client.yaml, so that libavocado renews from now on"),
+        FLAG_OPTION("client-only", &client_only,
+                    "a certificate that no server can use; libraries before 0.5 refuse it"),
         {0},
     };
     int rest, code;
@@ -195,6 +198,7 @@ int cmd_renew(struct cli *c, int argc, char **argv)
         (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", dir == NULL ? "" : dir);
         r->cli = c;
         r->is_auto = is_auto;
+        r->client_only = client_only;
         r->yaml = dir == NULL ? cli_cluster_path(c) : yaml;
         code = dir != NULL && c->cluster != NULL
                    ? cli_fail(c, CLI_USAGE, "USAGE", "give --dir or --cluster, not both")

@@ -15,6 +15,7 @@
  * The processes are started by the supervisor (supervisor.h), which outlives this command.
  */
 #include "admin/cas_link.h"
+#include "admin/redis_ca.h"
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/local/up.h"
 #include "admin/supervisor/machine/machine.h"
@@ -89,6 +90,10 @@ static int report(const struct up *u, const char *what)
         (void)json_object_set_new(object, "status", json_string("OK"));
         (void)json_object_set_new(object, "what", json_string(what));
         cli_json_bytes(object, "cluster", path, strlen(path));
+        if (faccessat(u->folder.fd, "ca/" REDIS_CA_FILE, R_OK, 0) == 0) {
+            (void)snprintf(path, sizeof(path), "%s/ca/" REDIS_CA_FILE, u->folder.path);
+            cli_json_bytes(object, "redis_ca_file", path, strlen(path));
+        }
         (void)json_object_set_new(object, "epoch", json_integer((json_int_t)c->epoch));
         (void)json_object_set_new(object, "protected", json_false());
         (void)json_object_set_new(object, "swappable", json_boolean(u->is_swappable));

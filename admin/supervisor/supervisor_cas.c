@@ -5,6 +5,7 @@
 #include "admin/certificates.h"
 #include "admin/cli.h"
 #include "admin/owner_identity.h"
+#include "admin/redis_ca.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
@@ -86,7 +87,8 @@ static enum err publish(struct supervisor *s, const struct cluster *c,
 
     if (has_client) {
         https_line_close(&s->cas.line); /* Over a kept line the request could arrive twice. */
-        err = owner_identity(&s->cas.link, &client, &owner, why);
+        /* Applications of any release may use the folder's client.yaml. */
+        err = owner_identity(&s->cas.link, OWNER_FOR_OLD_LIBRARIES, &client, &owner, why);
     }
     if (err == OK) {
         err = cluster_dir_renew(&s->folder, &epoch, why);
@@ -129,6 +131,10 @@ static enum err take(struct supervisor *s, const json_t *a, struct explain *why)
     if (!json_equal(json_object_get(a, "ca"), json_object_get(s->cas.standing, "ca"))) {
         s->owner_due_ms = 0; /* CAS-41: client.crt and the signature must follow the CA */
         follows_ca = true;
+    }
+    if (follows_ca || field_number(a, "level") != field_number(s->cas.standing, "level")) {
+        (void)!redis_ca_fetch(&s->cas.link, s->folder.fd, "ca/" REDIS_CA_FILE,
+                              &(struct explain){{0}});
     }
     json_decref(s->cas.standing);
     s->cas.standing = json_incref((json_t *)(uintptr_t)a);

@@ -138,8 +138,11 @@ static void await_nodes(const struct change *c, int64_t version, json_t *result)
 static enum err log_in(const struct change *c, json_t *result, struct explain *why)
 {
     struct invite invite;
-    struct login l = {
-        .path = c->k->out, .cas = c->k->cas.address, .client = c->k->name, .invite = &invite};
+    struct login l = {.path = c->k->out,
+                      .cas = c->k->cas.address,
+                      .client = c->k->name,
+                      .invite = &invite,
+                      .for_old_library = c->k->for_old_library};
 
     TRY(invite_read(field_text(result, "invite"), &invite, why));
     TRY(login_run(&l, why));

@@ -161,6 +161,7 @@ RESULT rotate_ca(struct rotate *r, struct explain *why)
     }
     TRY(rotate_wait(r, is_ca_done, NULL, why));
     rotate_say(r, "The CA is replaced, and the former one is refused. Replace copies of ca.crt "
-                  "that were made\nby hand. Clients of releases 0.1 and 0.2 need 'avocado renew'.");
+                  "and redis-ca.crt\nthat were made by hand. Clients of releases 0.1 and 0.2 need "
+                  "'avocado renew'.");
     return OK;
 }

@@ -437,6 +437,24 @@ static void add_zones(json_t *list, const struct view *v)
     }
 }
 
+/* The CAS cannot know which file an application trusts, so the notice depends only on
+ * the certificates. */
+static void add_redis_ca(json_t *list, const json_t *health)
+{
+    const long long n = field_number(health, "clients_valid_as_servers");
+
+    if (n == 0) {
+        return;
+    }
+    add(list, "CLIENTS CAN POSE AS GATEWAYS", notice, NULL,
+        "a Redis client that trusts ca.crt and checks no host name accepts the certificates of "
+        "replicas and of %lld client key%s. %s redis-ca.crt ('avocado gateway --ca-out'); "
+        "'avocado renew --client-only' removes a client from this count.",
+        n, n == 1 ? "" : "s",
+        field_number(health, "level") < LEVEL_0_5 ? "Finish the upgrade, then give Redis clients"
+                                                  : "Give Redis clients");
+}
+
 static void add_trust(json_t *list, const struct view *v)
 {
     const struct survey *s = v->survey;
@@ -486,5 +504,6 @@ json_t *view_alarms(const struct view *v)
     add_storage(list, v->survey);
     add_zones(list, v);
     add_trust(list, v);
+    add_redis_ca(list, v->survey->health);
     return list;
 }

@@ -22,11 +22,9 @@ static struct cas_reply *read_reply(const struct https_answer *a)
 
     if (r != NULL) {
         const struct json_pick picks[] = {
-            {NULL, "certificate", &r->certificate},
-            {NULL, "ca", &r->ca},
-            {NULL, "cluster", &r->cluster},
-            {NULL, "signature", &r->signature},
-            {NULL, "cas_addresses", &r->cas_addresses},
+            {NULL, "certificate", &r->certificate},  {NULL, "ca", &r->ca},
+            {NULL, "redis_ca", &r->redis_ca},        {NULL, "cluster", &r->cluster},
+            {NULL, "signature", &r->signature},      {NULL, "cas_addresses", &r->cas_addresses},
             {"error", "message", &r->error.message},
         };
 
@@ -44,6 +42,7 @@ void cas_reply_free(struct cas_reply *r)
     if (r != NULL) {
         free(r->certificate);
         free(r->ca);
+        free(r->redis_ca);
         free(r->cluster);
         free(r->signature);
         free(r->cas_addresses);

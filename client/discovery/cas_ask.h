@@ -11,7 +11,7 @@
 
 /* Members that an answer lacks are NULL. */
 struct cas_reply {
-    char *certificate, *ca, *cluster, *signature, *cas_addresses;
+    char *certificate, *ca, *redis_ca, *cluster, *signature, *cas_addresses;
     struct cas_refusal {
         char *message;
     } error;

@@ -90,7 +90,8 @@ static enum err order(const struct renew *r, const struct renew_order *o, struct
         return ERR_USAGE;
     }
     (void)EVP_EncodeBlock(base64, der, n);
-    n = snprintf(body, sizeof(body), "{\"key\":\"%s\",\"name\":\"%s%s%.64s\"}", base64, name.client,
+    n = snprintf(body, sizeof(body), "{\"client_only\":%s,\"key\":\"%s\",\"name\":\"%s%s%.64s\"}",
+                 o->client_only || name.is_client_only ? "true" : "false", base64, name.client,
                  o->invite == NULL ? "" : "\",\"invite\":\"", o->invite == NULL ? "" : o->invite);
     if (o->owner_key != NULL || o->invite != NULL) {
         ask = (struct https_ask){"POST",        "/v1/client", {0},
@@ -100,9 +101,22 @@ static enum err order(const struct renew *r, const struct renew_order *o, struct
     return client_ask_cas(r->p, &ask, ret, why);
 }
 
-/* The CA's file may be shared and read-only, so it is written only when it has to be. */
+/* The library itself does not need this file, so a failure must not stop the renewal. */
+static void refresh_redis_ca(const struct profile *p, const char *pem)
+{
+    const char *slash = strrchr(p->ca_file, '/');
+    char path[BESIDE_MAX];
+
+    (void)snprintf(path, sizeof(path), "%.*s" REDIS_CA_FILE,
+                   slash == NULL ? 0 : (int)(slash - p->ca_file + 1), p->ca_file);
+    if (pem != NULL && !file_holds(path, pem)) {
+        (void)replace_file(AT_FDCWD, path, 0644, pem, strlen(pem));
+    }
+}
+
 /* The CAs that are trusted now (CAS-41) come with the certificate, over a channel under one of
- * those that we have. */
+ * those that we have. Their file may be shared and read-only, so it is written only if it
+ * changes. */
 static enum err write_reply(const struct profile *p, const struct cas_reply *a, const char *key,
                             struct explain *why)
 {
@@ -117,6 +131,7 @@ static enum err write_reply(const struct profile *p, const struct cas_reply *a, 
     if (!file_holds(p->ca_file, a->ca)) {
         TRY(renew_replace(p->ca_file, 0644, a->ca, why));
     }
+    refresh_redis_ca(p, a->redis_ca);
     return renew_replace(p->cert_file, 0644, a->certificate, why);
 }
 

@@ -11,10 +11,15 @@
 #include "client/profile.h"
 #include "trusted/https/https.h"
 
+/* Beside the CA's file: the CA under which only gateways are valid (GW-52). */
+#define REDIS_CA_FILE "redis-ca.crt"
+
 struct renew_order {
     uint32_t timeout_ms;
     bool only_if_due;
     bool only_if_ca_changed; /* if another CA issues than that of the certificate, CAS-45 */
+    /* Otherwise the certificate keeps its purposes, for an old library may share the files. */
+    bool client_only;
     /* The owner's key certifies a client also after its certificate has ended. NULL: none. */
     EVP_PKEY *owner_key;
     X509 *owner_cert;

@@ -178,8 +178,9 @@ static enum err order(const struct login *l, const char *ca, EVP_PKEY *key, json
     cas.ca_pem = ca;
     n = i2d_PUBKEY(key, &der);
     spki = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
-    ask.body = json_pack("{s:s,s:s,s:s,s:b}", "name", l->name, "key", spki, "invite",
-                         l->invite->secret, "any_name", l->client == NULL);
+    ask.body = json_pack("{s:s,s:s,s:s,s:b,s:b}", "name", l->name, "key", spki, "invite",
+                         l->invite->secret, "any_name", l->client == NULL, "client_only",
+                         !l->for_old_library);
     OPENSSL_free(der);
     free(spki);
     return cas_call(&cas, &ask, ret, why);
@@ -217,6 +218,9 @@ static enum err write_answer(const struct login *l, const char *ca, const char *
     err = write_beside(l, "client.key", 0600, key, why);
     if (err == OK && strstr(field_text(answer, "ca"), ca) != NULL) { /* with a second CA, CAS-41 */
         err = write_beside(l, "ca.crt", 0644, field_text(answer, "ca"), why);
+    }
+    if (err == OK && json_is_string(json_object_get(answer, "redis_ca"))) {
+        err = write_beside(l, REDIS_CA_FILE, 0644, field_text(answer, "redis_ca"), why);
     }
     err = err == OK ? write_beside(l, "client.crt", 0644, cert, why) : err;
     err = err == OK ? profile_keep_cas(beside(l, "client.crt", path), l->cas, why) : err;

@@ -145,6 +145,7 @@ static json_t *make_evidence(struct cas_http *h, const uint8_t nonce[static EVID
     if (body == NULL) {
         explain(why, "out of memory");
     }
+    cas_add_redis_ca(h->cas, body);
     return body;
 }
 

@@ -64,6 +64,7 @@ static enum err prove_self(struct attested *a)
     TRY(https_new_key(&ask.key, &ask.cert, &a->why));
     ask.body = json_pack("{s:s,s:O*}", "host", a->gateway->options.host, "previous", a->previous);
     (void)json_object_set_new(ask.body, "deny", json_true()); /* ACL-12 */
+    (void)json_object_set_new(ask.body, "client_only", json_true());
     err = prove(&a->prove, &ask, &a->answer, &a->why);
     a->key_pem = pki_key_text(ask.key);
     X509_free(ask.cert);
@@ -104,8 +105,9 @@ static enum err grant_user(struct attested *a, const struct gateway_user *user, 
  * cluster keeps one without a password, for its readiness, announcements and background work. */
 static enum err grant_users(struct attested *a)
 {
-    static const struct gateway_user own = {
-        .name = "cas-gateway", .uid = GATEWAY_UID_NONE, .habits.timeout_ms = GATEWAY_TIMEOUT_MS};
+    static const struct gateway_user own = {.name = IDENTITY_GATEWAY_CLIENT,
+                                            .uid = GATEWAY_UID_NONE,
+                                            .habits.timeout_ms = GATEWAY_TIMEOUT_MS};
     const char *own_pem = field_text(json_object_get(a->answer, "access_list"), "certificate");
     enum err err = a->users.port == 0 ? OK : grant_user(a, &own, own_pem);
 

@@ -115,6 +115,10 @@ static void vouch_by_certificate(struct connection *c)
     if (cert == NULL || identity_name_of(cert, &name) != OK || !identity_dates_of(cert, &dates)) {
         return;
     }
+    /* Before release 0.5 a client could take the name of the gateway's own account. */
+    if (strcmp(name.client, IDENTITY_GATEWAY_CLIENT) == 0) {
+        return;
+    }
     c->certificate_until_s = dates.until_s;
     c->awaits_users = c->gateway->engine.lacks_users;
     c->directory_changes = c->gateway->directory_changes;

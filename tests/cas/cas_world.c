@@ -383,3 +383,30 @@ struct process world_join_well(struct cas_world *w, uint32_t node)
     world_join(w, &p, node, &body);
     return p;
 }
+
+void world_admit_gateways(struct cas_world *w)
+{
+    const struct process owner = {.key = w->owner, .cert = w->owner_cert};
+    char *role = NULL, *policy;
+
+    CHECK(asprintf(&role,
+                   "  - role: gateway\n    evidence: |\n      version: 1\n      software:\n"
+                   "        mrenclave: [%s]\n",
+                   hex_replica) > 0);
+    policy = world_policy(w, 2, role);
+    world_ask(w, &owner, "POST", "/v1/policy",
+              json_pack("{s:s+,s:s}", "policy", policy,
+                        "gateway: |\n  hosts: [a.test, b.test]\n  users: []\n", "new_evidence",
+                        "software"));
+    world_expect(w, "OK", "");
+    free(policy);
+    free(role);
+}
+
+void world_attest_gateway(struct cas_world *w, const struct process *p, const char *host)
+{
+    const struct software_body body = world_challenged(w, p, p);
+
+    world_ask(w, p, "POST", "/v1/gateway",
+              json_pack("{s:s,s:o}", "host", host, "evidence", world_evidence(w, &body)));
+}

@@ -84,4 +84,8 @@ json_t *process_key_json(const struct process *p, const char *name);
 /* Joins as it should be; the answer stays in the world. */
 struct process world_join_well(struct cas_world *w, uint32_t node);
 
+/* Sets policy 2, in which the replicas' program may be a gateway for a.test or b.test. */
+void world_admit_gateways(struct cas_world *w);
+void world_attest_gateway(struct cas_world *w, const struct process *p, const char *host);
+
 #endif

@@ -10,6 +10,7 @@ import socket
 import ssl
 import subprocess
 import tempfile
+import threading
 import time
 from pathlib import Path
 
@@ -111,6 +112,52 @@ def tls_context(ca, yaml=None):
     if yaml is not None:
         context.load_cert_chain(*client_files(yaml))
     return context
+
+
+def chain_of(port):
+    """The certificates that a server sends, in PEM."""
+    shown = subprocess.run(["openssl", "s_client", "-showcerts", "-connect", f"127.0.0.1:{port}"],
+                           stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=HANG_S).stdout
+    return [ssl.PEM_HEADER + part.partition(ssl.PEM_FOOTER)[0] + ssl.PEM_FOOTER + "\n"
+            for part in shown.split(ssl.PEM_HEADER)[1:]]
+
+
+@contextlib.contextmanager
+def impostor(login, extra):
+    """A server with the key of a client, which answers as a gateway does. Yields its port."""
+    def serve():
+        while True:
+            try:
+                peer = listener.accept()[0]
+            except OSError:
+                return
+            with peer, contextlib.suppress(OSError), tls.wrap_socket(peer, server_side=True) as secured:
+                secured.recv(100)
+                secured.sendall(b"-NOAUTH Authentication required.\r\n")
+
+    (login / "chain.crt").write_text((login / "client.crt").read_text() + extra)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(login / "chain.crt", login / "client.key")
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        thread = threading.Thread(target=serve)
+        thread.start()
+        try:
+            yield listener.getsockname()[1]
+        finally:
+            listener.shutdown(socket.SHUT_RDWR)
+            thread.join()
+
+
+def python_accepts(ca, port, host=None):
+    tls = ssl.create_default_context(cafile=ca)
+    tls.check_hostname = host is not None
+    tls.verify_flags |= ssl.VERIFY_X509_STRICT
+    try:
+        with socket.create_connection(("127.0.0.1", port), HANG_S) as plain:
+            tls.wrap_socket(plain, server_hostname=host).close()
+    except ssl.SSLCertVerificationError:
+        return False
+    return True
 
 
 class Gateway:

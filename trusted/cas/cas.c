@@ -80,10 +80,13 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
     cas_batch_start(c, &b);
     cas_ca_put(&b, &c->ca, &c->ca_other, c->ca_step);
     cas_clock_put(&b, &c->clock);
+    c->keys = json_object();
+    b.failed |= !cas_redis_ca_update(c->keys, f->level, c->ca.cert_pem, NULL);
     if (c->pack != NULL) {
         cas_batch_put(&b, "meta", "pack", json_incref(c->pack));
-        c->keys = json_object();
         cas_keys_set_recipients(c->keys, f->holders_pem, f->holders_needed);
+    }
+    if (json_object_size(c->keys) > 0) {
         cas_batch_put(&b, "meta", "keys", json_incref(c->keys));
     }
     cas_batch_put(&b, "meta", "owner", json_pack("{s:s}", "key", hex));
@@ -221,7 +224,8 @@ RESULT cas_host_certificate(const struct cas *c, const char *host, uint64_t now_
 {
     const struct pki_dates dates = {now_s, (uint64_t)SELF_DAYS * 86400};
 
-    return pki_issue_host(&c->ca, (const char *[]){host, NULL}, &dates, key, ret_pem, why);
+    return pki_issue_host(&c->ca, &(struct pki_host){.names = (const char *[]){host, NULL}}, &dates,
+                          key, ret_pem, why);
 }
 
 uint64_t cas_epoch(const struct cas *c)
@@ -374,7 +378,7 @@ void cas_handle(struct cas *c, const struct cas_request *r, struct cas_response 
                      ? NULL
                      : json_loadb((const char *)r->body.p, r->body.n, JSON_REJECT_DUPLICATES, NULL);
     }
-    if (cas_missed_check(&t)) {
+    if (cas_missed_check(&t) && cas_redis_ca_ensure(&t)) {
         cas_root_advance(&t); /* of an order that a crash has interrupted */
         dispatch(&t);
     }

@@ -69,6 +69,8 @@ RESULT cas_host_certificate(const struct cas *c, const char *host, uint64_t now_
                             char **ret_pem, struct explain *why);
 /* Certificates that its peers may trust: one, or two while a CA is being replaced. */
 const char *cas_ca_pem(const struct cas *c);
+/* Sets "redis_ca", the CAs that Redis clients trust (GW-52). Below level 4 there are none. */
+void cas_add_redis_ca(const struct cas *c, json_t *to);
 const struct cas_policy *cas_policy(const struct cas *c);
 uint64_t cas_epoch(const struct cas *c);
 

@@ -39,6 +39,7 @@ void cas_on_renew(struct cas_turn *t)
     }
     name.acl_version = 0;
     body = cas_public(t->c);
+    cas_add_redis_ca(t->c, body);
     if (cas_issue(t, &name, key, body) && cas_former_follow(t, key)) {
         cas_answer(t, 200, body);
     } else {

@@ -165,7 +165,8 @@ static bool take_step(struct cas_turn *t, json_t *keys, const char *who)
     cas_batch_start(c, &b);
     b.failed = !prepare(c, due, cas_clock_dated(&c->clock), &ca, &other) ||
                cas_sign_cluster(&ca, &c->cluster, &yaml, &signature, &why) != OK ||
-               (due == STEP_SWITCH && is_automatic(c) && !add_link(c, keys));
+               (due == STEP_SWITCH && is_automatic(c) && !add_link(c, keys)) ||
+               !cas_redis_ca_update(keys, c->cluster.level, ca.cert_pem, other.cert_pem);
     if (!b.failed) {
         cas_ca_put(&b, &ca, &other, step);
         cas_put_epoch(&b, yaml, signature);

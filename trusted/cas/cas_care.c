@@ -24,8 +24,10 @@ const struct cluster *cas_cluster(const struct cas *c)
 RESULT cas_resolver_credentials(const struct cas *c, uint64_t now_s, struct pki_pair *ret,
                                 struct explain *why)
 {
-    struct identity_name name = {
-        .role = ROLE_CLIENT, .client = "cas-caretaker", .acl_version = CAS_ACL_EXEMPT};
+    struct identity_name name = {.role = ROLE_CLIENT,
+                                 .client = IDENTITY_RESOLVER_CLIENT,
+                                 .acl_version = CAS_ACL_EXEMPT,
+                                 .is_client_only = true};
 
     memcpy(name.cluster, c->cluster.id, sizeof(name.cluster));
     TRY(access_add(&name.access, "write,scan:"));

@@ -6,7 +6,6 @@
 #include "trusted/pki/pki_cert.h"
 
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
 #include <stdio.h>
@@ -31,8 +30,9 @@ static json_int_t digest_of_addresses(const struct cluster *k)
 /* Changes whenever a gateway would get other users, certificates or addresses of nodes. */
 static json_t *edition(const struct cas *c)
 {
-    return json_pack("[I,I,I,I]", (json_int_t)c->policy->version, (json_int_t)c->ca_step.n,
-                     (json_int_t)c->clients.version, digest_of_addresses(&c->cluster));
+    return json_pack("[I,I,I,I,o*]", (json_int_t)c->policy->version, (json_int_t)c->ca_step.n,
+                     (json_int_t)c->clients.version, digest_of_addresses(&c->cluster),
+                     cas_redis_ca_cross(c)[0] != '\0' ? json_true() : NULL);
 }
 
 void cas_on_edition(struct cas_turn *t)
@@ -61,18 +61,9 @@ static bool names_host(struct cas_turn *t, const char *host)
     return false;
 }
 
-static X509 *read_certificate(const char *pem)
-{
-    BIO *bio = pem == NULL ? NULL : BIO_new_mem_buf(pem, -1);
-    X509 *cert = bio == NULL ? NULL : PEM_read_bio_X509(bio, NULL, pki_no_passphrase, NULL);
-
-    BIO_free(bio);
-    return cert;
-}
-
 static bool is_signed_by(X509 *cert, const char *ca_pem)
 {
-    X509 *ca = read_certificate(ca_pem);
+    X509 *ca = pki_cert_read(ca_pem);
     bool is = ca != NULL && X509_verify(cert, X509_get0_pubkey(ca)) == 1;
 
     X509_free(ca);
@@ -90,7 +81,7 @@ static bool has_served_only_us(struct cas_turn *t, const char *host)
     if (json_object_get(t->body, "previous") == NULL) {
         return true;
     }
-    cert = read_certificate(field_text(t->body, "previous"));
+    cert = pki_cert_read(field_text(t->body, "previous"));
     good = cert != NULL &&
            (is_signed_by(cert, t->c->ca.cert_pem) || is_signed_by(cert, t->c->ca_other.cert_pem));
     for (size_t i = 0; cert != NULL && !good && i < json_array_size(former_cas); i++) {
@@ -119,11 +110,13 @@ static bool certify_host(struct cas_turn *t, const char *host, json_t *to)
     for (uint32_t i = 0; g->port != 0 && i < g->hosts_n; i++) {
         hosts[i + 1] = g->hosts[i];
     }
-    if (pki_issue_host(&t->c->ca, hosts, &dates, X509_get0_pubkey(t->r->peer), &pem, &why) != OK) {
+    if (pki_issue_host(&t->c->ca, &(struct pki_host){.names = hosts, .is_gateway = true}, &dates,
+                       X509_get0_pubkey(t->r->peer), &pem, &why) != OK) {
         cas_refuse(t, 400, "CERTIFICATE", "%s", why.text);
         return false;
     }
-    (void)json_object_set_new(to, "certificate", json_string(pem));
+    (void)json_object_set_new(to, "certificate",
+                              json_sprintf("%s%s", pem, cas_redis_ca_cross(t->c)));
     (void)json_object_set_new(to, "renew_after_s", json_integer(t->c->policy->certificate_s / 2));
     free(pem);
     return true;
@@ -156,7 +149,7 @@ static bool certify_clients(struct cas_turn *t, json_t *to)
 static bool add_acl(struct cas_turn *t, json_t *to)
 {
     struct identity_name name = {
-        .role = ROLE_CLIENT, .client = "cas-gateway", .acl_version = CAS_ACL_EXEMPT};
+        .role = ROLE_CLIENT, .client = IDENTITY_GATEWAY_CLIENT, .acl_version = CAS_ACL_EXEMPT};
     json_t *list =
         cas_acl_json(t->c, field_flag(t->body, "deny") ? CAS_ACL_GATEWAY : CAS_ACL_OLD_GATEWAY);
 

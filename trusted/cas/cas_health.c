@@ -255,6 +255,9 @@ void cas_on_health(struct cas_turn *t)
     cas_limits_describe(c, o);
     cas_emergency_describe(c, o);
     describe_risks(c->policy, o);
+    if (c->policy->role[CAS_ROLE_GATEWAY].given) {
+        field_set_unsigned(o, "clients_valid_as_servers", cas_issued_count_for_servers(c));
+    }
     cas_keys_describe(c, o);
     cas_seats_describe(c, o);
     cas_tee_summarize(&c->self.tee, o);

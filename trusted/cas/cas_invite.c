@@ -83,7 +83,9 @@ const char *cas_invite_use_for_client(struct cas_turn *t, struct cas_fleet *next
     if (v->client[0] != '\0' && (field_flag(t->body, "any_name") || strcmp(v->client, name) == 0)) {
         return v->client;
     }
+    /* These two names have rights beyond their rules: password hashes, and service in a pause. */
     if (v->client[0] == '\0' && t->c->policy->clients_n == 0 &&
+        strcmp(name, CAS_OWNER_CLIENT) != 0 && strcmp(name, CAS_BACKUP_CLIENT) != 0 &&
         (r == NULL || !cas_record_is_added(r))) {
         return name;
     }
@@ -256,12 +258,14 @@ void cas_on_invite(struct cas_turn *t)
 
 void cas_on_issuer(struct cas_turn *t)
 {
-    json_t *former = json_array(), *each;
+    json_t *former = json_array(), *each, *body;
     size_t i;
 
     json_array_foreach(json_object_get(t->c->keys, "former_cas"), i, each)
     {
         (void)json_array_append(former, json_object_get(each, "cert"));
     }
-    cas_answer(t, 200, json_pack("{s:s,s:o}", "ca", t->c->ca.cert_pem, "former", former));
+    body = json_pack("{s:s,s:o}", "ca", t->c->ca.cert_pem, "former", former);
+    cas_add_redis_ca(t->c, body);
+    cas_answer(t, 200, body);
 }

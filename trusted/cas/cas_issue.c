@@ -41,7 +41,18 @@ bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *k
     struct explain why = {0};
     char *pem = NULL;
 
+    /* Programs before release 0.5 refuse such a certificate as their own, and do not ask for it. */
+    if (name->role != ROLE_REPLICA && t->c->cluster.level >= LEVEL_0_5 &&
+        field_flag(t->body, "client_only")) {
+        stamped.is_client_only = true;
+    }
     if (name->role == ROLE_CLIENT && name->acl_version != CAS_ACL_EXEMPT) {
+        if (strcmp(name->client, IDENTITY_GATEWAY_CLIENT) == 0 ||
+            strcmp(name->client, IDENTITY_RESOLVER_CLIENT) == 0) {
+            cas_refuse(t, 403, "CLIENT", "the cluster uses the name '%s' itself; choose another",
+                       name->client);
+            return false;
+        }
         stamped.acl_version = t->c->clients.version;
         cas_issued_note(t, &stamped, key);
     }

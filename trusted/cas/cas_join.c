@@ -276,7 +276,7 @@ static bool keep_las(struct cas_turn *t, const char *name, enum attest_kind kind
 void cas_on_las(struct cas_turn *t)
 {
     const char *name = cas_text(t, "name");
-    struct identity_name id = {.role = ROLE_SERVICE};
+    struct identity_name id = {.role = ROLE_SERVICE, .is_client_only = true};
     enum attest_kind kind = ATTEST_SOFTWARE;
     json_t *body = NULL;
     char by[96];

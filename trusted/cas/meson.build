@@ -48,6 +48,7 @@ cas_lib = static_library('cas', files(
     'keys/cas_issued.c',
     'keys/cas_keys.c',
     'keys/cas_keys_owner.c',
+    'keys/cas_redis_ca.c',
     'keys/cas_root.c',
     'policy/cas_emergency.c',
     'policy/cas_policy.c',

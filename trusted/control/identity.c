@@ -106,7 +106,9 @@ void identity_explain_verify(struct explain *why, const char *whose, long verify
         explain(why, "%s was not issued by our CA; are both ends of the same cluster?", whose);
         return;
     case X509_V_ERR_INVALID_PURPOSE:
-        explain(why, "%s is not for both TLS server and TLS client authentication; issue a new one",
+        explain(why,
+                "%s has the wrong purpose: a client needs TLS client authentication, and a "
+                "replica also TLS server authentication; issue a new one",
                 whose);
         return;
     default:
@@ -134,27 +136,42 @@ static X509_STORE *make_store(X509 *const ca[static CA_CERTS_MAX])
     return store;
 }
 
-/* What a certificate of ours must be good for, whichever end we are. */
-static enum err verify_own(X509_STORE *store, X509 *cert, struct explain *why)
+static enum err verify_own(X509_STORE *store, X509 *cert, int purpose, struct explain *why)
 {
-    static const int purposes[] = {X509_PURPOSE_SSL_SERVER, X509_PURPOSE_SSL_CLIENT};
+    X509_STORE_CTX *ctx = X509_STORE_CTX_new();
+    long verify_err = X509_V_ERR_OUT_OF_MEM;
+    bool good = false;
 
-    for (unsigned i = 0; i < sizeof(purposes) / sizeof(purposes[0]); i++) {
-        X509_STORE_CTX *ctx = X509_STORE_CTX_new();
-        long verify_err = X509_V_ERR_OUT_OF_MEM;
-        bool good = false;
+    if (ctx != NULL && X509_STORE_CTX_init(ctx, store, cert, NULL) == 1 &&
+        X509_STORE_CTX_set_purpose(ctx, purpose) == 1) {
+        good = X509_verify_cert(ctx) == 1;
+        verify_err = X509_STORE_CTX_get_error(ctx);
+    }
+    X509_STORE_CTX_free(ctx);
+    ERR_clear_error();
+    if (!good) {
+        identity_explain_verify(why, "our certificate", verify_err, cert);
+        return ERR_AUTH;
+    }
+    return OK;
+}
 
-        if (ctx != NULL && X509_STORE_CTX_init(ctx, store, cert, NULL) == 1 &&
-            X509_STORE_CTX_set_purpose(ctx, purposes[i]) == 1) {
-            good = X509_verify_cert(ctx) == 1;
-            verify_err = X509_STORE_CTX_get_error(ctx);
-        }
-        X509_STORE_CTX_free(ctx);
-        ERR_clear_error();
-        if (!good) {
-            identity_explain_verify(why, "our certificate", verify_err, cert);
-            return ERR_AUTH;
-        }
+/* Every holder of an identity connects to replicas, and only replicas accept connections. */
+static enum err check_own(X509_STORE *store, X509 *cert, uint64_t now_s, struct identity_name *ret,
+                          struct explain *why)
+{
+    TRY(verify_own(store, cert, X509_PURPOSE_SSL_CLIENT, why));
+    if (identity_name_of(cert, ret) != OK) {
+        explain(why, "our certificate names neither a replica nor a client of a cluster "
+                     "(subjectAltName URI avocado:...); issue a new one");
+        return ERR_MALFORMED;
+    }
+    if (ret->role == ROLE_REPLICA) {
+        return verify_own(store, cert, X509_PURPOSE_SSL_SERVER, why);
+    }
+    if (identity_is_over(cert, now_s)) {
+        identity_explain_verify(why, "our certificate", X509_V_ERR_CERT_HAS_EXPIRED, cert);
+        return ERR_AUTH;
     }
     return OK;
 }
@@ -262,19 +279,8 @@ RESULT identity_from_pem(const char *ca_pem, const char *cert_pem, const char *k
         err = ERR_IO;
         goto out;
     }
-    err = verify_own(store, p.cert, why);
+    err = check_own(store, p.cert, now_s, &id->self, why);
     if (err != OK) {
-        goto out;
-    }
-    if (identity_name_of(p.cert, &id->self) != OK) {
-        explain(why, "our certificate names neither a replica nor a client of a cluster "
-                     "(subjectAltName URI avocado:...); issue a new one");
-        err = ERR_MALFORMED;
-        goto out;
-    }
-    if (id->self.role != ROLE_REPLICA && identity_is_over(p.cert, now_s)) {
-        identity_explain_verify(why, "our certificate", X509_V_ERR_CERT_HAS_EXPIRED, p.cert);
-        err = ERR_AUTH;
         goto out;
     }
     id->loaded_at_s = now_s;

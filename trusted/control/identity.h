@@ -29,7 +29,12 @@ struct identity_name {
     char client[NAME_MAX_LEN + 1]; /* CLIENT, SERVICE: letters, digits, '.', '_', '-' */
     struct access access;          /* CLIENT: what it may do */
     uint64_t acl_version; /* CLIENT: of the access list that gave these rules, ACL-7; 0: none */
+    bool is_client_only;  /* The certificate is not valid for a TLS server (CTL-1). */
 };
+
+/* Clients of the cluster itself. The CAS certifies nobody else under these names. */
+#define IDENTITY_GATEWAY_CLIENT "cas-gateway"
+#define IDENTITY_RESOLVER_CLIENT "cas-caretaker"
 
 #define IDENTITY_NAME_RULE "a name has 1 to 63 letters, digits, '.', '_' and '-'"
 bool identity_is_name(const char *text); /* of a client or a service */

@@ -148,5 +148,8 @@ RESULT identity_name_of(X509 *cert, struct identity_name *ret)
                                                version, sizeof(version)) > 0) {
         ret->acl_version = decimal_after(version, "");
     }
+    if (err == OK) {
+        ret->is_client_only = (X509_get_extended_key_usage(cert) & XKU_SSL_SERVER) == 0;
+    }
     return err;
 }

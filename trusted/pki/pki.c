@@ -187,7 +187,8 @@ static enum err issue(const struct pki_pair *ca, const struct identity_name *nam
         X509_set1_notBefore(cert, X509_get0_notBefore(ca_cert)) != 1 ||
         !pki_cert_extend(cert, ca_cert, NID_basic_constraints, "critical,CA:FALSE") ||
         !pki_cert_extend(cert, ca_cert, NID_key_usage, "critical,digitalSignature") ||
-        !pki_cert_extend(cert, ca_cert, NID_ext_key_usage, "serverAuth,clientAuth") ||
+        !pki_cert_extend(cert, ca_cert, NID_ext_key_usage,
+                         name->is_client_only ? "clientAuth" : "serverAuth,clientAuth") ||
         !pki_cert_extend(cert, ca_cert, NID_subject_key_identifier, "hash") ||
         !pki_cert_extend(cert, ca_cert, NID_authority_key_identifier, "keyid:always") ||
         !add_names(cert, name) || !add_issued(cert, dates->now_s) ||
@@ -265,12 +266,12 @@ RESULT pki_issue_for(const struct pki_pair *ca, const struct identity_name *name
     return err;
 }
 
-static bool add_hosts(X509 *cert, const char *const *hosts)
+static bool add_hosts(X509 *cert, const struct pki_host *host)
 {
     GENERAL_NAMES *names = GENERAL_NAMES_new();
     bool good = names != NULL;
 
-    for (; good && *hosts != NULL; hosts++) {
+    for (const char *const *hosts = host->names; good && *hosts != NULL; hosts++) {
         GENERAL_NAME *name = a2i_GENERAL_NAME(NULL, NULL, NULL, GEN_IPADD, *hosts, 0);
 
         if (name == NULL) {
@@ -280,12 +281,15 @@ static bool add_hosts(X509 *cert, const char *const *hosts)
         good = name != NULL && sk_GENERAL_NAME_push(names, name) > 0;
         GENERAL_NAME_free(good ? NULL : name);
     }
+    if (good && !host->is_gateway) {
+        good = push_uri(names, "avocado:cas"); /* The Redis CA refuses any URI (GW-52). */
+    }
     good = good && X509_add1_ext_i2d(cert, NID_subject_alt_name, names, 0, 0) == 1;
     GENERAL_NAMES_free(names);
     return good;
 }
 
-RESULT pki_issue_host(const struct pki_pair *ca, const char *const *hosts,
+RESULT pki_issue_host(const struct pki_pair *ca, const struct pki_host *host,
                       const struct pki_dates *dates, EVP_PKEY *key, char **ret_pem,
                       struct explain *why)
 {
@@ -295,7 +299,7 @@ RESULT pki_issue_host(const struct pki_pair *ca, const char *const *hosts,
     bool good;
 
     TRY(read_ca(ca, &ca_cert, &ca_key, why));
-    cert = pki_cert_new("avocado cas", key, dates);
+    cert = pki_cert_new(host->is_gateway ? "avocado gateway" : "avocado cas", key, dates);
     bio = BIO_new(BIO_s_mem());
     good = cert != NULL && bio != NULL &&
            X509_set_issuer_name(cert, X509_get_subject_name(ca_cert)) == 1 &&
@@ -303,7 +307,7 @@ RESULT pki_issue_host(const struct pki_pair *ca, const char *const *hosts,
            pki_cert_extend(cert, ca_cert, NID_key_usage, "critical,digitalSignature") &&
            pki_cert_extend(cert, ca_cert, NID_ext_key_usage, "serverAuth") &&
            pki_cert_extend(cert, ca_cert, NID_authority_key_identifier, "keyid:always") &&
-           add_hosts(cert, hosts) && X509_sign(cert, ca_key, EVP_sha256()) != 0 &&
+           add_hosts(cert, host) && X509_sign(cert, ca_key, EVP_sha256()) != 0 &&
            PEM_write_bio_X509(bio, cert) == 1;
     *ret_pem = good ? pki_take_text(bio) : NULL;
     if (!good) {

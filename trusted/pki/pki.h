@@ -25,7 +25,7 @@ struct pki_dates {
 /* A new self-signed CA named `name`, valid from an hour ago for `days`. */
 RESULT pki_make_ca(const char *name, uint64_t now_s, uint32_t days, struct pki_pair *ret,
                    struct explain *why);
-/* A new key and a certificate for `name`, issued by `ca`; server and client authentication. */
+/* A new key and a certificate for `name`, issued by `ca`. */
 RESULT pki_issue(const struct pki_pair *ca, const struct identity_name *name, uint64_t now_s,
                  uint32_t days, struct pki_pair *ret, struct explain *why);
 /* The same for somebody else's key: only its public half is looked at. *ret_pem is a heap string
@@ -33,9 +33,12 @@ RESULT pki_issue(const struct pki_pair *ca, const struct identity_name *name, ui
 RESULT pki_issue_for(const struct pki_pair *ca, const struct identity_name *name,
                      const struct pki_dates *dates, EVP_PKEY *key, char **ret_pem,
                      struct explain *why);
-/* The same for a server with these names or addresses, ended by NULL. It is no identity in the
- * cluster. */
-RESULT pki_issue_host(const struct pki_pair *ca, const char *const *hosts,
+struct pki_host {
+    const char *const *names; /* DNS names or IP addresses, ended by NULL */
+    bool is_gateway;          /* false: the CAS, which the Redis CA must refuse */
+};
+/* The same for a server that standard TLS clients verify. It is no identity in the cluster. */
+RESULT pki_issue_host(const struct pki_pair *ca, const struct pki_host *host,
                       const struct pki_dates *dates, EVP_PKEY *key, char **ret_pem,
                       struct explain *why);
 /* DER signature (ECDSA P-256, SHA-256) of `text` under the CA's key into `to`; at most 80 bytes. */

@@ -16,6 +16,8 @@ X509 *pki_cert_new(const char *common_name, EVP_PKEY *key, const struct pki_date
 /* Adds an extension as the configuration syntax of OpenSSL spells it; `value` is ours, never
  * somebody's input. */
 bool pki_cert_extend(X509 *cert, X509 *issuer, int nid, const char *value);
+/* The first certificate of a PEM text. NULL: `pem` is NULL or has none. */
+X509 *pki_cert_read(const char *pem);
 /* The contents of a memory BIO as a heap string; frees (and, for secmem, wipes) the BIO. NULL: it
  * was empty, or no memory. */
 char *pki_take_text(BIO *bio);

@@ -9,15 +9,6 @@
 
 static const char link_label[] = "AVOCADO CA LINK";
 
-static X509 *read_cert(const char *pem)
-{
-    BIO *bio = BIO_new_mem_buf(pem, -1);
-    X509 *cert = bio == NULL ? NULL : PEM_read_bio_X509(bio, NULL, pki_no_passphrase, NULL);
-
-    BIO_free(bio);
-    return cert;
-}
-
 /* All CAs of a cluster have the same name. A link is therefore self-issued, and does not count
  * against the path length of 0 that they permit (RFC 5280, 4.2.1.9). */
 static X509 *certify(X509 *former, EVP_PKEY *key, X509 *next)
@@ -43,7 +34,7 @@ char *pki_link_make(const struct pki_pair *former, const char *next_pem)
 {
     BIO *in = BIO_new_mem_buf(former->key_pem, -1), *out = BIO_new(BIO_s_mem());
     EVP_PKEY *key = in == NULL ? NULL : PEM_read_bio_PrivateKey(in, NULL, pki_no_passphrase, NULL);
-    X509 *issuer = read_cert(former->cert_pem), *next = read_cert(next_pem);
+    X509 *issuer = pki_cert_read(former->cert_pem), *next = pki_cert_read(next_pem);
     X509 *link = key == NULL || issuer == NULL || next == NULL ? NULL : certify(issuer, key, next);
     unsigned char *der = NULL;
     int n = link == NULL ? 0 : i2d_X509(link, &der);
@@ -90,7 +81,7 @@ void pki_links_free(STACK_OF(X509) * links)
 
 bool pki_is_issuer(const char *ca_pem, X509 *cert)
 {
-    X509 *ca = read_cert(ca_pem);
+    X509 *ca = pki_cert_read(ca_pem);
     bool is = ca != NULL && X509_check_issued(ca, cert) == X509_V_OK;
 
     X509_free(ca);

@@ -104,6 +104,7 @@ void cas_on_client(struct cas_turn *t)
     memcpy(name.client, l.record.name, sizeof(name.client));
     memcpy(name.cluster, t->c->cluster.id, sizeof(name.cluster));
     answer = cas_public(t->c);
+    cas_add_redis_ca(t->c, answer);
     if (cas_issue(t, &name, key, answer)) {
         (void)json_object_set_new(answer, "name", json_string(name.client));
         acknowledge(t, &l, key, answer);

@@ -2,7 +2,8 @@
 /*
  * The keys of clients that hold a certificate, so that a client that has missed a rotation of the
  * CA can still renew (CAS-45). The retired CA's signature proves nothing: its key may be stolen.
- * Rows are issued/<hash of key and name> = [end of the certificate, version of the access list].
+ * Rows are issued/<hash of key and name> = [end of the certificate, version of the access list],
+ * followed by `true` if the certificate is only for TLS clients.
  */
 #include "trusted/cas/cas_internal.h"
 
@@ -26,6 +27,11 @@ static uint64_t number_at(const json_t *row, size_t i)
     return (uint64_t)json_integer_value(json_array_get(row, i));
 }
 
+static bool is_client_only(const json_t *row)
+{
+    return json_is_true(json_array_get(row, 2));
+}
+
 /* A scheduled backup has a new key each time, and never renews it. At level 0 all later rows share
  * one (LVL-8), which is too small for these. */
 void cas_issued_note(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *key)
@@ -37,6 +43,7 @@ void cas_issued_note(struct cas_turn *t, const struct identity_name *name, EVP_P
         make_id(hash, name->client, t->issued.id);
         t->issued.until_s = cas_clock_dated(&t->c->clock) + t->c->policy->certificate_s;
         t->issued.acl_version = name->acl_version;
+        t->issued.is_client_only = name->is_client_only;
     }
 }
 
@@ -92,7 +99,8 @@ void cas_issued_put(struct cas_turn *t, struct cas_batch *b)
     }
     for (int i = 0; i < REMOVED_MAX && forget_first(c, b); i++) {
     }
-    row = json_pack("[I,I]", (json_int_t)t->issued.until_s, (json_int_t)t->issued.acl_version);
+    row = json_pack("[I,I,o*]", (json_int_t)t->issued.until_s, (json_int_t)t->issued.acl_version,
+                    t->issued.is_client_only ? json_true() : NULL);
     b->failed |= !cas_issued_read(c, t->issued.id, row);
     cas_batch_put(b, "issued", t->issued.id, row);
     t->issued.id[0] = '\0';
@@ -112,9 +120,24 @@ void cas_issued_recognize(struct cas_turn *t)
     make_id(t->key_hash, name.client, id);
     row = json_object_get(t->c->issued, id);
     if (number_at(row, 0) > t->c->clock.time_s) {
-        t->name = (struct identity_name){.role = ROLE_CLIENT, .acl_version = number_at(row, 1)};
+        t->name = (struct identity_name){.role = ROLE_CLIENT,
+                                         .acl_version = number_at(row, 1),
+                                         .is_client_only = is_client_only(row)};
         memcpy(t->name.client, name.client, sizeof(name.client));
         memcpy(t->name.cluster, t->c->cluster.id, CLUSTER_ID_LEN);
         t->has_name = t->is_recognized = true;
     }
+}
+
+uint64_t cas_issued_count_for_servers(const struct cas *c)
+{
+    uint64_t n = 0;
+    const char *id;
+    json_t *row;
+
+    json_object_foreach(c->issued, id, row)
+    {
+        n += number_at(row, 0) > c->clock.time_s && !is_client_only(row);
+    }
+    return n;
 }

@@ -7,6 +7,7 @@
  *
  *   former_cas   [{"cert": PEM, "link": PEM}], the oldest first
  *   ca_ends      the CA step up to which the CAS goes on by itself; ca_hurries: without clients
+ *   redis_cas    {hash of a CA: {"root": PEM, "cross": PEM}}, from level 4 on
  *   wanted       {"keys": PEM, "need": m}: the holders of a root key that is still to be drawn
  *   superseded   [a box under each former root key]
  *   recipients   PEM of the recovery keys, if each of them opens the pack alone
@@ -36,6 +37,7 @@ enum {
 struct cas_issued {
     char id[CAS_ISSUED_ID_LEN + 1]; /* "": there is none */
     uint64_t until_s, acl_version;
+    bool is_client_only;
 };
 
 /* ---- cas_keys.c ---- */
@@ -59,6 +61,18 @@ void cas_issued_put(struct cas_turn *t, struct cas_batch *b);
 bool cas_issued_read(struct cas *c, const char *id, json_t *row);
 /* Gives the request the name in its certificate of a retired CA, if we have certified that key. */
 void cas_issued_recognize(struct cas_turn *t);
+/* How many valid certificates of clients a TLS client would also accept from a server. */
+uint64_t cas_issued_count_for_servers(const struct cas *c);
+
+/* ---- cas_redis_ca.c ---- */
+
+/* Leaves in the row `keys` one Redis CA for each of these CAs; `other_pem` may be NULL. False: no
+ * memory. */
+bool cas_redis_ca_update(json_t *keys, uint32_t level, const char *ca_pem, const char *other_pem);
+/* Creates them once an upgraded cluster has reached level 4. False: the answer is given. */
+bool cas_redis_ca_ensure(struct cas_turn *t);
+/* The cross-certificate of the CA that issues; "" below level 4. */
+const char *cas_redis_ca_cross(const struct cas *c);
 
 /* ---- cas_root.c ---- */
 

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/redis_ca.h"
+
+#include "os/json_field.h"
+#include "os/replace.h"
+#include "os/slurp.h"
+#include "trusted/config/explain.h"
+
+#include <errno.h>
+
+enum { ANSWER_MS = 5000, PEM_MAX = 4096 };
+
+/* A file that is up to date is left alone, so it may be in a read-only folder. */
+static enum err write_if_changed(int dir, const char *path, const char *pem, struct explain *why)
+{
+    char present[PEM_MAX] = "";
+
+    (void)slurp_into(dir, path, present, sizeof(present));
+    if (strcmp(present, pem) != 0 && !replace_file(dir, path, 0644, pem, strlen(pem))) {
+        explain(why, "%s cannot be written: %s", path, strerror(errno));
+        return ERR_IO;
+    }
+    return OK;
+}
+
+RESULT redis_ca_fetch(const struct cas_link *cas, int dir, const char *path, struct explain *why)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/issuer", NULL, ANSWER_MS};
+    json_t *answer = NULL;
+    enum err err = ERR_POLICY;
+
+    TRY(cas_link_call(cas, &ask, &answer, why));
+    if (field_is(answer, "redis_ca", "")) {
+        explain(why, "the cluster has no CA for Redis clients before release 0.5 runs on every "
+                     "machine; finish 'avocado upgrade'");
+    } else {
+        err = write_if_changed(dir, path, field_text(answer, "redis_ca"), why);
+    }
+    json_decref(answer);
+    return err;
+}
