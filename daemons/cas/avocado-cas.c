@@ -41,7 +41,7 @@ enum { SEAL_KEY_MIN = 16, SEAL_KEY_MAX = 4096, KEY_FILE_MAX = 16 << 10 };
 
 struct options {
     const char *listen, *state, *anchor, *seal_key, *evidence, *policy, *owner_key;
-    const char *ca_out, *name, *address, *holders, *need;
+    const char *ca_out, *operator_out, *name, *address, *holders, *need;
     struct collateral_keeper_options collateral;
     struct cas_guest_options guest;
     bool found, is_guest;
@@ -50,8 +50,8 @@ struct options {
 
 static const char usage[] =
     "Usage: avocado-cas --listen ADDRESS:PORT --state FILE --seal-key FILE [options]\n"
-    "       avocado-cas --listen ADDRESS:PORT --state FILE --guest --peers LIST --owner HEX\n"
-    "                   --evidence KIND [options]\n"
+    "       avocado-cas --listen ADDRESS:PORT --state FILE --peers LIST --owner HEX\n"
+    "                   --evidence KIND [--guest] [options]\n"
     "\n"
     "The configuration and attestation service of a cluster: says who may join, and gives\n"
     "those who prove it certificates, the configuration and secrets. HTTPS and JSON.\n";
@@ -95,16 +95,23 @@ static const char *misfit(struct options *o)
                               o->holders != NULL || o->need != NULL;
     const char *wrong;
 
+    if (o->is_guest && (has_founding || o->seal_key != NULL || o->anchor != NULL)) {
+        return "a guest takes no key and no policy from its host; leave out --seal-key, "
+               "--anchor, --found and its files, and see 'avocado owner'";
+    }
     if (o->is_guest || o->guest.peers != NULL || o->guest.owner != NULL) {
-        if (has_founding || o->seal_key != NULL || o->anchor != NULL) {
-            return "a guest takes no key and no policy from its host; leave out --seal-key, "
-                   "--anchor, --found and its files, and see 'avocado guests'";
+        if (has_founding) {
+            return "with --owner the policy comes from 'avocado owner bootstrap'; leave out "
+                   "--found and its files";
         }
-        return o->is_guest && o->listen != NULL && o->state != NULL && o->evidence != NULL &&
-                       o->guest.peers != NULL && o->guest.owner != NULL
-                   ? NULL
-                   : "--guest, --peers and --owner go together, and need --listen, --state and "
-                     "--evidence";
+        if (o->listen == NULL || o->state == NULL || o->evidence == NULL ||
+            o->guest.peers == NULL || o->guest.owner == NULL) {
+            return "--peers and --owner go together, and need --listen, --state and --evidence; "
+                   "--guest needs them all";
+        }
+    }
+    if (o->is_guest) {
+        return NULL;
     }
     wrong = o->state != NULL && enclave_runs_us() ? choose_seal_key(o) : NULL;
     if (wrong == NULL &&
@@ -154,9 +161,11 @@ static int parse_options(int argc, char **argv, struct options *o)
         TEXT_OPTION("recovery-need", "M", &o->need, "how many a recovery needs (default 1)"),
         TEXT_OPTION("ca-out", "FILE", &o->ca_out, "writes the cluster's CA certificate there"),
         FLAG_OPTION("guest", &o->is_guest,
-                    "keep no key beyond this process: get the state from --peers, or from the "
-                    "owner (docs/operate/guests.md)"),
-        TEXT_OPTION("peers", "LIST", &o->guest.peers, "HOST:PORT of the members, with commas"),
+                    "keep no seal key beyond this process (docs/operate/guests.md)"),
+        TEXT_OPTION("operator-out", "FILE", &o->operator_out,
+                    "writes the operator's key there, while the policy has an operator"),
+        TEXT_OPTION("peers", "LIST", &o->guest.peers,
+                    "HOST:PORT of the members, with commas; they give it the state"),
         TEXT_OPTION("owner", "HEX", &o->guest.owner,
                     "fingerprint of the key that may start a bootstrap or a recovery here"),
         {0},
@@ -329,25 +338,47 @@ static enum err describe_self(const struct options *o, struct cas_home *home, st
     return OK;
 }
 
-/* QRM-30. A member whose root key was superseded begins anew, as after a restart. */
-static enum err run_guest(const struct options *o, struct cas_home *home, struct explain *why)
+static enum err use_seal_key(const struct options *o, bool may_make, struct cas_home *home,
+                             struct explain *why)
 {
+    TRY(load_seal_key(o, may_make, &home->seal_key, why));
+    home->is_key_of_processor = is_of_processor(o->seal_key);
+    home->self.seat = cas_seat_of(&home->seal_key);
+    return OK;
+}
+
+/* QRM-30, QRM-36. A member without a usable state waits for its peers or its owner. So does one
+ * whose root key was superseded. */
+static enum err run_for_owner(const struct options *o, struct cas_home *home, struct explain *why)
+{
+    bool has_state = false;
     enum err err;
 
-    if (cas_home_has(home, "")) {
+    if (o->is_guest && cas_home_has(home, "")) {
         explain(why,
                 "%s exists, but a guest begins without a state; give --state in an empty "
                 "folder",
                 o->state);
         return ERR_USAGE;
     }
+    if (!o->is_guest) {
+        TRY(use_seal_key(o, true, home, why));
+        TRY(cas_home_resume(home, &has_state, why));
+    }
     do {
-        TRY(cas_guest_open(&o->guest, home, why));
-        TRY(serve(o, home, why));
-        if (!cas_guest_is_done(home->guest)) {
-            return OK;
+        if (!has_state) {
+            if (o->is_guest) {
+                entropy_fill(home->seal_key.b, sizeof(home->seal_key.b));
+                home->self.seat = cas_seat_of(&home->seal_key);
+            }
+            TRY(cas_guest_open(&o->guest, home, why));
+            TRY(serve(o, home, why));
+            if (!cas_guest_is_done(home->guest)) {
+                return OK;
+            }
+            TRY(cas_guest_finish(home, why));
         }
-        TRY(cas_guest_finish(home, why));
+        has_state = false;
         err = serve(o, home, why);
     } while (err == ERR_EPOCH);
     return err;
@@ -357,11 +388,8 @@ static enum err run_from_disk(const struct options *o, struct cas_home *home, st
 {
     enum err err;
 
-    TRY(load_seal_key(o,
-                      o->found || cas_home_has(home, ".invite") || cas_home_has(home, ".recover"),
-                      &home->seal_key, why));
-    home->is_key_of_processor = is_of_processor(o->seal_key);
-    home->self.seat = cas_seat_of(&home->seal_key);
+    TRY(use_seal_key(o, o->found || cas_home_has(home, ".invite") || cas_home_has(home, ".recover"),
+                     home, why));
     TRY(o->found ? found(o, home, why) : cas_home_open(home, why));
     if (home->recovery != NULL) {
         TRY(serve(o, home, why));
@@ -382,7 +410,7 @@ static enum err run(const struct options *o, struct cas_home *home, struct expla
 {
     TRY(collateral_keeper_start(&o->collateral, &home->collateral, why));
     TRY(describe_self(o, home, why));
-    return o->is_guest ? run_guest(o, home, why) : run_from_disk(o, home, why);
+    return o->guest.owner != NULL ? run_for_owner(o, home, why) : run_from_disk(o, home, why);
 }
 
 int main(int argc, char **argv)
@@ -408,6 +436,7 @@ int main(int argc, char **argv)
     home->state = o.state;
     home->anchor = o.anchor == NULL ? anchor : o.anchor;
     home->ca_file = o.ca_out;
+    home->operator_file = o.operator_out;
     home->evidence = o.evidence == NULL ? NULL : &source;
     err = o.evidence == NULL ? OK : evidence_source_parse(o.evidence, &source, &why);
     err = err == OK ? run(&o, home, &why) : err;

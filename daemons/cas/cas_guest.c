@@ -133,8 +133,8 @@ static bool is_owner(const struct cas_guest *g, X509 *peer, struct cas_response 
     }
     (void)hex_encode(g->owner, sizeof(g->owner), wanted);
     explain(&text,
-            "this guest was started for another owner's key, %s; restart it with the setting "
-            "that 'avocado guests settings' prints",
+            "this CAS was started for another owner's key, %s; restart it with the setting "
+            "that 'avocado owner settings' prints",
             wanted);
     *ret = refusal(403, "OWNER", text.text);
     return false;
@@ -196,8 +196,8 @@ void cas_guest_handle(struct cas_guest *g, const struct cas_request *r, struct c
     if (ret->status == NOTHING_DONE || (ret->status == 200 && json_object_size(ret->body) == 0)) {
         json_decref(ret->body);
         *ret = refusal(NOTHING_DONE, "RECOVERING",
-                       "the CAS guest has no state; it waits for a majority of the members, "
-                       "'avocado guests found' or 'avocado recover'");
+                       "the CAS has no state; it waits for a majority of the members, "
+                       "'avocado owner bootstrap' or 'avocado recover'");
     }
 }
 
@@ -218,12 +218,10 @@ RESULT cas_guest_open(const struct cas_guest_options *o, struct cas_home *home, 
     }
     g->home = home;
     if (!hex_decode(o->owner, strlen(o->owner), HEX_LOWER, g->owner, sizeof(g->owner))) {
-        explain(why, "--owner needs the 64 hex digits that 'avocado guests settings' prints");
+        explain(why, "--owner needs the 64 hex digits that 'avocado owner settings' prints");
         return ERR_USAGE;
     }
     TRY(read_peers(o->peers, home->self.address, &g->peers, why));
-    entropy_fill(home->seal_key.b, sizeof(home->seal_key.b));
-    home->self.seat = cas_seat_of(&home->seal_key);
     TRY(cas_home_begin_recovery(home, why));
     if (g->peers.host[0] != '\0' && !start_thread(g)) {
         explain(why, "no thread can be started");
@@ -257,8 +255,7 @@ static enum err take_state(struct cas_guest *g, struct cas_home *home, struct ex
         entropy_fill(g->root.b, sizeof(g->root.b));
     }
     TRY(cas_home_take_root(home, &g->root, why));
-    return g->has_seat ? cas_home_begin_blank(home, home->store, why)
-                       : cas_founding_commit(&f, home, why);
+    return g->has_seat ? cas_home_load(home, why) : cas_founding_commit(&f, home, why);
 }
 
 RESULT cas_guest_finish(struct cas_home *home, struct explain *why)

@@ -3,7 +3,7 @@
 #define DAEMONS_CAS_CAS_GUEST_H
 
 /*
- * A CAS that keeps no key beyond its process, while it has no state. It gets one in whichever of
+ * A CAS on a host that is not trusted, while it has no state. It gets one in whichever of
  * three ways comes first: a seat among its peers, a founding by its owner, or a recovery.
  * QRM-30 to QRM-33
  */
@@ -15,7 +15,7 @@ struct cas_guest_options {
     const char *owner; /* the hash of a TLS key, in hex */
 };
 
-/* Forgets all that `home` has, draws a new seal key, and sets home->guest. USAGE, IO */
+/* Forgets all that `home` has but its seal key, and sets home->guest. USAGE, IO */
 RESULT cas_guest_open(const struct cas_guest_options *o, struct cas_home *home,
                       struct explain *why);
 void cas_guest_handle(struct cas_guest *g, const struct cas_request *r, struct cas_response *ret);

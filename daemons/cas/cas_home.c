@@ -9,6 +9,7 @@
 #include "trusted/cas/group/cas_box.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
+#include "trusted/pki/pki_cert.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -54,6 +55,23 @@ static enum err write_json(const struct cas_home *h, const char *suffix, json_t 
     return good ? OK : ERR_IO;
 }
 
+static void write_operator_key(const struct cas_home *h)
+{
+    EVP_PKEY *key = cas_operator_key(h->cas);
+    char *pem = key == NULL ? NULL : pki_key_text(key);
+
+    EVP_PKEY_free(key);
+    if (pem == NULL) {
+        (void)unlink(h->operator_file);
+        return;
+    }
+    if (!file_holds(h->operator_file, pem) &&
+        !replace_file(AT_FDCWD, h->operator_file, 0600, pem, strlen(pem))) {
+        node_log("warning", "cannot write %s: %s", h->operator_file, strerror(errno));
+    }
+    OPENSSL_clear_free(pem, strlen(pem));
+}
+
 void cas_home_publish(struct cas_home *h)
 {
     char addresses[CAS_ADDRESSES_MAX];
@@ -66,6 +84,9 @@ void cas_home_publish(struct cas_home *h)
     if (h->ca_file != NULL) {
         cas_addresses(h->cas, addresses);
         https_members_write(addresses, AT_FDCWD, h->ca_file);
+    }
+    if (h->operator_file != NULL) {
+        write_operator_key(h);
     }
     if (cas_pack(h->cas) != NULL &&
         cas_store_note(h->store, "pack", cas_pack(h->cas), &why) != OK) {
@@ -301,6 +322,16 @@ RESULT cas_home_begin_recovery(struct cas_home *h, struct explain *why)
     return h->recovery == NULL ? ERR_IO : OK;
 }
 
+RESULT cas_home_load(struct cas_home *h, struct explain *why)
+{
+    if (cas_store_version(h->store) == 0) {
+        return cas_home_begin_blank(h, h->store, why);
+    }
+    TRY(cas_load(h->store, &h->cas, why));
+    cas_home_introduce(h);
+    return cas_is_shared(h->cas) ? OK : cas_store_check_age(h->store, why);
+}
+
 RESULT cas_home_open(struct cas_home *h, struct explain *why)
 {
     enum err err = open_store(h, NULL, false, why);
@@ -316,12 +347,21 @@ RESULT cas_home_open(struct cas_home *h, struct explain *why)
         err = join(h, &others, why);
     }
     TRY(err);
-    if (cas_store_version(h->store) == 0) {
-        return cas_home_begin_blank(h, h->store, why);
+    return cas_home_load(h, why);
+}
+
+RESULT cas_home_resume(struct cas_home *h, bool *ret_has_state, struct explain *why)
+{
+    enum err err = open_store(h, NULL, false, why);
+
+    if (err == ERR_BUSY) {
+        return err;
     }
-    TRY(cas_load(h->store, &h->cas, why));
-    cas_home_introduce(h);
-    return cas_is_shared(h->cas) ? OK : cas_store_check_age(h->store, why);
+    *ret_has_state = err == OK && cas_store_version(h->store) != 0;
+    if (err != OK && cas_home_has(h, "")) {
+        node_log("warning", "asking the other members for the state, because: %s", why->text);
+    }
+    return *ret_has_state ? cas_home_load(h, why) : OK;
 }
 
 RESULT cas_home_rejoin(struct cas_home *h, struct explain *why)

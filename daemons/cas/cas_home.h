@@ -19,6 +19,7 @@
 struct cas_home {
     const char *state, *anchor;
     const char *ca_file;                    /* may be NULL */
+    const char *operator_file;              /* likewise */
     const struct evidence_source *evidence; /* may be NULL */
     struct collateral_keeper *collateral;
     struct cas_self self;
@@ -36,6 +37,10 @@ struct cas_home {
 bool cas_home_has(const struct cas_home *h, const char *suffix);
 /* Sets `store` and `cas`, or begins a recovery. It waits for a group that does not answer. */
 RESULT cas_home_open(struct cas_home *h, struct explain *why);
+/* QRM-36: sets both if the state on disk opens. Otherwise it is left for cas_home_take_root. */
+RESULT cas_home_resume(struct cas_home *h, bool *ret_has_state, struct explain *why);
+/* Sets `cas` from `store`, which may be empty. */
+RESULT cas_home_load(struct cas_home *h, struct explain *why);
 /* Sets a `cas` that has no state yet. `store` may be NULL. */
 RESULT cas_home_begin_blank(struct cas_home *h, struct cas_store *store, struct explain *why);
 /* Sets `recovery`, `code` and a blank `cas`. */
@@ -51,7 +56,7 @@ void cas_home_introduce(struct cas_home *h);
 RESULT cas_home_rejoin(struct cas_home *h, struct explain *why);
 void cas_home_close(struct cas_home *h);
 
-/* Keeps the pack and the addresses of the members up to date. */
+/* Keeps the pack, the addresses of the members and the operator's key up to date. */
 void cas_home_publish(struct cas_home *h);
 /* Whoever can read STATE.recover learns the TLS key of the recovery, and may give it orders. IO */
 RESULT cas_home_show_code(const struct cas_home *h,

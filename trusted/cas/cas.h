@@ -74,6 +74,9 @@ void cas_add_redis_ca(const struct cas *c, json_t *to);
 const struct cas_policy *cas_policy(const struct cas *c);
 uint64_t cas_epoch(const struct cas *c);
 
+/* QRM-37. NULL: the policy has no operator, or memory ran out. */
+EVP_PKEY *cas_operator_key(const struct cas *c);
+
 /* TXN-18: some member holds records, or has turned a client of 0.1 back for long. */
 struct cas_care {
     bool has_records, is_blocked;

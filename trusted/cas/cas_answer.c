@@ -22,6 +22,8 @@ const char *cas_who(const struct cas_turn *t, char to[static 96])
 {
     if (t->has_key && memcmp(t->key_hash, t->c->owner_hash, sizeof(t->key_hash)) == 0) {
         (void)snprintf(to, 96, "the owner");
+    } else if (t->is_operator) {
+        (void)snprintf(to, 96, "the operator");
     } else if (!t->has_name && !t->is_late) {
         (void)snprintf(to, 96, "somebody unproven");
     } else if (t->name.role == ROLE_REPLICA) {
@@ -51,7 +53,8 @@ void cas_refuse(struct cas_turn *t, unsigned status, const char *code, const cha
 
 bool cas_is_owner(struct cas_turn *t)
 {
-    if (t->has_key && memcmp(t->key_hash, t->c->owner_hash, sizeof(t->key_hash)) == 0) {
+    if ((t->has_key && memcmp(t->key_hash, t->c->owner_hash, sizeof(t->key_hash)) == 0) ||
+        cas_operator_may(t)) {
         return true;
     }
     cas_refuse(t, 403, "OWNER",

@@ -136,6 +136,15 @@ static enum err take_place(struct cas_turn *t, struct config_register *next,
     return is_same_place(wish, w) ? OK : move(t, next, w, why);
 }
 
+/* The files of software evidence may be there only for further members of the CAS. */
+static json_t *platform_for_machines(const struct cas *c)
+{
+    const bool is_admitted =
+        c->policy->role[CAS_ROLE_REPLICA].evidence.section[ATTEST_SOFTWARE].given;
+
+    return is_admitted ? c->platform : NULL;
+}
+
 static void answer_machine(struct cas_turn *t, const struct register_wish *w)
 {
     const struct cluster_member *m = cas_find_member(&t->c->cluster, w->node);
@@ -145,7 +154,7 @@ static void answer_machine(struct cas_turn *t, const struct register_wish *w)
 
     cas_answer(t, 200,
                json_pack("{s:I,s:b,s:s,s:O*}", "node", (json_int_t)w->node, "may_start", may_start,
-                         "ca", t->c->ca_bundle, "platform", t->c->platform));
+                         "ca", t->c->ca_bundle, "platform", platform_for_machines(t->c)));
 }
 
 static bool is_loopback(const char *address)
@@ -185,7 +194,7 @@ static bool can_prove(struct cas_turn *t)
     const char *name = json_string_value(json_object_get(t->body, "evidence"));
     enum attest_kind kind;
 
-    if (name == NULL && t->c->platform == NULL) {
+    if (name == NULL && platform_for_machines(t->c) == NULL) {
         cas_refuse(t, 409, "POLICY",
                    "this cluster hands out no software evidence; say with --evidence how "
                    "this machine proves itself");

@@ -56,6 +56,11 @@ static bool names_host(struct cas_turn *t, const char *host)
             return true;
         }
     }
+    for (uint32_t i = 0; g->port != 0 && i < t->c->cluster.members_n; i++) { /* QRM-36 */
+        if (strcmp(t->c->cluster.members[i].address, host) == 0) {
+            return true;
+        }
+    }
     cas_refuse(t, 403, "NAME", "'%.64s' is not among the hosts in the policy's block gateway",
                host);
     return false;

@@ -151,6 +151,7 @@ struct cas_turn {
     struct cas_tee tee;                    /* of its proof */
     bool by_emergency;                     /* its evidence met only the emergency rules */
     bool is_recognized;                    /* has_name, by CAS-45 */
+    bool is_operator;                      /* It was permitted by cas_operator_may. */
     struct cas_issued issued;
 };
 
@@ -165,8 +166,12 @@ __attribute__((format(printf, 4, 5))) void cas_refuse(struct cas_turn *t, unsign
 struct cas_response cas_error(unsigned status, const char *code, const char *message);
 /* Who asks, for logs: the owner, the name in a certificate, or "somebody unproven". */
 const char *cas_who(const struct cas_turn *t, char to[static 96]);
-/* False, and the answer is given, unless the owner's key is shown. */
+/* False, and the answer is given, unless the owner's key is shown, or the operator's for one of the
+ * few requests that it may make. */
 bool cas_is_owner(struct cas_turn *t);
+/* cas_operator.c. The first gives no answer; the second names the caller for the audit log. */
+bool cas_operator_may(struct cas_turn *t);
+const char *cas_actor(const struct cas_turn *t);
 /* A member of the request; NULL and an answer when it is missing or no string. */
 const char *cas_text(struct cas_turn *t, const char *key);
 /* A member of an object; 0 unless it is a number that fits. */

@@ -131,6 +131,12 @@ static json_t *invite_json(const struct cas_invite *v)
                      v->for_cas);
 }
 
+/* QRM-37: the operator neither sees nor revokes invites for clients or for the CAS. */
+static bool is_visible(const struct cas_turn *t, const struct cas_invite *v)
+{
+    return !t->is_operator || (!v->for_clients && !v->for_cas);
+}
+
 void cas_on_invites(struct cas_turn *t)
 {
     json_t *list;
@@ -140,7 +146,7 @@ void cas_on_invites(struct cas_turn *t)
     }
     list = json_array();
     for (uint32_t i = 0; i < t->c->fleet.invites_n; i++) {
-        if (is_good(t->c, &t->c->fleet.invite[i])) {
+        if (is_good(t->c, &t->c->fleet.invite[i]) && is_visible(t, &t->c->fleet.invite[i])) {
             (void)json_array_append_new(list, invite_json(&t->c->fleet.invite[i]));
         }
     }
@@ -148,7 +154,7 @@ void cas_on_invites(struct cas_turn *t)
 }
 
 /* Drops the invites that are of no use any more, and the one with this id. True: it was there. */
-static bool drop(const struct cas *c, struct cas_fleet *f, const char *revoked)
+static bool drop(const struct cas_turn *t, struct cas_fleet *f, const char *revoked)
 {
     uint32_t n = 0;
     bool found = false;
@@ -156,9 +162,9 @@ static bool drop(const struct cas *c, struct cas_fleet *f, const char *revoked)
     for (uint32_t i = 0; i < f->invites_n; i++) {
         char id[2 * ID_BYTES + 1];
 
-        if (strcmp(id_of(&f->invite[i], id), revoked) == 0) {
+        if (strcmp(id_of(&f->invite[i], id), revoked) == 0 && is_visible(t, &f->invite[i])) {
             found = true;
-        } else if (is_good(c, &f->invite[i])) {
+        } else if (is_good(t->c, &f->invite[i])) {
             f->invite[n++] = f->invite[i];
         }
     }
@@ -171,12 +177,12 @@ static void revoke_invite(struct cas_turn *t, const char *id)
     struct cas_change next = cas_change_start(t->c);
     struct cas_batch b;
 
-    if (!drop(t->c, &next.fleet, id)) {
+    if (!drop(t, &next.fleet, id)) {
         cas_refuse(t, 400, "USAGE", "there is no invite '%.16s'; see 'avocado invite list'", id);
         return;
     }
     cas_batch_start(t->c, &b);
-    cas_batch_audit(&b, t->r->now_s, "invite", "owner", "%s is revoked", id);
+    cas_batch_audit(&b, t->r->now_s, "invite", cas_actor(t), "%s is revoked", id);
     if (cas_change_commit(t, &next, &b)) {
         cas_on_invites(t);
     }
@@ -212,7 +218,7 @@ static void make_invite(struct cas_turn *t, struct cas_invite *v)
     uint8_t bytes[SECRET_BYTES];
     struct cas_batch b;
 
-    (void)drop(t->c, &next.fleet, "");
+    (void)drop(t, &next.fleet, "");
     if (next.fleet.invites_n == CAS_INVITES_MAX) {
         cas_refuse(t, 409, "FULL", "%d invites are open; revoke one first", CAS_INVITES_MAX);
         return;
@@ -222,7 +228,7 @@ static void make_invite(struct cas_turn *t, struct cas_invite *v)
     cas_invite_hash(secret, v->hash);
     next.fleet.invite[next.fleet.invites_n++] = *v;
     cas_batch_start(t->c, &b);
-    cas_batch_audit(&b, t->r->now_s, "invite", "owner", "%s, %u uses until %s", id_of(v, id),
+    cas_batch_audit(&b, t->r->now_s, "invite", cas_actor(t), "%s, %u uses until %s", id_of(v, id),
                     v->uses, attest_time_format(v->until_s, until));
     if (json_is_object(platform)) {
         cas_batch_put(&b, "meta", "platform", json_incref(platform));
@@ -259,13 +265,15 @@ void cas_on_invite(struct cas_turn *t)
 void cas_on_issuer(struct cas_turn *t)
 {
     json_t *former = json_array(), *each, *body;
+    char owner[2 * EVIDENCE_KEY_HASH_LEN + 1];
     size_t i;
 
     json_array_foreach(json_object_get(t->c->keys, "former_cas"), i, each)
     {
         (void)json_array_append(former, json_object_get(each, "cert"));
     }
-    body = json_pack("{s:s,s:o}", "ca", t->c->ca.cert_pem, "former", former);
+    (void)hex_encode(t->c->owner_hash, sizeof(t->c->owner_hash), owner);
+    body = json_pack("{s:s,s:o,s:s}", "ca", t->c->ca.cert_pem, "former", former, "owner", owner);
     cas_add_redis_ca(t->c, body);
     cas_answer(t, 200, body);
 }

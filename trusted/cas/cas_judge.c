@@ -117,7 +117,7 @@ static void refuse_verdict(struct cas_turn *t, const char *who, bool waits, cons
     } else {
         attest_refusal(v, &reason);
         if (advice[0] == '\0' && strcmp(rule, "measurement") == 0) {
-            advice = t->c->policy->guests_n == 0 ? UPGRADE_ADVICE : "see 'avocado guests accept'";
+            advice = t->c->policy->guests_n == 0 ? UPGRADE_ADVICE : "see 'avocado owner accept'";
         }
         cas_refuse(t, 403, rule, "%s is refused by %s%s%s", who, reason.text,
                    advice[0] == '\0' ? "" : "; ", advice);

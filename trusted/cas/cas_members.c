@@ -184,7 +184,7 @@ static json_t *standing_json(struct cas *c)
 void cas_on_members(struct cas_turn *t)
 {
     if ((t->has_key && memcmp(t->key_hash, t->c->owner_hash, sizeof(t->key_hash)) == 0) ||
-        cas_is_current(t)) {
+        (!t->has_name && cas_operator_may(t)) || cas_is_current(t)) {
         cas_answer(t, 200, standing_json(t->c));
     }
 }
@@ -370,7 +370,7 @@ void cas_on_member(struct cas_turn *t)
     }
     cas_batch_start(t->c, &b);
     if (next.reg.version != t->c->reg.version || o.changes_fleet) {
-        cas_batch_audit(&b, t->r->now_s, "member", "owner", "%s %u", orders[i].name,
+        cas_batch_audit(&b, t->r->now_s, "member", cas_actor(t), "%s %u", orders[i].name,
                         o.node == 0 ? cas_number(t->body, "incarnation") : o.node);
     }
     if (o.changes_fleet ? cas_change_commit(t, &next, &b) : cas_register_commit(t, &next.reg, &b)) {

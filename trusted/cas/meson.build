@@ -28,6 +28,7 @@ cas_lib = static_library('cas', files(
     'cas_limits.c',
     'cas_members.c',
     'cas_nonce.c',
+    'cas_operator.c',
     'cas_programs.c',
     'cas_reach.c',
     'cas_refusals.c',

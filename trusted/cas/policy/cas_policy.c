@@ -45,7 +45,7 @@ struct raw_emergency {
 struct raw {
     char *version, *policy, *certificate_lifetime, *configuration, *gateway;
     struct raw_list software_roots;
-    char *durable, *flush_interval;
+    char *durable, *flush_interval, *operator;
     struct raw_backup *backup;
     struct raw_role *roles;
     struct raw_client_role *client_roles;
@@ -118,6 +118,7 @@ static const cyaml_schema_field_t policy_fields[] = {
     TEXT(certificate_lifetime, CYAML_FLAG_OPTIONAL, raw),
     TEXT(durable, CYAML_FLAG_OPTIONAL, raw),
     TEXT(flush_interval, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(operator, CYAML_FLAG_OPTIONAL, raw),
     LIST(software_roots, raw),
     TEXT(configuration, 0, raw),
     TEXT(gateway, CYAML_FLAG_OPTIONAL, raw),
@@ -493,6 +494,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     TRY(cas_policy_get_backup(s, raw->backup, to));
     TRY(get_gateway(s, raw->gateway, to));
     TRY(cas_policy_get_durable(s, raw->durable, raw->flush_interval, to));
+    TRY(cas_policy_get_operator(s, raw->operator, to));
     if (!to->role[CAS_ROLE_REPLICA].given) {
         return schema_refuse(s, "roles", "no role replica", "a list that has it");
     }

@@ -98,6 +98,7 @@ struct cas_policy {
     struct cas_role role[CAS_ROLES_N];
     uint32_t guests_n; /* addresses at which a member of the CAS needs no invite, QRM-31 */
     char guest[CAS_GUESTS_MAX][CAS_GUEST_ADDRESS_LEN + 1];
+    bool has_operator; /* QRM-37 */
     struct cas_backup_rules backup;
     bool is_durable;
     uint32_t flush_ms; /* 0: synchronous */

@@ -38,3 +38,16 @@ RESULT cas_policy_get_guests(struct schema *s, enum cas_role_kind role, char *co
     }
     return OK;
 }
+
+RESULT cas_policy_get_operator(const struct schema *s, const char *text, struct cas_policy *to)
+{
+    if (text == NULL) {
+        return OK;
+    }
+    to->has_operator = strcmp(text, "yes") == 0 || strcmp(text, "true") == 0;
+    if (!to->has_operator && strcmp(text, "no") != 0 && strcmp(text, "false") != 0) {
+        return schema_refuse(s, "operator", text, "yes or no");
+    }
+    to->level = LEVEL_0_5;
+    return OK;
+}
