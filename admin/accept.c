@@ -16,14 +16,15 @@
 enum { RULES_MAX = 64 << 10 };
 
 /* Replaces a list of measurements by its rules. Rules stay as they are. */
-static enum err convert_list(char **text, struct explain *why)
+static enum err convert_list(struct accepted *a, struct explain *why)
 {
     char *rules = NULL;
 
-    if (measurement_list_detect(*text)) {
-        TRY(measurement_list_to_rules(*text, &rules, why));
-        free(*text);
-        *text = rules;
+    a->is_list = measurement_list_detect(a->rules);
+    if (a->is_list) {
+        TRY(measurement_list_to_rules(a->rules, &rules, why));
+        free(a->rules);
+        a->rules = rules;
     }
     return OK;
 }
@@ -54,7 +55,7 @@ RESULT accept_read(const char *option, const char *value, const char *role, stru
     }
     if (rules != NULL && ret->rules != NULL &&
         utf_decode((uint8_t **)&ret->rules, &n, &inner) == OK && strlen(ret->rules) == n &&
-        convert_list(&ret->rules, &inner) == OK &&
+        convert_list(ret, &inner) == OK &&
         role_rules_select(ret->rules, role, &selected, rules, &inner) == OK) {
         ret->names_programs =
             rules->section[ATTEST_SGX].given || rules->section[ATTEST_SOFTWARE].given;

@@ -14,6 +14,7 @@
 #define GATEWAYS_PASSWORD "gateway.password"
 
 enum { GATEWAYS_PORT = 6379, GATEWAYS_ADDRESS_MAX = 272, GATEWAYS_REPLY_MAX = 64 };
+enum { GATEWAYS_URL_MAX = 3 * PASSWORD_MAX + GATEWAYS_ADDRESS_MAX + 32 };
 
 /* Zero and NULL leave a setting as it is in the policy. */
 struct gateways_settings {
@@ -47,6 +48,8 @@ const char *gateways_failure(const char *state);
 /* Writes HOST:PORT, with brackets for IPv6, and returns `to`. */
 const char *gateways_address(const char *host, int64_t port, char to[static GATEWAYS_ADDRESS_MAX]);
 const char *gateways_address_of(const json_t *node, char to[static GATEWAYS_ADDRESS_MAX]);
+/* The URL of the user `default`; without user and password if that is "". */
+void gateways_url(const char *password, const char *address, char to[static GATEWAYS_URL_MAX]);
 
 struct gateways_probe {
     const char *address;  /* IP:PORT */

@@ -10,6 +10,7 @@
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 
+#include <ctype.h>
 #include <netinet/tcp.h>
 #include <signal.h>
 #include <unistd.h>
@@ -57,6 +58,18 @@ const char *gateways_address_of(const json_t *node, char to[static GATEWAYS_ADDR
 {
     return gateways_address(field_text(node, "address"),
                             field_number(json_object_get(node, "gateway"), "port"), to);
+}
+
+void gateways_url(const char *password, const char *address, char to[static GATEWAYS_URL_MAX])
+{
+    size_t n = (size_t)snprintf(to, GATEWAYS_URL_MAX, "rediss://%s",
+                                password[0] == '\0' ? "" : "default:");
+
+    for (const unsigned char *at = (const unsigned char *)password; *at != '\0'; at++) {
+        n += (size_t)snprintf(to + n, GATEWAYS_URL_MAX - n,
+                              *at < 128 && isalnum(*at) ? "%c" : "%%%02X", *at);
+    }
+    (void)snprintf(to + n, GATEWAYS_URL_MAX - n, "%s%s", password[0] == '\0' ? "" : "@", address);
 }
 
 /* ---- asking it ---- */

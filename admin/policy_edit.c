@@ -206,6 +206,32 @@ char *policy_edit_evidence(const char *policy, const char *role, const char *evi
     return text;
 }
 
+char *policy_edit_programs(const char *policy, const char *role, const char *evidence)
+{
+    static const char key[] = "mrenclave: [";
+    const char *at = find_evidence(policy, role), *next = strstr(evidence, key), *list = NULL;
+    const size_t depth = at == NULL ? 0 : strspn(at, " ");
+    char *text = NULL;
+
+    if (at == NULL || next == NULL) {
+        return NULL;
+    }
+    for (at = next_line(at); is_below(at, depth); at = next_line(at)) {
+        if (strncmp(at + strspn(at, " "), key, strlen(key)) != 0) {
+            continue;
+        }
+        if (list != NULL) {
+            return NULL;
+        }
+        list = at + strspn(at, " ");
+    }
+    if (list == NULL || asprintf(&text, "%.*s%.*s%s", (int)(list - policy), policy,
+                                 (int)strcspn(next, "]"), next, list + strcspn(list, "]")) < 0) {
+        return NULL;
+    }
+    return text;
+}
+
 char *policy_edit_size(const char *policy, const char *key, uint64_t bytes)
 {
     static const char *const units[] = {"", "KiB", "MiB", "GiB"};

@@ -25,6 +25,9 @@ char *policy_edit_add_role(const char *policy, const char *role, const char *evi
 /* A copy in which this role has other evidence; heap. NULL: the entry does not begin with its role,
  * its evidence is no block, or out of memory. */
 char *policy_edit_evidence(const char *policy, const char *role, const char *evidence);
+/* The same, but only the list `mrenclave: [...]` is taken from `evidence`. NULL also if either has
+ * none, or the role has several. */
+char *policy_edit_programs(const char *policy, const char *role, const char *evidence);
 /* A copy with this value, of one line, for a top-level key; NULL removes the key. */
 char *policy_edit_top(const char *policy, const char *key, const char *value);
 bool policy_edit_names(const char *policy, const char *measurement);

@@ -23,8 +23,8 @@ static const char *remedy(const char *code)
 {
     if (strcmp(code, "measurement") == 0) {
         return "the policy does not admit this program. Run the cluster's programs there, or admit "
-               "new ones with 'avocado upgrade --to FOLDER --no-wait' (in TEEs: 'avocado policy "
-               "edit')";
+               "new ones with 'avocado upgrade --to FOLDER --no-wait' (in TEEs: 'avocado owner "
+               "accept' or 'avocado policy edit')";
     }
     if (strcmp(code, "LEVEL") == 0) {
         return "its release does not fit the cluster's format level. Run the release of the others";

@@ -79,12 +79,18 @@ static const struct cli_command cli_commands[] = {
      "Prints the URL for Redis clients of a cluster of machines. 'on' starts a gateway on each "
      "machine, or changes their names and port.",
      cmd_gateway},
+    {CLI_CLUSTER, "owner", "init --accept FILE [OPTION...] | bootstrap | accept FILE... | settings",
+     "Creates a cluster on hosts that you do not trust. It runs on your own machine, for SGX, "
+     "confidential VMs or Kubernetes. 'init' makes keys and policy, 'settings' tells again how to "
+     "start the hosts, 'bootstrap' verifies them and prints the URL for Redis clients, and "
+     "'accept' replaces the programs that the cluster admits.",
+     cmd_owner},
+    {CLI_CLUSTER, "host", "CAS_LIST --owner HEX --bundle DIR [OPTION...]",
+     "Runs this machine's enclaves for 'avocado owner'. It takes no key and no invite.", cmd_host},
     {CLI_CLUSTER, "guests",
      "init --cas LIST --nodes LIST --accept FILE | found | accept FILE | settings",
-     "Creates a cluster of confidential VMs from the owner's machine. 'init' "
-     "makes keys and policy, "
-     "'found' gives them to an attested CAS guest, 'accept' replaces the rules of evidence, "
-     "and 'settings' prints what the guests need.",
+     "Does the steps of 'owner' for confidential VMs one by one. 'found' ends as soon as the CAS "
+     "serves, and adds no user; gateways demand certificates of their clients.",
      cmd_guests},
     {CLI_CLUSTER, "top", "[--dir D | --cluster FILE] [--keys] [OPTION...]",
      "Shows load, latency, memory and alarms, live in the terminal.", cmd_top},

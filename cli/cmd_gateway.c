@@ -11,7 +11,6 @@
 #include "os/replace.h"
 #include "trusted/config/explain.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -23,7 +22,6 @@ enum {
     REPORTS_MS = 8000, /* Every supervisor that runs has reported by then. */
     RENEWAL_MS = 4000, /* Gateways ask every 2 s whether they need a new certificate. */
     POLL_US = 200000,
-    URL_MAX = 3 * PASSWORD_MAX + GATEWAYS_ADDRESS_MAX + 32,
 };
 
 struct command {
@@ -130,17 +128,6 @@ static void find_password(struct command *k, const json_t *serving)
     }
 }
 
-static void format_url(const char *password, const char *address, char to[static URL_MAX])
-{
-    size_t n = (size_t)snprintf(to, URL_MAX, "rediss://%s", password[0] == '\0' ? "" : "default:");
-
-    for (const unsigned char *at = (const unsigned char *)password; *at != '\0'; at++) {
-        n +=
-            (size_t)snprintf(to + n, URL_MAX - n, *at < 128 && isalnum(*at) ? "%c" : "%%%02X", *at);
-    }
-    (void)snprintf(to + n, URL_MAX - n, "%s%s", password[0] == '\0' ? "" : "@", address);
-}
-
 /* The Redis CA goes to --ca-out, or beside the cluster's CA. A cluster that is still being
  * upgraded has none, and the cluster's CA stands in for it. */
 static enum err find_ca(const struct command *k, char to[static PATH_MAX], struct explain *why)
@@ -223,7 +210,8 @@ static json_t *list_gateways(const json_t *health, const json_t **ret_serving)
 
 static int report(struct command *k)
 {
-    char name[GATEWAYS_ADDRESS_MAX], address[GATEWAYS_ADDRESS_MAX], url[URL_MAX] = "", ca[PATH_MAX];
+    char name[GATEWAYS_ADDRESS_MAX], address[GATEWAYS_ADDRESS_MAX], url[GATEWAYS_URL_MAX] = "",
+                                                                    ca[PATH_MAX];
     const json_t *serving = NULL, *first = json_array_get(json_object_get(k->health, "nodes"), 0);
     struct explain why = {{0}};
     json_t *list, *result;
@@ -236,14 +224,14 @@ static int report(struct command *k)
     good = serving != NULL || k->no_wait || (k->is_changing && first == NULL);
     find_password(k, serving);
     if (name[0] == '\0' && serving != NULL) {
-        format_url(k->password, gateways_address_of(serving, address), url);
+        gateways_url(k->password, gateways_address_of(serving, address), url);
     } else if (good || k->is_password_new) {
-        format_url(k->password,
-                   gateways_address(name[0] != '\0' ? name
-                                    : first != NULL ? field_text(first, "address")
-                                                    : "HOST",
-                                    field_number(k->health, "gateway_port"), address),
-                   url);
+        gateways_url(k->password,
+                     gateways_address(name[0] != '\0' ? name
+                                      : first != NULL ? field_text(first, "address")
+                                                      : "HOST",
+                                      field_number(k->health, "gateway_port"), address),
+                     url);
     }
     result = json_pack("{s:s,s:s?,s:o}", "status", good ? "OK" : "UNAVAILABLE", "url",
                        url[0] == '\0' ? NULL : url, "gateways", list);
@@ -285,7 +273,7 @@ static int run(struct command *k, const char *order)
         return cli_fail(
             k->cli, CLI_USAGE, "USAGE",
             "%s was not created by 'avocado init'; 'avocado up' starts a gateway with --redis, "
-            "and guests have a role for it",
+            "and 'avocado owner bootstrap' prints its cluster's URL again",
             dir);
     }
     k->dir = dir == NULL ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -5,6 +5,7 @@
 #include "admin/invite.h"
 #include "cli/commands.h"
 #include "common/decimal.h"
+#include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
@@ -13,9 +14,10 @@
 
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-enum { ENROLL_MS = 20000, RETRY_US = 500000 };
+enum { ENROLL_MS = 20000, RETRY_US = 500000, FINGERPRINT_DIGITS = 2 * HTTPS_KEY_HASH_LEN };
 
 static json_t *if_given(uint64_t n)
 {
@@ -137,6 +139,93 @@ static enum err enroll_pod(struct machine *m, const struct join *o, struct expla
     return enroll(m, o, why);
 }
 
+/* ---- a machine that its owner does not trust ---- */
+
+static bool fetches_collateral(const struct join *o)
+{
+    for (size_t i = 0; i < MACHINE_CAS_OPTIONS; i++) {
+        if (strcmp(machine_cas_options[i][0], "--pcs") == 0) {
+            return o->for_cas[i] != NULL;
+        }
+    }
+    return false;
+}
+
+static enum err check_listed(const struct machine *m, const struct join *o, struct explain *why)
+{
+    const bool is_sgx = o->evidence != NULL && strcmp(o->evidence, "sgx") == 0;
+
+    if (strlen(o->owner) != FINGERPRINT_DIGITS ||
+        hex_span(o->owner, HEX_LOWER) != FINGERPRINT_DIGITS) {
+        explain(why, "--owner needs the 64 hex digits that 'avocado owner settings' prints");
+    } else if (!is_sgx && (o->evidence == NULL || strncmp(o->evidence, "software:", 9) != 0)) {
+        explain(why, "--owner needs --evidence sgx or software:DIR; for SEV-SNP and TDX, boot the "
+                     "guest image (docs/operate/guests.md)");
+    } else if (is_sgx && o->in_enclave.bundle == NULL) {
+        explain(why, "SGX needs --bundle, with the signed enclaves that the owner has admitted; "
+                     "see docs/operate/confidential.md");
+    } else if (o->pod != NULL || o->las != NULL || (!m->is_cas && o->zone.name != NULL)) {
+        explain(why, "--owner goes with neither --pod nor --las, and the owner sets a node's zone "
+                     "with 'avocado member zone'");
+    } else if (m->is_cas && o->address == NULL && o->listen == NULL) {
+        explain(why, "--cas --owner needs --address: this member's HOST:PORT in the owner's list");
+    } else if (m->is_cas && is_sgx && o->collateral == NULL && !fetches_collateral(o)) {
+        explain(why, "the CAS needs Intel's collateral: give --pcs with the URL of your PCCS, or "
+                     "--collateral with a folder that you fill (docs/security/collateral.md)");
+    } else {
+        return OK;
+    }
+    return ERR_USAGE;
+}
+
+/* With --owner the command names all members of the CAS. *ret is the first. */
+static enum err read_cas(const struct join *o, char ret[static CAS_ADDRESS_MAX],
+                         struct explain *why)
+{
+    struct https_peer at;
+
+    if (o->owner == NULL) {
+        (void)snprintf(ret, CAS_ADDRESS_MAX, "%s", o->cas);
+        return https_peer_parse(o->cas, &at, why);
+    }
+    for (const char *end = o->cas + strlen(o->cas), *word;; end = word - 1) {
+        const char *comma = memrchr(o->cas, ',', (size_t)(end - o->cas));
+
+        word = comma == NULL ? o->cas : comma + 1;
+        (void)snprintf(ret, CAS_ADDRESS_MAX, "%.*s", (int)(end - word), word);
+        TRY(https_peer_parse(ret, &at, why));
+        if (comma == NULL) {
+            return OK;
+        }
+    }
+}
+
+/* If the cluster exists already, a mistake shows at once. Otherwise the supervisor waits for it. */
+static enum err prepare_listed_node(struct machine *m, struct explain *why)
+{
+    const char *peers = field_text(m->settings, "peers");
+    enum err err;
+
+    TRY(machine_write(m, "ca/ca.crt.cas", peers, strlen(peers), why));
+    err = machine_find_place(m, why);
+    return err == ERR_UNAVAILABLE ? OK : err;
+}
+
+/* The CAS gets its state by itself, so the folder only needs to say where it listens. */
+static enum err prepare_listed_cas(struct machine *m, struct explain *why)
+{
+    if (machine_text(m, "listen") == NULL) {
+        (void)json_object_set(m->settings, "listen", json_object_get(m->settings, "address"));
+    }
+    if (machine_text(m, "collateral") == NULL && machine_text(m, "pcs") != NULL) {
+        (void)json_object_set_new(m->settings, "collateral",
+                                  json_sprintf("%s/collateral", m->path));
+        (void)mkdirat(m->fd, "collateral", 0700);
+    }
+    TRY(machine_save(m, why));
+    return machine_write(m, "cas/founded", "", 0, why);
+}
+
 /* ---- the folder ---- */
 
 /* Takes `wishes` over. The folder is one of `init` without the owner's files. */
@@ -153,7 +242,8 @@ static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wis
     json_object_foreach(wishes, name, value)
     {
         if (strcmp(name, "address") != 0 && strcmp(name, "listen") != 0 &&
-            strcmp(name, "evidence") != 0 && strcmp(name, "collateral") != 0) {
+            strcmp(name, "evidence") != 0 && strcmp(name, "collateral") != 0 &&
+            strcmp(name, "owner") != 0 && strcmp(name, "peers") != 0) {
             explain(why, "--%s is for nodes; with --cas, --listen and --address take HOST:PORT",
                     name);
             err = ERR_USAGE;
@@ -169,20 +259,23 @@ static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wis
     TRY(machine_has(m, "cas/founded") ? OK : machine_write(m, MACHINE_JOINED, "", 0, why));
     TRY(machine_prepare_enclave(m, why));
     TRY(machine_set_zone(m, &o->zone, why));
-    if (!machine_has(m, "cas/founded") || machine_has(m, "cas/cas.db.invite")) {
+    if (machine_is_listed(m)) {
+        TRY(prepare_listed_cas(m, why));
+    } else if (!machine_has(m, "cas/founded") || machine_has(m, "cas/cas.db.invite")) {
         TRY(enroll(m, o, why));
     }
     listen = field_text(m->settings, "listen");
     return machine_write(m, "cas/address", listen, strlen(listen), why);
 }
 
-static enum err prepare(struct machine *m, const struct join *o, struct explain *why)
+RESULT join_prepare(struct machine *m, const struct join *o, struct explain *why)
 {
     static const char *const fixed[] = {"node", NULL};
-    struct https_peer at;
+    char cas[CAS_ADDRESS_MAX];
     json_t *wishes;
 
-    TRY(https_peer_parse(o->cas, &at, why));
+    TRY(read_cas(o, cas, why));
+    TRY(o->owner == NULL ? OK : check_listed(m, o, why));
     TRY(machine_check_zone(&o->zone, why));
     TRY(o->pod == NULL ? OK : check_pod(m, o, why));
     for (size_t i = 0; !m->is_cas && i < MACHINE_CAS_OPTIONS; i++) {
@@ -193,7 +286,7 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
     }
     wishes = json_pack(
         "{s:s,s:s*,s:s*,s:o*,s:o*,s:o*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*}", "cas",
-        o->cas, "address", o->address, "listen", o->listen, "node", if_given(o->node), "port",
+        cas, "address", o->address, "listen", o->listen, "node", if_given(o->node), "port",
         if_given(o->port), "listen-port", if_given(o->listen_port), "poll", o->poll, "cpus",
         o->cpus, "arena-dir", o->arena_dir, "memory", o->memory, "io", o->io, "dpdk-ports",
         o->dpdk_ports, "dpdk-eal", o->dpdk_eal, "evidence", o->evidence, "collateral",
@@ -202,6 +295,10 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
     (void)json_object_set_new(wishes, "pod", json_string(o->pod));
     (void)json_object_set_new(wishes, "gateway-port", if_given(o->gateway_port));
     (void)json_object_set_new(wishes, "gateway-options", json_string(o->gateway_options));
+    if (o->owner != NULL) {
+        (void)json_object_update_new(wishes,
+                                     json_pack("{s:s,s:s}", "owner", o->owner, "peers", o->cas));
+    }
     if (m->is_cas) {
         return prepare_cas(m, o, wishes, why);
     }
@@ -212,6 +309,9 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
     if (o->pod != NULL) {
         return enroll_pod(m, o, why);
     }
+    if (machine_is_listed(m)) {
+        return prepare_listed_node(m, why);
+    }
     /* From then on its key lets it in. With the invite a removed machine would come back. */
     return field_flag(m->settings, "enrolled") ? OK : enroll(m, o, why);
 }
@@ -219,7 +319,7 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
 int join_run(struct machine *m, const struct join *o)
 {
     struct explain why = {{0}};
-    const enum err err = prepare(m, o, &why);
+    const enum err err = join_prepare(m, o, &why);
 
     return err == OK ? machine_start(m, NULL) : cli_fail_err(m->cli, err, why.text);
 }
@@ -247,6 +347,8 @@ int cmd_join(struct cli *c, int argc, char **argv)
     struct option_spec specs[OPTIONS_MAX] = {
         TEXT_OPTION("invite", "FILE|TEXT", &o.invite,
                     "from 'avocado init' or 'avocado invite'; needed the first time"),
+        TEXT_OPTION("owner", "HEX", &o.owner,
+                    "in place of an invite, as for 'host'; HOST:PORT then lists all of the CAS"),
         FLAG_OPTION("cas", &m.is_cas,
                     "join as a member of the CAS; --listen and --address then take HOST:PORT"),
         TEXT_OPTION("dir", "D", &o.dir,

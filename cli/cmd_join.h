@@ -2,12 +2,12 @@
 #ifndef CLI_CMD_JOIN_H
 #define CLI_CMD_JOIN_H
 
-/* `avocado join` without its command line, for `avocado init --or-join`. */
+/* `avocado join` without its command line, for `avocado init --or-join` and `avocado host`. */
 
 #include "admin/supervisor/machine/machine.h"
 
 struct join {
-    const char *cas, *dir, *invite, *address, *listen, *pod;
+    const char *cas, *dir, *invite, *owner, *address, *listen, *pod;
     const char *poll, *cpus, *arena_dir, *memory;
     const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave, *las;
     struct machine_enclave in_enclave;
@@ -17,7 +17,9 @@ struct join {
     uint64_t node, port, listen_port, gateway_port;
 };
 
-/* Returns the exit code. machine_close in any case. */
+/* Checks the options and prepares the folder, for machine_start. machine_close in any case. */
+RESULT join_prepare(struct machine *m, const struct join *o, struct explain *why);
+/* Both steps. Returns the exit code. machine_close in any case. */
 int join_run(struct machine *m, const struct join *o);
 
 #endif

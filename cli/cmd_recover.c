@@ -34,7 +34,7 @@ struct recover {
     const char *remote, *code, *key, *share, *shares_out, *owner_key, *new_owner;
     bool is_alone, cancels;
     struct machine m;
-    struct owner_home guests; /* with a policy only in a folder of `avocado guests` */
+    struct owner_home guests; /* with a policy only in a folder of `avocado owner` */
     struct recover_keys keys;
     struct cas_link cas;
     uint8_t key_hash[HTTPS_KEY_HASH_LEN];
@@ -116,11 +116,11 @@ static enum err find_guest(struct recover *r, struct explain *why)
     if (r->remote != NULL) {
         return ask_guest(r, r->remote, why);
     }
-    explain(why, "every CAS guest has a state, so none can be recovered; if they have no majority, "
-                 "restart one");
+    explain(why, "every member of the CAS that answers has a state, so none can be recovered; if "
+                 "they have no majority, restart one, without its folder or volume if it has one");
     for (uint32_t i = 0; i < p->guests_n; i++) {
         struct explain one;
-        enum err err = ask_guest(r, p->guest[i], &one);
+        enum err err = ask_guest(r, i == 0 ? r->guests.address : p->guest[i], &one);
         bool has_state = err != ERR_AUTH && r->guests.proof != NULL &&
                          r->guests.proof->ca_pem != NULL && r->guests.proof->ca_pem[0] != '\0';
 
@@ -143,8 +143,10 @@ static enum err begin_at_guest(struct recover *r, struct explain *why)
     if (p->listen != NULL || p->address != NULL || p->evidence != NULL || p->from != NULL ||
         r->cancels || r->owner_key != NULL || r->trust.policy != NULL ||
         r->trust.measurement != NULL || r->trust.software != NULL) {
-        explain(why, "for guests, the owner's key and the rules of evidence come from the folder; "
-                     "give only HOST:PORT, keys, shares, --new-owner or --alone");
+        explain(
+            why,
+            "with 'avocado owner', the owner's key and the rules of evidence come from the folder; "
+            "give only HOST:PORT, keys, shares, --new-owner or --alone");
         return ERR_USAGE;
     }
     TRY(owner_home_open(&r->guests, p->dir, why));
@@ -277,7 +279,7 @@ static void explain_wait(const struct recover *r, struct explain *why)
                 "no former CAS runs, add --alone",
                 silent == NULL ? "?" : silent,
                 !field_flag(r->progress, "durable") ? "They must still run, and reach this address"
-                : r->guests.policy != NULL          ? "Start their guests with their disks"
+                : r->guests.policy != NULL          ? "Start them with their disks"
                                                     : "Start their machines with 'avocado join'");
     } else if (field_is(r->progress, "waits_for", "policy")) {
         explain(why, "the newest state so far has an older policy than the owner's policy.yaml: "

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-/* avocado guests accept: gives every role of the policy the rules of one file. */
+/* avocado owner accept: tells every role of the policy which programs it admits. */
 #include "cli/owner/owner_home.h"
 
 #include "admin/accept.h"
+#include "admin/measurement_list.h"
 #include "admin/policy_edit.h"
 #include "admin/role_rules.h"
 #include "cli/image/boot.h"
@@ -16,19 +17,75 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+static enum err read_lists(const char *const *paths, size_t n, FILE *all, struct explain *why)
+{
+    for (size_t i = 0; i < n; i++) {
+        char *text = NULL, *rules = NULL;
+        struct explain flaw = {"only lists of measurements can be combined"};
+        bool is_list;
+
+        TRY(owner_read_text(paths[i], &text, why));
+        is_list =
+            measurement_list_detect(text) && measurement_list_to_rules(text, &rules, &flaw) == OK;
+        (void)fprintf(all, "%s\n", text);
+        free(rules);
+        free(text);
+        if (!is_list) {
+            explain(why, "%s: %s", paths[i], flaw.text);
+            return ERR_USAGE;
+        }
+    }
+    return OK;
+}
+
+RESULT owner_read_rules(const char *const *paths, size_t n, struct owner_rules *ret,
+                        struct explain *why)
+{
+    struct accepted file = {0};
+    char *all = NULL;
+    size_t all_n = 0;
+    enum err err;
+    FILE *f;
+
+    if (n == 1) {
+        err = accept_read("the rules", paths[0], "cas", &file, why);
+        *ret = (struct owner_rules){file.rules, file.is_list};
+        return err;
+    }
+    explain(why, "out of memory");
+    f = open_memstream(&all, &all_n);
+    if (f == NULL) {
+        return ERR_USAGE;
+    }
+    err = read_lists(paths, n, f, why);
+    if (fclose(f) == 0 && err == OK) {
+        ret->is_list = true;
+        err = measurement_list_to_rules(all, &ret->text, why);
+    }
+    free(all);
+    return ret->text == NULL ? ERR_USAGE : err;
+}
+
 /* The image tells its vTPM which of the three programs it has started. */
-static enum err add_role_pcr(char **text, size_t role, struct attest_policy *parsed,
+static enum err add_role_pcr(char **text, const char *role, struct attest_policy *parsed,
                              struct explain *why)
 {
     struct boot_registers roles[BOOT_ROLES_N];
     char hex[2 * BOOT_DIGEST_MAX + 1], entry[sizeof(hex) + 16];
     bool has_section = false;
+    size_t i = 0;
 
+    while (i < BOOT_ROLES_N && strcmp(boot_roles[i], role) != 0) {
+        i++;
+    }
+    if (i == BOOT_ROLES_N) { /* No guest has this role. */
+        return OK;
+    }
     explain(why, "out of memory");
     TRY(boot_replay_roles(roles));
     TRY(attest_policy_parse(*text, strlen(*text), parsed, why));
     (void)snprintf(entry, sizeof(entry), "pcr15: [%s]",
-                   hex_encode(roles[role].at[0].values[0].b, roles[role].digest_len, hex));
+                   hex_encode(roles[i].at[0].values[0].b, roles[i].digest_len, hex));
     for (enum attest_kind kind = ATTEST_SGX; kind < ATTEST_KINDS_N; kind++) {
         has_section |= parsed->section[kind].given;
         if (attest_section_names(&parsed->section[kind], "pcr15")) {
@@ -43,21 +100,22 @@ static enum err add_role_pcr(char **text, size_t role, struct attest_policy *par
     return has_section ? OK : ERR_USAGE;
 }
 
-static enum err set_role(char **policy, size_t role, const char *rules, struct explain *why)
+/* With `only_programs` the role keeps its rules about platforms, such as pinned processors. */
+static enum err set_role(char **policy, const char *role, const char *rules, bool only_programs,
+                         struct explain *why)
 {
     struct attest_policy *parsed = calloc(1, sizeof(*parsed));
     char *text = NULL, *edited = NULL;
-    enum err err;
 
     explain(why, "out of memory");
-    err = parsed == NULL ? ERR_FULL : role_rules_make(rules, boot_roles[role], &text, why);
-    err = err == OK ? add_role_pcr(&text, role, parsed, why) : err;
-    if (err == OK) {
-        edited = policy_edit_evidence(*policy, boot_roles[role], text);
+    if (parsed != NULL && role_rules_make(rules, role, &text, why) == OK &&
+        add_role_pcr(&text, role, parsed, why) == OK) {
+        edited = only_programs ? policy_edit_programs(*policy, role, text)
+                               : policy_edit_evidence(*policy, role, text);
         explain(why,
-                "the policy has no line `- role: %s` with a block `evidence: |` below it; use "
+                "the policy has no line `- role: %s` with a block `evidence: |`%s below it; use "
                 "'avocado policy edit'",
-                boot_roles[role]);
+                role, only_programs ? " and one list `mrenclave: [...]`" : "");
     }
     free(text);
     free(parsed);
@@ -69,20 +127,25 @@ static enum err set_role(char **policy, size_t role, const char *rules, struct e
     return OK;
 }
 
-RESULT owner_apply_rules(char **policy, bool has_gateway, const char *path, struct explain *why)
+static enum err set_roles(char **policy, unsigned roles, const char *rules, bool only_programs,
+                          struct explain *why)
 {
-    struct accepted file = {0};
     struct explain flaw;
-    enum err err = accept_read("the rules", path, "cas", &file, why);
 
-    for (size_t i = 0; err == OK && i < BOOT_ROLES_N; i++) {
-        if (has_gateway || strcmp(boot_roles[i], "gateway") != 0) {
-            err = set_role(policy, i, file.rules, &flaw);
-            explain(why, "the rules %s: %s", path, flaw.text);
+    for (enum cas_role_kind role = 0; role < CAS_ROLES_N; role++) {
+        if ((roles & OWNER_ROLE(role)) != 0 &&
+            set_role(policy, cas_role_name(role), rules, only_programs, &flaw) != OK) {
+            explain(why, "the rules cannot be applied: %s", flaw.text);
+            return ERR_USAGE;
         }
     }
-    free(file.rules);
-    return err;
+    return OK;
+}
+
+RESULT owner_apply_rules(char **policy, unsigned roles, const struct owner_rules *rules,
+                         struct explain *why)
+{
+    return set_roles(policy, roles, rules->text, false, why);
 }
 
 void owner_warn(const struct cas_policy *policy)
@@ -110,15 +173,31 @@ static enum err parse_again(struct owner_home *g, struct explain *why)
     return OK;
 }
 
-static enum err edit_policy(struct owner_home *g, const char *path, struct explain *why)
+static enum err edit_policy(struct owner_home *g, const struct owner_rules *rules,
+                            struct explain *why)
 {
-    TRY(owner_apply_rules(&g->policy_text, g->policy->role[CAS_ROLE_GATEWAY].given, path, why));
+    const bool is_emulated = strstr(rules->text, "\nsoftware:") != NULL;
+    unsigned roles = 0;
+
+    if (rules->is_list && is_emulated != owner_home_is_emulated(g)) {
+        explain(why,
+                "the list is of %s enclaves, and this cluster's are not; measure the bundle %s",
+                is_emulated ? "emulated" : "real",
+                is_emulated ? "without --emulated" : "with --emulated");
+        return ERR_USAGE;
+    }
+    for (enum cas_role_kind role = 0; role < CAS_ROLES_N; role++) {
+        if (g->policy->role[role].given && role != CAS_ROLE_LAS) {
+            roles |= OWNER_ROLE(role);
+        }
+    }
+    TRY(set_roles(&g->policy_text, roles, rules->text, rules->is_list, why));
     return parse_again(g, why);
 }
 
 /* Starts from the CAS's policy, because the folder's may lack changes that were made elsewhere. */
 static enum err update_cas(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
-                           const char *path, struct explain *why)
+                           const struct owner_rules *rules, struct explain *why)
 {
     struct cas_link_ask ask = {"GET", "/v1/policy", NULL,
                                c->timeout_ms == 0 ? OWNER_ANSWER_MS : (uint32_t)c->timeout_ms};
@@ -135,7 +214,7 @@ static enum err update_cas(const struct cli *c, struct owner_home *g, const stru
     free(g->policy_text);
     g->policy_text = next;
     TRY(parse_again(g, why));
-    TRY(edit_policy(g, path, why));
+    TRY(edit_policy(g, rules, why));
     ask.method = "POST";
     ask.body = json_pack("{s:s}", "policy", g->policy_text);
     TRY(cas_link_call(cas, &ask, &answer, why));
@@ -143,55 +222,64 @@ static enum err update_cas(const struct cli *c, struct owner_home *g, const stru
     return OK;
 }
 
-static enum err send_rules(const struct cli *c, struct owner_home *g, const char *path,
-                           struct explain *why)
+static enum err send_rules(const struct cli *c, struct owner_home *g,
+                           const struct owner_rules *rules, struct explain *why)
 {
-    char ca[OWNER_PATH_MAX], key[OWNER_PATH_MAX];
-    const struct cas_link_files files = {g->policy->guest[0], owner_home_path(g->dir, "ca.crt", ca),
-                                         owner_home_path(g->dir, "owner.key", key)};
     struct cas_link cas;
     struct explain flaw = {{0}};
     enum err err;
 
-    TRY(cas_link_open_files(AT_FDCWD, &files, &cas, why));
-    err = update_cas(c, g, &cas, path, &flaw);
+    TRY(owner_home_link(g, &cas, why));
+    err = update_cas(c, g, &cas, rules, &flaw);
     cas_link_close(&cas);
     explain(why, "%s%s", flaw.text,
             err == ERR_UNAVAILABLE ? "; to prepare 'avocado recover', add --offline" : "");
     return err;
 }
 
-int owner_accept(const struct cli *c, const char *dir, bool is_offline, const char *path)
+static enum err accept_rules(const struct cli *c, const struct owner_command *k,
+                             const struct owner_rules *rules, struct owner_home *g,
+                             struct explain *why)
 {
     char file[OWNER_PATH_MAX];
-    const bool is_founded = access(owner_home_path(dir, "ca.crt", file), F_OK) == 0;
-    const bool sends = is_founded && !is_offline;
+    const bool is_founded = access(owner_home_path(k->dir, "ca.crt", file), F_OK) == 0;
+    const bool sends = is_founded && !k->is_offline;
+
+    TRY(owner_home_open(g, k->dir, why));
+    TRY(owner_home_set_address(g, k->via, why));
+    TRY(sends ? send_rules(c, g, rules, why) : edit_policy(g, rules, why));
+    if (!replace_file(AT_FDCWD, owner_home_path(k->dir, "policy.yaml", file), 0600, g->policy_text,
+                      strlen(g->policy_text))) {
+        explain(why, "cannot write %s: %s; repeat this command", file, strerror(errno));
+        return ERR_IO;
+    }
+    owner_warn(g->policy);
+    if (c->json) {
+        cli_json_print(json_pack("{s:s,s:I,s:b}", "status", "OK", "policy",
+                                 (json_int_t)g->policy->version, "in_force", sends));
+    } else if (sends) {
+        cli_print("Policy %" PRIu64 " is in force. Programs are checked when they next start.\n",
+                  g->policy->version);
+    } else {
+        cli_print("%s has the new rules. %s\n", file,
+                  is_founded ? "After 'avocado recover', repeat this without --offline."
+                             : "'avocado owner bootstrap' puts them in force.");
+    }
+    return OK;
+}
+
+int owner_accept(const struct cli *c, const struct owner_command *k, const char *const *paths,
+                 size_t n)
+{
+    struct owner_rules rules = {0};
     struct owner_home g = {0};
     struct explain why = {{0}};
-    enum err err = owner_home_open(&g, dir, &why);
+    enum err err = owner_read_rules(paths, n, &rules, &why);
 
     if (err == OK) {
-        err = sends ? send_rules(c, &g, path, &why) : edit_policy(&g, path, &why);
+        err = accept_rules(c, k, &rules, &g, &why);
     }
-    if (err == OK && !replace_file(AT_FDCWD, owner_home_path(dir, "policy.yaml", file), 0600,
-                                   g.policy_text, strlen(g.policy_text))) {
-        explain(&why, "cannot write %s: %s; repeat this command", file, strerror(errno));
-        err = ERR_IO;
-    }
-    if (err == OK) {
-        owner_warn(g.policy);
-        if (c->json) {
-            cli_json_print(json_pack("{s:s,s:I,s:b}", "status", "OK", "policy",
-                                     (json_int_t)g.policy->version, "in_force", sends));
-        } else if (sends) {
-            cli_print("Policy %" PRIu64 " is in force. Guests are checked when they next start.\n",
-                      g.policy->version);
-        } else {
-            cli_print("%s has the new rules. %s\n", file,
-                      is_founded ? "After 'avocado recover', repeat this without --offline."
-                                 : "'avocado guests found' puts them in force.");
-        }
-    }
+    free(rules.text);
     owner_home_close(&g);
     return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
 }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-/* avocado guests found, QRM-32. After an interruption the same command goes on where it was. */
+/* avocado owner bootstrap, QRM-32. After an interruption the same command goes on where it was. */
 #include "cli/owner/owner_home.h"
 
+#include "admin/redis_ca.h"
 #include "admin/verify_files.h"
 #include "common/hex.h"
 #include "os/clock.h"
@@ -14,13 +15,16 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { PATIENCE_MS = 120000, PAUSE_US = 250000 };
+enum { TIMEOUT_MS = 300000, GUESTS_TIMEOUT_MS = 120000, PAUSE_US = 250000 };
 
 struct founding {
+    const struct owner_command *command;
     struct owner_home g;
     json_t *request;
     char ca_file[OWNER_PATH_MAX];
     json_t *health;
+    struct first_user user;
+    json_t *result;
 };
 
 static enum err add_file(struct founding *f, const char *key, const char *name, struct explain *why)
@@ -37,12 +41,8 @@ static enum err add_file(struct founding *f, const char *key, const char *name, 
 
 static enum err read_request(struct founding *f, struct explain *why)
 {
-    char path[OWNER_PATH_MAX];
-    json_t *settings = json_load_file(owner_home_path(f->g.dir, "machine.json", path), 0, NULL);
-
     f->request = json_pack("{s:s,s:I}", "policy", f->g.policy_text, "recovery_need",
-                           (json_int_t)field_number(settings, "recovery-need"));
-    json_decref(settings);
+                           (json_int_t)field_number(f->g.settings, "recovery-need"));
     TRY(add_file(f, "owner_key", "owner.pub", why));
     return add_file(f, "recovery_keys", "holders.pub", why);
 }
@@ -89,7 +89,7 @@ static enum err store_ca(const struct founding *f, struct explain *why)
 /* Always at the first address, so that a repetition cannot found a second cluster beside it. */
 static enum err get_ca(struct founding *f, struct explain *why)
 {
-    const char *address = f->g.policy->guest[0];
+    const char *address = f->g.address;
     json_t *answer = NULL;
 
     TRY(owner_home_attest(&f->g, address, why));
@@ -99,13 +99,14 @@ static enum err get_ca(struct founding *f, struct explain *why)
 
         TRY(cas_link_call(&f->g.cas, &ask, &answer, why));
         json_decref(answer);
-        explain(why, "the guest at %s meets the policy, and makes the CA", address);
+        explain(why, "the CAS at %s meets the policy, and makes the CA", address);
         return ERR_UNAVAILABLE;
     }
     if (!is_founded_by_us(f)) {
         explain(why,
-                "the guest at %s has a cluster that it did not found from this folder's policy and "
-                "keys, so its CA is not trusted; stop all CAS guests, and start them again",
+                "the CAS at %s has a cluster that it did not found from this folder's policy and "
+                "keys, or it has restarted since, so its CA is not trusted; stop all members of "
+                "the CAS, delete their folders or volumes, and start them again",
                 address);
         return ERR_POLICY;
     }
@@ -137,32 +138,78 @@ static enum err await_members(struct founding *f, const struct cas_link *cas, st
     json_decref(f->health);
     f->health = NULL;
     TRY(cas_link_call(cas, &ask, &f->health, why));
-    https_members_write(field_text(f->health, "cas_addresses"), AT_FDCWD, f->ca_file);
-    explain(why,
-            "the cluster is founded, and waits for %u CAS guests to vote; the console of one that "
-            "is refused says why",
-            voters);
+    if (!field_flag(f->g.settings, "via")) { /* Otherwise their addresses are not ours to dial. */
+        https_members_write(field_text(f->health, "cas_addresses"), AT_FDCWD, f->ca_file);
+    }
+    explain(
+        why,
+        "the cluster is founded, and waits for %u members of the CAS to vote; the log of one that "
+        "is refused says why",
+        voters);
     return field_number(f->health, "cas_voters_live") >= voters ? OK : ERR_UNAVAILABLE;
+}
+
+/* The i-th of `--zones` is that of node i and of the i-th member of the CAS. It is set once, so
+ * that a repetition does not undo `avocado member zone`. */
+static enum err set_zones(struct founding *f, const struct cas_link *cas, struct explain *why)
+{
+    const json_t *zones = json_object_get(f->g.settings, "zones");
+    const size_t n = json_array_size(zones);
+    json_t *members, *answer = NULL;
+
+    if (n == 0 || json_array_size(json_object_get(f->health, "zones")) > 0) {
+        return OK;
+    }
+    members = json_object();
+    for (uint32_t i = 0; i < f->g.policy->cluster.members_n; i++) {
+        char node[16];
+
+        (void)snprintf(node, sizeof(node), "%u", f->g.policy->cluster.members[i].node);
+        (void)json_object_set(members, node, json_array_get(zones, i % n));
+    }
+    for (uint32_t i = 0; i < f->g.policy->guests_n; i++) {
+        (void)json_object_set(members, f->g.policy->guest[i], json_array_get(zones, i % n));
+    }
+    TRY(cas_link_call(cas,
+                      &(struct cas_link_ask){"POST", "/v1/member",
+                                             json_pack("{s:s,s:o}", "do", "zone", "zones", members),
+                                             OWNER_ANSWER_MS},
+                      &answer, why));
+    json_decref(answer);
+    return OK;
+}
+
+static enum err set_up(struct founding *f, const struct cas_link *cas, struct explain *why)
+{
+    TRY(get_client(f, cas, why));
+    if (f->command->is_guests) {
+        return await_members(f, cas, why);
+    }
+    TRY(first_user_add(&f->user, &f->g, cas, why));
+    TRY(await_members(f, cas, why));
+    TRY(set_zones(f, cas, why));
+    TRY(first_user_await(&f->user, &f->g, cas, f->health, why));
+    first_user_describe(&f->user, &f->g, cas, f->result);
+    return OK;
 }
 
 /* UNAVAILABLE: not yet. */
 static enum err step(struct founding *f, struct explain *why)
 {
-    const struct cas_link_files files = {f->g.policy->guest[0], f->ca_file, NULL};
     struct cas_link cas;
     enum err err;
 
     TRY(access(f->ca_file, F_OK) == 0 ? OK : get_ca(f, why));
-    TRY(cas_link_open_files(AT_FDCWD, &files, &cas, why));
-    err = get_client(f, &cas, why);
-    err = err == OK ? await_members(f, &cas, why) : err;
+    TRY(owner_home_link(&f->g, &cas, why));
+    err = set_up(f, &cas, why);
     cas_link_close(&cas);
     return err;
 }
 
 static enum err converse(const struct cli *c, struct founding *f, struct explain *why)
 {
-    const uint64_t until_ms = clock_now_ms() + (c->timeout_ms == 0 ? PATIENCE_MS : c->timeout_ms);
+    const uint64_t default_ms = f->command->is_guests ? GUESTS_TIMEOUT_MS : TIMEOUT_MS;
+    const uint64_t until_ms = clock_now_ms() + (c->timeout_ms == 0 ? default_ms : c->timeout_ms);
     struct explain said = {{0}};
     enum err err;
 
@@ -174,13 +221,37 @@ static enum err converse(const struct cli *c, struct founding *f, struct explain
         }
         (void)usleep(PAUSE_US);
     }
+    if (err == ERR_UNAVAILABLE) {
+        said = *why;
+        explain(why, "%s; run this command again to go on", said.text);
+    }
     return err;
 }
 
+static void print_url(const struct founding *f)
+{
+    char path[OWNER_PATH_MAX], quoted[CLI_QUOTED_MAX];
+
+    if (field_is(f->result, "url", "")) {
+        cli_print("The cluster has no gateways; 'avocado client add' admits native clients.\n");
+        return;
+    }
+    cli_print("URL: %s\nCA:  %s\n", field_text(f->result, "url"),
+              owner_home_path(f->g.dir, REDIS_CA_FILE, path));
+    if (f->user.password[0] == '\0') {
+        cli_print("The URL lacks user and password, which are not known here; see 'avocado "
+                  "client'.\n");
+    }
+    cli_print("Applications can check the cluster, and get the same CA file:\n"
+              "  avocado verify %s --accept MEASUREMENTS --fingerprint %s --ca-out %s\n",
+              cli_quote(f->g.address, quoted), field_text(f->result, "fingerprint"), REDIS_CA_FILE);
+}
+
+/* After `guests found` only the CAS runs. */
 static void report(const struct cli *c, const struct founding *f)
 {
     const json_t *self = json_object_get(f->health, "cas_self");
-    const bool is_protected = field_flag(self, "protected");
+    const bool is_protected = field_flag(f->command->is_guests ? self : f->health, "protected");
 
     if (c->json) {
         json_t *o = json_pack("{s:s,s:s,s:b,s:I}", "status", "OK", "tee", field_text(self, "tee"),
@@ -188,28 +259,44 @@ static void report(const struct cli *c, const struct founding *f)
                               (json_int_t)field_number(f->health, "cas_voters_live"));
 
         cli_json_bytes(o, "ca_file", f->ca_file, strlen(f->ca_file));
+        (void)json_object_update(o, f->result);
         cli_json_print(o);
         return;
     }
-    cli_print("The CA was made inside a guest that meets your policy (%s).%s\n"
-              "Now start the replicas and gateways, with %s.\n"
-              "No guest stores a key: copy %s to a safe place, or a loss of the CAS is final.\n",
-              field_text(self, "tee"), is_protected ? "" : " SOFTWARE, NOT PROTECTED.", f->ca_file,
+    if (f->command->is_guests) {
+        cli_print("The CA was made inside a guest that meets your policy (%s).%s\n"
+                  "Now start the replicas and gateways, with %s.\n",
+                  field_text(self, "tee"), is_protected ? "" : " SOFTWARE, NOT PROTECTED.",
+                  f->ca_file);
+    } else {
+        cli_print("The cluster serves, and its programs meet your policy (%s). %s\n",
+                  field_text(self, "tee"),
+                  is_protected ? "PROTECTED." : "NOT PROTECTED; 'avocado status' says why.");
+        print_url(f);
+    }
+    cli_print("No host has your keys: copy %s to a safe place, or a loss of the CAS is final.\n",
               f->g.dir);
 }
 
-int owner_bootstrap(struct cli *c, const char *dir)
+static enum err run(struct cli *c, struct founding *f, struct explain *why)
 {
-    struct founding f = {0};
-    struct explain why = {{0}};
-    enum err err = owner_home_open(&f.g, dir, &why);
+    TRY(owner_home_open(&f->g, f->command->dir, why));
+    TRY(owner_home_set_address(&f->g, f->command->via, why));
+    TRY(read_request(f, why));
+    TRY(converse(c, f, why));
+    report(c, f);
+    return OK;
+}
 
-    (void)owner_home_path(dir, "ca.crt", f.ca_file);
-    err = err == OK ? read_request(&f, &why) : err;
-    err = err == OK ? converse(c, &f, &why) : err;
-    if (err == OK) {
-        report(c, &f);
-    }
+int owner_bootstrap(struct cli *c, const struct owner_command *k)
+{
+    struct founding f = {.command = k, .result = json_object()};
+    struct explain why = {{0}};
+    enum err err;
+
+    (void)owner_home_path(k->dir, "ca.crt", f.ca_file);
+    err = run(c, &f, &why);
+    json_decref(f.result);
     json_decref(f.health);
     json_decref(f.request);
     owner_home_close(&f.g);

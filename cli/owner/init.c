@@ -1,46 +1,49 @@
 // SPDX-License-Identifier: Apache-2.0
-/* avocado guests init: the owner's keys and the first policy. It asks nobody. */
+/* avocado owner init: the owner's keys and the first policy. It asks nobody. */
 #include "cli/owner/owner_home.h"
 
+#include "admin/gateways.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
-#include "admin/utf.h"
 #include "cli/cmd_quorum.h"
 #include "cli/commands.h"
-#include "cli/image/boot.h"
+#include "common/decimal.h"
 #include "common/hex.h"
-#include "os/slurp.h"
 #include "trusted/config/explain.h"
+#include "trusted/membership/register.h"
 #include "trusted/pki/wrap.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 
-enum { TEXT_MAX = 64 << 10, HOLDERS_MAX = 9 };
+enum { HOLDERS_MAX = 9, CAS_MEMBERS = 3, CAS_PORT = 7000, LIST_MAX = 4096 };
 
 struct init {
-    const char *dir, *cas, *nodes, *accept, *software, *gateway, *holders;
+    bool is_guests; /* `avocado guests init`, whose gateways demand certificates of their clients */
+    const char *dir, *machines, *kubernetes, *cas, *nodes, *accept, *software, *gateway, *holders;
+    const char *zones, *backup_every, *backup_s3;
     uint64_t need;
     struct found_wishes cluster;
     struct cluster first;
+    char cas_list[LIST_MAX],
+        gateway_list[LIST_MAX]; /* for `cas` and `gateway`, if we choose them */
     /* On the heap: */
+    struct owner_rules rules;
     char *root_pem, *holders_pem, *policy, *settings;
     char *owner_key, *owner_pub, *recovery_key, *recovery_pub;
 };
 
-static enum err read_text(const char *path, char **ret, struct explain *why)
+static const char *platform_of(const struct init *o)
 {
-    size_t n = 0;
-    enum slurp_result got = slurp_at(AT_FDCWD, path, TEXT_MAX, (uint8_t **)ret, &n);
-    struct explain flaw;
-
-    explain(&flaw, "%s", strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
-    if (got != SLURP_OK || utf_decode((uint8_t **)ret, &n, &flaw) != OK) {
-        explain(why, "%s: %s", path, flaw.text);
-        return ERR_USAGE;
+    if (o->machines != NULL) {
+        return "machines";
     }
-    return OK;
+    return o->kubernetes != NULL ? "kubernetes" : "guests";
+}
+
+/* Machines and pods each run a gateway beside their node. Guests have a role for it. */
+static bool has_node_gateways(const struct init *o)
+{
+    return o->machines != NULL || o->kubernetes != NULL;
 }
 
 /* ---- the configuration ---- */
@@ -57,31 +60,44 @@ static enum err place_node(const char *word, size_t n, struct cluster_member *m,
         return OK;
     }
     if (https_peer_parse(text, &at, why) != OK || cluster_address(at.host, m->address) != OK) {
-        explain(why, "--nodes: '%.80s' is neither an IP address nor IP:PORT", text);
+        explain(why, "the node '%.80s' is neither an IP address nor IP:PORT", text);
         return ERR_USAGE;
     }
     m->control_port = m->data_port = at.port;
     return OK;
 }
 
-static enum err describe_cluster(struct init *o, struct explain *why)
+static enum err count_nodes(struct init *o, struct explain *why)
 {
     struct found_wishes *w = &o->cluster;
+
+    w->nodes = o->kubernetes != NULL ? CAS_MEMBERS : 1;
+    if (o->kubernetes == NULL) {
+        for (const char *at = o->nodes; *at != '\0'; at++) {
+            w->nodes += *at == ',';
+        }
+    } else if (o->nodes != NULL &&
+               (!decimal_parse(o->nodes, CLUSTER_MAX, &w->nodes) || w->nodes == 0)) {
+        explain(why, "with --kubernetes, --nodes is a number from 1 to %d", CLUSTER_MAX);
+        return ERR_USAGE;
+    }
+    if (w->nodes > CLUSTER_MAX || w->factor > w->nodes || (w->factor != 0 && w->factor % 2 == 0)) {
+        explain(why, "a cluster has up to %d nodes, and --rf is 1, 3, 5 or 7 of them", CLUSTER_MAX);
+        return ERR_USAGE;
+    }
+    return OK;
+}
+
+/* Pods have no addresses yet, so they take vacant seats. */
+static enum err describe_cluster(struct init *o, struct explain *why)
+{
     const char *word = o->nodes;
     uint16_t unused;
 
-    w->is_vacant = true;
-    w->nodes = 1;
-    for (const char *at = word; *at != '\0'; at++) {
-        w->nodes += *at == ',';
-    }
-    if (w->nodes > CLUSTER_MAX || w->factor > w->nodes || (w->factor != 0 && w->factor % 2 == 0)) {
-        explain(why, "--nodes takes up to %d addresses, and --rf is 1, 3, 5 or 7 of them",
-                CLUSTER_MAX);
-        return ERR_USAGE;
-    }
-    TRY(found_describe(w, NULL, &o->first, &unused, why));
-    for (uint32_t i = 0; i < o->first.members_n; i++) {
+    o->cluster.is_vacant = true;
+    TRY(count_nodes(o, why));
+    TRY(found_describe(&o->cluster, NULL, &o->first, &unused, why));
+    for (uint32_t i = 0; o->kubernetes == NULL && i < o->first.members_n; i++) {
         size_t n = strcspn(word, ",");
 
         TRY(place_node(word, n, &o->first.members[i], why));
@@ -90,33 +106,125 @@ static enum err describe_cluster(struct init *o, struct explain *why)
     return OK;
 }
 
+static enum err choose_cas_machines(struct init *o, struct explain *why)
+{
+    size_t n = 0;
+
+    if (o->first.members_n < CAS_MEMBERS) {
+        explain(why, "--machines needs three addresses or more, so that one may fail");
+        return ERR_USAGE;
+    }
+    for (uint32_t i = 0; i < CAS_MEMBERS; i++) {
+        char address[GATEWAYS_ADDRESS_MAX];
+
+        n += (size_t)snprintf(o->cas_list + n, LIST_MAX - n, i == 0 ? "%s" : ",%s",
+                              gateways_address(o->first.members[i].address, CAS_PORT, address));
+    }
+    o->cas = o->cas_list;
+    return OK;
+}
+
+/* The chart is durable by default, and so is this. The owner's names come first, for the URL. */
+static enum err describe_kubernetes(struct init *o, struct explain *why)
+{
+    struct durable_wishes *durable = &o->cluster.durable;
+    struct kubernetes_names names;
+
+    TRY(kubernetes_names_read(o->kubernetes, &names, why));
+    (void)snprintf(o->cas_list, LIST_MAX, "%s", names.cas);
+    (void)snprintf(o->gateway_list, LIST_MAX, "%.2048s%s%s", o->gateway == NULL ? "" : o->gateway,
+                   o->gateway == NULL ? "" : ",", names.gateways);
+    o->cas = o->cas_list;
+    o->gateway = o->gateway_list;
+    if (!durable->has_interval) {
+        *durable = (struct durable_wishes){.is_on = true, .has_interval = true, .flush_ms = 0};
+    }
+    return OK;
+}
+
+static enum err describe_hosts(struct init *o, struct explain *why)
+{
+    if (o->machines != NULL) {
+        o->nodes = o->machines;
+    }
+    TRY(describe_cluster(o, why));
+    if (o->kubernetes != NULL) {
+        TRY(describe_kubernetes(o, why));
+    } else if (o->cas == NULL) {
+        TRY(choose_cas_machines(o, why));
+    }
+    return gateways_check_names(o->gateway, why);
+}
+
 /* ---- the policy ---- */
 
-static void print_addresses(FILE *f, const char *list)
+static void print_list(FILE *f, const char *key, const char *list)
 {
-    (void)fputs("    addresses: [\"", f);
+    (void)fprintf(f, "%s: [\"", key);
     for (const char *at = list; *at != '\0'; at++) {
         (void)(*at == ',' ? fputs("\", \"", f) : fputc(*at, f));
     }
     (void)fputs("\"]\n", f);
 }
 
+static bool has_backup_program(const struct init *o)
+{
+    return strstr(o->rules.text, "@backup:") != NULL;
+}
+
+static unsigned roles_of(const struct init *o)
+{
+    unsigned roles = OWNER_ROLE(CAS_ROLE_REPLICA) | OWNER_ROLE(CAS_ROLE_CAS);
+    enum cas_role_kind backup;
+
+    if (o->gateway != NULL || has_node_gateways(o)) {
+        roles |= OWNER_ROLE(CAS_ROLE_GATEWAY);
+    }
+    if (has_backup_program(o) && cas_role_parse("backup", &backup)) {
+        roles |= OWNER_ROLE(backup);
+    }
+    return roles;
+}
+
 /* owner_apply_rules fills in the evidence. */
 static void print_roles(FILE *f, const struct init *o)
 {
     (void)fputs("roles:\n", f);
-    for (size_t i = 0; i < BOOT_ROLES_N; i++) {
-        if (o->gateway == NULL && strcmp(boot_roles[i], "gateway") == 0) {
+    for (enum cas_role_kind role = 0; role < CAS_ROLES_N; role++) {
+        if ((roles_of(o) & OWNER_ROLE(role)) == 0) {
             continue;
         }
-        (void)fprintf(f, "  - role: %s\n", boot_roles[i]);
-        if (strcmp(boot_roles[i], "cas") == 0) {
-            print_addresses(f, o->cas);
+        (void)fprintf(f, "  - role: %s\n", cas_role_name(role));
+        if (role == CAS_ROLE_CAS) {
+            print_list(f, "    addresses", o->cas);
         }
         (void)fputs("    evidence: |\n", f);
     }
-    if (o->gateway != NULL) {
-        (void)fprintf(f, "gateway: |\n  hosts: [\"%s\"]\n  users: []\n", o->gateway);
+}
+
+static void print_services(FILE *f, const struct init *o)
+{
+    if ((roles_of(o) & OWNER_ROLE(CAS_ROLE_GATEWAY)) != 0) {
+        (void)fputs("gateway: |\n", f);
+        if (o->gateway != NULL) {
+            print_list(f, "  hosts", o->gateway);
+        }
+        if (has_node_gateways(o)) {
+            (void)fprintf(f, "  port: %d\n", GATEWAYS_PORT);
+        }
+        (void)fprintf(f, "%s  users: []\n",
+                      o->is_guests ? "" : "  client_certificates: optional\n");
+    }
+    if (o->kubernetes != NULL) {
+        (void)fputs("operator: yes\n", f);
+    }
+    if (o->backup_every != NULL) {
+        (void)fprintf(f, "backup:\n  every: \"%s\"\n", o->backup_every);
+        if (o->backup_s3 != NULL) {
+            (void)fprintf(f, "  s3: \"%s\"\n", o->backup_s3);
+        } else {
+            (void)fprintf(f, "  folder: %s\n", o->kubernetes != NULL ? "/data/backups" : "backups");
+        }
     }
 }
 
@@ -137,6 +245,7 @@ static enum err make_policy(struct init *o, const struct attest_roots *roots, st
         }
         (void)fprintf(f, "configuration: |\n%s", configuration);
         print_roles(f, o);
+        print_services(f, o);
         good = !ferror(f);
         good = fclose(f) == 0 && good;
     }
@@ -161,8 +270,8 @@ static enum err check_policy(const struct init *o, struct explain *why)
         owner_warn(parsed);
     }
     cas_policy_free(parsed);
-    explain(why, "--accept %s: a section `software` and the option --software need each other",
-            o->accept);
+    explain(why, "--accept %s: %s and the option --software need each other", o->accept,
+            o->rules.is_list ? "a list of emulated enclaves" : "a section `software`");
     return good ? OK : ERR_USAGE;
 }
 
@@ -170,9 +279,16 @@ static enum err prepare_policy(struct init *o, struct explain *why)
 {
     struct attest_roots roots = {0};
 
-    TRY(describe_cluster(o, why));
+    TRY(describe_hosts(o, why));
+    TRY(owner_read_rules(&o->accept, 1, &o->rules, why));
+    if (o->backup_every != NULL && !has_backup_program(o)) {
+        explain(why,
+                "--backup-every needs the enclave avocado-backup in --accept; with guests, run "
+                "'avocado backup' from a timer on this machine");
+        return ERR_USAGE;
+    }
     if (o->software != NULL) {
-        TRY(read_text(o->software, &o->root_pem, why));
+        TRY(owner_read_text(o->software, &o->root_pem, why));
         if (attest_roots_add(
                 &roots, (struct bytes){(const uint8_t *)o->root_pem, strlen(o->root_pem)}) != OK) {
             explain(why, "--software %s: no certificate; name root/root_ca.pem", o->software);
@@ -180,7 +296,7 @@ static enum err prepare_policy(struct init *o, struct explain *why)
         }
     }
     TRY(make_policy(o, &roots, why));
-    TRY(owner_apply_rules(&o->policy, o->gateway != NULL, o->accept, why));
+    TRY(owner_apply_rules(&o->policy, roles_of(o), &o->rules, why));
     TRY(durable_add_to_policy(&o->cluster.durable, &o->policy, why));
     return check_policy(o, why);
 }
@@ -212,10 +328,71 @@ static enum err write_folder(const struct init *o, struct explain *why)
     return OK;
 }
 
+static enum err read_zones(const char *list, json_t *to, struct explain *why)
+{
+    for (const char *at = list; at != NULL;
+         at = strchr(at, ',') == NULL ? NULL : strchr(at, ',') + 1) {
+        char zone[128];
+        struct explain flaw;
+
+        (void)snprintf(zone, sizeof(zone), "%.*s", (int)strcspn(at, ","), at);
+        if (register_check_zone(zone, &flaw) != OK) {
+            explain(why, "--zones: %s", flaw.text);
+            return ERR_USAGE;
+        }
+        (void)json_array_append_new(to, json_string(zone));
+    }
+    return OK;
+}
+
+static enum err make_settings(struct init *o, struct explain *why)
+{
+    json_t *settings = json_pack("{s:s,s:i,s:s,s:s*,s:[]}", "command", MACHINE_OF_GUESTS,
+                                 "recovery-need", o->need == 0 ? 1 : (int)o->need, "platform",
+                                 platform_of(o), "kubernetes", o->kubernetes, "zones");
+    enum err err = read_zones(o->zones, json_object_get(settings, "zones"), why);
+
+    o->settings = json_dumps(settings, JSON_INDENT(2));
+    json_decref(settings);
+    if (err == OK && o->settings == NULL) {
+        explain(why, "out of memory");
+        return ERR_IO;
+    }
+    return err;
+}
+
+/* What is wrong with the combination of options; NULL if nothing is. */
+static const char *misfit(const struct init *o)
+{
+    if (o->is_guests && (o->cas == NULL || o->nodes == NULL || o->accept == NULL)) {
+        return "--cas, --nodes or --accept is missing; see avocado guests init --help";
+    }
+    if (o->accept == NULL) {
+        return "--accept is missing: the list of measurements of the programs that may see your "
+               "data; see docs/operate/confidential.md";
+    }
+    if (o->machines != NULL ? o->kubernetes != NULL || o->nodes != NULL
+                            : (o->kubernetes != NULL) == (o->cas != NULL) ||
+                                  (o->kubernetes == NULL && o->nodes == NULL)) {
+        return "say where the cluster will run: either --machines for SGX, --cas with --nodes for "
+               "guests, or --kubernetes";
+    }
+    if (!o->is_guests && !has_node_gateways(o) && o->gateway == NULL) {
+        return "--gateway is missing: the name at which Redis clients reach the gateway guests";
+    }
+    if (o->kubernetes != NULL && o->zones != NULL) {
+        return "pods take their zones from Kubernetes; leave out --zones";
+    }
+    if (o->backup_s3 != NULL && o->backup_every == NULL) {
+        return "--backup-s3 has no effect without --backup-every, such as 1h";
+    }
+    return NULL;
+}
+
 static enum err run(struct init *o, struct explain *why)
 {
-    if (o->cas == NULL || o->nodes == NULL || o->accept == NULL) {
-        explain(why, "--cas, --nodes or --accept is missing; see avocado guests init --help");
+    if (misfit(o) != NULL) {
+        explain(why, "%s", misfit(o));
         return ERR_USAGE;
     }
     if (o->need != 0 && o->holders == NULL) {
@@ -230,19 +407,15 @@ static enum err run(struct init *o, struct explain *why)
     TRY(o->holders == NULL ? OK : quorum_read_keys(o->holders, o->need, &o->holders_pem, why));
     TRY(wrap_make_key(&o->owner_key, &o->owner_pub, why));
     TRY(wrap_make_key(&o->recovery_key, &o->recovery_pub, why));
-    if (asprintf(&o->settings, "{\"command\": \"" MACHINE_OF_GUESTS "\", \"recovery-need\": %u}\n",
-                 o->need == 0 ? 1 : (unsigned)o->need) < 0) {
-        o->settings = NULL;
-        explain(why, "out of memory");
-        return ERR_IO;
-    }
+    TRY(make_settings(o, why));
     return write_folder(o, why);
 }
 
 static void release(struct init *o)
 {
-    char *const texts[] = {o->root_pem,  o->holders_pem, o->policy,       o->settings,
-                           o->owner_key, o->owner_pub,   o->recovery_key, o->recovery_pub};
+    char *const texts[] = {o->root_pem,     o->holders_pem,  o->policy,
+                           o->settings,     o->owner_key,    o->owner_pub,
+                           o->recovery_key, o->recovery_pub, o->rules.text};
 
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         if (texts[i] != NULL) {
@@ -252,17 +425,25 @@ static void release(struct init *o)
     }
 }
 
-int owner_init(struct cli *c, int argc, char **argv)
+int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
 {
     const uint64_t mib = UINT64_C(1) << 20;
-    struct init o = {.dir = cli_default_dir};
+    struct init o = {.is_guests = is_guests, .dir = cli_default_dir};
     struct found_wishes *w = &o.cluster;
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &o.dir, "for the keys and the policy (default ./avocado-data)"),
-        TEXT_OPTION("cas", "LIST", &o.cas, "HOST:PORT of each CAS guest, with commas"),
-        TEXT_OPTION("nodes", "LIST", &o.nodes, "IP or IP:PORT of node 1, 2, ... (port 7101)"),
-        TEXT_OPTION("accept", "FILE", &o.accept, "rules of evidence that name the image"),
-        TEXT_OPTION("gateway", "NAME", &o.gateway, "admit gateways under this host name"),
+        TEXT_OPTION("accept", "FILE", &o.accept,
+                    "the release's list of measurements, or rules of evidence for guests"),
+        TEXT_OPTION("machines", "LIST", &o.machines,
+                    "for SGX: the IP of each machine, with commas; three also run the CAS"),
+        TEXT_OPTION("kubernetes", "NAMESPACE/RELEASE", &o.kubernetes, "for the Helm chart in SGX"),
+        TEXT_OPTION("cas", "LIST", &o.cas, "HOST:PORT of each member of the CAS, with commas"),
+        TEXT_OPTION("nodes", "LIST", &o.nodes,
+                    "for guests: IP or IP:PORT of each node; for Kubernetes: their number"),
+        TEXT_OPTION("gateway", "NAMES", &o.gateway, "the host names that Redis clients use"),
+        TEXT_OPTION("zones", "LIST", &o.zones, "the zones of the first, second, ... host, in turn"),
+        TEXT_OPTION("backup-every", "TIME", &o.backup_every, "schedules backups, such as 1h"),
+        TEXT_OPTION("backup-s3", "URL", &o.backup_s3, "s3://BUCKET/PREFIX (default: a folder)"),
         TEXT_OPTION("software", "FILE", &o.software,
                     "accept software evidence under this root: not protected"),
         TEXT_OPTION("recovery-keys", "FILE", &o.holders,
@@ -284,7 +465,8 @@ int owner_init(struct cli *c, int argc, char **argv)
     struct explain why = {{0}};
     int rest, code;
 
-    if (cli_parse(c, &(struct cli_line){"guests", specs, 0, 0}, argc, argv, &rest, &code)) {
+    if (cli_parse(c, &(struct cli_line){is_guests ? "guests" : "owner", specs, 0, 0}, argc, argv,
+                  &rest, &code)) {
         enum err err = run(&o, &why);
 
         code = err == OK ? owner_print_settings(c, o.dir) : cli_fail_err(c, err, why.text);

@@ -3,18 +3,23 @@
 #define CLI_OWNER_OWNER_HOME_H
 
 /*
- * The owner's folder of a cluster whose CAS runs in guests (docs/operate/guests.md). It is laid out
- * like that of `avocado init`, but nothing runs there.
+ * The owner's folder of a cluster whose hosts are not trusted (docs/operate/confidential.md). It is
+ * laid out like that of `avocado init`, but nothing runs there.
  *
- *   cmd_guests.c     the command, and what is read from the folder
- *   owner_init.c    makes the keys and the first policy
- *   owner_bootstrap.c   hands them to an attested guest, and stores its CA
- *   owner_accept.c  puts the rules of a file into each role
+ *   cmd_owner.c          the commands `owner` and `guests`
+ *   owner_home.c         reads the folder, and verifies a member of the CAS
+ *   init.c               makes the keys and the first policy
+ *   settings.c           tells how to start the hosts
+ *   kubernetes_values.c  the values of the Helm chart
+ *   bootstrap.c          hands keys and policy to an attested CAS, and stores its CA
+ *   first_user.c         waits for nodes and gateways, and prints the URL
+ *   accept.c             admits other programs
  */
 
 #include "admin/cas_link.h"
 #include "admin/cli.h"
 #include "client/login/cas_proof.h"
+#include "os/password.h"
 #include "trusted/cas/policy/cas_policy.h"
 
 enum { OWNER_ANSWER_MS = 10000, OWNER_PATH_MAX = PATH_MAX + 32 };
@@ -22,29 +27,82 @@ enum { OWNER_ANSWER_MS = 10000, OWNER_PATH_MAX = PATH_MAX + 32 };
 /* Begins zeroed. */
 struct owner_home {
     const char *dir;
+    json_t *settings;  /* machine.json; "platform" is machines, kubernetes, or else guests */
     char *policy_text; /* of policy.yaml */
     struct cas_policy *policy;
-    struct cas_link cas;     /* with the owner's key */
-    struct cas_proof *proof; /* of the last owner_home_attest */
+    char address[CAS_ADDRESS_MAX]; /* at which the owner reaches the first member of the CAS */
+    struct cas_link cas;           /* with the owner's key */
+    struct cas_proof *proof;       /* of the last owner_home_attest */
 };
 
 /* USAGE. owner_home_close in any case. */
 RESULT owner_home_open(struct owner_home *g, const char *dir, struct explain *why);
 void owner_home_close(struct owner_home *g);
 const char *owner_home_path(const char *dir, const char *name, char to[static OWNER_PATH_MAX]);
+/* Stores g->address for this command and all later ones. NULL changes nothing. USAGE, IO */
+RESULT owner_home_set_address(struct owner_home *g, const char *address, struct explain *why);
 /* Judges the process at `address` by the policy's role `cas`. From then on g->cas reaches only that
  * process. AUTH, UNAVAILABLE */
 RESULT owner_home_attest(struct owner_home *g, const char *address, struct explain *why);
-/* Prints what the guests' settings must say; returns an exit code. */
-int owner_print_settings(const struct cli *c, const char *dir);
+/* Once the cluster is bootstrapped: to any member of the CAS, with the owner's key. */
+RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct explain *why);
+/* Whether the policy admits a CAS with software evidence. */
+bool owner_home_is_emulated(const struct owner_home *g);
+/* Reads a text file in any common encoding; *ret is on the heap. USAGE */
+RESULT owner_read_text(const char *path, char **ret, struct explain *why);
 
-/* Replaces *policy, which is on the heap, by one whose roles have the rules of this file. USAGE */
-RESULT owner_apply_rules(char **policy, bool has_gateway, const char *path, struct explain *why);
+/* The roles that these commands admit, as bits of enum cas_role_kind. */
+#define OWNER_ROLE(kind) (1U << (kind))
+/* The rules of evidence of one or more files. */
+struct owner_rules {
+    char *text;   /* on the heap, to be freed in any case */
+    bool is_list; /* They name only programs (measurement_list.h). */
+};
+/* Several files must all be lists of measurements. USAGE */
+RESULT owner_read_rules(const char *const *paths, size_t n, struct owner_rules *ret,
+                        struct explain *why);
+/* Replaces *policy, which is on the heap, by one in which these roles have the rules. USAGE */
+RESULT owner_apply_rules(char **policy, unsigned roles, const struct owner_rules *rules,
+                         struct explain *why);
 /* Prints a warning for each kind of unsafe rule. */
 void owner_warn(const struct cas_policy *policy);
 
-int owner_accept(const struct cli *c, const char *dir, bool is_offline, const char *path);
-int owner_init(struct cli *c, int argc, char **argv);
-int owner_bootstrap(struct cli *c, const char *dir);
+/* What the chart of this Helm release is called in its namespace. */
+struct kubernetes_names {
+    char namespace[64], release[64];
+    char cas[3 * CAS_ADDRESS_MAX], gateways[1024]; /* with commas */
+};
+/* `where` is NAMESPACE/RELEASE. USAGE */
+RESULT kubernetes_names_read(const char *where, struct kubernetes_names *ret, struct explain *why);
+/* Writes values.yaml, from the policy and the fingerprint of the owner's key. IO */
+RESULT kubernetes_values_write(const struct owner_home *g, const char *owner, struct explain *why);
+
+/* What `owner bootstrap` does after `guests found`. Begins zeroed. */
+struct first_user {
+    char password[PASSWORD_MAX + 1]; /* of the user `default`; "": it is not known */
+    bool is_prepared, is_new;
+};
+/* Adds the user, unless the cluster has no use for it or has had it. */
+RESULT first_user_add(struct first_user *u, const struct owner_home *g, const struct cas_link *cas,
+                      struct explain *why);
+/* UNAVAILABLE until nodes and gateways serve; *why says what is missing. */
+RESULT first_user_await(struct first_user *u, const struct owner_home *g,
+                        const struct cas_link *cas, const json_t *health, struct explain *why);
+/* Adds the URL, the CA file and what `avocado verify` needs to the result of the command. */
+void first_user_describe(const struct first_user *u, const struct owner_home *g,
+                         const struct cas_link *cas, json_t *result);
+
+struct owner_command {
+    const char *dir, *via;
+    bool is_offline;
+    bool is_guests; /* It was called as `avocado guests`. */
+};
+
+/* These return an exit code. */
+int owner_init(struct cli *c, bool is_guests, int argc, char **argv);
+int owner_print_settings(const struct cli *c, const char *dir);
+int owner_bootstrap(struct cli *c, const struct owner_command *k);
+int owner_accept(const struct cli *c, const struct owner_command *k, const char *const *paths,
+                 size_t n);
 
 #endif

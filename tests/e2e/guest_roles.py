@@ -9,15 +9,17 @@ import base64
 import hashlib
 import hmac
 import json
+import os
 import shutil
 import signal
 import subprocess
 import tempfile
 from pathlib import Path
 
-from cluster import BUILD, HANG_S, OK, Case, free_ports, run
+from cluster import BUILD, HANG_S, OK, ROOT, Case, free_ports, run
 
 PROGRAMS = ("avocado-cas", "avocadod", "avocado-gateway")
+FETCH_CA = ROOT / "packaging/guest/root/fetch-ca"
 
 
 def measurements(image):
@@ -44,13 +46,13 @@ class Site:
     def client(self, *words):
         return run("avocado", "--cluster", self.laptop / "client.yaml", *words)
 
-    def init(self, *options, folder=None):
+    def init(self, *options, folder=None, command="guests"):
         """`avocado guests init`; an option that is given again replaces the one here."""
         usual = {"--cas": ",".join(self.cas), "--nodes": ",".join(f"127.0.0.1:{port}" for port in self.nodes[:3]),
                  "--accept": self.rules, "--software": self.base / "sw/root/root_ca.pem", "--host-memory": "32M",
                  "--enclave-memory": "32M"}
         words = [word for pair in usual.items() if pair[0] not in options for word in pair]
-        return self.owner("guests", "init", *words, *options, folder=folder)
+        return self.owner(command, "init", *words, *options, folder=folder)
 
     def fingerprint(self, folder=None):
         return json.loads(self.owner("guests", "settings", "--json", folder=folder).stdout)["owner"]
@@ -63,17 +65,22 @@ class Site:
                 program.write(b"\0")
         return image
 
-    def boot(self, name, program, *words):
+    def boot(self, name, program, *words, owner=None):
         self.boots += 1
         tmpfs = self.hosts / f"tmpfs-{self.boots}-{name}"
         tmpfs.mkdir(mode=0o700)
-        if not name.startswith("cas"):
-            shutil.copy(self.laptop / "ca.crt", tmpfs / "ca.pem")
-            (tmpfs / "ca.pem.cas").write_text(",".join(self.cas))
         words = [str(word) for word in (program, *words)]
+        if not name.startswith("cas"):
+            (tmpfs / "ca.pem.cas").write_text(",".join(self.cas))
+            if owner is None and (self.laptop / "ca.crt").exists():
+                shutil.copy(self.laptop / "ca.crt", tmpfs / "ca.pem")
+            else:
+                words = ["sh", "-ec", 'busybox sh "$0" "$1" "$2" >ca.pem; shift 2; exec "$@"', str(FETCH_CA),
+                         ",".join(self.cas), owner or self.fingerprint(), *words]
         (self.hosts / f"settings-{self.boots}-{name}").write_text("\n".join(words))
         with open(self.hosts / f"console-{name}", "ab") as console:
-            self.running[name] = subprocess.Popen(words, cwd=tmpfs, stdout=console, stderr=console)
+            self.running[name] = subprocess.Popen(words, cwd=tmpfs, stdout=console, stderr=console,
+                                                  start_new_session=words[0] == "sh")
 
     def cas_words(self, address, owner=None):
         return ["--guest", "--state", "cas.db", "--listen", address, "--address", address,
@@ -83,10 +90,10 @@ class Site:
         for i in members:
             self.boot(f"cas{i}", image / "avocado-cas", *self.cas_words(self.cas[i], owner))
 
-    def boot_replicas(self, *nodes, image=BUILD):
+    def boot_replicas(self, *nodes, image=BUILD, owner=None):
         for node in nodes:
             self.boot(f"node{node}", image / "avocadod", "--cas", self.cas[0], "--cas-ca", "ca.pem", "--node", node,
-                      "--listen", "127.0.0.1", "--disk", self.disk(node), *self.evidence)
+                      "--listen", "127.0.0.1", "--disk", self.disk(node), *self.evidence, owner=owner)
 
     def boot_gateway(self, image=BUILD):
         self.boot("gateway", image / "avocado-gateway", "--cas", self.cas[0], "--cas-ca", "ca.pem", *self.evidence,
@@ -101,6 +108,8 @@ class Site:
     def stop(self, *names, how=signal.SIGKILL):
         processes = [self.running.pop(name) for name in names]
         for process in processes:
+            if process.args[0] == "sh" and process.poll() is None:  # It may still wait in fetch-ca.
+                os.killpg(process.pid, how)
             process.send_signal(how)
         return [process.wait(HANG_S) for process in processes]
 
@@ -139,6 +148,16 @@ def open_capsule(disk, recovery_key):
 
 def scalar_of(pem):
     return openssl("ec", "-outform", "DER", stdin=pem)[7:39]
+
+
+def found_in(folder, secrets):
+    """As bytes, in hex, or in base64 at any alignment."""
+    def forms(secret):
+        shifted = [secret[i:i + (len(secret) - i) // 3 * 3] for i in range(3)]
+        return [secret, secret.hex().encode(), *(base64.b64encode(part) for part in shifted if len(part) > 6)]
+    files = [(path.name, path.read_bytes()) for path in folder.rglob("*") if path.is_file()]
+    return {f"{what} in {name}" for name, content in files for what, secret in secrets.items()
+            if any(form in content for form in forms(secret))}
 
 
 class SiteCase(Case):

@@ -149,8 +149,8 @@ static enum err open_folder(struct machine *m, const char *dir, struct explain *
     }
     if (field_is(m->settings, "command", MACHINE_OF_GUESTS)) {
         explain(why,
-                "%s belongs to a cluster of guests, and nothing runs in it; start and stop those "
-                "at their hosts",
+                "%s is the folder of 'avocado owner', and nothing runs in it; start and stop the "
+                "cluster at its hosts",
                 dir);
         return ERR_USAGE;
     }
@@ -249,6 +249,7 @@ RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const
 
 void machine_close(struct machine *m)
 {
+    collateral_keeper_stop(m->collateral);
     https_line_close(&m->line);
     json_decref(m->settings);
     if (m->fd >= 0) {
@@ -265,7 +266,7 @@ int machine_command(struct cli *c, const char *dir, int (*run)(struct machine *m
     int code;
 
     m.is_cas = field_is(m.settings, "command", "init");
-    if (err == OK && !m.is_cas && !field_flag(m.settings, "enrolled")) {
+    if (err == OK && !m.is_cas && !machine_is_listed(&m) && !field_flag(m.settings, "enrolled")) {
         explain(&why, "%s has not joined a cluster yet; give 'avocado join' again", dir);
         err = ERR_UNAVAILABLE;
     }
@@ -285,7 +286,7 @@ RESULT machine_link(const struct machine *m, const char *key, struct cas_link *r
 RESULT machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why)
 {
     const struct cas_link_files files = {machine_text(m, "cas"), "ca/ca.crt",
-                                         m->is_cas ? NULL : "machine.key"};
+                                         m->is_cas || machine_is_listed(m) ? NULL : "machine.key"};
 
     return cas_link_open_kept(m->fd, &files, &m->line, ret, why);
 }

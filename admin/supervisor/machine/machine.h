@@ -11,6 +11,7 @@
  *   machine_cas.c     what the supervisor does for a CAS
  *   machine_seat.c    a CAS that is one of several
  *   machine_node.c    what it does for a node: address, enrolment, LAS, replica
+ *   machine_listed.c  a machine without an invite, which its owner does not trust
  *   machine_replica.c the replica's options: evidence, I/O, ports
  *   machine_gateway.c the gateway beside the replica
  *   machine_enclave.c the options for enclaves
@@ -24,11 +25,15 @@
 #include "admin/gateways.h"
 #include "admin/supervisor/supervision.h"
 #include "admin/upgrade/release.h"
+#include "trusted/collateral/collateral_keeper.h"
 
 enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
 
 /* This file is in the folder of a CAS that has joined a cluster, and not founded it. */
 #define MACHINE_JOINED "cas/joined"
+
+/* Below the folder of `avocado host`: that of its member of the CAS. */
+#define MACHINE_MEMBER_FOLDER "cas-member"
 
 /* Options about collateral, which a CAS gets as they were given: name, and kind of value. */
 enum { MACHINE_CAS_OPTIONS = 6 };
@@ -66,6 +71,7 @@ struct machine {
     json_t *settings; /* machine.json: options by their names, and what was learned */
     bool is_cas;
     bool is_foreground;
+    bool is_quiet;    /* Its start prints nothing but errors. */
     bool is_notified; /* the service manager was told that it is ready */
     /* Of the supervisor: */
     const struct service *replica; /* NULL outside the supervisor */
@@ -78,10 +84,11 @@ struct machine {
     bool is_removed;
     struct machine_programs programs;
     struct machine_gateway gateway;
+    struct collateral_keeper *collateral; /* fetches for a CAS in an enclave, which cannot */
 };
 
 bool machine_is_folder(const char *dir);
-/* The "command" in the machine.json of `avocado guests`, in whose folder nothing runs. */
+/* The "command" in the machine.json of `avocado owner`, in whose folder nothing runs. */
 #define MACHINE_OF_GUESTS "guests"
 bool machine_is_of_guests(const char *dir);
 /* Opens such a folder, or makes one where there is none or an empty one. `wishes` (taken over) are
@@ -145,6 +152,16 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
 RESULT machine_find_address(const struct machine *m, const struct https_peer *cas,
                             char to[static HOST_MAX_LEN + 1], struct explain *why);
 RESULT machine_write_platform(const struct machine *m, json_t *files, struct explain *why);
+
+/* Whether it was started with --owner. */
+bool machine_is_listed(const struct machine *m);
+/* Whether `host` is the address that was `given`, or without one, any address of this machine. */
+bool machine_has_address(const char *host, const char *given);
+/* What machine_enroll is for other machines. After OK the replica may start. */
+RESULT machine_find_place(struct machine *m, struct explain *why);
+/* As machine_cas_announce and machine_node_announce, but waiting for the owner is a success. */
+RESULT machine_listed_cas_announce(const struct machine *m, struct explain *why);
+RESULT machine_listed_node_announce(const struct machine *m, struct explain *why);
 
 bool machine_cas_is_new(const struct machine *m);
 /* Where other machines reach this CAS. */

@@ -7,6 +7,7 @@
 #include "admin/supervisor/machine/recover.h"
 #include "admin/supervisor/room.h"
 #include "os/json_field.h"
+#include "os/log.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 #include "trusted/evidence/evidence.h"
@@ -101,7 +102,7 @@ static enum err set_up_gateways(const struct machine *m, const struct cas_link *
 static enum err set_up(struct machine *m, const struct cas_link *cas, struct explain *why)
 {
     json_t *seconds = json_object_get(m->settings, "replace-after"), *answer = NULL;
-    bool is_software = machine_text(m, "accept") == NULL;
+    bool is_software = machine_text(m, "evidence") == NULL || machine_text(m, "accept") == NULL;
     char line[128];
 
     TRY(set_up_gateways(m, cas, why));
@@ -127,8 +128,58 @@ static enum err set_up(struct machine *m, const struct cas_link *cas, struct exp
 /* CAS-4: where there ever was a cluster, a missing state is no reason for a new one. */
 bool machine_cas_is_new(const struct machine *m)
 {
-    return !machine_has(m, "ca/ca.crt") && !machine_has(m, "cas/cas.db") &&
+    return !machine_is_listed(m) && !machine_has(m, "ca/ca.crt") && !machine_has(m, "cas/cas.db") &&
            !machine_has(m, RECOVER_FILE);
+}
+
+/* An enclave has no libcurl. It leaves its requests in the folder, and we fetch them. */
+static enum err keep_collateral(struct machine *m, struct explain *why)
+{
+    const struct collateral_keeper_options o = {
+        .dir = machine_text(m, "collateral"),
+        .sources = {.pcs = machine_text(m, "pcs"),
+                    .pcs_root_crl = machine_text(m, "pcs-root-crl"),
+                    .kds = machine_text(m, "kds"),
+                    .tcb_update = machine_text(m, "tcb-update"),
+                    .vendor_ca = machine_text(m, "vendor-ca")},
+        .log = node_log};
+
+    if (m->collateral != NULL || (o.sources.pcs == NULL && o.sources.kds == NULL)) {
+        return OK;
+    }
+    return collateral_keeper_start(&o, &m->collateral, why);
+}
+
+static enum err start_cas(struct machine *m, struct service *process, struct explain *why)
+{
+    struct node_words w = {.start = {.dir = m->fd}};
+    const bool founds = machine_cas_is_new(m);
+    struct https_peer at;
+
+    TRY(https_peer_parse(machine_cas_address(m), &at, why));
+    node_words_cas(process->program, machine_text(m, "listen"), founds, &w);
+    node_words_add(&w, "--name", at.host);
+    node_words_add(&w, "--address", machine_text(m, "address"));
+    if (founds && machine_text(m, "recovery-keys") != NULL) {
+        node_words_replace(&w, "--recovery-keys", "holders.pub");
+        node_words_add(&w, "--recovery-need", machine_text(m, "recovery-need"));
+    }
+    if (machine_is_listed(m)) {
+        node_words_add(&w, "--owner", machine_text(m, "owner"));
+        node_words_add(&w, "--peers", machine_text(m, "peers"));
+        node_words_add(&w, "--operator-out", "operator.key");
+    }
+    node_words_replace(&w, "--evidence", machine_text(m, "evidence"));
+    if (enclave_is_chosen(m->fd)) {
+        TRY(keep_collateral(m, why));
+        node_words_add(&w, "--collateral", machine_text(m, "collateral"));
+    }
+    for (size_t i = 0; !enclave_is_chosen(m->fd) && i < MACHINE_CAS_OPTIONS; i++) {
+        node_words_add(&w, machine_cas_options[i][0],
+                       machine_text(m, machine_cas_options[i][0] + strlen("--")));
+    }
+    service_start(process, &w);
+    return OK;
 }
 
 RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *why)
@@ -145,25 +196,7 @@ RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *wh
     }
     recover_hurry(process);
     if (service_is_due(process)) {
-        struct node_words w = {.start = {.dir = m->fd}};
-        bool founds = machine_cas_is_new(m);
-        struct https_peer at;
-
-        TRY(https_peer_parse(machine_cas_address(m), &at, why));
-        node_words_cas(process->program, machine_text(m, "listen"), founds, &w);
-        node_words_add(&w, "--name", at.host);
-        node_words_add(&w, "--address", machine_text(m, "address"));
-        if (founds && machine_text(m, "recovery-keys") != NULL) {
-            node_words_replace(&w, "--recovery-keys", "holders.pub");
-            node_words_add(&w, "--recovery-need", machine_text(m, "recovery-need"));
-        }
-        node_words_replace(&w, "--evidence", machine_text(m, "evidence"));
-        for (size_t i = 0; i < MACHINE_CAS_OPTIONS; i++) {
-            node_words_add(&w, machine_cas_options[i][0],
-                           machine_text(m, machine_cas_options[i][0] + strlen("--")));
-        }
-        service_start(process, &w);
-        return OK;
+        return start_cas(m, process, why);
     }
     if (machine_has(m, "cas/founded") || !machine_has(m, "ca/ca.crt")) {
         return recover_inherit(m, why);

@@ -45,10 +45,6 @@ RESULT machine_check_enclave(const json_t *settings, struct explain *why)
     } else if (json_object_get(settings, "las") != NULL || field_is(settings, "io", "shm")) {
         explain(why, "an enclave reaches no Unix socket; leave out --las, and give --io ring+shm "
                      "for shm");
-    } else if (json_object_get(settings, "pcs") != NULL ||
-               json_object_get(settings, "kds") != NULL) {
-        explain(why, "a CAS in an enclave fetches no collateral; leave out --pcs and --kds, and "
-                     "run 'avocado attest fetch' on its --collateral regularly");
     } else {
         return enclave_check_programs(why);
     }

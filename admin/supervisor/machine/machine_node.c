@@ -120,7 +120,8 @@ RESULT machine_write_platform(const struct machine *m, json_t *files, struct exp
     const char *name;
     json_t *text;
 
-    explain(why, "the CAS has no software evidence for this machine; give --evidence");
+    explain(why, "the CAS has no software evidence for this machine; give --evidence, for a "
+                 "member of the CAS also software:DIR with a copy of the first one's sw/platform");
     json_object_foreach(files, name, text)
     {
         char path[128];
@@ -272,6 +273,9 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     bool is_due, las_is_due, may_start = false;
     enum err err;
 
+    if (machine_is_listed(m) && !field_flag(m->settings, "enrolled")) { /* It has no number yet. */
+        return machine_find_place(m, why);
+    }
     TRY(supervision_service(v, machine_number(m), &replica, why));
     TRY(supervision_service(v, NODE_LAS, &las, why));
     m->replica = replica;
@@ -284,7 +288,12 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     if (clock_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
         return OK;
     }
-    err = machine_enroll(m, NULL, &may_start, why);
+    if (machine_is_listed(m)) {
+        err = machine_find_place(m, why);
+        may_start = true;
+    } else {
+        err = machine_enroll(m, NULL, &may_start, why);
+    }
     m->asked_at_ms = clock_now_ms();
     TRY(err);
     if (m->replica_runs) {

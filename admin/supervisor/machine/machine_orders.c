@@ -121,6 +121,18 @@ static int done(const struct machine *m, const char *text)
     return CLI_OK;
 }
 
+/* `avocado host` has started a member of the CAS beside the node, which needed it to leave. */
+static int stop_member(const struct machine *m)
+{
+    char path[PATH_MAX + sizeof(MACHINE_MEMBER_FOLDER)];
+
+    (void)snprintf(path, sizeof(path), "%s/" MACHINE_MEMBER_FOLDER, m->path);
+    if (machine_is_folder(path)) {
+        return machine_command(m->cli, path, machine_down, &(bool){false});
+    }
+    return done(m, "this machine's part is stopped; the command that started it brings it back");
+}
+
 /* A durable node flushes before it ends, so it may stop even if the cluster stops with it. */
 int machine_down(struct machine *m, const void *at_once)
 {
@@ -137,6 +149,9 @@ int machine_down(struct machine *m, const void *at_once)
     err = is_needed && !is_durable ? err : stop(m, *(const bool *)at_once, &why);
     if (err != OK) {
         return cli_fail_err(m->cli, err, why.text);
+    }
+    if (machine_is_listed(m)) {
+        return stop_member(m);
     }
     if (is_needed) {
         return done(m, "this node is stopped, and its data is on its disk; the cluster may not "
@@ -177,7 +192,7 @@ int machine_restart(struct machine *m, const void *unused)
     int code = restart_with(m, NULL);
 
     (void)unused;
-    if (code == CLI_OK && m->is_cas && !m->cli->json) {
+    if (code == CLI_OK && m->is_cas && !machine_is_listed(m) && !m->cli->json) {
         cli_print("Only this CAS was restarted. To restart all nodes, add --owner-key %s/owner.key "
                   "in place of --dir.\n",
                   cli_quote(m->path, quoted));

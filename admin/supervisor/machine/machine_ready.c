@@ -7,6 +7,17 @@
 #include "os/notify.h"
 #include "trusted/config/explain.h"
 
+static bool is_gateway_starting(const struct machine *m, const json_t *node)
+{
+    const char *state = gateways_state(node);
+
+    if (machine_is_listed(m)) { /* Its supervisor does not report to the CAS. */
+        state = machine_gateway_probe(m);
+        return state == NULL || strcmp(state, "no_answer") == 0;
+    }
+    return strcmp(state, "serving") != 0 && gateways_failure(state) == NULL;
+}
+
 bool machine_is_ready(const struct machine *m, struct explain *why)
 {
     /* This comes first: until our replica is started, the CAS may speak of the one before. */
@@ -38,8 +49,7 @@ bool machine_is_ready(const struct machine *m, struct explain *why)
     }
     /* A gateway that has failed is an alarm, but no reason to restart or hold up its node. */
     if (ready && !m->is_cas && field_number(health, "gateway_port") != 0 &&
-        strcmp(gateways_state(node), "serving") != 0 &&
-        gateways_failure(gateways_state(node)) == NULL) {
+        is_gateway_starting(m, node)) {
         explain(why, "this machine's gateway is starting");
         ready = false;
     }

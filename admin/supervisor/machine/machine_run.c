@@ -15,6 +15,11 @@ enum { LOOK_MS = 100, READY_MS = 60000 };
 
 static enum err announce(const struct machine *m, struct explain *why)
 {
+    if (machine_is_listed(m)) {
+        TRY(m->is_cas ? machine_listed_cas_announce(m, why) : machine_listed_node_announce(m, why));
+        (void)fflush(stdout);
+        return OK;
+    }
     TRY(machine_await_zone(m, why));
     TRY(m->is_cas ? machine_cas_announce(m, why) : machine_node_announce(m, why));
     (void)fflush(stdout);
@@ -40,13 +45,17 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
     int heard;
 
     /* Without its program the machine cannot do its part, and trying again would not help. */
-    TRY(supervision_service(v, machine_number(m), &unused, why));
+    if (machine_number(m) != 0) {
+        TRY(supervision_service(v, machine_number(m), &unused, why));
+    }
     supervision_add(v, m->is_cas ? machine_cas_step : machine_node_step, m);
     if (!m->is_cas) {
         supervision_add(v, machine_gateway_step, m);
     }
-    supervision_add(v, machine_programs_step, m);
-    supervision_add(v, machine_zone_step, m);
+    if (m->is_cas || !machine_is_listed(m)) { /* These take a pass or the machine's key. */
+        supervision_add(v, machine_programs_step, m);
+        supervision_add(v, machine_zone_step, m);
+    }
     if (m->is_cas) {
         supervision_add(v, backup_duty, &backup);
     }

@@ -14,7 +14,7 @@ import urllib.request
 
 from cluster import BUILD, HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, run
 from gateway import Connection, tls_context
-from guest_roles import SiteCase, measurements, open_capsule, openssl, scalar_of
+from guest_roles import SiteCase, found_in, measurements, open_capsule, openssl, scalar_of
 
 CAS = ("cas0", "cas1", "cas2")
 NODES = ("node1", "node2", "node3")
@@ -32,7 +32,7 @@ class Restarts(SiteCase):
             self.has_three_voters()
         self.assertEqual({m["address"]: m["zone"] for m in s.health()["cas_members"]}[s.cas[1]], "b")
         self.expect(s.owner("guests", "found"), OK)  # It finds the same CA, and founds nothing.
-        self.expect(s.owner("recover"), REFUSED, "every CAS guest has a state")
+        self.expect(s.owner("recover"), REFUSED, "every member of the CAS that answers has a state")
 
         s.boot_replicas(4)
         self.says("node4", "node 4")
@@ -127,9 +127,9 @@ class Durable(SiteCase):
         secrets |= {"value": b"a value for nobody else", "password": b"a password for nobody else",
                     "hash of a password": b"$y$j9T$", "any key in PEM": b"PRIVATE KEY"}
         # This includes each tmpfs, which no host sees, and which has no key either.
-        self.assertEqual(self.found_in(s.hosts, secrets), set())
+        self.assertEqual(found_in(s.hosts, secrets), set())
         (s.hosts / "leak").write_bytes(b"." + base64.b64encode(b"." + secrets["root key"]))
-        self.assertEqual(self.found_in(s.hosts, secrets), {"root key in leak"})
+        self.assertEqual(found_in(s.hosts, secrets), {"root key in leak"})
 
     def gateway_serves(self):
         s = self.site
@@ -141,16 +141,6 @@ class Durable(SiteCase):
                         and redis("GET", "greeting") == b"a value for nobody else")
         except OSError:
             return False
-
-    @staticmethod
-    def found_in(folder, secrets):
-        """As bytes, in hex, or in base64 at any alignment."""
-        def forms(secret):
-            shifted = [secret[i:i + (len(secret) - i) // 3 * 3] for i in range(3)]
-            return [secret, secret.hex().encode(), *(base64.b64encode(part) for part in shifted if len(part) > 6)]
-        files = [(path.name, path.read_bytes()) for path in folder.rglob("*") if path.is_file()]
-        return {f"{what} in {name}" for name, content in files for what, secret in secrets.items()
-                if any(form in content for form in forms(secret))}
 
 
 class OldDisks(SiteCase):

@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A machine that its owner does not trust: `avocado host`, or `join --owner`. It has no invite and
+ * no key. The owner has listed its address in the cluster, and its programs are admitted by their
+ * evidence alone, as those of a guest are (QRM-36).
+ */
+#include "admin/supervisor/machine/machine.h"
+
+#include "os/address.h"
+#include "os/json_field.h"
+#include "os/net/probe.h"
+#include "os/slurp.h"
+#include "trusted/config/explain.h"
+
+#include <stdlib.h>
+
+bool machine_is_listed(const struct machine *m)
+{
+    return machine_text(m, "owner") != NULL;
+}
+
+bool machine_has_address(const char *host, const char *given)
+{
+    struct address_list list, own;
+    struct explain unused;
+
+    if (address_resolve(host, 0, &list) != NULL ||
+        (given != NULL && address_resolve(given, 0, &own) != NULL)) {
+        return false;
+    }
+    for (size_t i = 0; i < list.n; i++) {
+        char ip[ADDRESS_IP_TEXT], own_ip[ADDRESS_IP_TEXT];
+
+        if (!address_ip_text(&list.at[i], ip, sizeof(ip))) {
+            continue;
+        }
+        if (given == NULL &&
+            probe_ports(&(struct probe){.address = ip}, unused.text, sizeof(unused.text))) {
+            return true;
+        }
+        for (size_t k = 0; given != NULL && k < own.n; k++) {
+            if (address_ip_text(&own.at[k], own_ip, sizeof(own_ip)) && strcmp(ip, own_ip) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* The CA does not exist when the machine is started, so the first one that names our owner is kept.
+ * The fingerprint only guards against mistakes: the host could name any CA anyway, and its enclaves
+ * get nothing of the real cluster from a false one. */
+static enum err fetch_ca(const struct machine *m, struct explain *why)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/issuer", NULL, MACHINE_ANSWER_MS};
+    struct cas_link anybody = {0};
+    struct explain reason;
+    json_t *answer = NULL;
+    enum err err = ERR_POLICY;
+
+    TRY(https_peer_parse(machine_text(m, "cas"), &anybody.at, why));
+    https_members_read(&anybody.at, m->fd, "ca/ca.crt");
+    if (cas_link_call(&anybody, &ask, &answer, &reason) != OK) {
+        explain(why, "waiting for 'avocado owner bootstrap': %s", reason.text);
+        return ERR_UNAVAILABLE;
+    }
+    explain(why,
+            "the CAS at %s belongs to another owner; compare the addresses and --owner with what "
+            "'avocado owner settings' prints",
+            machine_text(m, "cas"));
+    if (field_is(answer, "owner", machine_text(m, "owner"))) {
+        const char *ca = field_text(answer, "ca");
+
+        err = machine_write(m, "ca/ca.crt", ca, strlen(ca), why);
+    }
+    json_decref(answer);
+    return err;
+}
+
+static bool is_our_node(const struct machine *m, const json_t *node)
+{
+    const int64_t number = field_number(m->settings, "node");
+    const int64_t port = field_number(m->settings, "port");
+
+    return (number == 0 || number == field_number(node, "node")) &&
+           (port == 0 || port == field_number(node, "control_port")) &&
+           machine_has_address(field_text(node, "address"), machine_text(m, "address"));
+}
+
+static enum err find_own_node(struct machine *m, const json_t *health, struct explain *why)
+{
+    const json_t *node, *own = NULL;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "nodes"), i, node)
+    {
+        if (!is_our_node(m, node)) {
+            continue;
+        }
+        if (own != NULL) {
+            explain(why, "this machine has the addresses of several nodes; "
+                         "choose one with --address or --port");
+            return ERR_USAGE;
+        }
+        own = node;
+    }
+    if (own == NULL) {
+        explain(why, "no node of the cluster has an address of this machine; the owner adds one "
+                     "with 'avocado member add --address IP --no-wait'");
+        return ERR_UNAVAILABLE;
+    }
+    (void)json_object_update_new(
+        m->settings,
+        json_pack("{s:I,s:I,s:I,s:s,s:b}", "node", (json_int_t)field_number(own, "node"), "port",
+                  (json_int_t)field_number(own, "control_port"), "shards",
+                  (json_int_t)field_number(health, "shards"), "listed-address",
+                  field_text(own, "address"), "enrolled", true));
+    return machine_save(m, why);
+}
+
+RESULT machine_find_place(struct machine *m, struct explain *why)
+{
+    json_t *health = NULL;
+    enum err err;
+
+    if (!machine_has(m, "ca/ca.crt")) {
+        TRY(fetch_ca(m, why));
+    }
+    err = machine_health(m, &health, why);
+    if (err == OK) {
+        m->gateway.is_known = true;
+        m->gateway.cluster_port = (uint16_t)field_number(health, "gateway_port");
+        if (!field_flag(m->settings, "enrolled")) {
+            err = find_own_node(m, health, why);
+        }
+    }
+    json_decref(health);
+    /* A replica waits for the CAS by itself, and meanwhile offers its disk to a recovery. */
+    if (!field_flag(m->settings, "enrolled")) {
+        return err;
+    }
+    (void)snprintf(m->address, sizeof(m->address), "%s", field_text(m->settings, "listed-address"));
+    return OK;
+}
+
+RESULT machine_listed_cas_announce(const struct machine *m, struct explain *why)
+{
+    const struct https_ask ask = {
+        .method = "GET", .path = "/v1/health", .timeout_ms = MACHINE_ANSWER_MS};
+    struct https_answer answer = {0};
+    char address[CAS_ADDRESS_MAX];
+    struct https_peer own;
+    bool serves;
+
+    TRY(cas_link_peer(m->fd, address, &own, why));
+    TRY(https_call(&own, &ask, &answer, why));
+    serves = answer.status == 200;
+    https_answer_free(&answer);
+    if (m->is_quiet) {
+        return OK;
+    }
+    if (m->cli->json) {
+        cli_json_print(json_pack("{s:s,s:s,s:b}", "status", "OK", "cas", machine_cas_address(m),
+                                 "waiting", !serves));
+    } else {
+        cli_print("The CAS at %s %s.\n", machine_cas_address(m),
+                  serves ? "serves" : "waits for its owner or for the other members");
+    }
+    return OK;
+}
+
+RESULT machine_listed_node_announce(const struct machine *m, struct explain *why)
+{
+    const char *state = "waits for 'avocado owner bootstrap'";
+    json_t *health = NULL;
+
+    if (!machine_is_supervised(m)) {
+        explain(why, "the supervisor is starting");
+        return ERR_UNAVAILABLE;
+    }
+    if (machine_has(m, "ca/ca.crt") && !field_flag(m->settings, "enrolled")) {
+        state = "waits for its owner to run 'avocado member add --address IP'";
+    } else if (machine_has(m, "ca/ca.crt")) {
+        if (machine_health(m, &health, why) == OK) {
+            json_decref(health);
+            return machine_node_announce(m, why);
+        }
+        state = "waits for a majority of the CAS";
+    }
+    if (m->cli->json) {
+        cli_json_print(json_pack("{s:s,s:b}", "status", "OK", "waiting", true));
+    } else {
+        cli_print("This machine %s; its node and gateway then start automatically.\n", state);
+    }
+    return OK;
+}

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * avocado host: everything that one untrusted machine runs. It is `join --owner` for the node, and
+ * `join --owner --cas` in a subfolder if the machine has one of the addresses of the CAS.
+ */
+#include "admin/supervisor/enclave.h"
+#include "cli/cmd_join.h"
+#include "cli/commands.h"
+#include "trusted/config/explain.h"
+
+struct host {
+    struct join node, member;
+    char member_dir[PATH_MAX], member_address[CAS_ADDRESS_MAX], member_listen[CAS_ADDRESS_MAX];
+};
+
+/* Leaves h->member_address empty if this machine is no member of the CAS. */
+static enum err find_member_address(struct host *h, struct explain *why)
+{
+    for (const char *rest = h->node.cas; *rest != '\0'; rest += *rest == ',') {
+        const size_t n = strcspn(rest, ",");
+        char word[CAS_ADDRESS_MAX];
+        struct https_peer at;
+
+        (void)snprintf(word, sizeof(word), "%.*s", (int)n, rest);
+        rest += n;
+        TRY(https_peer_parse(word, &at, why));
+        if (!machine_has_address(at.host, h->node.address)) {
+            continue;
+        }
+        if (h->member_address[0] != '\0') {
+            explain(why, "this machine has both %.100s and %.100s; choose one with --address",
+                    h->member_address, word);
+            return ERR_USAGE;
+        }
+        memcpy(h->member_address, word, sizeof(word));
+        (void)gateways_address(h->node.listen != NULL ? h->node.listen : at.host, at.port,
+                               h->member_listen);
+    }
+    return OK;
+}
+
+static enum err prepare(struct host *h, struct machine *node, struct machine *member,
+                        struct explain *why)
+{
+    if (h->node.owner == NULL) {
+        explain(why, "--owner is missing; 'avocado owner settings' prints the whole command");
+        return ERR_USAGE;
+    }
+    TRY(find_member_address(h, why));
+    TRY(join_prepare(node, &h->node, why));
+    if (h->member_address[0] == '\0') {
+        return OK;
+    }
+    (void)snprintf(h->member_dir, sizeof(h->member_dir), "%s/" MACHINE_MEMBER_FOLDER, h->node.dir);
+    h->member.cas = h->node.cas;
+    h->member.dir = h->member_dir;
+    h->member.owner = h->node.owner;
+    h->member.evidence = h->node.evidence;
+    h->member.in_enclave = h->node.in_enclave;
+    h->member.address = h->member_address;
+    h->member.listen = h->member_listen;
+    return join_prepare(member, &h->member, why);
+}
+
+static int run(struct cli *c, struct host *h)
+{
+    struct machine node = {.cli = c, .fd = -1};
+    struct machine member = {.cli = c, .fd = -1, .is_cas = true, .is_quiet = c->json};
+    struct explain why = {{0}};
+    const enum err err = prepare(h, &node, &member, &why);
+    int code = err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
+
+    if (code == CLI_OK && h->member_address[0] != '\0') {
+        code = machine_start(&member, NULL);
+    }
+    if (code == CLI_OK) {
+        code = machine_start(&node, NULL);
+    }
+    machine_close(&member);
+    machine_close(&node);
+    return code;
+}
+
+int cmd_host(struct cli *c, int argc, char **argv)
+{
+    struct host h = {.node = {.dir = cli_default_dir, .evidence = "sgx"}};
+    struct join *o = &h.node;
+    struct option_spec specs[OPTIONS_MAX] = {
+        TEXT_OPTION("owner", "HEX", &o->owner, "fingerprint of the owner's public key"),
+        TEXT_OPTION("bundle", "DIR", &o->in_enclave.bundle, "the signed enclaves"),
+        TEXT_OPTION("dir", "D", &o->dir, "for sealed state and logs (default ./avocado-data)"),
+        TEXT_OPTION("address", "HOST", &o->address,
+                    "this machine's address in the owner's list (default: the one that it has)"),
+        TEXT_OPTION("listen", "ADDRESS", &o->listen, "address to bind, if that differs (NAT)"),
+        TEXT_OPTION("evidence", "KIND", &o->evidence,
+                    "sgx (default), or software:DIR to try it without protection"),
+        TEXT_OPTION("gateway-options", "WORDS", &o->gateway_options, "as for join"),
+        TEXT_OPTION("io", "KIND", &o->io, "as for join"),
+        TEXT_OPTION("cpus", "LIST", &o->cpus, "as for join"),
+        TEXT_OPTION("arena-dir", "DIR", &o->arena_dir, "as for join"),
+        TEXT_OPTION("collateral", "DIR", &h.member.collateral,
+                    "Intel's collateral, if you fetch it yourself"),
+        {0},
+    };
+    int rest, code;
+
+    machine_cas_specs(h.member.for_cas, specs);
+    if (cli_parse(c, &(struct cli_line){"host", specs, 1, 1}, argc, argv, &rest, &code)) {
+        o->cas = argv[rest];
+        code = run(c, &h);
+    }
+    return code;
+}

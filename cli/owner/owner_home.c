@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/owner/owner_home.h"
+
+#include "admin/supervisor/machine/recover.h"
+#include "admin/utf.h"
+#include "os/json_field.h"
+#include "os/replace.h"
+#include "os/slurp.h"
+#include "trusted/config/explain.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+enum { TEXT_MAX = 64 << 10 };
+
+const char *owner_home_path(const char *dir, const char *name, char to[static OWNER_PATH_MAX])
+{
+    return snprintf(to, OWNER_PATH_MAX, "%s/%s", dir, name) < OWNER_PATH_MAX ? to : "";
+}
+
+RESULT owner_read_text(const char *path, char **ret, struct explain *why)
+{
+    size_t n = 0;
+    enum slurp_result got = slurp_at(AT_FDCWD, path, TEXT_MAX, (uint8_t **)ret, &n);
+    struct explain flaw;
+
+    explain(&flaw, "%s", strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
+    if (got != SLURP_OK || utf_decode((uint8_t **)ret, &n, &flaw) != OK) {
+        explain(why, "%s: %s", path, flaw.text);
+        return ERR_USAGE;
+    }
+    return OK;
+}
+
+static enum err read_policy(struct owner_home *g, struct explain *why)
+{
+    struct explain flaw = {"the role cas has no `addresses`; list those of its members"};
+    char path[OWNER_PATH_MAX];
+    size_t n = 0;
+    enum slurp_result got = slurp_at(AT_FDCWD, owner_home_path(g->dir, "policy.yaml", path),
+                                     CAS_POLICY_TEXT_MAX, (uint8_t **)&g->policy_text, &n);
+
+    if (got != SLURP_OK) {
+        explain(&flaw, "%s", strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
+    } else if (cas_policy_parse(g->policy_text, n, &g->policy, &flaw) == OK &&
+               g->policy->guests_n > 0) {
+        return OK;
+    }
+    explain(why, "%s: %s", path, flaw.text);
+    return ERR_USAGE;
+}
+
+RESULT owner_home_open(struct owner_home *g, const char *dir, struct explain *why)
+{
+    char path[OWNER_PATH_MAX];
+
+    g->dir = dir;
+    if (!machine_is_of_guests(dir)) {
+        explain(why, "%s is no folder of 'avocado owner init'; name that with --dir", dir);
+        return ERR_USAGE;
+    }
+    TRY(read_policy(g, why));
+    g->settings = json_load_file(owner_home_path(dir, "machine.json", path), 0, NULL);
+    (void)slurp_into(AT_FDCWD, owner_home_path(dir, "cas/address", path), g->address,
+                     sizeof(g->address));
+    g->address[strcspn(g->address, "\r\n")] = '\0';
+    if (!field_flag(g->settings, "via")) { /* The owner may have edited the addresses. */
+        (void)snprintf(g->address, sizeof(g->address), "%s", g->policy->guest[0]);
+    }
+    TRY(recover_read_key(owner_home_path(dir, "owner.key", path), &g->cas.key, why));
+    return https_show_key(g->cas.key, &g->cas.cert, why);
+}
+
+RESULT owner_home_set_address(struct owner_home *g, const char *address, struct explain *why)
+{
+    char path[OWNER_PATH_MAX], *settings;
+    bool is_written;
+
+    if (address == NULL) {
+        return OK;
+    }
+    TRY(https_peer_parse(address, &(struct https_peer){0}, why));
+    (void)snprintf(g->address, sizeof(g->address), "%s", address);
+    (void)json_object_set_new(g->settings, "via", json_true());
+    settings = json_dumps(g->settings, JSON_INDENT(2));
+    is_written = settings != NULL &&
+                 replace_file(AT_FDCWD, owner_home_path(g->dir, "cas/address", path), 0644, address,
+                              strlen(address)) &&
+                 replace_file(AT_FDCWD, owner_home_path(g->dir, "machine.json", path), 0644,
+                              settings, strlen(settings));
+    explain(why, "cannot store --via in %s: %s", g->dir, strerror(errno));
+    free(settings);
+    return is_written ? OK : ERR_IO;
+}
+
+RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct explain *why)
+{
+    char ca[OWNER_PATH_MAX], key[OWNER_PATH_MAX];
+    const struct cas_link_files files = {g->address, owner_home_path(g->dir, "ca.crt", ca),
+                                         owner_home_path(g->dir, "owner.key", key)};
+
+    return cas_link_open_files(AT_FDCWD, &files, ret, why);
+}
+
+bool owner_home_is_emulated(const struct owner_home *g)
+{
+    return g->policy->role[CAS_ROLE_CAS].evidence.section[ATTEST_SOFTWARE].given;
+}
+
+static void forget_proof(struct owner_home *g)
+{
+    if (g->proof != NULL) {
+        cas_proof_end(g->proof);
+    }
+    free(g->proof);
+    g->proof = NULL;
+}
+
+void owner_home_close(struct owner_home *g)
+{
+    forget_proof(g);
+    cas_link_close(&g->cas);
+    cas_policy_free(g->policy);
+    json_decref(g->settings);
+    free(g->policy_text);
+}
+
+/* A member that has just started is still fetching its collateral, so we wait for that. */
+static enum err judge(struct cas_proof *proof, struct explain *why)
+{
+    const struct attest_verdict *v = &proof->verdict;
+    enum err err = cas_proof_judge(proof, why);
+
+    if (v->kind != ATTEST_SOFTWARE && !attest_has_failed(v, ATTEST_RULE_NO_POLICY_FOR_KIND) &&
+        (attest_has_failed(v, ATTEST_RULE_INCOMPLETE) ||
+         attest_has_failed(v, ATTEST_RULE_NO_VCEK) ||
+         attest_has_failed(v, ATTEST_RULE_CRL_REQUIRED))) {
+        explain(why,
+                "the CAS at %s has not fetched its collateral yet; it needs DNS and HTTPS to %s, "
+                "and its log shows any failure",
+                proof->address, v->kind == ATTEST_SNP ? "AMD" : "Intel");
+        return ERR_UNAVAILABLE;
+    }
+    return err;
+}
+
+RESULT owner_home_attest(struct owner_home *g, const char *address, struct explain *why)
+{
+    forget_proof(g);
+    g->proof = calloc(1, sizeof(*g->proof));
+    if (g->proof == NULL) {
+        explain(why, "out of memory");
+        return ERR_FULL;
+    }
+    g->proof->policy = g->policy->role[CAS_ROLE_CAS].evidence;
+    g->proof->software_roots = g->policy->software_roots;
+    TRY(https_peer_parse(address, &g->cas.at, why));
+    g->cas.at.key_hash = g->proof->binding.key_hash;
+    TRY(cas_proof_ask(g->proof, address, OWNER_ANSWER_MS, why));
+    return judge(g->proof, why);
+}
