@@ -10,7 +10,8 @@
 
 struct host {
     struct join node, member;
-    char member_dir[PATH_MAX], member_address[CAS_ADDRESS_MAX], member_listen[CAS_ADDRESS_MAX];
+    char member_dir[PATH_MAX], member_address[CAS_ADDRESS_MAX];
+    char member_listen[GATEWAYS_ADDRESS_MAX];
 };
 
 /* Leaves h->member_address empty if this machine is no member of the CAS. */
