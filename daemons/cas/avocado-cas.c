@@ -342,6 +342,9 @@ static enum err use_seal_key(const struct options *o, bool may_make, struct cas_
                              struct explain *why)
 {
     TRY(load_seal_key(o, may_make, &home->seal_key, why));
+    if (o->guest.owner != NULL) { /* The host must not evade cas_home_resume by other options. */
+        kdf_secret(&home->seal_key, "avocado cas with an owner", &home->seal_key);
+    }
     home->is_key_of_processor = is_of_processor(o->seal_key);
     home->self.seat = cas_seat_of(&home->seal_key);
     return OK;

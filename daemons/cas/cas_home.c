@@ -350,6 +350,13 @@ RESULT cas_home_open(struct cas_home *h, struct explain *why)
     return cas_home_load(h, why);
 }
 
+/* QRM-9: the first member's host may have kept the disk of the time before the others joined. That
+ * state would be a quorum by itself, with the CA's key and the first policy. */
+static bool could_fork_the_group(const struct cas *c)
+{
+    return cas_policy(c)->guests_n >= 3 && !cas_is_shared(c);
+}
+
 RESULT cas_home_resume(struct cas_home *h, bool *ret_has_state, struct explain *why)
 {
     enum err err = open_store(h, NULL, false, why);
@@ -357,11 +364,23 @@ RESULT cas_home_resume(struct cas_home *h, bool *ret_has_state, struct explain *
     if (err == ERR_BUSY) {
         return err;
     }
-    *ret_has_state = err == OK && cas_store_version(h->store) != 0;
+    if (err == OK && cas_store_version(h->store) == 0) {
+        explain(why, "the one here is empty");
+        err = ERR_UNAVAILABLE;
+    }
+    if (err == OK) {
+        TRY(cas_load(h->store, &h->cas, why));
+        cas_home_introduce(h);
+        if (could_fork_the_group(h->cas)) {
+            explain(why, "the one here is of a time when this member ran alone");
+            err = ERR_POLICY;
+        }
+    }
+    *ret_has_state = err == OK;
     if (err != OK && cas_home_has(h, "")) {
         node_log("warning", "asking the other members for the state, because: %s", why->text);
     }
-    return *ret_has_state ? cas_home_load(h, why) : OK;
+    return err != OK || cas_is_shared(h->cas) ? OK : cas_store_check_age(h->store, why);
 }
 
 RESULT cas_home_rejoin(struct cas_home *h, struct explain *why)

@@ -67,20 +67,22 @@ class Guest(Case):
     def joining(self):
         return "--cas", self.cas, "--cas-ca", "owner/ca.crt"
 
-    def init(self, rules, *options):
+    def init(self, rules, *options, command="guests"):
         """Returns the setting `owner`."""
         (self.dir / "rules").write_text(f"version: 2\nsoftware:\n  mrenclave: [{measurements(BUILD)}]\n{rules}")
-        self.expect(self.owner("guests", "init", "--cas", self.cas, "--accept", self.dir / "rules", *options,
+        self.expect(self.owner(command, "init", "--cas", self.cas, "--accept", self.dir / "rules", *options,
                                "--software", self.dir / "sw/root/root_ca.pem", "--host-memory", "32M",
                                "--enclave-memory", "32M"), OK)
         return json.loads(self.owner("guests", "settings", "--json").stdout)["owner"]
 
+    def pcr_rules(self):
+        self.measured = json.loads(run("avocado", "measure", "--json", self.disk).stdout)["files"][0]
+        return "  vtpm: host\n" + "".join(f"  {name}: [{', '.join(values)}]\n" for name, values in self.measured["pcrs"].items())
+
     def found(self, *options, members=1, nodes=3):
         """Under a policy that names what `avocado measure` has computed. Returns the CAS guests."""
-        self.measured = json.loads(run("avocado", "measure", "--json", self.disk).stdout)["files"][0]
         self.cas = ",".join(f"{address_of(number)}:7000" for number in CAS[:members])
-        rules = "".join(f"  {name}: [{', '.join(values)}]\n" for name, values in self.measured["pcrs"].items())
-        owner = self.init(f"  vtpm: host\n{rules}", *options, "--nodes", ",".join(address_of(1 + i) for i in range(nodes)))
+        owner = self.init(self.pcr_rules(), *options, "--nodes", ",".join(address_of(1 + i) for i in range(nodes)))
         self.settings("cas.img", "--role", "cas", "--cas", self.cas, "--owner", owner)
         guests = [self.member(number) for number in CAS[:members]]
         for guest in guests:
@@ -123,6 +125,18 @@ class Guest(Case):
                 return redis(*words) if redis("AUTH", self.user, PASSWORD) == "OK" else None
         except OSError:
             return None
+
+    def test_all_guests_start_with_public_settings_and_the_owner_gets_a_url(self):
+        self.cas = f"{address_of(CAS[0])}:7000"
+        owner = self.init(self.pcr_rules(), "--nodes", address_of(1), "--gateway", address_of(GATEWAY), command="owner")
+        roles = {CAS[0]: ("--role", "cas"), 1: ("--node", 1), GATEWAY: ("--role", "gateway", "--host", address_of(GATEWAY))}
+        guests = {number: self.site.boot(number, self.disk, self.settings(
+            f"settings{number}.img", *words, "--cas", self.cas, "--owner", owner)) for number, words in roles.items()}
+        self.says(guests[1], "waiting for 'avocado owner bootstrap'")
+        result = json.loads(self.succeeds(self.owner, "owner", "bootstrap", "--json", "--timeout", 50))
+        self.eventually("a Redis client writes", lambda: subprocess.run(
+            ["redis-cli", "-u", result["url"], "--cacert", result["redis_ca_file"], "set", "a", "b"],
+            capture_output=True).stdout == b"OK\n")
 
     def test_a_cluster_serves_loses_a_guest_and_takes_it_back(self):
         self.found("--durable", "--gateway", address_of(GATEWAY))

@@ -12,7 +12,7 @@ import unittest
 import urllib.error
 import urllib.request
 
-from cluster import BUILD, HANG_S, OK, REFUSED, ROOT, USAGE, run
+from cluster import BUILD, HANG_S, INTEGRITY, OK, REFUSED, ROOT, UNAVAILABLE, USAGE, run
 from gateway import Connection, tls_context
 from guest_roles import SiteCase, openssl
 from vendors import Server
@@ -163,6 +163,19 @@ class Members(SiteCase):
         self.edit_policy("operator: yes", "operator: no")
         self.assertEqual(self.ask(key, "/v1/members")[0], 403)
         self.eventually("the CAS removes the key", lambda: not (folder / "operator.key").exists())
+
+    def test_the_first_host_cannot_go_back_to_when_it_ran_alone(self):
+        """QRM-36"""
+        s = self.site
+        self.expect(s.init(), OK)
+        folder = self.join_cas()
+        self.eventually("it is founded", lambda: b"waits for 3" in s.owner("guests", "found", "--timeout", 1).stderr)
+        self.assertEqual(s.health()["cas_voters_live"], 1)
+        self.expect(run("avocado", "down", "--dir", folder), OK)
+        self.expect(run("avocado-cas", "--listen", s.cas[0], "--state", folder / "cas/cas.db", "--seal-key",
+                        folder / "cas/seal.key", *s.evidence, timeout=10), INTEGRITY)
+        self.join_cas()
+        self.expect(s.owner("quorum", "--timeout", 1), UNAVAILABLE, "has no state")
 
     def test_the_supervisor_fetches_collateral_for_an_enclave(self):
         s = self.site
