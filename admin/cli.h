@@ -26,6 +26,7 @@ enum {
     CLI_INDETERMINATE = 4,
     CLI_REFUSED = 5,
     CLI_INTEGRITY = 6,
+    CLI_ADMITS_MORE = 7,
 };
 
 /* What every command accepts. */

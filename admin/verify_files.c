@@ -258,3 +258,14 @@ void verify_files_json(const struct verify_written *w, json_t *to)
         }
     }
 }
+
+const char *verify_fingerprint(const char *ca_pem, char to[static INVITE_PIN_LEN + 1])
+{
+    static const char end_mark[] = "-----END CERTIFICATE-----\n";
+    const char *end = strstr(ca_pem, end_mark);
+    const size_t n = end == NULL ? strlen(ca_pem) : (size_t)(end - ca_pem) + strlen(end_mark);
+    char first[4096];
+
+    (void)snprintf(first, sizeof(first), "%.*s", (int)n, ca_pem);
+    return invite_pin_of(first, to);
+}

@@ -5,6 +5,7 @@
 /* What `avocado verify --out` leaves of a CAS that held: CA, key, certificate or request,
  * client.yaml. */
 
+#include "client/login/invite.h"
 #include "trusted/https/https.h"
 
 #include <jansson.h>
@@ -32,6 +33,10 @@ RESULT verify_files_write(const struct verify_wishes *w, struct verify_written *
                           struct explain *why);
 void verify_files_print(const struct verify_written *w);
 void verify_files_json(const struct verify_written *w, json_t *to);
+
+/* The cluster's fingerprint for `verify --fingerprint`: the pin of its CA, as in invites. `ca_pem`
+ * is the CAS's answer or its ca.crt, of which the first certificate counts. Returns `to`. */
+const char *verify_fingerprint(const char *ca_pem, char to[static INVITE_PIN_LEN + 1]);
 
 /* A PEM file as a string; heap. IO */
 RESULT verify_files_read(const char *path, char **ret, struct explain *why);

@@ -170,8 +170,9 @@ static const struct cli_command cli_commands[] = {
     {CLI_ATTESTATION, "doctor", "[--for software|sgx|snp|tdx]",
      "Checks this machine's settings and its support for TEEs.", cmd_doctor},
     {CLI_ATTESTATION, "verify",
-     "CAS_ADDRESS --measurement HEX | --policy FILE | --ca FILE [--out client.yaml]",
-     "Checks that a cluster's CAS runs the expected code. Stores its CA and a client's identity.",
+     "CAS_ADDRESS --accept FILE [--fingerprint HEX] [--ca-out FILE] [OPTION...]",
+     "Checks that a cluster admits only the expected code. It needs no key, and exits with 7 if "
+     "the policy admits more than FILE. --measurement, --policy and --ca check only the CAS.",
      cmd_verify},
     {CLI_ATTESTATION, "measure", "FILE...",
      "Prints the measurements that a policy must name. FILE is a program, the SIGSTRUCT of an "

@@ -67,11 +67,28 @@ static enum err read_rules(const char *path, struct attest_policy *to, struct ex
     return err;
 }
 
-int cas_trust_read(const struct cli *c, const struct cas_trust *t, struct cas_proof *to)
+int cas_trust_read_root(const struct cli *c, const char *path, struct cas_proof *to)
 {
     struct attest_files files = {0};
     struct explain why = {{0}};
     struct bytes root = {0};
+    int code = CLI_OK;
+
+    if (path == NULL) {
+        return CLI_OK;
+    }
+    if (attest_files_evidence(path, &files, &root, &why) != OK) {
+        code = cli_fail(c, CLI_USAGE, "IO", "%s", why.text);
+    } else if (attest_roots_add(&to->software_roots, root) != OK) {
+        code = cli_fail(c, CLI_USAGE, "MALFORMED", "%s: no certificate", path);
+    }
+    attest_files_free(&files);
+    return code;
+}
+
+int cas_trust_read(const struct cli *c, const struct cas_trust *t, struct cas_proof *to)
+{
+    struct explain why = {{0}};
     int code = CLI_OK;
 
     if ((t->measurement == NULL) == (t->policy == NULL)) {
@@ -82,13 +99,5 @@ int cas_trust_read(const struct cli *c, const struct cas_trust *t, struct cas_pr
     } else if (read_rules(t->policy, &to->policy, &why) != OK) {
         code = cli_fail(c, CLI_USAGE, "POLICY", "%s", why.text);
     }
-    if (code == CLI_OK && t->software != NULL) {
-        if (attest_files_evidence(t->software, &files, &root, &why) != OK) {
-            code = cli_fail(c, CLI_USAGE, "IO", "%s", why.text);
-        } else if (attest_roots_add(&to->software_roots, root) != OK) {
-            code = cli_fail(c, CLI_USAGE, "MALFORMED", "%s: no certificate", t->software);
-        }
-    }
-    attest_files_free(&files);
-    return code;
+    return code == CLI_OK ? cas_trust_read_root(c, t->software, to) : code;
 }

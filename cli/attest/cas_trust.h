@@ -13,5 +13,7 @@ struct cas_trust {
 
 /* Fills policy and roots. Returns 0, or the exit code after cli_fail. */
 int cas_trust_read(const struct cli *c, const struct cas_trust *t, struct cas_proof *to);
+/* The same for the root of software evidence alone. `path` may be NULL. */
+int cas_trust_read_root(const struct cli *c, const char *path, struct cas_proof *to);
 
 #endif

@@ -1,182 +1,330 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * avocado verify: is this address the CAS of a cluster that runs the code we want? Its evidence is
- * asked for over a nonce of ours, judged, and tied to the key of the TLS channel; then the CA that
- * it names is the cluster's, and ordinary TLS suffices from there on. CAS-2
+ * avocado verify checks that an address is the CAS of a cluster that runs the expected code. It
+ * asks for evidence over a fresh nonce, which must be bound to the key of the TLS channel (CAS-2).
+ * All further answers come from the holder of that key: the cluster's CA and, with --accept, what
+ * its policy admits (CAS-14). Files are written only after every check has passed.
  */
-#include "admin/verify_files.h"
-#include "cli/attest/cas_trust.h"
-#include "cli/attest/cmd_attest.h"
+#include "admin/accept.h"
+#include "admin/role_rules.h"
+#include "cli/attest/verify.h"
 #include "cli/commands.h"
+#include "common/hex.h"
+#include "os/clock.h"
 #include "os/json_field.h"
-#include "trusted/https/cas_call.h"
+#include "os/replace.h"
+#include "trusted/attest/attest_quote.h"
+#include "trusted/attest/attest_x509.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
-enum { TIMEOUT_MS = 10000 };
+enum { TIMEOUT_MS = 10000, RETRY_MS = 250 };
 
-struct verify {
-    struct cli *cli;
-    const char *address;
-    struct cas_trust trust;
-    const char *ca, *collateral;
-    struct verify_wishes files;
-    struct https_peer peer;
-    uint32_t timeout_ms;
-    char *ca_pem; /* of --ca */
-    struct attest_files read;
-    struct cas_proof proof;
-    bool is_judged;
-};
+/* ---- the options ---- */
+
+static int read_accept(struct verify *v)
+{
+    struct explain why = {{0}};
+    char *selected = NULL;
+    enum err err = accept_read("--accept", v->accept, "cas", &v->accepted, &why);
+
+    if (err == OK) {
+        err = role_rules_select(v->accepted.rules, "cas", &selected, &v->proof.policy, &why);
+    }
+    free(selected);
+    if (err != OK) {
+        return cli_fail(v->cli, CLI_USAGE, "POLICY", "%s", why.text);
+    }
+    if (!admission_names_programs(&v->proof.policy, &why)) {
+        return cli_fail(v->cli, CLI_USAGE, "POLICY", "--accept %s: %s", v->accept, why.text);
+    }
+    return cas_trust_read_root(v->cli, v->trust.software, &v->proof);
+}
+
+static bool wants_evidence(const struct verify *v)
+{
+    return v->accept != NULL || v->trust.measurement != NULL || v->trust.policy != NULL;
+}
+
+static int read_options(struct verify *v)
+{
+    struct explain why = {{0}};
+
+    if (https_peer_parse(v->address, &v->session.peer, &why) != OK ||
+        (v->ca != NULL && verify_files_read(v->ca, &v->ca_pem, &why) != OK)) {
+        return cli_fail(v->cli, CLI_USAGE, "USAGE", "%s", why.text);
+    }
+    if (v->accept != NULL) {
+        return read_accept(v);
+    }
+    return wants_evidence(v) ? cas_trust_read(v->cli, &v->trust, &v->proof) : CLI_OK;
+}
 
 /* ---- asking ---- */
 
-static int fail_call(const struct verify *v, enum err err, const struct explain *why)
+static enum err use_own_collateral(struct verify *v, struct explain *why)
+{
+    struct attest_input *in = &v->proof.in;
+
+    if (attest_files_collateral(v->collateral, &v->collateral_files, &in->collateral, why) != OK) {
+        return ERR_IO;
+    }
+    if (in->collateral.auxblob.n == 0) { /* a VLEK is nowhere else */
+        in->collateral.auxblob = v->proof.evidence.collateral.auxblob;
+    }
+    collateral_find(v->collateral, in, &v->collateral_files.sets);
+    in->collateral = v->collateral_files.sets.preferred;
+    return OK;
+}
+
+/* Software evidence proves nothing under any root, so rules that accept it need not name one. */
+static void trust_root_of_evidence(struct attest_input *in)
+{
+    struct explain ignored; /* The verdict says what is wrong with such evidence. */
+    struct attest_chain chain = {0};
+    struct attest_quote quote;
+
+    if (attest_quote_parse(attest_hardware_part(in->evidence), &quote, &ignored) == OK &&
+        attest_chain_load(quote.cert, &chain, &ignored) == OK && chain.n > 0 &&
+        attest_cert_pin(chain.cert[chain.n - 1], in->roots.pin[0]) == OK) {
+        in->roots.n = 1;
+    }
+    attest_chain_free(&chain);
+}
+
+static enum err check_evidence(struct verify *v, struct explain *why)
+{
+    struct cas_proof *p = &v->proof;
+
+    TRY(cas_proof_ask(p, v->address, v->session.timeout_ms, why));
+    if (v->collateral != NULL) {
+        TRY(use_own_collateral(v, why));
+    }
+    if (v->accept != NULL && p->in.kind == ATTEST_SOFTWARE) {
+        if (!p->policy.section[ATTEST_SOFTWARE].given) {
+            p->refusal = attest_rule_name(ATTEST_RULE_NO_POLICY_FOR_KIND);
+            explain(why,
+                    "the CAS at %s runs in software mode or is emulated, so its host can read the "
+                    "data; only a list with lines 'software:HEX  PROGRAM' accepts that",
+                    v->address);
+            return ERR_AUTH;
+        }
+        if (v->trust.software == NULL) {
+            trust_root_of_evidence(&p->in);
+        }
+    }
+    TRY(cas_proof_judge(p, why));
+    if (p->ca_pem[0] == '\0') {
+        explain(why,
+                "the CAS at %s has no cluster yet; it waits for its owner or its other members",
+                v->address);
+        return ERR_UNAVAILABLE;
+    }
+    v->is_judged = true;
+    v->session.key_hash = p->binding.key_hash;
+    return OK;
+}
+
+static const char *cluster_ca(const struct verify *v)
+{
+    return v->is_judged ? v->proof.ca_pem : v->ca_pem;
+}
+
+/*
+ * Evidence does not tell one owner's cluster from another's, but the CA does. A host can give a
+ * genuine CAS a state that names any CA, so the CAS must also show a certificate of the pinned one.
+ */
+static enum err check_cluster(struct verify *v, struct explain *why)
+{
+    const char *given = v->ca_pem != NULL ? v->ca_pem : v->proof.ca_pem;
+    enum err err = cas_session_get(&v->session, "/v1/issuer", given, &v->issuer, why);
+    char found[INVITE_PIN_LEN + 1];
+
+    if (err != OK && err != ERR_POLICY) { /* Release 0.1 lacks this route. */
+        return err;
+    }
+    v->pinned_ca = err == OK ? field_text(v->issuer, "ca") : given;
+    if (v->fingerprint != NULL &&
+        strcmp(verify_fingerprint(v->pinned_ca, found), v->fingerprint) != 0) {
+        v->pinned_ca = invite_find_former(v->fingerprint, v->issuer);
+        if (v->pinned_ca == NULL) {
+            v->proof.refusal = "OTHER_CLUSTER";
+            explain(why,
+                    "the cluster at %s has the fingerprint %s: it is another one, or its CA was "
+                    "replaced by hand; check the address, and ask the owner for the fingerprint",
+                    v->address, found);
+            return ERR_AUTH;
+        }
+    }
+    return cas_session_get(&v->session, "/v1/health", v->pinned_ca, &v->health, why);
+}
+
+static enum err check_admission(struct verify *v, struct explain *why)
+{
+    const struct admission_limits limits = {
+        .rules = v->accepted.rules,
+        .software_roots = v->trust.software == NULL ? NULL : &v->proof.software_roots};
+    enum err err = cas_session_get(&v->session, "/v1/admission", v->pinned_ca, &v->admission, why);
+
+    if (err == ERR_POLICY) {
+        v->proof.refusal = "OLD_CAS";
+        explain(why,
+                "the CAS at %s does not say what its policy admits, which takes release 0.5; ask "
+                "the owner to upgrade, or check only the CAS with --policy",
+                v->address);
+        return ERR_AUTH;
+    }
+    TRY(err);
+    return admission_compare(v->admission, &limits, &v->admitted, why);
+}
+
+static void end_attempt(struct verify *v)
+{
+    attest_files_free(&v->collateral_files);
+    cas_proof_end(&v->proof);
+    admission_result_end(&v->admitted);
+    json_decref(v->issuer);
+    json_decref(v->health);
+    json_decref(v->admission);
+    v->collateral_files = (struct attest_files){0};
+    v->issuer = v->health = v->admission = NULL;
+    v->proof.refusal = NULL;
+    v->session.key_hash = NULL;
+    v->is_judged = false;
+}
+
+static enum err attempt(struct verify *v, struct explain *why)
+{
+    if (wants_evidence(v)) {
+        TRY(check_evidence(v, why));
+    }
+    TRY(check_cluster(v, why));
+    return v->accept == NULL ? OK : check_admission(v, why);
+}
+
+/* A cluster that is starting may not answer yet, or still be fetching its vendor's collateral. */
+static bool may_pass_later(const struct verify *v, enum err err)
+{
+    const char *refusal = v->proof.refusal == NULL ? "" : v->proof.refusal;
+
+    return err == ERR_UNAVAILABLE ||
+           strcmp(refusal, attest_rule_name(ATTEST_RULE_INCOMPLETE)) == 0 ||
+           strcmp(refusal, attest_rule_name(ATTEST_RULE_NO_VCEK)) == 0;
+}
+
+/* Only --accept retries. Scripts that use the other options expect a failure at once. */
+static enum err check(struct verify *v, struct explain *why)
+{
+    const uint64_t deadline_ms = clock_now_ms() + v->timeout_ms;
+    enum err err;
+
+    v->session.timeout_ms = v->timeout_ms;
+    if (v->accept != NULL && v->timeout_ms > TIMEOUT_MS) {
+        v->session.timeout_ms = TIMEOUT_MS;
+    }
+    for (;;) {
+        err = attempt(v, why);
+        if (v->accept == NULL || !may_pass_later(v, err) ||
+            clock_now_ms() + RETRY_MS >= deadline_ms) {
+            return err;
+        }
+        end_attempt(v);
+        (void)usleep(RETRY_MS * 1000);
+    }
+}
+
+/* ---- the command ---- */
+
+static int write_client_files(struct verify *v, struct verify_written *ret)
+{
+    struct explain why = {{0}};
+    enum err err;
+
+    v->session.peer.ca_pem = v->files.ca_pem = cluster_ca(v);
+    v->files.cas = v->address;
+    v->files.peer = &v->session.peer;
+    v->files.timeout_ms = v->timeout_ms;
+    err = verify_files_write(&v->files, ret, &why);
+    if (err == OK) {
+        return CLI_OK;
+    }
+    if (err == ERR_POLICY || err == ERR_AUTH) {
+        return cli_fail(v->cli, CLI_REFUSED, err_name(err), "%s", why.text);
+    }
+    return cli_fail(v->cli, err == ERR_UNAVAILABLE ? CLI_UNAVAILABLE : CLI_USAGE, err_name(err),
+                    "%s", why.text);
+}
+
+static int write_redis_ca(const struct verify *v)
+{
+    const char *pem = field_text(v->issuer, "redis_ca");
+
+    if (pem[0] == '\0') {
+        cli_error("warning: this cluster has no separate CA for gateways before its upgrade to "
+                  "release 0.5 is finished; make your Redis client check the host name");
+        pem = cluster_ca(v);
+    }
+    if (!replace_file(AT_FDCWD, v->ca_out, 0644, pem, strlen(pem))) {
+        return cli_fail(v->cli, CLI_USAGE, "IO",
+                        "--ca-out %s: %s; name a file in a folder that you may write", v->ca_out,
+                        strerror(errno));
+    }
+    return CLI_OK;
+}
+
+static int fail_check(const struct verify *v, enum err err, const struct explain *why)
 {
     if (err == ERR_AUTH) {
         return cli_fail(v->cli, CLI_REFUSED, v->proof.refusal != NULL ? v->proof.refusal : "FORGED",
                         "%s", why->text);
     }
-    return cli_fail(v->cli, err == ERR_USAGE ? CLI_USAGE : CLI_UNAVAILABLE, err_name(err), "%s",
-                    why->text);
+    return cli_fail(v->cli, err == ERR_USAGE || err == ERR_IO ? CLI_USAGE : CLI_UNAVAILABLE,
+                    err_name(err), "%s", why->text);
 }
 
-static int by_evidence(struct verify *v)
-{
-    struct attest_input *in = &v->proof.in;
-    struct explain why = {{0}};
-    int code = cas_trust_read(v->cli, &v->trust, &v->proof);
-    enum err err;
-
-    if (code != CLI_OK) {
-        return code;
-    }
-    err = cas_proof_ask(&v->proof, v->address, v->timeout_ms, &why);
-    if (err == OK && v->collateral != NULL) {
-        if (attest_files_collateral(v->collateral, &v->read, &in->collateral, &why) != OK) {
-            return cli_fail(v->cli, CLI_USAGE, "IO", "%s", why.text);
-        }
-        if (in->collateral.auxblob.n == 0) { /* a VLEK is nowhere else */
-            in->collateral.auxblob = v->proof.evidence.collateral.auxblob;
-        }
-        collateral_find(v->collateral, in, &v->read.sets);
-        in->collateral = v->read.sets.preferred;
-    }
-    err = err == OK ? cas_proof_judge(&v->proof, &why) : err;
-    v->is_judged = true;
-    return err == OK ? CLI_OK : fail_call(v, err, &why);
-}
-
-/* Has the CA certified who answers? A given CA counts also beside evidence, which does not tell one
- * owner's cluster from another's. */
-static int by_ca(struct verify *v, json_t **ret_health)
-{
-    const struct cas_ask ask = {
-        .method = "GET", .path = "/v1/health", .timeout_ms = v->timeout_ms, .refused = ""};
-    struct explain why = {{0}};
-    enum err err;
-
-    v->peer.ca_pem = v->ca_pem != NULL ? v->ca_pem : v->proof.ca_pem;
-    v->peer.key_hash = v->is_judged ? v->proof.binding.key_hash : NULL;
-    err = cas_call(&v->peer, &ask, ret_health, &why);
-    v->peer.key_hash = NULL;
-    v->peer.ca_pem = v->is_judged ? v->proof.ca_pem : v->ca_pem;
-    return err == OK ? CLI_OK : fail_call(v, err, &why);
-}
-
-/* ---- the command ---- */
-
-static void print_founding(const json_t *with)
-{
-    if (with == NULL) {
-        return;
-    }
-    cli_print("This process founded the cluster, from files with these SHA-256:\n"
-              "  %s  policy\n  %s  owner's key\n",
-              field_text(with, "policy"), field_text(with, "owner_key"));
-    if (field_text(with, "recovery_keys")[0] != '\0') {
-        cli_print("  %s  recovery keys, of which it takes %lld\n",
-                  field_text(with, "recovery_keys"),
-                  (long long)field_number(with, "recovery_need"));
-    }
-}
-
-static int report(const struct verify *v, const json_t *health, const struct verify_written *w)
-{
-    const char *kind = v->is_judged ? attest_kind_name(v->proof.verdict.kind) : "none";
-    const char *cluster = json_string_value(json_object_get(health, "cluster"));
-    bool is_protected = v->is_judged && v->proof.verdict.kind != ATTEST_SOFTWARE;
-    const char *trusts = is_protected ? attest_vtpm_trusts(v->proof.verdict.vtpm) : NULL;
-    json_t *o;
-
-    if (v->cli->json) {
-        o = json_pack("{s:s,s:s,s:s,s:b,s:O?,s:s*}", "status", "OK", "cas", v->address, "evidence",
-                      kind, "protected", is_protected, "epoch", json_object_get(health, "epoch"),
-                      "trusts", trusts);
-        cli_json_bytes(o, "cluster", cluster == NULL ? "" : cluster,
-                       cluster == NULL ? 0 : strlen(cluster));
-        (void)json_object_set(o, "founded_with", v->proof.founded_with);
-        verify_files_json(w, o);
-        cli_json_print(o);
-        return CLI_OK;
-    }
-    cli_print("%s is the CAS of cluster %s: %s\n", v->address, cluster == NULL ? "?" : cluster,
-              v->is_judged ? "its evidence holds, and is bound to its key and to this moment"
-                           : "its certificate is of the CA that you gave");
-    if (!is_protected) {
-        (void)puts(v->is_judged
-                       ? "SOFTWARE, NOT PROTECTED: no hardware vouches for it."
-                       : "What it runs was not looked at: --measurement or --policy does that.");
-    }
-    if (trusts != NULL) {
-        cli_print("That trusts %s.\n", trusts);
-    }
-    print_founding(v->proof.founded_with);
-    verify_files_print(w);
-    return CLI_OK;
-}
-
-static int go(struct verify *v)
+static int run(struct verify *v)
 {
     struct verify_written written = {0};
     struct explain why = {{0}};
-    json_t *health = NULL;
-    enum err err = https_peer_parse(v->address, &v->peer, &why);
-    int code;
+    enum err err = check(v, &why);
+    int code = CLI_OK;
 
-    if (err == OK && v->ca != NULL) {
-        err = verify_files_read(v->ca, &v->ca_pem, &why);
-    }
     if (err != OK) {
-        return cli_fail(v->cli, CLI_USAGE, "USAGE", "%s", why.text);
+        return fail_check(v, err, &why);
     }
-    code = v->ca == NULL || v->trust.measurement != NULL || v->trust.policy != NULL ? by_evidence(v)
-                                                                                    : CLI_OK;
+    if (verify_admits_more(v)) {
+        return verify_report_excess(v);
+    }
+    if (v->files.out != NULL) {
+        code = write_client_files(v, &written);
+    }
+    if (code == CLI_OK && v->ca_out != NULL) {
+        code = write_redis_ca(v);
+    }
     if (code == CLI_OK) {
-        code = by_ca(v, &health);
+        verify_report(v, &written);
     }
-    if (code == CLI_OK && v->files.out != NULL) {
-        v->files.ca_pem = v->peer.ca_pem;
-        v->files.cas = v->address;
-        v->files.peer = &v->peer;
-        v->files.timeout_ms = v->timeout_ms;
-        err = verify_files_write(&v->files, &written, &why);
-        if (err != OK) {
-            code = cli_fail(v->cli,
-                            err == ERR_POLICY || err == ERR_AUTH ? CLI_REFUSED
-                            : err == ERR_UNAVAILABLE             ? CLI_UNAVAILABLE
-                                                                 : CLI_USAGE,
-                            err_name(err), "%s", why.text);
+    return code;
+}
+
+static bool is_input(const struct verify *v, const char *path)
+{
+    const char *const inputs[] = {
+        v->accept, v->ca, v->trust.policy, v->trust.software, v->files.owner_key, v->files.request};
+    struct stat out, in;
+
+    for (size_t i = 0; i < sizeof(inputs) / sizeof(inputs[0]); i++) {
+        if (inputs[i] != NULL && stat(path, &out) == 0 && stat(inputs[i], &in) == 0 &&
+            out.st_dev == in.st_dev && out.st_ino == in.st_ino) {
+            return true;
         }
     }
-    if (code == CLI_OK) {
-        code = report(v, health, &written);
-    }
-    json_decref(health);
-    return code;
+    return false;
 }
 
 /* client.yaml replaces what is there: that must not be a file which this command reads, or writes
@@ -184,20 +332,12 @@ static int go(struct verify *v)
 static int check_out(const struct verify *v)
 {
     const struct verify_wishes *f = &v->files;
-    const char *const read[] = {v->ca, v->trust.policy, v->trust.software, f->owner_key,
-                                f->request};
     static const char *const beside[] = {"ca.crt", "client.crt", "client.key", "client.csr"};
     const char *slash = strrchr(f->out, '/'), *name = slash == NULL ? f->out : slash + 1;
-    struct stat out, other;
-    bool is_bad = false;
+    bool is_bad = is_input(v, f->out);
 
     for (size_t i = 0; i < sizeof(beside) / sizeof(beside[0]); i++) {
         is_bad = is_bad || strcmp(name, beside[i]) == 0;
-    }
-    for (size_t i = 0; i < sizeof(read) / sizeof(read[0]); i++) {
-        is_bad =
-            is_bad || (read[i] != NULL && stat(f->out, &out) == 0 && stat(read[i], &other) == 0 &&
-                       out.st_dev == other.st_dev && out.st_ino == other.st_ino);
     }
     return !is_bad ? CLI_OK
                    : cli_fail(v->cli, CLI_USAGE, "USAGE",
@@ -210,10 +350,29 @@ static int check_line(struct verify *v)
 {
     const struct verify_wishes *f = &v->files;
 
-    if (v->trust.measurement == NULL && v->trust.policy == NULL && v->ca == NULL) {
+    if (!wants_evidence(v) && v->ca == NULL) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE",
-                        "say whom to trust: --measurement, --policy or --ca; see avocado verify "
-                        "--help");
+                        "say whom to trust: --accept, --measurement, --policy or --ca; see avocado "
+                        "verify --help");
+    }
+    if (v->accept != NULL && (v->trust.measurement != NULL || v->trust.policy != NULL)) {
+        return cli_fail(
+            v->cli, CLI_USAGE, "USAGE",
+            "--accept also names the CAS's program; leave out --measurement and --policy");
+    }
+    if (v->fingerprint != NULL && (strlen(v->fingerprint) != INVITE_PIN_LEN ||
+                                   hex_span(v->fingerprint, HEX_LOWER) != INVITE_PIN_LEN)) {
+        return cli_fail(v->cli, CLI_USAGE, "USAGE",
+                        "--fingerprint takes the %d lower-case hex digits that the cluster's owner "
+                        "gave you",
+                        INVITE_PIN_LEN);
+    }
+    if (v->ca_out != NULL && is_input(v, v->ca_out)) {
+        return cli_fail(
+            v->cli, CLI_USAGE, "USAGE",
+            "--ca-out %s would overwrite a file that this command reads; choose another "
+            "name",
+            v->ca_out);
     }
     if ((f->owner_key != NULL || f->request != NULL) && f->out == NULL) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE", "--owner-key and --request need --out");
@@ -235,8 +394,15 @@ int cmd_verify(struct cli *c, int argc, char **argv)
     v->cli = c;
     v->files.client = "client";
     const struct option_spec specs[] = {
+        TEXT_OPTION(
+            "accept", "FILE", &v->accept,
+            "a release's list of measurements, or rules of evidence; the cluster must admit "
+            "nothing else"),
+        TEXT_OPTION("fingerprint", "HEX", &v->fingerprint,
+                    "the cluster's fingerprint, from its owner"),
+        TEXT_OPTION("ca-out", "FILE", &v->ca_out, "write the CA file for Redis clients there"),
         TEXT_OPTION("measurement", "HEX", &v->trust.measurement,
-                    "the expected measurement of the CAS (avocado measure avocado-cas)"),
+                    "or only the expected measurement of the CAS (avocado measure avocado-cas)"),
         TEXT_OPTION("policy", "FILE", &v->trust.policy,
                     "or a policy of evidence that it must meet (docs/reference/policy.md)"),
         TEXT_OPTION("software", "FILE", &v->trust.software,
@@ -261,11 +427,14 @@ int cmd_verify(struct cli *c, int argc, char **argv)
         v->timeout_ms = c->timeout_ms == 0 ? TIMEOUT_MS : (uint32_t)c->timeout_ms;
         code = check_line(v);
         if (code == CLI_OK) {
-            code = go(v);
+            code = read_options(v);
+        }
+        if (code == CLI_OK) {
+            code = run(v);
         }
     }
-    attest_files_free(&v->read);
-    cas_proof_end(&v->proof);
+    end_attempt(v);
+    free(v->accepted.rules);
     free(v->ca_pem);
     free(v);
     return code;

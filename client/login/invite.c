@@ -36,22 +36,21 @@ static enum err ask_issuer(const struct https_peer *cas, json_t **ret, struct ex
     return cas_call(cas, &ask, ret, why);
 }
 
-static bool is_pinned(const struct invite *v, const char *pem)
+static bool is_pinned(const char *pin, const char *pem)
 {
-    char pin[INVITE_PIN_LEN + 1];
+    char found[INVITE_PIN_LEN + 1];
 
-    return strcmp(invite_pin_of(pem, pin), v->pin) == 0;
+    return strcmp(invite_pin_of(pem, found), pin) == 0;
 }
 
-/* NULL: the invite names none of them. */
-static const char *find_former(const struct invite *v, const json_t *answer)
+const char *invite_find_former(const char *pin, const json_t *answer)
 {
     const json_t *pem;
     size_t i;
 
     json_array_foreach(json_object_get(answer, "former"), i, pem)
     {
-        if (json_is_string(pem) && is_pinned(v, json_string_value(pem))) {
+        if (json_is_string(pem) && is_pinned(pin, json_string_value(pem))) {
             return json_string_value(pem);
         }
     }
@@ -68,10 +67,10 @@ RESULT invite_fetch_ca(const struct invite *v, const char *address, char **ret_p
     TRY(https_peer_parse(address, &cas, why));
     TRY(ask_issuer(&cas, &answer, why));
     /* CAS-44: under a former CA the CAS can prove itself, and then names the present one. */
-    cas.ca_pem = find_former(v, answer);
+    cas.ca_pem = invite_find_former(v->pin, answer);
     if (cas.ca_pem != NULL) {
         err = ask_issuer(&cas, &proven, why);
-    } else if (is_pinned(v, field_text(answer, "ca"))) {
+    } else if (is_pinned(v->pin, field_text(answer, "ca"))) {
         proven = json_incref(answer);
         err = OK;
     } else {

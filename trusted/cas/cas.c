@@ -309,6 +309,7 @@ static const struct route {
     {"POST", "/v1/invite", cas_on_invite},
     {"GET", "/v1/invite", cas_on_invites},
     {"GET", "/v1/issuer", cas_on_issuer},
+    {"GET", "/v1/admission", cas_on_admission},
     {"POST", "/v1/enroll", cas_on_enroll},
     {"POST", "/v1/place", cas_on_place},
     {"POST", "/v1/backup", cas_on_backup},

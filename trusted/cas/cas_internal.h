@@ -29,6 +29,7 @@ struct cas_claim {
     uint64_t ca_step;                      /* that it has taken, CAS-41 */
     char program[2 * MEASUREMENT_LEN + 1]; /* as in struct cas_turn */
     struct cas_tee tee;
+    uint64_t policy; /* the version that admitted it; 0: not recorded */
     /* Not stored: when it last showed its certificate (clock.steady_s), and how far it said it was.
      */
     uint64_t seen_s, installed;
@@ -455,6 +456,7 @@ void cas_on_report(struct cas_turn *t);
 void cas_on_member(struct cas_turn *t);
 void cas_on_members(struct cas_turn *t);
 void cas_on_audit(struct cas_turn *t);
+void cas_on_admission(struct cas_turn *t);
 void cas_on_policy_text(struct cas_turn *t);
 
 /* Adds "certificate" for the key shown in TLS. False: the answer is given. */

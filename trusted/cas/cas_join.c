@@ -135,7 +135,8 @@ static bool take_place(struct cas_turn *t, const struct cluster_member *m, const
                              .at_s = t->r->now_s,
                              .seen_s = t->c->clock.steady_s,
                              .ca_step = t->c->ca_step.n,
-                             .tee = t->tee};
+                             .tee = t->tee,
+                             .policy = t->c->policy->version};
     struct cas_batch b;
 
     if (cas_find_claim(t->c, m->incarnation) != NULL) {

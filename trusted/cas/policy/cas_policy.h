@@ -13,6 +13,8 @@
 #include "trusted/config/gateway_users.h"
 #include "trusted/evidence/measure.h"
 
+#include <jansson.h>
+
 enum {
     CAS_POLICY_TEXT_MAX = 480 << 10, /* With every byte escaped it still fits a row. */
     CAS_CERTIFICATE_MAX_S = 366 * 86400,
@@ -28,6 +30,7 @@ enum {
     CAS_FLUSH_MAX_MS = 1000,
     CAS_REASON_LEN = 200,
     CAS_NEW_EVIDENCE_LEN = 304,
+    CAS_RULE_KEY_MAX = 40,
 };
 
 enum cas_role_kind {
@@ -163,6 +166,13 @@ struct cas_succession {
  * nothing. */
 RESULT cas_policy_succeeds(const struct cas_succession *s,
                            char ret_new[static CAS_NEW_EVIDENCE_LEN], struct explain *why);
+
+/* Whether `rules` accept a platform that `limit` refuses. If so, `ret_key` names such a rule. */
+bool cas_platform_rules_exceed(const struct attest_tcb_rules *limit,
+                               const struct attest_tcb_rules *rules,
+                               char ret_key[static CAS_RULE_KEY_MAX]);
+/* The rules in the form that attest_policy_parse reads. NULL: no memory. */
+json_t *cas_evidence_rules_json(const struct attest_policy *rules);
 
 const char *cas_role_name(enum cas_role_kind role);
 bool cas_role_parse(const char *name, enum cas_role_kind *ret);

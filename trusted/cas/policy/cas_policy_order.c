@@ -7,15 +7,14 @@
 
 #include <stdio.h>
 
-static enum err check_minimums(const char *where, enum attest_product product,
-                               const struct attest_minimums *now,
+static enum err check_minimums(enum attest_product product, const struct attest_minimums *now,
                                const struct attest_minimums *next, struct explain *why)
 {
     const char *name = attest_product_name(product);
 
     for (unsigned i = 0; i < ATTEST_SVNS_N; i++) {
         if (((now->given & ~next->given) >> i & 1) != 0 || next->min[i] < now->min[i]) {
-            explain(why, "%s: %s_min was %u and would be %u%s%s; minimums only rise", where,
+            explain(why, "%s_min was %u and would be %u%s%s; minimums only rise",
                     attest_svn_name((enum attest_svn)i), now->min[i], next->min[i],
                     name == NULL ? "" : " on ", name == NULL ? "" : name);
             return ERR_POLICY;
@@ -34,7 +33,8 @@ static bool has_all(const struct attest_advisories *list, const struct attest_ad
     return true;
 }
 
-static enum err check_section(const char *where, const struct attest_tcb_rules *now,
+/* POLICY if a rule of `next` is weaker. Then *why begins with its key. */
+static enum err check_section(const struct attest_tcb_rules *now,
                               const struct attest_tcb_rules *next, struct explain *why)
 {
     const struct {
@@ -63,21 +63,19 @@ static enum err check_section(const char *where, const struct attest_tcb_rules *
 
     for (unsigned p = 0; p < ATTEST_PRODUCTS_N; p++) {
         if (((now->products & next->products) >> p & 1) != 0) {
-            TRY(check_minimums(where, (enum attest_product)p, &now->minimums[p], &next->minimums[p],
-                               why));
+            TRY(check_minimums((enum attest_product)p, &now->minimums[p], &next->minimums[p], why));
         }
     }
     for (unsigned t = 1; t < ATTEST_TCB_N; t++) {
         if ((next->statuses & ~now->statuses & 1U << t) != 0) {
-            explain(why,
-                    "%s: tcb_statuses would accept %s again; accepted statuses only become fewer",
-                    where, attest_tcb_name((enum attest_tcb)t));
+            explain(why, "tcb_statuses would accept %s again; accepted statuses only become fewer",
+                    attest_tcb_name((enum attest_tcb)t));
             return ERR_POLICY;
         }
     }
     for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
         if (rules[i].is_weaker) {
-            explain(why, "%s: %s", where, rules[i].text);
+            explain(why, "%s", rules[i].text);
             return ERR_POLICY;
         }
     }
@@ -98,6 +96,21 @@ static const char *find_new(const struct attest_tcb_rules *now, const struct att
         return " with more advisories";
     }
     return NULL;
+}
+
+bool cas_platform_rules_exceed(const struct attest_tcb_rules *limit,
+                               const struct attest_tcb_rules *rules,
+                               char ret_key[static CAS_RULE_KEY_MAX])
+{
+    struct explain weaker = {"advisories_allowed"};
+
+    if ((rules->products & ~limit->products) != 0) {
+        explain(&weaker, "products");
+    } else if (check_section(limit, rules, &weaker) == OK && find_new(limit, rules) == NULL) {
+        return false;
+    }
+    (void)snprintf(ret_key, CAS_RULE_KEY_MAX, "%.*s", (int)strcspn(weaker.text, " "), weaker.text);
+    return true;
 }
 
 /* ATT-68: the same for the vTPM. To drop one is new, too: the section's measurement then names only
@@ -137,11 +150,11 @@ static enum err check_kind(const struct cas_succession *s, enum cas_role_kind r,
     const char *what =
         find_new_vtpm(s->strictest->vtpms[r][k], s->next->role[r].evidence.section[k].vtpm);
     size_t n = strlen(ret_new);
-    char where[64];
+    struct explain weaker;
 
-    if (now->products != 0) {
-        (void)snprintf(where, sizeof(where), "role %s, %s", role, kind);
-        TRY(check_section(where, now, next, why));
+    if (now->products != 0 && check_section(now, next, &weaker) != OK) {
+        explain(why, "role %s, %s: %s", role, kind, weaker.text);
+        return ERR_POLICY;
     }
     what = what == NULL ? find_new(now, next) : what;
     if (what == NULL) {

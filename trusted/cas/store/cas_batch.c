@@ -142,14 +142,17 @@ void cas_put_register(struct cas_batch *b, const struct config_register *r)
 void cas_put_claim(struct cas_batch *b, const struct cas_claim *claim)
 {
     char id[16], hex[2 * EVIDENCE_KEY_HASH_LEN + 1];
+    json_t *row;
 
     (void)snprintf(id, sizeof(id), "%u", claim->incarnation);
     (void)hex_encode(claim->key_hash, sizeof(claim->key_hash), hex);
-    cas_batch_put(b, "claim", id,
-                  json_pack("{s:s,s:s,s:I,s:s,s:I,s:I}", "tee", claim->tee.name, "program",
-                            claim->program, "incarnation", (json_int_t)claim->incarnation, "key",
-                            hex, "at", (json_int_t)claim->at_s, "ca_step",
-                            (json_int_t)claim->ca_step));
+    row = json_pack("{s:s,s:s,s:I,s:s,s:I,s:I}", "tee", claim->tee.name, "program", claim->program,
+                    "incarnation", (json_int_t)claim->incarnation, "key", hex, "at",
+                    (json_int_t)claim->at_s, "ca_step", (json_int_t)claim->ca_step);
+    if (b->level >= LEVEL_0_5) {
+        field_set_unsigned(row, "policy", claim->policy);
+    }
+    cas_batch_put(b, "claim", id, row);
 }
 
 void cas_remove_claim(struct cas_batch *b, uint32_t incarnation)

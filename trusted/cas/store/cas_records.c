@@ -192,6 +192,7 @@ static enum err read_claim(struct load *l, const json_t *j)
     claim->incarnation = (uint32_t)field_number(j, "incarnation");
     (void)snprintf(claim->program, sizeof(claim->program), "%s", field_text(j, "program"));
     claim->tee = cas_tee_read(j);
+    claim->policy = field_unsigned(j, "policy");
     claim->at_s = (uint64_t)field_number(j, "at");
     claim->ca_step = (uint64_t)field_number(j, "ca_step");
     return hex_decode(hex, strlen(hex), HEX_LOWER, claim->key_hash, sizeof(claim->key_hash))

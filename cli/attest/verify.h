@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_ATTEST_VERIFY_H
+#define CLI_ATTEST_VERIFY_H
+
+/* The state of `avocado verify`, which cmd_verify.c fills in and verify_report.c prints. */
+
+#include "admin/accept.h"
+#include "admin/verify_files.h"
+#include "cli/attest/admission.h"
+#include "cli/attest/cas_session.h"
+#include "cli/attest/cas_trust.h"
+#include "cli/attest/cmd_attest.h"
+
+struct verify {
+    struct cli *cli;
+    const char *address;
+    struct cas_trust trust;
+    const char *accept, *ca, *ca_out, *fingerprint, *collateral;
+    struct verify_wishes files;
+    uint32_t timeout_ms;
+
+    /* Read from the options' files. */
+    struct accepted accepted;
+    char *ca_pem;
+    struct attest_files collateral_files;
+
+    /* Of one attempt. */
+    struct cas_session session;
+    struct cas_proof proof;
+    bool is_judged;
+    json_t *issuer, *health, *admission;
+    const char *pinned_ca; /* borrowed: the CA under which the CAS has proven itself */
+    struct admission_result admitted;
+};
+
+static inline bool verify_admits_more(const struct verify *v)
+{
+    return json_array_size(v->admitted.excess) > 0;
+}
+
+void verify_report(const struct verify *v, const struct verify_written *w);
+/* Returns the exit code. */
+int verify_report_excess(const struct verify *v);
+
+#endif

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Prints what `avocado verify` has proven, and what it cannot prove, as text or JSON. */
+#include "cli/attest/verify.h"
+#include "os/json_field.h"
+
+#include <stdio.h>
+
+static bool has_hardware_evidence(const struct verify *v)
+{
+    return v->is_judged && v->proof.verdict.kind != ATTEST_SOFTWARE;
+}
+
+/* With --accept this covers the whole cluster, and otherwise only the CAS. */
+static bool is_protected(const struct verify *v)
+{
+    if (!has_hardware_evidence(v) || v->proof.verdict.debug) {
+        return false;
+    }
+    return v->accept == NULL || (!verify_admits_more(v) && !v->admitted.is_exposed &&
+                                 field_flag(v->health, "protected"));
+}
+
+static const char *trusted_party(const struct verify *v)
+{
+    return has_hardware_evidence(v) ? attest_vtpm_trusts(v->proof.verdict.vtpm) : NULL;
+}
+
+static const char *present_fingerprint(const struct verify *v, char to[static INVITE_PIN_LEN + 1])
+{
+    return verify_fingerprint(v->issuer == NULL ? v->pinned_ca : field_text(v->issuer, "ca"), to);
+}
+
+static json_t *list_limits(const struct verify *v)
+{
+    json_t *list =
+        json_pack("[s,s]", "what the owner has admitted before, or will admit later",
+                  "who has a client's key or a recovery key; the owner can read all data");
+
+    if (v->fingerprint == NULL && v->ca == NULL) {
+        (void)json_array_append_new(
+            list, json_string("whose cluster this is; pass the owner's --fingerprint"));
+    }
+    return list;
+}
+
+static json_t *report_json(const struct verify *v)
+{
+    const char *cluster = field_text(v->health, "cluster");
+    char fingerprint[INVITE_PIN_LEN + 1];
+    json_t *o =
+        json_pack("{s:s,s:s,s:s,s:b,s:O?,s:s*,s:s}", "status", "OK", "cas", v->address, "evidence",
+                  v->is_judged ? attest_kind_name(v->proof.verdict.kind) : "none", "protected",
+                  is_protected(v), "epoch", json_object_get(v->health, "epoch"), "trusts",
+                  trusted_party(v), "fingerprint", present_fingerprint(v, fingerprint));
+
+    cli_json_bytes(o, "cluster", cluster, strlen(cluster));
+    (void)json_object_set(o, "founded_with", v->proof.founded_with);
+    if (v->accept != NULL) {
+        (void)json_object_update_new(o, json_pack("{s:O,s:O,s:O,s:o}", "admission", v->admission,
+                                                  "excess", v->admitted.excess, "unchecked",
+                                                  v->admitted.unchecked, "not_proven",
+                                                  list_limits(v)));
+    }
+    return o;
+}
+
+static void print_founding(const json_t *with)
+{
+    if (with == NULL) {
+        return;
+    }
+    cli_print("This process founded the cluster, from files with these SHA-256:\n"
+              "  %s  policy\n  %s  owner's key\n",
+              field_text(with, "policy"), field_text(with, "owner_key"));
+    if (field_text(with, "recovery_keys")[0] != '\0') {
+        cli_print("  %s  recovery keys, of which it takes %lld\n",
+                  field_text(with, "recovery_keys"),
+                  (long long)field_number(with, "recovery_need"));
+    }
+}
+
+static void print_cas(const struct verify *v)
+{
+    char fingerprint[INVITE_PIN_LEN + 1];
+
+    cli_print("%s is the CAS of cluster %s: %s\n", v->address, field_text(v->health, "cluster"),
+              v->is_judged ? "its evidence holds, and is bound to its key and to this moment"
+                           : "its certificate is of the CA that you gave");
+    if (!v->is_judged) {
+        (void)puts(
+            "What it runs was not looked at: --accept, --measurement or --policy does that.");
+    } else if (!has_hardware_evidence(v)) {
+        (void)puts("SOFTWARE, NOT PROTECTED: no hardware vouches for it.");
+    } else if (v->proof.verdict.debug) {
+        (void)puts("NOT PROTECTED: its host can debug it.");
+    }
+    if (trusted_party(v) != NULL) {
+        cli_print("That trusts %s.\n", trusted_party(v));
+    }
+    cli_print("The cluster's fingerprint is %s.\n", present_fingerprint(v, fingerprint));
+    print_founding(v->proof.founded_with);
+}
+
+static void print_limits(const struct verify *v)
+{
+    json_t *limits = list_limits(v);
+    const json_t *each;
+    size_t i;
+
+    cli_print("The cluster admits nothing beyond %s.\n", v->accept);
+    if (v->admitted.is_exposed && has_hardware_evidence(v)) {
+        (void)puts("NOT PROTECTED: that includes software evidence or debugging.");
+    }
+    (void)puts("This does not prove:");
+    json_array_foreach(limits, i, each)
+    {
+        cli_print("  - %s\n", json_string_value(each));
+    }
+    json_array_foreach(v->admitted.unchecked, i, each)
+    {
+        cli_print("  - which program %s runs; it may have joined under an earlier policy\n",
+                  json_string_value(each));
+    }
+    json_decref(limits);
+}
+
+int verify_report_excess(const struct verify *v)
+{
+    struct explain error;
+    const json_t *each;
+    json_t *o;
+    size_t i;
+
+    explain(&error,
+            "the cluster admits more than %s; check that this is the list of its release, or ask "
+            "its owner to remove the rest",
+            v->accept);
+    if (v->cli->json) {
+        o = report_json(v);
+        (void)json_object_set_new(o, "status", json_string("ADMITS_MORE"));
+        cli_json_bytes(o, "error", error.text, strlen(error.text));
+        cli_json_print(o);
+        return CLI_ADMITS_MORE;
+    }
+    print_cas(v);
+    admission_print(v->admission);
+    (void)puts("MORE THAN YOU ACCEPT:");
+    json_array_foreach(v->admitted.excess, i, each)
+    {
+        cli_print("  - %s\n", field_text(each, "message"));
+    }
+    (void)fflush(stdout);
+    return cli_fail(v->cli, CLI_ADMITS_MORE, "ADMITS_MORE", "%s", error.text);
+}
+
+void verify_report(const struct verify *v, const struct verify_written *w)
+{
+    if (v->cli->json) {
+        json_t *o = report_json(v);
+
+        verify_files_json(w, o);
+        if (v->ca_out != NULL) {
+            cli_json_bytes(o, "ca_out", v->ca_out, strlen(v->ca_out));
+        }
+        cli_json_print(o);
+        return;
+    }
+    print_cas(v);
+    if (v->accept != NULL) {
+        admission_print(v->admission);
+        print_limits(v);
+    }
+    verify_files_print(w);
+    if (v->ca_out != NULL) {
+        cli_print("Wrote %s, the CA file for Redis clients.\n", v->ca_out);
+    }
+}
