@@ -12,7 +12,7 @@
 struct protection {
     bool is_protected;
     const char *title; /* such as "SOFTWARE, NOT PROTECTED" */
-    char detail[1280]; /* the members, by TEE, and whom their evidence trusts */
+    char detail[2304]; /* the members by TEE, whom their evidence trusts, and what is open */
 };
 
 /* `health` is NULL if the CAS does not answer. */

@@ -76,6 +76,7 @@ static bool approves_programs(const struct controller *c)
 {
     return field_is(c->settings, "approval", "automatic") &&
            !field_flag(c->seen.health, "protected") &&
+           !field_flag(json_object_get(c->seen.health, "protected_parts"), "replicas") &&
            json_array_size(kube_field(c->seen.health, "software_admitted.replica")) > 0;
 }
 

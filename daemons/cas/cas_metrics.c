@@ -46,6 +46,7 @@ void cas_metrics(const struct metrics *m, const struct cas_traffic *t, json_t *h
 {
     const char *state = json_string_value(json_object_get(health, "state"));
 
+    metrics_protection(m, health); /* It needs the list that count_gateways replaces. */
     for (enum condition k = CONDITION_WHOLE; state != NULL && k <= CONDITION_LOST; k++) {
         if (strcmp(state, condition_name(k)) == 0) {
             set(health, "condition", k - CONDITION_WHOLE);
@@ -63,7 +64,6 @@ void cas_metrics(const struct metrics *m, const struct cas_traffic *t, json_t *h
         health, "request",
         metrics_latency_json(t->requests.buckets, LATENCY_BUCKETS, t->requests.sum_us));
     metrics_section(m, "cas", health);
-    metrics_protection(m, health);
     metrics_zones(m, health);
     json_decref(health);
 }

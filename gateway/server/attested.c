@@ -29,7 +29,10 @@ struct attested {
     struct prove_options prove;
     struct evidence_source evidence;
     char *ca_pem;
-    json_t *edition;  /* of what is in force */
+    json_t *edition; /* of what is in force */
+    /* The key of the last attestation, by which the CAS knows that we are alive (CAS-81). */
+    EVP_PKEY *key;
+    X509 *cert;
     json_t *previous; /* GW-31: the certificate that we last served with */
     uint64_t look_at_ms;
     struct renewal_schedule renewal;
@@ -67,15 +70,23 @@ static enum err prove_self(struct attested *a)
     (void)json_object_set_new(ask.body, "client_only", json_true());
     err = prove(&a->prove, &ask, &a->answer, &a->why);
     a->key_pem = pki_key_text(ask.key);
-    X509_free(ask.cert);
-    EVP_PKEY_free(ask.key);
+    if (err == OK) {
+        X509_free(a->cert);
+        EVP_PKEY_free(a->key);
+        a->cert = ask.cert;
+        a->key = ask.key;
+    } else {
+        X509_free(ask.cert);
+        EVP_PKEY_free(ask.key);
+    }
     return err == OK && a->key_pem == NULL ? pki_refuse(&a->why, "no key can be made") : err;
 }
 
 static void ask_cas(void *job)
 {
-    const struct prove_ask look = {.method = "GET", .path = "/v1/gateway"};
     struct attested *a = job;
+    const struct prove_ask look = {
+        .method = "GET", .path = "/v1/gateway", .key = a->key, .cert = a->cert};
     json_t *news = NULL;
 
     https_members_read(&a->prove.cas, AT_FDCWD, a->gateway->options.cas_ca);
@@ -326,6 +337,8 @@ void attested_stop(struct attested *a)
         forget_own(a);
         json_decref(a->edition);
         json_decref(a->previous);
+        X509_free(a->cert);
+        EVP_PKEY_free(a->key);
         free(a->ca_pem);
         free(a);
     }

@@ -142,9 +142,21 @@ static void print_tee(struct family *f, const char *role, const char *name, cons
     }
 }
 
+static void print_parts(const struct metrics *m, const json_t *parts)
+{
+    static const char *const names[] = {"replicas", "cas", "gateways", "policy"};
+    struct family f = {m, "avocado_part_protected", "0 if this part lets a host read the data.",
+                       COUNTER_NOW, false};
+
+    for (size_t i = 0; parts != NULL && i < sizeof(names) / sizeof(names[0]); i++) {
+        describe(&f, "gauge");
+        (void)fprintf(m->to, "%s{part=\"%s\"} %d\n", f.name, names[i], field_flag(parts, names[i]));
+    }
+}
+
 void metrics_protection(const struct metrics *m, const json_t *health)
 {
-    struct family all = {m, "avocado_protected", "1 if every replica and CAS member is in a TEE.",
+    struct family all = {m, "avocado_protected", "1 if every part of the cluster is protected.",
                          COUNTER_NOW, false};
     struct family each = {m, "avocado_member_protected",
                           "1 if the evidence that the CAS accepted is of a TEE.", COUNTER_NOW,
@@ -157,6 +169,7 @@ void metrics_protection(const struct metrics *m, const json_t *health)
     }
     describe(&all, "gauge");
     (void)fprintf(m->to, "%s %d\n", all.name, field_flag(health, "protected"));
+    print_parts(m, json_object_get(health, "protected_parts"));
     json_array_foreach(json_object_get(health, "nodes"), i, member)
     {
         char node[24];

@@ -246,6 +246,14 @@ groups:
         annotations:
           summary: The cluster has returned from an old disk, and acknowledged writes may be missing.
 
+      # A cluster without any member in a TEE is in software mode on purpose.
+      - alert: AvocadoNotProtected
+        expr: avocado_part_protected == 0 and on (job, instance) avocado_member_protected == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The cluster runs in TEEs, but this part is open to a host: {{ $labels.part }}.'
+
       - alert: AvocadoEmergency
         expr: avocado_cas_emergency == 1
         labels: {severity: warning}

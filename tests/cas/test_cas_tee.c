@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* CAS-80: a cluster is protected only if every replica and every member of the CAS is. */
+/* CAS-80: a cluster is protected only if every replica, gateway and member of the CAS is. */
 #include "os/json_field.h"
 #include "trusted/cas/cas_tee.h"
 
@@ -9,14 +9,15 @@
 
 #include <cmocka.h>
 
-enum { SELF, SEAT, NODE_1, NODE_2, MEMBERS };
+enum { SELF, SEAT, GATEWAY, NODE_1, NODE_2, MEMBERS };
 
 static bool is_protected(const struct cas_tee tees[static MEMBERS], int replicas)
 {
-    json_t *health = json_pack("{s:[{}],s:[{},{},{}]}", "cas_members", "nodes");
+    json_t *health = json_pack("{s:[{}],s:[{}],s:[{},{},{}]}", "cas_members", "gateways", "nodes");
     bool is;
 
     cas_tee_describe(&tees[SEAT], json_array_get(json_object_get(health, "cas_members"), 0));
+    cas_tee_describe(&tees[GATEWAY], json_array_get(json_object_get(health, "gateways"), 0));
     for (int i = 0; i < replicas; i++) {
         cas_tee_describe(&tees[NODE_1 + i],
                          json_array_get(json_object_get(health, "nodes"), (size_t)i));
@@ -33,6 +34,7 @@ static void one_weak_member_leaves_the_cluster_unprotected(void **state)
                                    cas_tee_of(ATTEST_SNP, ATTEST_VTPM_NONE, true),
                                    {""}};
     struct cas_tee tees[MEMBERS] = {cas_tee_of(ATTEST_SGX, ATTEST_VTPM_NONE, false),
+                                    cas_tee_of(ATTEST_SGX, ATTEST_VTPM_NONE, false),
                                     cas_tee_of(ATTEST_SGX, ATTEST_VTPM_NONE, false),
                                     cas_tee_of(ATTEST_SNP, ATTEST_VTPM_NONE, false),
                                     cas_tee_of(ATTEST_TDX, ATTEST_VTPM_NONE, false)};

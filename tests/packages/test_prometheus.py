@@ -45,6 +45,8 @@ TROUBLES = {
     "CasDegraded": {"avocado_cas_voters": "3", "avocado_cas_voters_live": "2"},
     "DiskRefused": {"avocado_cas_disks_refused": "1"},
     "OldDiskServed": {"avocado_cas_disks_data_lost": "1"},
+    "NotProtected": {'avocado_part_protected{part="gateways"}': "0", 'avocado_member_protected{member="1"}': "1",
+                     'avocado_member_protected{member="2"}': "1"},
     "Emergency": {"avocado_cas_emergency": "1"},
 }
 

@@ -153,6 +153,7 @@ static void release(struct cas *c)
     json_decref(c->annex);
     json_decref(c->keys);
     json_decref(c->issued);
+    json_decref(c->gateways);
     json_decref(c->platform);
     json_decref(c->seat_zones);
     free(c->cluster_text);

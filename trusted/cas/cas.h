@@ -32,6 +32,7 @@ enum {
     CAS_SILENT_POLLS = 15,
     /* After this many it does not count as live any more. */
     CAS_LIVE_POLLS = 3,
+    CAS_GATEWAYS_MAX = 256, /* that are listed one by one */
     CAS_LAS_MAX = 256,
     CAS_OLD_LAS_MAX = 64,  /* what release 0.2 loads */
     CAS_FORMER_MAX = 1024, /* keys of clients that were renewed, and whose certificates last */

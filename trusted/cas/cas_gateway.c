@@ -37,6 +37,7 @@ static json_t *edition(const struct cas *c)
 
 void cas_on_edition(struct cas_turn *t)
 {
+    cas_gateways_hear(t);
     cas_answer(
         t, 200,
         json_pack("{s:o,s:I}", "edition", edition(t->c), "acl", (json_int_t)t->c->clients.version));
@@ -183,11 +184,15 @@ static json_t *pool_secret(const struct cas *c)
     return json_string(text);
 }
 
-static bool audit(struct cas_turn *t, const char *host, const char *by)
+static bool record(struct cas_turn *t, const char *host, const char *by)
 {
+    X509 *previous = pki_cert_read(field_text(t->body, "previous"));
     struct cas_batch b;
 
     cas_batch_start(t->c, &b);
+    cas_gateways_add(t, host, previous == NULL ? NULL : X509_get0_pubkey(previous), &b);
+    X509_free(previous);
+    ERR_clear_error();
     cas_batch_audit(&b, t->r->now_s, "gateway", "gateway", "%.64s attested by %s", host, by);
     return cas_commit(t, &b);
 }
@@ -205,7 +210,7 @@ void cas_on_gateway(struct cas_turn *t)
     }
     body = cas_public(t->c);
     if (!certify_host(t, host, body) || !certify_clients(t, body) || !add_acl(t, body) ||
-        !audit(t, host, by)) {
+        !record(t, host, by)) {
         json_decref(body);
         return;
     }

@@ -224,6 +224,44 @@ static void describe_risks(const struct cas_policy *policy, json_t *to)
     }
 }
 
+/* "software" or "debug" if the role admits such evidence now, and else NULL. */
+static const char *weakness_of(const struct cas *c, enum cas_role_kind role)
+{
+    const char *weakness = NULL;
+
+    for (enum attest_kind kind = ATTEST_SGX; kind < ATTEST_KINDS_N; kind++) {
+        const struct attest_policy *const rules[] = {
+            &c->policy->role[role].evidence,
+            cas_policy_emergency(c->policy, role, kind, cas_clock_dated(&c->clock))};
+
+        for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+            if (rules[i] == NULL || !rules[i]->section[kind].given) {
+                continue;
+            }
+            if (kind == ATTEST_SOFTWARE) {
+                return "software";
+            }
+            weakness = rules[i]->section[kind].tcb.debug_allowed ? "debug" : weakness;
+        }
+    }
+    return weakness;
+}
+
+/* A host could use such a rule at any moment, so it counts before anybody has done so. */
+static void describe_weak_roles(const struct cas *c, json_t *to)
+{
+    json_t *roles = json_object();
+
+    for (enum cas_role_kind role = 0; role < CAS_ROLES_N; role++) {
+        const char *weakness = weakness_of(c, role);
+
+        if (weakness != NULL) {
+            (void)json_object_set_new(roles, cas_role_name(role), json_string(weakness));
+        }
+    }
+    (void)json_object_set_new(to, "policy_weak_roles", roles);
+}
+
 void cas_on_health(struct cas_turn *t)
 {
     struct cas *c = t->c;
@@ -260,6 +298,8 @@ void cas_on_health(struct cas_turn *t)
     }
     cas_keys_describe(c, o);
     cas_seats_describe(c, o);
+    cas_gateways_describe(c, o);
+    describe_weak_roles(c, o);
     cas_tee_summarize(&c->self.tee, o);
     collateral_keeper_describe(c->collateral, cas_clock_dated(&c->clock), o);
     (void)json_object_set_new(o, "replication_factor", json_integer(c->reg.replication_factor));

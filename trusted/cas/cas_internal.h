@@ -91,6 +91,7 @@ struct cas {
     struct cas_ca_step ca_step;
     char *ca_bundle;       /* certificates of both, and the links from former ones */
     json_t *keys, *issued; /* cas_keys.h; may be NULL */
+    json_t *gateways;      /* cas_gateway_list.c; may be NULL */
     struct config_register reg;
     struct cluster cluster;                 /* what it hands out: register_latest */
     char *cluster_text, *cluster_signature; /* base64 */
@@ -411,6 +412,14 @@ bool cas_line_has_missed(const struct cas *c, uint64_t ours, uint64_t seen);
 /* cas_clock_keep.c: CAS-28 */
 void cas_clock_put(struct cas_batch *b, const struct cas_clock *c);
 void cas_clock_take(struct cas_clock *c, const json_t *row);
+
+/* cas_gateway_list.c: CAS-81 */
+/* Records the gateway that has just attested. `previous` is the key that it had before, or NULL. */
+void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous,
+                      struct cas_batch *b);
+void cas_gateways_hear(struct cas_turn *t);
+bool cas_gateways_read(struct cas *c, const char *id, json_t *row);
+void cas_gateways_describe(const struct cas *c, json_t *to);
 
 /* cas_backup.c */
 void cas_on_backup(struct cas_turn *t);

@@ -64,11 +64,18 @@ static bool are_protected(const json_t *members, size_t *ret_n)
 void cas_tee_summarize(const struct cas_tee *own, json_t *health)
 {
     json_t *self = json_object();
-    size_t replicas = 0, seats = 0;
-    bool all = protects(own) && are_protected(json_object_get(health, "cas_members"), &seats) &&
-               are_protected(json_object_get(health, "nodes"), &replicas);
+    size_t n = 0;
+    const bool replicas = are_protected(json_object_get(health, "nodes"), &n) && n > 0;
+    const bool cas = protects(own) && are_protected(json_object_get(health, "cas_members"), &n);
+    const bool gateways = are_protected(json_object_get(health, "gateways"), &n) &&
+                          field_number(health, "gateways_unattested") == 0;
+    const bool policy = json_object_size(json_object_get(health, "policy_weak_roles")) == 0;
 
     cas_tee_describe(own, self);
     (void)json_object_set_new(health, "cas_self", self);
-    (void)json_object_set_new(health, "protected", json_boolean(all && replicas > 0));
+    (void)json_object_set_new(health, "protected_parts",
+                              json_pack("{s:b,s:b,s:b,s:b}", "replicas", replicas, "cas", cas,
+                                        "gateways", gateways, "policy", policy));
+    (void)json_object_set_new(health, "protected",
+                              json_boolean(replicas && cas && gateways && policy));
 }

@@ -18,7 +18,8 @@ struct cas_tee cas_tee_of(enum attest_kind kind, enum attest_vtpm vtpm, bool is_
 struct cas_tee cas_tee_read(const json_t *row);
 /* Sets "tee", "protected", and with a vTPM "trusts". */
 void cas_tee_describe(const struct cas_tee *tee, json_t *to);
-/* Sets "protected" of the cluster, from the replicas and the members of the CAS in `health`. */
+/* Sets "protected" and "protected_parts" from what `health` says of replicas, members of the CAS,
+ * gateways and the policy. */
 void cas_tee_summarize(const struct cas_tee *own, json_t *health);
 
 #endif

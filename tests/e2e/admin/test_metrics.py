@@ -49,6 +49,8 @@ class Metrics(Case):
             wanted = up | {("avocado_emergency", None): 0, ("avocado_protected", None): 0}
             for role, member in (("cas", "cas"), *[("replica", n) for n in (1, 2, 3)]):
                 wanted["avocado_member_protected", f'role="{role}",member="{member}",tee="software"'] = 0
+            for part in "replicas", "cas", "gateways", "policy":
+                wanted["avocado_part_protected", f'part="{part}"'] = int(part == "gateways")
             for row in c.status()[1]["nodes"]:
                 wanted |= numbers(row["report"])
             samples = self.scrape(c, OK)

@@ -4,6 +4,7 @@
 import hashlib
 import importlib.util
 import json
+import re
 import shutil
 import subprocess
 import unittest
@@ -164,11 +165,13 @@ class CloudCase(TpmCase):
         return f"{kind}+azure,tpm={self.tpm.path},metadata={self.metadata.address}"
 
     def found(self, source):
+        self.start_cas(source, "--found", "--policy", "policy.yaml", "--owner-key", "owner.pub", "--ca-out", "ca.pem")
+        self.says("cas", "serving at")
+
+    def start_cas(self, source, *more):
         self.world.start("cas", "tests/e2e/cas-of-mock-vendors", "--listen", self.world.cas_address, "--state",
                          "cas.db", "--seal-key", "seal.key", "--evidence", source, "--collateral", "collateral",
-                         "--pcs", self.server.url, "--kds", self.server.url, "--found", "--policy", "policy.yaml",
-                         "--owner-key", "owner.pub", "--ca-out", "ca.pem")
-        self.says("cas", "serving at")
+                         "--pcs", self.server.url, "--kds", self.server.url, *more)
 
     def explains(self, code, words, name="evidence.bin"):
         done = run("avocado", "policy", "explain", self.dir / "policy.yaml", "--kind", "snp", "--evidence",
@@ -211,6 +214,51 @@ class Azure(CloudCase):
         for node in (1, 2, 3):
             self.joins(node, self.azure("tdx"))
         self.says_whom_it_trusts("tdx+azure", "Microsoft")
+
+    def test_protected_covers_gateways_and_the_policy(self):
+        def admit(**gateway):
+            text = self.policy(snp=snp) + f"  - role: gateway\n    evidence: |\n      {json.dumps({'version': 2, **gateway})}\n"
+            text += "gateway: |\n  hosts: [a.test, b.test]\n  users: []\n" + (roots if "software" in gateway else "")
+            self.assertNotIn("error", w.owner("/v1/policy", {"policy": text, "new_evidence": "snp,software"}))
+
+        def start_gateway(host, source):
+            w.start(host, "avocado-gateway", "--cas", w.cas_address, "--cas-ca", "ca.pem", "--evidence", source,
+                    "--host", host, "--listen", "tls:127.0.0.1:0")
+            self.says(host, "attested as")
+
+        def expect(open_parts, *words):
+            text, metrics = " ".join(self.status().split()), self.status("--metrics")
+            for word in words:
+                self.assertIn(word, text)
+            self.assertEqual(re.findall(r'avocado_part_protected{part="(\w+)"} 0', metrics), open_parts)
+            self.assertIn(f"avocado_protected {int(not open_parts)}", metrics)
+
+        w, snp = self.world, {"vtpm": "azure", "measurement": ["00" * 48], **images(b"old")}
+        roots = re.search(r"software_roots.*\n", (self.dir / "policy.yaml").read_text())[0]
+        run_paravisor(self.tpm, self.metadata, AmdMachine(self.vendors, "Milan"), self.tpm.create_key(0x81000003))
+        self.policy(snp=snp)
+        self.found(self.azure("snp"))
+        for node in (1, 2, 3):
+            self.joins(node, self.azure("snp"))
+        admit(snp=snp)
+        start_gateway("a.test", self.azure("snp"))
+        expect([], "the CAS, the gateway at a.test")
+
+        self.assertEqual(w.stop("cas"), OK)
+        self.start_cas(self.azure("snp"))
+        self.eventually("the gateway is heard again", lambda: w.log("cas").count("serving at") == 2 and [
+            (g["host"], g["protected"], g["live"]) for g in w.ask("/v1/health")["gateways"]] == [("a.test", True, True)])
+        self.assertEqual(w.log("a.test").count("attested as"), 1)
+
+        w.owner("/v1/clients", {"order": "add", "name": "proxy", "may": [], "gateway": True})
+        expect(["gateways"], "NOT PROTECTED: the evidence", "1 client may act as a gateway", "--no-gateway")
+        w.owner("/v1/clients", {"order": "revoke", "name": "proxy"})
+        admit(snp=snp, software={"mrenclave": [hashlib.sha256((BUILD / "avocado-gateway").read_bytes()).hexdigest()]})
+        expect(["policy"], "NOT PROTECTED: the evidence", "role gateway admits software evidence")
+        start_gateway("b.test", "software:sw/platform")
+        w.stop("b.test")
+        admit(snp=snp)
+        expect(["gateways"], "SOFTWARE, NOT PROTECTED", "software for the gateway at b.test", "Gateways are open")
 
     def test_guest_cannot_pose_as_the_paravisor(self):
         machine, key = AmdMachine(self.vendors, "Milan"), self.tpm.create_key(0x81000003)

@@ -236,6 +236,9 @@ static enum err read_one(struct load *l, const struct cas_row *row, json_t *j)
     if (strcmp(row->table, "issued") == 0) {
         return cas_issued_read(l->c, row->id, j) ? OK : ERR_IO;
     }
+    if (strcmp(row->table, "gateway") == 0) {
+        return cas_gateways_read(l->c, row->id, j) ? OK : ERR_IO;
+    }
     if (strcmp(row->table, "former") == 0) {
         return cas_former_take(l->c, row->id, j) ? OK : ERR_MALFORMED;
     }

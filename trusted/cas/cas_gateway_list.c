@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The gateways that have attested themselves (CAS-81). A gateway counts for as long as its
+ * certificates are valid, also if it has stopped or the policy refuses it by now: a host that could
+ * read its key can go on using that key.
+ *
+ * Rows are gateway/<start of the hash of its key> = {"host", "tee", "until", "ca_ends"}. In memory
+ * they also have "heard", in clock.steady_s.
+ */
+#include "trusted/cas/cas_internal.h"
+
+enum {
+    ID_BYTES = 12,
+    ID_SIZE = 2 * ID_BYTES + 1,
+    REMOVED_MAX = 4,   /* with each attestation: more than it adds */
+    LIVE_S = 10,       /* Gateways ask every 2 s, and a request may take 5 s. */
+    ROTATION_STEPS = 3 /* add, switch, retire */
+};
+
+bool cas_gateways_read(struct cas *c, const char *id, json_t *row)
+{
+    c->gateways = c->gateways == NULL ? json_object() : c->gateways;
+    return json_object_set(c->gateways, id, row) == 0;
+}
+
+/* The step of CAS-41 that retires the CA which issues now. */
+static uint64_t retiring_step(const struct cas *c)
+{
+    return ((c->ca_step.n + 1) / ROTATION_STEPS + 1) * ROTATION_STEPS;
+}
+
+static bool counts(const struct cas *c, const json_t *row)
+{
+    return c->clock.time_s <= field_unsigned(row, "until") &&
+           c->ca_step.n < field_unsigned(row, "ca_ends");
+}
+
+static bool is_live(const struct cas *c, const json_t *row)
+{
+    return json_object_get(row, "heard") != NULL &&
+           c->clock.steady_s <= field_unsigned(row, "heard") + LIVE_S;
+}
+
+static bool have_same(const json_t *a, const json_t *b, const char *key)
+{
+    return field_is(a, key, field_text(b, key));
+}
+
+/* Memory changes ahead of the commit, because a CAS whose commit fails ends. Below level 4 nothing
+ * is stored; gateways attest again when the level rises (GW-52). */
+static void store(struct cas *c, struct cas_batch *b, const char *id, const json_t *row)
+{
+    json_t *stored = json_deep_copy(row);
+
+    (void)json_object_del(stored, "heard");
+    b->failed |= row != NULL && stored == NULL;
+    if (c->cluster.level >= LEVEL_0_5) {
+        cas_batch_put(b, "gateway", id, json_incref(stored));
+    }
+    json_decref(stored);
+    if (row == NULL) {
+        (void)json_object_del(c->gateways, id);
+    }
+}
+
+/* Lets `row` count for at least as long as `other`, which may be NULL. */
+static void extend(json_t *row, const json_t *other)
+{
+    static const char *const ends[] = {"until", "ca_ends"};
+
+    for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
+        field_set_unsigned(row, ends[i],
+                           cas_later(field_unsigned(row, ends[i]), field_unsigned(other, ends[i])));
+    }
+}
+
+static void merge(struct cas *c, struct cas_batch *b, const char *id, json_t *into)
+{
+    extend(into, json_object_get(c->gateways, id));
+    store(c, b, id, NULL);
+}
+
+static void remove_expired(struct cas *c, struct cas_batch *b)
+{
+    unsigned n = 0;
+    const char *id;
+    json_t *row;
+    void *next;
+
+    json_object_foreach_safe(c->gateways, next, id, row)
+    {
+        if (!counts(c, row) && n++ < REMOVED_MAX) {
+            store(c, b, id, NULL);
+        }
+    }
+}
+
+/* Makes room in a full table. Only the names of hosts get lost, never a kind of evidence. There are
+ * far fewer kinds than rows, so some two have the same. */
+static void merge_any_two(struct cas *c, struct cas_batch *b)
+{
+    const char *id, *later_id;
+    json_t *row, *later;
+
+    json_object_foreach(c->gateways, id, row)
+    {
+        json_object_foreach(c->gateways, later_id, later)
+        {
+            if (later != row && have_same(row, later, "tee")) {
+                merge(c, b, id, later);
+                store(c, b, later_id, later);
+                return;
+            }
+        }
+    }
+}
+
+/* The row that `next` takes over: of the same process, or else of one that has gone silent. */
+static const char *find_predecessor(const struct cas *c, const char *previous, const json_t *next)
+{
+    const char *id, *found = NULL;
+    json_t *row;
+
+    json_object_foreach(c->gateways, id, row)
+    {
+        if (have_same(row, next, "host") && have_same(row, next, "tee") &&
+            (strcmp(id, previous) == 0 || (found == NULL && !is_live(c, row)))) {
+            found = id;
+        }
+    }
+    return found;
+}
+
+void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous, struct cas_batch *b)
+{
+    struct cas *c = t->c;
+    char id[ID_SIZE], previous_id[ID_SIZE] = "";
+    uint8_t hash[EVIDENCE_KEY_HASH_LEN];
+    json_t *row = json_pack("{s:s,s:s}", "host", host, "tee", t->tee.name);
+    const char *predecessor;
+
+    field_set_unsigned(row, "until", cas_clock_dated(&c->clock) + c->policy->certificate_s);
+    field_set_unsigned(row, "ca_ends", retiring_step(c));
+    field_set_unsigned(row, "heard", c->clock.steady_s);
+    if (cas_hash_key(previous, hash)) {
+        (void)hex_encode(hash, ID_BYTES, previous_id);
+    }
+    remove_expired(c, b);
+    predecessor = find_predecessor(c, previous_id, row);
+    (void)hex_encode(t->key_hash, ID_BYTES, id);
+    if (json_object_get(c->gateways, id) != NULL) {
+        extend(row, json_object_get(c->gateways, id));
+    } else if (predecessor != NULL) {
+        merge(c, b, predecessor, row);
+    } else if (json_object_size(c->gateways) >= CAS_GATEWAYS_MAX) {
+        merge_any_two(c, b);
+    }
+    b->failed |= !cas_gateways_read(c, id, row);
+    store(c, b, id, row);
+    json_decref(row);
+}
+
+void cas_gateways_hear(struct cas_turn *t)
+{
+    char id[ID_SIZE];
+
+    if (t->has_key) {
+        (void)hex_encode(t->key_hash, ID_BYTES, id);
+        field_set_unsigned(json_object_get(t->c->gateways, id), "heard", t->c->clock.steady_s);
+    }
+}
+
+static uint64_t count_unattested(const struct cas *c)
+{
+    uint64_t n = 0;
+
+    for (uint32_t i = 0; i < c->clients.n; i++) {
+        n += c->clients.record[i].is_gateway && !c->clients.record[i].is_revoked;
+    }
+    return n;
+}
+
+void cas_gateways_describe(const struct cas *c, json_t *to)
+{
+    json_t *list = json_array(), *row;
+    const char *id;
+
+    json_object_foreach(c->gateways, id, row)
+    {
+        if (counts(c, row)) {
+            const struct cas_tee tee = cas_tee_read(row);
+            json_t *entry =
+                json_pack("{s:s,s:b,s:I}", "host", field_text(row, "host"), "live", is_live(c, row),
+                          "until", (json_int_t)field_number(row, "until"));
+
+            cas_tee_describe(&tee, entry);
+            (void)json_array_append_new(list, entry);
+        }
+    }
+    (void)json_object_set_new(to, "gateways", list);
+    field_set_unsigned(to, "gateways_unattested", count_unattested(c));
+}
