@@ -250,6 +250,11 @@ static void explain_snp(struct attest_sheet *s, const struct attest_snp *r)
     explain_tcb(s, "current_tcb", r->current_tcb, r->product, "");
     explain_tcb(s, "committed_tcb", r->committed_tcb, r->product, "");
     explain_tcb(s, "launch_tcb", r->launch_tcb, r->product, "");
+    if (r->version >= 6) {
+        attest_sheet_hex(s, "current_etcb", r->current_etcb, "extended TCB of later processors");
+        attest_sheet_hex(s, "committed_etcb", r->committed_etcb, "");
+        attest_sheet_hex(s, "launch_etcb", r->launch_etcb, "");
+    }
 }
 
 static void explain_vtpm(struct attest_sheet *s, const struct vtpm_envelope *e)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Genuine SEV-SNP evidence verifies however its host is set up. ATT-24, ATT-27 */
 #include "tests/attest/resign.h"
+#include "trusted/attest/attest_snp.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -82,6 +83,37 @@ static void test_masked_chip_id(void **state)
     sample_free(&s);
 }
 
+/* ATT-21. No report of version 6 is published yet, so this relabels one of version 5. */
+static void test_report_version_6(void **state)
+{
+    enum { LAUNCH_ETCB_AT = 0x240 };
+    struct attest_snp report;
+    struct sample s;
+    uint64_t mitigations;
+
+    (void)state;
+    sample_load("snp/microsoft-turin-v5", &s);
+    expect(&s, NULL);
+    mitigations = verdict.mitigations;
+    s.file[0].p[0] = 6;
+    s.file[0].p[LAUNCH_ETCB_AT] = 7;
+    sample_resign(&s);
+    expect(&s, NULL);
+    assert_int_equal(verdict.version, 6);
+    assert_int_equal(verdict.mitigations, mitigations);
+    assert_true((verdict.flags_on >> ATTEST_ALIAS_CHECK & 1) != 0);
+    assert_int_equal(attest_snp_parse(s.in.evidence, &report, &(struct explain){{0}}), OK);
+    assert_int_equal(report.launch_etcb.p[0], 7);
+
+    s.file[0].p[LAUNCH_ETCB_AT] = 8;
+    expect(&s, "report_signature");
+    s.file[0].p[0] = 7;
+    sample_resign(&s);
+    attest_verify(&s.in, &verdict);
+    assert_true(attest_has_failed(&verdict, ATTEST_RULE_MALFORMED));
+    sample_free(&s);
+}
+
 /* Two published pairs from AWS, whose hosts hand out a whole page with the VLEK alone. */
 static void test_vleks(void **state)
 {
@@ -118,6 +150,7 @@ int main(void)
         cmocka_unit_test(test_tables_of_real_hosts),
         cmocka_unit_test(test_right_table_beside_files_of_another_product),
         cmocka_unit_test(test_masked_chip_id),
+        cmocka_unit_test(test_report_version_6),
         cmocka_unit_test(test_vleks),
     };
 

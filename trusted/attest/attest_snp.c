@@ -193,7 +193,7 @@ void attest_snp_judge(const struct attest_input *in, struct attest_verdict *v)
     bool is_vlek = false;
 
     if (attest_snp_parse(in->evidence, &s, &why) != OK) {
-        attest_fail(v, ATTEST_RULE_MALFORMED, "a report of version 2 to 5", "%s", why.text);
+        attest_fail(v, ATTEST_RULE_MALFORMED, "a report of version 2 to 6", "%s", why.text);
         return;
     }
     show(&s, v);

@@ -2,7 +2,7 @@
 #ifndef TRUSTED_ATTEST_ATTEST_SNP_H
 #define TRUSTED_ATTEST_ATTEST_SNP_H
 
-/* SEV-SNP attestation reports, versions 2 to 5. ATT-21 to ATT-27, byte tables there. */
+/* SEV-SNP attestation reports, versions 2 to 6. ATT-21 to ATT-27, byte tables there. */
 
 #include "trusted/attest/attest_internal.h"
 
@@ -21,7 +21,8 @@ struct attest_snp {
     struct bytes family_id, image_id, report_data, measurement, host_data, id_key_digest;
     struct bytes author_key_digest, report_id, report_id_ma, chip_id;
     struct bytes current_tcb, reported_tcb, committed_tcb, launch_tcb;
-    bool has_cpuid; /* version 3 and later */
+    struct bytes current_etcb, launch_etcb, committed_etcb; /* version 6; not judged, ATT-21 */
+    bool has_cpuid;                                         /* version 3 and later */
     uint8_t family, model, stepping;
     uint8_t current_build, current_minor, current_major;
     uint8_t committed_build, committed_minor, committed_major;

@@ -98,7 +98,11 @@ static void read_back(struct reader *r, struct attest_snp *s)
     s->launch_tcb = get_bytes(r, 8);
     s->launch_mitigations = get_u64(r);
     s->current_mitigations = get_u64(r);
-    (void)get_bytes(r, 0x98);
+    (void)get_bytes(r, 24);
+    s->current_etcb = get_bytes(r, 32);
+    s->launch_etcb = get_bytes(r, 32);
+    s->committed_etcb = get_bytes(r, 32);
+    (void)get_bytes(r, 32);
     s->has_cpuid = s->version >= 3;
     s->product = s->has_cpuid ? product_of(s->family, s->model) : ATTEST_PRODUCT_UNKNOWN;
 }
@@ -115,8 +119,8 @@ RESULT attest_snp_parse(struct bytes evidence, struct attest_snp *ret, struct ex
     read_front(&r, &s);
     read_back(&r, &s);
     s.signed_part = (struct bytes){evidence.p, ATTEST_SNP_SIGNED_LEN};
-    if (s.version < 2 || s.version > 5) {
-        explain(why, "report version %u; known are 2 to 5", s.version);
+    if (s.version < 2 || s.version > 6) {
+        explain(why, "report version %u; known are 2 to 6", s.version);
         return ERR_MALFORMED;
     }
     if (s.signature_algo != 1) {
