@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/policy_edit.h"
 
+#include "admin/cli.h"
 #include "common/decimal.h"
+#include "trusted/cas/policy/cas_policy.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -377,4 +379,16 @@ void policy_edit_remove(char *policy, const char *measurement)
             erase(policy, policy[item.opener] == ',' ? item.opener : item.begin, item.end);
         }
     }
+}
+
+void policy_warn_of_firmware(const char *text)
+{
+    struct cas_policy *policy = NULL;
+    struct explain risk;
+
+    if (cas_policy_parse(text, strlen(text), &policy, &risk) == OK &&
+        cas_policy_accepts_old_firmware(policy, &risk)) {
+        cli_error("warning: %s", risk.text);
+    }
+    cas_policy_free(policy);
 }

@@ -36,4 +36,7 @@ char *policy_edit_add(const char *policy, const char *beside, const char *added)
 /* Takes the measurement out of every list, in place. */
 void policy_edit_remove(char *policy, const char *measurement);
 
+/* Prints a warning if this policy accepts SEV-SNP hosts without AMD's newest known fixes. */
+void policy_warn_of_firmware(const char *text);
+
 #endif

@@ -178,19 +178,17 @@ RESULT role_rules_insert(char **text, enum attest_kind section, const char *entr
 static enum err add_amd_minimums(char **text, const struct attest_section *snp, struct explain *why)
 {
     const uint32_t ours = 1U << ATTEST_LAUNCH_FIRMWARE | 1U << ATTEST_LAUNCH_MICROCODE;
-    char entry[256] = "products: {";
+    const struct attest_tcb_rules *tcb = &snp->tcb;
+    struct explain entry;
 
-    if (!snp->given || snp->names_products || (snp->tcb.minimums[ATTEST_MILAN].given & ours) != 0) {
+    if (!snp->given || snp->names_products || (tcb->minimums[ATTEST_MILAN].given & ours) != 0) {
         return OK;
     }
-    for (enum attest_product p = ATTEST_MILAN; p < ATTEST_PRODUCTS_N; p++) {
-        const size_t n = strlen(entry);
-
-        (void)snprintf(entry + n, sizeof(entry) - n, "%s: {snp_min: %u, microcode_min: %u}%s",
-                       attest_product_name(p), cas_amd_minimum_of(p).firmware,
-                       cas_amd_minimum_of(p).microcode, p + 1 < ATTEST_PRODUCTS_N ? ", " : "}");
+    if (tcb->flags_required == 0 && (tcb->flags_forbidden >> ATTEST_ALIAS_CHECK & 1) == 0) {
+        TRY(role_rules_insert(text, ATTEST_SNP, CAS_AMD_ALIAS_RULE, why));
     }
-    return role_rules_insert(text, ATTEST_SNP, entry, why);
+    cas_amd_minimums_format(tcb->products, true, &entry);
+    return role_rules_insert(text, ATTEST_SNP, entry.text, why);
 }
 
 RESULT role_rules_make(const char *rules, const char *role, char **ret_text, struct explain *why)

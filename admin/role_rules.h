@@ -18,7 +18,8 @@
 /* Resolves both additions, and parses the result. Free *ret_text in any case. USAGE */
 RESULT role_rules_select(const char *rules, const char *role, char **ret_text,
                          struct attest_policy *ret, struct explain *why);
-/* The same for a policy: a section `snp` that names no minimum gets those of AMD's bulletins. */
+/* The same for a policy: a section `snp` that names no minimum gets the default ones, and requires
+ * the alias check. */
 RESULT role_rules_make(const char *rules, const char *role, char **ret_text, struct explain *why);
 /* Adds `entry` to this section of *text, which is on the heap and is replaced. USAGE */
 RESULT role_rules_insert(char **text, enum attest_kind section, const char *entry,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado init: roots, owner's key, policy and CAS of a cluster that machines will join. */
+#include "admin/policy_edit.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/room.h"
@@ -154,6 +155,7 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     TRY(found_measure(field_flag(m->settings, "in-enclave"), &measured, why));
     TRY(found_describe(&w, NULL, &first, &unused, why));
     TRY(found_first(&first, 0, &measured, &f, why));
+    policy_warn_of_firmware(f.policy);
     for (size_t i = 0; i < f.n && err == OK; i++) {
         err = machine_write(m, f.files[i].name, f.files[i].content.p, f.files[i].content.n, why);
     }

@@ -117,6 +117,7 @@ static int set(const struct policy *p, const char *path)
         return code;
     }
     keep_copy(p, text, n);
+    policy_warn_of_firmware((const char *)text);
     free(text);
     if (p->cli->json) {
         cli_json_print(a);

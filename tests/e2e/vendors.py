@@ -183,7 +183,7 @@ class IntelMachine:
 
 
 class AmdMachine:
-    kind, is_debug, vmpl = "snp", False, 0
+    kind, is_debug, vmpl, has_alias_check = "snp", False, 0, True
     registers = b""  # from the measurement on
 
     def __init__(self, vendors, product, key="vcek", version=3):
@@ -213,7 +213,7 @@ class AmdMachine:
     def evidence(self, data=bytes(64)):
         report = bytearray(0x2a0)
         for at, value in {0: [self.version], 0xa: [3 + 8 * self.is_debug], 0x34: [1], 0x50: data,
-                          0x30: [self.vmpl], 0x48: [4 * (self.key == "vlek")],
+                          0x30: [self.vmpl], 0x40: [0x20 * self.has_alias_check], 0x48: [4 * (self.key == "vlek")],
                           0x180: self.tcb, 0x188: CPUID[self.product] * (self.version > 2), 0x1a0: self.chip,
                           0x1f0: self.tcb, 0x90: self.registers}.items():
             report[at:at + len(value)] = value

@@ -47,8 +47,10 @@ class Bootstrap(PageCase):
     def serves(self):
         said = self.cloud.type(self.bootstrap, "avocado put greeting hello --timeout 50", "avocado get greeting --timeout 50")
         self.assertIn(f"PROTECTED: the evidence is {self.cloud.evidence} for node 1, node 2, node 3", " ".join(said.split()))
-        self.assertNotRegex(said, "NOT PROTECTED|OLD FIRMWARE|NOT SEPARATED")
+        self.assertNotRegex(said, "NOT PROTECTED|AMD-SB-3015|AMD-SB-3020|AMD-SB-3027|NOT SEPARATED")
         self.assertTrue(said.rstrip().endswith("hello"), said)
+        told = json.loads(self.cloud.type("avocado verify 10.0.1.10:7000 --accept rules.yaml --json --timeout 50"))
+        self.assertEqual((told["protected"], told["excess"]), (True, []))
 
     def add_replica(self, node, says):
         c = self.cloud

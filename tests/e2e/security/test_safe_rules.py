@@ -2,6 +2,7 @@
 """What the tools make of the file of --accept, and the warnings of unsafe rules. ATT-69"""
 
 import json
+import re
 import shutil
 import tempfile
 from pathlib import Path
@@ -9,7 +10,12 @@ from pathlib import Path
 from cluster import OK, ROOT, USAGE, Case, Machines, run
 
 A, B, C = "aa" * 48, "bb" * 48, "cc" * 48
-OLD_FIRMWARE, MIXED_ROLES = "can break into a guest", "passes for the roles"
+MIXED_ROLES = "passes for the roles"
+NEWEST = {"3059", "3061"}  # the fixes that rules do not require by default
+
+
+def missing_fixes(said):
+    return set(re.findall(r"AMD-SB-(\d+)", said.decode()))
 
 
 class Rules(Case):
@@ -33,15 +39,26 @@ class Rules(Case):
         for text in ("version: 2\nsnp: {}", '{"version": 2, "snp": {"vmpl_max": 3}}',
                      "# snp:\r\nversion: 1\r\nsnp: # x\r\n\r\n# y\r\n    tee_min: 0\r\n"):
             with self.subTest(text):
-                self.assertNotIn(OLD_FIRMWARE, self.expect(self.init(text), OK).stderr.decode())
+                self.assertEqual(missing_fixes(self.expect(self.init(text), OK).stderr), NEWEST)
+                self.assertIn("platform_required: [alias_check]", self.policy.read_text())
                 self.assertEqual((self.accepts("trustee-milan-v2"), self.accepts("microsoft-turin-v5")), (False, True))
 
     def test_the_owners_minimums_stay_and_low_ones_draw_a_warning(self):
-        self.expect(self.init("version: 2\nsnp:\n  products: {Milan: {snp_min: 8}}\n"), OK, OLD_FIRMWARE)
+        self.expect(self.init("version: 2\nsnp:\n  products: {Milan: {snp_min: 8}}\n"), OK, "can break into a guest",
+                    "AMD-SB-3015, AMD-SB-3020, AMD-SB-3027, AMD-SB-3059,", "[alias_check] and products: {Milan: {snp_min: 31,")
         self.assertTrue(self.accepts("trustee-milan-v2"))
-        for more, warns in (("", False), (", launch_snp_min: 8", True)):
-            done = self.init(f"version: 2\nsnp:\n  products: {{Milan: {{snp_min: 27, microcode_min: 71{more}}}}}\n")
-            self.assertEqual(OLD_FIRMWARE in self.expect(done, OK).stderr.decode(), warns)
+        for product, missing in (("Milan: {snp_min: 31, microcode_min: 71}", set()),
+                                 ("Milan: {snp_min: 31, microcode_min: 221}", {"3027"}),
+                                 ("Milan: {snp_min: 31, microcode_min: 71, launch_snp_min: 8}", {"3020", "3059"}),
+                                 ("Genoa: {snp_min: 30, microcode_min: 86}", {"3061"}),
+                                 ("Genoa: {snp_min: 30, microcode_min: 31}", set()),
+                                 ("Turin: {snp_min: 7, microcode_min: 118}", {"3059"})):
+            done = self.init(f"version: 2\nsnp:\n  platform_required: [alias_check]\n  products: {{{product}}}\n")
+            self.assertEqual(missing_fixes(self.expect(done, OK).stderr), missing, product)
+
+    def test_the_owners_platform_flags_stay(self):
+        for rule in "platform_required: [ecc]", "platform_forbidden: [alias_check]":
+            self.assertEqual(missing_fixes(self.expect(self.init(f"version: 2\nsnp:\n  {rule}\n"), OK).stderr), {"3015", *NEWEST})
 
     def test_roles_need_their_own_values(self):
         apart = f"version: 2\ntdx:\n  mrtd: [{A}]\n  rtmr1@cas: [{B}]\n  rtmr1@replica: [{C}] # new\n  mrtd: [{B}, {A}]\n"
@@ -66,8 +83,19 @@ class Rules(Case):
 
     def test_status_warns(self):
         self.rules.write_text(f"version: 2\nsnp:\n  measurement: [{A}]\n  snp_min: 0\n")
-        for options, warns in (((self.rules, "--gateways"), True), ((A,), False)):
-            with Machines("--accept", *options) as m:
-                self.expect(m.start_cas(), OK)
-                said = m.owner("status").stdout.decode()
-                self.assertEqual(("OLD FIRMWARE ACCEPTED" in said, "ROLES NOT SEPARATED" in said), (warns, warns), said)
+        with Machines("--accept", self.rules, "--gateways") as m:
+            self.expect(m.start_cas(), OK, "AMD-SB-3020")
+            self.assertRegex(m.owner("status").stdout, b"(?s)OLD FIRMWARE ACCEPTED.*AMD-SB-3020.*ROLES NOT SEPARATED")
+
+    def test_the_remedy_ends_the_warning(self):
+        def set_policy(version, text):
+            self.rules.write_text(text.replace("\npolicy: 1", f"\npolicy: {version}"))
+            return self.expect(m.owner("policy", "set", self.rules), OK).stderr
+
+        with Machines("--accept", A) as m:
+            warning = self.expect(m.start_cas(), OK).stderr
+            policy = m.owner("policy", "show").stdout.decode()
+            for said in warning, m.owner("status").stdout, set_policy(2, policy):
+                self.assertEqual(missing_fixes(said), NEWEST)
+            self.assertEqual(set_policy(3, re.sub("products: .*", re.search("products: .*", warning.decode())[0], policy)), b"")
+            self.assertNotRegex(m.owner("status").stdout, b"OLD FIRMWARE|NOT SEPARATED")

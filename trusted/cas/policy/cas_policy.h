@@ -125,12 +125,10 @@ const struct attest_policy *cas_policy_emergency(const struct cas_policy *p,
                                                  enum cas_role_kind role, enum attest_kind kind,
                                                  uint64_t now_s);
 
-/* The versions that AMD's bulletins require. Variants such as Milan-X and Siena number their
- * microcode separately; `variant_microcode` is the lowest number that is safe on one of them. */
-struct cas_amd_minimum {
-    uint32_t firmware, microcode, variant_microcode;
-};
-struct cas_amd_minimum cas_amd_minimum_of(enum attest_product product);
+#define CAS_AMD_ALIAS_RULE "platform_required: [alias_check]"
+/* The rule `products` for these (a bit for each), with the minimums that new rules get by default,
+ * or else with those of AMD's newest known fixes. */
+void cas_amd_minimums_format(uint32_t products, bool is_default, struct explain *to);
 /* If one of these is true, *why describes the first case. */
 bool cas_policy_accepts_old_firmware(const struct cas_policy *p, struct explain *why);
 bool cas_policy_mixes_roles(const struct cas_policy *p, struct explain *why);

@@ -4,42 +4,117 @@
 
 #include "trusted/config/explain.h"
 
-/* The firmware is that of AMD-SB-3020, and the microcode that of AMD-SB-3027. */
-static const struct cas_amd_minimum minimums[ATTEST_PRODUCTS_N] = {
-    [ATTEST_MILAN] = {.firmware = 0x1b, .microcode = 0xde, .variant_microcode = 0x47},
-    [ATTEST_GENOA] = {.firmware = 0x1b, .microcode = 0x56, .variant_microcode = 0x1b},
-    [ATTEST_TURIN] = {.firmware = 0x04, .microcode = 0x51, .variant_microcode = 0x4e},
-};
+#include <stdio.h>
 
-struct cas_amd_minimum cas_amd_minimum_of(enum attest_product product)
+/*
+ * AMD's fixes as of December 2026, oldest first; docs/security/attestation.md has their sources.
+ * Variants such as Milan-X and Siena number their microcode separately, and a policy that gives
+ * exactly a variant's number is taken to be for that variant. Zero means that none is known.
+ */
+static const struct fix {
+    const char *bulletin;
+    bool is_default; /* New rules require it. Many hosts still lack the others. */
+    bool needs_alias_check;
+    struct {
+        uint32_t firmware, microcode, of_variant[2];
+    } on[ATTEST_PRODUCTS_N];
+} fixes[] = {
+    {"AMD-SB-3015", .is_default = true, .needs_alias_check = true},
+    {"AMD-SB-3020", .is_default = true,
+     .on = {[ATTEST_MILAN] = {27}, [ATTEST_GENOA] = {27}, [ATTEST_TURIN] = {4}}},
+    {"AMD-SB-3027", .is_default = true,
+     .on = {[ATTEST_MILAN] = {0, 222, {71}},
+            [ATTEST_GENOA] = {0, 86, {81, 27}},
+            [ATTEST_TURIN] = {0, 81, {78}}}},
+    {"AMD-SB-3059", .on = {[ATTEST_MILAN] = {31}, [ATTEST_GENOA] = {30}, [ATTEST_TURIN] = {8}}},
+    {"AMD-SB-3061", .on = {[ATTEST_GENOA] = {0, 91, {31}}, [ATTEST_TURIN] = {0, 118}}},
+};
+static const struct fix *const fixes_end = fixes + sizeof(fixes) / sizeof(fixes[0]);
+
+static uint32_t larger(uint32_t a, uint32_t b)
 {
-    return minimums[product];
+    return a > b ? a : b;
 }
 
-static bool accepts_old_firmware(const struct attest_tcb_rules *rules, enum attest_product product)
+static void append(struct explain *to, const char *separator, const char *text)
 {
-    const struct cas_amd_minimum *safe = &minimums[product];
-    const uint32_t *min = rules->minimums[product].min;
+    const size_t n = strlen(to->text);
 
-    return (rules->products >> product & 1) != 0 &&
-           (min[ATTEST_FIRMWARE] < safe->firmware || min[ATTEST_LAUNCH_FIRMWARE] < safe->firmware ||
-            min[ATTEST_MICROCODE] < safe->variant_microcode ||
-            min[ATTEST_LAUNCH_MICROCODE] < safe->variant_microcode);
+    (void)snprintf(to->text + n, sizeof(to->text) - n, "%s%s", n == 0 ? "" : separator, text);
+}
+
+void cas_amd_minimums_format(uint32_t products, bool is_default, struct explain *to)
+{
+    struct explain list = {""}, entry;
+
+    for (enum attest_product p = ATTEST_MILAN; p < ATTEST_PRODUCTS_N; p++) {
+        uint32_t firmware = 0, microcode = 0;
+
+        for (const struct fix *f = fixes; f < fixes_end && (f->is_default || !is_default); f++) {
+            firmware = larger(firmware, f->on[p].firmware);
+            microcode = larger(microcode, f->on[p].microcode);
+        }
+        if ((products >> p & 1) != 0) {
+            explain(&entry, "%s: {snp_min: %u, microcode_min: %u}", attest_product_name(p),
+                    firmware, microcode);
+            append(&list, ", ", entry.text);
+        }
+    }
+    explain(to, "products: {%s}", list.text);
+}
+
+/* A variant's number for a later fix includes the earlier ones. */
+static bool has_microcode(const struct fix *fix, enum attest_product product, uint32_t minimum)
+{
+    for (const struct fix *f = fix; f < fixes_end && minimum != 0; f++) {
+        if (minimum == f->on[product].of_variant[0] || minimum == f->on[product].of_variant[1]) {
+            return true;
+        }
+    }
+    return minimum >= fix->on[product].microcode;
+}
+
+static bool requires_alias_check(const struct attest_tcb_rules *rules)
+{
+    return (rules->flags_required >> ATTEST_ALIAS_CHECK & 1) != 0;
+}
+
+static bool requires_fix(const struct attest_tcb_rules *rules, const struct fix *f)
+{
+    for (enum attest_product p = ATTEST_MILAN; p < ATTEST_PRODUCTS_N; p++) {
+        const uint32_t *min = rules->minimums[p].min;
+
+        if ((rules->products >> p & 1) != 0 &&
+            (min[ATTEST_FIRMWARE] < f->on[p].firmware ||
+             min[ATTEST_LAUNCH_FIRMWARE] < f->on[p].firmware ||
+             !has_microcode(f, p, min[ATTEST_MICROCODE]) ||
+             !has_microcode(f, p, min[ATTEST_LAUNCH_MICROCODE]))) {
+            return false;
+        }
+    }
+    return !f->needs_alias_check || requires_alias_check(rules);
 }
 
 bool cas_policy_accepts_old_firmware(const struct cas_policy *p, struct explain *why)
 {
     for (enum cas_role_kind role = 0; role < CAS_ROLES_N; role++) {
-        for (enum attest_product product = ATTEST_MILAN; product < ATTEST_PRODUCTS_N; product++) {
-            if (accepts_old_firmware(&p->role[role].evidence.section[ATTEST_SNP].tcb, product)) {
-                explain(why,
-                        "the role %s accepts SEV-SNP firmware or microcode on which a host can "
-                        "break into a guest; under `products`, set %s: {snp_min: %u, "
-                        "microcode_min: %u}",
-                        cas_role_name(role), attest_product_name(product),
-                        minimums[product].firmware, minimums[product].microcode);
-                return true;
+        const struct attest_section *s = &p->role[role].evidence.section[ATTEST_SNP];
+        struct explain missing = {""}, minimums;
+
+        for (const struct fix *f = fixes; s->given && f < fixes_end; f++) {
+            if (!requires_fix(&s->tcb, f)) {
+                append(&missing, ", ", f->bulletin);
             }
+        }
+        if (missing.text[0] != '\0') {
+            cas_amd_minimums_format(s->tcb.products, false, &minimums);
+            explain(
+                why,
+                "the role %s accepts SEV-SNP hosts without the fixes of %s, so a host can break "
+                "into a guest; once your hosts are patched, set %s%s",
+                cas_role_name(role), missing.text,
+                requires_alias_check(&s->tcb) ? "" : CAS_AMD_ALIAS_RULE " and ", minimums.text);
+            return true;
         }
     }
     return false;
