@@ -187,7 +187,6 @@ static enum err compare_rules(struct comparison *c, const json_t *rules, const c
         const struct attest_section *s = &c->admitted.section[kind];
 
         if (s->given) {
-            c->result->is_exposed |= kind == ATTEST_SOFTWARE || s->tcb.debug_allowed;
             compare_section(c, kind, s);
         }
     }
@@ -350,7 +349,7 @@ static void compare_roots(struct comparison *c)
 static enum err compare_all(struct comparison *c)
 {
     json_t *roles = json_object_get(c->admission, "roles"), *each;
-    const int64_t gateway_clients = field_number(c->admission, "gateway_clients");
+    const int64_t unattested = field_number(c->admission, "gateways_unattested");
     const char *name;
     size_t i;
 
@@ -370,10 +369,10 @@ static enum err compare_all(struct comparison *c)
     if (c->limits->software_roots != NULL) {
         compare_roots(c);
     }
-    if (gateway_clients != 0) {
-        add_excess(c, "gateway_clients",
+    if (unattested != 0) {
+        add_excess(c, "gateways_unattested",
                    "%lld client%s may run a gateway without attestation (client --gateway)",
-                   (long long)gateway_clients, gateway_clients == 1 ? "" : "s");
+                   (long long)unattested, unattested == 1 ? "" : "s");
     }
     return OK;
 }

@@ -19,7 +19,6 @@ struct admission_limits {
 struct admission_result {
     json_t *excess;    /* {role, rule, message} for each way in which the cluster admits more */
     json_t *unchecked; /* names of members whose program the CAS cannot vouch for */
-    bool is_exposed;   /* Some role admits software evidence or debugging. */
 };
 
 /* End *ret in any case. MALFORMED: this release cannot read the description. FULL */

@@ -16,8 +16,7 @@ static bool is_protected(const struct verify *v)
     if (!has_hardware_evidence(v) || v->proof.verdict.debug) {
         return false;
     }
-    return v->accept == NULL || (!verify_admits_more(v) && !v->admitted.is_exposed &&
-                                 field_flag(v->health, "protected"));
+    return v->accept == NULL || (!verify_admits_more(v) && field_flag(v->health, "protected"));
 }
 
 static const char *trusted_party(const struct verify *v)
@@ -101,6 +100,19 @@ static void print_cas(const struct verify *v)
     print_founding(v->proof.founded_with);
 }
 
+static void print_open_parts(json_t *parts)
+{
+    const char *name;
+    json_t *is_closed;
+
+    json_object_foreach(parts, name, is_closed)
+    {
+        if (!json_is_true(is_closed)) {
+            cli_print("NOT PROTECTED: the cluster's %s.\n", name);
+        }
+    }
+}
+
 static void print_limits(const struct verify *v)
 {
     json_t *limits = list_limits(v);
@@ -108,18 +120,25 @@ static void print_limits(const struct verify *v)
     size_t i;
 
     cli_print("The cluster admits nothing beyond %s.\n", v->accept);
-    if (v->admitted.is_exposed && has_hardware_evidence(v)) {
-        (void)puts("NOT PROTECTED: that includes software evidence or debugging.");
+    if (is_protected(v)) {
+        (void)puts("PROTECTED: its replicas, CAS members and gateways run in TEEs.");
+    } else if (has_hardware_evidence(v)) {
+        print_open_parts(json_object_get(v->health, "protected_parts"));
+    }
+    if (!field_is(v->health, "policy_old_firmware", "")) {
+        cli_print("Warning: %s.\n", field_text(v->health, "policy_old_firmware"));
     }
     (void)puts("This does not prove:");
     json_array_foreach(limits, i, each)
     {
         cli_print("  - %s\n", json_string_value(each));
     }
+    if (json_array_size(v->admitted.unchecked) > 0) {
+        (void)puts("  - which programs these run, if they have joined under an earlier policy:");
+    }
     json_array_foreach(v->admitted.unchecked, i, each)
     {
-        cli_print("  - which program %s runs; it may have joined under an earlier policy\n",
-                  json_string_value(each));
+        cli_print("      %s\n", json_string_value(each));
     }
     json_decref(limits);
 }

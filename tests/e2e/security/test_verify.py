@@ -24,6 +24,10 @@ def write_list(path, *programs, prefix="software:", **instead):
     return path
 
 
+def gateway_role(program):
+    return f"  - role: gateway\n    evidence: |\n      {{version: 2, software: {{mrenclave: [{program}]}}}}\n"
+
+
 class Balancer(socketserver.ThreadingTCPServer):
     """Passes each connection to the next of `backends`, as a Kubernetes Service does. Without any, it closes them."""
 
@@ -105,12 +109,11 @@ class Policies(WorldCase):
         until = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 3600))
         emergency = (f"emergency:\n  until: {until}\n  reason: private\n  replica_evidence: |\n"
                      "    {version: 2, software: {tcb_statuses: [UpToDate, OutOfDate]}}\n")
-        gateway = f"  - role: gateway\n    evidence: |\n      {{version: 2, software: {{mrenclave: [{OTHER}]}}}}\n"
         for text, excess in (
                 (self.policy.replace(replica, f"{replica}, {OTHER}"), [("replica", "mrenclave")] * 2),  # also through a LAS
                 (self.policy.replace(f"{replica}]\n", f"{replica}]\n      sgx: {{}}\n"), [("replica", "kind")]),
                 (self.policy.replace("las: allowed", f"las: allowed\n    executables: [{OTHER}]"), [("replica", "executables")]),
-                (self.policy + gateway, [("gateway", "role")]),
+                (self.policy + gateway_role(OTHER), [("gateway", "role")]),
                 (self.policy + emergency, [("replica", "tcb_statuses")])):
             self.set_policy(text)
             self.expect_excess(*excess)
@@ -120,7 +123,7 @@ class Policies(WorldCase):
         self.expect_excess((None, "software_roots"), options=("--software", w.dir / "sw/root/root_ca.pem"))
         self.set_policy(self.policy)
         w.owner("/v1/clients", {"order": "add", "name": "proxy", "may": [], "gateway": True})
-        self.expect_excess((None, "gateway_clients"))
+        self.expect_excess((None, "gateways_unattested"))
         w.owner("/v1/clients", {"order": "revoke", "name": "proxy"})
         self.expect(self.verify("--software", w.dir / "sw/root/root_ca.pem"), OK)
 
@@ -140,19 +143,29 @@ class Policies(WorldCase):
         self.says("cas", "serving at")
         self.assertEqual([member["policy"] for member in w.ask("/v1/admission")["members"]], [1])
 
+    def test_a_gateway_of_an_earlier_policy(self):
+        w = self.world
+        self.founded()
+        self.set_policy(self.policy + gateway_role(digest(BUILD / "avocado-gateway")) +
+                        "gateway: |\n  hosts: [redis.example]\n  users: [{user: web, client: web}]\n")
+        w.start("gateway", "avocado-gateway", "--cas", w.cas_address, "--cas-ca", "ca.pem", *BY_EVIDENCE,
+                "--host", "redis.example", "--listen", "tls:127.0.0.1:0")
+        self.says("cas", "gateway redis.example is attested")
+        self.set_policy(self.policy)
+        self.expect_excess(("gateway", "member"))
+
     def test_the_public_route_has_nothing_private(self):
         w = self.world
         self.founded()
         hashed = run("avocado-gateway", "--hash-password", stdin=b"sesame").stdout.decode().strip()
-        self.set_policy(self.policy.replace("      version: 1\n", "      version: 1 # private-comment\n") + (
-            f"  - role: gateway\n    evidence: |\n      {{version: 2, software: {{mrenclave: [{OTHER}]}}}}\n"
+        self.set_policy(self.policy.replace("      version: 1\n", "      version: 1 # private-comment\n") + gateway_role(OTHER) + (
             "clients: [{client: private-client}]\n"
             "secrets: [{secret: private-name, recipients: replica, value: private-value}]\n"
             f"gateway: |\n  hosts: [private.example]\n"
             f"  users: [{{user: private-user, client: private-client, password_hash: '{hashed}'}}]\n"))
         w.owner("/v1/clients", {"order": "add", "name": "private-proxy", "may": [], "gateway": True, "password_hash": hashed})
         told = w.ask("/v1/admission")
-        self.assertEqual(told["gateway_clients"], 1)
+        self.assertEqual(told["gateways_unattested"], 1)
         self.assertNotRegex(json.dumps(told), rf"private|{re.escape(hashed[:7])}")
 
 
@@ -182,6 +195,6 @@ class Deployed(Case):
                 service.backends = [m.ports[0], m.ports[4], m.ports[5]]
                 said = waiting.communicate(timeout=HANG_S)[0]
             self.assertEqual(waiting.returncode, OK, said)
-            self.assertIn(f"which program CAS 127.0.0.1:{m.ports[5]} runs".encode(), said)
+            self.assertIn(f"  CAS 127.0.0.1:{m.ports[5]}\n".encode(), said)
             self.expect(run("avocado", "verify", service.address, "--measurement", digest(BUILD / "avocado-cas"),
                             "--software", m.cas / "sw/root/root_ca.pem"), OK)

@@ -135,38 +135,38 @@ static int add_las(const struct cas *c, json_t *members)
     return failed;
 }
 
-static json_t *members_json(struct cas *c)
+/* `gateways` is from cas_gateways_describe. */
+static json_t *members_json(struct cas *c, const json_t *gateways)
 {
     json_t *members = json_array();
     int failed = add_replicas(c, members);
+    const json_t *each;
+    size_t i;
 
     failed |= add_cas_members(c, members);
     failed |= add_las(c, members);
-    return checked(members, failed);
-}
-
-/* The owner's own client may always run a gateway, and is not counted. */
-static int count_gateway_clients(const struct cas *c)
-{
-    int n = 0;
-
-    for (uint32_t i = 0; i < c->clients.n; i++) {
-        const struct cas_record *r = &c->clients.record[i];
-
-        n += r->is_gateway && !r->is_revoked && strcmp(r->name, CAS_OWNER_CLIENT) != 0;
+    failed |= !json_is_array(gateways);
+    json_array_foreach(gateways, i, each)
+    {
+        failed |= add_member(members, CAS_ROLE_GATEWAY,
+                             json_sprintf("gateway %s", field_text(each, "host")),
+                             field_text(each, "tee"));
     }
-    return n;
+    return checked(members, failed);
 }
 
 void cas_on_admission(struct cas_turn *t)
 {
     struct cas *c = t->c;
     const struct attest_roots *roots = &c->policy->software_roots;
-    json_t *body =
-        json_pack("{s:I,s:o,s:o,s:o,s:i}", "policy", (json_int_t)c->policy->version, "roles",
-                  roles_json(c), "software_roots", hashes_json(roots->pin, roots->n), "members",
-                  members_json(c), "gateway_clients", count_gateway_clients(c));
+    json_t *told = json_object(), *body;
 
+    cas_gateways_describe(c, told);
+    body = json_pack("{s:I,s:o,s:o,s:o,s:O}", "policy", (json_int_t)c->policy->version, "roles",
+                     roles_json(c), "software_roots", hashes_json(roots->pin, roots->n), "members",
+                     members_json(c, json_object_get(told, "gateways")), "gateways_unattested",
+                     json_object_get(told, "gateways_unattested"));
+    json_decref(told);
     cas_emergency_describe(c, body);
     cas_answer(t, 200, body);
 }
