@@ -34,6 +34,8 @@ const char *gateways_failure(const char *state)
                     "names ('avocado policy show'), or add this one there"},
         {"bad_options", "rejects its options; its log says why; check 'avocado join "
                         "--gateway-options' and --evidence"},
+        {"not_attested", "has not contacted the CAS lately; read log/gateway.log on that machine, "
+                         "and start it with 'avocado host' if it is off"},
         {"ended", "has ended, and its supervisor starts it again; its log says why"},
         {"no_answer", "runs but does not answer its supervisor: it is paused or overloaded, or its "
                       "certificate has ended; read its log"},

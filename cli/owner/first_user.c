@@ -5,7 +5,7 @@
 #include "admin/gateways.h"
 #include "admin/redis_ca.h"
 #include "admin/refusal.h"
-#include "client/login/invite.h"
+#include "admin/verify_files.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "trusted/config/explain.h"
@@ -103,10 +103,12 @@ RESULT first_user_await(struct first_user *u, const struct owner_home *g,
     const int64_t expected = g->policy->gateway.port != 0 ? count_live(nodes) : has_gateways(g);
     char path[OWNER_PATH_MAX];
 
-    if (field_number(health, "vacancies") > 0 || !field_is(health, "state", "whole")) {
-        explain(why, "waiting for the nodes: %lld of %u have joined", (long long)count_live(nodes),
-                g->policy->cluster.members_n);
-    } else if (json_object_get(health, "gateways") != NULL && serving < expected) {
+    if (field_number(health, "vacancies") > 0) {
+        explain(why, "waiting for %lld more nodes", (long long)field_number(health, "vacancies"));
+    } else if (!field_is(health, "state", "whole")) {
+        explain(why, "waiting for the nodes to serve: %lld of %zu have joined",
+                (long long)count_live(nodes), json_array_size(nodes));
+    } else if (serving < expected) {
         explain(why, "waiting for the gateways: %lld of %lld are attested", (long long)serving,
                 (long long)expected);
     } else if (!has_gateways(g)) {
@@ -130,7 +132,7 @@ void first_user_describe(const struct first_user *u, const struct owner_home *g,
     char fingerprint[INVITE_PIN_LEN + 1];
 
     (void)json_object_set_new(result, "fingerprint",
-                              json_string(invite_pin_of(cas->ca_pem, fingerprint)));
+                              json_string(verify_fingerprint(cas->ca_pem, fingerprint)));
     if (has_gateways(g)) {
         gateways_url(u->password, redis_address(g, address), url);
         (void)json_object_set_new(result, "url", json_string(url));

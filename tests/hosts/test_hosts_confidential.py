@@ -53,7 +53,7 @@ class Confidential(HostsCase):
         self.expect(self.hosts[1].avocado("ready"), UNAVAILABLE)
         said = self.expect(self.tool(self.owner, *shlex.split(bootstrap)), OK, "NOT PROTECTED").stdout.decode()
         self.url, self.ca = re.search(r"URL: (rediss://default:\S+)\nCA:  (.*)", said).groups()
-        self.assertEqual(self.redis(self.hosts[1], "set", "kept", VALUE), "OK")
+        self.eventually("the URL takes a write", lambda: self.redis(self.hosts[1], "set", "kept", VALUE) == "OK")
         return said
 
     def redis(self, host, *words):
@@ -78,6 +78,7 @@ class Confidential(HostsCase):
         self.assertIs(json.loads(status)["protected"], False)
         self.assertEqual([m["zone"] for m in self.members()["members"]], ["a", "b", "c"])
         self.eventually("a probe passes", lambda: self.hosts[1].avocado("ready").returncode == OK)
+        self.eventually("status shows the gateways", lambda: b"gateways: 3 of 3 serve" in self.owner.avocado("status").stdout)
         verify = re.search(r"avocado verify .*", said)[0].replace("MEASUREMENTS", "bundle.txt")
         self.expect(self.owner.run(*shlex.split(verify)), OK)
         self.assertEqual((self.owner.dir / "redis-ca.crt").read_text(), (self.owner.dir / self.ca).read_text())
@@ -117,6 +118,8 @@ class Confidential(HostsCase):
 
     def test_power_cuts_and_what_the_hosts_have_seen(self):
         self.follow_the_page("--flush-interval", 0)
+        self.serves()
+        self.expect(self.tool(self.owner, "avocado", "rotate", "ca", "--now"), OK)
         self.serves()
         self.cut_power()
         self.serves()

@@ -180,6 +180,26 @@ static uint64_t count_unattested(const struct cas *c)
     return n;
 }
 
+void cas_gateways_describe_node(const struct cas *c, const struct cluster_member *m, json_t *to)
+{
+    const char *id, *state = "not_attested";
+    json_t *row;
+
+    if (c->policy->gateway.port == 0 || c->policy->guests_n == 0 || cas_vacancies(c) > 0 ||
+        cas_fleet_find(&c->fleet, m->node) != NULL) {
+        return;
+    }
+    json_object_foreach(c->gateways, id, row)
+    {
+        if (field_is(row, "host", m->address) && is_live(c, row)) {
+            state = "serving";
+        }
+    }
+    (void)json_object_set_new(
+        to, "gateway",
+        json_pack("{s:s,s:i}", "state", state, "port", (int)c->policy->gateway.port));
+}
+
 void cas_gateways_describe(const struct cas *c, json_t *to)
 {
     json_t *list = json_array(), *row;

@@ -93,6 +93,7 @@ void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, j
     (void)json_object_set_new(to, "ready", json_boolean((ready >> place & 1) != 0));
     cas_troubles_describe_member(c, r, place, to);
     cas_programs_describe_gateway(c, m->node, to);
+    cas_gateways_describe_node(c, m, to);
 }
 
 static uint32_t first_node(const struct cas *c, uint32_t places)

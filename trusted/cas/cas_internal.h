@@ -420,6 +420,8 @@ void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous,
 void cas_gateways_hear(struct cas_turn *t);
 bool cas_gateways_read(struct cas *c, const char *id, json_t *row);
 void cas_gateways_describe(const struct cas *c, json_t *to);
+/* QRM-36: the key "gateway" of a node whose supervisor has no key, and so does not report. */
+void cas_gateways_describe_node(const struct cas *c, const struct cluster_member *m, json_t *to);
 
 /* cas_backup.c */
 void cas_on_backup(struct cas_turn *t);

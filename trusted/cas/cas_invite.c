@@ -273,7 +273,8 @@ void cas_on_issuer(struct cas_turn *t)
         (void)json_array_append(former, json_object_get(each, "cert"));
     }
     (void)hex_encode(t->c->owner_hash, sizeof(t->c->owner_hash), owner);
-    body = json_pack("{s:s,s:o,s:s}", "ca", t->c->ca.cert_pem, "former", former, "owner", owner);
+    body = json_pack("{s:s,s:o,s:s,s:s}", "ca", t->c->ca.cert_pem, "former", former, "owner", owner,
+                     "trusted", cas_ca_pem(t->c));
     cas_add_redis_ca(t->c, body);
     cas_answer(t, 200, body);
 }

@@ -47,33 +47,64 @@ bool machine_has_address(const char *host, const char *given)
     return false;
 }
 
-/* The CA does not exist when the machine is started, so the first one that names our owner is kept.
- * The fingerprint only guards against mistakes: the host could name any CA anyway, and its enclaves
- * get nothing of the real cluster from a false one. */
-static enum err fetch_ca(const struct machine *m, struct explain *why)
+/* Stores the CAs that `cas` trusts. If `owner` is given, the cluster must be that owner's. */
+static enum err store_ca(const struct machine *m, const struct cas_link *cas, const char *owner,
+                         struct explain *why)
 {
     const struct cas_link_ask ask = {"GET", "/v1/issuer", NULL, MACHINE_ANSWER_MS};
-    struct cas_link anybody = {0};
-    struct explain reason;
     json_t *answer = NULL;
     enum err err = ERR_POLICY;
+    const char *ca;
 
-    TRY(https_peer_parse(machine_text(m, "cas"), &anybody.at, why));
-    https_members_read(&anybody.at, m->fd, "ca/ca.crt");
-    if (cas_link_call(&anybody, &ask, &answer, &reason) != OK) {
-        explain(why, "waiting for 'avocado owner bootstrap': %s", reason.text);
-        return ERR_UNAVAILABLE;
-    }
+    TRY(cas_link_call(cas, &ask, &answer, why));
+    ca = field_text(answer, "trusted");
     explain(why,
             "the CAS at %s belongs to another owner; compare the addresses and --owner with what "
             "'avocado owner settings' prints",
             machine_text(m, "cas"));
-    if (field_is(answer, "owner", machine_text(m, "owner"))) {
-        const char *ca = field_text(answer, "ca");
-
+    if (ca[0] != '\0' && (owner == NULL || field_is(answer, "owner", owner))) {
         err = machine_write(m, "ca/ca.crt", ca, strlen(ca), why);
     }
     json_decref(answer);
+    return err;
+}
+
+/* The CA does not exist when the machine is started, so the first one that names our owner is kept.
+ * The fingerprint only guards against mistakes: the host could name any CA anyway, and its enclaves
+ * get nothing of the real cluster from a false one. */
+static enum err fetch_first_ca(const struct machine *m, struct explain *why)
+{
+    struct cas_link anybody = {0};
+    struct explain reason;
+    enum err err;
+
+    TRY(https_peer_parse(machine_text(m, "cas"), &anybody.at, why));
+    https_members_read(&anybody.at, m->fd, "ca/ca.crt");
+    err = store_ca(m, &anybody, machine_text(m, "owner"), &reason);
+    explain(why, "%s%s", err == ERR_UNAVAILABLE ? "waiting for 'avocado owner bootstrap': " : "",
+            reason.text);
+    return err;
+}
+
+/* A rotation announces the next CA under the present one (CAS-41). */
+static enum err follow_cas(struct machine *m, json_t **ret_health, struct explain *why)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, MACHINE_ANSWER_MS};
+    struct cas_link cas;
+    enum err err;
+
+    TRY(machine_link_kept(m, &cas, why));
+    err = store_ca(m, &cas, NULL, why);
+    if (err == OK) {
+        err = cas_link_call(&cas, &ask, ret_health, why);
+    }
+    cas_link_close(&cas);
+    if (err == ERR_AUTH) {
+        explain(why,
+                "the CAS does not have the CA that this machine knows; if the owner has replaced "
+                "it, delete %.200s/ca/ca.crt, and start again with the present --owner",
+                m->path);
+    }
     return err;
 }
 
@@ -124,9 +155,9 @@ RESULT machine_find_place(struct machine *m, struct explain *why)
     enum err err;
 
     if (!machine_has(m, "ca/ca.crt")) {
-        TRY(fetch_ca(m, why));
+        TRY(fetch_first_ca(m, why));
     }
-    err = machine_health(m, &health, why);
+    err = follow_cas(m, &health, why);
     if (err == OK) {
         m->gateway.is_known = true;
         m->gateway.cluster_port = (uint16_t)field_number(health, "gateway_port");
@@ -136,7 +167,7 @@ RESULT machine_find_place(struct machine *m, struct explain *why)
     }
     json_decref(health);
     /* A replica waits for the CAS by itself, and meanwhile offers its disk to a recovery. */
-    if (!field_flag(m->settings, "enrolled")) {
+    if (!field_flag(m->settings, "enrolled") || err == ERR_AUTH) {
         return err;
     }
     (void)snprintf(m->address, sizeof(m->address), "%s", field_text(m->settings, "listed-address"));
