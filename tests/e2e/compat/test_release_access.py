@@ -5,7 +5,7 @@ import json
 
 from cluster import OK, REFUSED, run
 from gateway import Gateway
-from releases import NEW, OLD, OldCluster, ReleaseCase, only
+from releases import NEW, OLD, OldCluster, ReleaseCase, measurement, only
 
 
 @only("0.2")
@@ -41,6 +41,21 @@ class Access(ReleaseCase):
             self.expect(old("web", "put", "web:1", "x"), OK)
             order("add", "gone", "--all")
             is_refused("gone", "k")
+
+
+@only("0.4")
+class Verify(ReleaseCase):
+    def test_its_cas_can_be_verified_but_not_what_it_admits(self):
+        with OldCluster(nodes=1) as c:
+            def verify(*words):
+                return run("avocado", "verify", (c.dir / "cas/address").read_text().strip(), "--ca-out", out, *words)
+
+            out, cas = c.base / "redis-ca.crt", measurement(OLD / "avocado-cas").decode()
+            (c.base / "release.txt").write_text(f"software:{cas}  avocado-cas\n")
+            self.expect(verify("--accept", c.base / "release.txt"), REFUSED, "takes release 0.5")
+            self.assertFalse(out.exists())
+            self.expect(verify("--measurement", cas, "--software", c.dir / "sw/root/root_ca.pem"), OK, "no separate CA")
+            self.assertEqual(out.read_text(), (c.dir / "ca/ca.crt").read_text())
 
 
 @only("0.3")
