@@ -9,7 +9,7 @@ COPY scripts/packages scripts/
 RUN scripts/packages build
 COPY . .
 RUN meson setup build -Dlto=false -Ddebug=false -Dtests=disabled -Ddpdk=disabled && \
-    programs="avocado avocadod avocado-cas avocado-las avocado-gateway avocado-hostd avocado-resolver" && \
+    programs="avocado avocadod avocado-cas avocado-las avocado-gateway avocado-hostd avocado-resolver avocado-backup" && \
     ninja -C build $programs && cd build && install -Ds -t /programs $programs && \
     ldd $programs | awk '$2 == "=>" { print "*" $3 }' | sort -u | xargs dpkg-query --search | \
     cut -d: -f1 | sort -u >/packages

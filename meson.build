@@ -133,6 +133,7 @@ subdir('host')
 subdir('daemons')
 subdir('gateway')
 subdir('admin')
+subdir('daemons/backup')
 subdir('cli')
 subdir('bench')
 if tests

@@ -246,9 +246,8 @@ int cmd_backup(struct cli *c, int argc, char **argv)
                     "private key for --verify and --since (default: recovery.key beside "
                     "client.yaml)"),
         TEXT_OPTION("ca", "FILE", &l.ca, "refuse a backup that no client of this CA has signed"),
-        FLAG_OPTION(
-            "scheduled", &l.is_scheduled,
-            "take the backup that the policy asks for, now; D is the folder with owner.key"),
+        FLAG_OPTION("scheduled", &l.is_scheduled,
+                    "take the backup that the policy asks for, now; D is the folder of a CAS"),
         FLAG_OPTION("if-due", &l.if_due, "with --scheduled: only if that backup is due"),
         FLAG_OPTION("find-last", &l.finds_last,
                     "with --scheduled: only see whether the last one still exists"),

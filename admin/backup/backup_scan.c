@@ -5,7 +5,6 @@
 #include "trusted/config/explain.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 enum { PAGE_TRIES = 3, PROGRESS_MS = 500 };
@@ -68,22 +67,9 @@ void backup_scan_close(struct backup_scan *s)
     range_scan_close(&s->range);
 }
 
-RESULT backup_read_prefix(const char *word, bool is_hex, struct backup_head *to,
-                          struct explain *why)
+struct stored_record stored_record_of_backup(const struct backup_record *r)
 {
-    size_t n = word == NULL ? 0 : strlen(word);
-    uint8_t *bytes = n > 0 && is_hex ? from_hex(word, &n) : NULL;
-    bool good = n <= KEY_MAX && (word == NULL || word[0] == '\0' || !is_hex || bytes != NULL);
-
-    if (!good) {
-        explain(why, "--prefix has at most %d bytes, with --key-hex as pairs of digits 0-9 a-f",
-                KEY_MAX);
-    } else if (n > 0) {
-        memcpy(to->prefix, bytes != NULL ? bytes : (const void *)word, n);
-        to->prefix_len = (uint16_t)n;
-    }
-    free(bytes);
-    return good ? OK : ERR_USAGE;
+    return (struct stored_record){r->key, r->value, r->expires_ms, (enum avo_kind)r->kind};
 }
 
 void backup_progress_show(void *progress, uint64_t done_n)

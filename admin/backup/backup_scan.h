@@ -6,7 +6,7 @@
 
 #include "admin/backup/backup_file.h"
 #include "admin/backup/range_scan.h"
-#include "admin/cli.h"
+#include "admin/objects/stored_record.h"
 
 struct backup_scan {
     struct range_scan range;
@@ -21,9 +21,7 @@ RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, enum ran
 RESULT backup_scan_next(struct backup_scan *s, struct explain *why);
 void backup_scan_close(struct backup_scan *s);
 
-/* The word of --prefix, which may be NULL, into a head. USAGE */
-RESULT backup_read_prefix(const char *word, bool is_hex, struct backup_head *to,
-                          struct explain *why);
+struct stored_record stored_record_of_backup(const struct backup_record *r);
 
 /* A line on a terminal that counts records; `total` may be 0. */
 struct backup_progress {

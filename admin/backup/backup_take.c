@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/backup_take.h"
 
-#include "admin/backup/backup_scan.h"
-#include "admin/backup/scratch.h"
-#include "admin/objects/live_filter.h"
 #include "admin/owner_files.h"
 #include "client/profile.h"
 #include "os/clock.h"
@@ -18,13 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum {
-    RECIPIENTS_FILE_MAX = 256 << 10,
-    PACE_RECORDS = 256,
-    FILE_TRIES = 3,
-    ANSWER_MS = 5000,
-    EXPIRY_SLACK_MS = 1000, /* two scans never compute quite the same end of a key's life */
-};
+enum { RECIPIENTS_FILE_MAX = 256 << 10, ANSWER_MS = 5000 };
 
 /* False: no CAS is known, or it does not tell. */
 static bool ask_for_recipients(const struct cli *c, struct wrap_keys *ret)
@@ -91,117 +82,6 @@ static enum err read_recipients(const struct backup_job *j, struct wrap_keys *re
     return err;
 }
 
-static bool is_same(const struct backup_record *a, const struct backup_record *b)
-{
-    return bytes_equal(a->key, b->key) && bytes_equal(a->value, b->value) && a->kind == b->kind &&
-           a->expires_ms <= b->expires_ms + EXPIRY_SLACK_MS &&
-           b->expires_ms <= a->expires_ms + EXPIRY_SLACK_MS;
-}
-
-static void pace(const struct backup_job *j, uint64_t read_n, uint64_t began_ms)
-{
-    uint64_t due_ms = began_ms + (j->rate == 0 ? 0 : read_n * 1000 / j->rate);
-    uint64_t now_ms = clock_now_ms();
-
-    if (due_ms > now_ms) {
-        (void)usleep((useconds_t)(due_ms - now_ms) * 1000);
-    }
-}
-
-/* Both the records and the base are sorted, so their difference takes no memory. */
-struct difference {
-    struct backup_job *job;
-    struct sealed_file *file;
-    struct backup_record old; /* The first record of the base that has not been passed. */
-    struct backup_progress progress;
-    enum err err; /* of the base */
-    struct explain *why;
-};
-
-static void pass_old(struct difference *d)
-{
-    if (d->job->base != NULL && d->err == OK) {
-        d->err = backup_chain_next(d->job->base, &d->old, d->why);
-    }
-}
-
-/* Notes the keys of the base below this one as deleted; with an empty key, all that are left. */
-static void write_deletions(struct difference *d, struct bytes key)
-{
-    while (d->err == OK && d->old.key.n != 0 &&
-           (key.n == 0 || bytes_compare(d->old.key, key) < 0)) {
-        backup_write(d->file, &(struct backup_record){.key = d->old.key, .is_deleted = true});
-        d->job->deleted++;
-        pass_old(d);
-    }
-}
-
-static void show_progress(struct difference *d, const char *phase, uint64_t n)
-{
-    if (n % PACE_RECORDS == 0) {
-        d->progress.what = phase;
-        backup_progress_show(&d->progress, n);
-    }
-}
-
-static void show_verified(void *difference, uint64_t objects_n)
-{
-    show_progress(difference, "verifying", objects_n);
-}
-
-static bool write_record(void *difference, const struct stored_record *r)
-{
-    const struct backup_record now = {r->key, r->value, r->expires_ms, .kind = (uint8_t)r->kind};
-    struct difference *d = difference;
-
-    write_deletions(d, now.key);
-    if (!is_same(&d->old, &now)) {
-        backup_write(d->file, &now);
-        d->job->changed++;
-    }
-    if (bytes_equal(d->old.key, now.key)) {
-        pass_old(d);
-    }
-    show_progress(d, "backup", ++d->job->records);
-    return d->err == OK && d->file->err == OK;
-}
-
-/* BAK-9: the root stays, so that whoever verifies or restores the file learns what it lacks. */
-static void write_broken(void *difference, const struct stored_record *root)
-{
-    broken_list_add(&((struct difference *)difference)->job->broken, root);
-    (void)write_record(difference, root);
-}
-
-static enum err write_records(struct backup_job *j, struct backup_scan *scan, struct sealed_file *s,
-                              struct explain *why)
-{
-    struct difference d = {.job = j, .file = s, .why = why};
-    struct live_filter filter = {write_record, write_broken, show_verified, &d,
-                                 .spool.create_file = scratch_open};
-    const uint64_t began_ms = clock_now_ms();
-    bool goes_on = true;
-    enum err err = OK;
-
-    pass_old(&d);
-    for (uint64_t n = 1; goes_on && scan->record.key.n != 0; n++) {
-        const struct stored_record r = stored_record_of_backup(&scan->record);
-
-        goes_on = live_filter_add(&filter, &r) && (err = backup_scan_next(scan, why)) == OK;
-        show_progress(&d, "reading", n);
-        if (n % PACE_RECORDS == 0) {
-            pace(j, n, began_ms);
-        }
-    }
-    backup_scan_close(scan); /* The replicas need not keep their undo logs any longer. */
-    if (goes_on && live_filter_finish(&filter)) {
-        write_deletions(&d, (struct bytes){0});
-    }
-    err = record_spool_status(&filter.spool, why) == AVO_OK ? err : ERR_IO;
-    record_spool_clear(&filter.spool);
-    return err != OK ? err : d.err;
-}
-
 static enum err sign(const struct backup_job *j, struct sealed_file *s, struct explain *why)
 {
     struct identity *signer;
@@ -219,20 +99,32 @@ static enum err sign(const struct backup_job *j, struct sealed_file *s, struct e
     return OK;
 }
 
+static enum err next_of_base(void *job, struct backup_record *ret, struct explain *why)
+{
+    return backup_chain_next(((struct backup_job *)job)->base, ret, why);
+}
+
+static void on_broken(void *job, const struct stored_record *root)
+{
+    broken_list_add(&((struct backup_job *)job)->broken, root);
+}
+
 static enum err write_content(struct backup_job *j, struct sealed_file *s, struct explain *why)
 {
-    struct bytes prefix = {j->head.prefix, j->head.prefix_len};
-    struct backup_scan scan;
-    enum err err;
+    struct backup_content c = {.client = j->client,
+                               .mode = j->mode,
+                               .timeout_ms = j->cli->timeout_ms,
+                               .rate = j->rate,
+                               .next_of_base = j->base == NULL ? NULL : next_of_base,
+                               .on_broken = on_broken,
+                               .context = j};
+    enum err err = backup_content_write(&c, &j->head, s, why);
 
-    j->head.at_ms = clock_wall_ms();
-    backup_write_head(s, &j->head);
-    err = backup_scan_open(j->client, prefix, j->mode, j->cli->timeout_ms, &scan, why);
-    err = err == OK ? write_records(j, &scan, s, why) : err;
-    j->is_one_instant = scan.range.is_one_instant;
-    j->is_lost = scan.range.is_lost;
-    backup_scan_close(&scan);
-    backup_progress_end();
+    j->records = c.records;
+    j->changed = c.changed;
+    j->deleted = c.deleted;
+    j->is_one_instant = c.is_one_instant;
+    j->is_lost = c.is_lost;
     if (err == OK && s->err == OK && j->base != NULL) {
         err = backup_chain_origin(j->cli, j->base, j->base_ca, &(bool){false}, why);
     }
@@ -287,7 +179,7 @@ static enum err write_file(struct backup_job *j, FILE *file, const char *path, s
 {
     enum err err = backup_to_stream(j, file, path, why);
 
-    for (int i = 1; i < FILE_TRIES && err != OK && j->is_lost; i++) {
+    for (int i = 1; i < BACKUP_TRIES && err != OK && j->is_lost; i++) {
         (void)fprintf(stderr, "avocado: %s; the backup begins anew\n", why->text);
         if (fseeko(file, 0, SEEK_SET) != 0 || ftruncate(fileno(file), 0) != 0) {
             return fail_file(path, why);
@@ -295,7 +187,6 @@ static enum err write_file(struct backup_job *j, FILE *file, const char *path, s
         if (j->base != NULL) {
             backup_chain_rewind(j->base);
         }
-        j->records = j->changed = j->deleted = 0;
         j->is_lost = false;
         err = backup_to_stream(j, file, path, why);
     }

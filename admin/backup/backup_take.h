@@ -5,12 +5,10 @@
 /* Takes one backup of a cluster that serves. */
 
 #include "admin/backup/backup_chain.h"
+#include "admin/backup/backup_content.h"
 #include "admin/backup/object_tools.h"
-#include "admin/backup/range_scan.h"
 
 #define BACKUP_DAMAGED ".damaged"
-
-enum { BACKUP_RATE_DEFAULT = 250000 };
 
 struct backup_job {
     const struct cli *cli; /* names the client */

@@ -3,15 +3,31 @@
 
 #include "admin/backup/backup_scan.h"
 #include "admin/backup/scratch.h"
+#include "admin/cli.h"
 #include "gateway/objects/long_key.h"
 #include "trusted/crypto/kdf.h"
+
+#include <stdlib.h>
 
 enum { TIMEOUT_DEFAULT_MS = 5000, TIMEOUTS_PER_STEP = 3, SNAPSHOT_ATTEMPTS = 3 };
 enum { LABEL_KEY_BYTES = 100, PROGRESS_RECORDS = 256 };
 
-struct stored_record stored_record_of_backup(const struct backup_record *r)
+RESULT backup_read_prefix(const char *word, bool is_hex, struct backup_head *to,
+                          struct explain *why)
 {
-    return (struct stored_record){r->key, r->value, r->expires_ms, (enum avo_kind)r->kind};
+    size_t n = word == NULL ? 0 : strlen(word);
+    uint8_t *bytes = n > 0 && is_hex ? from_hex(word, &n) : NULL;
+    bool good = n <= KEY_MAX && (word == NULL || word[0] == '\0' || !is_hex || bytes != NULL);
+
+    if (!good) {
+        explain(why, "--prefix has at most %d bytes, with --key-hex as pairs of digits 0-9 a-f",
+                KEY_MAX);
+    } else if (n > 0) {
+        memcpy(to->prefix, bytes != NULL ? bytes : (const void *)word, n);
+        to->prefix_len = (uint16_t)n;
+    }
+    free(bytes);
+    return good ? OK : ERR_USAGE;
 }
 
 /* ---- names ---- */

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/backup_schedule.h"
 
-#include "admin/backup/backup_take.h"
 #include "admin/backup/s3_backups.h"
 #include "admin/cas_link.h"
+#include "admin/supervisor/backup_attested.h"
 #include "admin/verify_files.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/replace.h"
+#include "os/slurp.h"
 #include "os/spawn.h"
 #include "trusted/cas/policy/cas_policy.h"
 #include "trusted/config/explain.h"
@@ -27,21 +28,45 @@
 #include <unistd.h>
 
 enum { LOOK_MS = 5000, LOOK_TIMEOUT_MS = 500, ANSWER_MS = 10000, COMMAND_LEAST_S = 3600 };
-enum { YIELD_MS = LOOK_MS, FIND_S = 15 };
+enum { YIELD_MS = LOOK_MS, FIND_S = 15, PASS_MAX = 128 };
 
-/* Holds the identity of the client, and a backup on its way to a command or to S3. */
-#define WORK "run/backup"
+static const char pass_file[] = "cas/cas.db.pass";
 
-/* Takes `body` over; without one it is a GET. NULL: no owner.key, or no answer. Status reports the
- * backup that is then overdue. */
+static bool has_owner_key(int dir)
+{
+    return faccessat(dir, "owner.key", R_OK, 0) == 0;
+}
+
+static enum err open_cas(int dir, struct cas_link *ret, struct explain *why)
+{
+    const struct cas_link_files files = {NULL, "ca/ca.crt",
+                                         has_owner_key(dir) ? "owner.key" : NULL};
+
+    return cas_link_open_files(dir, &files, ret, why);
+}
+
+/* A host without the owner's key is known by the pass of its CAS. */
+static json_t *with_pass(int dir, json_t *body)
+{
+    char pass[PASS_MAX];
+
+    if (slurp_into(dir, pass_file, pass, sizeof(pass)) > 0) {
+        (void)json_object_set_new(body, "pass", json_string(pass));
+    }
+    return body;
+}
+
+/* Takes `body` over; without one it is a GET. NULL: no answer. Status reports the backup that is
+ * then overdue. */
 static json_t *ask_briefly(int dir, const char *path, json_t *body)
 {
-    const struct cas_link_ask ask = {body == NULL ? "GET" : "POST", path, body, LOOK_TIMEOUT_MS};
+    const struct cas_link_ask ask = {body == NULL ? "GET" : "POST", path, with_pass(dir, body),
+                                     LOOK_TIMEOUT_MS};
     struct cas_link cas = {0};
     struct explain unused;
     json_t *answer = NULL;
 
-    if (cas_link_open(dir, &cas, &unused) != OK) {
+    if (open_cas(dir, &cas, &unused) != OK) {
         json_decref(body);
     } else if (cas_link_call(&cas, &ask, &answer, &unused) != OK) {
         json_decref(answer);
@@ -85,7 +110,9 @@ static bool poll_schedule(int dir, struct backup_duty *d)
     if (d->finder > 0 && waitpid(d->finder, NULL, WNOHANG) != 0) {
         d->finder = 0;
     }
-    if (health == NULL) {
+    d->is_attested = field_flag(health, "backup_attested");
+    if (health == NULL || !(d->is_attested || has_owner_key(dir))) {
+        json_decref(health);
         return false;
     }
     if (field_flag(health, "backup_check_due")) {
@@ -124,7 +151,7 @@ RESULT backup_duty(struct supervision *v, void *duty, struct explain *why)
         return OK;
     }
     /* An attempt that must fail would put off those of the other machines. */
-    if (d->yields && faccessat(v->dir, "recovery.pub", R_OK, 0) != 0) {
+    if (d->yields && !d->is_attested && faccessat(v->dir, "recovery.pub", R_OK, 0) != 0) {
         explain(why, "a backup is due; to take it here, copy recovery.pub beside owner.key");
         return ERR_USAGE;
     }
@@ -249,10 +276,20 @@ static enum err upload(const struct s3_folder *bucket, const char *path, struct 
     return err;
 }
 
-static enum err deliver(struct backup_job *j, const json_t *order, const struct s3_folder *bucket,
-                        struct explain *why)
+static enum err take(const struct cas_link *cas, struct backup_job *j, const json_t *order,
+                     const char *path, struct explain *why)
 {
-    const char *folder = field_is(order, "folder", "") ? WORK : field_text(order, "folder");
+    if (field_flag(order, "attested")) {
+        return backup_attested_to_file(j, cas->address, path, why);
+    }
+    TRY(log_in(cas, j, why));
+    return backup_to_file(j, path, true, why);
+}
+
+static enum err deliver(const struct cas_link *cas, struct backup_job *j, const json_t *order,
+                        const struct s3_folder *bucket, struct explain *why)
+{
+    const char *folder = field_is(order, "folder", "") ? BACKUP_WORK : field_text(order, "folder");
     const char *series = field_text(order, "series");
     char name[S3_NAME_MAX], pattern[S3_NAME_MAX], path[PATH_MAX];
 
@@ -263,7 +300,7 @@ static enum err deliver(struct backup_job *j, const json_t *order, const struct 
     }
     (void)snprintf(pattern, sizeof(pattern), "avocado-%s-*Z.backup.partial", series);
     prune(folder, pattern, 0, "");
-    TRY(backup_to_file(j, path, true, why));
+    TRY(take(cas, j, order, path, why));
     if (j->broken.n != 0) { /* BAK-9. The command might overwrite the last good backup. */
         (void)snprintf(pattern, sizeof(pattern), "avocado-%s-*Z.backup" BACKUP_DAMAGED, series);
         prune(folder, pattern, 0, strrchr(j->damaged_path, '/') + 1);
@@ -300,19 +337,20 @@ static enum err take_ordered(struct backup_job *j, bool if_due, bool *ret_is_tak
     struct cas_link cas;
     enum err err;
 
-    TRY(cas_link_open(AT_FDCWD, &cas, why));
-    ask.body = json_pack("{s:b}", "if_due", if_due);
+    TRY(open_cas(AT_FDCWD, &cas, why));
+    ask.body = with_pass(AT_FDCWD, json_pack("{s:b}", "if_due", if_due));
     err = cas_link_call(&cas, &ask, &order, why);
     *ret_is_taken = json_object_get(order, "at") != NULL;
     if (err == OK && *ret_is_taken) {
         err = open_bucket(order, &bucket, why);
-        err = err == OK ? log_in(&cas, j, why) : err;
-        err = err == OK ? deliver(j, order, &bucket, why) : err;
+        if (err == OK) {
+            err = deliver(&cas, j, order, &bucket, why);
+        }
         s3_close(bucket.s3);
     }
     if (err == OK && *ret_is_taken) {
-        ask.body = json_pack("{s:O,s:s}", "taken", json_object_get(order, "at"), "s3",
-                             field_text(order, "s3"));
+        ask.body = with_pass(AT_FDCWD, json_pack("{s:O,s:s}", "taken", json_object_get(order, "at"),
+                                                 "s3", field_text(order, "s3")));
         err = cas_link_call(&cas, &ask, &answer, why);
     }
     if (j->broken.n != 0) {
@@ -329,7 +367,7 @@ static enum err take_ordered(struct backup_job *j, bool if_due, bool *ret_is_tak
 
 int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate, bool if_due)
 {
-    const struct cli client = {.cluster = WORK "/client.yaml"};
+    const struct cli client = {.cluster = BACKUP_WORK "/client.yaml"};
     struct backup_job j = {
         .cli = &client, .recipients = "recovery.pub", .rate = rate, .is_of_series = true};
     struct explain why = {"a scheduled backup is under way already"};
@@ -337,19 +375,21 @@ int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate, bool i
     bool is_taken = false;
     int lock;
 
-    if (chdir(dir) != 0 || access("owner.key", R_OK) != 0) {
+    if (chdir(dir) != 0 || !(has_owner_key(AT_FDCWD) || access(pass_file, R_OK) == 0)) {
         return cli_fail(c, CLI_USAGE, "USAGE",
-                        "%s/owner.key: %s; name the folder of 'up' or 'init'", dir,
-                        strerror(errno));
+                        "%s/owner.key: %s; name the folder of 'up', 'init' or a member of the CAS",
+                        dir, strerror(errno));
     }
-    lock = mkdir(WORK, 0700) == 0 || errno == EEXIST ? open(WORK, O_RDONLY | O_CLOEXEC) : -1;
+    lock = mkdir(BACKUP_WORK, 0700) == 0 || errno == EEXIST
+               ? open(BACKUP_WORK, O_RDONLY | O_CLOEXEC)
+               : -1;
     if (lock < 0) {
-        return cli_fail_err(c, fail_file(WORK, &why), why.text);
+        return cli_fail_err(c, fail_file(BACKUP_WORK, &why), why.text);
     }
     if (flock(lock, LOCK_EX | LOCK_NB) == 0) {
-        prune(WORK, "*", 0, "");
+        prune(BACKUP_WORK, "*", 0, "");
         err = take_ordered(&j, if_due, &is_taken, &why);
-        prune(WORK, "*", 0, "");
+        prune(BACKUP_WORK, "*", 0, "");
     }
     (void)close(lock);
     if (err == OK && c->json) {
@@ -411,15 +451,15 @@ int backup_find_last(const struct cli *c, const char *dir)
     json_t *order = NULL, *answer = NULL;
     struct cas_link cas = {0};
     struct explain why;
-    enum err err = chdir(dir) == 0 ? cas_link_open(AT_FDCWD, &cas, &why) : fail_file(dir, &why);
+    enum err err = chdir(dir) == 0 ? open_cas(AT_FDCWD, &cas, &why) : fail_file(dir, &why);
 
     if (err == OK) {
-        ask.body = json_pack("{s:i}", "found", 0);
+        ask.body = with_pass(AT_FDCWD, json_pack("{s:i}", "found", 0));
         err = cas_link_call(&cas, &ask, &order, &why);
     }
     err = err == OK ? find_last(order, &why) : err;
     if (err == OK) {
-        ask.body = json_pack("{s:O}", "found", json_object_get(order, "last"));
+        ask.body = with_pass(AT_FDCWD, json_pack("{s:O}", "found", json_object_get(order, "last")));
         err = cas_link_call(&cas, &ask, &answer, &why);
     }
     json_decref(order);

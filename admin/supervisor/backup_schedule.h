@@ -2,7 +2,7 @@
 #ifndef ADMIN_SUPERVISOR_BACKUP_SCHEDULE_H
 #define ADMIN_SUPERVISOR_BACKUP_SCHEDULE_H
 
-/* The backups that the policy asks for, taken where the owner's key is. BAK-7 */
+/* The backups that the policy asks for, taken beside a member of the CAS. BAK-7, BAK-12 */
 
 #include "admin/cli.h"
 #include "admin/supervisor/supervision.h"
@@ -10,13 +10,14 @@
 struct backup_duty {
     uint64_t asked_ms; /* of clock_now_ms */
     bool yields;       /* It leaves a backup to the first machine for a while. */
+    bool is_attested;  /* The CAS says that avocado-backup takes them. */
     uint64_t due_ms;   /* when the CAS first said that one is due; else 0 */
     const struct service *child;
     pid_t finder; /* runs backup_find_last; or 0 */
 };
 
 /* A duty of the supervisor: starts `avocado backup --scheduled` when the CAS says that it is due,
- * if the folder has owner.key by then. `duty` is a struct backup_duty. */
+ * if that is attested or the folder has owner.key. `duty` is a struct backup_duty. */
 RESULT backup_duty(struct supervision *v, void *duty, struct explain *why);
 
 /* Takes one such backup now; with `if_due`, only if no other machine has begun it. Changes the

@@ -185,6 +185,6 @@ RESULT enclave_wrap(const struct node_start *s, char program[static PATH_MAX],
         }
         node_words_flag(ret, "--");
     }
-    node_words_flag(ret, node_process_program(s->node));
+    node_words_flag(ret, is_split ? node_process_program(s->node) : s->argv[0]);
     return add_options(s->dir, daemon + 1, is_split, ret, why);
 }

@@ -400,7 +400,9 @@ static void add_storage(json_t *list, const struct survey *s)
             "applications and scheduled backups wait; after the restore, run 'avocado client "
             "resume'.");
     }
-    if (field_flag(health, "backup_missing")) {
+    if (!field_is(health, "backup_obstacle", "")) {
+        add(list, "NO BACKUPS", warning, NULL, "%s.", field_text(health, "backup_obstacle"));
+    } else if (field_flag(health, "backup_missing")) {
         add(list, "BACKUP MISSING", warning, NULL,
             "no machine finds the last backup; 'avocado backup --scheduled D --find-last' says "
             "why, and without --find-last takes a new one.");

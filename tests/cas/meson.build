@@ -24,6 +24,8 @@ test('cas-roles', executable('test_cas_roles', 'test_cas_roles.c', 'cas_world.c'
     dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('cas-gateways', executable('test_cas_gateways', 'test_cas_gateways.c', 'cas_world.c', 'no_flush.c',
     dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
+test('cas-backup', executable('test_cas_backup', 'test_cas_backup.c', 'cas_world.c', 'no_flush.c',
+    dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('cas-store', executable('test_cas_store', 'test_cas_store.c', 'store_place.c', include_directories: root,
     dependencies: [cas_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('cas-history', executable('test_cas_history', 'test_cas_history.c', 'store_place.c', include_directories: root,

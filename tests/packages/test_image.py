@@ -18,5 +18,5 @@ class Image(ReleaseCase):
         self.assertNotEqual(user, 0)
         self.assertEqual({p.name for p in root.glob("**/*bin/*") if not p.name.startswith("avocado")}, {"tar", "ls", "rm"})
         self.assertTrue(list(root.rglob("libcurl.so.4")), "the chart's controller loads it")
-        for program in "avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-gateway", "tar":
+        for program in "avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-gateway", "avocado-backup", "tar":
             must("/usr/sbin/chroot", f"--userspec={user}:{user}", root, f"/usr/bin/{program}", "--version")

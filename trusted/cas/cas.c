@@ -314,6 +314,7 @@ static const struct route {
     {"POST", "/v1/enroll", cas_on_enroll},
     {"POST", "/v1/place", cas_on_place},
     {"POST", "/v1/backup", cas_on_backup},
+    {"POST", "/v1/backup-reader", cas_on_backup_reader},
     {"POST", "/v1/seat", cas_on_seat},
     {"POST", "/v1/seat-files", cas_on_seat_files},
     {"POST", "/v1/unseat", cas_on_unseat},

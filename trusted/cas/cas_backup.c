@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-/* When a scheduled backup is due, and when the last good one was taken. BAK-7 */
+/*
+ * When a scheduled backup is due, and when the last good one was taken (BAK-7); and who may read
+ * the data for it (BAK-12).
+ */
 #include "common/hex.h"
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
@@ -13,11 +16,36 @@ static uint64_t age_of_last(const struct cas *c)
     return c->clock.time_s > c->backup_at_s ? c->clock.time_s - c->backup_at_s : 0;
 }
 
+/* The role `backup` needs level 4, so a cluster that is being upgraded keeps its backups. */
+bool cas_backup_needs_attestation(const struct cas *c)
+{
+    return c->policy->role[CAS_ROLE_BACKUP].given ||
+           (c->cluster.level >= LEVEL_0_5 &&
+            (c->policy->guests_n > 0 || cas_tee_is_hardware(&c->self.tee)));
+}
+
+/* Why no scheduled backup can be taken, with the remedy; NULL if one can. */
+static const char *obstacle(const struct cas *c)
+{
+    if (!cas_backup_needs_attestation(c)) {
+        return NULL;
+    }
+    if (!c->policy->role[CAS_ROLE_BACKUP].given) {
+        return "the hosts of this CAS must not read the data, and the policy has no role `backup`; "
+               "add that role with the measurement of avocado-backup";
+    }
+    if (json_object_get(c->keys, "recipients") == NULL) {
+        return "the CAS knows no recovery key that may open a backup alone; set such keys with "
+               "'avocado quorum keys'";
+    }
+    return NULL;
+}
+
 static bool is_due(const struct cas *c)
 {
     const uint64_t every_s = c->policy->backup.every_s;
 
-    return !c->clients.is_paused && age_of_last(c) >= every_s &&
+    return !c->clients.is_paused && obstacle(c) == NULL && age_of_last(c) >= every_s &&
            c->clock.time_s - c->backup_tried_s >= (every_s < RETRY_S ? every_s : RETRY_S);
 }
 
@@ -39,25 +67,70 @@ static void answer_order(struct cas_turn *t)
 
     (void)hex_encode(t->c->cluster.id, 4, id);
     cas_answer(t, 200,
-               json_pack("{s:I,s:s,s:s,s:s,s:I,s:I,s:I,s:o}", "last", (json_int_t)t->c->backup_at_s,
-                         "s3", b->s3, "folder", b->folder, "command", b->command, "every_s",
-                         (json_int_t)b->every_s, "keep", (json_int_t)b->keep, "at",
-                         (json_int_t)t->c->clock.time_s, "series",
-                         json_sprintf("%s-%" PRIu64, id, t->c->cluster.data_since)));
+               json_pack("{s:I,s:s,s:s,s:s,s:I,s:I,s:I,s:o,s:b}", "last",
+                         (json_int_t)t->c->backup_at_s, "s3", b->s3, "folder", b->folder, "command",
+                         b->command, "every_s", (json_int_t)b->every_s, "keep", (json_int_t)b->keep,
+                         "at", (json_int_t)t->c->clock.time_s, "series",
+                         json_sprintf("%s-%" PRIu64, id, t->c->cluster.data_since), "attested",
+                         cas_backup_needs_attestation(t->c)));
 }
 
+/* False: the answer is given. */
+static bool has_schedule(struct cas_turn *t)
+{
+    if (t->c->policy->backup.every_s == 0) {
+        cas_refuse(t, 409, "POLICY",
+                   "the policy has no section 'backup'; see docs/operate/recovery.md");
+        return false;
+    }
+    return true;
+}
+
+/* The certificate and the keys to seal for come in one answer, over the channel to which the
+ * evidence is bound. A host that answers in our place has no such certificate to give. */
+void cas_on_backup_reader(struct cas_turn *t)
+{
+    struct identity_name name = {
+        .role = ROLE_CLIENT, .client = CAS_BACKUP_CLIENT, .is_client_only = true};
+    enum attest_kind kind;
+    struct cas_batch b;
+    json_t *body;
+    char by[96];
+
+    if (!cas_judge(t, CAS_ROLE_BACKUP, &kind, by) || !has_schedule(t) || !cas_is_founded(t) ||
+        !cas_name_may_log_in(t, name.client, &name.access)) {
+        return;
+    }
+    if (obstacle(t->c) != NULL) {
+        cas_refuse(t, 409, "POLICY", "%s", obstacle(t->c));
+        return;
+    }
+    memcpy(name.cluster, t->c->cluster.id, sizeof(name.cluster));
+    body = cas_public(t->c);
+    (void)json_object_set(body, "recipients", json_object_get(t->c->keys, "recipients"));
+    t->is_backup_reader = true;
+    if (cas_issue(t, &name, X509_get0_pubkey(t->r->peer), body)) {
+        cas_batch_start(t->c, &b);
+        cas_batch_audit(&b, t->r->now_s, "backup", "backup", "attested by %s", by);
+        if (cas_commit(t, &b)) {
+            cas_answer(t, 200, json_incref(body));
+        }
+    }
+    json_decref(body);
+}
+
+/* The schedule tells nothing of the data, so the supervisor of a CAS may follow it. */
 void cas_on_backup(struct cas_turn *t)
 {
     json_int_t at = json_integer_value(json_object_get(t->body, "taken"));
     struct cas *c = t->c;
     struct cas_batch b;
 
-    if (!cas_is_owner(t)) {
+    if (!(cas_backup_needs_attestation(c) && cas_programs_address_of_pass(t) != NULL) &&
+        !cas_is_owner(t)) {
         return;
     }
-    if (c->policy->backup.every_s == 0) {
-        cas_refuse(t, 409, "POLICY",
-                   "the policy has no section 'backup'; see docs/operate/recovery.md");
+    if (!has_schedule(t)) {
         return;
     }
     if (json_object_get(t->body, "found") != NULL) {
@@ -73,6 +146,10 @@ void cas_on_backup(struct cas_turn *t)
     }
     if (at > 0 || field_unsigned(t->body, "broken") != 0) {
         c->backup_broken = field_unsigned(t->body, "broken");
+    }
+    if (at <= 0 && obstacle(c) != NULL) {
+        cas_refuse(t, 409, "POLICY", "%s", obstacle(c));
+        return;
     }
     if (at <= 0) {
         c->backup_tried_s = c->clock.time_s;
@@ -110,6 +187,10 @@ void cas_backup_describe(const struct cas *c, json_t *to)
         to, json_pack("{s:I,s:b,s:b,s:b,s:b}", "backup_every_s", (json_int_t)every_s, "backup_due",
                       is_due(c), "backup_overdue", is_missing || age_s > 2 * every_s,
                       "backup_missing", is_missing, "backup_check_due", time_unseen(c) >= CHECK_S));
+    (void)json_object_set_new(to, "backup_attested", json_boolean(cas_backup_needs_attestation(c)));
+    if (obstacle(c) != NULL) {
+        (void)json_object_set_new(to, "backup_obstacle", json_string(obstacle(c)));
+    }
     if (c->backup_broken != 0) {
         field_set_unsigned(to, "backup_broken", c->backup_broken);
     }

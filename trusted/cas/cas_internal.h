@@ -154,6 +154,7 @@ struct cas_turn {
     bool by_emergency;                     /* its evidence met only the emergency rules */
     bool is_recognized;                    /* has_name, by CAS-45 */
     bool is_operator;                      /* It was permitted by cas_operator_may. */
+    bool is_backup_reader;                 /* It has proved the role `backup`. */
     struct cas_issued issued;
 };
 
@@ -424,7 +425,10 @@ void cas_gateways_describe(const struct cas *c, json_t *to);
 void cas_gateways_describe_node(const struct cas *c, const struct cluster_member *m, json_t *to);
 
 /* cas_backup.c */
+/* BAK-12: whether the client `backup` is reserved for an attested program. */
+bool cas_backup_needs_attestation(const struct cas *c);
 void cas_on_backup(struct cas_turn *t);
+void cas_on_backup_reader(struct cas_turn *t);
 void cas_backup_describe(const struct cas *c, json_t *to);
 
 /* cas_emergency.c: CAS-13. POLICY: the emergency of `next` would last too long. */

@@ -33,6 +33,25 @@ EVP_PKEY *cas_read_key(struct cas_turn *t)
     return key;
 }
 
+/* False: this client's name is reserved, and the answer is given. */
+static bool is_free_name(struct cas_turn *t, const char *client)
+{
+    if (strcmp(client, IDENTITY_GATEWAY_CLIENT) == 0 ||
+        strcmp(client, IDENTITY_RESOLVER_CLIENT) == 0) {
+        cas_refuse(t, 403, "CLIENT", "the cluster uses the name '%s' itself; choose another",
+                   client);
+        return false;
+    }
+    if (strcmp(client, CAS_BACKUP_CLIENT) == 0 && cas_backup_needs_attestation(t->c) &&
+        !t->is_backup_reader) {
+        cas_refuse(t, 403, "CLIENT",
+                   "in this cluster only an attested avocado-backup is the client 'backup', so "
+                   "that no host can read the data; see docs/operate/recovery.md");
+        return false;
+    }
+    return true;
+}
+
 bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *key, json_t *to)
 {
     uint32_t lifetime_s = t->c->policy->certificate_s;
@@ -47,10 +66,7 @@ bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *k
         stamped.is_client_only = true;
     }
     if (name->role == ROLE_CLIENT && name->acl_version != CAS_ACL_EXEMPT) {
-        if (strcmp(name->client, IDENTITY_GATEWAY_CLIENT) == 0 ||
-            strcmp(name->client, IDENTITY_RESOLVER_CLIENT) == 0) {
-            cas_refuse(t, 403, "CLIENT", "the cluster uses the name '%s' itself; choose another",
-                       name->client);
+        if (!is_free_name(t, name->client)) {
             return false;
         }
         stamped.acl_version = t->c->clients.version;

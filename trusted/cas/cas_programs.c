@@ -39,19 +39,25 @@ bool cas_programs_shows_pass(const struct cas_turn *t, const struct cas_id *seat
     return seat->hex[0] != '\0' && cas_id_is(&shown, &pass);
 }
 
+const char *cas_programs_address_of_pass(const struct cas_turn *t)
+{
+    for (size_t i = 0; i < CAS_SEATS_MAX; i++) {
+        if (cas_programs_shows_pass(t, &t->c->seats.at[i].id)) {
+            return t->c->seats.at[i].address;
+        }
+    }
+    return cas_programs_shows_pass(t, &t->c->self.seat) ? t->c->self.address : NULL;
+}
+
 /* A machine speaks for its own node or its own CAS alone. */
 static bool identify(struct cas_turn *t, struct cas_supervisor *s)
 {
     const struct cas_machine *m = cas_machine_of_key(t);
-    const char *address = cas_programs_shows_pass(t, &t->c->self.seat) ? t->c->self.address : NULL;
+    const char *address = cas_programs_address_of_pass(t);
 
     if (m != NULL) {
         s->node = m->place.node;
         return true;
-    }
-    for (size_t i = 0; i < CAS_SEATS_MAX; i++) {
-        address =
-            cas_programs_shows_pass(t, &t->c->seats.at[i].id) ? t->c->seats.at[i].address : address;
     }
     if (address == NULL) {
         cas_refuse(t, 403, "POLICY", "only the supervisor of a node or of a CAS reports here");

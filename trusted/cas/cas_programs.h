@@ -42,5 +42,7 @@ void cas_on_programs(struct cas_turn *t);
 void cas_on_restart(struct cas_turn *t);
 /* Whether the request has the pass of this seat. */
 bool cas_programs_shows_pass(const struct cas_turn *t, const struct cas_id *seat);
+/* The address of the member whose pass the request has; NULL: it has none. */
+const char *cas_programs_address_of_pass(const struct cas_turn *t);
 
 #endif

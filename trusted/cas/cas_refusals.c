@@ -14,8 +14,11 @@ static const char gateway[] = "gateway";
 
 static const char *role_of(const struct cas_request *r)
 {
-    static const char *const routes[][2] = {
-        {"/v1/join", "replica"}, {"/v1/las", "las"}, {"/v1/seat", "cas"}, {"/v1/gateway", gateway}};
+    static const char *const routes[][2] = {{"/v1/join", "replica"},
+                                            {"/v1/las", "las"},
+                                            {"/v1/seat", "cas"},
+                                            {"/v1/gateway", gateway},
+                                            {"/v1/backup-reader", "backup"}};
 
     for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
         if (strcmp(r->path, routes[i][0]) == 0 && strcmp(r->method, "POST") == 0) {

@@ -10,6 +10,7 @@ import unittest
 from cluster import BUILD, INTEGRITY, NOT_FOUND, OK, REFUSED, UNAVAILABLE, Case, Cluster, kill_all, run
 from gateway import Error, Gateway
 from test_backup import amend_policy
+from world import digest
 
 PAGES = b"\xff\xff\xfe\x00\x9d\x41\xc7\x1c\x20"  # The keys of the pages of database 0 begin so.
 
@@ -125,6 +126,24 @@ class Damage(Tools):
         self.expect(c.avocado("restore", folder / good), OK, "1 broken objects were replaced")
         self.eventually("a good one again", lambda: take() == OK)
         self.assertNotIn(b"BROKEN", run("avocado", "status", "--dir", c.dir).stdout)
+
+    def test_an_attested_backup_names_no_broken_key_to_its_host(self):
+        def take():
+            done = run("avocado", "backup", "--scheduled", c.dir)
+            self.assertNotIn(b"customers", done.stdout + done.stderr)
+            return done.returncode
+
+        c = self.enterContext(Cluster(nodes=1))
+        self.redis(c, ("RPUSH", "customers", *elements(40)))
+        self.lose_a_page(c, b"customers")
+        rules = {"version": 1, "software": {"mrenclave": [digest(BUILD / "avocado-backup")]}}
+        policy = (c.dir / "policy.yaml").read_text().replace("policy: 1\n", "policy: 2\n").replace(
+            "\nroles:\n", f"\nroles:\n  - role: backup\n    evidence: |\n      {json.dumps(rules)}\n")
+        (c.base / "next.yaml").write_text(policy + "backup: {every: 1h, folder: kept}\n")
+        self.expect(run("avocado", "policy", "set", c.base / "next.yaml", "--new-evidence", "software", "--dir", c.dir), OK)
+        self.eventually("a damaged backup", lambda: take() == INTEGRITY)
+        self.expect(run("avocado", "status", "--dir", c.dir), OK, "BROKEN OBJECTS")
+        self.assertEqual({file.suffix for file in (c.dir / "kept").iterdir()} - {".partial"}, {".damaged"})
 
     def test_writers_cause_no_false_alarm(self):
         c = self.enterContext(Cluster("--workers", 2, nodes=1))

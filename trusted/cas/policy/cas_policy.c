@@ -137,10 +137,8 @@ static const cyaml_schema_value_t policy_schema = {
 };
 
 static const char *const role_names[CAS_ROLES_N] = {
-    [CAS_ROLE_REPLICA] = "replica",
-    [CAS_ROLE_LAS] = "las",
-    [CAS_ROLE_CAS] = "cas",
-    [CAS_ROLE_GATEWAY] = "gateway",
+    [CAS_ROLE_REPLICA] = "replica", [CAS_ROLE_LAS] = "las",       [CAS_ROLE_CAS] = "cas",
+    [CAS_ROLE_GATEWAY] = "gateway", [CAS_ROLE_BACKUP] = "backup",
 };
 
 const char *cas_role_name(enum cas_role_kind role)
@@ -210,7 +208,7 @@ static void note_spelling(const struct raw_list *hashes, struct cas_policy *to)
 {
     for (uint32_t i = 0; i < hashes->n; i++) {
         if (strpbrk(hashes->v[i], "ABCDEF") != NULL && to->level < LEVEL_0_2) {
-            to->level = LEVEL_0_2;
+            cas_policy_needs(to, LEVEL_0_2);
         }
     }
 }
@@ -235,14 +233,16 @@ static enum err get_role(struct schema *s, const struct raw_role *raw, struct ca
     struct cas_role *r;
 
     if (!cas_role_parse(raw->role, &kind)) {
-        return schema_refuse(s, "role", raw->role, "replica, las, cas or gateway");
+        return schema_refuse(s, "role", raw->role, "replica, las, cas, gateway or backup");
     }
     r = &to->role[kind];
     if (r->given) {
         return schema_refuse(s, "role", raw->role, "each role once");
     }
     r->given = true;
-    to->level = kind > CAS_ROLE_LAS && to->level < LEVEL_0_2 ? LEVEL_0_2 : to->level;
+    if (kind > CAS_ROLE_LAS) {
+        cas_policy_needs(to, kind == CAS_ROLE_BACKUP ? LEVEL_0_5 : LEVEL_0_2);
+    }
     if (raw->las != NULL) {
         unsigned i = 0;
 
@@ -269,7 +269,7 @@ static enum err get_role(struct schema *s, const struct raw_role *raw, struct ca
     if (attest_policy_parse(raw->evidence, strlen(raw->evidence), &r->evidence, &why) != OK) {
         return inner(s, "evidence", &why);
     }
-    to->level = r->evidence.level > to->level ? r->evidence.level : to->level;
+    cas_policy_needs(to, r->evidence.level);
     return OK;
 }
 
@@ -318,7 +318,7 @@ static enum err add_client_role(struct schema *s, const struct raw_client_role *
                                  ACCESS_RULES_PERMITTED " (docs/reference/policy.md)");
         }
         if (access_add(&(struct access){0}, raw->may.v[i]) != OK) {
-            to->level = LEVEL_0_3;
+            cas_policy_needs(to, LEVEL_0_3);
         }
     }
     to->client_roles_n++;
@@ -380,7 +380,7 @@ static enum err get_clients(struct schema *s, const struct raw *raw, struct cas_
         TRY(add_client(s, &raw->clients[s->nth], to));
     }
     if (raw->clients_count > OLD_CLIENTS_MAX || raw->client_roles_count > OLD_CLIENT_ROLES_MAX) {
-        to->level = LEVEL_0_3;
+        cas_policy_needs(to, LEVEL_0_3);
     }
     to->has_empty_clients = to->clients_n == 0 && yaml_scan_line(&s->scan, "clients", 0) != 0;
     return OK;
@@ -396,7 +396,7 @@ static enum err get_secrets(struct schema *s, const struct raw *raw, struct cas_
             return schema_refuse(s, "secret", from->secret, "at most 16 secrets");
         }
         TRY(get_name(s, "secret", from->secret, x->name));
-        if (!cas_role_parse(from->recipients, &x->role) || x->role == CAS_ROLE_GATEWAY) {
+        if (!cas_role_parse(from->recipients, &x->role) || x->role >= CAS_ROLE_GATEWAY) {
             return schema_refuse(s, "recipients", from->recipients, "replica or las");
         }
         if (strlen(from->value) > CAS_SECRET_LEN) {
@@ -433,7 +433,7 @@ static enum err get_emergency(const struct schema *s, const struct raw_emergency
             return inner(s, keys[r], &why);
         }
     }
-    to->level = to->level < LEVEL_0_2 ? LEVEL_0_2 : to->level;
+    cas_policy_needs(to, LEVEL_0_2);
     return OK;
 }
 
@@ -443,7 +443,7 @@ static enum err get_gateway(const struct schema *s, const char *text, struct cas
     struct explain why = {0};
 
     if (text != NULL || to->role[CAS_ROLE_GATEWAY].given) {
-        to->level = to->level < LEVEL_0_2 ? LEVEL_0_2 : to->level;
+        cas_policy_needs(to, LEVEL_0_2);
     }
     if (text == NULL) {
         return OK;
@@ -483,7 +483,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     }
     if (to->cluster.eviction.mode != EVICTION_NONE ||
         strstr(raw->configuration, eviction_name(EVICTION_NONE)) != NULL) {
-        to->level = LEVEL_0_3;
+        cas_policy_needs(to, LEVEL_0_3);
     }
     for (s->nth = 0; s->nth < raw->roles_count; s->nth++) {
         TRY(get_role(s, &raw->roles[s->nth], to));
@@ -519,8 +519,8 @@ RESULT cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, str
         err = ERR_MALFORMED;
     } else {
         err = get_policy(&s, raw, p);
-        p->level = n > OLD_TEXT_MAX || s.scan.long_text != NULL ? LEVEL_0_3 : p->level;
-        p->level = p->gateway.needs_level_3 ? LEVEL_0_4 : p->level;
+        cas_policy_needs(p, n > OLD_TEXT_MAX || s.scan.long_text != NULL ? LEVEL_0_3 : LEVEL_0_1);
+        cas_policy_needs(p, p->gateway.needs_level_3 ? LEVEL_0_4 : LEVEL_0_1);
     }
     schema_free(&policy_schema, raw);
     if (err != OK) {

@@ -29,7 +29,7 @@ enum {
     CAS_FLUSH_MIN_MS = 100,
     CAS_FLUSH_MAX_MS = 1000,
     CAS_REASON_LEN = 200,
-    CAS_NEW_EVIDENCE_LEN = 304,
+    CAS_NEW_EVIDENCE_LEN = 380,
     CAS_RULE_KEY_MAX = 40,
 };
 
@@ -38,6 +38,7 @@ enum cas_role_kind {
     CAS_ROLE_LAS,
     CAS_ROLE_CAS,
     CAS_ROLE_GATEWAY,
+    CAS_ROLE_BACKUP,
     CAS_ROLES_N
 };
 
@@ -114,6 +115,12 @@ struct cas_policy {
     struct gateway_users gateway; /* GW-16 */
     char gateway_text[GATEWAY_TEXT_MAX + 1];
 };
+
+/* For the parser: the text uses something that a CAS below this level cannot read. */
+static inline void cas_policy_needs(struct cas_policy *p, uint32_t level)
+{
+    p->level = level > p->level ? level : p->level;
+}
 
 /* A policy is large: *ret is a block of OpenSSL's heap that cas_policy_free wipes and frees.
  * MALFORMED; *why names line, key, what was found and what is permitted. */

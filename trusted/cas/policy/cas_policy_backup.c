@@ -63,12 +63,12 @@ RESULT cas_policy_get_backup(const struct schema *s, const struct raw_backup *ra
     }
     TRY(get_text(s, "folder", raw->folder, b->folder));
     TRY(get_text(s, "command", raw->command, b->command));
-    to->level = to->level < LEVEL_0_2 ? LEVEL_0_2 : to->level;
+    cas_policy_needs(to, LEVEL_0_2);
     if (raw->s3 != NULL && !cas_is_s3_location(raw->s3)) {
         return schema_refuse(s, "s3", raw->s3, CAS_S3_LOCATION_RULE);
     }
     TRY(get_text(s, "s3", raw->s3, b->s3));
-    to->level = raw->s3 != NULL && to->level < LEVEL_0_4 ? LEVEL_0_4 : to->level;
+    cas_policy_needs(to, raw->s3 != NULL ? LEVEL_0_4 : LEVEL_0_1);
     b->keep = raw->folder == NULL && raw->s3 == NULL ? 0 : KEEP_DEFAULT;
     return schema_get_u32(s, &(struct schema_number){"keep", raw->keep, 1, KEEP_MAX, false},
                           &b->keep);
@@ -103,6 +103,6 @@ RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const
     if (interval != NULL && !read_interval(interval, &to->flush_ms)) {
         return schema_refuse(s, "flush_interval", interval, "0, or 100ms to 1s");
     }
-    to->level = to->level < LEVEL_0_2 ? LEVEL_0_2 : to->level;
+    cas_policy_needs(to, LEVEL_0_2);
     return OK;
 }

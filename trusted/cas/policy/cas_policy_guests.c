@@ -34,7 +34,7 @@ RESULT cas_policy_get_guests(struct schema *s, enum cas_role_kind role, char *co
             return schema_refuse(s, "addresses", addresses[i], "up to 7 different HOST:PORT");
         }
         memcpy(to->guest[to->guests_n++], addresses[i], strlen(addresses[i]) + 1);
-        to->level = LEVEL_0_3;
+        cas_policy_needs(to, LEVEL_0_3);
     }
     return OK;
 }
@@ -48,6 +48,6 @@ RESULT cas_policy_get_operator(const struct schema *s, const char *text, struct 
     if (!to->has_operator && strcmp(text, "no") != 0 && strcmp(text, "false") != 0) {
         return schema_refuse(s, "operator", text, "yes or no");
     }
-    to->level = LEVEL_0_5;
+    cas_policy_needs(to, LEVEL_0_5);
     return OK;
 }

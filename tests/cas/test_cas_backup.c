@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Who may read the data for a scheduled backup (BAK-12). */
+#include "os/json_field.h"
+#include "tests/cas/cas_world.h"
+#include "trusted/cas/cas_programs.h"
+#include "trusted/pki/wrap.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#define RULES(digit)                                                                               \
+    "    evidence: |\n      version: 1\n      software:\n        mrenclave: [" digit digit digit   \
+        digit "]\n"
+
+/* The program of world_body has the measurement a5a5... */
+static const char backup_role[] = "  - role: backup\n" RULES("a5a5a5a5a5a5a5a5");
+static const char other_backup_role[] = "  - role: backup\n" RULES("b6b6b6b6b6b6b6b6");
+static const char listed_cas[] =
+    "  - role: cas\n    addresses: [\"a:1\"]\n" RULES("c7c7c7c7c7c7c7c7");
+
+static void ask_as_owner(struct cas_world *w, const char *path, json_t *body)
+{
+    world_ask(w, &(struct process){.key = w->owner, .cert = w->owner_cert}, "POST", path, body);
+}
+
+static void set_policy(struct cas_world *w, unsigned version, const char *roles)
+{
+    char *text = world_policy(w, version, roles);
+    const char *rest = strstr(text, "clients:\n") + strlen("clients:\n");
+
+    ask_as_owner(w, "/v1/policy",
+                 json_pack("{s:s%+++,s:s}", "policy", text, (size_t)(rest - text),
+                           "  - client: backup\n", rest, "backup: {every: 1h, folder: b}\n",
+                           "new_evidence", "software"));
+    free(text);
+}
+
+static void log_in_as_backup(struct cas_world *w, const struct process *p)
+{
+    ask_as_owner(w, "/v1/client", process_key_json(p, "backup"));
+}
+
+static void attest(struct cas_world *w, const struct process *p)
+{
+    const struct software_body body = world_challenged(w, p, p);
+
+    world_ask(w, p, "POST", "/v1/backup-reader",
+              json_pack("{s:o}", "evidence", world_evidence(w, &body)));
+}
+
+static const char *obstacle(struct cas_world *w)
+{
+    world_ask(w, NULL, "GET", "/v1/health", NULL);
+    return field_text(w->answer, "backup_obstacle");
+}
+
+static void only_the_attested_program_gets_certificate_and_recipients(void **state)
+{
+    struct process host = process_new(), program = process_new();
+    char *private_pem, *public_pem;
+    struct cas_world w;
+    struct explain why;
+
+    (void)state;
+    world_start(&w);
+    set_policy(&w, 2, "");
+    log_in_as_backup(&w, &host);
+    world_expect(&w, "OK", "");
+    process_use_certificate(&host, &w);
+    attest(&w, &program);
+    world_expect(&w, "ROLE", "no role backup");
+
+    set_policy(&w, 3, other_backup_role);
+    log_in_as_backup(&w, &host);
+    world_expect(&w, "CLIENT", "only an attested");
+    world_ask(&w, &host, "POST", "/v1/renew", process_key_json(&program, NULL));
+    world_expect(&w, "CLIENT", "only an attested");
+    attest(&w, &program);
+    world_expect(&w, "measurement", "");
+
+    set_policy(&w, 4, backup_role);
+    assert_non_null(strstr(obstacle(&w), "no recovery key"));
+    attest(&w, &program);
+    world_expect(&w, "POLICY", "no recovery key");
+    assert_int_equal(wrap_make_key(&private_pem, &public_pem, &why), OK);
+    ask_as_owner(&w, "/v1/holders", json_pack("{s:s,s:i}", "keys", public_pem, "need", 1));
+    assert_string_equal(obstacle(&w), "");
+    attest(&w, &program);
+    world_expect(&w, "OK", "");
+    assert_string_equal(field_text(w.answer, "recipients"), public_pem);
+    process_use_certificate(&program, &w);
+    assert_int_equal(X509_check_private_key(program.cert, program.key), 1);
+    free(private_pem);
+    free(public_pem);
+    process_end(&host);
+    process_end(&program);
+    world_end(&w);
+}
+
+static void a_cas_that_distrusts_its_host_gives_it_nothing(void **state)
+{
+    static const struct {
+        uint32_t level;
+        enum attest_kind own;
+        const char *roles;
+        bool refuses;
+    } cases[] = {{LEVEL_0_5, ATTEST_SGX, "", true},
+                 {LEVEL_0_5, ATTEST_SOFTWARE, listed_cas, true},
+                 {LEVEL_0_5, ATTEST_SOFTWARE, "", false},
+                 {LEVEL_0_4, ATTEST_SGX, "", false}};
+    struct process host = process_new();
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct cas_world w;
+
+        world_start_at(&w, cases[i].level);
+        cas_set_self(w.cas,
+                     &(struct cas_self){.address = "a:1",
+                                        .tee = cas_tee_of(cases[i].own, ATTEST_VTPM_NONE, false)});
+        set_policy(&w, 2, cases[i].roles);
+        world_expect(&w, "OK", "");
+        log_in_as_backup(&w, &host);
+        world_expect(&w, cases[i].refuses ? "CLIENT" : "OK", "");
+        assert_int_equal(strstr(obstacle(&w), "no role `backup`") != NULL, cases[i].refuses);
+        assert_int_equal(field_flag(w.answer, "backup_due"), !cases[i].refuses);
+        set_policy(&w, 3, backup_role);
+        assert_int_equal(w.status == 200, cases[i].level == LEVEL_0_5);
+        world_end(&w);
+    }
+    process_end(&host);
+}
+
+static void the_pass_opens_the_schedule_and_nothing_else(void **state)
+{
+    static const char *const closed[] = {
+        "/v1/client", "/v1/clients", "/v1/invite", "/v1/policy",        "/v1/holders",
+        "/v1/root",   "/v1/owner",   "/v1/renew",  "/v1/backup-reader", "/v1/seat-files"};
+    const struct cas_self self = {.seat = cas_id_new(), .address = "a:1"};
+    const struct cas_id pass = cas_programs_pass(&self.seat);
+    struct process host = process_new();
+    struct cas_world w;
+
+    (void)state;
+    world_start(&w);
+    cas_set_self(w.cas, &self);
+    set_policy(&w, 2, backup_role);
+    world_ask(&w, NULL, "POST", "/v1/backup",
+              json_pack("{s:s,s:i}", "pass", self.seat.hex, "found", 0));
+    world_expect(&w, "OWNER", "");
+    world_ask(&w, NULL, "POST", "/v1/backup", json_pack("{s:s,s:i}", "pass", pass.hex, "found", 0));
+    world_expect(&w, "OK", "");
+    assert_true(field_flag(w.answer, "attested"));
+    for (size_t i = 0; i < sizeof(closed) / sizeof(closed[0]); i++) {
+        json_t *body = process_key_json(&host, "backup");
+
+        (void)json_object_set_new(body, "pass", json_string(pass.hex));
+        world_ask(&w, &host, "POST", closed[i], body);
+        assert_in_range(w.status, 400, 403);
+    }
+    process_end(&host);
+    world_end(&w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_the_attested_program_gets_certificate_and_recipients),
+        cmocka_unit_test(a_cas_that_distrusts_its_host_gives_it_nothing),
+        cmocka_unit_test(the_pass_opens_the_schedule_and_nothing_else),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
