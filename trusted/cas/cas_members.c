@@ -185,7 +185,13 @@ void cas_on_members(struct cas_turn *t)
 {
     if ((t->has_key && memcmp(t->key_hash, t->c->owner_hash, sizeof(t->key_hash)) == 0) ||
         (!t->has_name && cas_operator_may(t)) || cas_is_current(t)) {
-        cas_answer(t, 200, standing_json(t->c));
+        json_t *standing = standing_json(t->c), *members = json_object_get(standing, "members");
+
+        /* The operator must not remove a node whose keys the others have no memory for. */
+        for (uint32_t i = 0; t->is_operator && i < json_array_size(members); i++) {
+            cas_troubles_describe_usage(t->c, i, json_array_get(members, i));
+        }
+        cas_answer(t, 200, standing);
     }
 }
 
