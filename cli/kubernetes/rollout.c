@@ -51,6 +51,7 @@ RESULT rollout_check_pod(const json_t *pod, struct explain *why)
 {
     const json_t *conditions = kube_field(pod, "status.conditions"), *container;
     const json_t *scheduled = find(conditions, "type", "PodScheduled");
+    const json_t *ready = find(conditions, "type", "Ready");
     const bool is_initialized =
         !field_is(find(conditions, "type", "Initialized"), "status", "False");
     size_t i;
@@ -60,8 +61,16 @@ RESULT rollout_check_pod(const json_t *pod, struct explain *why)
                 kube_text(pod, "spec.nodeName"));
         return ERR_UNAVAILABLE;
     }
-    if (field_is(find(conditions, "type", "Ready"), "status", "True")) {
+    if (field_is(ready, "status", "True")) {
         return OK;
+    }
+    /* When a host falls silent, Kubernetes changes only the first of these conditions. */
+    if (field_is(ready, "status", "False") &&
+        !field_is(ready, "reason", "ReadinessGatesNotReady") &&
+        field_is(find(conditions, "type", "ContainersReady"), "status", "True")) {
+        explain(why, "host %s of pod %s does not answer; see 'kubectl get nodes'",
+                kube_text(pod, "spec.nodeName"), name_of(pod));
+        return ERR_POLICY;
     }
     if (field_is(scheduled, "status", "False")) {
         explain(why, "pod %s cannot be scheduled: %s", name_of(pod),

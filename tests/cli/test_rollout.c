@@ -136,6 +136,17 @@ static void test_pods_whose_gateways_all_fail_are_replaced_in_turn(void **state)
     assert_null(rollout_next_broken(&r));
 }
 
+static void test_a_silent_host_is_named_as_the_cause(void **state)
+{
+    (void)state;
+    patch(json_array_get(r.pods, 0),
+          "{\"spec\": {\"nodeName\": \"h7\"}, \"status\": {\"conditions\": ["
+          "{\"type\": \"Ready\", \"status\": \"False\"},"
+          "{\"type\": \"ContainersReady\", \"status\": \"True\"}]}}");
+    assert_int_equal(rollout_check_pods(&r, &why), ERR_POLICY);
+    assert_non_null(strstr(why.text, "host h7 of pod a-cas-0 does not answer"));
+}
+
 static void assert_surplus(enum err err, int64_t expected)
 {
     int64_t node;
@@ -167,6 +178,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_pods_whose_gateways_all_fail_are_replaced_in_turn,
                                         set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_silent_host_is_named_as_the_cause, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_any_trouble_holds_a_rollout_up, set_up, tear_down),
         cmocka_unit_test_setup_teardown(
             test_without_the_cas_only_a_pod_that_never_started_is_replaced, set_up, tear_down),
