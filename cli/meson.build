@@ -107,6 +107,7 @@ cli_lib = static_library('cli', console_files, port_secret, cli_redis, files(
     'kubernetes/cmd_kubernetes.c',
     'kubernetes/controller.c',
     'kubernetes/credentials.c',
+    'kubernetes/enclaves.c',
     'kubernetes/pod_keys.c',
     'kubernetes/pod_leave.c',
     'kubernetes/restore.c',

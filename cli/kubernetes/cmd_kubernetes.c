@@ -43,16 +43,20 @@ static RESULT control(struct cli *cli, const struct pod *p, const char *settings
                            .upgrade = {.roll = {.cli = cli, .folder = {.fd = -1}}}};
     char folder[PATH_MAX] = "";
 
+    c.settings = json_loads(settings, JSON_REJECT_DUPLICATES, NULL);
+    if (c.settings == NULL) {
+        explain(why, "--settings is not the JSON that the chart writes");
+        return ERR_USAGE;
+    }
+    c.in_enclaves = field_flag(c.settings, "in_enclaves");
     (void)release_own_folder(folder);
-    if (release_inspect(folder, false, &c.upgrade.roll.target, why) != OK) {
+    if (release_inspect(folder, false, &c.upgrade.roll.target, why) != OK ||
+        (c.in_enclaves && enclaves_inspect_image(&c, why) != OK)) {
         c.defect = *why;
     }
-    c.settings = json_loads(settings, JSON_REJECT_DUPLICATES, NULL);
-    while (c.settings != NULL) {
+    for (;;) {
         (void)sleep(controller_pass(&c));
     }
-    explain(why, "--settings is not the JSON that the chart writes");
-    return ERR_USAGE;
 }
 
 static void repeat_until_done(const struct pod *p,
@@ -71,18 +75,30 @@ static void repeat_until_done(const struct pod *p,
     kube_release(p->kube);
 }
 
+static _Noreturn void repeat_forever(const struct pod *p,
+                                     enum err (*step)(const struct pod *p, struct explain *why))
+{
+    for (;;) {
+        repeat_until_done(p, step);
+        (void)sleep(KEYS_PAUSE_S);
+    }
+}
+
+static RESULT explain_usage(struct explain *why)
+{
+    explain(why, "the pods of the Helm chart run 'status', or 'control', 'keys', "
+                 "'operator-key', 'invite' and 'leave' with --name and $POD; see "
+                 "docs/operate/kubernetes.md");
+    return ERR_USAGE;
+}
+
 static RESULT run(struct cli *cli, const char *action, struct pod *p, const char *settings,
                   struct explain *why)
 {
     enum err err = OK;
 
-    if (p->installation == NULL || p->name == NULL ||
-        (strcmp(action, "control") != 0 && strcmp(action, "keys") != 0 &&
-         strcmp(action, "invite") != 0 && strcmp(action, "leave") != 0)) {
-        explain(why, "the pods of the Helm chart run 'status', or 'control', 'keys', 'invite' "
-                     "or 'leave' with "
-                     "--name and $POD; see docs/operate/kubernetes.md");
-        return ERR_USAGE;
+    if (p->installation == NULL || p->name == NULL) {
+        return explain_usage(why);
     }
     TRY(kube_open(&p->kube, why));
     (void)signal(SIGTERM, on_stop);
@@ -91,14 +107,15 @@ static RESULT run(struct cli *cli, const char *action, struct pod *p, const char
     if (strcmp(action, "control") == 0) {
         err = control(cli, p, settings, why);
     } else if (strcmp(action, "keys") == 0) {
-        for (;;) {
-            repeat_until_done(p, pod_share_keys);
-            (void)sleep(KEYS_PAUSE_S);
-        }
+        repeat_forever(p, pod_share_keys);
+    } else if (strcmp(action, "operator-key") == 0) {
+        repeat_forever(p, pod_share_operator_key);
     } else if (strcmp(action, "invite") == 0) {
         repeat_until_done(p, pod_fetch_invite);
-    } else {
+    } else if (strcmp(action, "leave") == 0) {
         pod_leave(p);
+    } else {
+        err = explain_usage(why);
     }
     kube_close(p->kube);
     return err;

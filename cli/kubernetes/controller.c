@@ -80,16 +80,17 @@ static RESULT read_health(struct controller *c, struct explain *why)
 
 static RESULT connect_cas(struct controller *c, struct explain *why)
 {
-    static const char *const names[] = {"owner.key", "ca.crt"};
-    const struct cas_link_files files = {field_text(c->settings, "cas"), "ca.crt", "owner.key"};
+    const char *suffix = c->in_enclaves ? "-operator" : "-owner";
+    const char *const names[] = {c->in_enclaves ? "operator.key" : "owner.key", "ca.crt"};
+    const struct cas_link_files files = {field_text(c->settings, "cas"), names[1], names[0]};
 
-    TRY(kube_read_secret(c->kube, c->name, "-owner", &c->owner, why));
+    TRY(kube_read_secret(c->kube, c->name, suffix, &c->keys, why));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        const char *text = field_text(c->owner.data, names[i]);
+        const char *text = field_text(c->keys.data, names[i]);
 
         if (text[0] == '\0') {
-            explain(why, "waiting for the CAS to put %s into the Secret %s-owner", names[i],
-                    c->name);
+            explain(why, "waiting for the CAS to put %s into the Secret %s%s", names[i], c->name,
+                    suffix);
             return ERR_NOT_FOUND;
         }
         if (!replace_file(AT_FDCWD, names[i], 0600 | REPLACE_NO_FLUSH, text, strlen(text))) {
@@ -246,24 +247,32 @@ static void expand_volumes(struct controller *c)
     }
 }
 
-static RESULT roll_out(struct controller *c, struct explain *why)
+/* Removes a node or replaces a pod. OK if all pods are as the templates describe them. */
+static RESULT roll_pods(struct controller *c, struct explain *why)
 {
     const json_t *next = rollout_next_outdated(&c->seen);
-    enum err err;
 
-    TRY(settings_admit_programs(c, why));
-    err = settings_before_rollout(c, why);
-    TRY(err == ERR_BUSY ? OK : err);
-    if (err == ERR_BUSY && next == NULL &&
-        rollout_check_spare(&c->seen, &(struct explain){{0}}) == OK) {
-        return ERR_POLICY;
-    }
     TRY(scale_down(c, why));
     TRY(rollout_check_spare(&c->seen, why));
     if (next != NULL) {
         return replace_pod(c, next, true, why);
     }
     expand_volumes(c);
+    return OK;
+}
+
+static RESULT roll_out(struct controller *c, struct explain *why)
+{
+    enum err err;
+
+    TRY(settings_admit_programs(c, why));
+    err = settings_before_rollout(c, why);
+    TRY(err == ERR_BUSY ? OK : err);
+    if (err == ERR_BUSY && rollout_next_outdated(&c->seen) == NULL &&
+        rollout_check_spare(&c->seen, &(struct explain){{0}}) == OK) {
+        return ERR_POLICY;
+    }
+    TRY(roll_pods(c, why));
     return settings_after_rollout(c, why);
 }
 
@@ -276,6 +285,9 @@ static RESULT act_without_cas(struct controller *c, enum err err, struct explain
     struct explain reason;
     const enum err pods = rollout_check_pods(&c->seen, &reason);
 
+    if (c->in_enclaves && pods != ERR_POLICY) {
+        TRY(enclaves_explain_silence(c, err, why));
+    }
     if (pods != OK) {
         *why = reason;
         return pods;
@@ -285,26 +297,14 @@ static RESULT act_without_cas(struct controller *c, enum err err, struct explain
                : err;
 }
 
-static RESULT reconcile(struct controller *c, struct explain *why)
+static RESULT reconcile_as_owner(struct controller *c, struct explain *why)
 {
     /* These are independent: a rollout that has stopped must not delay the removal of a user. */
     static enum err (*const steps[])(struct controller * c, struct explain * why) = {
         roll_out,          restore_finish, users_reconcile, users_open_gateways,
         settings_eviction, settings_backup};
-    /* The CAS comes first, so that each member that it names has its pod in the later list. */
-    enum err err = connect_cas(c, why);
+    enum err err = OK;
 
-    TRY(observe(c, why));
-    if (c->defect.text[0] != '\0') {
-        explain(why, "the image is not usable; correct it or roll back: %s", c->defect.text);
-        return ERR_POLICY;
-    }
-    if (rollout_next_broken(&c->seen) != NULL) {
-        return replace_pod(c, rollout_next_broken(&c->seen), false, why);
-    }
-    if (err != OK) {
-        return act_without_cas(c, err, why);
-    }
     TRY(restore_prepare(c, why));
     TRY(credentials_reset(c, why));
     TRY(credentials_invite_pods(c, why));
@@ -318,6 +318,45 @@ static RESULT reconcile(struct controller *c, struct explain *why)
         }
     }
     return err;
+}
+
+/* This comes before any pod is replaced: even a broken pod is better off with its former image than
+ * with one that the CAS refuses. */
+static RESULT prepare_as_operator(struct controller *c, struct explain *why)
+{
+    TRY(credentials_invite_pods(c, why));
+    TRY(users_publish_service(c, why));
+    return enclaves_check_approval(c, why);
+}
+
+static RESULT reconcile_as_operator(struct controller *c, struct explain *why)
+{
+    TRY(settings_check_level(c, why));
+    TRY(enclaves_before_rollout(c, why));
+    TRY(roll_pods(c, why));
+    return enclaves_after_rollout(c, why);
+}
+
+static RESULT reconcile(struct controller *c, struct explain *why)
+{
+    /* The CAS comes first, so that each member that it names has its pod in the later list. */
+    const enum err err = connect_cas(c, why);
+
+    TRY(observe(c, why));
+    if (c->defect.text[0] != '\0') {
+        explain(why, "the image is not usable; correct it or roll back: %s", c->defect.text);
+        return ERR_POLICY;
+    }
+    if (c->in_enclaves && err == OK) {
+        TRY(prepare_as_operator(c, why));
+    }
+    if (rollout_next_broken(&c->seen) != NULL) {
+        return replace_pod(c, rollout_next_broken(&c->seen), false, why);
+    }
+    if (err != OK) {
+        return act_without_cas(c, err, why);
+    }
+    return c->in_enclaves ? reconcile_as_operator(c, why) : reconcile_as_owner(c, why);
 }
 
 /* ---- the status ---- */

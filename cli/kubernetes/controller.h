@@ -12,6 +12,7 @@
  *   credentials.c  the invites of pods, and revocation after the loss of a Secret
  *   users.c        gateways, users and their Secrets
  *   restore.c      fills a new cluster from a backup
+ *   enclaves.c     compares image and values with the policy of an owner outside of Kubernetes
  *
  * A step returns OK if its part agrees with the values. POLICY and USAGE mean that a person has to
  * act, and any other error that the next pass goes on. *why becomes the status message.
@@ -20,11 +21,12 @@
 #include "admin/upgrade/upgrade.h"
 #include "cli/kubernetes/api.h"
 #include "cli/kubernetes/rollout.h"
+#include "trusted/config/eviction_text.h"
 
 /* In the working directory, for the readiness probe. */
 #define CONTROLLER_STATUS_FILE "status"
 
-enum { CONTROLLER_ANSWER_MS = 5000 };
+enum { CONTROLLER_ANSWER_MS = 5000, CONTROLLER_MEASUREMENTS_MAX = 4096 };
 
 struct controller {
     struct kube *kube;
@@ -33,9 +35,12 @@ struct controller {
     struct upgrade upgrade; /* has the link to the CAS, and this image's programs */
     struct explain defect;  /* of those programs; empty if they run */
     struct explain published;
+    int64_t redis_ca_seen_s; /* when a Secret was first due for the CA for Redis clients, or 0 */
+    bool in_enclaves;        /* It then has only the operator's key. */
+    char measurements[CONTROLLER_MEASUREMENTS_MAX]; /* of this image's enclaves */
     /* Valid during one pass: */
     struct rollout seen;
-    struct kube_secret owner;
+    struct kube_secret keys; /* the Secret of the owner, or in enclaves that of the operator */
     struct explain warning;
 };
 
@@ -50,6 +55,11 @@ RESULT controller_call(struct controller *c, const char *path, json_t *body, jso
 RESULT controller_command(struct controller *c, json_t *arguments, const char *input,
                           struct explain *why);
 
+RESULT settings_check_level(struct controller *c, struct explain *why);
+RESULT settings_check_workers(const struct controller *c, struct explain *why);
+RESULT settings_check_disks(const struct controller *c, struct explain *why);
+RESULT settings_read_eviction(const struct controller *c, char ret[static EVICTION_TEXT_MAX],
+                              struct explain *why);
 RESULT settings_admit_programs(struct controller *c, struct explain *why);
 /* Sets what nodes read when they start. BUSY: more memory has to wait for larger pods. */
 RESULT settings_before_rollout(struct controller *c, struct explain *why);
@@ -62,10 +72,22 @@ RESULT credentials_reset(struct controller *c, struct explain *why);
 RESULT credentials_invite_pods(struct controller *c, struct explain *why);
 
 RESULT users_reconcile(struct controller *c, struct explain *why);
+/* Fills the Secret of the Service without a user or password. */
+RESULT users_publish_service(struct controller *c, struct explain *why);
 RESULT users_open_gateways(struct controller *c, struct explain *why);
+RESULT users_await_gateways(const struct controller *c, struct explain *why);
 
 /* Pauses the clients of a cluster that no node has joined yet, if it is to be restored. */
 RESULT restore_prepare(struct controller *c, struct explain *why);
 RESULT restore_finish(struct controller *c, struct explain *why);
+
+/* Reads the image's measurements. POLICY: its enclaves are missing, or too small for the values. */
+RESULT enclaves_inspect_image(struct controller *c, struct explain *why);
+/* POLICY until the owner has admitted the image's programs. */
+RESULT enclaves_check_approval(struct controller *c, struct explain *why);
+RESULT enclaves_before_rollout(struct controller *c, struct explain *why);
+RESULT enclaves_after_rollout(struct controller *c, struct explain *why);
+/* For a CAS that has failed with `err` and *why. OK if the cause lies with its pods. */
+RESULT enclaves_explain_silence(const struct controller *c, enum err err, struct explain *why);
 
 #endif

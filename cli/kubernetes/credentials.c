@@ -68,7 +68,9 @@ RESULT credentials_invite_pods(struct controller *c, struct explain *why)
     json_t *open;
 
     TRY(controller_call(c, "/v1/invite", NULL, &open, why));
-    TRY(invite_pods(c, open, "cas", "-cas-invite", why));
+    if (!c->in_enclaves) { /* There the policy names the addresses of the CAS instead. */
+        TRY(invite_pods(c, open, "cas", "-cas-invite", why));
+    }
     return invite_pods(c, open, "machines", "-invite", why);
 }
 
@@ -127,7 +129,7 @@ static RESULT revoke_all_invites(struct controller *c, struct explain *why)
 
 RESULT credentials_reset(struct controller *c, struct explain *why)
 {
-    if (!field_is(c->owner.data, "reset", "pending")) {
+    if (!field_is(c->keys.data, "reset", "pending")) {
         return OK;
     }
     /* A cluster of release 0.3 never had this Secret, and its owner added every client by hand. */
@@ -136,6 +138,6 @@ RESULT credentials_reset(struct controller *c, struct explain *why)
         TRY(revoke_all_invites(c, why));
         TRY(revoke_all_clients(c, why));
     }
-    return kube_update_secret(c->kube, &c->owner,
+    return kube_update_secret(c->kube, &c->keys,
                               json_pack("{s:s,s:s}", "reset", "done", "users", "{}"), why);
 }

@@ -3,6 +3,8 @@
  * The first CAS creates the keys, and `avocado rotate` in any pod of the CAS replaces them. The
  * controller and the other members need them too. The CAS decides which way they travel: a folder
  * whose owner's key it accepts may publish, and a key that it accepts may replace a folder's.
+ *
+ * A CAS in an enclave has none of those keys. Its pods publish only the operator's key and the CA.
  */
 #include "admin/cas_link.h"
 #include "cli/kubernetes/pod.h"
@@ -18,7 +20,7 @@ enum { FILE_MAX = 64 << 10, ANSWER_MS = 5000 };
 struct sharing {
     const struct pod *pod;
     int dir;
-    struct kube_secret owner;
+    struct kube_secret secret; /* of the owner or the operator */
 };
 
 /* Returns "" if there is no such file. */
@@ -46,15 +48,17 @@ static RESULT write_text(const struct sharing *s, const char *path, const char *
     return OK;
 }
 
-static RESULT check_owner_key(const struct sharing *s, const char *path, struct explain *why)
+/* OK if the CAS answers `route` to the key in the file `path`. */
+static RESULT check_key(const struct sharing *s, const char *path, const char *route,
+                        struct explain *why)
 {
     json_t *response = NULL;
     struct cas_link cas;
     enum err err;
 
     TRY(cas_link_open_files(s->dir, &(struct cas_link_files){NULL, "ca/ca.crt", path}, &cas, why));
-    err = cas_link_call(&cas, &(struct cas_link_ask){"GET", "/v1/keys", NULL, ANSWER_MS}, &response,
-                        why);
+    err =
+        cas_link_call(&cas, &(struct cas_link_ask){"GET", route, NULL, ANSWER_MS}, &response, why);
     json_decref(response);
     cas_link_close(&cas);
     return err;
@@ -63,7 +67,7 @@ static RESULT check_owner_key(const struct sharing *s, const char *path, struct 
 static RESULT share_owner_key(struct sharing *s, struct explain *why)
 {
     static const char candidate[] = "run/owner.key.candidate";
-    const char *ours = read_text(s, "owner.key"), *theirs = field_text(s->owner.data, "owner.key");
+    const char *ours = read_text(s, "owner.key"), *theirs = field_text(s->secret.data, "owner.key");
     enum err err;
 
     if (ours[0] != '\0' && strcmp(ours, theirs) == 0) {
@@ -71,16 +75,16 @@ static RESULT share_owner_key(struct sharing *s, struct explain *why)
     }
     if (theirs[0] != '\0') {
         TRY(write_text(s, candidate, theirs, why));
-        err = check_owner_key(s, candidate, why);
+        err = check_key(s, candidate, "/v1/keys", why);
         (void)unlinkat(s->dir, candidate, 0);
         if (err != ERR_POLICY && err != ERR_IO) {
             return err == OK ? write_text(s, "owner.key", theirs, why) : err;
         }
     }
-    TRY(check_owner_key(s, "owner.key", why));
+    TRY(check_key(s, "owner.key", "/v1/keys", why));
     /* An empty Secret has also lost its record of the users; see credentials.c. */
     return kube_update_secret(
-        s->pod->kube, &s->owner,
+        s->pod->kube, &s->secret,
         json_pack("{s:s,s:s*}", "owner.key", ours, "reset", theirs[0] == '\0' ? "pending" : NULL),
         why);
 }
@@ -89,13 +93,13 @@ static RESULT share_owner_key(struct sharing *s, struct explain *why)
 static RESULT share_public(struct sharing *s, const char *key, const char *path, bool adopts,
                            struct explain *why)
 {
-    const char *ours = read_text(s, path), *theirs = field_text(s->owner.data, key), *last;
+    const char *ours = read_text(s, path), *theirs = field_text(s->secret.data, key), *last;
     char copy[64];
 
     (void)snprintf(copy, sizeof(copy), "run/%s.shared", key);
     last = read_text(s, copy);
     if (ours[0] != '\0' && (theirs[0] == '\0' || (last[0] != '\0' && strcmp(ours, last) != 0))) {
-        TRY(kube_update_secret(s->pod->kube, &s->owner, json_pack("{s:s}", key, ours), why));
+        TRY(kube_update_secret(s->pod->kube, &s->secret, json_pack("{s:s}", key, ours), why));
     } else if (adopts) {
         TRY(write_text(s, path, theirs, why));
         ours = theirs;
@@ -131,20 +135,40 @@ static RESULT share_recovery_key(const struct sharing *s, struct explain *why)
                               why);
 }
 
-static RESULT share(struct sharing *s, struct explain *why)
+static RESULT share_all(struct sharing *s, struct explain *why)
 {
     if (faccessat(s->dir, "cas/founded", F_OK, 0) != 0) {
         explain(why, "waiting for the CAS to start");
         return ERR_UNAVAILABLE;
     }
-    TRY(kube_read_secret(s->pod->kube, s->pod->installation, "-owner", &s->owner, why));
+    TRY(kube_read_secret(s->pod->kube, s->pod->installation, "-owner", &s->secret, why));
     TRY(share_owner_key(s, why));
     TRY(share_public(s, "ca.crt", "ca/ca.crt", false, why));
     TRY(share_recovery_key(s, why));
     return share_public(s, "recovery.pub", "recovery.pub", true, why);
 }
 
-RESULT pod_share_keys(const struct pod *p, struct explain *why)
+static RESULT share_operator_key(struct sharing *s, struct explain *why)
+{
+    const char *ours = read_text(s, "operator.key"), *ca = read_text(s, "ca/ca.crt");
+
+    if (ours[0] == '\0' || ca[0] == '\0') {
+        explain(why,
+                "waiting for the owner to bootstrap the CAS, with `operator: yes` in the policy");
+        return ERR_UNAVAILABLE;
+    }
+    TRY(kube_read_secret(s->pod->kube, s->pod->installation, "-operator", &s->secret, why));
+    if (!field_is(s->secret.data, "operator.key", ours)) {
+        TRY(check_key(s, "operator.key", "/v1/members", why));
+        TRY(kube_update_secret(s->pod->kube, &s->secret,
+                               json_pack("{s:s,s:s}", "operator.key", ours, "ca.crt", ca), why));
+    }
+    return share_public(s, "ca.crt", "ca/ca.crt", false, why);
+}
+
+static RESULT in_folder(const struct pod *p,
+                        enum err (*share)(struct sharing *s, struct explain *why),
+                        struct explain *why)
 {
     struct sharing s = {.pod = p, .dir = open(p->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
     const enum err err = share(&s, why);
@@ -153,6 +177,16 @@ RESULT pod_share_keys(const struct pod *p, struct explain *why)
         (void)close(s.dir);
     }
     return err;
+}
+
+RESULT pod_share_keys(const struct pod *p, struct explain *why)
+{
+    return in_folder(p, share_all, why);
+}
+
+RESULT pod_share_operator_key(const struct pod *p, struct explain *why)
+{
+    return in_folder(p, share_operator_key, why);
 }
 
 RESULT pod_fetch_invite(const struct pod *p, struct explain *why)

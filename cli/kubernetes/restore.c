@@ -24,7 +24,7 @@ RESULT restore_prepare(struct controller *c, struct explain *why)
         field_number(c->seen.health, "vacancies") == 0 || field_flag(c->seen.health, "paused")) {
         return OK;
     }
-    TRY(kube_update_secret(c->kube, &c->owner, json_pack("{s:s}", "restore", "pending"), why));
+    TRY(kube_update_secret(c->kube, &c->keys, json_pack("{s:s}", "restore", "pending"), why));
     return order(c, "pause", why);
 }
 
@@ -70,9 +70,9 @@ RESULT restore_finish(struct controller *c, struct explain *why)
 {
     const char *from = kube_text(c->settings, "restore.from");
 
-    if (!field_is(c->owner.data, "restore", "pending")) {
+    if (!field_is(c->keys.data, "restore", "pending")) {
         explain(why, "`restore` fills only a new cluster, and this one exists; remove the value");
-        return from[0] != '\0' && !field_is(c->owner.data, "restore", "done") ? ERR_POLICY : OK;
+        return from[0] != '\0' && !field_is(c->keys.data, "restore", "done") ? ERR_POLICY : OK;
     }
     TRY(rollout_check_spare(&c->seen, why));
     if (field_number(c->seen.health, "groups") < field_number(c->settings, "groups")) {
@@ -83,5 +83,5 @@ RESULT restore_finish(struct controller *c, struct explain *why)
         TRY(from[0] != '\0' ? restore(c, from, why) : OK);
         TRY(order(c, "resume", why));
     }
-    return kube_update_secret(c->kube, &c->owner, json_pack("{s:s}", "restore", "done"), why);
+    return kube_update_secret(c->kube, &c->keys, json_pack("{s:s}", "restore", "done"), why);
 }

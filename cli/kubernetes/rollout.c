@@ -198,6 +198,21 @@ RESULT rollout_check_pods(const struct rollout *r, struct explain *why)
     return OK;
 }
 
+bool rollout_cas_runs(const struct rollout *r)
+{
+    for (int set = 0; set < ROLLOUT_NODES; set++) {
+        for (int64_t ordinal = 0; ordinal < rollout_replicas(r, set); ordinal++) {
+            const json_t *statuses =
+                kube_field(pod_at(r, set, ordinal), "status.containerStatuses");
+
+            if (kube_field(find(statuses, "name", "cas"), "state.running") == NULL) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
 static RESULT check_members(const struct rollout *r, struct explain *why)
 {
     const json_t *member;

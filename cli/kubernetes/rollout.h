@@ -23,6 +23,8 @@ int64_t rollout_replicas(const struct rollout *r, int set);
 RESULT rollout_check_pod(const json_t *pod, struct explain *why);
 /* OK if every wanted pod is ready, and no other is left. */
 RESULT rollout_check_pods(const struct rollout *r, struct explain *why);
+/* Whether the container of every member of the CAS runs, ready or not. */
+bool rollout_cas_runs(const struct rollout *r);
 /* OK if the cluster can do without any one pod. */
 RESULT rollout_check_spare(const struct rollout *r, struct explain *why);
 /* Whether the Service leads to a gateway that takes commands. */

@@ -2,7 +2,6 @@
 /* Carries the chart's values into the policy. Everything else in it stays as its owner wrote it. */
 #include "admin/policy_edit.h"
 #include "cli/kubernetes/controller.h"
-#include "trusted/config/eviction_text.h"
 
 #include <stdlib.h>
 
@@ -80,7 +79,7 @@ static bool approves_programs(const struct controller *c)
            json_array_size(kube_field(c->seen.health, "software_admitted.replica")) > 0;
 }
 
-RESULT settings_admit_programs(struct controller *c, struct explain *why)
+RESULT settings_check_level(struct controller *c, struct explain *why)
 {
     struct upgrade *u = &c->upgrade;
 
@@ -90,6 +89,14 @@ RESULT settings_admit_programs(struct controller *c, struct explain *why)
                 u->roll.target.version, u->level);
         return ERR_POLICY;
     }
+    return OK;
+}
+
+RESULT settings_admit_programs(struct controller *c, struct explain *why)
+{
+    struct upgrade *u = &c->upgrade;
+
+    TRY(settings_check_level(c, why));
     if (u->level < LEVEL_NEWEST && !field_flag(c->seen.health, "level_held") &&
         rollout_next_outdated(&c->seen) != NULL) {
         TRY(upgrade_result(c, upgrade_hold_level(u), why));
@@ -174,7 +181,7 @@ static RESULT set_durability(struct controller *c, struct explain *why)
     return write_policy(c, text, "durability", why);
 }
 
-RESULT settings_before_rollout(struct controller *c, struct explain *why)
+RESULT settings_check_workers(const struct controller *c, struct explain *why)
 {
     if (wanted(c, "shards") != present(c, "shards")) {
         explain(
@@ -183,6 +190,12 @@ RESULT settings_before_rollout(struct controller *c, struct explain *why)
             (unsigned long long)present(c, "shards"));
         return ERR_POLICY;
     }
+    return OK;
+}
+
+RESULT settings_before_rollout(struct controller *c, struct explain *why)
+{
+    TRY(settings_check_workers(c, why));
     TRY(set_durability(c, why));
     return present(c, "vacancies") == 0 &&
                    (wanted(c, "host_memory") != present(c, "host_memory") ||
@@ -191,9 +204,8 @@ RESULT settings_before_rollout(struct controller *c, struct explain *why)
                : OK;
 }
 
-RESULT settings_after_rollout(struct controller *c, struct explain *why)
+RESULT settings_check_disks(const struct controller *c, struct explain *why)
 {
-    TRY(finish_upgrade(c, why));
     if (field_flag(c->seen.health, "disks_outdated")) {
         explain(why,
                 "a node started before the change of durability; run 'kubectl rollout restart "
@@ -201,6 +213,13 @@ RESULT settings_after_rollout(struct controller *c, struct explain *why)
                 c->name);
         return ERR_POLICY;
     }
+    return OK;
+}
+
+RESULT settings_after_rollout(struct controller *c, struct explain *why)
+{
+    TRY(finish_upgrade(c, why));
+    TRY(settings_check_disks(c, why));
     if (wanted(c, "value_max") != present(c, "value_max")) {
         return set_limits(c, wanted(c, "value_max"), why);
     }
@@ -222,17 +241,27 @@ RESULT settings_after_rollout(struct controller *c, struct explain *why)
 
 /* ---- what needs no restart ---- */
 
-RESULT settings_eviction(struct controller *c, struct explain *why)
+RESULT settings_read_eviction(const struct controller *c, char ret[static EVICTION_TEXT_MAX],
+                              struct explain *why)
 {
-    char canonical[EVICTION_TEXT_MAX], quoted[EVICTION_TEXT_MAX + 2];
     struct eviction eviction = {0};
-    const char *text, *permitted = eviction_parse(field_text(c->settings, "eviction"), &eviction);
+    const char *permitted = eviction_parse(field_text(c->settings, "eviction"), &eviction);
 
     if (permitted != NULL) {
         explain(why, "`eviction` is not valid: %s", permitted);
         return ERR_USAGE;
     }
-    if (field_is(c->seen.health, "eviction", eviction_format(&eviction, canonical))) {
+    (void)eviction_format(&eviction, ret);
+    return OK;
+}
+
+RESULT settings_eviction(struct controller *c, struct explain *why)
+{
+    char canonical[EVICTION_TEXT_MAX], quoted[EVICTION_TEXT_MAX + 2];
+    const char *text;
+
+    TRY(settings_read_eviction(c, canonical, why));
+    if (field_is(c->seen.health, "eviction", canonical)) {
         return OK;
     }
     TRY(read_policy(c, &text, why));

@@ -33,7 +33,7 @@ static RESULT save(struct controller *c, const json_t *records, struct explain *
     json_t *changes = json_pack("{s:s}", "users", text);
 
     free(text);
-    return kube_update_secret(c->kube, &c->owner, changes, why);
+    return kube_update_secret(c->kube, &c->keys, changes, why);
 }
 
 static RESULT choose_password(struct controller *c, struct user *u, struct explain *why)
@@ -98,20 +98,54 @@ static RESULT apply_user(struct controller *c, const struct user *u, struct expl
     return save(c, u->records, why);
 }
 
+/* Only gateways are valid under the CA for Redis clients. A cluster has none until its upgrade from
+ * release 0.4 is complete, and until then its applications keep the cluster's own CA. */
+static RESULT read_redis_ca(struct controller *c, const char **ret, struct explain *why)
+{
+    json_t *issuer;
+
+    TRY(controller_call(c, "/v1/issuer", NULL, &issuer, why));
+    *ret = field_text(issuer, "redis_ca");
+    if (field_number(c->seen.health, "level") < LEVEL_0_5) {
+        *ret = field_text(c->keys.data, "ca.crt");
+    } else if (field_is(issuer, "redis_ca", "")) {
+        explain(why, "waiting for the CAS to make the CA for Redis clients");
+        return ERR_UNAVAILABLE;
+    }
+    return OK;
+}
+
+/* Running gateways take a moment to fetch the certificate that links them to the first CA for Redis
+ * clients, so a Secret that has the cluster's own CA keeps it for that long. */
+static bool is_too_early(struct controller *c, const struct kube_secret *secret, const char *ca)
+{
+    if (field_is(secret->data, "ca.crt", ca) ||
+        !field_is(secret->data, "ca.crt", field_text(c->keys.data, "ca.crt"))) {
+        return false;
+    }
+    if (c->redis_ca_seen_s == 0) {
+        c->redis_ca_seen_s = c->seen.now_s;
+    }
+    return llabs(c->seen.now_s - c->redis_ca_seen_s) < GATEWAYS_FOLLOW_S;
+}
+
 static RESULT publish_user(struct controller *c, const struct user *u, struct explain *why)
 {
     const char *host = field_text(c->settings, "host"), *port = field_text(c->settings, "port");
     char escaped[3 * PASSWORD_MAX + 1] = "";
     struct kube_secret secret;
+    const char *ca;
     size_t n = 0;
 
     for (const unsigned char *p = (const unsigned char *)u->password;
          *p != '\0' && n + 3 < sizeof(escaped); p++) {
         n += (size_t)snprintf(escaped + n, sizeof(escaped) - n, isalnum(*p) ? "%c" : "%%%02X", *p);
     }
+    TRY(read_redis_ca(c, &ca, why));
     TRY(kube_read_secret(c->kube, field_text(u->values, "secret"), "", &secret, why));
     /* Applications start as soon as their Secret is filled, so it has to work by then. */
     if (llabs(time(NULL) - field_number(u->record, "applied_at")) < GATEWAYS_FOLLOW_S ||
+        is_too_early(c, &secret, ca) ||
         (field_is(secret.data, "url", "") && !rollout_serves(&c->seen))) {
         explain(why, "waiting for the gateways");
         return ERR_UNAVAILABLE;
@@ -120,8 +154,7 @@ static RESULT publish_user(struct controller *c, const struct user *u, struct ex
         c->kube, &secret,
         json_pack("{s:o,s:s,s:s,s:s,s:s,s:s}", "url",
                   json_sprintf("rediss://%s:%s@%s:%s", u->name, escaped, host, port), "host", host,
-                  "port", port, "username", u->name, "password", u->password, "ca.crt",
-                  field_text(c->owner.data, "ca.crt")),
+                  "port", port, "username", u->name, "password", u->password, "ca.crt", ca),
         why);
 }
 
@@ -146,7 +179,7 @@ static RESULT check_level(const struct controller *c, struct explain *why)
 
 RESULT users_reconcile(struct controller *c, struct explain *why)
 {
-    json_t *records = json_loads(field_text(c->owner.data, "users"), 0, NULL), *values;
+    json_t *records = json_loads(field_text(c->keys.data, "users"), 0, NULL), *values;
     json_t *users = json_object_get(c->settings, "users");
     enum err first = OK;
     const char *name;
@@ -180,19 +213,24 @@ RESULT users_reconcile(struct controller *c, struct explain *why)
     return first;
 }
 
-RESULT users_open_gateways(struct controller *c, struct explain *why)
+RESULT users_publish_service(struct controller *c, struct explain *why)
 {
-    const bool is_new = field_number(c->seen.health, "gateway_port") == 0;
-    const char *rules = field_text(c->settings, "accept");
-    const struct gateways_settings settings = {.port = GATEWAYS_PORT,
-                                               .names = field_text(c->settings, "names"),
-                                               .accepted =
-                                                   is_new && rules[0] != '\0' ? rules : NULL};
+    struct kube_secret secret;
+    const char *ca;
+
+    TRY(read_redis_ca(c, &ca, why));
+    TRY(kube_read_secret(c->kube, c->name, "-redis", &secret, why));
+    return kube_update_secret(c->kube, &secret,
+                              json_pack("{s:s,s:s,s:s}", "host", field_text(c->settings, "host"),
+                                        "port", field_text(c->settings, "port"), "ca.crt", ca),
+                              why);
+}
+
+RESULT users_await_gateways(const struct controller *c, struct explain *why)
+{
     const json_t *node;
     size_t i;
 
-    TRY(check_level(c, why));
-    TRY(gateways_enable(&c->upgrade.roll.cas, &settings, -1, why));
     json_array_foreach(json_object_get(c->seen.health, "nodes"), i, node)
     {
         if (strcmp(gateways_state(node), "serving") != 0) {
@@ -202,4 +240,14 @@ RESULT users_open_gateways(struct controller *c, struct explain *why)
         }
     }
     return OK;
+}
+
+RESULT users_open_gateways(struct controller *c, struct explain *why)
+{
+    const struct gateways_settings settings = {.port = GATEWAYS_PORT,
+                                               .names = field_text(c->settings, "names")};
+
+    TRY(check_level(c, why));
+    TRY(gateways_enable(&c->upgrade.roll.cas, &settings, -1, why));
+    return users_await_gateways(c, why);
 }

@@ -4,6 +4,7 @@
 
 #include "os/json_field.h"
 #include "os/replace.h"
+#include "trusted/config/eviction_text.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
@@ -11,7 +12,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { RELEASE_MAX = 32, MIB_SHIFT = 20 };
+enum { RELEASE_MAX = 32, KIB_SHIFT = 10, MIB_SHIFT = 20 };
 
 RESULT kubernetes_names_read(const char *where, struct kubernetes_names *ret, struct explain *why)
 {
@@ -39,10 +40,23 @@ RESULT kubernetes_names_read(const char *where, struct kubernetes_names *ret, st
     return OK;
 }
 
+static void print_backup(FILE *f, const struct cas_backup_rules *b)
+{
+    if (b->every_s == 0) {
+        return;
+    }
+    (void)fprintf(f, "backup:\n  every: %us\n", b->every_s);
+    if (b->s3[0] != '\0') {
+        (void)fprintf(f, "  s3:\n    url: \"%s\"\n", b->s3);
+    }
+}
+
+/* Has every value that the chart's controller compares with the policy. */
 static void print_values(FILE *f, const struct owner_home *g, const char *owner)
 {
     const struct cas_policy *p = g->policy;
     const struct cluster *c = &p->cluster;
+    char eviction[EVICTION_TEXT_MAX];
 
     (void)fprintf(
         f,
@@ -54,6 +68,9 @@ static void print_values(FILE *f, const struct owner_home *g, const char *owner)
         c->members_n, c->shards, c->host_memory >> MIB_SHIFT, c->enclave_memory >> MIB_SHIFT);
     (void)fprintf(f, "durable: %s\nflushIntervalMs: %u\n", p->is_durable ? "true" : "false",
                   p->is_durable ? p->flush_ms : 0);
+    (void)fprintf(f, "valueMax: %uKi\neviction: \"%s\"\n", c->value_max >> KIB_SHIFT,
+                  eviction_format(&c->eviction, eviction));
+    print_backup(f, &p->backup);
 }
 
 RESULT kubernetes_values_write(const struct owner_home *g, const char *owner, struct explain *why)

@@ -33,12 +33,18 @@ static enum err describe(const struct owner_home *g, struct settings *s, struct 
             "avocado host %s --owner %s --bundle BUNDLE %s", cli_quote(s->cas, quoted), s->owner,
             owner_home_is_emulated(g) ? "--evidence software:PLATFORM" : "--pcs PCCS_URL");
     } else if (field_is(g->settings, "platform", "kubernetes")) {
+        const char *platform = owner_home_is_emulated(g)
+                                   ? "attestation.emulation.platformSecret=SECRET,"
+                                     "attestation.emulation.seccompProfile=PROFILE"
+                                   : "attestation.aesmd.image=AESMD_IMAGE";
+
         TRY(kubernetes_names_read(field_text(g->settings, "kubernetes"), &names, why));
         TRY(kubernetes_values_write(g, s->owner, why));
-        s->command = json_sprintf("helm install %s CHART --namespace %s -f %s "
-                                  "--set image.repository=IMAGE",
-                                  names.release, names.namespace,
-                                  cli_quote(owner_home_path(g->dir, "values.yaml", path), quoted));
+        s->command =
+            json_sprintf("helm install %s CHART --namespace %s -f %s "
+                         "--set image.repository=IMAGE,image.tag=TAG,%s",
+                         names.release, names.namespace,
+                         cli_quote(owner_home_path(g->dir, "values.yaml", path), quoted), platform);
     }
     return OK;
 }

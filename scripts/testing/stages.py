@@ -240,9 +240,10 @@ def kubernetes(job: Job) -> None:
         job.leave_out("it takes root, and control groups of version 1")
     folder = DEV.make(job)
     job.prepare("scripts/packages", "scripts/packages", "kubernetes")
-    job.prepare("release 0.3", "scripts/upgrade", "--release", "0.3", "--build", folder, "--build-only")
-    processes(job, folder, "test_kubelets", jobs=1,
-              env={"AVOCADO_KUBERNETES": "1", "AVOCADO_RELEASE": str(folder / "release-0.3")})
+    for release, tests in ("0.3", ["test_kubelets", "test_pods_in_enclaves"]), ("0.4", ["Kubelets.test_from_release_0_4"]):
+        job.prepare(f"release {release}", "scripts/upgrade", "--release", release, "--build", folder, "--build-only")
+        processes(job, folder, *tests, jobs=1,
+                  env={"AVOCADO_KUBERNETES": "1", "AVOCADO_RELEASE": str(folder / f"release-{release}")})
 
 
 def arm64(job: Job) -> None:

@@ -75,10 +75,28 @@ monitoring:           # Objects of the Prometheus Operator.
 approval: automatic   # With "manual", nodes run a new image only once the policy admits it.
 holdLevel: false      # Keeps the format level after an upgrade, so that it can be rolled back.
 
-# For nodes in TEEs. Fixed at the installation, and implies manual approval.
+# Runs the cluster in enclaves. `avocado owner init --kubernetes` writes the first two values.
+# The owner then approves each image from outside, whatever `approval` says.
 attestation:
-  evidence: ""        # snp or tdx
-  accept: ""          # The rules of evidence, as text.
+  evidence: ""        # sgx, or emulated to rehearse without protection. Fixed at the installation.
+  owner: ""           # The fingerprint of the owner's key.
+  aesmd:              # Intel's quoting service, for sgx. Set either `image` or `hostPath`.
+    image: ""         # Runs it in each pod.
+    configMap: ""     # For `image`: with sgx_default_qcnl.conf, which names your PCCS.
+    hostPath: ""      # The folder of the hosts' own socket. The level `restricted` forbids that.
+  deviceGroups: []    # The ids of the groups that own /dev/sgx_enclave and /dev/sgx_provision.
+  collateral:         # Where the pods of the CAS fetch it.
+    pcs: https://api.trustedservices.intel.com
+    rootCrl: https://certificates.trustedservices.intel.com/IntelSGXRootCA.der  # "" with a PCCS.
+    tcbUpdate: standard
+    caSecret: ""      # With ca.crt, for a PCCS with a private CA.
+  emulation:          # For emulated.
+    platformSecret: ""  # With the files of the platform folder of `avocado attest found`.
+    seccompProfile: ""  # A profile on the hosts that lets gramine-direct start, or Unconfined.
+
+casService:           # Leads to the first member of the CAS, for the owner and for `avocado verify`.
+  type: ClusterIP
+  annotations: {}
 
 # Where all pods may run.
 nodeSelector: {}

@@ -31,6 +31,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: "avocado"
 spec:
+  type: ClusterIP
   selector: {app.kubernetes.io/name: avocado-cas}
   publishNotReadyAddresses: true
   ports:
@@ -98,12 +99,12 @@ spec:
           args:
             - init
             - --or-join=avocado-join:7000  # Once the invite exists, an empty volume joins.
-            - --address=avocado-cas.$(NAMESPACE).svc:7000
             - --workers=1
             - --host-memory=1G
             - --enclave-memory=94M
             - --value-max=1M
             - --flush-interval=0ms
+            - --address=avocado-cas.$(NAMESPACE).svc:7000
             - --listen=0.0.0.0:7000
             - --invite=/etc/avocado/invite
             - --dir=/data/cas

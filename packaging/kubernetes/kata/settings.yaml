@@ -15,7 +15,6 @@ spec:
             - --settings
             - |
               {
-                "accept": "",
                 "approval": "automatic",
                 "cas": "avocado-join:7000",
                 "durable": false,
@@ -26,6 +25,7 @@ spec:
                 "hold_level": false,
                 "host": "avocado-redis.$(NAMESPACE).svc",
                 "host_memory": 1073741824,
+                "in_enclaves": false,
                 "names": "avocado-redis.$(NAMESPACE).svc,avocado-redis.$(NAMESPACE).svc.cluster.local,avocado-redis.$(NAMESPACE),avocado-redis,localhost",
                 "port": "6379",
                 "restore": {

@@ -42,7 +42,7 @@ class Lab(Case):
         tools = conda.programs("kubernetes-server=1.34", "kubernetes-node=1.34", "kubernetes-client=1.34", "etcd")
         cls.work = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="avocado-lab-")))
         cls.folder = cls.work / "lab" if wanted == "1" else Path(wanted)
-        cls.env = {**os.environ, "PATH": f"{tools}:{helm_program().parent}:{os.environ['PATH']}", "HOME": str(cls.work)}
+        cls.env = {**os.environ, "PATH": f"{tools}:{helm_program().parent}:{BUILD}:{os.environ['PATH']}", "HOME": str(cls.work)}
         if wanted == "1":
             cls.addClassCleanup(cls.lab, "down")
         if not (cls.folder / "lab.pid").exists():
@@ -61,13 +61,19 @@ class Lab(Case):
         return done.stdout
 
     @classmethod
-    def image(cls, tag, programs=BUILD, broken=None):
-        """Each tag has programs with other hashes. The `broken` one tells its version and levels, and otherwise fails."""
+    def programs(cls, tag, names=PROGRAMS, source=BUILD):
+        """A folder of programs that have other hashes for each tag."""
         folder = Path(tempfile.mkdtemp(dir=cls.work))
-        for name in PROGRAMS:
-            subprocess.run(["strip", "-o", folder / name, programs / name], check=True)
+        for name in names:
+            subprocess.run(["strip", "-o", folder / name, source / name], check=True)
             with open(folder / name, "ab") as program:
                 program.write(tag.encode())
+        return folder
+
+    @classmethod
+    def image(cls, tag, programs=BUILD, broken=None):
+        """The `broken` program tells its version and levels, and otherwise fails."""
+        folder = cls.programs(tag, source=programs)
         if broken:
             (folder / broken).rename(folder / "real")
             (folder / broken).write_text('#!/usr/bin/bash\n[ $# = 1 ] && exec real "$@"\nexit 1\n')
@@ -135,6 +141,12 @@ class Lab(Case):
         self.until("the rollout ends", lambda: "successfully" in self.kubectl(
             "rollout", "status", "deployment/avocado-controller", "--timeout=20s", check=False))
         self.await_status("^ready")
+
+    def await_pods(self, n=6):
+        self.until("all pods are ready", lambda: n == sum(
+            c["type"] == "Ready" and c["status"] == "True" and "deletionTimestamp" not in pod["metadata"]
+            for pod in self.pods().values() for c in pod["status"].get("conditions", [])))
+        self.settle()
 
     def follow(self, heading, page="kubernetes.md", **words):
         """Runs the first commands under a heading of the manual."""

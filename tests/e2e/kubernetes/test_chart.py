@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Helm chart without a cluster: it renders, refuses wrong values, and is the source of the plain manifests."""
 
+import importlib.util
 import json
 import re
+import shutil
 import subprocess
+import tempfile
+import unittest
+from pathlib import Path
 
 from cluster import OK, ROOT, UNAVAILABLE, USAGE, Case, run
 from kubelets import CHART, helm_program
@@ -12,8 +17,12 @@ EVERYTHING = ("singleHost=true,nodes=5,groups=16,memory=8Gi,users.default=null,u
               "users.web.passwordSecret=mine,backup.every=1h,backup.s3.url=s3://b/p,backup.s3.endpoint=https://s3.example,"
               "backup.s3.credentialsSecret=s3,backup.s3.caSecret=ca,restore.from=s3://b/p/,restore.keySecret=key,"
               "monitoring.podMonitor=true,monitoring.prometheusRule=true,monitoring.labels.release=x,image.pullSecrets={pull},"
-              "attestation.evidence=snp,attestation.accept=rules,podAnnotations.a=b,tolerations[0].operator=Exists,"
+              "approval=manual,casService.type=NodePort,casService.annotations.c=d,podAnnotations.a=b,tolerations[0].operator=Exists,"
               "service.extraNames={redis.example},nodePods.resources.limits.memory=9Gi,storage.className=ssd,image.tag=20270101")
+OWNER = "attestation.owner=" + "0a" * 32
+SGX = f"attestation.evidence=sgx,{OWNER},attestation.aesmd.image=aesmd:1"
+EMULATED = f"attestation.evidence=emulated,{OWNER},attestation.emulation.platformSecret=platform,attestation.emulation.seccompProfile=p"
+BACKUPS = "backup.every=1h,backup.s3.url=s3://b/p,backup.s3.endpoint=https://s3.example,backup.s3.credentialsSecret=s3"
 
 
 def helm(*words):
@@ -22,7 +31,7 @@ def helm(*words):
 
 class Chart(Case):
     def test_it_lints_and_renders_the_same_each_time(self):
-        for values in [], ["--set", EVERYTHING]:
+        for values in [], ["--set", SGX], ["--set", EMULATED], ["--set", EVERYTHING]:
             linted = helm("lint", "--strict", CHART, *values)
             self.assertEqual(linted.returncode, OK, linted.stdout)
             first, second = (helm("template", "shop", CHART, *values).stdout for _ in range(2))
@@ -55,3 +64,112 @@ class Chart(Case):
     def test_its_commands_outside_a_pod(self):
         self.expect(run("avocado", "kubernetes", "control"), USAGE, "Helm chart")
         self.expect(run("avocado", "kubernetes", "status"), UNAVAILABLE, "no controller")
+
+    def test_the_values_of_release_0_4_need_no_new_key(self):
+        """`helm upgrade --reuse-values` takes the former chart's defaults, and not those of this one."""
+        with tempfile.TemporaryDirectory() as folder:
+            values = shutil.copytree(CHART, Path(folder, "chart")) / "values.yaml"
+            text = re.sub(r"(?m)^(attestation|casService):.*\n(  .*\n)*", "", values.read_text())
+            values.write_text(text + 'attestation: {evidence: "", accept: ""}\n')
+            former, present = (helm("template", "avocado", chart) for chart in (values.parent, CHART))
+        self.assertEqual(former.returncode, OK, former.stderr)
+        self.assertEqual(*(re.sub(r"avocado/values.*", "", done.stdout) for done in (former, present)))
+
+
+class Refusals(Case):
+    def test_what_enclaves_cannot_do_is_refused_with_the_alternative(self):
+        in_enclaves = {"users.web.all=true": "avocado client add", "users.default=null": "avocado client revoke",
+                       "users.default.passwordSecret=mine": "would know the passwords",
+                       f"{BACKUPS},restore.from=s3://b/p/,restore.keySecret=key": "avocado restore",
+                       "nodePods.runtimeClassName=kata-qemu-snp": "measured guests", "holdLevel=true": "avocado upgrade --hold",
+                       "service.extraNames={redis.example}": "--gateway", "gateway.memory=1Gi": "at most 512Mi",
+                       "monitoring.prometheusRule=true": "/v1/ready", "image.tag=0.4.0": "0.5 or later",
+                       "attestation.owner=": "avocado owner init", "attestation.owner=abc": "owner",
+                       "attestation.accept=rules": "measured guests"}
+        cases = {f"{base},{value}": word for base in (SGX, EMULATED) for value, word in in_enclaves.items()}
+        cases |= {f"attestation.evidence={kind}{more}": "measured guests" for kind in ("snp", "tdx")
+                  for more in ("", ",attestation.accept=rules,nodePods.runtimeClassName=kata")}
+        cases |= {"attestation.accept=rules": "attestation.evidence=sgx", OWNER: "would not be protected",
+                  "attestation.aesmd.image=aesmd:1": "would not be protected", "attestation.evidence=software": "evidence",
+                  f"{SGX},attestation.aesmd.image=": "quoting service", f"{SGX},attestation.aesmd.hostPath=/run": "either",
+                  f"{SGX},attestation.emulation.platformSecret=platform": "no effect",
+                  f"{EMULATED},attestation.emulation.platformSecret=": "avocado attest found",
+                  f"{EMULATED},attestation.emulation.seccompProfile=": "Unconfined"}
+        for values, word in cases.items():
+            done = helm("template", "avocado", CHART, "--set", values)
+            self.assertNotEqual(done.returncode, OK, values)
+            self.assertIn(word, done.stderr, values)
+
+
+@unittest.skipUnless(importlib.util.find_spec("yaml"), "needs python3-yaml")
+class InEnclaves(Case):
+    def render(self, *values, files=()):
+        import yaml
+        done = helm("template", "avocado", CHART, *files, "--set", ",".join(values))
+        self.assertEqual(done.returncode, OK, done.stderr)
+        self.objects = {(o["kind"], o["metadata"]["name"]): o for o in yaml.safe_load_all(done.stdout) if o}
+        return [self.objects["StatefulSet", name]["spec"]["template"]["spec"]
+                for name in ("avocado-cas", "avocado-cas-members", "avocado")]
+
+    def epc(self, *values):
+        return [pod["containers"][0]["resources"]["limits"]["sgx.intel.com/epc"] for pod in self.render(SGX, *values)]
+
+    def test_each_enclave_gets_the_device_and_the_quoting_service_without_privileges(self):
+        for more in "nodes=3", "singleHost=true", "durable=false", "approval=manual", BACKUPS, "attestation.aesmd.configMap=pccs,attestation.collateral.caSecret=ca":
+            for pod in self.render(SGX, more):
+                main, [aesmd] = pod["containers"][0], pod["initContainers"]
+                self.assertLessEqual({"--evidence=sgx", "--bundle=/usr/lib/avocado/bundle"}, set(main["args"]))
+                self.assertEqual(main["resources"]["limits"]["sgx.intel.com/enclave"], 1)
+                self.assertEqual([c["name"] for c in (aesmd, *pod["containers"]) if "provision" in str(c["resources"])], ["aesmd"])
+                self.assertLessEqual({"/dev/shm", "/var/run/aesmd"}, {m["mountPath"] for m in main["volumeMounts"]})
+                self.assertIn({"name": "shm", "emptyDir": {"medium": "Memory"}}, pod["volumes"])
+                self.assertNotIn("hostPath", str(pod))
+                for container in aesmd, *pod["containers"]:
+                    self.assertEqual(container["securityContext"], {
+                        "allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True, "capabilities": {"drop": ["ALL"]}})
+                    self.assertLessEqual({m["name"] for m in container["volumeMounts"]}, {"data", *(v["name"] for v in pod["volumes"])})
+        for pod in self.render(SGX, "attestation.aesmd.image=,attestation.aesmd.hostPath=/run/aesmd,attestation.deviceGroups={107}"):
+            self.assertNotIn("initContainers", pod)
+            self.assertIn({"name": "aesmd-socket", "hostPath": {"path": "/run/aesmd", "type": "Directory"}}, pod["volumes"])
+            self.assertEqual(pod["securityContext"]["supplementalGroups"], [107])
+
+    def test_the_owners_values_agree_with_the_policy(self):
+        d = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        programs = "avocadod", "avocado-cas", "avocado-gateway"
+        (d / "list").write_text("".join(f"{str(i) * 64}  {name}\n" for i, name in enumerate(programs)))
+        said = self.expect(run("avocado", "owner", "init", "--dir", d / "home", "--accept", d / "list", "--kubernetes", "default/avocado",
+                               "--nodes=5", "--workers=2", "--host-memory=3G", "--eviction=allkeys-lru cache:", "--json"), OK).stdout
+        cas = self.render("attestation.aesmd.image=aesmd:1", files=["-f", d / "home/values.yaml"])[0]["containers"][0]["args"]
+        settings = json.loads(self.objects["Deployment", "avocado-controller"]["spec"]["template"]["spec"]["containers"][0]["args"][-1])
+        self.assertEqual(cas[1].replace("$(NAMESPACE)", "default"), json.loads(said)["cas"])
+        self.assertIn("--owner=" + json.loads(said)["owner"], cas)
+        self.assertEqual([settings[key] for key in ("shards", "host_memory", "value_max", "eviction", "durable")],
+                         [2, 3 << 30, 1 << 20, "allkeys-lru cache:", True])
+
+    def test_the_page_cache_follows_the_sizes_of_the_enclaves(self):
+        self.assertEqual(self.epc(), ["1024Mi", "1024Mi", "2560Mi"])
+        self.assertEqual(self.epc("backup.every=1h,enclaveMemory=600Mi,workers=12"), ["2048Mi", "2048Mi", "4096Mi"])
+        self.assertEqual(self.epc(r"nodePods.resources.limits.sgx\.intel\.com/epc=64Mi")[2], "64Mi")
+
+    def test_emulation_changes_only_the_platform(self):
+        def without_platform(pod):
+            main = pod["containers"][0]
+            pod.pop("initContainers", None)
+            main["securityContext"].pop("seccompProfile", None)
+            main["resources"].pop("limits", None)
+            main["args"] = [word for word in main["args"] if not word.startswith("--evidence=")]
+            for owner, key in (pod, "volumes"), (main, "volumeMounts"):
+                owner[key] = [item for item in owner[key] if item["name"] not in ("platform", "platform-secret", "aesmd-socket")]
+            return pod
+
+        self.assertEqual(*([without_platform(pod) for pod in self.render(values, BACKUPS)] for values in (SGX, EMULATED)))
+
+    def test_kubernetes_holds_and_reaches_only_what_the_operator_needs(self):
+        self.render(SGX, BACKUPS)
+        self.assertEqual({name for kind, name in self.objects if kind == "Secret"}, {"avocado-invite", "avocado-operator", "avocado-redis"})
+        rights = {role: {(name, verb) for rule in self.objects["Role", f"avocado-{role}"]["rules"] if rule["resources"] == ["secrets"]
+                         for name in rule["resourceNames"] for verb in rule["verbs"]} for role in ("controller", "cas", "node")}
+        self.assertEqual(rights, {
+            "controller": {("avocado-operator", "get"), *((f"avocado-{s}", v) for s in ("invite", "redis") for v in ("get", "patch"))},
+            "cas": {("avocado-operator", "get"), ("avocado-operator", "patch")}, "node": set()})
+        self.assertNotIn("AWS_", str(self.objects["Deployment", "avocado-controller"]))

@@ -8,7 +8,7 @@ import subprocess
 import conda
 from cluster import ROOT
 from kubelets import CHART, HANG_S, Lab
-from releases import OLD, OLD_SOURCE, RELEASE, newest_level
+from releases import OLD, OLD_SOURCE, RELEASE, newest_level, only
 
 
 class Kubelets(Lab):
@@ -92,6 +92,7 @@ class Kubelets(Lab):
         host = self.busiest_host()
         self.lab("off", host[-1])
         self.kubectl("wait", "--for=condition=Ready=Unknown", f"node/{host}", f"--timeout={HANG_S}s")
+        self.await_status(f"host {host} .* does not answer")
         self.check("a host's death")
         self.follow("A host that does not come back", HOST=host)
         self.await_pods()
@@ -124,12 +125,6 @@ class Kubelets(Lab):
         hosts = {name: pod["spec"]["nodeName"] for name, pod in self.pods().items()}
         return max({hosts[f"avocado-{i}"] for i in range(3)} - {"host1"}, key=list(hosts.values()).count)
 
-    def await_pods(self):
-        self.until("all pods are ready", lambda: 6 == sum(
-            c["type"] == "Ready" and c["status"] == "True" and "deletionTimestamp" not in pod["metadata"]
-            for pod in self.pods().values() for c in pod["status"].get("conditions", [])))
-        self.settle()
-
     def test_from_release_0_3(self):
         if RELEASE != "0.3":
             self.skipTest("needs release 0.3 in AVOCADO_RELEASE, as scripts/upgrade builds it")
@@ -154,6 +149,34 @@ class Kubelets(Lab):
         self.assertIn("durable on 3 of 3", self.owner("status"))
         self.values["workers"] = self.cluster()["shards"]
         self.change("a change by Helm", {"memory": "1100Mi"})
+        self.finish()
+
+    @only("0.4")
+    def test_from_release_0_4(self):
+        if RELEASE != "0.4":
+            self.skipTest("needs release 0.4 in AVOCADO_RELEASE, as scripts/upgrade builds it")
+        self.image("0.4", OLD)
+        former = (OLD_SOURCE / "packaging/helm/avocado", "--set-string=image.tag=0.4", "--set=memory=64Mi", "--wait", f"--timeout={HANG_S}s")
+        self.start_writer()
+        self.lab("run", "helm", "install", "avocado", *former, "--set=users.gone.all=true")
+        self.check("release 0.4")
+        self.owner("client", "add", "by-hand", "--all")
+        before, gone = self.secret("avocado-redis"), self.secret("avocado-redis-gone")["url"]
+
+        self.lab("run", "helm", "upgrade", "avocado", CHART, "--reuse-values", "--set=image.tag=one")
+        self.settle()
+        after = self.secret("avocado-redis")
+        self.assertEqual(self.cluster()["level"], newest_level())
+        self.assertEqual([key for key in after if after[key] != before[key]], ["ca.crt"])
+        self.until("the writer has the new CA", lambda: after["ca.crt"] == self.kubectl(
+            "exec", "writer", "--", "bash", "-c", 'echo "$(</ca/crt)"'))
+        self.check("the upgrade")
+        self.assertIn("active", self.owner("client", "show", "by-hand", "--json"))
+
+        self.uninstall()
+        self.install()
+        self.assertIn("WRONGPASS", self.redis("ping", gone))
+        self.assertIn("revoked", self.owner("client", "show", "by-hand", "--json"))
         self.finish()
 
     def test_gitops_on_one_host(self):
@@ -227,8 +250,10 @@ class Kubelets(Lab):
         (self.work / "values.yaml").write_text(json.dumps({"image": {"tag": "one"}, "backup": self.start_storage()}))
         self.install()
         self.assertEqual(self.redis("incrby counter 41"), "41")
+        former = self.secret("avocado-redis")["url"]
         self.uninstall()
         self.install()
+        self.assertIn("WRONGPASS", self.redis("get counter", former))
         self.assertEqual(self.redis("get counter"), "41")
 
         self.helm("upgrade", {}, "-f", "values.yaml")

@@ -42,6 +42,12 @@ annotations:
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
+  {{- if include "avocado.inEnclaves" . }}
+  # A container runtime can give the SGX device to this user and group.
+  runAsUser: 65532
+  runAsGroup: 65532
+  supplementalGroups: {{ .Values.attestation.deviceGroups | default list | toJson }}
+  {{- end }}
   fsGroup: 65532
   # Otherwise each mount makes the keys readable by the group, and Avocado refuses them.
   fsGroupChangePolicy: OnRootMismatch
@@ -75,7 +81,7 @@ topologySpreadConstraints:
       matchLabels: { {{- last . -}} }
 {{- end }}
 
-{{/* Ends inside `env`, so that a container can add to that. */}}
+{{/* Takes the root, perhaps with a seccompProfile added. Ends inside `env`, so that a container can add to that. */}}
 {{- define "avocado.container" -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
 image: "{{ .Values.image.repository }}:{{ kindIs "string" $tag | ternary $tag (int64 $tag) }}"
@@ -85,6 +91,9 @@ securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+  {{- with .seccompProfile }}
+  seccompProfile: {{ toJson . }}
+  {{- end }}
 env:
   - name: POD
     valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -121,13 +130,16 @@ startupProbe:
   failureThreshold: 100000000  # A restart never helps, so there is no liveness probe either.
 {{- end }}
 
-{{/* Takes the storage class and the size. */}}
+{{/*
+Takes the root and the size. Kubernetes refuses to change a claim's template, so its annotation keeps
+an upgrade from moving a cluster into enclaves or out of them.
+*/}}
 {{- define "avocado.claim" -}}
 volumeClaimTemplates:
-  - metadata: {name: data}
+  - metadata: {name: data{{ with (first .).Values.attestation.evidence }}, annotations: {avocado/evidence: {{ . }}}{{ end }}}
     spec:
       accessModes: [ReadWriteOnce]
-      {{- with first . }}
+      {{- with (first .).Values.storage.className }}
       storageClassName: {{ quote . }}
       {{- end }}
       resources:

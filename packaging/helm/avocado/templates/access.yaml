@@ -1,13 +1,21 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- $name := include "avocado.name" . }}
+{{- $inEnclaves := include "avocado.inEnclaves" . }}
+{{- /* The controller writes $suffixes and reads $read. The pods of the CAS write $keys. */}}
 {{- $suffixes := list "-owner" "-invite" "-cas-invite" }}
+{{- $keys := list "-owner" "-recovery" }}
 {{- $read := list .Values.restore.keySecret }}
+{{- if $inEnclaves }}
+{{- $suffixes = list "-invite" }}
+{{- $keys = list "-operator" }}
+{{- $read = list (print $name "-operator") }}
+{{- end }}
 {{- range $user, $_ := .Values.users }}
 {{- $suffixes = append $suffixes (include "avocado.userSuffix" $user) }}
 {{- $read = append $read .passwordSecret }}
 {{- end }}
 {{- /* The Secrets are declared without data, so applying them again changes nothing. */}}
-{{- range append $suffixes "-recovery" }}
+{{- range concat $suffixes $keys | uniq }}
 ---
 apiVersion: v1
 kind: Secret
@@ -43,8 +51,10 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, patch]
-    resourceNames: [{{ $name }}-owner, {{ $name }}-recovery]
+    resourceNames: [{{ $name }}{{ join (print ", " $name) $keys }}]
+  {{- if not $inEnclaves }}
   - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ $name }}-cas-invite]}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -2,6 +2,14 @@
 {{- $name := include "avocado.name" . }}
 {{- $group := printf "app.kubernetes.io/component: %s-cas" $name }}
 {{- $s3 := .Values.backup.s3 }}
+{{- $service := .Values.casService | default dict }}
+{{- $collateral := .Values.attestation.collateral | default dict }}
+{{- $platform := dict }}
+{{- if include "avocado.inEnclaves" . }}
+{{- $platform = include "avocado.platform" (list . (include "avocado.casEnclaves" .)) | fromYaml }}
+{{- end }}
+{{- $firstAddress := printf "%s-cas.$(NAMESPACE).svc:7000" $name }}
+{{- $memberDomain := printf "%s-cas-members.$(NAMESPACE).svc:7000" $name }}
 # Leads to any member of the CAS that is ready.
 apiVersion: v1
 kind: Service
@@ -20,16 +28,7 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: { {{- $group -}} }
-{{- with .Values.attestation.accept }}
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  {{ include "avocado.metadata" (list $ "-accept") }}
-data:
-  rules.yaml: {{ quote . }}
-{{- end }}
-{{- /* The first member bootstraps the cluster, and two more join it. */}}
+{{- /* The cluster is bootstrapped at the first member, and two more join it. */}}
 {{- range $suffix := list "-cas" "-cas-members" }}
 {{- $first := eq $suffix "-cas" }}
 {{- with $ }}
@@ -38,8 +37,13 @@ apiVersion: v1
 kind: Service
 metadata:
   {{ include "avocado.metadata" (list . $suffix) }}
+  {{- if and $first $service.annotations }}
+  annotations: {{ toJson $service.annotations }}
+  {{- end }}
 spec:
-  {{- if not $first }}
+  {{- if $first }}
+  type: {{ $service.type | default "ClusterIP" }}
+  {{- else }}
   clusterIP: None
   {{- end }}
   selector: {app.kubernetes.io/name: {{ $name }}{{ $suffix }}}
@@ -82,7 +86,9 @@ spec:
       {{- if not .Values.singleHost }}
       {{- include "avocado.spread" (list . $group) | nindent 6 }}
       {{- end }}
-      {{- if not $first }}
+      {{- if $platform.initContainers }}
+      initContainers: {{ toYaml $platform.initContainers | nindent 8 }}
+      {{- else if not (or $first $platform) }}
       initContainers:
         - name: invite
           args: [kubernetes, invite, --name={{ $name }}, --dir=/data/cas]
@@ -96,10 +102,23 @@ spec:
       containers:
         - name: cas
           args:
-            {{- if $first }}
+            {{- if $platform }}
+            - join
+            - {{ $firstAddress }},{{ $name }}-cas-members-0.{{ $memberDomain }},{{ $name }}-cas-members-1.{{ $memberDomain }}
+            - --cas
+            - --owner={{ .Values.attestation.owner }}
+            - --pcs={{ required "attestation.collateral.pcs must be the URL of Intel's PCS or of a PCCS" $collateral.pcs }}
+            {{- with $collateral.rootCrl }}
+            - --pcs-root-crl={{ . }}
+            {{- end }}
+            - --tcb-update={{ $collateral.tcbUpdate | default "standard" }}
+            {{- if $collateral.caSecret }}
+            - --vendor-ca=/etc/pcs/ca.crt
+            {{- end }}
+            {{- include "avocado.enclaveArgs" $platform | nindent 12 }}
+            {{- else if $first }}
             - init
             - --or-join={{ $name }}-join:7000  # Once the invite exists, an empty volume joins.
-            - --address={{ $name }}-cas.$(NAMESPACE).svc:7000
             - --workers={{ .Values.workers }}
             - --host-memory={{ trimSuffix "i" .Values.memory }}
             - --enclave-memory={{ trimSuffix "i" .Values.enclaveMemory }}
@@ -107,30 +126,31 @@ spec:
             {{- if .Values.durable }}
             - --flush-interval={{ .Values.flushIntervalMs }}ms
             {{- end }}
-            {{- if .Values.attestation.accept }}
-            - --accept=/etc/accept/rules.yaml
-            {{- end }}
             {{- else }}
             - join
             - {{ $name }}-join:7000
             - --cas
-            - --address=$(POD).{{ $name }}-cas-members.$(NAMESPACE).svc:7000
             {{- end }}
+            - --address={{ $first | ternary $firstAddress (print "$(POD)." $memberDomain) }}
             - --listen=0.0.0.0:7000
+            {{- if not $platform }}
             - --invite=/etc/avocado/invite
+            {{- end }}
             - --dir=/data/cas
             - --zone=$(ZONE)
             - --allow-empty-zone
             - --foreground
-          {{- include "avocado.container" . | nindent 10 }}
+          {{- include "avocado.container" (set (pick . "Values" "Chart") "seccompProfile" $platform.seccompProfile) | nindent 10 }}
             {{- include "avocado.serverEnv" . | nindent 12 }}
           {{- if $s3.url }}
           {{- include "avocado.s3Env" $s3 | indent 10 }}
           {{- end }}
           ports:
             - {name: https, containerPort: 7000}
+            {{- if not $platform }}
             - {name: avocado-cas, containerPort: 9470}
-          resources: {{ toJson .Values.casPods.resources }}
+            {{- end }}
+          resources: {{ mergeOverwrite (deepCopy ($platform.resources | default dict)) (.Values.casPods.resources | default dict) | toJson }}
           {{- include "avocado.startupProbe" "/data/cas" | nindent 10 }}
           readinessProbe:
             exec:
@@ -140,21 +160,31 @@ spec:
             failureThreshold: 2
           volumeMounts:
             - {name: data, mountPath: /data}
+            {{- if $platform }}
+            {{- include "avocado.enclaveMounts" $platform | nindent 12 }}
+            {{- if $collateral.caSecret }}
+            - {name: pcs, mountPath: /etc/pcs, readOnly: true}
+            {{- end }}
+            {{- else }}
             - {name: {{ $first | ternary "invite" "fetched" }}, mountPath: /etc/avocado, readOnly: true}
+            {{- end }}
             {{- if $s3.caSecret }}
             - {name: s3, mountPath: /etc/s3, readOnly: true}
             {{- end }}
-            {{- if .Values.attestation.accept }}
-            - {name: accept, mountPath: /etc/accept, readOnly: true}
-            {{- end }}
         - name: keys
-          args: [kubernetes, keys, --name={{ $name }}, --dir=/data/cas]
+          args: [kubernetes, {{ if $platform }}operator-key{{ else }}keys{{ end }}, --name={{ $name }}, --dir=/data/cas]
           {{- include "avocado.container" . | nindent 10 }}
           resources: {{ toJson .Values.controllerPod.resources }}
           volumeMounts:
             - {name: data, mountPath: /data}
       volumes:
-        {{- if $first }}
+        {{- if $platform }}
+        {{- include "avocado.enclaveVolumes" $platform | nindent 8 }}
+        {{- with $collateral.caSecret }}
+        - name: pcs
+          secret: {secretName: {{ quote . }}}
+        {{- end }}
+        {{- else if $first }}
         - name: invite
           secret: {secretName: {{ $name }}-cas-invite, optional: true}
         {{- else }}
@@ -165,10 +195,6 @@ spec:
         - name: s3
           secret: {secretName: {{ quote . }}}
         {{- end }}
-        {{- if .Values.attestation.accept }}
-        - name: accept
-          configMap: {name: {{ $name }}-accept}
-        {{- end }}
-  {{- include "avocado.claim" (list .Values.storage.className .Values.storage.cas) | nindent 2 }}
+  {{- include "avocado.claim" (list . .Values.storage.cas) | nindent 2 }}
 {{- end }}
 {{- end }}

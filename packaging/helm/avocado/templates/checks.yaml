@@ -5,6 +5,16 @@
 {{- fail (printf "%s cannot name pods and Services: choose a release name of at most 32 letters, digits and dashes that begins with a letter" $name) }}
 {{- end }}
 {{- with .Values }}
+{{- if or (has .attestation.evidence (list "snp" "tdx")) .attestation.accept }}
+{{- fail "attestation.accept, snp and tdx are not supported: a pod cannot get evidence of SEV-SNP or TDX, and the measurement of a confidential container does not cover Avocado. Use attestation.evidence=sgx (docs/operate/kubernetes.md), or measured guests (docs/operate/guests.md). To encrypt the nodes' memory without attestation, set only nodePods.runtimeClassName" }}
+{{- else if .attestation.evidence }}
+{{- include "avocado.checkEnclaves" . }}
+{{- else if or .attestation.owner (dig "emulation" "platformSecret" "" .attestation) (dig "aesmd" "image" "" .attestation) (dig "aesmd" "hostPath" "" .attestation) }}
+{{- fail "attestation has no effect without attestation.evidence, so the cluster would not be protected; set it to sgx" }}
+{{- end }}
+{{- if and .attestation.evidence (regexMatch "^v?0\\.4($|[^0-9])" (toString .image.tag)) }}
+{{- fail "image.tag: attestation needs an image of release 0.5 or later; 'avocado-enclave image' builds it" }}
+{{- end }}
 {{- if regexMatch "^v?0\\.[0-3]($|[^0-9])" (toString .image.tag) }}
 {{- fail "image.tag: this chart needs release 0.4 or later, because earlier images have no controller" }}
 {{- end }}
@@ -31,8 +41,5 @@
 {{- end }}
 {{- if and .restore.from (has .restore.keySecret (list "" (print $name "-recovery"))) }}
 {{- fail (printf "restore.keySecret must name a Secret with the former recovery.key, other than %s-recovery, which gets the new one" $name) }}
-{{- end }}
-{{- if ne (empty .attestation.evidence) (empty .attestation.accept) }}
-{{- fail "attestation.evidence and attestation.accept go together" }}
 {{- end }}
 {{- end }}

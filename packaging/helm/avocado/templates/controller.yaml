@@ -1,6 +1,7 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- $name := include "avocado.name" . }}
-{{- $s3 := .Values.backup.s3 }}
+{{- /* Only a restore needs the bucket, and in enclaves the controller restores nothing. */}}
+{{- $s3 := empty (include "avocado.inEnclaves" .) | ternary .Values.backup.s3 dict }}
 
 {{- /* What cli/kubernetes reads. The kubelet fills in the namespace. */}}
 {{- define "avocado.settings" }}
@@ -20,8 +21,8 @@ storage_gib: {{ .durable | ternary (div (mul 6 (include "avocado.bytes" .memory)
 eviction: {{ replace "$" "$$" .eviction | quote }}
 durable: {{ .durable }}
 flush_ms: {{ .flushIntervalMs }}
-approval: {{ empty .attestation.accept | ternary .approval "manual" }}
-accept: {{ quote .attestation.accept }}
+approval: {{ .approval }}
+in_enclaves: {{ not (empty .attestation.evidence) }}
 hold_level: {{ .holdLevel }}
 restore: {{ toJson .restore }}
 {{- if .backup.every }}

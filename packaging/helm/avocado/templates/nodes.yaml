@@ -1,6 +1,10 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- $name := include "avocado.name" . }}
 {{- $label := printf "app.kubernetes.io/name: %s" $name }}
+{{- $platform := dict }}
+{{- if include "avocado.inEnclaves" . }}
+{{- $platform = include "avocado.platform" (list . (include "avocado.nodeEnclaves" .)) | fromYaml }}
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -66,6 +70,9 @@ spec:
       {{- if not .Values.singleHost }}
       {{- include "avocado.spread" (list . $label) | nindent 6 }}
       {{- end }}
+      {{- with $platform.initContainers }}
+      initContainers: {{ toYaml . | nindent 8 }}
+      {{- end }}
       containers:
         - name: node
           args:
@@ -81,10 +88,10 @@ spec:
             - --foreground
             {{- $memory := div (include "avocado.bytes" .Values.gateway.memory) 1048576 }}
             - {{ printf "--gateway-options=--memory=%d %s" $memory (join " " .Values.gateway.extraArgs) | trim | quote }}
-            {{- with .Values.attestation.evidence }}
-            - --evidence={{ . }}
+            {{- with $platform }}
+            {{- include "avocado.enclaveArgs" . | nindent 12 }}
             {{- end }}
-          {{- include "avocado.container" . | nindent 10 }}
+          {{- include "avocado.container" (set (pick . "Values" "Chart") "seccompProfile" $platform.seccompProfile) | nindent 10 }}
             {{- include "avocado.serverEnv" . | nindent 12 }}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
@@ -92,14 +99,14 @@ spec:
             - {name: rediss, containerPort: 6379}
             - {name: control, containerPort: 7101}
             - {name: data, containerPort: 7101, protocol: UDP}
-            {{- if not .Values.attestation.evidence }}
+            {{- if not $platform }}
             - {name: avocado-las, containerPort: 9471}
-            {{- end }}
             - {name: avocado-gateway, containerPort: 9472}
+            {{- end }}
             - {name: avocado-node, containerPort: 9473}
           {{- $requests := dict "cpu" (toString .Values.workers) "memory" (print (include "avocado.nodeMemory" .) "Mi") }}
           {{- $requests = .Values.singleHost | ternary (dict "cpu" "100m" "memory" "256Mi") $requests }}
-          resources: {{ mergeOverwrite (dict "requests" $requests) (.Values.nodePods.resources | default dict) | toJson }}
+          resources: {{ mergeOverwrite (dict "requests" $requests) ($platform.resources | default dict) (.Values.nodePods.resources | default dict) | toJson }}
           {{- include "avocado.startupProbe" "/data/node" | nindent 10 }}
           readinessProbe:  # It needs no CAS, so an outage of that does not empty the Service.
             exec:
@@ -114,9 +121,15 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: invite, mountPath: /etc/avocado, readOnly: true}
+            {{- with $platform }}
+            {{- include "avocado.enclaveMounts" . | nindent 12 }}
+            {{- end }}
       volumes:
+        {{- with $platform }}
+        {{- include "avocado.enclaveVolumes" . | nindent 8 }}
+        {{- end }}
         - name: invite  # The pod waits until the controller has written this key.
           secret:
             secretName: {{ $name }}-invite
             items: [{key: invite, path: invite}]
-  {{- include "avocado.claim" (list .Values.storage.className .Values.storage.node) | nindent 2 }}
+  {{- include "avocado.claim" (list . .Values.storage.node) | nindent 2 }}
