@@ -2,6 +2,7 @@
 /* `avocado rotate`: orders to the CAS, the wait for their effect, and the CA (CAS-43). */
 #include "cli/access/rotate.h"
 
+#include "admin/supervisor/machine/machine.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/attest/attest.h"
@@ -163,5 +164,9 @@ RESULT rotate_ca(struct rotate *r, struct explain *why)
     rotate_say(r, "The CA is replaced, and the former one is refused. Replace copies of ca.crt "
                   "and redis-ca.crt\nthat were made by hand. Clients of releases 0.1 and 0.2 need "
                   "'avocado renew'.");
+    if (machine_is_of_guests(r->folder)) { /* No CAS runs there that would write these files. */
+        rotate_say(r, "Now run 'avocado renew' and 'avocado owner bootstrap', which put the new CA "
+                      "into this folder.");
+    }
     return OK;
 }

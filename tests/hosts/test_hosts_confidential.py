@@ -119,7 +119,9 @@ class Confidential(HostsCase):
     def test_power_cuts_and_what_the_hosts_have_seen(self):
         self.follow_the_page("--flush-interval", 0)
         self.serves()
-        self.expect(self.tool(self.owner, "avocado", "rotate", "ca", "--now"), OK)
+        self.expect(self.tool(self.owner, "avocado", "rotate", "ca", "--now"), OK, "'avocado renew' and")
+        self.expect(self.owner.avocado("renew"), OK)
+        self.expect(self.tool(self.owner, "avocado", "owner", "bootstrap"), OK, self.url)
         self.serves()
         self.cut_power()
         self.serves()
