@@ -59,7 +59,7 @@ struct value_head {
     uint32_t undone;            /* The version is so many tags back (TXN-7). */
     uint64_t ttl_ms;            /* 0: no lease */
     bool is_intent, was_absent; /* The rest speaks of the old value, if there was one. */
-    uint8_t kind;               /* 0: a string. Replicas give the others no meaning. */
+    uint8_t kind;               /* 0: a string; otherwise the root of an object (OBJ-8). */
 };
 
 /* Whether `value` begins with a well-formed head. */
