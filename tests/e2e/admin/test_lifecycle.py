@@ -56,6 +56,8 @@ class Lifecycle(Case):
             self.assertEqual(code, OK)
             self.assertEqual([n["state"] for n in status["nodes"]], ["voting"] * 3)
             self.assertFalse(status["protected"])
+            redis_ca = json.loads(self.expect(c.up("--json"), OK).stdout)["redis_ca_file"]
+            self.assertEqual(redis_ca, str(c.dir / "ca/redis-ca.crt"))
             table = run("avocado", "status", "--dir", c.dir)
             self.expect(table, OK, "SOFTWARE, NOT PROTECTED", "3 of 3 nodes",
                         "3 of 3 nodes have joined", "LAS: running")
