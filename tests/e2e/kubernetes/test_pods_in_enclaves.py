@@ -8,6 +8,7 @@ evidence is in the Secret `platform`, and the memory of an enclave is not encryp
 
 import base64
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -108,6 +109,9 @@ class InEnclaves(Lab):
     def writes(self, pod):
         return re.findall(r"(?m)^(\d+) (.*)\n", (self.work / "writer.log").read_text())
 
+    def volume(self, claim):
+        return Path(self.get("pv", claim["spec"]["volumeName"])["spec"]["local"]["path"])
+
     def test_from_the_owners_folder_to_a_client(self):
         capture = self.spawn("tcpdump.log", "tcpdump", "-i", "lan", "-U", "-Z", "root", "-w", "packets")
         self.install()
@@ -115,7 +119,7 @@ class InEnclaves(Lab):
         self.open_a_backup()
         self.scale_and_grow()
         self.logs = self.read_logs()
-        self.kubectl("delete", "pods", "-l", "app.kubernetes.io/instance=avocado", f"--timeout={HANG_S}s")
+        self.lose_all_pods()
         self.await_pods()
         self.check("the deletion of all pods")
         self.assertEqual(self.redis(f"get {KEY}"), VALUE)
@@ -124,6 +128,8 @@ class InEnclaves(Lab):
         capture.wait()
         self.search_everything()
         self.try_the_controllers_credentials()
+        self.move_to_other_processors()
+        self.reinstall()
         self.finish()
 
     def install(self):
@@ -201,6 +207,31 @@ class InEnclaves(Lab):
         self.assertEqual([m["host_memory"] for m in self.cluster()["members"]], [128 << 20] * 3)
         self.check("three larger nodes")
 
+    def lose_all_pods(self):
+        self.kubectl("delete", "pods", "-l", "app.kubernetes.io/instance=avocado", f"--timeout={HANG_S}s")
+
+    def move_to_other_processors(self):
+        """Another processor derives another seal key, so no member of the CAS can open its state."""
+        seal_keys = [key for claim in self.get("pvc")["items"] for key in self.volume(claim).rglob("seal.key")]
+        self.assertEqual(len(seal_keys), 3)
+        for key in seal_keys:
+            key.write_bytes(os.urandom(key.stat().st_size))
+        self.lose_all_pods()
+        self.await_status("the owner runs 'avocado recover'")
+        self.owner("recover")
+        self.await_pods()
+        self.check("a recovery")
+
+    def reinstall(self):
+        (self.work / "values.yaml").write_text(self.lab("run", "helm", "get", "values", "avocado", "-o", "yaml"))
+        former = self.secret("avocado-invite")["id"]
+        self.lab("run", "helm", "uninstall", "avocado")
+        self.until("all pods end", lambda: not self.get("pods")["items"])
+        self.lab("run", "helm", "install", "avocado", CHART, "-f", "values.yaml", "--wait", f"--timeout={HANG_S}s")
+        self.follow("Bootstrapping", **{"HOST:PORT": self.address("avocado-cas")})
+        self.assertEqual(self.redis(f"get {KEY}", re.sub("@.*", "@" + self.address("avocado-redis"), self.url)), VALUE)
+        self.assertNotIn(former, self.owner("invite", "list"))
+
     # What follows is done as an administrator of Kubernetes.
 
     def read_logs(self):
@@ -209,7 +240,7 @@ class InEnclaves(Lab):
 
     def visible_files(self):
         """The volumes, the logs, and all that the kubelets keep for pods, which includes their Secrets."""
-        folders = [Path(self.get("pv", claim["spec"]["volumeName"])["spec"]["local"]["path"]) for claim in self.get("pvc")["items"]]
+        folders = [self.volume(claim) for claim in self.get("pvc")["items"]]
         for host in range(1, HOSTS + 1):
             folders += [self.root_of(host) / "var/lib/kubelet/pods", self.folder / f"host{host}/log"]
         listed = subprocess.run(["find", *folders, "-type", "f", "-print0"], capture_output=True).stdout
