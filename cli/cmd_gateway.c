@@ -269,11 +269,11 @@ static int run(struct command *k, const char *order)
     if (code != CLI_OK) {
         return code;
     }
-    if (dir != NULL && (!machine_is_folder(dir) || machine_is_of_guests(dir))) {
+    if (dir != NULL && !machine_has_node_gateways(dir)) {
         return cli_fail(
             k->cli, CLI_USAGE, "USAGE",
             "%s was not created by 'avocado init'; 'avocado up' starts a gateway with --redis, "
-            "and 'avocado owner bootstrap' prints its cluster's URL again",
+            "and guests have a role for it",
             dir);
     }
     k->dir = dir == NULL ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -101,17 +101,16 @@ static void only_the_attested_program_gets_certificate_and_recipients(void **sta
     world_end(&w);
 }
 
-static void a_cas_that_distrusts_its_host_gives_it_nothing(void **state)
+static void without_the_role_only_the_owner_takes_backups(void **state)
 {
     static const struct {
         uint32_t level;
         enum attest_kind own;
         const char *roles;
-        bool refuses;
-    } cases[] = {{LEVEL_0_5, ATTEST_SGX, "", true},
-                 {LEVEL_0_5, ATTEST_SOFTWARE, listed_cas, true},
-                 {LEVEL_0_5, ATTEST_SOFTWARE, "", false},
-                 {LEVEL_0_4, ATTEST_SGX, "", false}};
+    } cases[] = {{LEVEL_0_5, ATTEST_SGX, ""},
+                 {LEVEL_0_5, ATTEST_SOFTWARE, listed_cas},
+                 {LEVEL_0_5, ATTEST_SOFTWARE, ""},
+                 {LEVEL_0_4, ATTEST_SGX, ""}};
     struct process host = process_new();
 
     (void)state;
@@ -124,10 +123,12 @@ static void a_cas_that_distrusts_its_host_gives_it_nothing(void **state)
                                         .tee = cas_tee_of(cases[i].own, ATTEST_VTPM_NONE, false)});
         set_policy(&w, 2, cases[i].roles);
         world_expect(&w, "OK", "");
+        world_ask(&w, &host, "POST", "/v1/client", process_key_json(&host, "backup"));
+        world_expect(&w, "OWNER", "");
         log_in_as_backup(&w, &host);
-        world_expect(&w, cases[i].refuses ? "CLIENT" : "OK", "");
-        assert_int_equal(strstr(obstacle(&w), "no role `backup`") != NULL, cases[i].refuses);
-        assert_int_equal(field_flag(w.answer, "backup_due"), !cases[i].refuses);
+        world_expect(&w, "OK", "");
+        assert_string_equal(obstacle(&w), "");
+        assert_true(field_flag(w.answer, "backup_due"));
         set_policy(&w, 3, backup_role);
         assert_int_equal(w.status == 200, cases[i].level == LEVEL_0_5);
         world_end(&w);
@@ -170,7 +171,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_the_attested_program_gets_certificate_and_recipients),
-        cmocka_unit_test(a_cas_that_distrusts_its_host_gives_it_nothing),
+        cmocka_unit_test(without_the_role_only_the_owner_takes_backups),
         cmocka_unit_test(the_pass_opens_the_schedule_and_nothing_else),
     };
 

@@ -79,6 +79,7 @@ class Confidential(HostsCase):
         self.assertEqual([m["zone"] for m in self.members()["members"]], ["a", "b", "c"])
         self.eventually("a probe passes", lambda: self.hosts[1].avocado("ready").returncode == OK)
         self.eventually("status shows the gateways", lambda: b"gateways: 3 of 3 serve" in self.owner.avocado("status").stdout)
+        self.expect(self.owner.avocado("gateway"), OK, self.url)
         verify = re.search(r"avocado verify .*", said)[0].replace("MEASUREMENTS", "bundle.txt")
         self.expect(self.owner.run(*shlex.split(verify)), OK)
         self.assertEqual((self.owner.dir / "redis-ca.crt").read_text(), (self.owner.dir / self.ca).read_text())

@@ -16,25 +16,16 @@ static uint64_t age_of_last(const struct cas *c)
     return c->clock.time_s > c->backup_at_s ? c->clock.time_s - c->backup_at_s : 0;
 }
 
-/* The role `backup` needs level 4, so a cluster that is being upgraded keeps its backups. */
+/* Without the role, a backup takes the owner's key, which an untrusted host does not have. */
 bool cas_backup_needs_attestation(const struct cas *c)
 {
-    return c->policy->role[CAS_ROLE_BACKUP].given ||
-           (c->cluster.level >= LEVEL_0_5 &&
-            (c->policy->guests_n > 0 || cas_tee_is_hardware(&c->self.tee)));
+    return c->policy->role[CAS_ROLE_BACKUP].given;
 }
 
 /* Why no scheduled backup can be taken, with the remedy; NULL if one can. */
 static const char *obstacle(const struct cas *c)
 {
-    if (!cas_backup_needs_attestation(c)) {
-        return NULL;
-    }
-    if (!c->policy->role[CAS_ROLE_BACKUP].given) {
-        return "the hosts of this CAS must not read the data, and the policy has no role `backup`; "
-               "add that role with the measurement of avocado-backup";
-    }
-    if (json_object_get(c->keys, "recipients") == NULL) {
+    if (cas_backup_needs_attestation(c) && json_object_get(c->keys, "recipients") == NULL) {
         return "the CAS knows no recovery key that may open a backup alone; set such keys with "
                "'avocado quorum keys'";
     }

@@ -26,14 +26,10 @@ struct cas_tee cas_tee_read(const json_t *row)
     return tee;
 }
 
-bool cas_tee_is_hardware(const struct cas_tee *tee)
-{
-    return tee->name[0] != '\0' && strcmp(tee->name, attest_kind_name(ATTEST_SOFTWARE)) != 0;
-}
-
 static bool protects(const struct cas_tee *tee)
 {
-    return cas_tee_is_hardware(tee) && strstr(tee->name, "-debug") == NULL;
+    return tee->name[0] != '\0' && strcmp(tee->name, attest_kind_name(ATTEST_SOFTWARE)) != 0 &&
+           strstr(tee->name, "-debug") == NULL;
 }
 
 void cas_tee_describe(const struct cas_tee *tee, json_t *to)

@@ -16,8 +16,6 @@ struct cas_tee {
 
 struct cas_tee cas_tee_of(enum attest_kind kind, enum attest_vtpm vtpm, bool is_debug);
 struct cas_tee cas_tee_read(const json_t *row);
-/* Also true for a TEE that its host may inspect. */
-bool cas_tee_is_hardware(const struct cas_tee *tee);
 /* Sets "tee", "protected", and with a vTPM "trusts". */
 void cas_tee_describe(const struct cas_tee *tee, json_t *to);
 /* Sets "protected" and "protected_parts" from what `health` says of replicas, members of the CAS,

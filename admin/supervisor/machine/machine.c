@@ -27,16 +27,28 @@ bool machine_is_folder(const char *dir)
            access(path, F_OK) == 0;
 }
 
-bool machine_is_of_guests(const char *dir)
+static bool folder_says(const char *dir, const char *name, const char *value)
 {
     char path[PATH_MAX];
     json_t *settings = snprintf(path, sizeof(path), "%s/%s", dir, settings_file) < PATH_MAX
                            ? json_load_file(path, 0, NULL)
                            : NULL;
-    bool is = field_is(settings, "command", MACHINE_OF_GUESTS);
+    bool is = field_is(settings, name, value);
 
     json_decref(settings);
     return is;
+}
+
+bool machine_is_of_guests(const char *dir)
+{
+    return folder_says(dir, "command", MACHINE_OF_GUESTS);
+}
+
+bool machine_has_node_gateways(const char *dir)
+{
+    return machine_is_folder(dir) &&
+           (!machine_is_of_guests(dir) || folder_says(dir, "platform", "machines") ||
+            folder_says(dir, "platform", "kubernetes"));
 }
 
 const char *machine_text(const struct machine *m, const char *name)

@@ -91,6 +91,8 @@ bool machine_is_folder(const char *dir);
 /* The "command" in the machine.json of `avocado owner`, in whose folder nothing runs. */
 #define MACHINE_OF_GUESTS "guests"
 bool machine_is_of_guests(const char *dir);
+/* Whether the nodes of this folder's cluster have supervisors, which can run gateways. */
+bool machine_has_node_gateways(const char *dir);
 /* Opens such a folder, or makes one where there is none or an empty one. `wishes` (taken over) are
  * the options that were given: they replace stored ones, unless a supervisor runs or they are among
  * the `fixed` ones of a machine that has its place. USAGE, IO. machine_close in any case. */

@@ -67,8 +67,9 @@ class Attested(SiteCase):
 
         policy = (s.laptop / "policy.yaml").read_text()
         self.edit_policy(policy[policy.index("  - role: backup"):policy.index("ab" * 32) + 66], "")
-        self.expect(s.owner("status"), OK, "NO BACKUPS", "avocado-backup")
-        self.expect(run("avocado", "backup", "--scheduled", s.laptop), REFUSED, "no role `backup`")
+        self.assertNotEqual(run("avocado", "backup", "--scheduled", self.host).returncode, OK)
+        self.assertEqual(list(other_disk.iterdir()), [backup])
+        self.expect(run("avocado", "backup", "--scheduled", s.laptop), OK)  # As the owner of guests does.
 
     def test_beside_a_cas_in_an_enclave_it_runs_in_one(self):
         """With Gramine where it is installed."""
