@@ -138,9 +138,10 @@ static enum err order(const struct verify_wishes *w, EVP_PKEY *client, json_t **
     int n = i2d_PUBKEY(client, &der);
     char *text = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
     const struct cas_link_ask ask = {"POST", "/v1/client",
-                                     text == NULL ? NULL
-                                                  : json_pack("{s:s,s:s,s:b}", "name", w->client,
-                                                              "key", text, "client_only", true),
+                                     text == NULL
+                                         ? NULL
+                                         : json_pack("{s:s,s:s,s:b}", "name", w->client, "key",
+                                                     text, "client_only", w->is_client_only),
                                      w->timeout_ms};
     BIO *bio = BIO_new_file(w->owner_key, "r");
     enum err err = ERR_USAGE;

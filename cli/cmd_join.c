@@ -217,7 +217,8 @@ static enum err prepare_listed_cas(struct machine *m, struct explain *why)
     if (machine_text(m, "listen") == NULL) {
         (void)json_object_set(m->settings, "listen", json_object_get(m->settings, "address"));
     }
-    if (machine_text(m, "collateral") == NULL && machine_text(m, "pcs") != NULL) {
+    if (machine_text(m, "collateral") == NULL &&
+        (machine_text(m, "pcs") != NULL || machine_text(m, "kds") != NULL)) {
         (void)json_object_set_new(m->settings, "collateral",
                                   json_sprintf("%s/collateral", m->path));
         (void)mkdirat(m->fd, "collateral", 0700);

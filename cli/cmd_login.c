@@ -59,6 +59,7 @@ int cmd_login(struct cli *c, int argc, char **argv)
     struct login l = {.path = "client.yaml"};
     struct cas_trust trust = {0};
     const char *word = NULL;
+    bool is_client_only = false;
     const struct option_spec specs[] = {
         TEXT_OPTION("invite", "FILE|TEXT", &word, "from 'avocado init' or 'avocado invite'"),
         TEXT_OPTION("out", "FILE", &l.path,
@@ -71,8 +72,8 @@ int cmd_login(struct cli *c, int argc, char **argv)
                     "or a policy of evidence that it must meet (docs/reference/policy.md)"),
         TEXT_OPTION("software", "FILE", &trust.software,
                     "accept software evidence under this root: not protected"),
-        FLAG_OPTION("old-library", &l.for_old_library,
-                    "for a library before 0.5, whose certificate must be valid for servers too"),
+        FLAG_OPTION("client-only", &is_client_only,
+                    "a certificate that no server can use; libraries before 0.5 refuse it"),
         {0},
     };
     char own_invite[PATH_MAX];
@@ -92,7 +93,8 @@ int cmd_login(struct cli *c, int argc, char **argv)
         word = own_invite;
     }
     l.cas = rest == argc ? here.published : argv[rest];
-    replace_act_for_owner_of(l.path); /* After a rotation the application keeps its files. */
+    replace_act_for_owner_of(l.path);    /* After a rotation the application keeps its files. */
+    l.for_old_library = !is_client_only; /* The application may have a library of any release. */
     l.timeout_ms = (uint32_t)c->timeout_ms;
     if (trust.measurement == NULL && trust.policy == NULL && trust.software == NULL) {
         return log_in(c, l, word);

@@ -134,7 +134,7 @@ static const char *misfit(const struct client_command *k, const struct order *o)
         return "only 'add' and 'rotate' take --out";
     }
     if (k->for_old_library && k->out == NULL) {
-        return "--old-library goes with --out, or with the 'avocado login' that uses the invite";
+        return "--old-library goes with --out; 'avocado login' suits every library";
     }
     if (k->force && (o->takes & TAKES_FORCE) == 0) {
         return "only 'grant', 'rotate' and 'revoke' take --force";

@@ -196,6 +196,8 @@ struct machine_enclave {
 RESULT machine_enclave_wishes(const struct machine_enclave *e, json_t *wishes, struct explain *why);
 /* For settings that have them. USAGE, UNAVAILABLE */
 RESULT machine_check_enclave(const json_t *settings, struct explain *why);
+/* The texts are borrowed from `settings`. */
+struct collateral_sources machine_collateral_sources(const json_t *settings);
 /* Makes the folder follow its settings. UNAVAILABLE, IO */
 RESULT machine_prepare_enclave(const struct machine *m, struct explain *why);
 

@@ -135,14 +135,9 @@ bool machine_cas_is_new(const struct machine *m)
 /* An enclave has no libcurl. It leaves its requests in the folder, and we fetch them. */
 static enum err keep_collateral(struct machine *m, struct explain *why)
 {
-    const struct collateral_keeper_options o = {
-        .dir = machine_text(m, "collateral"),
-        .sources = {.pcs = machine_text(m, "pcs"),
-                    .pcs_root_crl = machine_text(m, "pcs-root-crl"),
-                    .kds = machine_text(m, "kds"),
-                    .tcb_update = machine_text(m, "tcb-update"),
-                    .vendor_ca = machine_text(m, "vendor-ca")},
-        .log = node_log};
+    const struct collateral_keeper_options o = {.dir = machine_text(m, "collateral"),
+                                                .sources = machine_collateral_sources(m->settings),
+                                                .log = node_log};
 
     if (m->collateral != NULL || (o.sources.pcs == NULL && o.sources.kds == NULL)) {
         return OK;

@@ -29,11 +29,27 @@ RESULT machine_enclave_wishes(const struct machine_enclave *e, json_t *wishes, s
     return OK;
 }
 
+static const char *setting(const json_t *settings, const char *name)
+{
+    return json_string_value(json_object_get(settings, name));
+}
+
+struct collateral_sources machine_collateral_sources(const json_t *settings)
+{
+    return (struct collateral_sources){.pcs = setting(settings, "pcs"),
+                                       .pcs_root_crl = setting(settings, "pcs-root-crl"),
+                                       .kds = setting(settings, "kds"),
+                                       .tcb_update = setting(settings, "tcb-update"),
+                                       .vendor_ca = setting(settings, "vendor-ca")};
+}
+
 RESULT machine_check_enclave(const json_t *settings, struct explain *why)
 {
     const char *evidence = field_text(settings, "evidence");
     const bool is_sgx = strcmp(evidence, "sgx") == 0;
+    const struct collateral_sources sources = machine_collateral_sources(settings);
 
+    TRY(collateral_sources_check(&sources, why));
     if (json_object_get(settings, "enclave") != NULL) {
         explain(why, "--enclave PATH names a manifest of your own; leave out PATH or --bundle");
     } else if (!is_sgx && evidence[0] != '\0' && strncmp(evidence, "software:/", 10) != 0) {
@@ -45,6 +61,9 @@ RESULT machine_check_enclave(const json_t *settings, struct explain *why)
     } else if (json_object_get(settings, "las") != NULL || field_is(settings, "io", "shm")) {
         explain(why, "an enclave reaches no Unix socket; leave out --las, and give --io ring+shm "
                      "for shm");
+    } else if ((sources.pcs != NULL || sources.kds != NULL) &&
+               setting(settings, "collateral") == NULL && setting(settings, "owner") == NULL) {
+        explain(why, "--pcs and --kds need --collateral, the folder to fetch into");
     } else {
         return enclave_check_programs(why);
     }

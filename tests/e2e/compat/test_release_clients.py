@@ -155,7 +155,7 @@ class Clients(ReleaseCase):
     def test_old_readers_get_past_intents_without_a_record(self):
         """TXN-19. Only clients of 0.1 need the CAS for that."""
         with Cluster("--workers", 2) as c:
-            reader, _ = login_readers(self, c, NEW, "--old-library")
+            reader, _ = login_readers(self, c, NEW)
             leave_orphans(self, c)
             with without_cas(c) if RELEASE != "0.1" else contextlib.nullcontext():
                 done = run("avocado", "--cluster", reader, "mget", *KEYS, "--timeout", 30, programs=OLD)

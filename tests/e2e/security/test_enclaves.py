@@ -186,7 +186,8 @@ class UnderTheFilter(Scenes, EnclaveCase):
         d, init, join = self.folder() / "d", ("init", "--listen", "127.0.0.1:1"), ("join", "127.0.0.1:1")
         for words, said in ((("up", "--io", "dpdk"), "ring"), ((*join, "--evidence", "sgx"), "--bundle"),
                             ((*join, "--evidence", "snp"), "an enclave shows"), ((*join, "--las", "/s"), "--las"),
-                            ((*join, "--bundle", d), "No such file"), ((*init, "--pcs", "x"), "attest fetch")):
+                            ((*join, "--bundle", d), "No such file"), ((*init, "--pcs", "x"), "--pcs"),
+                            ((*init, "--pcs", "https://pccs.example"), "--collateral")):
             self.expect(run("avocado", *words, "--enclave", "--dir", d, env=self.env), USAGE, said)
         self.expect(run("avocado", *join, "--bundle", d.parent, "--dir", d, env=self.env), UNAVAILABLE, "is no bundle")
 

@@ -256,7 +256,8 @@ class Settings(SiteCase):
         for more in (["--seal-key", "k"], ["--anchor", "a"], ["--found"], ["--policy", "p"], ["--owner-key", "k"],
                      ["--recovery-keys", "k"]):
             self.expect(run("avocado-cas", *words, *more), USAGE, "takes no key and no policy")
-        self.expect(run("avocado-cas", *words[1:]), USAGE, "go together")
+        self.expect(run("avocado-cas", *words[1:]), USAGE, "--seal-key")
+        self.expect(run("avocado-cas", *words[:-2]), USAGE, "go together")
         self.expect(run("avocado-cas", *s.cas_words(s.cas[0], "12")), USAGE, "64 hex digits")
         self.expect(run("avocado-cas", *words, "--peers", "nowhere"), USAGE, "no address")
         (s.base / "cas.db").write_text("")
@@ -292,7 +293,7 @@ class Settings(SiteCase):
         for options, complaint in ((["--cas", "no-port"], "addresses"), (["--cas", "a:1,a:1"], "different"),
                                    (["--nodes", "a.example"], "IP"), (["--nodes", "192.0.2.1,"], "IP"),
                                    (["--rf", "5"], "--rf"), (["--accept", s.base / "none"], "No such file"),
-                                   (["--gateway", "a b"], "hosts"), (["--software", s.rules], "no certificate"),
+                                   (["--gateway", "a b"], "host names"), (["--software", s.rules], "no certificate"),
                                    (["--recovery-need", "2"], "--recovery-keys")):
             self.expect(s.init(*options), USAGE, complaint)
             self.assertFalse(s.laptop.exists())
