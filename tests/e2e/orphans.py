@@ -24,7 +24,7 @@ clients:
 KEYS = [f"a/{i}" for i in range(6)]  # With two workers, some lie in another shard than the record.
 
 
-def login_readers(case, cluster, programs, *options):
+def login_readers(case, cluster, programs):
     """Returns the client.yaml of a reader of a/, and of a reader of all keys."""
     def avocado(*words):
         return case.expect(run("avocado", *words, programs=programs), OK)
@@ -35,7 +35,7 @@ def login_readers(case, cluster, programs, *options):
         folder.mkdir()
         (folder / "invite").write_bytes(invite[0])
         avocado("login", (cluster.dir / "cas/address").read_text().strip(), "--invite", folder / "invite",
-                "--client", name, "--out", folder / "client.yaml", *options)
+                "--client", name, "--out", folder / "client.yaml")
         return folder / "client.yaml"
 
     policy = avocado("policy", "show", "--dir", cluster.dir).stdout.decode()
