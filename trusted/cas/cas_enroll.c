@@ -136,13 +136,10 @@ static enum err take_place(struct cas_turn *t, struct config_register *next,
     return is_same_place(wish, w) ? OK : move(t, next, w, why);
 }
 
-/* The files of software evidence may be there only for further members of the CAS. */
+/* `avocado init --accept` marks its files of software evidence as being only for the CAS. */
 static json_t *platform_for_machines(const struct cas *c)
 {
-    const bool is_admitted =
-        c->policy->role[CAS_ROLE_REPLICA].evidence.section[ATTEST_SOFTWARE].given;
-
-    return is_admitted ? c->platform : NULL;
+    return json_object_get(c->platform, "only-for-cas") == NULL ? c->platform : NULL;
 }
 
 static void answer_machine(struct cas_turn *t, const struct register_wish *w)

@@ -81,6 +81,23 @@ static json_t *read_platform(const struct machine *m)
     return files;
 }
 
+/* With --accept the nodes bring evidence of their own. Further members still need these files,
+ * unless the CAS runs in a TEE too. */
+static json_t *platform_to_share(const struct machine *m)
+{
+    json_t *files;
+
+    if (machine_text(m, "accept") == NULL) {
+        return read_platform(m);
+    }
+    if (machine_text(m, "evidence") != NULL) {
+        return json_null();
+    }
+    files = read_platform(m);
+    (void)json_object_set_new(files, "only-for-cas", json_string("eWVz")); /* "yes" in base64 */
+    return files;
+}
+
 static enum err set_up_gateways(const struct machine *m, const struct cas_link *cas,
                                 struct explain *why)
 {
@@ -102,7 +119,6 @@ static enum err set_up_gateways(const struct machine *m, const struct cas_link *
 static enum err set_up(struct machine *m, const struct cas_link *cas, struct explain *why)
 {
     json_t *seconds = json_object_get(m->settings, "replace-after"), *answer = NULL;
-    bool is_software = machine_text(m, "evidence") == NULL || machine_text(m, "accept") == NULL;
     char line[128];
 
     TRY(set_up_gateways(m, cas, why));
@@ -117,7 +133,7 @@ static enum err set_up(struct machine *m, const struct cas_link *cas, struct exp
     TRY(invite_make(cas,
                     json_pack("{s:b,s:b,s:b,s:i,s:i,s:o}", "cas", true, "machines", true, "clients",
                               true, "uses", INVITE_USES, "valid_s", INVITE_VALID_S, "platform",
-                              is_software ? read_platform(m) : json_null()),
+                              platform_to_share(m)),
                     &answer, why));
     (void)snprintf(line, sizeof(line), "%s\n", field_text(answer, "invite"));
     json_decref(answer);
