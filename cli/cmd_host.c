@@ -74,7 +74,14 @@ static int run(struct cli *c, struct host *h)
     if (code == CLI_OK && h->member_address[0] != '\0') {
         code = machine_start(&member, NULL);
     }
-    if (code == CLI_OK) {
+    /* The node can do without this member, so it is started in any case. */
+    if (err == OK && code != CLI_OK) {
+        struct node_process supervisor = {.pidfd = -1};
+
+        if (!machine_is_supervised(&node) && machine_launch(&node, NULL, &supervisor, &why) == OK) {
+            node_process_close(&supervisor);
+        }
+    } else if (err == OK) {
         code = machine_start(&node, NULL);
     }
     machine_close(&member);

@@ -17,6 +17,7 @@ STAND_IN = [] if shutil.which("gramine-direct") else [
     f"PATH={ROOT}/tests/e2e/stand_in:{BUILD}:{os.environ['PATH']}", f"AVOCADO_WITHOUT_CALLS={BUILD}/tests/e2e/without_calls"]
 VALUE = "a-value-for-nobody-else"
 SLOW_S = 300
+WAIT_S = 5  # for a start that cannot end soon; the supervisors go on afterwards
 
 
 @HOSTS
@@ -30,8 +31,8 @@ class Confidential(HostsCase):
         measured = self.expect(self.tool(self.owner, "avocado-enclave", "measure", "--emulated", name), OK)
         (self.owner.dir / f"{name}.txt").write_bytes(measured.stdout)
 
-    def start(self, host, bundle="bundle"):
-        return self.tool(host, *self.host_command, "--bundle", self.owner.dir / bundle, "--timeout", 120,
+    def start(self, host, bundle="bundle", wait_s=120):
+        return self.tool(host, *self.host_command, "--bundle", self.owner.dir / bundle, "--timeout", wait_s,
                          "--evidence", f"software:{self.owner.dir}/sw/platform")
 
     def follow_the_page(self, *options):
@@ -115,7 +116,8 @@ class Confidential(HostsCase):
             for name in lost_files:
                 (host.data / name).unlink()
             host.boot()
-        self.at_once(self.start, self.hosts[1:])
+        for done in self.at_once(lambda host: self.start(host, wait_s=WAIT_S), self.hosts[1:]):
+            self.assertIn(done.returncode, (OK, UNAVAILABLE), done.stderr)
 
     def test_power_cuts_and_what_the_hosts_have_seen(self):
         self.follow_the_page("--flush-interval", 0)

@@ -216,7 +216,10 @@ static enum err take_wishes(struct machine *m, json_t *wishes, const char *const
             return ERR_USAGE;
         }
     }
-    if (!has_place && !machine_is_supervised(m)) { /* options of a failed attempt do not linger */
+    /* Options of a failed attempt do not linger. Nor do any of a CAS with --owner, whose command
+     * line is always complete. */
+    if ((!has_place || (m->is_cas && json_object_get(wishes, "owner") != NULL)) &&
+        !machine_is_supervised(m)) {
         (void)json_object_set(wishes, "command", json_object_get(m->settings, "command"));
         (void)json_object_clear(m->settings);
     }

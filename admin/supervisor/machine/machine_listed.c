@@ -202,26 +202,19 @@ RESULT machine_listed_cas_announce(const struct machine *m, struct explain *why)
 
 RESULT machine_listed_node_announce(const struct machine *m, struct explain *why)
 {
-    const char *state = "waits for 'avocado owner bootstrap'";
-    json_t *health = NULL;
-
+    if (field_flag(m->settings, "enrolled")) {
+        return machine_node_announce(m, why);
+    }
     if (!machine_is_supervised(m)) {
         explain(why, "the supervisor is starting");
         return ERR_UNAVAILABLE;
     }
-    if (machine_has(m, "ca/ca.crt") && !field_flag(m->settings, "enrolled")) {
-        state = "waits for its owner to run 'avocado member add --address IP'";
-    } else if (machine_has(m, "ca/ca.crt")) {
-        if (machine_health(m, &health, why) == OK) {
-            json_decref(health);
-            return machine_node_announce(m, why);
-        }
-        state = "waits for a majority of the CAS";
-    }
     if (m->cli->json) {
         cli_json_print(json_pack("{s:s,s:b}", "status", "OK", "waiting", true));
     } else {
-        cli_print("This machine %s; its node and gateway then start automatically.\n", state);
+        cli_print("This machine waits for %s; its node and gateway then start automatically.\n",
+                  machine_has(m, "ca/ca.crt") ? "its owner to run 'avocado member add --address IP'"
+                                              : "'avocado owner bootstrap'");
     }
     return OK;
 }
