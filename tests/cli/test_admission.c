@@ -240,8 +240,8 @@ static void test_what_cannot_be_read_does_not_pass(void **state)
         "{}",
         "{\"roles\": {}, \"members\": []}",
         "{\"roles\": {\"replica\": {}}, \"members\": []}",
-        "{\"roles\": {\"replica\": {\"evidence\": {\"version\": 2, \"cca\": {}}}}, "
-        "\"members\": []}",
+        ("{\"roles\": {\"replica\": {\"evidence\": {\"version\": 2, \"cca\": {}}}}, "
+         "\"members\": []}"),
     };
     const struct admission_limits limits = {.rules = "version: 2\n" SGX("")};
 

@@ -21,13 +21,18 @@ static const struct fix {
 } fixes[] = {
     {"AMD-SB-3015", .is_default = true, .needs_alias_check = true},
     {"AMD-SB-3020", .is_default = true,
-     .on = {[ATTEST_MILAN] = {27}, [ATTEST_GENOA] = {27}, [ATTEST_TURIN] = {4}}},
+     .on = {[ATTEST_MILAN] = {.firmware = 27},
+            [ATTEST_GENOA] = {.firmware = 27},
+            [ATTEST_TURIN] = {.firmware = 4}}},
     {"AMD-SB-3027", .is_default = true,
-     .on = {[ATTEST_MILAN] = {0, 222, {71}},
-            [ATTEST_GENOA] = {0, 86, {81, 27}},
-            [ATTEST_TURIN] = {0, 81, {78}}}},
-    {"AMD-SB-3059", .on = {[ATTEST_MILAN] = {31}, [ATTEST_GENOA] = {30}, [ATTEST_TURIN] = {8}}},
-    {"AMD-SB-3061", .on = {[ATTEST_GENOA] = {0, 91, {31}}, [ATTEST_TURIN] = {0, 118}}},
+     .on = {[ATTEST_MILAN] = {.microcode = 222, .of_variant = {71}},
+            [ATTEST_GENOA] = {.microcode = 86, .of_variant = {81, 27}},
+            [ATTEST_TURIN] = {.microcode = 81, .of_variant = {78}}}},
+    {"AMD-SB-3059", .on = {[ATTEST_MILAN] = {.firmware = 31},
+                           [ATTEST_GENOA] = {.firmware = 30},
+                           [ATTEST_TURIN] = {.firmware = 8}}},
+    {"AMD-SB-3061", .on = {[ATTEST_GENOA] = {.microcode = 91, .of_variant = {31}},
+                           [ATTEST_TURIN] = {.microcode = 118}}},
 };
 static const struct fix *const fixes_end = fixes + sizeof(fixes) / sizeof(fixes[0]);
 
