@@ -99,6 +99,28 @@ static void a_large_idle_store_is_compared_slowly(void **state)
     }
 }
 
+/* SYNC-7: the missing key is so far from the cursor that more than 100 equal pages come first. */
+static void a_replica_that_missed_writes_keeps_the_full_rate(void **state)
+{
+    struct world *w = open_n(3);
+    char key[16];
+
+    (void)state;
+    pages(w, 0, 5);
+    for (int i = 0; i < 3 * 9000; i++) {
+        (void)snprintf(key, sizeof(key), "k%04d", i / 3);
+        world_plant(w, (uint8_t)(i % 3), key, older, "v");
+    }
+    world_plant(w, 1, "missed", newer, "x");
+    world_plant(w, 2, "missed", newer, "x");
+    (void)world_put(w, 0, "a write", "v", 1000);
+    world_settle(w);
+    abd_sync_hurry(w->nodes[0].abd);
+    pages(w, 0, 150);
+    assert_true(world_holds(w, 0, "missed", "x"));
+    world_close(w);
+}
+
 /* SYNC-1 */
 static void one_page_at_a_time_and_not_too_often(void **state)
 {
@@ -329,6 +351,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_lagging_replica_converges_without_clients),
         cmocka_unit_test(a_large_idle_store_is_compared_slowly),
+        cmocka_unit_test(a_replica_that_missed_writes_keeps_the_full_rate),
         cmocka_unit_test(one_page_at_a_time_and_not_too_often),
         cmocka_unit_test(other_values_under_equal_tags_raise_the_alarm),
         cmocka_unit_test(damaged_values_are_found_and_repaired),

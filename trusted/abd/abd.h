@@ -305,6 +305,9 @@ void abd_set_time(struct abd *a, uint64_t now_ns);
 /* The policy of the configuration that comes into force with the next step. It is copied. */
 void abd_set_eviction(struct abd *a, const struct eviction *policy);
 
+/* SYNC-7: this replica or a peer may have missed writes, so the next passes keep the full rate. */
+void abd_sync_hurry(struct abd *a);
+
 /* When to step with ABD_IN_TIMER; UINT64_MAX: never. */
 uint64_t abd_deadline(const struct abd *a);
 

@@ -78,6 +78,16 @@ static bool is_in_snapshot(const struct replica *r)
     return !r->disk->journal.next.has_snapshot;
 }
 
+/* SYNC-7: the replica lacks the writes that it refused while its disk was full. */
+static void catch_up(struct replica *r)
+{
+    for (uint32_t i = r->first_group; i < r->groups_end; i++) {
+        if (r->groups[i] != NULL) {
+            abd_sync_hurry(r->groups[i]->abd);
+        }
+    }
+}
+
 /* `coming` bytes are about to be written. */
 static void check(struct replica *r, uint64_t coming)
 {
@@ -98,6 +108,9 @@ static void check(struct replica *r, uint64_t coming)
     s->journal_margin = reserve(s, file, needed, more);
     s->snapshot_margin = reserve(s, 1 - file, s->data_bytes, more);
     if (margin(s) >= UNITS_FULL * s->unit + s->unit / 2) {
+        if (s->is_full) {
+            catch_up(r);
+        }
         s->is_full = false;
     } else if (margin(s) < UNITS_FULL * s->unit && !s->is_full &&
                !replica_space_wants_snapshot(r)) {

@@ -48,6 +48,11 @@ void abd_sync_forget(struct abd *a)
     a->counters.diverged_from = 0;
 }
 
+void abd_sync_hurry(struct abd *a)
+{
+    a->batch.sync.urgent_passes = a->config.members_n;
+}
+
 static void next_page_at(struct abd *a, uint64_t after_ns)
 {
     a->batch.sync.active = false;

@@ -11,7 +11,7 @@ static NOINLINE void on_peer(struct abd *a, uint8_t peer, bool is_up, struct abd
         a->up |= abd_bit(peer);
         a->sweep_clear |= abd_bit(peer);
         a->reg.has_news = true;
-        a->batch.sync.urgent_passes = a->config.members_n;
+        abd_sync_hurry(a);
         abd_clock_wake(a);
         abd_begin_sweep(a);
     } else {

@@ -11,7 +11,7 @@ struct abd_sync {
     /* In a row, without news or a difference. */
     uint64_t calm_pages, calm_passes;
     uint64_t at_ns;        /* the next page */
-    uint8_t urgent_passes; /* that are left since a peer came up (SYNC-7) */
+    uint8_t urgent_passes; /* that are left since abd_sync_hurry() (SYNC-7) */
     bool active;           /* a page is under way */
     uint8_t peer;          /* who is compared with; any place when nobody is up */
     uint8_t fails;         /* of pages of one key in a row */
