@@ -3,8 +3,8 @@
 
 #include "admin/backup/scratch.h"
 #include "client/embed.h"
-#include "gateway/objects/root_id.h"
 #include "trusted/wire/key_space.h"
+#include "trusted/wire/root_format.h"
 
 static enum avo_status explain_status(const struct range_scan *s, enum avo_status status,
                                       struct explain *why)

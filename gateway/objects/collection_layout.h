@@ -24,7 +24,7 @@
 #include "client/avocado.h"
 #include "gateway/objects/object.h"
 #include "gateway/resp/buffer.h"
-#include "trusted/wire/deadline_index.h"
+#include "trusted/wire/root_format.h"
 
 enum { BY_NAME, BY_SCORE, BY_DEADLINE = ROOT_DEADLINE_TREE };
 enum { HASH_META_LEN = ROOT_DEADLINE_META_LEN };

@@ -4,18 +4,15 @@
 
 /*
  * A piece table (OBJ-3): a sequence of entries, and of runs of consecutive entries of a B-tree. It
- * is an AVL tree that counts entries, so that one command can add a million of them. Roots and
- * inner pages store pieces in this form:
- *
- *   entry   varint 1 + length of the key, varint length of the value, key, value
- *   run     0, u32 from, u32 n; of fixed size, so that a pop never makes a root longer
+ * is an AVL tree that counts entries, so that one command can add a million of them.
+ * root_format.h says how pieces are stored.
  */
 
 #include "common/varint.h"
+#include "trusted/wire/root_format.h"
 
 /* An AVL tree of 2^32 nodes is lower than this. */
 enum { PIECES_HEIGHT_MAX = 48 };
-enum { PIECE_RUN_BYTES = 9, PIECE_BYTES_MIN = 2 };
 
 struct piece {
     struct piece *child[2];

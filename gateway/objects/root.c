@@ -1,41 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-/*
- * The stored root (OBJ-1), and the choice of what stays in it.
- *
- *   root    u8 flags, [u64 id, u64 next serial], u8 length of the meta data, meta data, trees
- *   flags   one bit for each tree that follows, and HAS_PAGES for the part in brackets
- *   tree    varint 2 * pieces + 1 if it has a base, [u64 serial, u64 bytes, u32 count, u8 level],
- *           pieces
- *
- * A large string, and an object with large leaves or deadlines, has a seventh tree, whose flag
- * makes release 0.3 refuse the root (OBJ-12). The value of its one entry is the number of large
- * leaves, as a u32.
- *
- * The meta data of a root with pages end with the count of hidden bytes (OBJ-10):
- *
- *   trailer  0, u32 hidden bytes, u32 fingerprint of the bases and runs, 0xff
- *
- * Release 0.3 ignores the trailer, and keeps or drops it; the fingerprint shows whether it is still
- * valid. No meta data that release 0.3 makes end with 0xff.
- */
+/* Encodes and decodes a root (root_format.h), and chooses what stays in it. */
 #include "common/check.h"
 #include "gateway/objects/internal.h"
-#include "trusted/wire/deadline_index.h"
+#include "trusted/wire/root_format.h"
 
 enum {
-    HAS_PAGES = ROOT_HAS_PAGES,
-    ROOT_HEAD_MAX = 18,
-    TREE_HEAD_MAX = 26,
+    ROOT_HEAD_MAX = 1 + ROOT_ID_AND_SERIAL_LEN + 1,
+    TREE_HEAD_MAX = 5 + ROOT_BASE_LEN, /* with the longest varint */
     ROOM_FOR_CHANGES = 320,
-    HAS_LARGE_TREE = 0x80,
-    LARGE_VALUE_BYTES = 4,
-    LARGE_TREE_BYTES = 3 + LARGE_VALUE_BYTES,
-    TRAILER_BYTES = 10,
-    TRAILER_MARK = 0xff,
+    LARGE_TREE_BYTES = 3 + ROOT_LARGE_VALUE_LEN,
     UNPAGED_ROOT = 2, /* An object without pages may grow to this many pages. */
 };
-_Static_assert(HAS_PAGES == 1 << OBJECT_TREES, "a flag for each tree");
-_Static_assert(OBJECT_META_MAX + TRAILER_BYTES == 64, "the limit of release 0.3");
+_Static_assert(ROOT_HAS_PAGES == 1 << OBJECT_TREES, "a flag for each tree");
+_Static_assert(OBJECT_META_MAX + ROOT_TRAILER_LEN == 64, "the limit of release 0.3");
 
 /* Over one base the runs only ever shrink, so their total length identifies them. */
 static uint32_t fingerprint_of(const struct tree *t, uint64_t in_runs)
@@ -95,7 +72,7 @@ static bool get_large_tree(struct object *o, struct reader *r)
     struct piece p;
 
     get_piece(r, &p);
-    if (r->failed || head != 2 || p.value_len != LARGE_VALUE_BYTES) {
+    if (r->failed || head != 2 || p.value_len != ROOT_LARGE_VALUE_LEN) {
         return false;
     }
     o->large_leaves_n = get_u32(&(struct reader){.rest = piece_value(&p)});
@@ -105,10 +82,11 @@ static bool get_large_tree(struct object *o, struct reader *r)
 static void take_trailer(struct object *o, uint32_t fingerprint)
 {
     o->needs_recount = true;
-    if (o->meta.n >= TRAILER_BYTES && o->meta.p[o->meta.n - 1] == TRAILER_MARK) {
-        struct reader r = {.rest = {o->meta.p + o->meta.n - TRAILER_BYTES + 1, TRAILER_BYTES - 1}};
+    if (o->meta.n >= ROOT_TRAILER_LEN && o->meta.p[o->meta.n - 1] == ROOT_TRAILER_MARK) {
+        struct reader r = {
+            .rest = {o->meta.p + o->meta.n - ROOT_TRAILER_LEN + 1, ROOT_TRAILER_LEN - 1}};
 
-        o->meta.n -= TRAILER_BYTES;
+        o->meta.n -= ROOT_TRAILER_LEN;
         o->hidden_bytes = get_u32(&r);
         o->needs_recount = get_u32(&r) != fingerprint;
     }
@@ -120,7 +98,7 @@ static bool get_root(struct object *o, struct bytes root)
     const unsigned flags = get_u8(&r);
     uint32_t fingerprint = 0;
 
-    if ((flags & HAS_PAGES) != 0) {
+    if ((flags & ROOT_HAS_PAGES) != 0) {
         o->id = get_u64(&r);
         o->legacy_serial = get_u64(&r);
     }
@@ -133,10 +111,10 @@ static bool get_root(struct object *o, struct bytes root)
         }
         fingerprint += fingerprint_of(&o->trees[tree], in_runs);
     }
-    if (((flags & HAS_LARGE_TREE) != 0 && !get_large_tree(o, &r)) || !reader_done(&r)) {
+    if (((flags & ROOT_HAS_LARGE_TREE) != 0 && !get_large_tree(o, &r)) || !reader_done(&r)) {
         return false;
     }
-    if ((flags & HAS_PAGES) != 0) {
+    if ((flags & ROOT_HAS_PAGES) != 0) {
         take_trailer(o, fingerprint);
     }
     return o->meta.n <= OBJECT_META_MAX;
@@ -242,7 +220,7 @@ static void put_large_tree(struct writer *w, const struct object *o)
 {
     put_varint(w, 2);
     put_piece(w, &(struct piece){.value = (const uint8_t *)&o->large_leaves_n,
-                                 .value_len = LARGE_VALUE_BYTES});
+                                 .value_len = ROOT_LARGE_VALUE_LEN});
 }
 
 static void put_trailer(struct writer *w, const struct object *o,
@@ -256,21 +234,21 @@ static void put_trailer(struct writer *w, const struct object *o,
     put_u8(w, 0);
     put_u32(w, o->hidden_bytes < UINT32_MAX ? (uint32_t)o->hidden_bytes : UINT32_MAX);
     put_u32(w, fingerprint);
-    put_u8(w, TRAILER_MARK);
+    put_u8(w, ROOT_TRAILER_MARK);
 }
 
 static bool put_root(struct object *o, uint64_t id, const struct sizes each[static OBJECT_TREES],
                      struct bytes *ret)
 {
-    struct writer w = {.to.n = ROOT_HEAD_MAX + o->meta.n + TRAILER_BYTES + LARGE_TREE_BYTES};
-    unsigned flags = o->large_leaves_n > 0 || object_is_string(o) ? HAS_LARGE_TREE : 0;
+    struct writer w = {.to.n = ROOT_HEAD_MAX + o->meta.n + ROOT_TRAILER_LEN + LARGE_TREE_BYTES};
+    unsigned flags = o->large_leaves_n > 0 || object_is_string(o) ? ROOT_HAS_LARGE_TREE : 0;
 
     for (unsigned tree = 0; tree < OBJECT_TREES; tree++) {
         const bool has_base = o->trees[tree].base.count > 0;
 
         if (has_base || each[tree].pieces > 0) {
-            flags |= 1U << tree | (has_base ? HAS_PAGES : 0U);
-            flags |= tree == ROOT_DEADLINE_TREE ? HAS_LARGE_TREE : 0U;
+            flags |= 1U << tree | (has_base ? ROOT_HAS_PAGES : 0U);
+            flags |= tree == ROOT_DEADLINE_TREE ? ROOT_HAS_LARGE_TREE : 0U;
             w.to.n += TREE_HEAD_MAX + each[tree].table;
         }
     }
@@ -278,10 +256,10 @@ static bool put_root(struct object *o, uint64_t id, const struct sizes each[stat
         return false;
     }
     put_u8(&w, (uint8_t)flags);
-    if ((flags & HAS_PAGES) != 0) {
+    if ((flags & ROOT_HAS_PAGES) != 0) {
         put_u64(&w, id);
         put_u64(&w, o->legacy_serial);
-        put_u8(&w, (uint8_t)(o->meta.n + TRAILER_BYTES));
+        put_u8(&w, (uint8_t)(o->meta.n + ROOT_TRAILER_LEN));
         put_bytes(&w, o->meta);
         put_trailer(&w, o, each);
     } else {
@@ -293,7 +271,7 @@ static bool put_root(struct object *o, uint64_t id, const struct sizes each[stat
             put_tree(&w, &o->trees[tree], each[tree].pieces);
         }
     }
-    if ((flags & HAS_LARGE_TREE) != 0) {
+    if ((flags & ROOT_HAS_LARGE_TREE) != 0) {
         put_large_tree(&w, o);
     }
     CHECK(!w.failed);

@@ -8,9 +8,9 @@
  */
 
 #include "gateway/objects/object.h"
-#include "gateway/objects/root_id.h"
 #include "gateway/resp/buffer.h"
 #include "trusted/wire/key_space.h"
+#include "trusted/wire/root_format.h"
 
 enum { OBJECT_PAGE_BYTES = 4096, OBJECT_PAGE_BYTES_MIN = 64, OBJECT_ID_LEN = 8 };
 

@@ -3,8 +3,8 @@
 #include "admin/objects/live_filter.h"
 #include "admin/objects/object_check.h"
 #include "gateway/objects/page.h"
-#include "gateway/objects/root_id.h"
 #include "trusted/wire/page_keys.h"
+#include "trusted/wire/root_format.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,20 +2,11 @@
 #include "trusted/wire/paged_value.h"
 
 #include "common/varint.h"
-#include "trusted/wire/deadline_index.h"
-
-enum {
-    HAS_PAGES = 0x40, /* Each other flag of a root announces a tree. */
-    ID_AND_SERIAL_LEN = 16,
-    COUNT_AND_LEVEL_LEN = 5,
-    RUN_LEN = 8,
-};
+#include "trusted/wire/root_format.h"
 
 static uint64_t id_of(uint8_t kind, struct bytes root)
 {
-    struct reader r = {.rest = root};
-
-    return kind != 0 && (get_u8(&r) & HAS_PAGES) != 0 ? get_u64(&r) : 0;
+    return kind != 0 ? object_root_id(root) : 0;
 }
 
 static uint64_t deadline_of(uint8_t kind, struct bytes root)
@@ -26,7 +17,7 @@ static uint64_t deadline_of(uint8_t kind, struct bytes root)
     if (kind == 0 || (flags & 1U << ROOT_DEADLINE_TREE) == 0) {
         return 0;
     }
-    (void)get_bytes(&r, ((flags & HAS_PAGES) != 0 ? ID_AND_SERIAL_LEN : 0U));
+    (void)get_bytes(&r, ((flags & ROOT_HAS_PAGES) != 0 ? ROOT_ID_AND_SERIAL_LEN : 0U));
     return get_u8(&r) >= ROOT_DEADLINE_META_LEN ? get_u64(&r) : 0;
 }
 
@@ -51,25 +42,25 @@ static void skip_pieces(struct reader *r, uint32_t n)
     for (; n > 0 && !r->failed; n--) {
         const uint32_t tag = get_varint(r);
 
-        (void)get_bytes(r, tag == 0 ? RUN_LEN : (size_t)tag - 1 + get_varint(r));
+        (void)get_bytes(r, tag == 0 ? PIECE_RUN_BYTES - 1 : (size_t)tag - 1 + get_varint(r));
     }
 }
 
 uint64_t paged_root_bytes(struct bytes root)
 {
     struct reader r = {.rest = root};
-    unsigned trees = get_u8(&r) & ~(unsigned)HAS_PAGES;
+    unsigned trees = get_u8(&r) & ~(unsigned)ROOT_HAS_PAGES; /* Each other flag is a tree. */
     uint64_t bytes = 0;
 
-    (void)get_bytes(&r, ID_AND_SERIAL_LEN);
+    (void)get_bytes(&r, ROOT_ID_AND_SERIAL_LEN);
     (void)get_bytes(&r, get_u8(&r)); /* the metadata */
     for (; trees != 0 && !r.failed; trees &= trees - 1) {
         const uint32_t head = get_varint(&r);
 
         if (head % 2 != 0) {
-            (void)get_u64(&r); /* the serial number of the top page */
+            (void)get_bytes(&r, ROOT_BASE_BYTES_AT);
             bytes += get_u64(&r);
-            (void)get_bytes(&r, COUNT_AND_LEVEL_LEN);
+            (void)get_bytes(&r, ROOT_BASE_LEN - ROOT_BASE_BYTES_AT - sizeof(uint64_t));
         }
         skip_pieces(&r, head / 2);
     }

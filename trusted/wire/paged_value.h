@@ -4,8 +4,8 @@
 
 /*
  * All that a replica reads of an object's root (OBJ-1): the id of its pages, their size, and
- * its deadline. The full layout is in gateway/objects/root.c. Clients can store any bytes, so these
- * are only hints.
+ * its deadline. The layout is in root_format.h. Clients can store any bytes, so these are only
+ * hints.
  */
 
 #include "trusted/wire/value_head.h"

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_WIRE_ROOT_FORMAT_H
+#define TRUSTED_WIRE_ROOT_FORMAT_H
+
+/*
+ * The stored format of an object's root (OBJ-1). Gateways encode and decode all of it
+ * (gateway/objects/root.c). Replicas read its id, size and deadline (paged_value.c), and tools
+ * its id.
+ *
+ *   root    u8 flags, [u64 id, u64 next serial], u8 length of the meta data, meta data, trees
+ *   flags   one bit for each tree that follows, and ROOT_HAS_PAGES for the part in brackets
+ *   tree    varint 2 * pieces + 1 if it has a base, [u64 serial, u64 bytes, u32 count, u8 level],
+ *           pieces
+ *
+ * A piece is an entry, or a run of the base's entries. Inner pages store pieces in the same way.
+ *
+ *   entry   varint 1 + length of the key, varint length of the value, key, value
+ *   run     0, u32 from, u32 n; of fixed size, so that a pop never makes a root longer
+ *
+ * A large string, and an object with large leaves or deadlines, has a seventh tree, whose flag
+ * makes release 0.3 refuse the root (OBJ-12). The value of its one entry is the number of large
+ * leaves, as a u32.
+ *
+ * The meta data of a root with deadlines begin with the earliest one, as a u64 (HFE-4). Those of a
+ * root with pages end with the count of hidden bytes (OBJ-10):
+ *
+ *   trailer  0, u32 hidden bytes, u32 fingerprint of the bases and runs, 0xff
+ *
+ * Release 0.3 ignores the trailer, and keeps or drops it; the fingerprint shows whether it is still
+ * valid. No meta data that release 0.3 makes end with 0xff.
+ */
+
+#include "common/codec.h"
+
+enum {
+    ROOT_HAS_PAGES = 0x40,
+    ROOT_HAS_LARGE_TREE = 0x80,
+
+    ROOT_ID_AT = 1,
+    ROOT_ID_END = ROOT_ID_AT + 8,
+    ROOT_ID_AND_SERIAL_LEN = 8 + 8,
+    ROOT_BASE_LEN = 8 + 8 + 4 + 1,
+    ROOT_BASE_BYTES_AT = 8, /* where a base states the size of its pages */
+    ROOT_LARGE_VALUE_LEN = 4,
+    ROOT_TRAILER_LEN = 10,
+    ROOT_TRAILER_MARK = 0xff,
+
+    /* A root states a deadline if it has this tree, and at least so many bytes of meta data. */
+    ROOT_DEADLINE_TREE = 5,
+    ROOT_DEADLINE_META_LEN = 17,
+
+    PIECE_RUN_BYTES = 9,
+    PIECE_BYTES_MIN = 2,
+};
+
+/* The id with which the names of a root's pages begin. 0: it has no pages, or is no root. */
+static inline uint64_t object_root_id(struct bytes root)
+{
+    struct reader r = {.rest = root};
+
+    return (get_u8(&r) & ROOT_HAS_PAGES) != 0 ? get_u64(&r) : 0;
+}
+
+/* The root must have an id. */
+static inline void object_root_set_id(struct mbytes root, uint64_t id)
+{
+    put_u64(&(struct writer){.to = {root.p + ROOT_ID_AT, root.n - ROOT_ID_AT}}, id);
+}
+
+/* Whether two roots differ in their ids at most. */
+static inline bool object_roots_match(struct bytes a, struct bytes b)
+{
+    if (object_root_id(a) == 0 || object_root_id(b) == 0) {
+        return bytes_equal(a, b);
+    }
+    return a.n == b.n && a.p[0] == b.p[0] &&
+           memcmp(a.p + ROOT_ID_END, b.p + ROOT_ID_END, a.n - ROOT_ID_END) == 0;
+}
+
+#endif
