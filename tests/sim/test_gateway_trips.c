@@ -326,6 +326,33 @@ static void reads_finish_beside_other_gateways(void **state)
     }
 }
 
+/* TXN-23. Plain writes ignore holds, so without a fence this reader would finish only when the
+ * writers stop. */
+static void a_fence_lets_a_reader_finish_while_writers_go_on(void **state)
+{
+    enum { TRIPS = 600 };
+    struct sum reads;
+    uint32_t writes_alone_n;
+
+    (void)state;
+    open_gateways(GATEWAYS_MAX, 0, true);
+    w.prefix = "page";
+    for (uint32_t n = 0; n < 60; n++) {
+        (void)add_connection(1 + n % 3, write_page);
+    }
+    run_for(TRIPS);
+    writes_alone_n = sum_of(write_page).done_n;
+    (void)add_connection(0, read_pages);
+    run_for(TRIPS);
+    reads = sum_of(read_pages);
+    printf("%u MGETs, the longest %.0f round trips, beside %u of %u SETs\n", reads.done_n,
+           reads.longest, sum_of(write_page).done_n, writes_alone_n);
+    assert_int_equal(reads.refused_n + sum_of(write_page).refused_n, 0);
+    assert_true(reads.done_n >= TRIPS / 10 && reads.longest < TRIPS / 4.0);
+    assert_true(sum_of(write_page).done_n >= writes_alone_n * 0.4);
+    trips_close(w.trips);
+}
+
 /* ---- transactions with shared keys ---- */
 
 static void enqueue(struct connection *c)
@@ -545,6 +572,7 @@ int main(void)
         cmocka_unit_test(a_pipeline_takes_a_few_round_trips),
         cmocka_unit_test(reads_do_not_starve),
         cmocka_unit_test(reads_finish_beside_other_gateways),
+        cmocka_unit_test(a_fence_lets_a_reader_finish_while_writers_go_on),
         cmocka_unit_test(shared_keys_commit_together),
         cmocka_unit_test(lone_commands_take_one_round_trip_for_one_key),
         cmocka_unit_test(unchanged_keys_are_read_once),
