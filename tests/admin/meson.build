@@ -1,4 +1,5 @@
-foreach name : ['backup', 'cluster_dir', 'live_filter', 'node_process', 'policy_edit', 'room', 'snapshot_queue']
+foreach name : ['backup', 'cluster_dir', 'live_filter', 'node_process', 'owners_policy', 'policy_edit', 'rollout', 'room',
+        'snapshot_queue']
     test('admin-' + name, executable('test_' + name, 'test_@0@.c'.format(name),
         dependencies: [admin_dep, check_dep, cmocka]), suite: 'unit')
 endforeach

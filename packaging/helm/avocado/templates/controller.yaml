@@ -3,7 +3,7 @@
 {{- /* Only a restore needs the bucket, and in enclaves the controller restores nothing. */}}
 {{- $s3 := empty (include "avocado.inEnclaves" .) | ternary .Values.backup.s3 dict }}
 
-{{- /* What cli/kubernetes reads. The kubelet fills in the namespace. */}}
+{{- /* What admin/kubernetes reads. The kubelet fills in the namespace. */}}
 {{- define "avocado.settings" }}
 {{- $name := include "avocado.name" . }}
 {{- $short := print $name "-redis.$(NAMESPACE)" }}

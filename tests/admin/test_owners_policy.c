@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* In enclaves, the chart's controller says what to do when the values and the policy differ. */
-#include "cli/kubernetes/controller.h"
+#include "admin/kubernetes/controller.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

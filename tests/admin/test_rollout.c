@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The chart's controller never takes a pod or node away that the cluster needs. */
-#include "cli/kubernetes/api.h"
-#include "cli/kubernetes/rollout.h"
+#include "admin/kubernetes/api.h"
+#include "admin/kubernetes/rollout.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -8,7 +8,7 @@
  * reaches the user's Secret last, so a crash at any point loses none.
  */
 #include "admin/gateways.h"
-#include "cli/kubernetes/controller.h"
+#include "admin/kubernetes/controller.h"
 #include "common/hex.h"
 #include "os/log.h"
 #include "os/password.h"

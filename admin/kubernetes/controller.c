@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/kubernetes/controller.h"
+#include "admin/kubernetes/controller.h"
 
 #include "admin/supervisor/capture.h"
 #include "os/log.h"

@@ -6,9 +6,9 @@
  * harm: the CAS itself refuses every program that the policy does not admit.
  */
 #include "admin/gateways.h"
+#include "admin/kubernetes/controller.h"
 #include "admin/measurement_list.h"
 #include "admin/role_rules.h"
-#include "cli/kubernetes/controller.h"
 #include "common/hex.h"
 #include "os/slurp.h"
 

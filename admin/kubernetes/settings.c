@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Carries the chart's values into the policy. Everything else in it stays as its owner wrote it. */
+#include "admin/kubernetes/controller.h"
 #include "admin/policy_edit.h"
-#include "cli/kubernetes/controller.h"
 
 #include <stdlib.h>
 

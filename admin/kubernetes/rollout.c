@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/kubernetes/rollout.h"
+#include "admin/kubernetes/rollout.h"
 
 #include "admin/gateways.h"
+#include "admin/kubernetes/api.h"
 #include "admin/refusal.h"
 #include "admin/status_health.h"
-#include "cli/kubernetes/api.h"
 
 #include <time.h>
 

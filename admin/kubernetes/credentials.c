@@ -8,7 +8,7 @@
  * invite, and adds what the values name with new passwords.
  */
 #include "admin/invite.h"
-#include "cli/kubernetes/controller.h"
+#include "admin/kubernetes/controller.h"
 #include "os/log.h"
 #include "trusted/cas/policy/cas_policy.h"
 

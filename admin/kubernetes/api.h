@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLI_KUBERNETES_API_H
-#define CLI_KUBERNETES_API_H
+#ifndef ADMIN_KUBERNETES_API_H
+#define ADMIN_KUBERNETES_API_H
 
 /* A blocking client of the Kubernetes API, with the service account and namespace of this pod. */
 

@@ -4,9 +4,9 @@
  * owner's Secret is "pending" from before the first node joins until the clients are resumed, so a
  * value that is set later, or stays in the values, never touches a cluster with data.
  */
+#include "admin/kubernetes/controller.h"
 #include "admin/supervisor/capture.h"
 #include "admin/verify_files.h"
-#include "cli/kubernetes/controller.h"
 #include "os/replace.h"
 
 #include <errno.h>

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLI_KUBERNETES_POD_H
-#define CLI_KUBERNETES_POD_H
+#ifndef ADMIN_KUBERNETES_POD_H
+#define ADMIN_KUBERNETES_POD_H
 
 /* What runs inside the pods of the CAS and of the nodes. */
 
-#include "cli/kubernetes/api.h"
+#include "admin/kubernetes/api.h"
 
 struct pod {
     struct kube *kube;

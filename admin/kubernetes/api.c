@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/kubernetes/api.h"
+#include "admin/kubernetes/api.h"
 
 #include "admin/libcurl.h"
 #include "common/decimal.h"

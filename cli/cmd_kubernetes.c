@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado kubernetes: the commands that the pods of the Helm chart run. */
+#include "admin/kubernetes/controller.h"
+#include "admin/kubernetes/pod.h"
 #include "cli/commands.h"
-#include "cli/kubernetes/controller.h"
-#include "cli/kubernetes/pod.h"
 #include "os/log.h"
 #include "os/slurp.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLI_KUBERNETES_CONTROLLER_H
-#define CLI_KUBERNETES_CONTROLLER_H
+#ifndef ADMIN_KUBERNETES_CONTROLLER_H
+#define ADMIN_KUBERNETES_CONTROLLER_H
 
 /*
  * The controller of the Helm chart makes a cluster agree with the chart's values (ADR 262). Each
@@ -18,9 +18,9 @@
  * act, and any other error that the next pass goes on. *why becomes the status message.
  */
 
+#include "admin/kubernetes/api.h"
+#include "admin/kubernetes/rollout.h"
 #include "admin/upgrade/upgrade.h"
-#include "cli/kubernetes/api.h"
-#include "cli/kubernetes/rollout.h"
 #include "trusted/config/eviction_text.h"
 
 /* In the working directory, for the readiness probe. */

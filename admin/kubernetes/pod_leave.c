@@ -3,8 +3,8 @@
  * Kubernetes deletes all surplus pods at once when a StatefulSet shrinks, and together they may be
  * the majority of a group. So such a pod keeps serving until the controller has removed its node.
  */
+#include "admin/kubernetes/pod.h"
 #include "admin/supervisor/machine/machine.h"
-#include "cli/kubernetes/pod.h"
 
 #include <unistd.h>
 

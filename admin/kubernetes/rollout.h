@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLI_KUBERNETES_ROLLOUT_H
-#define CLI_KUBERNETES_ROLLOUT_H
+#ifndef ADMIN_KUBERNETES_ROLLOUT_H
+#define ADMIN_KUBERNETES_ROLLOUT_H
 
 /* The controller's decisions about pods and members. Errors are as in controller.h. */
 

@@ -7,7 +7,7 @@
  * A CAS in an enclave has none of those keys. Its pods publish only the operator's key and the CA.
  */
 #include "admin/cas_link.h"
-#include "cli/kubernetes/pod.h"
+#include "admin/kubernetes/pod.h"
 #include "os/replace.h"
 #include "os/slurp.h"
 
