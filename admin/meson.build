@@ -113,3 +113,5 @@ admin_lib = static_library('admin', object_tool_sources, object_format_sources, 
     'upgrade/upgrade_processes.c',
 ), dependencies: [admin_deps, curl_headers])
 admin_dep = declare_dependency(link_with: admin_lib, dependencies: admin_deps)
+
+subdir('redis')

@@ -3,10 +3,8 @@ console_files = custom_target(output: 'console_files.c', capture: true,
         'status/console/dom.js', 'status/console/plot.js', 'status/console/icon.svg'),
     command: [python, files('status/console/embed.py'), '@INPUT@'])
 
-subdir('redis')
-
 # All but main(), so that tests and fuzzers can reach it.
-cli_lib = static_library('cli', console_files, port_secret, cli_redis, files(
+cli_lib = static_library('cli', console_files, port_secret, files(
     'check_cluster.c',
     'cmd_backup.c',
     'cmd_down.c',
@@ -81,6 +79,7 @@ cli_lib = static_library('cli', console_files, port_secret, cli_redis, files(
     'data/records_json.c',
     'data/records_survey.c',
     'data/records_table.c',
+    'data/redis_command.c',
     'data/terms.c',
     'data/transfer.c',
     'data/txn_script.c',
@@ -117,8 +116,8 @@ cli_lib = static_library('cli', console_files, port_secret, cli_redis, files(
     'status/view_facts.c',
     'status/watch.c',
     'status/watch_view.c',
-), c_args: libdir_arg, dependencies: [admin_dep, journal_dep, dl, dependency('libxcrypt'), dependency('zlib')])
-cli_dep = declare_dependency(link_with: cli_lib, dependencies: [admin_dep, journal_dep, dl, dependency('libxcrypt'), dependency('zlib')])
+), c_args: libdir_arg, dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
+cli_dep = declare_dependency(link_with: cli_lib, dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
 
 programs += {
     'avocado': {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What an import reads besides RDB: manifests, CLUSTER NODES, and replicated commands. */
-#include "cli/redis/hold.h"
-#include "cli/redis/rewrite.h"
-#include "cli/redis/sources.h"
+#include "admin/redis/hold.h"
+#include "admin/redis/rewrite.h"
+#include "admin/redis/sources.h"
 #include "common/check.h"
 
 #include <stdlib.h>

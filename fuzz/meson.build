@@ -37,7 +37,7 @@ fuzz_targets = {
     'peer_wire': wire_dep,
     'rdb': gateway_dep,
     'records': cli_dep,
-    'redis_source': cli_dep,
+    'redis_source': importer_dep,
     'ring': ring_fuzz_dep,
     'socket_ring': declare_dependency(sources: '../gateway/rings/sockets.c', dependencies: host_dep),
     'rpc_frames': wire_dep,

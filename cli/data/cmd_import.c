@@ -5,8 +5,8 @@
  */
 #include "cli/check_cluster.h"
 #include "cli/commands.h"
+#include "cli/data/redis_command.h"
 #include "cli/data/transfer.h"
-#include "cli/redis/redis.h"
 
 #include "common/decimal.h"
 #include "common/limits.h"

@@ -4,9 +4,9 @@
 #include "admin/backup/range_scan.h"
 #include "admin/backup/scratch.h"
 #include "admin/objects/live_filter.h"
+#include "admin/redis/redis.h"
 #include "cli/commands.h"
 #include "cli/data/records.h"
-#include "cli/redis/redis.h"
 
 #include "common/limits.h"
 #include "os/clock.h"

@@ -1,0 +1,28 @@
+# Of the gateway, the program links only formats: RESP, RDB and that of objects.
+importer_lib = static_library('importer', rdb_codec, files(
+    '../../gateway/resp/number.c',
+    '../../gateway/resp/parser.c',
+    '../../gateway/resp/reply.c',
+    '../../gateway/resp/word.c',
+    'export.c',
+    'findings.c',
+    'fingerprint.c',
+    'follow.c',
+    'gateway_child.c',
+    'hold.c',
+    'import.c',
+    'key_set.c',
+    'large_key.c',
+    'link.c',
+    'load.c',
+    'outcome.c',
+    'primary.c',
+    'primary_scan.c',
+    'rewrite.c',
+    'snapshot.c',
+    'snapshot_file.c',
+    'sources.c',
+    'spool.c',
+    'verify.c',
+), dependencies: [admin_dep, dependency('zlib')])
+importer_dep = declare_dependency(link_with: importer_lib, dependencies: [admin_dep, dependency('zlib')])

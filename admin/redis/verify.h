@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_REDIS_VERIFY_H
+#define ADMIN_REDIS_VERIFY_H
+
+/* Compares the cluster with snapshots: values, times to live and functions. */
+
+#include "admin/redis/findings.h"
+#include "admin/redis/fingerprint.h"
+#include "admin/redis/snapshot.h"
+
+struct verify {
+    /* Set by the caller. */
+    struct gateway_child *child;
+    struct findings *findings;
+    bool remembers_keys; /* for verify_find_extra */
+
+    uint64_t done_n;
+    struct key_set seen;
+    /* The keys whose replies are awaited, and behind them the one that is being read. */
+    struct expected {
+        struct fingerprint value;
+        enum avo_kind kind;
+        int64_t deadline_ms; /* -1: none */
+        size_t key_len;
+    } expected[CHILD_SCAN_KEYS];
+    size_t expected_n;
+    struct buffer keys;
+};
+
+/* Leaves out the keys that were found unsupported. */
+void verify_snapshot(struct verify *v, struct snapshot *s);
+/* Finds the cluster's keys that none of the snapshots had. */
+void verify_find_extra(struct verify *v);
+
+#endif
