@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/cluster_dir.h"
 
-#include "admin/supervisor/folder_space.h"
+#include "admin/folder_space.h"
 #include "client/login/client_yaml.h"
 #include "os/replace.h"
 

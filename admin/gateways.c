@@ -3,9 +3,9 @@
 
 #include "admin/accept.h"
 #include "admin/cli.h"
+#include "admin/measure_program.h"
 #include "admin/policy_edit.h"
 #include "admin/role_rules.h"
-#include "admin/supervisor/found.h"
 #include "admin/utf.h"
 #include "common/hex.h"
 #include "os/address.h"
@@ -104,7 +104,7 @@ static enum err admit_own_program(struct edit *e, struct explain *why)
     const struct cas_role *role = &e->now->role[CAS_ROLE_GATEWAY];
     char own[2 * MEASUREMENT_LEN + 1], former[2 * MEASUREMENT_LEN + 1], rules[160];
 
-    TRY(found_measure_program("avocado-gateway", own, why));
+    TRY(measure_program("avocado-gateway", own, why));
     if (!role->given) {
         (void)snprintf(rules, sizeof(rules), "version: 1\nsoftware:\n  mrenclave: [%s]\n", own);
         edit_apply(e, policy_edit_add_role, "gateway", rules);

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado init: roots, owner's key, policy and CAS of a cluster that machines will join. */
 #include "admin/policy_edit.h"
+#include "admin/quorum.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/room.h"
 #include "cli/cmd_join.h"
-#include "cli/cmd_quorum.h"
 #include "cli/commands.h"
 #include "cli/init_gateways.h"
 #include "os/json_field.h"

@@ -1,56 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado quorum: the members of the CAS, and the keys that recover it. */
-#include "cli/cmd_quorum.h"
 #include "admin/cluster_dir.h"
 #include "admin/owner.h"
 #include "admin/quorum.h"
 #include "admin/supervisor/machine/machine.h"
-#include "admin/utf.h"
 #include "cli/commands.h"
 #include "cli/status/source.h"
 #include "cli/status/view.h"
 #include "os/json_field.h"
-#include "os/slurp.h"
 #include "trusted/config/explain.h"
-#include "trusted/pki/wrap.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 
-enum { ANSWER_MS = 10000, KEYS_FILE_MAX = 64 << 10, HOLDERS_MAX = 9 };
-
-RESULT quorum_read_keys(const char *path, uint64_t need, char **ret_pem, struct explain *why)
-{
-    struct wrap_keys keys = {0};
-    struct explain what;
-    uint8_t *pem = NULL;
-    size_t n = 0;
-    enum slurp_result got = slurp_at(AT_FDCWD, path, KEYS_FILE_MAX, &pem, &n);
-    bool good;
-
-    explain(&what, "%s", strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
-    good = got == SLURP_OK && utf_decode(&pem, &n, &what) == OK &&
-           wrap_read_public((struct bytes){pem, n}, &keys, &what) == OK;
-    if (good && strstr((const char *)pem, "PRIVATE KEY") != NULL) {
-        explain(&what, "it has a private key; give public ones only (openssl pkey -pubout)");
-        good = false;
-    } else if (good && (keys.n > HOLDERS_MAX || need > keys.n || (need == 0 && keys.n > 1))) {
-        explain(&what,
-                "it has %zu different keys; give at most %d, and say how many of them are "
-                "needed (see --help)",
-                keys.n, HOLDERS_MAX);
-        good = false;
-    }
-    wrap_keys_free(&keys);
-    if (!good) {
-        explain(why, "%s: %s", path, what.text);
-        free(pem);
-        return ERR_USAGE;
-    }
-    *ret_pem = (char *)pem;
-    return OK;
-}
+enum { ANSWER_MS = 10000 };
 
 /* Takes `health` over. */
 static int show(const struct cli *c, json_t *health)

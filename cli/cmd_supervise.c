@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado supervise: keeps the processes of a folder running. */
+#include "admin/supervisor/local/supervisor.h"
 #include "admin/supervisor/machine/machine.h"
-#include "admin/supervisor/supervisor.h"
 #include "cli/commands.h"
 
 #include <stdlib.h>

@@ -29,7 +29,7 @@ RESULT init_gateways_check(struct init_gateways *g, const struct accepted *repli
                      "measurement with --gateway-accept");
         err = ERR_USAGE;
     } else if (replicas->rules == NULL) {
-        err = found_measure_program("avocado-gateway", unused, why);
+        err = measure_program("avocado-gateway", unused, why);
     } else {
         char *checked = NULL;
 

@@ -5,7 +5,6 @@ console_files = custom_target(output: 'console_files.c', capture: true,
 
 # All but main(), so that tests and fuzzers can reach it.
 cli_lib = static_library('cli', console_files, port_secret, files(
-    'check_cluster.c',
     'cmd_backup.c',
     'cmd_down.c',
     'cmd_eviction.c',
@@ -61,6 +60,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'attest/sigstruct.c',
     'attest/verify_report.c',
     'data/cells.c',
+    'data/check_cluster.c',
     'data/cmd_data.c',
     'data/cmd_del.c',
     'data/cmd_expire.c',

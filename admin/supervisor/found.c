@@ -414,3 +414,13 @@ void foundation_free(struct foundation *f)
     free(f->measured);
     *f = (struct foundation){0};
 }
+
+RESULT found_measure(bool in_enclave, struct found_measured *ret, struct explain *why)
+{
+    ret->is_enclave = in_enclave;
+    if (measure_program("avocado-gateway", ret->gateway, why) != OK) {
+        ret->gateway[0] = '\0';
+    }
+    TRY(measure_program(in_enclave ? ENCLAVE_REPLICA : "avocadod", ret->avocadod, why));
+    return measure_program("avocado-las", ret->las, why);
+}

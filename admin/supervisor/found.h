@@ -11,6 +11,7 @@
 
 #include "admin/cluster_dir.h"
 #include "admin/durable.h"
+#include "admin/measure_program.h"
 #include "trusted/evidence/measure.h"
 #include "trusted/evidence/software.h"
 
@@ -47,12 +48,6 @@ struct found_measured {
 };
 /* Of the programs that stand beside this one; `in_enclave`: with the replica for enclaves. IO */
 RESULT found_measure(bool in_enclave, struct found_measured *ret, struct explain *why);
-/* Of one program, in hex. IO */
-RESULT found_measure_file(const char *path, char to[static 2 * MEASUREMENT_LEN + 1],
-                          struct explain *why);
-/* The same of the program with this name beside this one. IO */
-RESULT found_measure_program(const char *program, char to[static 2 * MEASUREMENT_LEN + 1],
-                             struct explain *why);
 /* As the file `measured` has them. */
 char *found_measured_format(const struct found_measured *m);
 bool found_measured_parse(const char *text, struct found_measured *ret);

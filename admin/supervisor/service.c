@@ -2,7 +2,7 @@
 #include "admin/supervisor/service.h"
 
 #include "admin/cli.h"
-#include "admin/supervisor/folder_space.h"
+#include "admin/folder_space.h"
 #include "common/decimal.h"
 #include "os/clock.h"
 #include "os/json_field.h"

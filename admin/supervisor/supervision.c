@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/supervision.h"
 
-#include "admin/supervisor/folder_space.h"
+#include "admin/folder_space.h"
 #include "common/check.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"

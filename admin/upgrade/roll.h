@@ -16,7 +16,7 @@
 #include "admin/cluster_dir.h"
 #include "admin/owner.h"
 #include "admin/supervisor/node_process.h"
-#include "admin/upgrade/release.h"
+#include "admin/supervisor/release.h"
 #include "trusted/control/identity.h"
 
 struct roll {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* How a rolling restart sees and restarts the nodes of `avocado up`. */
+#include "admin/supervisor/comeback.h"
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/supervisor_call.h"
-#include "admin/upgrade/comeback.h"
 #include "admin/upgrade/roll.h"
 #include "os/clock.h"
 #include "os/json_field.h"

@@ -2,7 +2,7 @@
 /* How a rolling restart sees and restarts machines through their CAS (CAS-69). What is done already
  * is read from there, so the command may be killed and given again, also on another machine. */
 #include "admin/gateways.h"
-#include "admin/upgrade/comeback.h"
+#include "admin/supervisor/comeback.h"
 #include "admin/upgrade/roll.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"

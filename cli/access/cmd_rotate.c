@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado rotate: replaces the cluster's long-lived keys while it serves. */
+#include "admin/quorum.h"
 #include "cli/access/rotate.h"
 
 #include "cli/commands.h"
@@ -7,7 +8,7 @@
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
 
-enum { WAIT_MS = 120000, HOLDERS_MAX = 9 };
+enum { WAIT_MS = 120000 };
 enum { OWNER = 1, RECOVERY = 2, CA = 4 };
 
 static unsigned keys_named(const char *word)

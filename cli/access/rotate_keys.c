@@ -5,8 +5,8 @@
  */
 #include "cli/access/rotate.h"
 
+#include "admin/quorum.h"
 #include "admin/supervisor/machine/recover.h"
-#include "cli/cmd_quorum.h"
 #include "common/level.h"
 #include "os/json_field.h"
 #include "os/replace.h"

@@ -3,8 +3,8 @@
  * avocado import, avocado check: every record of a file written, or read and compared. All of the
  * file is judged before anything is done with it.
  */
-#include "cli/check_cluster.h"
 #include "cli/commands.h"
+#include "cli/data/check_cluster.h"
 #include "cli/data/redis_command.h"
 #include "cli/data/transfer.h"
 

@@ -3,9 +3,9 @@
 #include "cli/owner/owner_home.h"
 
 #include "admin/gateways.h"
+#include "admin/quorum.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
-#include "cli/cmd_quorum.h"
 #include "cli/commands.h"
 #include "common/decimal.h"
 #include "common/hex.h"
@@ -15,7 +15,7 @@
 
 #include <stdlib.h>
 
-enum { HOLDERS_MAX = 9, CAS_MEMBERS = 3, CAS_PORT = 7000, LIST_MAX = 4096 };
+enum { CAS_MEMBERS = 3, CAS_PORT = 7000, LIST_MAX = 4096 };
 
 struct init {
     bool is_guests; /* `avocado guests init`, whose gateways demand certificates of their clients */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/machine/machine.h"
 
-#include "admin/supervisor/folder_space.h"
+#include "admin/folder_space.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"

@@ -23,8 +23,8 @@
 #include "admin/cas_link.h"
 #include "admin/cli.h"
 #include "admin/gateways.h"
+#include "admin/supervisor/release.h"
 #include "admin/supervisor/supervision.h"
-#include "admin/upgrade/release.h"
 #include "trusted/collateral/collateral_keeper.h"
 
 enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };

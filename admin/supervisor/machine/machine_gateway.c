@@ -136,7 +136,7 @@ static enum err start(struct machine *m, struct service *gateway, const struct s
         explain(why, "the gateway at %s %s", address, gateways_failure(g->state));
         return ERR_IO;
     }
-    TRY(found_measure_file(gateway->program, g->program, why));
+    TRY(measure_program_at(gateway->program, g->program, why));
     TRY(machine_write(m, listen_file, address, strlen(address), why));
     (void)gateways_address(m->address, g->port, g->address);
     g->probe_at_ms = g->probes_missed = 0;

@@ -2,8 +2,8 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/durable.h"
+#include "admin/supervisor/comeback.h"
 #include "admin/supervisor/io_kind.h"
-#include "admin/upgrade/comeback.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The processes of CAS and LAS, and what the policy says of the programs. */
-#include "admin/supervisor/supervisor.h"
+#include "admin/supervisor/local/supervisor.h"
 
 #include "admin/cli.h"
 #include "admin/supervisor/enclave.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "admin/measure_program.h"
+
 #include "admin/cli.h"
-#include "admin/supervisor/enclave.h"
-#include "admin/supervisor/found.h"
 #include "common/hex.h"
 #include "trusted/config/explain.h"
 
@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-RESULT found_measure_file(const char *path, char to[static 2 * MEASUREMENT_LEN + 1],
+RESULT measure_program_at(const char *path, char to[static 2 * MEASUREMENT_LEN + 1],
                           struct explain *why)
 {
     uint8_t hash[MEASUREMENT_LEN];
@@ -28,8 +28,8 @@ RESULT found_measure_file(const char *path, char to[static 2 * MEASUREMENT_LEN +
     return err;
 }
 
-RESULT found_measure_program(const char *program, char to[static 2 * MEASUREMENT_LEN + 1],
-                             struct explain *why)
+RESULT measure_program(const char *program, char to[static 2 * MEASUREMENT_LEN + 1],
+                       struct explain *why)
 {
     char path[PATH_MAX];
 
@@ -37,15 +37,5 @@ RESULT found_measure_program(const char *program, char to[static 2 * MEASUREMENT
         explain(why, "%s is neither beside this program nor in PATH; install it", program);
         return ERR_IO;
     }
-    return found_measure_file(path, to, why);
-}
-
-RESULT found_measure(bool in_enclave, struct found_measured *ret, struct explain *why)
-{
-    ret->is_enclave = in_enclave;
-    if (found_measure_program("avocado-gateway", ret->gateway, why) != OK) {
-        ret->gateway[0] = '\0';
-    }
-    TRY(found_measure_program(in_enclave ? ENCLAVE_REPLICA : "avocadod", ret->avocadod, why));
-    return found_measure_program("avocado-las", ret->las, why);
+    return measure_program_at(path, to, why);
 }

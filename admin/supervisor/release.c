@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/upgrade/release.h"
+#include "admin/supervisor/release.h"
 
 #include "admin/cli.h"
 #include "admin/supervisor/enclave.h"
@@ -74,7 +74,7 @@ static enum err inspect_program(struct release *r, const char *name,
         return ERR_USAGE;
     }
     (void)snprintf(r->version, sizeof(r->version), "%.63s", version);
-    TRY(found_measure_file(path, ret_measurement, why));
+    TRY(measure_program_at(path, ret_measurement, why));
     (void)snprintf(r->id + id_len, sizeof(r->id) - id_len, "%.*s", ID_DIGITS, ret_measurement);
     return OK;
 }
@@ -113,7 +113,7 @@ RESULT release_inspect(const char *folder, bool with_hostd, struct release *ret,
     }
     /* Only a cluster with gateways of its own needs this one, so it is no part of the id. */
     (void)snprintf(path, sizeof(path), "%s/avocado-gateway", ret->folder);
-    TRY(access(path, F_OK) == 0 ? found_measure_file(path, ret->measured.gateway, why) : OK);
+    TRY(access(path, F_OK) == 0 ? measure_program_at(path, ret->measured.gateway, why) : OK);
     return ask_levels(ret, why);
 }
 
@@ -127,7 +127,7 @@ RESULT release_use_enclave(struct release *r, struct explain *why)
                 r->folder, ENCLAVE_REPLICA);
         return ERR_USAGE;
     }
-    return found_measure_file(path, r->measured.avocadod, why);
+    return measure_program_at(path, r->measured.avocadod, why);
 }
 
 /* ---- for programs that somebody else has named ---- */
@@ -140,7 +140,7 @@ RESULT release_identify(const char *folder, char ret_id[static RELEASE_ID_MAX], 
 
     for (size_t i = 0; i < sizeof(identified) / sizeof(identified[0]); i++) {
         (void)snprintf(path, sizeof(path), "%s/%s", folder, identified[i]);
-        TRY(found_measure_file(path, hex, why));
+        TRY(measure_program_at(path, hex, why));
         (void)snprintf(ret_id + i * ID_DIGITS, ID_DIGITS + 1, "%.*s", ID_DIGITS, hex);
     }
     return OK;

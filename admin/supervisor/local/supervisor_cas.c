@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What the CAS says and is told. */
-#include "admin/supervisor/supervisor.h"
+#include "admin/supervisor/local/supervisor.h"
 
 #include "admin/certificates.h"
 #include "admin/cli.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/supervisor/folder_space.h"
+#include "admin/folder_space.h"
 
 #include "os/disk_usage.h"
 #include "os/replace.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef ADMIN_UPGRADE_RELEASE_H
-#define ADMIN_UPGRADE_RELEASE_H
+#ifndef ADMIN_SUPERVISOR_RELEASE_H
+#define ADMIN_SUPERVISOR_RELEASE_H
 
 /* The programs of one release in a folder, as `avocado upgrade` needs to know them. */
 

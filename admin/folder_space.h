@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef ADMIN_SUPERVISOR_FOLDER_SPACE_H
-#define ADMIN_SUPERVISOR_FOLDER_SPACE_H
+#ifndef ADMIN_FOLDER_SPACE_H
+#define ADMIN_FOLDER_SPACE_H
 
 /* The disk of a cluster's or a machine's folder. The file run/reserve holds some space, which is
  * given up when the disk is full, so that the supervisor and the CAS can still write their

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/upgrade/comeback.h"
+#include "admin/supervisor/comeback.h"
 
-#include "admin/supervisor/folder_space.h"
-#include "admin/upgrade/release.h"
+#include "admin/folder_space.h"
+#include "admin/supervisor/release.h"
 #include "common/hex.h"
 #include "os/json_field.h"
 #include "os/quota.h"

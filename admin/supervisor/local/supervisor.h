@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef ADMIN_SUPERVISOR_SUPERVISOR_H
-#define ADMIN_SUPERVISOR_SUPERVISOR_H
+#ifndef ADMIN_SUPERVISOR_LOCAL_SUPERVISOR_H
+#define ADMIN_SUPERVISOR_LOCAL_SUPERVISOR_H
 
 /*
  * The duty of the supervisor (supervision.h) in a folder of `avocado up`. It starts CAS, LAS

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/check_cluster.h"
+#include "cli/data/check_cluster.h"
 
 #include "admin/backup/backup_scan.h"
 #include "admin/backup/object_tools.h"

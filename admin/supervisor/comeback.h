@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef ADMIN_UPGRADE_COMEBACK_H
-#define ADMIN_UPGRADE_COMEBACK_H
+#ifndef ADMIN_SUPERVISOR_COMEBACK_H
+#define ADMIN_SUPERVISOR_COMEBACK_H
 
 /* Before a node is ended on purpose: whether this machine could start it again (GROW-12). */
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The control connections with the members: they get configurations, and give reports. */
-#include "admin/supervisor/supervisor.h"
+#include "admin/supervisor/local/supervisor.h"
 
 enum {
     RETRY_MS = 50,

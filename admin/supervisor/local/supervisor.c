@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/supervisor/supervisor.h"
+#include "admin/supervisor/local/supervisor.h"
 
 #include "admin/cli.h"
 #include "admin/durable.h"

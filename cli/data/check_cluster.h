@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLI_CHECK_CLUSTER_H
-#define CLI_CHECK_CLUSTER_H
+#ifndef CLI_DATA_CHECK_CLUSTER_H
+#define CLI_DATA_CHECK_CLUSTER_H
 
 /* Checks the objects of a running cluster, and repairs them. */
 
