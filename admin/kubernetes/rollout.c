@@ -5,6 +5,7 @@
 #include "admin/kubernetes/api.h"
 #include "admin/refusal.h"
 #include "admin/status_health.h"
+#include "admin/stop_rule.h"
 
 #include <time.h>
 
@@ -213,29 +214,22 @@ bool rollout_cas_runs(const struct rollout *r)
     return true;
 }
 
+/* The callers check the CAS themselves, because the pod that is to stop may be its member. */
 static RESULT check_members(const struct rollout *r, struct explain *why)
 {
-    const json_t *member;
-    size_t i;
+    const unsigned considered = STOP_LOST_KEYS | STOP_UNHEALTHY | STOP_FEW_REPLICAS;
+    struct explain reason;
+    const enum stop_obstacle obstacle = stop_rule(r->health, STOP_ANY_NODE, considered, &reason);
 
-    if (!field_is(r->health, "state", "whole")) {
-        explain(why, "waiting for a healthy cluster: %s", field_text(r->health, "advice"));
-        return ERR_UNAVAILABLE;
+    if (obstacle == STOP_ALLOWED) {
+        return OK;
     }
-    if (field_number(r->health, "replication_factor") < 3) {
+    if (obstacle == STOP_FEW_REPLICAS) {
         explain(why, "a restart needs three replicas of each key; run 'avocado member factor 3'");
         return ERR_POLICY;
     }
-    json_array_foreach(json_object_get(r->health, "nodes"), i, member)
-    {
-        if (!field_flag(member, "live") || field_flag(member, "copying") ||
-            field_number(member, "slots_joining") != 0 || field_number(member, "keys_lost") != 0) {
-            explain(why, "waiting for node %lld to hold all its keys",
-                    (long long)field_number(member, "node"));
-            return ERR_UNAVAILABLE;
-        }
-    }
-    return OK;
+    explain(why, "waiting for a healthy cluster: %s", reason.text);
+    return ERR_UNAVAILABLE;
 }
 
 RESULT rollout_check_spare(const struct rollout *r, struct explain *why)

@@ -4,6 +4,7 @@
 #include "admin/certificates.h"
 #include "admin/node_link.h"
 #include "admin/owner_identity.h"
+#include "admin/stop_rule.h"
 #include "admin/supervisor/comeback.h"
 #include "admin/supervisor/supervision.h"
 #include "client/profile.h"
@@ -144,25 +145,21 @@ static bool ask_nodes(struct roll *r, struct explain *why)
 
 /* ---- the rules ---- */
 
+/* Fails the roll if one of these obstacles applies, which no waiting would remove. */
+static bool check_lasting(struct roll *r, unsigned obstacles)
+{
+    struct explain why;
+
+    return stop_rule(r->status, STOP_ANY_NODE, obstacles, &why) == STOP_ALLOWED ||
+           roll_fail(r, CLI_REFUSED, "DATA_AT_RISK", "%s", why.text);
+}
+
 static bool check_no_loss(struct roll *r)
 {
-    const json_t *m;
-    size_t i;
-
     if (field_is(r->status, "health", "majority_lost")) {
         return roll_fail(r, CLI_REFUSED, "DATA_AT_RISK", "%s", field_text(r->status, "what"));
     }
-    json_array_foreach(json_object_get(r->status, "members"), i, m)
-    {
-        if (field_number(m, "keys_lost") > 0 && !field_flag(m, "lost")) {
-            return roll_fail(r, CLI_REFUSED, "DATA_AT_RISK",
-                             "node %" PRId64 " has lost %" PRId64 " keys to its host, so another "
-                             "node's restart could end their last copy; wait until 'avocado member "
-                             "list' shows it replaced, or else restart that node alone",
-                             field_number(m, "node"), field_number(m, "keys_lost"));
-        }
-    }
-    return true;
+    return check_lasting(r, STOP_LOST_KEYS);
 }
 
 static bool check_settings(struct roll *r)
@@ -172,12 +169,7 @@ static bool check_settings(struct roll *r)
                          "this cluster was started with --restart no: a node that ends does not "
                          "come back");
     }
-    return field_number(r->status, "replication_factor") >= 3 ||
-           roll_fail(r, CLI_REFUSED, "DATA_AT_RISK",
-                     "each key is on %" PRId64 " node: what a node holds would be gone with "
-                     "its process. Restarting without loss takes three: 'avocado member add', "
-                     "'avocado member factor 3'",
-                     field_number(r->status, "replication_factor"));
+    return check_lasting(r, STOP_FEW_REPLICAS);
 }
 
 bool roll_check(struct roll *r)
@@ -229,27 +221,9 @@ bool roll_check_fill(struct roll *r)
 
 bool roll_is_whole(struct roll *r, void *unused, struct explain *why)
 {
-    const json_t *m;
-    size_t i;
-
     (void)unused;
-    if (!field_is(r->status, "health", "whole")) {
-        explain(why, "%s", field_text(r->status, "what"));
-        return false;
-    }
-    if (field_number(r->status, "cas_voters_live") < field_number(r->status, "cas_voters")) {
-        explain(why, "a member of the CAS is away");
-        return false;
-    }
-    json_array_foreach(json_object_get(r->status, "members"), i, m)
-    {
-        if (json_is_false(json_object_get(m, "live")) || field_number(m, "slots_joining") != 0) {
-            explain(why, "node %" PRId64 " is silent or still copies", field_number(m, "node"));
-            return false;
-        }
-    }
-    explain(why, "%s", field_text(r->status, "advice"));
-    return (field_is(r->status, "state", "whole") || json_object_get(r->status, "state") == NULL) &&
+    return stop_rule(r->status, STOP_ANY_NODE, STOP_UNHEALTHY | STOP_CAS_DEGRADED, why) ==
+               STOP_ALLOWED &&
            ask_nodes(r, why);
 }
 

@@ -6,7 +6,7 @@
  * The rolling restart of `avocado restart` and `avocado upgrade` (MEM-20): one node at a time, each
  * only while all others hold everything. The cluster may run any release.
  *
- *   roll.c         the rules, for every cluster
+ *   roll.c         the sequence, for every cluster; admin/stop_rule.h says when a node may stop
  *   roll_local.c   under `avocado up`: the supervisor is asked, and a node gets a signal
  *   roll_remote.c  any other: the CAS is asked, and passes an order on to a machine (CAS-69)
  *

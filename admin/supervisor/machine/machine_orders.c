@@ -2,6 +2,7 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/durable.h"
+#include "admin/stop_rule.h"
 #include "admin/supervisor/comeback.h"
 #include "admin/supervisor/io_kind.h"
 #include "os/json_field.h"
@@ -23,44 +24,28 @@ static bool waits_to_join(const struct machine *m)
     return strncmp(last + strcspn(last, " "), waiting, strlen(waiting)) == 0;
 }
 
-/* Why the cluster cannot do without this node now; NULL if it can. */
-static const char *obstacle(const struct machine *m, const json_t *health)
-{
-    const json_t *own = machine_in_health(m, health), *node;
-    size_t i;
-
-    if (!field_is(own, "role", "voter") || (!field_flag(own, "live") && waits_to_join(m))) {
-        return NULL;
-    }
-    json_array_foreach(json_object_get(health, "nodes"), i, node)
-    {
-        if (node != own && field_number(node, "keys_lost") > 0) {
-            return "another node has lost keys to its host, and has to be replaced first";
-        }
-    }
-    return field_is(health, "state", "whole") && field_number(health, "replication_factor") > 1
-               ? NULL
-               : "the cluster cannot spare a replica now";
-}
-
 RESULT machine_check_spare(const struct machine *m, struct explain *why)
 {
+    struct explain reason;
     json_t *health = NULL;
-    const char *reason;
+    const json_t *own;
+    bool may_stop;
 
     if (m->is_cas || node_process_peek(m->fd, machine_number(m)).state != NODE_ALIVE) {
         return OK;
     }
-    reason =
-        machine_health(m, &health, why) == OK ? obstacle(m, health) : "the CAS does not answer";
+    (void)!machine_health(m, &health, &reason);
+    own = machine_in_health(m, health);
+    may_stop = (own != NULL && !field_flag(own, "live") && waits_to_join(m)) ||
+               stop_rule(health, machine_number(m), STOP_ALL_OBSTACLES, &reason) == STOP_ALLOWED;
     json_decref(health);
-    if (reason == NULL) {
+    if (may_stop) {
         return OK;
     }
     explain(why,
             "node %u keeps running, because stopping it could lose data: %s; see 'avocado "
             "status', and 'avocado down --help'",
-            machine_number(m), reason);
+            machine_number(m), reason.text);
     return ERR_POLICY;
 }
 
