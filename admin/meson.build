@@ -1,6 +1,6 @@
 # What runs a cluster. The commands of cli/ call it.
 admin_deps = [attest_dep, cas_dep, client_dep, crypto_dep, evidence_dep, https_dep, login_dep, pki_dep, membership_dep,
-    snapshot_dep, os_net_dep, jansson, openssl, threads, libm, dl]
+    snapshot_dep, libcurl_dep, os_net_dep, jansson, openssl, threads, libm, dl]
 # The simulator compiles these, too.
 object_tool_sources = files(
     'objects/live_filter.c',
@@ -29,7 +29,6 @@ admin_lib = static_library('admin', object_tool_sources, object_format_sources, 
     'gateways.c',
     'gateways_health.c',
     'invite.c',
-    'libcurl.c',
     'measure_program.c',
     'measurement_list.c',
     'node_link.c',
@@ -112,7 +111,7 @@ admin_lib = static_library('admin', object_tool_sources, object_format_sources, 
     'upgrade/upgrade_cas.c',
     'upgrade/upgrade_journal.c',
     'upgrade/upgrade_processes.c',
-), dependencies: [admin_deps, curl_headers])
+), dependencies: admin_deps)
 admin_dep = declare_dependency(link_with: admin_lib, dependencies: admin_deps)
 
 subdir('redis')

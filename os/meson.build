@@ -19,3 +19,10 @@ os_dep = declare_dependency(link_with: os_lib, dependencies: os_core_dep)
 # libavocado links this, too.
 udp_batch_lib = static_library('udp_batch', 'net/udp_batch.c', build_by_default: server, include_directories: root)
 udp_batch_dep = declare_dependency(link_with: udp_batch_lib, include_directories: root)
+
+if server
+    # Only its headers: libcurl.c loads the library when it is needed.
+    curl_headers = dependency('libcurl', version: '>= 7.85').partial_dependency(compile_args: true, includes: true)
+    libcurl_lib = static_library('curl_loader', 'libcurl.c', include_directories: root, dependencies: [curl_headers, dl])
+    libcurl_dep = declare_dependency(link_with: libcurl_lib, dependencies: [curl_headers, dl])
+endif

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/s3_request.h"
 
-#include "admin/libcurl.h"
 #include "common/hex.h"
 #include "os/clock.h"
+#include "os/libcurl.h"
 #include "os/slurp.h"
 #include "trusted/crypto/kdf.h"
 

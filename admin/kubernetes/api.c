@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/kubernetes/api.h"
 
-#include "admin/libcurl.h"
 #include "common/decimal.h"
+#include "os/libcurl.h"
 #include "os/slurp.h"
 #include "trusted/evidence/evidence.h"
 

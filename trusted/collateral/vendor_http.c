@@ -1,25 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/collateral/vendor_http.h"
 
+#include "os/libcurl.h"
 #include "trusted/collateral/collateral_set.h"
 
-#include <curl/curl.h>
-
-#include <dlfcn.h>
 #include <stdlib.h>
 
 enum { TIMEOUT_MS = 30000 };
 
-#define CURL_CALLS(X)                                                                              \
-    X(easy_init)                                                                                   \
-    X(easy_cleanup)                                                                                \
-    X(easy_setopt)                                                                                 \
-    X(easy_perform) X(easy_getinfo) X(easy_header) X(easy_unescape) X(easy_strerror) X(free)
-
 struct vendor_http {
-#define MEMBER(name) __typeof__(curl_##name) *(name);
-    CURL_CALLS(MEMBER)
-#undef MEMBER
+    struct libcurl lib;
     CURL *curl;
     const atomic_bool *stop;
     char *header;
@@ -27,25 +17,6 @@ struct vendor_http {
     size_t body_n;
     uint8_t body[ATTEST_COLLATERAL_MAX];
 };
-
-static bool bind_call(void *library, const char *name, void *to)
-{
-    void *call = dlsym(library, name);
-
-    memcpy(to, &call, sizeof(call));
-    return call != NULL;
-}
-
-static bool load(struct vendor_http *h)
-{
-    void *library = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
-    bool good = library != NULL;
-
-#define BIND(name) good = good && bind_call(library, "curl_" #name, &h->name);
-    CURL_CALLS(BIND)
-#undef BIND
-    return good;
-}
 
 static size_t on_body(char *p, size_t size, size_t n, void *arg)
 {
@@ -73,7 +44,7 @@ static int on_progress(void *arg, curl_off_t to_get, curl_off_t got, curl_off_t 
 
 static bool configure(struct vendor_http *h, const struct vendor_http_options *o)
 {
-#define SET(option, value) (h->easy_setopt(h->curl, CURLOPT_##option, value) == CURLE_OK)
+#define SET(option, value) (h->lib.easy_setopt(h->curl, CURLOPT_##option, value) == CURLE_OK)
     return SET(PROTOCOLS_STR, "http,https") && SET(NOSIGNAL, 1L) &&
            SET(TIMEOUT_MS, o->timeout_ms == 0 ? (long)TIMEOUT_MS : (long)o->timeout_ms) &&
            SET(USERAGENT, "avocado/" AVOCADO_VERSION) && SET(ERRORBUFFER, h->error) &&
@@ -93,7 +64,7 @@ RESULT vendor_http_open(const struct vendor_http_options *o, struct vendor_http 
         return ERR_UNAVAILABLE;
     }
     h->stop = o->stop;
-    h->curl = load(h) ? h->easy_init() : NULL;
+    h->curl = libcurl_load(&h->lib) ? h->lib.easy_init() : NULL;
     if (h->curl == NULL || !configure(h, o)) {
         explain(why, "fetching collateral needs libcurl.so.4, version 7.85 or later, which cannot "
                      "be loaded; install the package libcurl4");
@@ -107,8 +78,8 @@ RESULT vendor_http_open(const struct vendor_http_options *o, struct vendor_http 
 void vendor_http_close(struct vendor_http *h)
 {
     if (h != NULL && h->curl != NULL) {
-        h->free(h->header);
-        h->easy_cleanup(h->curl);
+        h->lib.free(h->header);
+        h->lib.easy_cleanup(h->curl);
     }
     free(h);
 }
@@ -116,32 +87,33 @@ void vendor_http_close(struct vendor_http *h)
 RESULT vendor_http_get(struct vendor_http *h, const char *url, struct vendor_answer *ret,
                        struct explain *why)
 {
-    CURLcode code = h->easy_setopt(h->curl, CURLOPT_URL, url);
+    CURLcode code = h->lib.easy_setopt(h->curl, CURLOPT_URL, url);
     curl_off_t wait_s = 0;
     long status = 0;
 
     *ret = (struct vendor_answer){0};
     h->body_n = 0;
     h->error[0] = '\0';
-    code = code == CURLE_OK ? h->easy_perform(h->curl) : code;
+    code = code == CURLE_OK ? h->lib.easy_perform(h->curl) : code;
     if (code == CURLE_WRITE_ERROR) {
         explain(why, "more than %zu bytes from %s", sizeof(h->body), url);
         return ERR_UNAVAILABLE;
     }
     if (code != CURLE_OK) {
-        explain(why, "%s, at %s%s", h->error[0] != '\0' ? h->error : h->easy_strerror(code), url,
+        explain(why, "%s, at %s%s", h->error[0] != '\0' ? h->error : h->lib.easy_strerror(code),
+                url,
                 code == CURLE_PEER_FAILED_VERIFICATION
                     ? "; give the CA of your own server as --vendor-ca"
                     : "");
         return ERR_UNAVAILABLE;
     }
-    (void)h->easy_getinfo(h->curl, CURLINFO_RESPONSE_CODE, &status);
+    (void)h->lib.easy_getinfo(h->curl, CURLINFO_RESPONSE_CODE, &status);
     ret->status = (unsigned)status;
     if (status == 200) {
         ret->body = (struct bytes){h->body, h->body_n};
         return OK;
     }
-    if (h->easy_getinfo(h->curl, CURLINFO_RETRY_AFTER, &wait_s) == CURLE_OK && wait_s > 0) {
+    if (h->lib.easy_getinfo(h->curl, CURLINFO_RETRY_AFTER, &wait_s) == CURLE_OK && wait_s > 0) {
         ret->retry_after_s = wait_s > COLLATERAL_DAY_S ? COLLATERAL_DAY_S : (uint32_t)wait_s;
     }
     explain(why, "HTTP status %ld from %s", status, url);
@@ -153,10 +125,10 @@ struct bytes vendor_http_header(struct vendor_http *h, const char *name)
     struct curl_header *header = NULL;
     int n = 0;
 
-    h->free(h->header);
+    h->lib.free(h->header);
     h->header = NULL;
-    if (h->easy_header(h->curl, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK) {
-        h->header = h->easy_unescape(h->curl, header->value, 0, &n);
+    if (h->lib.easy_header(h->curl, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK) {
+        h->header = h->lib.easy_unescape(h->curl, header->value, 0, &n);
     }
     return (struct bytes){(const uint8_t *)h->header, h->header == NULL ? 0 : (size_t)n};
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/libcurl.h"
+#include "os/libcurl.h"
 
 #include <dlfcn.h>
 #include <string.h>

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef ADMIN_LIBCURL_H
-#define ADMIN_LIBCURL_H
+#ifndef OS_LIBCURL_H
+#define OS_LIBCURL_H
 
-/* libcurl is loaded on first use, so that other commands neither need it nor pay for its start. */
+/* libcurl is loaded on first use, so that a program needs it only for the commands and settings
+ * that use HTTP, and does not pay for its start otherwise. */
 
 #include <curl/curl.h>
 
@@ -11,7 +12,7 @@
 /* clang-format off */
 #define LIBCURL_CALLS(X)                                                                           \
     X(easy_init) X(easy_cleanup) X(easy_reset) X(easy_setopt) X(easy_perform) X(easy_getinfo)      \
-    X(easy_header) X(easy_strerror) X(slist_append) X(slist_free_all)
+    X(easy_header) X(easy_strerror) X(easy_unescape) X(free) X(slist_append) X(slist_free_all)
 /* clang-format on */
 
 struct libcurl {
