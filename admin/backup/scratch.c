@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/scratch.h"
 
-#include "admin/backup/sealed_file.h"
+#include "admin/objects/spill_file.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -32,54 +32,29 @@ FILE *scratch_open(void)
 
 static void *spill_create(void *context)
 {
-    FILE *file = scratch_open();
-    struct sealed_file *s = file == NULL ? NULL : sealed_create_private(file);
-
     (void)context;
-    if (file != NULL && s == NULL) {
-        (void)fclose(file);
-    }
-    return s;
+    return spill_file_on_disk(scratch_open());
 }
 
 static bool spill_write(void *file, const void *p, size_t n)
 {
-    struct sealed_file *s = file;
-
-    sealed_write(s, p, n);
-    return s->err == OK;
-}
-
-static bool spill_rewind(void *file)
-{
-    struct sealed_file *s = file;
-
-    sealed_finish(s);
-    sealed_rewind(s);
-    return s->err == OK;
+    return spill_file_append(file, (struct bytes){p, n});
 }
 
 static bool spill_read(void *file, void *to, size_t n)
 {
-    struct sealed_file *s = file;
-
-    sealed_read(s, to, n);
-    return s->err == OK;
+    return spill_file_read_next(file, (struct mbytes){to, n});
 }
 
 static void spill_close(void *file)
 {
-    struct sealed_file *s = file;
-
-    (void)fclose(s->file);
-    sealed_free(s);
+    spill_file_free(file);
 }
 
 const struct snapshot_spill scratch_spill = {
     .memory_bytes = 16 << 20,
     .create = spill_create,
     .write = spill_write,
-    .rewind = spill_rewind,
     .read = spill_read,
     .close = spill_close,
 };

@@ -142,18 +142,6 @@ struct sealed_file *sealed_create(FILE *to, const struct wrap_keys *recipients)
     return s;
 }
 
-struct sealed_file *sealed_create_private(FILE *to)
-{
-    struct sealed_file *s = make(to);
-    SECRET_LOCAL file_key;
-
-    if (s != NULL) {
-        entropy_fill(&file_key, sizeof(file_key));
-        end_header(s, &file_key);
-    }
-    return s;
-}
-
 static void put_chunk(struct sealed_file *s)
 {
     uint8_t nonce[AEAD_IV_LEN] = {0};

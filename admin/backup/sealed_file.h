@@ -32,8 +32,6 @@ struct sealed_file {
 /* Both return NULL only if memory is lacking. Without a key, only `id` is read. */
 struct sealed_file *sealed_create(FILE *to, const struct wrap_keys *recipients);
 struct sealed_file *sealed_open(FILE *from, EVP_PKEY *key);
-/* Without a header, under a key that ends with it: it is read after sealed_rewind. */
-struct sealed_file *sealed_create_private(FILE *to);
 void sealed_free(struct sealed_file *s);
 
 void sealed_write(struct sealed_file *s, const void *p, size_t n);

@@ -9,13 +9,16 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { BLOCK = 8 << 10, SEALED_BLOCK = BLOCK + AEAD_TAG_LEN, MEMORY_MAX = 1024 * BLOCK };
+enum { BLOCK = 8 << 10, SEALED_BLOCK = BLOCK + AEAD_TAG_LEN };
+/* The bytes in memory before a file is created, and those that are collected for one write. */
+enum { MEMORY_MAX = 1024 * BLOCK, WRITE_MIN = 8 * BLOCK };
 
 struct spill_file {
     struct aead_key key;
     struct aead *aead; /* NULL until the first block is written. */
     FILE *(*create)(void);
     FILE *file;
+    uint64_t read_end; /* where the last read has ended */
     uint64_t blocks_n; /* in the file */
     uint8_t *tail;     /* The bytes that follow those blocks. */
     size_t tail_n, tail_capacity;
@@ -30,6 +33,18 @@ struct spill_file *spill_file_new(FILE *(*create)(void))
     if (f != NULL) {
         memset(f, 0, sizeof(*f));
         f->create = create;
+    }
+    return f;
+}
+
+struct spill_file *spill_file_on_disk(FILE *file)
+{
+    struct spill_file *f = file == NULL ? NULL : spill_file_new(NULL);
+
+    if (f != NULL) {
+        f->file = file;
+    } else if (file != NULL) {
+        (void)fclose(file);
     }
     return f;
 }
@@ -92,7 +107,7 @@ static bool make_space(struct spill_file *f)
     if (f->tail_capacity == MEMORY_MAX && f->file == NULL && f->create != NULL) {
         f->file = f->create();
     }
-    if (f->file != NULL) {
+    if (f->file != NULL && f->tail_capacity >= WRITE_MIN) {
         return ensure_key(f) && write_tail(f);
     }
     grown = realloc(f->tail, capacity);
@@ -138,6 +153,7 @@ bool spill_file_read(struct spill_file *f, uint64_t offset, struct mbytes to)
     const uint64_t tail_offset = f->blocks_n * BLOCK;
 
     CHECK(offset + to.n <= spill_file_size(f));
+    f->read_end = offset + to.n;
     while (to.n > 0 && offset < tail_offset) {
         const size_t left = BLOCK - offset % BLOCK, n = left < to.n ? left : to.n;
 
@@ -152,4 +168,9 @@ bool spill_file_read(struct spill_file *f, uint64_t offset, struct mbytes to)
         memcpy(to.p, f->tail + (offset - tail_offset), to.n);
     }
     return true;
+}
+
+bool spill_file_read_next(struct spill_file *f, struct mbytes to)
+{
+    return spill_file_read(f, f->read_end, to);
 }

@@ -40,7 +40,7 @@ static bool read_block(void *context, uint32_t run, uint32_t block, struct buffe
     struct outcome *o = k->child->outcome;
 
     if (block == 0) {
-        spool_rewind(run_at(k, run), o);
+        run_at(k, run)->read_n = 0;
     }
     buffer_append(to, spool_read(run_at(k, run), o, (struct mbytes){room, sizeof(room)}));
     return outcome_is_good(o);

@@ -38,7 +38,7 @@ static struct bytes read_more(void *arg)
 static struct bytes read_first(struct reading *r)
 {
     r->snapshot->read_n = 0;
-    spool_rewind(&r->snapshot->spool, r->child->outcome);
+    r->snapshot->spool.read_n = 0;
     return read_more(r);
 }
 

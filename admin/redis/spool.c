@@ -2,51 +2,40 @@
 #include "admin/redis/spool.h"
 
 #include "admin/backup/scratch.h"
-#include "admin/backup/sealed_file.h"
 
 #include <errno.h>
 
-enum { NEWEST_MAX = 1 << 20 };
+enum { NEWEST_MAX = 1 << 20, TAKE_BYTES = 64 << 10 };
 
-static void fail(const struct spool *s, struct outcome *o)
+static void fail(struct outcome *o)
 {
-    const struct sealed_file *file = s->file;
-
     (void)outcome_fail(o, AVO_UNAVAILABLE,
                        "a temporary file in %s has failed: %s; set TMPDIR to a folder with room",
-                       scratch_folder(), file == NULL ? strerror(errno) : file->why.text);
+                       scratch_folder(), strerror(errno));
 }
 
 void spool_write(struct spool *s, struct outcome *o, struct bytes more)
 {
-    if (more.n == 0) {
+    if (more.n == 0 || s->has_failed) {
         return;
     }
-    s->file = s->file != NULL ? s->file : scratch_spill.create(NULL);
-    if (s->file == NULL || !scratch_spill.write(s->file, more.p, more.n)) {
-        fail(s, o);
+    s->file = s->file != NULL ? s->file : spill_file_on_disk(scratch_open());
+    if (s->file == NULL || !spill_file_append(s->file, more)) {
+        s->has_failed = true;
+        fail(o);
     } else {
         s->length += more.n;
     }
-}
-
-void spool_rewind(struct spool *s, struct outcome *o)
-{
-    if (s->file != NULL && s->is_finished) {
-        sealed_rewind(s->file);
-    } else if (s->file != NULL && !scratch_spill.rewind(s->file)) {
-        fail(s, o);
-    }
-    s->is_finished = true;
-    s->read_n = 0;
 }
 
 struct bytes spool_read(struct spool *s, struct outcome *o, struct mbytes room)
 {
     const size_t n = s->length - s->read_n < room.n ? s->length - s->read_n : room.n;
 
-    if (n > 0 && !scratch_spill.read(s->file, room.p, n)) {
-        fail(s, o);
+    if (n > 0 &&
+        (s->has_failed || !spill_file_read(s->file, s->read_n, (struct mbytes){room.p, n}))) {
+        s->has_failed = true;
+        fail(o);
         return (struct bytes){0};
     }
     s->read_n += n;
@@ -55,9 +44,7 @@ struct bytes spool_read(struct spool *s, struct outcome *o, struct mbytes room)
 
 void spool_close(struct spool *s)
 {
-    if (s->file != NULL) {
-        scratch_spill.close(s->file);
-    }
+    spill_file_free(s->file);
     *s = (struct spool){0};
 }
 
@@ -73,14 +60,13 @@ void backlog_add(struct backlog *b, struct outcome *o, struct buffer *from)
 
 bool backlog_take(struct backlog *b, struct outcome *o, struct buffer *to)
 {
-    static uint8_t room[SEALED_CHUNK];
+    static uint8_t room[TAKE_BYTES];
     struct bytes got;
 
     if (b->oldest.read_n == b->oldest.length) {
         spool_close(&b->oldest);
         b->oldest = b->older;
         b->older = (struct spool){0};
-        spool_rewind(&b->oldest, o);
     }
     if (b->oldest.length == 0) {
         got = buffer_bytes(&b->newest);

@@ -4,17 +4,17 @@
 
 /* Bytes that wait in temporary files, under a key that only this process has. */
 
+#include "admin/objects/spill_file.h"
 #include "admin/redis/outcome.h"
 
-/* Written once, then read any number of times. All zero is an empty one. */
+/* Written once, then read; setting read_n to 0 reads it again. All zero is an empty one. */
 struct spool {
-    void *file;
+    struct spill_file *file;
     uint64_t length, read_n;
-    bool is_finished;
+    bool has_failed;
 };
 
 void spool_write(struct spool *s, struct outcome *o, struct bytes more);
-void spool_rewind(struct spool *s, struct outcome *o);
 /* The next bytes, in `room`; none at the end. */
 struct bytes spool_read(struct spool *s, struct outcome *o, struct mbytes room);
 void spool_close(struct spool *s);

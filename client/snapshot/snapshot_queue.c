@@ -208,7 +208,7 @@ RESULT snapshot_queue_spill(struct snapshot_queue *q, size_t items_n)
     }
     to = s->to;
     TRY(write_bytes(s, &(struct spilled){0}, sizeof(struct spilled)));
-    TRY(s->from.spill->rewind(to->file) ? advance(q, to) : ERR_IO);
+    TRY(advance(q, to));
     end_spilling(q);
     return push(q, to);
 }

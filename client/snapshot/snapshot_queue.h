@@ -10,13 +10,12 @@
 
 #include "trusted/wire/view_wire.h"
 
-/* Temporary files. Each is written, rewound, and read once. `false` means that it has failed. */
+/* Temporary files. Each is written, and then read once. `false` means that it has failed. */
 struct snapshot_spill {
     size_t memory_bytes; /* for entries of undo logs */
     void *context;
     void *(*create)(void *context); /* NULL: there is none to be had, so memory has to do */
     bool (*write)(void *file, const void *p, size_t n);
-    bool (*rewind)(void *file);
     bool (*read)(void *file, void *to, size_t n);
     void (*close)(void *file);
 };
