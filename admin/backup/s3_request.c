@@ -194,7 +194,7 @@ void s3_close(struct s3 *s)
     free(s);
 }
 
-/* ---- the signature. libcurl's own does not cover uploads and queries before release 8. ---- */
+/* ---- the signature. Some releases of libcurl sign queries wrongly (ADR 165). ---- */
 
 static struct bytes bytes_of(const char *text)
 {
