@@ -2,205 +2,86 @@
 #include "admin/policy_edit.h"
 
 #include "admin/cli.h"
+#include "admin/yaml_edit.h"
 #include "common/decimal.h"
 #include "trusted/cas/policy/cas_policy.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* Where the number of the policy stands; its owner may have written it in quotes, and with any ends
- * of lines. */
-static const char *find_version(const char *policy)
-{
-    static const char key[] = "policy:";
-    const char *at = policy;
-
-    while (strncmp(at, key, strlen(key)) != 0) {
-        at += strcspn(at, "\r\n");
-        if (*at == '\0') {
-            return NULL;
-        }
-        at++;
-    }
-    at += strlen(key);
-    return at + strspn(at, " \t\"'");
-}
-
 char *policy_edit_next(const char *policy)
 {
-    const char *at = find_version(policy);
+    struct yaml_value v;
     uint64_t version = 0;
-    const char *end = at == NULL ? NULL : decimal_prefix(at, UINT64_MAX - 1, &version);
-    char *text = NULL;
 
-    if (end == NULL ||
-        asprintf(&text, "%.*s%" PRIu64 "%s", (int)(at - policy), policy, version + 1, end) < 0) {
+    if (!yaml_find(policy, &v, "policy")) {
         return NULL;
     }
-    return text;
+    v.begin += strspn(v.begin, "\"'");
+    v.end = decimal_prefix(v.begin, UINT64_MAX - 1, &version);
+    return v.end == NULL ? NULL : yaml_splice(policy, v.begin, v.end, "%" PRIu64, version + 1);
 }
 
-static const char *next_line(const char *at)
-{
-    at += strcspn(at, "\r\n");
-    return at + strspn(at, "\r\n");
-}
-
-/* The first line with a key in the block of this `key`; NULL: there is none. */
-static const char *find_block(const char *at, const char *key)
-{
-    while (*at != '\0' && strncmp(at, key, strlen(key)) != 0) {
-        at = next_line(at);
-    }
-    if (*at == '\0' || at[strlen(key) + strspn(at + strlen(key), " ")] != '|') {
-        return NULL;
-    }
-    do {
-        at = next_line(at);
-    } while (*at == ' ' && strchr("#\r\n", at[strspn(at, " ")]) != NULL);
-    return *at == ' ' && isalpha((unsigned char)at[strspn(at, " ")]) ? at : NULL;
-}
-
-/* Of a scalar on one line, without the comment behind it. */
-static size_t value_length(const char *at)
-{
-    const size_t line = strcspn(at, "\r\n");
-    const char *quote =
-        line > 0 && (*at == '"' || *at == '\'') ? memchr(at + 1, *at, line - 1) : NULL;
-    size_t n = 0;
-
-    if (quote != NULL) {
-        return (size_t)(quote - at) + 1;
-    }
-    while (n < line && (at[n] != ' ' || strchr("#\r\n", at[n + strspn(at + n, " ")]) == NULL)) {
-        n++;
-    }
-    return n;
-}
-
+/* A new key becomes the first one of its block. */
 static char *edit_block(const char *policy, const char *block, const char *key, const char *value)
 {
-    const char *first = find_block(policy, block), *at = first, *rest;
-    const size_t depth = first == NULL ? 0 : strspn(first, " "), n = strlen(key);
-    char *text = NULL;
-    bool is_new;
+    struct yaml_value v;
 
-    if (first == NULL) {
+    if (yaml_find(policy, &v, "%s/%s", block, key)) {
+        return yaml_splice(policy, v.key, v.end, "%s: %s", key, value);
+    }
+    if (!yaml_find(policy, &v, "%s/0", block) || v.is_in_brackets) {
         return NULL;
     }
-    while (*at == ' ' &&
-           (strspn(at, " ") != depth || strncmp(at + depth, key, n) != 0 || at[depth + n] != ':')) {
-        at = next_line(at);
-    }
-    is_new = *at != ' ';
-    at = is_new ? first : at;
-    rest = is_new ? first : at + depth + n + 1;
-    if (!is_new) { /* A comment behind the value stays. */
-        rest += strspn(rest, " ");
-        rest += value_length(rest);
-    }
-    return asprintf(&text, "%.*s%*s%s: %s%s%s", (int)(at - policy), policy, (int)depth, "", key,
-                    value,
-                    !is_new                                 ? ""
-                    : first[strcspn(first, "\r\n")] == '\r' ? "\r\n"
-                                                            : "\n",
-                    rest) < 0
-               ? NULL
-               : text;
+    return yaml_splice(policy, v.key, v.key, "%s: %s%s%*s", key, value,
+                       v.key[strcspn(v.key, "\r\n")] == '\r' ? "\r\n" : "\n", v.indent, "");
 }
 
 char *policy_edit_setting(const char *policy, const char *key, const char *value)
 {
-    return edit_block(policy, "configuration:", key, value);
+    return edit_block(policy, "configuration", key, value);
 }
 
 char *policy_edit_gateway(const char *policy, const char *key, const char *value)
 {
-    return edit_block(policy, "gateway:", key, value);
+    return edit_block(policy, "gateway", key, value);
 }
 
-char *policy_edit_add_role(const char *policy, const char *role, const char *evidence)
+/* Returns the number of the role's entry, or -1. */
+static int find_role(const char *policy, const char *role)
 {
-    const char *at = policy;
-    char *text = NULL;
-    size_t n = 0;
-    int depth;
-    FILE *f;
+    struct yaml_value v;
 
-    while (*at != '\0' && strncmp(at, "roles:", strlen("roles:")) != 0) {
-        at = next_line(at);
-    }
-    do {
-        at = next_line(at);
-        depth = (int)strspn(at, " ");
-    } while (*at != '\0' && strchr("#\r\n", at[depth]) != NULL);
-    if (at[depth] != '-' || (f = open_memstream(&text, &n)) == NULL) {
-        return NULL;
-    }
-    (void)fprintf(f, "%.*s- role: %s\n%*s  evidence: |\n", (int)(at - policy) + depth, policy, role,
-                  depth, "");
-    for (; *evidence != '\0'; evidence = next_line(evidence)) {
-        (void)fprintf(f, "%*s    %.*s\n", depth, "", (int)strcspn(evidence, "\r\n"), evidence);
-    }
-    (void)fputs(at, f);
-    if (fclose(f) != 0) {
-        free(text);
-        return NULL;
-    }
-    return text;
-}
-
-/* Whether the line is empty, or indented by more than `depth`. */
-static bool is_below(const char *line, size_t depth)
-{
-    const size_t blanks = strspn(line, " ");
-
-    return *line != '\0' && (blanks > depth || strchr("\r\n", line[blanks]) != NULL);
-}
-
-/* The line `evidence: |` of this role; NULL: there is none. */
-static const char *find_evidence(const char *at, const char *role)
-{
-    static const char key[] = "evidence: |";
-    char name[16];
-    size_t depth;
-
-    while (*at != '\0' && (sscanf(at + strspn(at, " "), "- role:%*[ \"']%15[a-z]", name) != 1 ||
-                           strcmp(name, role) != 0)) {
-        at = next_line(at);
-    }
-    depth = strspn(at, " ");
-    for (at = next_line(at); is_below(at, depth); at = next_line(at)) {
-        if (strncmp(at + strspn(at, " "), key, strlen(key)) == 0) {
-            return at;
+    for (int i = 0; yaml_find(policy, &v, "roles/%d/role", i); i++) {
+        if (strcmp(v.scalar, role) == 0) {
+            return i;
         }
     }
-    return NULL;
+    return -1;
 }
 
 char *policy_edit_evidence(const char *policy, const char *role, const char *evidence)
 {
-    const char *at = find_evidence(policy, role);
+    struct yaml_value v;
     char *text = NULL;
-    size_t n = 0, depth;
-    FILE *f = at == NULL ? NULL : open_memstream(&text, &n);
+    size_t n = 0;
+    FILE *f;
 
-    if (f == NULL) {
+    if (!yaml_find(policy, &v, "roles/%d/evidence", find_role(policy, role)) || *v.begin != '|' ||
+        (f = open_memstream(&text, &n)) == NULL) {
         return NULL;
     }
-    depth = strspn(at, " ");
-    at = next_line(at);
-    (void)fwrite(policy, 1, (size_t)(at - policy), f);
-    for (; *evidence != '\0'; evidence = next_line(evidence)) {
-        (void)fprintf(f, "%*s  %.*s\n", (int)depth, "", (int)strcspn(evidence, "\r\n"), evidence);
+    (void)fwrite(policy, 1, (size_t)(yaml_next_line(v.begin) - policy), f);
+    for (; *evidence != '\0'; evidence = yaml_next_line(evidence)) {
+        const int length = (int)strcspn(evidence, "\r\n");
+
+        if (length > 0) {
+            (void)fprintf(f, "%*s  %.*s\n", v.indent, "", length, evidence);
+        }
     }
-    while (is_below(at, depth)) {
-        at = next_line(at);
-    }
-    (void)fputs(at, f);
+    (void)fputs(v.end, f);
     if (fclose(f) != 0) {
         free(text);
         return NULL;
@@ -208,30 +89,51 @@ char *policy_edit_evidence(const char *policy, const char *role, const char *evi
     return text;
 }
 
+char *policy_edit_add_role(const char *policy, const char *role, const char *evidence)
+{
+    struct yaml_value v;
+    char *empty, *text;
+    const char *line;
+
+    if (!yaml_find(policy, &v, "roles") || *v.begin != '-') {
+        return NULL;
+    }
+    for (line = v.begin; line[-1] == ' ';) {
+        line--;
+    }
+    v.indent = (int)(v.begin - line);
+    empty = yaml_splice(policy, line, line, "%*s- role: %s\n%*s  evidence: |\n", v.indent, "", role,
+                        v.indent, "");
+    text = empty == NULL ? NULL : policy_edit_evidence(empty, role, evidence);
+    free(empty);
+    return text;
+}
+
+/* Counts the sections below the path that have a list `mrenclave: [...]`; *ret is the first. */
+static int find_programs(const char *text, const char *path, struct yaml_value *ret)
+{
+    struct yaml_value v;
+    int count = 0;
+
+    for (int i = 0; yaml_find(text, &v, "%s%d", path, i); i++) {
+        if (yaml_find(text, &v, "%s%d/mrenclave", path, i) && *v.begin == '[' && count++ == 0) {
+            *ret = v;
+        }
+    }
+    return count;
+}
+
 char *policy_edit_programs(const char *policy, const char *role, const char *evidence)
 {
-    static const char key[] = "mrenclave: [";
-    const char *at = find_evidence(policy, role), *next = strstr(evidence, key), *list = NULL;
-    const size_t depth = at == NULL ? 0 : strspn(at, " ");
-    char *text = NULL;
+    struct yaml_value list = {0}, next = {0};
+    char path[64];
 
-    if (at == NULL || next == NULL) {
+    (void)snprintf(path, sizeof(path), "roles/%d/evidence/", find_role(policy, role));
+    if (find_programs(policy, path, &list) != 1 || find_programs(evidence, "", &next) == 0) {
         return NULL;
     }
-    for (at = next_line(at); is_below(at, depth); at = next_line(at)) {
-        if (strncmp(at + strspn(at, " "), key, strlen(key)) != 0) {
-            continue;
-        }
-        if (list != NULL) {
-            return NULL;
-        }
-        list = at + strspn(at, " ");
-    }
-    if (list == NULL || asprintf(&text, "%.*s%.*s%s", (int)(list - policy), policy,
-                                 (int)strcspn(next, "]"), next, list + strcspn(list, "]")) < 0) {
-        return NULL;
-    }
-    return text;
+    return yaml_splice(policy, list.begin, list.end, "%.*s", (int)(next.end - next.begin),
+                       next.begin);
 }
 
 char *policy_edit_size(const char *policy, const char *key, uint64_t bytes)
@@ -249,27 +151,22 @@ char *policy_edit_size(const char *policy, const char *key, uint64_t bytes)
 
 char *policy_edit_top(const char *policy, const char *key, const char *value)
 {
-    const size_t n = strlen(key);
-    const char *at = policy, *rest;
-    char *text = NULL;
+    const char *begin = policy + strlen(policy), *end = begin;
+    struct yaml_value v;
 
-    while (*at != '\0' && (strncmp(at, key, n) != 0 || at[n] != ':')) {
-        at = next_line(at);
-    }
-    rest = next_line(at);
-    for (const char *line = rest; *line == ' ' || *line == '#'; line = next_line(line)) {
-        rest = *line == ' ' ? next_line(line) : rest;
+    if (yaml_find(policy, &v, "%s", key)) {
+        begin = v.key;
+        end = yaml_next_line(v.end - 1);
     }
     if (value == NULL) {
-        return asprintf(&text, "%.*s%s", (int)(at - policy), policy, rest) < 0 ? NULL : text;
+        return yaml_splice(policy, begin, end, "%s", "");
     }
-    return asprintf(&text, "%.*s%s%s: %s\n%s", (int)(at - policy), policy,
-                    at == policy || at[-1] == '\n' ? "" : "\n", key, value, rest) < 0
-               ? NULL
-               : text;
+    return yaml_splice(policy, begin, end, "%s%s: %s\n",
+                       begin == end && begin > policy && begin[-1] != '\n' ? "\n" : "", key, value);
 }
 
-/* An item of a list, as offsets into the text. */
+/* An item of a list, as offsets into the text. These are found without libyaml, which has no
+ * positions inside a quoted string, and tools may write a role's evidence as one. */
 struct item {
     size_t line;       /* where its line begins */
     size_t begin, end; /* with its quotes */

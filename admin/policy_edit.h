@@ -22,7 +22,7 @@ char *policy_edit_setting(const char *policy, const char *key, const char *value
 char *policy_edit_gateway(const char *policy, const char *key, const char *value);
 /* A copy with one more role; heap. NULL: `roles` is not written as a block, or out of memory. */
 char *policy_edit_add_role(const char *policy, const char *role, const char *evidence);
-/* A copy in which this role has other evidence; heap. NULL: the entry does not begin with its role,
+/* A copy in which this role has other evidence; heap. NULL: there is no such role,
  * its evidence is no block, or out of memory. */
 char *policy_edit_evidence(const char *policy, const char *role, const char *evidence);
 /* The same, but only the list `mrenclave: [...]` is taken from `evidence`. NULL also if either has

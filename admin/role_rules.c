@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/role_rules.h"
 
+#include "admin/yaml_edit.h"
 #include "trusted/config/explain.h"
 
 #include <jansson.h>
@@ -12,13 +13,6 @@ struct list_line {
     char key[32], role[32];
     const char *values; /* ends at ']' */
 };
-
-static const char *next_line(const char *at)
-{
-    at += strcspn(at, "\r\n");
-    at += *at == '\r';
-    return at + (*at == '\n');
-}
 
 static bool is_blank_or_comment(const char *at)
 {
@@ -56,7 +50,7 @@ static size_t print_values(FILE *f, const char *line, const char *key, const cha
     size_t count = 0;
 
     for (const size_t depth = strspn(line, " "); is_in_section(line, depth);
-         line = next_line(line)) {
+         line = yaml_next_line(line)) {
         struct list_line l;
 
         if (!parse_list_line(line, &l) || strcmp(l.key, key) != 0 ||
@@ -81,7 +75,7 @@ static size_t print_values(FILE *f, const char *line, const char *key, const cha
 static enum err print_selection(FILE *f, const char *line, const char *role, json_t *printed,
                                 struct explain *why)
 {
-    for (size_t depth = 0; *line != '\0'; line = next_line(line)) {
+    for (size_t depth = 0; *line != '\0'; line = yaml_next_line(line)) {
         struct list_line l;
 
         if (!is_in_section(line, depth)) {
@@ -132,41 +126,20 @@ RESULT role_rules_select(const char *rules, const char *role, char **ret_text,
                : ERR_USAGE;
 }
 
-/* Returns what follows the colon of this key, which may be in quotes, or NULL. */
-static const char *find_section(const char *text, const char *name)
-{
-    const size_t n = strlen(name);
-
-    for (const char *at = text; *at != '\0'; at = *at == '#' ? next_line(at) : at + 1) {
-        if (strncmp(at, name, n) == 0 && at[n + strspn(at + n, "\"' ")] == ':') {
-            return strchr(at, ':') + 1;
-        }
-    }
-    return NULL;
-}
-
 RESULT role_rules_insert(char **text, enum attest_kind section, const char *entry,
                          struct explain *why)
 {
-    const char *at = find_section(*text, attest_kind_name(section));
+    const char *name = attest_kind_name(section);
+    struct yaml_value v;
     char *longer = NULL;
-    int blanks, n;
 
-    explain(why, "cannot add to the section %s; write it as plain YAML", attest_kind_name(section));
-    if (at == NULL) {
-        return ERR_USAGE;
+    if (yaml_find(*text, &v, "%s", name) && *v.begin == '{') {
+        longer = yaml_splice(*text, v.begin + 1, v.begin + 1, "%s, ", entry);
+    } else if (yaml_find(*text, &v, "%s/0", name)) {
+        longer = yaml_splice(*text, v.key, v.key, "%s\n%*s", entry, v.indent, "");
     }
-    while (*at != '\0' && is_blank_or_comment(at)) {
-        at = next_line(at);
-    }
-    blanks = (int)strspn(at, " \t");
-    if (at[blanks] == '{') {
-        at += blanks + 1;
-        n = asprintf(&longer, "%.*s%s, %s", (int)(at - *text), *text, entry, at);
-    } else {
-        n = asprintf(&longer, "%.*s%s\n%s", (int)(at - *text) + blanks, *text, entry, at);
-    }
-    if (n < 0) {
+    if (longer == NULL) {
+        explain(why, "cannot add to the section %s; write it as plain YAML", name);
         return ERR_USAGE;
     }
     free(*text);

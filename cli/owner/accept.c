@@ -113,7 +113,7 @@ static enum err set_role(char **policy, const char *role, const char *rules, boo
         edited = only_programs ? policy_edit_programs(*policy, role, text)
                                : policy_edit_evidence(*policy, role, text);
         explain(why,
-                "the policy has no line `- role: %s` with a block `evidence: |`%s below it; use "
+                "the policy has no role %s with a block `evidence: |`%s; use "
                 "'avocado policy edit'",
                 role, only_programs ? " and one list `mrenclave: [...]`" : "");
     }
