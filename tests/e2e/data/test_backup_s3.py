@@ -102,7 +102,6 @@ class S3(Case):
         self.eventually("the gateway serves", lambda: redis("GET", "counter") == b"3045")
         self.assertTrue(redis("MGET", *range(20)) == values)
 
-    @long
     def test_only_the_oldest_backups_of_the_series_are_removed(self):
         c = self.start()
         self.schedule(c, "kept")

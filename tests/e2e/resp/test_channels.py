@@ -1,10 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Channels, keyspace events and CLIENT TRACKING through two gateways. PUB-1 to PUB-13"""
 
-import os
 import signal
 import threading
-import unittest
 
 from cluster import OK, Case, Cluster, ClusterCase, run
 from gateway import Error, Gateway, Push, request, requests
@@ -120,7 +118,6 @@ class Channels(TwoGateways, ClusterCase):
                          [[b"__keyevent@3__:" + event, key] for event, key in
                           [(b"del", b"gone"), (b"persist", b"kept"), (b"expired", b"ends")]])
 
-    @unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
     def test_each_key_has_one_expired_event_although_its_gateway_dies(self):
         self.there("CONFIG", "SET", "notify-keyspace-events", "Ex")
         self.addCleanup(self.there, "CONFIG", "SET", "notify-keyspace-events", "")
