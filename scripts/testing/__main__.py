@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Installs the packages that are missing, builds, and runs the tests. What needs rights or tools that are not
-there is left out, with the reason. The last line is 'N passed, N failed'; the exit code is 0 only if nothing failed."""
+there is skipped, with the reason; with $CI set, --ci and --full fail on a skip that is not in
+scripts/testing/expected_skips.toml. The last line is 'N passed, N failed'; the exit code is 0 only if nothing failed."""
 
 import argparse
+import os
 import signal
 import sys
 import time
 
-from . import report
+from . import report, skips
 from .runner import Run, Size
 from .stages import STAGES
 
@@ -47,7 +49,9 @@ def main() -> int:
         run.stop()
         print("\nscripts/test: interrupted", file=sys.stderr)
         return 130
-    return report.summarize(run.finished, time.monotonic() - began)
+    if os.environ.get("CI") and run.size >= Size.CI:
+        skips.fail_unexpected(run.finished)
+    return report.summarize(run.finished, [s.name for s in STAGES if s not in stages], time.monotonic() - began)
 
 
 sys.exit(main())

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The end of a run: failures, what was left out, the times of stages and of the slowest tests, and the totals."""
+"""The end of a run: failures, what was skipped and why, the times of stages and of the slowest tests, and the totals."""
 
 import collections
 import re
@@ -18,7 +18,7 @@ def counts(results: Sequence[Result]) -> str:
     return f"{n['passed']} passed, {n['failed']} failed"
 
 
-def summarize(jobs: Sequence[Job], seconds: float) -> int:
+def summarize(jobs: Sequence[Job], not_run: Sequence[str], seconds: float) -> int:
     """The exit code."""
     results = [(f"{job.stage.name}: {r.name}", r) for job in jobs for r in job.results]
     failed = [(name, r) for name, r in results if r.outcome == "failed"]
@@ -26,18 +26,20 @@ def summarize(jobs: Sequence[Job], seconds: float) -> int:
         lines = [line for line in r.output.splitlines() if not PROGRESS.match(line)]
         print(f"\n== {name}", *lines[-OUTPUT_LINES:], sep="\n")
 
-    left_out = collections.defaultdict(list)
+    skipped = collections.defaultdict(list)
     for name, r in results:
-        if r.outcome == "left out":
-            why = r.output.strip().splitlines() or ["its output does not say why"]
-            left_out[why[-1].removeprefix("left out: ")].append(name)
-    for reason, names in left_out.items():
-        print(f"\nleft out, {reason}\n{textwrap.indent(chr(10).join(names), '    ')}")
+        if r.outcome == "skipped":
+            skipped[r.reason].append(name)
+    for reason, names in skipped.items():
+        print(f"\nskipped, {reason}\n{textwrap.indent(chr(10).join(names), '    ')}")
+    if not_run:
+        print(f"\nStages that were not run (see --help): {' '.join(not_run)}")
 
     print(f"\nStages (* ran in the background; the logs are in {LOGS.relative_to(ROOT)}/):")
     for job in sorted(jobs, key=lambda job: job.began):
         name = job.stage.name + "*" * job.stage.in_background
-        print(f"{job.seconds:7.0f} s  {name:15}{counts(job.results) if job.results else ''}".rstrip())
+        tally = f"{counts(job.results)}, {sum(r.outcome == 'skipped' for r in job.results)} skipped" if job.results else ""
+        print(f"{job.seconds:7.0f} s  {name:15}{tally}".rstrip())
     print(f"{seconds:7.0f} s  in all\n\nSlowest tests:")
     for name, r in sorted(results, key=lambda pair: -pair[1].seconds)[:SLOWEST]:
         print(f"{r.seconds:7.1f} s  {name}")

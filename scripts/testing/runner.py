@@ -9,6 +9,7 @@ import contextlib
 import enum
 import json
 import os
+import re
 import signal
 import subprocess
 import threading
@@ -23,6 +24,8 @@ import tree
 ROOT = Path(__file__).resolve().parents[2]
 LOGS = ROOT / "build-logs"
 PROGRESS_S = 30
+# cmocka exits with 0 after a skip. A test prints its reason on the line before.
+CMOCKA_SKIP = re.compile(r"^\[ RUN +\] (\w+)\n((?:[^\[\n].*\n)*)\[ +SKIPPED \] \1$", re.M)
 Word = str | int | Path
 
 
@@ -35,9 +38,15 @@ class Size(enum.IntEnum):
 @dataclass
 class Result:
     name: str
-    outcome: str  # "passed", "failed" or "left out"
+    outcome: str  # "passed", "failed" or "skipped"
     output: str = ""
     seconds: float = 0
+
+    @property
+    def reason(self) -> str:
+        """Of a skip."""
+        lines = self.output.strip().splitlines() or ["its output does not say why"]
+        return lines[-1].removeprefix("left out: ")
 
 
 @dataclass
@@ -85,7 +94,7 @@ class Job:
         """A command that counts as one test."""
         began = time.monotonic()
         code, output = self.command(*words, env=env)
-        outcome = {0: "passed", tree.LEFT_OUT: "left out"}.get(code, "failed")
+        outcome = {0: "passed", tree.LEFT_OUT: "skipped"}.get(code, "failed")
         self.results.append(Result(name, outcome, output, time.monotonic() - began))
         return code == 0
 
@@ -95,11 +104,13 @@ class Job:
         code, output = self.command(*words, env=env)
         if code == tree.LEFT_OUT:
             self.leave_out(output)
-        outcomes = {"OK": "passed", "EXPECTEDFAIL": "passed", "SKIP": "left out"}
+        outcomes = {"OK": "passed", "EXPECTEDFAIL": "passed", "SKIP": "skipped"}
         rows = [json.loads(line) for line in results.read_text().splitlines()] if results.exists() else []
         found = [Result(row["name"].removeprefix("avocado:"), outcomes.get(row["result"], "failed"),
                         row.get("stdout", "") + row.get("stderr", ""), row["duration"]) for row in rows]
         self.results += found
+        self.results += [Result(f"{r.name}: {test}", "skipped", why)
+                         for r in found for test, why in CMOCKA_SKIP.findall(r.output)]
         if not found or (code != 0 and all(r.outcome != "failed" for r in found)):
             self.results.append(Result(f"the test runner (exit code {code})", "failed", output))
 
@@ -114,7 +125,7 @@ class Job:
         raise Abandoned
 
     def leave_out(self, why: str) -> None:
-        self.results.append(Result("all", "left out", why))
+        self.results.append(Result("all", "skipped", why))
         raise Abandoned
 
 
@@ -164,7 +175,7 @@ class Run:
             code = subprocess.run([ROOT / "scripts/packages", kind]).returncode
             job.seconds = time.monotonic() - job.began
             if code == tree.LEFT_OUT and kind != "build":
-                job.results.append(Result(kind, "left out", "installing takes root; tests that lack a tool are left out"))
+                job.results.append(Result(kind, "skipped", "installing takes root; tests that lack a tool are skipped"))
             elif code != 0:
                 job.results.append(Result(kind, "failed", f"scripts/packages {kind} failed; its output is above"))
                 return False

@@ -43,14 +43,6 @@ def processes(job: Job, build: Path, *selection: Word, jobs: int = WAITING_JOBS,
               env=SANITIZERS | (env or {}))
 
 
-def required_in_ci(job: Job) -> None:
-    """Nobody reads what an automatic run leaves out."""
-    if os.environ.get("CI"):
-        for result in job.results:
-            if result.outcome == "left out":
-                result.outcome = "failed"
-
-
 def build(job: Job) -> None:
     """build-dev/: gcc -O1, without link-time optimization"""
     DEV.make(job)
@@ -103,12 +95,8 @@ def seeds(job: Job) -> None:
 
 def upgrade_from(job: Job, release: str) -> None:
     results = LOGS / f"{job.stage.name}.json"
-    try:
-        job.tests(results, "scripts/upgrade", "--release", release, "--build", DEV.make(job), "--jobs", 2 * CORES,
-                  "--results", results)
-    finally:
-        if not results.exists():
-            required_in_ci(job)
+    job.tests(results, "scripts/upgrade", "--release", release, "--build", DEV.make(job), "--jobs", 2 * CORES,
+              "--results", results)
 
 
 def upgrade(job: Job) -> None:
@@ -166,7 +154,6 @@ def instructions(job: Job) -> None:
 def readme(job: Job) -> None:
     """the README's commands in a new Debian 13, as an ordinary user"""
     processes(job, DEV.make(job), "NewDebian.test_13", env={"AVOCADO_FRESH": "1"})
-    required_in_ci(job)
 
 
 def readme_12(job: Job) -> None:

@@ -62,6 +62,7 @@ static void test_keys_are_wiped(void **state)
 
     (void)state;
 #ifdef HEAP_OF_SANITIZER
+    print_message("the sanitizer has its own heap\n");
     skip();
 #endif
     world_start(&w);

@@ -114,7 +114,8 @@ static void test_v6(void **state)
         assert_int_equal(close(fd), 0);
     }
     if (!has_v6) {
-        skip(); /* a machine without IPv6 */
+        print_message("this machine has no IPv6\n");
+        skip();
     }
     exchange(true, false);
     exchange(true, true); /* a member with an IPv4 address in a cluster with both */

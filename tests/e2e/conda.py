@@ -27,11 +27,14 @@ def programs(*packages):
     TOOLS.mkdir(parents=True, exist_ok=True)
     with open(TOOLS / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not complete.exists():
+        for attempts_left in (2, 1, 0):  # A download may fail, and in CI a skip is a failure.
+            if complete.exists():
+                break
             shutil.rmtree(prefix, ignore_errors=True)
             done = subprocess.run(["timeout", "600", "micromamba", "create", "--yes", "--quiet", "--prefix", prefix,
                                    "--channel", "conda-forge", *packages], capture_output=True, text=True)
-            if done.returncode != 0:
+            if done.returncode == 0:
+                complete.touch()
+            elif attempts_left == 0:
                 raise unittest.SkipTest(f"cannot install {' '.join(packages)}: {done.stderr.strip()[-200:]}")
-            complete.touch()
     return prefix / "bin"
