@@ -6,14 +6,16 @@ usage: check_workflows.py ROOT
 """
 
 import re
+import runpy
 import shutil
 import subprocess
 import sys
+import unittest
 from pathlib import Path
 
 import tree
 from testing.runner import Size
-from testing.stages import ACTIONLINT, STAGES
+from testing.stages import STAGES
 
 
 def main() -> int:
@@ -24,9 +26,11 @@ def main() -> int:
     wanted = sorted(stage.name for stage in STAGES if stage.size <= Size.CI)
     if named != wanted:
         return tree.finish("workflows", [f"ci.yml runs {' '.join(named)}", f"and should run {' '.join(wanted)}"])
-    program = shutil.which("actionlint") or shutil.which(str(ACTIONLINT))
-    if program is None:
-        print("left out: actionlint is not installed (the stage lint installs it if micromamba is there)")
+    from_conda = runpy.run_path(str(root / "tests/e2e/conda.py"))["programs"]
+    try:
+        program = shutil.which("actionlint") or from_conda("actionlint=1.7.12") / "actionlint"
+    except unittest.SkipTest as reason:
+        print(f"left out: {reason}")
         return tree.LEFT_OUT
     done = subprocess.run([program, *sorted(folder.glob("*.yml"))], cwd=root, capture_output=True, text=True)
     return tree.finish("workflows", [done.stdout + done.stderr] if done.returncode != 0 else [])

@@ -43,13 +43,3 @@ jobs:
     with:
       options: --full
       minutes: 300
-
-  # Debian has no package of it, so the stage lint leaves it out in the container.
-  actionlint:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 10
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          persist-credentials: false
-      - uses: docker://rhysd/actionlint:1.7.12

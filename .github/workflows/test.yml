@@ -34,6 +34,14 @@ jobs:
         with:
           fetch-depth: 0 # The upgrade tests build earlier releases.
           persist-credentials: false
+      # As under .ci/run, scripts/test installs Debian's packages, and the tests install SeaweedFS, Helm, Valkey,
+      # Redis 8 and actionlint from conda-forge when they first need them.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+          post-cleanup: none
       - name: scripts/test ${{ inputs.options }}
         env:
           OPTIONS: ${{ inputs.options }}

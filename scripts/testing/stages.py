@@ -19,7 +19,6 @@ MAIN_FEATURES = "@tests/e2e/quick.txt"
 FROM_NPM = ("test_node_redis", "test_node_cluster", "test_node_sentinel")
 SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
 FUZZ_SECONDS = 60
-ACTIONLINT = ROOT / "build-tools/bin/actionlint"
 # meson gives each test a session of its own. Where the kernel schedules by session (autogroup in sched(7)), the
 # test's nice value has no effect on other programs, so the session needs one too.
 NICE_SESSION = """sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' sh"""
@@ -70,10 +69,6 @@ def e2e(job: Job) -> None:
 
 def lint(job: Job) -> None:
     """layers, format, documents, flake8, mypy, shellcheck and actionlint"""
-    # Debian has no package of actionlint. If this fails, its check says that it was left out.
-    if shutil.which("micromamba") and not (shutil.which("actionlint") or ACTIONLINT.exists()):
-        job.command("timeout", 300, "micromamba", "create", "--yes", "--quiet", "--prefix", ACTIONLINT.parents[1],
-                    "--channel", "conda-forge", "actionlint=1.7.12")
     meson(job, DEV.make(job), "--suite=tidy")
 
 
