@@ -2,13 +2,14 @@
 """Databases, and what tools see of a real cluster. GW-22, GW-23"""
 
 import re
-import shutil
 import subprocess
 import tempfile
+import unittest
 from pathlib import Path
 
 from cluster import OK, ClusterCase
 from gateway import Gateway, requests
+from oracle import SERVER
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/reference/redis-commands.md"
 
@@ -45,12 +46,11 @@ class Tools(ClusterCase):
             self.eventually("they show", lambda: figure("used_memory") > memory + 4_000_000 and figure("expired_keys") > expired)
             self.assertEqual(r("FLUSHALL"), "OK")
 
+    @unittest.skipUnless(SERVER, "takes redis-tools")
     def test_each_command_of_redis_works_or_is_listed_with_a_reason(self):
-        if shutil.which("redis-server") is None:
-            self.skipTest("redis-server is not installed")
         with tempfile.TemporaryDirectory() as folder:
             with subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", "socket", "--save", ""], cwd=folder,
-                                  stdout=subprocess.DEVNULL) as server:
+                                  executable=SERVER, stdout=subprocess.DEVNULL) as server:
                 try:
                     listed = self.eventually("Redis answers", lambda: subprocess.run(
                         ["redis-cli", "-s", "socket", "command", "list"], cwd=folder, capture_output=True, text=True).stdout)

@@ -2,13 +2,13 @@
 """Denied commands, overlapping passwords, the pause and the audit log of gateways. ACL-12 to ACL-15"""
 
 import contextlib
-import shutil
 import socket
 import ssl
-import subprocess
+import unittest
 
 from cluster import OK, REFUSED, USAGE
-from gateway import Connection, Gateway, tls_context
+from gateway import Gateway, tls_context
+from oracle import SERVER, start_redis
 from shared_keys import Load
 from test_clients import ClientsCase, put
 
@@ -58,15 +58,9 @@ class Access(ClientsCase):
         for wrong in ("flushal", "@dangerus", "config|nothing", "auth", "+get", "", "get,,set", "get set", "get," * 70):
             self.expect(self.client("add", "typo", "--all", "--deny", wrong), USAGE, "--deny")
 
+    @unittest.skipUnless(SERVER, "takes redis-tools")
     def test_categories_are_those_of_redis(self):
-        if shutil.which("redis-server") is None:
-            self.skipTest("needs redis-server")
-        path = self.gateway.dir / "redis"
-        server = self.enterContext(subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", path, "--save", ""],
-                                                    stdout=subprocess.DEVNULL, cwd=self.gateway.dir))
-        self.addCleanup(server.kill)
-        real = self.enterContext(Connection(socket.socket(socket.AF_UNIX)))
-        self.eventually("Redis listens", lambda: real.socket.connect_ex(str(path)) == 0)
+        real = start_redis(self)
         ours, theirs = ({(name, command) for name in redis("ACL", "CAT") for command in redis("ACL", "CAT", name)}
                         for redis in (self.admin, real))
         shared = {command for _, command in ours} & {command for _, command in theirs}
