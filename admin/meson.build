@@ -1,6 +1,7 @@
 # What runs a cluster. The commands of cli/ call it.
 admin_deps = [attest_dep, cas_dep, client_dep, crypto_dep, evidence_dep, https_dep, login_dep, pki_dep, membership_dep,
-    snapshot_dep, libcurl_dep, os_net_dep, jansson, openssl, threads, libm, dl]
+    snapshot_dep, libcurl_dep, os_net_dep, jansson, openssl, threads, libm, dl,
+    dependency('libxcrypt')]
 # The simulator compiles these, too.
 object_tool_sources = files(
     'objects/live_filter.c',
