@@ -44,7 +44,7 @@ static void add_row(struct command_table *t, struct table_row row)
 {
     size_t i = t->n++;
 
-    CHECK(t->n <= COMMANDS_MAX);
+    CHECK(t->n <= COMMANDS_MAX && row.command->categories != 0);
     for (; i > 0 && is_before(row.command->name, t->rows[i - 1].command->name); i--) {
         t->rows[i] = t->rows[i - 1];
     }

@@ -54,6 +54,33 @@ enum command_flag {
     COMMAND_LONG_ARGUMENTS = 1 << 30, /* An argument may be much longer than a value. */
 };
 
+/* The ACL categories of Redis, by which users are denied commands (ACL-12). A row names its
+ * subject, and whether it is fast, dangerous or for administrators. The others follow from these
+ * and from its flags (commands/server/categories.c). A row that has none to name says CAT_SLOW. */
+enum command_category {
+    CAT_READ = 1 << 0,
+    CAT_WRITE = 1 << 1,
+    CAT_BLOCKING = 1 << 2,
+    CAT_ADMIN = 1 << 3, /* implies CAT_DANGEROUS */
+    CAT_DANGEROUS = 1 << 4,
+    CAT_FAST = 1 << 5,
+    CAT_SLOW = 1 << 6,
+    CAT_BITMAP = 1 << 7,
+    CAT_CONNECTION = 1 << 8,
+    CAT_GEO = 1 << 9,
+    CAT_HASH = 1 << 10,
+    CAT_HYPERLOGLOG = 1 << 11,
+    CAT_KEYSPACE = 1 << 12,
+    CAT_LIST = 1 << 13,
+    CAT_PUBSUB = 1 << 14,
+    CAT_SCRIPTING = 1 << 15,
+    CAT_SET = 1 << 16,
+    CAT_SORTEDSET = 1 << 17,
+    CAT_STREAM = 1 << 18,
+    CAT_STRING = 1 << 19,
+    CAT_TRANSACTION = 1 << 20,
+};
+
 enum command_keys {
     KEYS_NONE,
     KEYS_FIRST,             /* the first argument */
@@ -74,7 +101,7 @@ struct command {
     const char *name; /* in lower case; a subcommand as "client|id" */
     int arity;        /* words with the name; negative: at least so many */
     enum command_keys keys;
-    unsigned flags;
+    unsigned flags, categories;
     command_handler *run;
     const char *syntax, *summary;
 };

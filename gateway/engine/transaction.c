@@ -450,14 +450,16 @@ enum {
 };
 
 static const struct command rows[] = {
-    {"discard", 1, KEYS_NONE, COMMAND_CONTROL | COMMAND_EARLY, cmd_discard, "",
-     "Drops the transaction."},
-    {"exec", 1, KEYS_NONE, RW | COMMAND_CONTROL, cmd_exec, "", "Runs the transaction."},
-    {"multi", 1, KEYS_NONE, COMMAND_CONTROL | COMMAND_EARLY, cmd_multi, "",
-     "Begins a transaction."},
-    {"unwatch", 1, KEYS_NONE, 0, cmd_unwatch, "", "Forgets the watched keys."},
-    {"watch", -2, KEYS_ALL, R | COMMAND_CONTROL | COMMAND_ALONE, cmd_watch, "key...",
-     "Makes the next EXEC fail if one of the keys changes."},
+    {"discard", 1, KEYS_NONE, COMMAND_CONTROL | COMMAND_EARLY, CAT_TRANSACTION | CAT_FAST,
+     cmd_discard, "", "Drops the transaction."},
+    {"exec", 1, KEYS_NONE, RW | COMMAND_CONTROL, CAT_TRANSACTION, cmd_exec, "",
+     "Runs the transaction."},
+    {"multi", 1, KEYS_NONE, COMMAND_CONTROL | COMMAND_EARLY, CAT_TRANSACTION | CAT_FAST, cmd_multi,
+     "", "Begins a transaction."},
+    {"unwatch", 1, KEYS_NONE, 0, CAT_TRANSACTION | CAT_FAST, cmd_unwatch, "",
+     "Forgets the watched keys."},
+    {"watch", -2, KEYS_ALL, R | COMMAND_CONTROL | COMMAND_ALONE, CAT_TRANSACTION | CAT_FAST,
+     cmd_watch, "key...", "Makes the next EXEC fail if one of the keys changes."},
 };
 
 const struct family transactions_family = {.group = "transactions", FAMILY_COMMANDS(rows)};

@@ -278,14 +278,14 @@ static void cmd_trackinginfo(struct call *c)
 
 static const struct command rows[] = {
     /* In MULTI it would take effect after the commands that it is meant for. */
-    {"client|caching", 3, KEYS_NONE, COMMAND_NO_MULTI, cmd_caching, "YES|NO",
+    {"client|caching", 3, KEYS_NONE, COMMAND_NO_MULTI, CAT_CONNECTION, cmd_caching, "YES|NO",
      "Says whether the keys of the next command or transaction are tracked."},
-    {"client|getredir", 2, KEYS_NONE, 0, cmd_getredir, "",
+    {"client|getredir", 2, KEYS_NONE, 0, CAT_CONNECTION, cmd_getredir, "",
      "Returns the connection that gets the invalidations."},
-    {"client|tracking", -3, KEYS_NONE, COMMAND_NO_MULTI, cmd_tracking,
+    {"client|tracking", -3, KEYS_NONE, COMMAND_NO_MULTI, CAT_CONNECTION, cmd_tracking,
      "ON|OFF [REDIRECT id] [BCAST] [PREFIX prefix]... [OPTIN|OPTOUT] [NOLOOP]",
      "Tells the connection when a key that it may have cached changes."},
-    {"client|trackinginfo", 2, KEYS_NONE, 0, cmd_trackinginfo, "",
+    {"client|trackinginfo", 2, KEYS_NONE, 0, CAT_CONNECTION, cmd_trackinginfo, "",
      "Describes the connection's tracking."},
 };
 

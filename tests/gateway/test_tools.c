@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What tools and operators see: INFO, CONFIG, SLOWLOG, MONITOR, and inline commands. */
+#include "gateway/commands/server/categories.h"
 #include "tests/gateway/talk.h"
 
 static void type(struct session *s, const char *text)
@@ -123,6 +124,38 @@ TEST(save_spoils_a_transaction)
     TALK(me, "multi;set a 1;save;exec;get a", "+OK +QUEUED -ERR -EXECABORT $-1");
 }
 
+/* ACL-12: no rule about keys restrains a command without keys, so denying @dangerous has to cover
+ * it, unless somebody has decided here that it is harmless. Channels have rules of their own, and
+ * scripts and transactions are checked command by command. */
+TEST(commands_without_keys_are_dangerous_unless_listed)
+{
+    static const char harmless[] =
+        " acl|cat acl|whoami asking auth client|caching client|getname client|getredir client|id"
+        " client|info client|no-touch client|reply client|setinfo client|setname client|tracking"
+        " client|trackinginfo cluster|info cluster|keyslot cluster|myid cluster|nodes"
+        " cluster|shards cluster|slots command command|count command|docs command|getkeys"
+        " command|getkeysandflags command|info command|list dbsize echo hello lolwut memory|doctor"
+        " memory|stats ping quit randomkey readonly readwrite reset scan select"
+        " sentinel|get-master-addr-by-name sentinel|master sentinel|masters sentinel|myid"
+        " sentinel|replicas sentinel|sentinels sentinel|slaves time wait waitaof ";
+    const struct command_table *t = &rig->engine.table;
+    struct command_mask denied;
+    struct bytes unknown;
+
+    assert_true(
+        denials_parse(t, word_of("@dangerous,@pubsub,@scripting,@transaction"), &denied, &unknown));
+    for (size_t i = 0; i < t->n; i++) {
+        const struct command *command = t->rows[i].command;
+        char name[COMMAND_TITLE_MAX + 2];
+
+        (void)snprintf(name, sizeof(name), " %s ", command->name);
+        if (command->keys == KEYS_NONE && command->run != NULL && command->run != cmd_help &&
+            !command_mask_has(&denied, i) && strstr(harmless, name) == NULL) {
+            fail_msg("%s is neither CAT_DANGEROUS nor listed as harmless", command->name);
+        }
+    }
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -139,6 +172,7 @@ int main(void)
         CASE(error_codes_may_have_digits_and_underscores),
         CASE(save_spoils_a_transaction),
         CASE(getkeys_names_the_key_behind_store),
+        CASE(commands_without_keys_are_dangerous_unless_listed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -145,18 +145,21 @@ static void cmd_myid(struct call *c)
 }
 
 static const struct command rows[] = {
-    {"sentinel", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "",
+    {"sentinel", -2, KEYS_NONE, COMMAND_CONTAINER, CAT_SLOW, NULL, "",
      "Describes the gateways as Redis Sentinel would."},
-    {"sentinel|get-master-addr-by-name", 3, KEYS_NONE, 0, cmd_address, "name",
+    {"sentinel|get-master-addr-by-name", 3, KEYS_NONE, 0, CAT_SLOW, cmd_address, "name",
      "Returns the address of the oldest gateway."},
-    {"sentinel|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
-    {"sentinel|master", 3, KEYS_NONE, 0, cmd_master, "name", "Describes the oldest gateway."},
-    {"sentinel|masters", 2, KEYS_NONE, 0, cmd_masters, "", "As SENTINEL MASTER, in a list."},
-    {"sentinel|myid", 2, KEYS_NONE, 0, cmd_myid, "", "Returns the id of this gateway."},
-    {"sentinel|replicas", 3, KEYS_NONE, 0, cmd_replicas, "name",
+    {"sentinel|help", 2, KEYS_NONE, 0, CAT_SLOW, cmd_help, "", "Lists the subcommands."},
+    {"sentinel|master", 3, KEYS_NONE, 0, CAT_SLOW, cmd_master, "name",
+     "Describes the oldest gateway."},
+    {"sentinel|masters", 2, KEYS_NONE, 0, CAT_SLOW, cmd_masters, "",
+     "As SENTINEL MASTER, in a list."},
+    {"sentinel|myid", 2, KEYS_NONE, 0, CAT_SLOW, cmd_myid, "", "Returns the id of this gateway."},
+    {"sentinel|replicas", 3, KEYS_NONE, 0, CAT_SLOW, cmd_replicas, "name",
      "Lists the gateways other than the oldest."},
-    {"sentinel|sentinels", 3, KEYS_NONE, 0, cmd_sentinels, "name", "Lists the other gateways."},
-    {"sentinel|slaves", 3, KEYS_NONE, 0, cmd_replicas, "name", "As SENTINEL REPLICAS."},
+    {"sentinel|sentinels", 3, KEYS_NONE, 0, CAT_SLOW, cmd_sentinels, "name",
+     "Lists the other gateways."},
+    {"sentinel|slaves", 3, KEYS_NONE, 0, CAT_SLOW, cmd_replicas, "name", "As SENTINEL REPLICAS."},
 };
 
 const struct family sentinel_family = {.group = "sentinel", FAMILY_COMMANDS(rows)};

@@ -188,7 +188,7 @@ static void cmd_hpurge(struct call *c)
 }
 
 static const struct command rows[] = {
-    {"avocado.hpurge", 2, KEYS_FIRST, CHANGES, cmd_hpurge, "key",
+    {"avocado.hpurge", 2, KEYS_FIRST, CHANGES, CAT_HASH, cmd_hpurge, "key",
      "Removes expired fields now. Returns their number, and when the next field expires or 0."},
 };
 

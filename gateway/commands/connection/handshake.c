@@ -216,16 +216,20 @@ enum {
 };
 
 static const struct command rows[] = {
-    {"auth", -2, KEYS_NONE, LOGIN, cmd_auth, "[user] password", "Logs in."},
-    {"echo", 2, KEYS_NONE, COMMAND_EARLY | COMMAND_IN_SCRIPT, cmd_echo, "text",
-     "Returns the text."},
-    {"hello", -1, KEYS_NONE, LOGIN, cmd_hello, "[2|3 [AUTH user password] [SETNAME name]]",
-     "Chooses the protocol, and logs in."},
-    {"ping", -1, KEYS_NONE, COMMAND_SUBSCRIBED | COMMAND_EARLY | COMMAND_IN_SCRIPT, cmd_ping,
-     "[text]", "Answers without asking the replicas."},
-    {"quit", -1, KEYS_NONE, ANY_TIME, cmd_quit, "", "Ends the connection."},
-    {"reset", 1, KEYS_NONE, ANY_TIME, cmd_reset, "", "Makes the connection as it was when new."},
-    {"select", 2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_select, "0..15", "Chooses the database."},
+    {"auth", -2, KEYS_NONE, LOGIN, CAT_CONNECTION | CAT_FAST, cmd_auth, "[user] password",
+     "Logs in."},
+    {"echo", 2, KEYS_NONE, COMMAND_EARLY | COMMAND_IN_SCRIPT, CAT_CONNECTION | CAT_FAST, cmd_echo,
+     "text", "Returns the text."},
+    {"hello", -1, KEYS_NONE, LOGIN, CAT_CONNECTION | CAT_FAST, cmd_hello,
+     "[2|3 [AUTH user password] [SETNAME name]]", "Chooses the protocol, and logs in."},
+    {"ping", -1, KEYS_NONE, COMMAND_SUBSCRIBED | COMMAND_EARLY | COMMAND_IN_SCRIPT,
+     CAT_CONNECTION | CAT_FAST, cmd_ping, "[text]", "Answers without asking the replicas."},
+    {"quit", -1, KEYS_NONE, ANY_TIME, CAT_CONNECTION | CAT_FAST, cmd_quit, "",
+     "Ends the connection."},
+    {"reset", 1, KEYS_NONE, ANY_TIME, CAT_CONNECTION | CAT_FAST, cmd_reset, "",
+     "Makes the connection as it was when new."},
+    {"select", 2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_CONNECTION | CAT_FAST, cmd_select, "0..15",
+     "Chooses the database."},
 };
 
 const struct family handshake_family = {.group = "connection", FAMILY_COMMANDS(rows)};

@@ -336,18 +336,20 @@ enum {
 };
 
 static const struct command rows[] = {
-    {"dbsize", 1, KEYS_NONE, LISTS | COMMAND_NO_VALUE, cmd_dbsize, "",
+    {"dbsize", 1, KEYS_NONE, LISTS | COMMAND_NO_VALUE, CAT_KEYSPACE | CAT_FAST, cmd_dbsize, "",
      "Counts the keys of the database by a scan."},
-    {"flushall", -1, KEYS_NONE, EMPTIES | COMMAND_NO_VALUE | COMMAND_VARIANT_A, cmd_flush,
-     "[SYNC|ASYNC]", "As FLUSHDB for all databases."},
-    {"flushdb", -1, KEYS_NONE, EMPTIES | COMMAND_NO_VALUE, cmd_flush, "[SYNC|ASYNC]",
-     "Deletes the keys of the database that the user may write, one by one."},
-    {"keys", 2, KEYS_NONE, LISTS, cmd_keys, "pattern", "Lists the keys that match."},
-    {"randomkey", 1, KEYS_NONE, LISTS, cmd_randomkey, "", "Returns some key."},
-    {"scan", -2, KEYS_NONE, LISTS, cmd_scan, "cursor [MATCH pattern] [COUNT n] [TYPE type]",
-     "Lists keys in bytewise order."},
-    {"swapdb", 3, KEYS_NONE, EMPTIES | COMMAND_READ | COMMAND_READS_TTL, cmd_swapdb,
-     "database database", "Exchanges the keys that the user may write, in one transaction."},
+    {"flushall", -1, KEYS_NONE, EMPTIES | COMMAND_NO_VALUE | COMMAND_VARIANT_A,
+     CAT_KEYSPACE | CAT_DANGEROUS, cmd_flush, "[SYNC|ASYNC]", "As FLUSHDB for all databases."},
+    {"flushdb", -1, KEYS_NONE, EMPTIES | COMMAND_NO_VALUE, CAT_KEYSPACE | CAT_DANGEROUS, cmd_flush,
+     "[SYNC|ASYNC]", "Deletes the keys of the database that the user may write, one by one."},
+    {"keys", 2, KEYS_NONE, LISTS, CAT_KEYSPACE | CAT_DANGEROUS, cmd_keys, "pattern",
+     "Lists the keys that match."},
+    {"randomkey", 1, KEYS_NONE, LISTS, CAT_KEYSPACE, cmd_randomkey, "", "Returns some key."},
+    {"scan", -2, KEYS_NONE, LISTS, CAT_KEYSPACE, cmd_scan,
+     "cursor [MATCH pattern] [COUNT n] [TYPE type]", "Lists keys in bytewise order."},
+    {"swapdb", 3, KEYS_NONE, EMPTIES | COMMAND_READ | COMMAND_READS_TTL,
+     CAT_KEYSPACE | CAT_DANGEROUS | CAT_FAST, cmd_swapdb, "database database",
+     "Exchanges the keys that the user may write, in one transaction."},
 };
 
 const struct family databases_family = {

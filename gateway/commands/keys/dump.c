@@ -285,13 +285,13 @@ static void cmd_extend(struct call *c)
 enum { LOADS = COMMAND_READ | COMMAND_WRITE | COMMAND_LONG_ARGUMENTS };
 
 static const struct command rows[] = {
-    {"avocado.dump", 3, KEYS_FIRST, COMMAND_READ, cmd_dump,
+    {"avocado.dump", 3, KEYS_FIRST, COMMAND_READ, CAT_KEYSPACE, cmd_dump,
      "key redis-7.0|redis-7.4|redis-8.8|valkey-9", "As DUMP, in the format of that server."},
-    {"avocado.extend", 3, KEYS_FIRST, LOADS, cmd_extend, "key payload",
+    {"avocado.extend", 3, KEYS_FIRST, LOADS, CAT_KEYSPACE, cmd_extend, "key payload",
      "Adds the elements of a payload of DUMP to a key, if that exists."},
-    {"dump", 2, KEYS_FIRST, COMMAND_READ, cmd_dump, "key",
+    {"dump", 2, KEYS_FIRST, COMMAND_READ, CAT_KEYSPACE, cmd_dump, "key",
      "Returns a value of any type in the form that RESTORE takes, here and in Redis."},
-    {"restore", -4, KEYS_FIRST, LOADS, cmd_restore,
+    {"restore", -4, KEYS_FIRST, LOADS, CAT_KEYSPACE | CAT_DANGEROUS, cmd_restore,
      "key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ n]",
      "Makes a key from a payload of DUMP."},
 };

@@ -405,10 +405,11 @@ static void do_sort(struct call *c)
 }
 
 static const struct command sort_rows[] = {
-    {"sort", -2, KEYS_FIRST, MAY_STORE, do_sort,
+    {"sort", -2, KEYS_FIRST, MAY_STORE, CAT_LIST | CAT_SET | CAT_SORTEDSET | CAT_DANGEROUS, do_sort,
      "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] [STORE key]",
      "Sorts a list, set or sorted set."},
-    {"sort_ro", -2, KEYS_FIRST, COMMAND_READ | COMMAND_OPENS, do_sort,
+    {"sort_ro", -2, KEYS_FIRST, COMMAND_READ | COMMAND_OPENS,
+     CAT_LIST | CAT_SET | CAT_SORTEDSET | CAT_DANGEROUS, do_sort,
      "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]",
      "SORT without storing."},
 };

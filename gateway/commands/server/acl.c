@@ -72,19 +72,20 @@ static void cmd_acl_cat(struct call *c)
 }
 
 static const struct command rows[] = {
-    {"acl", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about the connection's user."},
-    {"acl|cat", -2, KEYS_NONE, 0, cmd_acl_cat, "[category]",
+    {"acl", -2, KEYS_NONE, COMMAND_CONTAINER, CAT_ADMIN, NULL, "",
+     "Commands about the connection's user."},
+    {"acl|cat", -2, KEYS_NONE, 0, CAT_SLOW, cmd_acl_cat, "[category]",
      "Lists the categories, or the commands of one."},
-    {"acl|deluser", -3, KEYS_NONE, COMMAND_NO_EFFECT, cmd_refuse, "name...",
+    {"acl|deluser", -3, KEYS_NONE, COMMAND_NO_EFFECT, CAT_ADMIN, cmd_refuse, "name...",
      "Users are removed with `avocado client`."},
-    {"acl|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
-    {"acl|list", 2, KEYS_NONE, 0, cmd_acl_list, "", "Shows the rules of this user."},
-    {"acl|log", -2, KEYS_NONE, 0, cmd_acl_log, "[count | RESET]",
+    {"acl|help", 2, KEYS_NONE, 0, CAT_SLOW, cmd_help, "", "Lists the subcommands."},
+    {"acl|list", 2, KEYS_NONE, 0, CAT_ADMIN, cmd_acl_list, "", "Shows the rules of this user."},
+    {"acl|log", -2, KEYS_NONE, 0, CAT_ADMIN, cmd_acl_log, "[count | RESET]",
      "Shows failed logins, denials and flushes at this gateway."},
-    {"acl|setuser", -3, KEYS_NONE, COMMAND_NO_EFFECT, cmd_refuse, "name [rule...]",
+    {"acl|setuser", -3, KEYS_NONE, COMMAND_NO_EFFECT, CAT_ADMIN, cmd_refuse, "name [rule...]",
      "Users are made and changed with `avocado client`."},
-    {"acl|users", 2, KEYS_NONE, 0, cmd_acl_users, "", "Lists this user."},
-    {"acl|whoami", 2, KEYS_NONE, 0, cmd_acl_whoami, "", "Names this user."},
+    {"acl|users", 2, KEYS_NONE, 0, CAT_ADMIN, cmd_acl_users, "", "Lists this user."},
+    {"acl|whoami", 2, KEYS_NONE, 0, CAT_SLOW, cmd_acl_whoami, "", "Names this user."},
 };
 
 const struct family acl_family = {

@@ -290,12 +290,12 @@ static void end_user(struct engine *e, struct user *u)
 }
 
 static const struct command rows[] = {
-    {"config", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about settings."},
-    {"config|get", -3, KEYS_NONE, 0, cmd_config_get, "pattern...", "Returns settings."},
-    {"config|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
-    {"config|resetstat", 2, KEYS_NONE, 0, cmd_config_resetstat, "",
+    {"config", -2, KEYS_NONE, COMMAND_CONTAINER, CAT_ADMIN, NULL, "", "Commands about settings."},
+    {"config|get", -3, KEYS_NONE, 0, CAT_ADMIN, cmd_config_get, "pattern...", "Returns settings."},
+    {"config|help", 2, KEYS_NONE, 0, CAT_SLOW, cmd_help, "", "Lists the subcommands."},
+    {"config|resetstat", 2, KEYS_NONE, 0, CAT_ADMIN, cmd_config_resetstat, "",
      "Clears the sections Commandstats and Errorstats of INFO."},
-    {"config|set", -4, KEYS_NONE, 0, cmd_config_set, "name value [name value...]",
+    {"config|set", -4, KEYS_NONE, 0, CAT_ADMIN, cmd_config_set, "name value [name value...]",
      "Changes the settings that a client may change, and refuses the others."},
 };
 

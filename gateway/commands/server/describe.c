@@ -332,20 +332,20 @@ static void cmd_command_getkeys(struct call *c)
 }
 
 static const struct command rows[] = {
-    {"command", -1, KEYS_NONE, COMMAND_CONTAINER | COMMAND_IN_SCRIPT, cmd_command_info, "",
-     "Describes all commands."},
-    {"command|count", 2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_command_count, "",
+    {"command", -1, KEYS_NONE, COMMAND_CONTAINER | COMMAND_IN_SCRIPT, CAT_CONNECTION,
+     cmd_command_info, "", "Describes all commands."},
+    {"command|count", 2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_CONNECTION, cmd_command_count, "",
      "Counts the commands."},
-    {"command|docs", -2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_command_docs, "[name...]",
-     "Says what commands do."},
-    {"command|getkeys", -3, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_command_getkeys, "name [argument...]",
-     "Returns the keys among the arguments."},
+    {"command|docs", -2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_CONNECTION, cmd_command_docs,
+     "[name...]", "Says what commands do."},
+    {"command|getkeys", -3, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_CONNECTION, cmd_command_getkeys,
+     "name [argument...]", "Returns the keys among the arguments."},
     {"command|getkeysandflags", -3, KEYS_NONE, COMMAND_VARIANT_A | COMMAND_IN_SCRIPT,
-     cmd_command_getkeys, "name [argument...]", "The same, with how each is used."},
-    {"command|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
-    {"command|info", -2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_command_info, "[name...]",
-     "Describes commands."},
-    {"command|list", -2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_command_list,
+     CAT_CONNECTION, cmd_command_getkeys, "name [argument...]", "The same, with how each is used."},
+    {"command|help", 2, KEYS_NONE, 0, CAT_CONNECTION, cmd_help, "", "Lists the subcommands."},
+    {"command|info", -2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_CONNECTION, cmd_command_info,
+     "[name...]", "Describes commands."},
+    {"command|list", -2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_CONNECTION, cmd_command_list,
      "[FILTERBY PATTERN|ACLCAT|MODULE word]", "Names the commands."},
 };
 

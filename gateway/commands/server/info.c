@@ -330,13 +330,14 @@ static void cmd_waitaof(struct call *c)
 }
 
 static const struct command rows[] = {
-    {"info", -1, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_info, "[section...]",
+    {"info", -1, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_DANGEROUS, cmd_info, "[section...]",
      "Describes the cluster and this gateway."},
-    {"time", 1, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_time, "", "Returns the gateway's time."},
-    {"wait", 3, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_wait, "replicas milliseconds",
+    {"time", 1, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_FAST, cmd_time, "",
+     "Returns the gateway's time."},
+    {"wait", 3, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_CONNECTION, cmd_wait, "replicas milliseconds",
      "Returns at once how many further replicas hold every acknowledged write."},
-    {"waitaof", 4, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_waitaof, "0 replicas milliseconds",
-     "Returns two zeros at once, because there is no append-only file."},
+    {"waitaof", 4, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_CONNECTION, cmd_waitaof,
+     "0 replicas milliseconds", "Returns two zeros at once, because there is no append-only file."},
 };
 
 const struct family info_family = {

@@ -102,22 +102,25 @@ static void cmd_memory_stats(struct call *c)
 enum { LOOKS = COMMAND_READ | COMMAND_NO_VALUE };
 
 static const struct command rows[] = {
-    {"memory", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about memory."},
-    {"memory|doctor", 2, KEYS_NONE, COMMAND_NO_EFFECT, cmd_refuse, "", "Use `avocado doctor`."},
-    {"memory|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
-    {"memory|stats", 2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_memory_stats, "",
+    {"memory", -2, KEYS_NONE, COMMAND_CONTAINER, CAT_SLOW, NULL, "", "Commands about memory."},
+    {"memory|doctor", 2, KEYS_NONE, COMMAND_NO_EFFECT, CAT_SLOW, cmd_refuse, "",
+     "Use `avocado doctor`."},
+    {"memory|help", 2, KEYS_NONE, 0, CAT_SLOW, cmd_help, "", "Lists the subcommands."},
+    {"memory|stats", 2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_SLOW, cmd_memory_stats, "",
      "Returns used memory and keys, as INFO."},
-    {"memory|usage", -3, KEYS_SECOND, COMMAND_READ, cmd_memory_usage, "key [SAMPLES n]",
+    {"memory|usage", -3, KEYS_SECOND, COMMAND_READ, CAT_SLOW, cmd_memory_usage, "key [SAMPLES n]",
      "Returns the bytes of a key and its value at one replica, without overhead."},
-    {"object", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about how a key is stored."},
-    {"object|encoding", 3, KEYS_SECOND, COMMAND_READ, cmd_object_encoding, "key",
+    {"object", -2, KEYS_NONE, COMMAND_CONTAINER, CAT_KEYSPACE, NULL, "",
+     "Commands about how a key is stored."},
+    {"object|encoding", 3, KEYS_SECOND, COMMAND_READ, CAT_KEYSPACE, cmd_object_encoding, "key",
      "Names the nearest encoding of Redis; listpack for an object without pages."},
-    {"object|freq", 3, KEYS_SECOND, LOOKS | COMMAND_NO_EFFECT, cmd_object_untracked, "key",
-     "No replica sees all reads of a key."},
-    {"object|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
-    {"object|idletime", 3, KEYS_SECOND, LOOKS | COMMAND_NO_EFFECT, cmd_object_untracked, "key",
-     "No replica sees all reads of a key."},
-    {"object|refcount", 3, KEYS_SECOND, LOOKS, cmd_object_refcount, "key", "Returns 1."},
+    {"object|freq", 3, KEYS_SECOND, LOOKS | COMMAND_NO_EFFECT, CAT_KEYSPACE, cmd_object_untracked,
+     "key", "No replica sees all reads of a key."},
+    {"object|help", 2, KEYS_NONE, 0, CAT_KEYSPACE, cmd_help, "", "Lists the subcommands."},
+    {"object|idletime", 3, KEYS_SECOND, LOOKS | COMMAND_NO_EFFECT, CAT_KEYSPACE,
+     cmd_object_untracked, "key", "No replica sees all reads of a key."},
+    {"object|refcount", 3, KEYS_SECOND, LOOKS, CAT_KEYSPACE, cmd_object_refcount, "key",
+     "Returns 1."},
 };
 
 const struct family inspect_family = {.group = "generic", FAMILY_COMMANDS(rows)};

@@ -85,7 +85,7 @@ static void reset_session(struct session *s)
 }
 
 static const struct command rows[] = {
-    {"monitor", 1, KEYS_NONE, COMMAND_NO_MULTI, cmd_monitor, "",
+    {"monitor", 1, KEYS_NONE, COMMAND_NO_MULTI, CAT_ADMIN, cmd_monitor, "",
      "Shows the commands of the user's other connections to this gateway."},
 };
 

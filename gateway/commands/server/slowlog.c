@@ -206,18 +206,23 @@ static void end_user(struct engine *e, struct user *u)
 }
 
 static const struct command rows[] = {
-    {"latency", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about slow seconds."},
-    {"latency|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
-    {"latency|history", 3, KEYS_NONE, 0, cmd_latency_history, "command",
+    {"latency", -2, KEYS_NONE, COMMAND_CONTAINER, CAT_ADMIN, NULL, "",
+     "Commands about slow seconds."},
+    {"latency|help", 2, KEYS_NONE, 0, CAT_SLOW, cmd_help, "", "Lists the subcommands."},
+    {"latency|history", 3, KEYS_NONE, 0, CAT_ADMIN, cmd_latency_history, "command",
      "Lists the seconds with a command above latency-monitor-threshold."},
-    {"latency|latest", 2, KEYS_NONE, 0, cmd_latency_latest, "", "Returns the last and the worst."},
-    {"latency|reset", -2, KEYS_NONE, 0, cmd_latency_reset, "[command]", "Forgets them."},
-    {"slowlog", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about slow commands."},
-    {"slowlog|get", -2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_slowlog_get, "[count]",
+    {"latency|latest", 2, KEYS_NONE, 0, CAT_ADMIN, cmd_latency_latest, "",
+     "Returns the last and the worst."},
+    {"latency|reset", -2, KEYS_NONE, 0, CAT_ADMIN, cmd_latency_reset, "[command]", "Forgets them."},
+    {"slowlog", -2, KEYS_NONE, COMMAND_CONTAINER, CAT_ADMIN, NULL, "",
+     "Commands about slow commands."},
+    {"slowlog|get", -2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_ADMIN, cmd_slowlog_get, "[count]",
      "Lists the user's slow commands at this gateway, without their values."},
-    {"slowlog|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
-    {"slowlog|len", 2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_slowlog_len, "", "Counts them."},
-    {"slowlog|reset", 2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_slowlog_reset, "", "Forgets them."},
+    {"slowlog|help", 2, KEYS_NONE, 0, CAT_SLOW, cmd_help, "", "Lists the subcommands."},
+    {"slowlog|len", 2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_ADMIN, cmd_slowlog_len, "",
+     "Counts them."},
+    {"slowlog|reset", 2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_ADMIN, cmd_slowlog_reset, "",
+     "Forgets them."},
 };
 
 const struct family slowlog_family = {

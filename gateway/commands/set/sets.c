@@ -132,21 +132,25 @@ static void do_sscan(struct call *c)
 }
 
 static const struct command sets_rows[] = {
-    {"sadd", -3, KEYS_FIRST, CHANGES, do_sadd, "key member ...", "Adds members."},
-    {"scard", 2, KEYS_FIRST, COMMAND_READ, do_scard, "key", "The number of members."},
-    {"sismember", 3, KEYS_FIRST, COMMAND_READ, do_sismember, "key member",
+    {"sadd", -3, KEYS_FIRST, CHANGES, CAT_SET | CAT_FAST, do_sadd, "key member ...",
+     "Adds members."},
+    {"scard", 2, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, do_scard, "key",
+     "The number of members."},
+    {"sismember", 3, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, do_sismember, "key member",
      "Whether it is a member."},
-    {"smembers", 2, KEYS_FIRST, COMMAND_READ, do_smembers, "key", "All members."},
-    {"smismember", -3, KEYS_FIRST, COMMAND_READ, do_smismember, "key member ...",
-     "Whether each is a member."},
-    {"smove", 4, KEYS_TWO, CHANGES, do_smove, "source destination member",
+    {"smembers", 2, KEYS_FIRST, COMMAND_READ, CAT_SET, do_smembers, "key", "All members."},
+    {"smismember", -3, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, do_smismember,
+     "key member ...", "Whether each is a member."},
+    {"smove", 4, KEYS_TWO, CHANGES, CAT_SET | CAT_FAST, do_smove, "source destination member",
      "Moves a member to another set."},
-    {"spop", -2, KEYS_FIRST, CHANGES, do_spop, "key [count]",
+    {"spop", -2, KEYS_FIRST, CHANGES, CAT_SET | CAT_FAST, do_spop, "key [count]",
      "Removes and returns random members."},
-    {"srandmember", -2, KEYS_FIRST, COMMAND_READ, do_srandmember, "key [count]", "Random members."},
-    {"srem", -3, KEYS_FIRST, CHANGES, do_srem, "key member ...", "Removes members."},
-    {"sscan", -3, KEYS_FIRST, COMMAND_READ, do_sscan, "key cursor [MATCH pattern] [COUNT n]",
-     "Iterates over the members."},
+    {"srandmember", -2, KEYS_FIRST, COMMAND_READ, CAT_SET, do_srandmember, "key [count]",
+     "Random members."},
+    {"srem", -3, KEYS_FIRST, CHANGES, CAT_SET | CAT_FAST, do_srem, "key member ...",
+     "Removes members."},
+    {"sscan", -3, KEYS_FIRST, COMMAND_READ, CAT_SET, do_sscan,
+     "key cursor [MATCH pattern] [COUNT n]", "Iterates over the members."},
 };
 
 const struct family sets_family = {"set", FAMILY_COMMANDS(sets_rows)};

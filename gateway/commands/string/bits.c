@@ -352,20 +352,21 @@ static void cmd_bitop(struct call *c)
 enum { R = COMMAND_READ, RW = COMMAND_READ | COMMAND_WRITE };
 
 static const struct command rows[] = {
-    {"bitcount", -2, KEYS_FIRST, R, cmd_bitcount, "key [start end [BYTE|BIT]]",
+    {"bitcount", -2, KEYS_FIRST, R, CAT_BITMAP, cmd_bitcount, "key [start end [BYTE|BIT]]",
      "Counts the bits that are set."},
-    {"bitfield", -2, KEYS_FIRST, RW, cmd_bitfield,
+    {"bitfield", -2, KEYS_FIRST, RW, CAT_BITMAP, cmd_bitfield,
      "key [GET type offset | SET type offset value | INCRBY type offset amount | OVERFLOW "
      "WRAP|SAT|FAIL]...",
      "Reads and changes integers of any width within a value."},
-    {"bitfield_ro", -2, KEYS_FIRST, R, cmd_bitfield, "key [GET type offset]...",
-     "As BITFIELD, but only reads."},
-    {"bitop", -4, KEYS_FROM_SECOND, RW | COMMAND_KEEPS_OTHERS, cmd_bitop,
+    {"bitfield_ro", -2, KEYS_FIRST, R, CAT_BITMAP | CAT_FAST, cmd_bitfield,
+     "key [GET type offset]...", "As BITFIELD, but only reads."},
+    {"bitop", -4, KEYS_FROM_SECOND, RW | COMMAND_KEEPS_OTHERS, CAT_BITMAP, cmd_bitop,
      "AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE destination key...", "Combines values bit by bit."},
-    {"bitpos", -3, KEYS_FIRST, R, cmd_bitpos, "key bit [start [end [BYTE|BIT]]]",
+    {"bitpos", -3, KEYS_FIRST, R, CAT_BITMAP, cmd_bitpos, "key bit [start [end [BYTE|BIT]]]",
      "Finds the first bit that is set, or clear."},
-    {"getbit", 3, KEYS_FIRST, R, cmd_getbit, "key offset", "Returns one bit."},
-    {"setbit", 4, KEYS_FIRST, RW, cmd_setbit, "key offset bit",
+    {"getbit", 3, KEYS_FIRST, R, CAT_BITMAP | CAT_FAST, cmd_getbit, "key offset",
+     "Returns one bit."},
+    {"setbit", 4, KEYS_FIRST, RW, CAT_BITMAP, cmd_setbit, "key offset bit",
      "Sets one bit, and returns what it was."},
 };
 

@@ -113,10 +113,11 @@ static void cmd_pf(struct call *c)
 }
 
 static const struct command rows[] = {
-    {"pfadd", -2, KEYS_FIRST, RW, cmd_pf, "key [element...]", "Adds elements to a HyperLogLog."},
-    {"pfcount", -2, KEYS_ALL, R, cmd_pf, "key...",
+    {"pfadd", -2, KEYS_FIRST, RW, CAT_HYPERLOGLOG | CAT_FAST, cmd_pf, "key [element...]",
+     "Adds elements to a HyperLogLog."},
+    {"pfcount", -2, KEYS_ALL, R, CAT_HYPERLOGLOG, cmd_pf, "key...",
      "Estimates the number of distinct elements in HyperLogLogs."},
-    {"pfmerge", -2, KEYS_ALL, RW | MERGES, cmd_pf, "destination [key...]",
+    {"pfmerge", -2, KEYS_ALL, RW | MERGES, CAT_HYPERLOGLOG, cmd_pf, "destination [key...]",
      "Adds the elements of HyperLogLogs to another."},
 };
 

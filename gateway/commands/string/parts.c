@@ -93,14 +93,16 @@ static void cmd_incrbyfloat(struct call *c)
 enum { R = COMMAND_READ, RW = COMMAND_READ | COMMAND_WRITE };
 
 static const struct command rows[] = {
-    {"getrange", 4, KEYS_FIRST, R, cmd_getrange, "key start end", "Returns a part of a value."},
-    {"incrbyfloat", 3, KEYS_FIRST, RW, cmd_incrbyfloat, "key amount",
+    {"getrange", 4, KEYS_FIRST, R, CAT_STRING, cmd_getrange, "key start end",
+     "Returns a part of a value."},
+    {"incrbyfloat", 3, KEYS_FIRST, RW, CAT_STRING | CAT_FAST, cmd_incrbyfloat, "key amount",
      "Adds to a floating-point number."},
-    {"lcs", -3, KEYS_TWO, R, cmd_lcs, "key key [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]",
+    {"lcs", -3, KEYS_TWO, R, CAT_STRING, cmd_lcs,
+     "key key [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]",
      "Returns the longest common subsequence of two values."},
-    {"setrange", 4, KEYS_FIRST, RW, cmd_setrange, "key offset bytes",
+    {"setrange", 4, KEYS_FIRST, RW, CAT_STRING, cmd_setrange, "key offset bytes",
      "Overwrites a part of a value."},
-    {"substr", 4, KEYS_FIRST, R, cmd_getrange, "key start end", "As GETRANGE."},
+    {"substr", 4, KEYS_FIRST, R, CAT_STRING, cmd_getrange, "key start end", "As GETRANGE."},
 };
 
 const struct family string_parts_family = {.group = "string", FAMILY_COMMANDS(rows)};

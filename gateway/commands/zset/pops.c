@@ -138,16 +138,18 @@ static void do_bzmpop(struct call *c)
 }
 
 static const struct command zset_pops_rows[] = {
-    {"bzmpop", -5, KEYS_COUNTED, CHANGES | COMMAND_BLOCKING, do_bzmpop,
+    {"bzmpop", -5, KEYS_COUNTED, CHANGES | COMMAND_BLOCKING, CAT_SORTEDSET, do_bzmpop,
      "timeout numkeys key ... MIN|MAX [COUNT n]", "ZMPOP that waits for a member."},
-    {"bzpopmax", -3, KEYS_BUT_LAST, CHANGES | COMMAND_BLOCKING, do_bzpopmax, "key ... timeout",
-     "Takes the highest member, or waits for one."},
-    {"bzpopmin", -3, KEYS_BUT_LAST, CHANGES | COMMAND_BLOCKING, do_bzpopmin, "key ... timeout",
-     "Takes the lowest member, or waits for one."},
-    {"zmpop", -4, KEYS_COUNTED_FIRST, CHANGES, do_zmpop, "numkeys key ... MIN|MAX [COUNT n]",
-     "Takes members from the first key that has any."},
-    {"zpopmax", -2, KEYS_FIRST, CHANGES, do_zpopmax, "key [count]", "Takes the highest members."},
-    {"zpopmin", -2, KEYS_FIRST, CHANGES, do_zpopmin, "key [count]", "Takes the lowest members."},
+    {"bzpopmax", -3, KEYS_BUT_LAST, CHANGES | COMMAND_BLOCKING, CAT_SORTEDSET | CAT_FAST,
+     do_bzpopmax, "key ... timeout", "Takes the highest member, or waits for one."},
+    {"bzpopmin", -3, KEYS_BUT_LAST, CHANGES | COMMAND_BLOCKING, CAT_SORTEDSET | CAT_FAST,
+     do_bzpopmin, "key ... timeout", "Takes the lowest member, or waits for one."},
+    {"zmpop", -4, KEYS_COUNTED_FIRST, CHANGES, CAT_SORTEDSET, do_zmpop,
+     "numkeys key ... MIN|MAX [COUNT n]", "Takes members from the first key that has any."},
+    {"zpopmax", -2, KEYS_FIRST, CHANGES, CAT_SORTEDSET | CAT_FAST, do_zpopmax, "key [count]",
+     "Takes the highest members."},
+    {"zpopmin", -2, KEYS_FIRST, CHANGES, CAT_SORTEDSET | CAT_FAST, do_zpopmin, "key [count]",
+     "Takes the lowest members."},
 };
 
 const struct family zset_pops_family = {"sorted-set", FAMILY_COMMANDS(zset_pops_rows)};

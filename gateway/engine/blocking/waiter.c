@@ -384,8 +384,8 @@ static void cmd_client_unblock(struct call *c)
 }
 
 static const struct command rows[] = {
-    {"client|unblock", -3, KEYS_NONE, 0, cmd_client_unblock, "id [TIMEOUT|ERROR]",
-     "Ends the wait of a connection of the same user."},
+    {"client|unblock", -3, KEYS_NONE, 0, CAT_CONNECTION | CAT_ADMIN, cmd_client_unblock,
+     "id [TIMEOUT|ERROR]", "Ends the wait of a connection of the same user."},
 };
 
 const struct family blocking_family = {"connection", FAMILY_COMMANDS(rows), .tick = tick,
