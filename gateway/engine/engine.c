@@ -8,9 +8,15 @@
 #include "gateway/engine/pages.h"
 #include "gateway/objects/key_cache.h"
 
+const struct gateway_options gateway_defaults = {
+#define SETTING(type, member, initial) .member = (initial),
+#include "gateway/engine/settings.def"
+    .sentinel_name = "mymaster"};
+
 void engine_init(struct engine *e, const struct command_set *commands)
 {
     e->commands = commands;
+    e->options = e->options == NULL ? &gateway_defaults : e->options;
     e->memory = (struct memory){.allocator = &e->allocator, .limit = SIZE_MAX};
     e->began_ms = e->now_ms;
     e->sha1((struct bytes){e->secret, sizeof(e->secret)}, e->run_id);
@@ -49,11 +55,8 @@ void engine_fini(struct engine *e)
 void engine_add_user(struct engine *e, struct user *u)
 {
     u->id = ++e->users_made;
-    u->numbers = (struct user_numbers){.busy_reply_threshold = 5000,
-                                       .slowlog_log_slower_than = 10000,
-                                       .slowlog_max_len = 128,
-                                       .stream_node_max_entries = 100,
-                                       .tracking_table_max_keys = 100000};
+#define USER_SETTING(name, member, initial, details) u->numbers.member = (initial);
+#include "gateway/engine/settings.def"
     STAILQ_INIT(&u->asks);
     TAILQ_INIT(&u->scans);
     LIST_INSERT_HEAD(&e->users, u, link);

@@ -20,6 +20,7 @@
 #include "common/prng.h"
 #include "common/siphash.h"
 #include "gateway/engine/locks.h"
+#include "gateway/engine/settings.h"
 #include "gateway/engine/table.h"
 #include "gateway/objects/long_key.h"
 #include "gateway/resp/buffer.h"
@@ -159,12 +160,6 @@ struct cluster_usage {
     uint64_t keys_expired, keys_evicted;
 };
 
-/* The settings of CONFIG SET that take effect, for one user at one gateway. */
-struct user_numbers {
-    int64_t busy_reply_threshold, latency_monitor_threshold, slowlog_log_slower_than;
-    int64_t slowlog_max_len, stream_node_max_entries, tracking_table_max_keys;
-};
-
 struct user {
     const char *name;
     uint64_t id; /* never used for another */
@@ -239,8 +234,9 @@ struct engine {
     struct watch_driver watch_driver;
     const struct relay_driver *relay_driver;
     uint8_t secret[SIPHASH_KEY_LEN];
-    uint64_t client_id_base; /* Connections are numbered from here. */
-    uint32_t pid, connections_max, threads;
+    uint64_t client_id_base;               /* Connections are numbered from here. */
+    const struct gateway_options *options; /* NULL: the defaults */
+    uint32_t pid;
     size_t memory_max; /* for connections and their commands; 0: the default */
     size_t page_bytes; /* of objects; 0: the default */
     uint64_t sweep_ms; /* between passes of the sweep for pages; 0: there is none */

@@ -17,7 +17,6 @@ gateway_sources += files(
     'early_read.c',
     'engine.c',
     'evaluate.c',
-    'help.c',
     'internal_call.c',
     'key_watch.c',
     'lease.c',

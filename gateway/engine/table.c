@@ -2,7 +2,7 @@
 #include "gateway/engine/table.h"
 
 #include "common/check.h"
-#include "gateway/resp/word.h"
+#include "gateway/engine/call.h"
 
 const char *command_name_within(const struct command *sub, const struct command *container)
 {
@@ -189,4 +189,25 @@ const char *command_title(const struct command *command, char to[static COMMAND_
         }
     }
     return to;
+}
+
+void cmd_help(struct call *c)
+{
+    const struct command_table *table = &c->session->engine->table;
+    const struct table_row *container = command_find(table, c->argv, 1);
+    struct buffer line = {.memory = &c->session->memory};
+    char title[COMMAND_TITLE_MAX];
+    size_t n;
+
+    CHECK(container != NULL);
+    n = command_subcommands_n(table, container);
+    reply_array(&c->reply, n);
+    for (size_t i = 1; i <= n; i++) {
+        const struct command *sub = container[i].command;
+
+        buffer_format(&line, "%s%s%s: %s", command_title(sub, title),
+                      sub->syntax[0] == '\0' ? "" : " ", sub->syntax, sub->summary);
+        reply_bulk(&c->reply, buffer_bytes(&line));
+        buffer_clear(&line);
+    }
 }

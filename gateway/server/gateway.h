@@ -12,30 +12,6 @@
 #include <event2/event.h>
 #include <openssl/ssl.h>
 
-enum { GATEWAY_LISTENERS_MAX = 8, GATEWAY_THREADS_MAX = 16 };
-
-enum gateway_io { GATEWAY_IO_SOCKETS, GATEWAY_IO_RING }; /* in the order of --io */
-
-struct gateway_options {
-    const char *listen[GATEWAY_LISTENERS_MAX];
-    size_t listen_n;
-    const char *address_file, *sentinel_name;
-    char announced_host[GATEWAY_HOST_MAX + 1]; /* empty: none */
-    uint16_t announced_port;
-    uint32_t sentinel_port; /* 0: none */
-    bool is_redis_cluster, is_always_primary, is_forwarding_off, reuses_port;
-    bool has_tls, allows_tls12, certificates_optional;
-    uint32_t connections_max, threads;
-    size_t memory_max;
-    size_t fibers_max; /* 0: the default */
-    unsigned io;       /* enum gateway_io */
-    const char *arena_dir, *ring_file;
-    /* Users and certificates come from files, */
-    const char *cluster, *users, *tls_cert, *tls_key;
-    /* or from the CAS. */
-    const char *cas, *cas_ca, *host, *las, *evidence, *collateral;
-};
-
 struct gateway {
     struct gateway_options options;
     struct engine engine;

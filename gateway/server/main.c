@@ -94,14 +94,6 @@ static int run_tool(int argc, const char *deny)
                      : fail(EXIT_USAGE, "--hash-password stands alone, and reads standard input");
 }
 
-static const char *take_tls_version(void *ctx, const char *text)
-{
-    struct gateway_options *o = ctx;
-
-    o->allows_tls12 = strcmp(text, "1.2") == 0;
-    return o->allows_tls12 || strcmp(text, "1.3") == 0 ? NULL : "expected 1.2 or 1.3";
-}
-
 /* NULL if the options fit together. */
 static const char *misfit(const struct gateway_options *o)
 {
@@ -169,61 +161,19 @@ static const char *take_sentinel_name(void *ctx, const char *text)
                : "expected 1 to 64 letters, digits or . - _ :";
 }
 
-#define RING_OPTIONS(o)                                                                            \
-    CHOICE_OPTION("io", "sockets|ring", &(o)->io,                                                  \
-                  "with ring, avocado-hostd has the sockets (the default in an enclave)"),         \
-        TEXT_OPTION("arena-dir", "DIR", &(o)->arena_dir, "with ring: the folder that both share"), \
-        TEXT_OPTION("ring-file", "NAME", &(o)->ring_file,                                          \
-                    "the rings in it; avocado-hostd adds this")
-
 static int read_options(int argc, char **argv, struct gateway_options *o)
 {
-    uint32_t memory_mib = ENGINE_MEMORY_DEFAULT >> 20;
-    unsigned is_optional = 0, is_off = 0;
     bool wants_hash = false;
     const char *deny = NULL, *wrong;
     const struct option_spec specs[] = {
-        CALL_OPTION("listen", "WHERE", take_listen, o,
-                    "127.0.0.1:6379 (the default), unix:PATH or tls:ADDRESS:PORT"),
-        TEXT_OPTION("cluster", "FILE", &o->cluster,
-                    "serve as this client, to your own Unix user and to its certificate"),
-        TEXT_OPTION("users", "FILE", &o->users,
-                    "users, with their clients and passwords; read again when it changes"),
-        TEXT_OPTION("tls-cert", "FILE", &o->tls_cert,
-                    "server certificate; read again when it changes"),
-        TEXT_OPTION("tls-key", "FILE", &o->tls_key, "its key"),
-        CALL_OPTION("tls-min-version", "1.2|1.3", take_tls_version, o,
-                    "oldest accepted version (default 1.3)"),
-        CHOICE_OPTION("client-certificates", "required|optional", &is_optional,
-                      "with optional, a password is enough at tls: (default required)"),
-        U32_OPTION("connections", "N", &o->connections_max, 1, 1000000,
-                   "maximum connections (default 16384)"),
-        U32_OPTION("memory", "MIB", &memory_mib, 1, 1000000,
-                   "for requests and unread replies (default 1024)"),
-        U32_OPTION("threads", "N", &o->threads, 1, GATEWAY_THREADS_MAX,
-                   "one runs commands, and the others sockets and TLS (default 1)"),
-        CHOICE_OPTION("forwarding", "on|off", &is_off,
-                      "with off, commands on shared keys always run here (default on)"),
-        TEXT_OPTION("address-file", "FILE", &o->address_file,
-                    "write the listening addresses to FILE; useful with port 0"),
-        FLAG_OPTION("reuse-port", &o->reuses_port,
-                    "share the ports with a gateway that replaces this one"),
-        CALL_OPTION("announce", "HOST:PORT", take_announce, o,
-                    "tell the other gateways that clients reach this one there"),
-        FLAG_OPTION("redis-cluster", &o->is_redis_cluster, "emulate a node of a Redis Cluster"),
-        CALL_OPTION("sentinel-name", "NAME", take_sentinel_name, o,
-                    "service name for Sentinel (default mymaster)"),
-        U32_OPTION("sentinel-port", "P", &o->sentinel_port, 1, UINT16_MAX,
-                   "at this port of --listen, say that it is a sentinel"),
-        FLAG_OPTION("always-primary", &o->is_always_primary, "never say that it is a replica"),
-        TEXT_OPTION("cas", "HOST:PORT", &o->cas, "the CAS"),
-        TEXT_OPTION("cas-ca", "FILE", &o->cas_ca, "certificate of the cluster's CA"),
-        TEXT_OPTION("las", "PATH", &o->las, "socket of this machine's LAS, or"),
-        TEXT_OPTION("evidence", "KIND[:DIR]", &o->evidence, "sgx, snp, tdx, software:DIR"),
-        TEXT_OPTION("collateral", "DIR", &o->collateral, "collateral to send along with it"),
-        TEXT_OPTION("host", "NAME", &o->host,
-                    "with --cas: the name or address by which clients know it"),
-        RING_OPTIONS(o),
+#define FLAG_SETTING(flag, member, help, details) FLAG_OPTION(flag, &o->member, help),
+#define TEXT_SETTING(flag, value, member, help, details) TEXT_OPTION(flag, value, &o->member, help),
+#define CHOICE_SETTING(flag, choices, member, help, details)                                       \
+    CHOICE_OPTION(flag, choices, &o->member, help),
+#define NUMBER_SETTING(flag, value, member, initial, min, max, config_name, help, details)         \
+    U32_OPTION(flag, value, &o->member, min, max, help),
+#define PARSED_SETTING(flag, value, take, help, details) CALL_OPTION(flag, value, take, o, help),
+#include "gateway/engine/settings.def"
         TEXT_OPTION("check-deny", "LIST", &deny, "check a list for `avocado client --deny`"),
         FINAL_OPTION("hash-password", &wants_hash, "read a password, and print its password_hash"),
         {0},
@@ -238,9 +188,7 @@ static int read_options(int argc, char **argv, struct gateway_options *o)
     if (wants_hash || deny != NULL) {
         return run_tool(argc, deny);
     }
-    o->memory_max = (size_t)memory_mib << 20;
-    o->certificates_optional = is_optional != 0;
-    o->is_forwarding_off = is_off != 0;
+    o->memory_max = (size_t)o->memory_mib << 20;
     wrong = misfit(o);
     return wrong == NULL ? OPTIONS_RUN : fail(EXIT_USAGE, wrong);
 }
@@ -288,8 +236,7 @@ static enum err run(struct gateway *g, struct explain *why)
 
 int main(int argc, char **argv)
 {
-    struct gateway_options options = {
-        .connections_max = 16384, .threads = 1, .sentinel_name = "mymaster"};
+    struct gateway_options options = gateway_defaults;
     int code = read_options(argc, argv, &options);
     struct explain why = {0};
     struct gateway *g;

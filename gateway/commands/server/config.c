@@ -8,14 +8,15 @@ enum { VALUE_MAX_LEN = 31 };
 
 enum setting_kind {
     FIXED,   /* It has a meaning, and CONFIG SET can only repeat its value. */
+    OPTION,  /* Likewise, and a flag of the gateway sets it. */
     NUMBER,  /* It takes effect, for this user at this gateway. */
     IGNORED, /* It tunes what Avocado does not have. Its value is kept for CONFIG GET. */
 };
 
 struct setting {
-    const char *name, *initial;
+    const char *name, *initial; /* An OPTION without a name is not shown. */
     enum setting_kind kind;
-    size_t offset; /* of a NUMBER in struct user_numbers */
+    size_t offset; /* of an OPTION in struct gateway_options, of a NUMBER in struct user_numbers */
     /* For a value that is kept elsewhere. `set` returns false if it has replied. */
     void (*get)(const struct session *s, struct buffer *to);
     bool (*set)(struct call *c, struct bytes value);
@@ -36,68 +37,52 @@ static void get_eviction(const struct session *s, struct buffer *to)
     buffer_append(to, word_of(eviction_of(s->user)));
 }
 
-static void get_clients(const struct session *s, struct buffer *to)
-{
-    buffer_format(to, "%u", s->engine->connections_max);
-}
-
 static void get_value_max(const struct session *s, struct buffer *to)
 {
     buffer_format(to, "%zu", string_length_max(s->user));
 }
 
-#define SETTING(setting_name, value, of_kind)                                                      \
-    {                                                                                              \
-        .name = (setting_name), .initial = (value), .kind = (of_kind)                              \
-    }
-
-#define NUMBER_SETTING(setting_name, member)                                                       \
-    {                                                                                              \
-        .name = (setting_name), .kind = NUMBER, .offset = offsetof(struct user_numbers, member)    \
-    }
-
 static const struct setting settings[] = {
-    {.name = "maxclients", .get = get_clients},
+#define NUMBER_SETTING(flag, value, member, initial, min, max, config_name, ...)                   \
+    {.name = (config_name), .kind = OPTION, .offset = offsetof(struct gateway_options, member)},
+#define USER_SETTING(config_name, member, ...)                                                     \
+    {.name = (config_name), .kind = NUMBER, .offset = offsetof(struct user_numbers, member)},
+#include "gateway/engine/settings.def"
+    /* The others are those of Redis that tools ask for. */
     {.name = "maxmemory", .get = get_memory},
     {.name = "maxmemory-policy", .get = get_eviction},
     {.name = "notify-keyspace-events", .get = notify_get_setting, .set = notify_set_setting},
     {.name = "proto-max-bulk-len", .get = get_value_max},
-    SETTING("appendonly", "no", FIXED),
-    SETTING("databases", "16", FIXED),
-    SETTING("min-replicas-to-write", "0", FIXED),
-    SETTING("replica-read-only", "yes", FIXED),
-    SETTING("save", "", FIXED),
-    SETTING("slave-read-only", "yes", FIXED),
-    SETTING("timeout", "0", FIXED),
-    NUMBER_SETTING("busy-reply-threshold", busy_reply_threshold),
-    NUMBER_SETTING("latency-monitor-threshold", latency_monitor_threshold),
-    NUMBER_SETTING("slowlog-log-slower-than", slowlog_log_slower_than),
-    NUMBER_SETTING("slowlog-max-len", slowlog_max_len),
-    NUMBER_SETTING("stream-node-max-entries", stream_node_max_entries),
-    NUMBER_SETTING("tracking-table-max-keys", tracking_table_max_keys),
-    SETTING("active-expire-effort", "1", IGNORED),
-    SETTING("activedefrag", "no", IGNORED),
-    SETTING("activerehashing", "yes", IGNORED),
-    SETTING("dynamic-hz", "yes", IGNORED),
-    SETTING("hash-max-listpack-entries", "128", IGNORED),
-    SETTING("hash-max-listpack-value", "64", IGNORED),
-    SETTING("hll-sparse-max-bytes", "3000", IGNORED),
-    SETTING("hz", "10", IGNORED),
-    SETTING("lazyfree-lazy-eviction", "no", IGNORED),
-    SETTING("lazyfree-lazy-expire", "no", IGNORED),
-    SETTING("lazyfree-lazy-server-del", "no", IGNORED),
-    SETTING("lazyfree-lazy-user-del", "no", IGNORED),
-    SETTING("lazyfree-lazy-user-flush", "no", IGNORED),
-    SETTING("list-compress-depth", "0", IGNORED),
-    SETTING("list-max-listpack-size", "-2", IGNORED),
-    SETTING("rdbcompression", "yes", IGNORED),
-    SETTING("sanitize-dump-payload", "yes", IGNORED),
-    SETTING("set-max-intset-entries", "512", IGNORED),
-    SETTING("set-max-listpack-entries", "128", IGNORED),
-    SETTING("set-max-listpack-value", "64", IGNORED),
-    SETTING("stream-node-max-bytes", "4096", IGNORED),
-    SETTING("zset-max-listpack-entries", "128", IGNORED),
-    SETTING("zset-max-listpack-value", "64", IGNORED),
+    {"appendonly", "no", .kind = FIXED},
+    {"databases", "16", .kind = FIXED},
+    {"min-replicas-to-write", "0", .kind = FIXED},
+    {"replica-read-only", "yes", .kind = FIXED},
+    {"save", "", .kind = FIXED},
+    {"slave-read-only", "yes", .kind = FIXED},
+    {"timeout", "0", .kind = FIXED},
+    {"active-expire-effort", "1", .kind = IGNORED},
+    {"activedefrag", "no", .kind = IGNORED},
+    {"activerehashing", "yes", .kind = IGNORED},
+    {"dynamic-hz", "yes", .kind = IGNORED},
+    {"hash-max-listpack-entries", "128", .kind = IGNORED},
+    {"hash-max-listpack-value", "64", .kind = IGNORED},
+    {"hll-sparse-max-bytes", "3000", .kind = IGNORED},
+    {"hz", "10", .kind = IGNORED},
+    {"lazyfree-lazy-eviction", "no", .kind = IGNORED},
+    {"lazyfree-lazy-expire", "no", .kind = IGNORED},
+    {"lazyfree-lazy-server-del", "no", .kind = IGNORED},
+    {"lazyfree-lazy-user-del", "no", .kind = IGNORED},
+    {"lazyfree-lazy-user-flush", "no", .kind = IGNORED},
+    {"list-compress-depth", "0", .kind = IGNORED},
+    {"list-max-listpack-size", "-2", .kind = IGNORED},
+    {"rdbcompression", "yes", .kind = IGNORED},
+    {"sanitize-dump-payload", "yes", .kind = IGNORED},
+    {"set-max-intset-entries", "512", .kind = IGNORED},
+    {"set-max-listpack-entries", "128", .kind = IGNORED},
+    {"set-max-listpack-value", "64", .kind = IGNORED},
+    {"stream-node-max-bytes", "4096", .kind = IGNORED},
+    {"zset-max-listpack-entries", "128", .kind = IGNORED},
+    {"zset-max-listpack-value", "64", .kind = IGNORED},
 };
 
 static const char *const aliases[][2] = {
@@ -124,7 +109,7 @@ static const struct setting *find(struct bytes name)
         name = word_is(name, aliases[i][0]) ? word_of(aliases[i][1]) : name;
     }
     for (size_t i = 0; i < SETTINGS_N; i++) {
-        if (word_is(name, settings[i].name)) {
+        if (settings[i].name != NULL && word_is(name, settings[i].name)) {
             return &settings[i];
         }
     }
@@ -147,6 +132,10 @@ static void get_value(const struct session *s, const struct setting *setting, st
 {
     if (setting->get != NULL) {
         setting->get(s, to);
+    } else if (setting->kind == OPTION) {
+        const void *number = (const uint8_t *)s->engine->options + setting->offset;
+
+        buffer_format(to, "%u", *(const uint32_t *)number);
     } else if (setting->kind == NUMBER) {
         buffer_format(to, "%lld", (long long)*number_of(s->user, setting));
     } else {
@@ -173,7 +162,7 @@ static void cmd_config_get(struct call *c)
 
     for (size_t i = 0; i < SETTINGS_N + ALIASES_N; i++) {
         const char *name = i < SETTINGS_N ? settings[i].name : aliases[i - SETTINGS_N][0];
-        const struct setting *setting = find(word_of(name));
+        const struct setting *setting = name == NULL ? NULL : find(word_of(name));
 
         if (setting != NULL && is_wanted(c, name)) {
             get_value(c->session, setting, &value);

@@ -34,8 +34,8 @@ static void put_server(struct buffer *to, const struct session *s)
     put_number(to, "uptime_in_seconds", (e->now_ms - e->began_ms) / 1000);
     put_number(to, "uptime_in_days", (e->now_ms - e->began_ms) / 86400000);
     put_number(to, "server_time_usec", (uint64_t)e->unix_us);
-    put_number(to, "io_threads_active", e->threads > 1);
-    put_number(to, "avocado_threads", e->threads);
+    put_number(to, "io_threads_active", e->options->threads > 1);
+    put_number(to, "avocado_threads", e->options->threads);
 }
 
 static void put_client_kinds(struct buffer *to, const struct engine *e)
@@ -59,7 +59,7 @@ static void put_client_kinds(struct buffer *to, const struct engine *e)
 
 static void put_clients(struct buffer *to, const struct session *s)
 {
-    put_number(to, "maxclients", s->engine->connections_max);
+    put_number(to, "maxclients", s->engine->options->connections_max);
     if (session_may_see_status(s)) {
         put_number(to, "connected_clients", s->engine->counters.connections);
     }
