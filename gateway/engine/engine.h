@@ -203,17 +203,14 @@ struct user {
     struct cluster_usage usage;
 };
 
+#define COUNTER_TYPE_SUM uint64_t
+#define COUNTER_TYPE_NOW uint64_t
+#define COUNTER_TYPE_TIMES struct latency
+
 struct engine_counters {
-    uint64_t connections, connections_accepted, connections_refused, connections_dropped;
-    uint64_t commands, commands_unknown, commands_forbidden, commands_unavailable;
-    uint64_t commands_indeterminate, updates_repeated, logins_failed, protocol_errors;
-    uint64_t batches, batched_commands, batches_split;
-    uint64_t commands_forwarded, commands_executed_for_others, commands_returned;
-    uint64_t executors_lost, tunnels_recovered, commits_inquired;
-    uint64_t keyspace_hits, keyspace_misses, clients_blocked, bytes_received, bytes_sent;
-    uint64_t pages_read, pages_written, pages_swept, fields_expired;
-    uint64_t cursors_searched, scans_restarted, passwords_hashed;
-    struct latency reads, writes, execs;
+#define GATEWAY_COUNTER(name, info, kind, ...) COUNTER_TYPE_##kind name;
+#include "common/counters.def"
+    uint64_t fields_expired; /* CONFIG RESETSTAT clears it, so it is no metric. */
 };
 
 /* How watches reach the store (key_watch.h). Neither function calls back into the engine. */

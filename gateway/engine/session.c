@@ -344,9 +344,9 @@ static void note_reply(struct session *s, const struct call *c)
 static void note_latency(struct engine *e, const struct call *c)
 {
     const unsigned flags = c->command == NULL || c->state == CALL_QUEUED ? 0 : c->command->flags;
-    struct latency *kind = c->multi != NULL               ? &e->counters.execs
-                           : (flags & COMMAND_WRITE) != 0 ? &e->counters.writes
-                           : (flags & COMMAND_READ) != 0  ? &e->counters.reads
+    struct latency *kind = c->multi != NULL               ? &e->counters.exec
+                           : (flags & COMMAND_WRITE) != 0 ? &e->counters.write
+                           : (flags & COMMAND_READ) != 0  ? &e->counters.read
                                                           : NULL;
 
     if (kind != NULL) {

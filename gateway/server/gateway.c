@@ -217,37 +217,13 @@ static bool on_metrics(void *arg, const struct metrics *m)
     struct engine_counters *n = &g->engine.counters;
     json_t *all = json_object();
 
-#define PUT(name, value) (void)json_object_set_new(all, name, json_integer((json_int_t)(value)))
-#define PUT_COUNTER(name) PUT(#name, n->name)
-    PUT_COUNTER(connections);
-    PUT_COUNTER(connections_accepted);
-    PUT_COUNTER(connections_refused);
-    PUT_COUNTER(connections_dropped);
-    PUT_COUNTER(commands);
-    PUT_COUNTER(commands_unknown);
-    PUT_COUNTER(commands_forbidden);
-    PUT_COUNTER(commands_unavailable);
-    PUT_COUNTER(commands_indeterminate);
-    PUT_COUNTER(updates_repeated);
-    PUT_COUNTER(batches);
-    PUT_COUNTER(batched_commands);
-    PUT_COUNTER(batches_split);
-    PUT_COUNTER(commands_forwarded);
-    PUT_COUNTER(commands_executed_for_others);
-    PUT_COUNTER(executors_lost);
-    PUT_COUNTER(commits_inquired);
-    PUT_COUNTER(pages_read);
-    PUT_COUNTER(pages_written);
-    PUT_COUNTER(pages_swept);
-    PUT_COUNTER(logins_failed);
-    PUT_COUNTER(protocol_errors);
-    PUT("buffer_bytes", g->engine.allocator.used);
-#define PUT_TIMES(name, l)                                                                         \
-    (void)json_object_set_new(all, name,                                                           \
-                              metrics_latency_json((l).buckets, LATENCY_BUCKETS, (l).sum_us))
-    PUT_TIMES("read", n->reads);
-    PUT_TIMES("write", n->writes);
-    PUT_TIMES("exec", n->execs);
+    n->buffer_bytes = g->engine.allocator.used;
+#define JSON_SUM(value) json_integer((json_int_t)(value))
+#define JSON_NOW JSON_SUM
+#define JSON_TIMES(l) metrics_latency_json((l).buckets, LATENCY_BUCKETS, (l).sum_us)
+#define GATEWAY_COUNTER(name, info, kind, ...)                                                     \
+    (void)json_object_set_new(all, #name, JSON_##kind(n->name));
+#include "common/counters.def"
     metrics_section(m, "gateway", all);
     json_decref(all);
     return !g->is_ending && accounts_any_ready(g);

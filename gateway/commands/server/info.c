@@ -128,34 +128,28 @@ static void put_memory(struct buffer *to, const struct session *s)
     }
 }
 
+static void put_counter(struct buffer *to, const char *name, uint64_t value)
+{
+    if (name[0] != '\0') {
+        put_number(to, name, value);
+    }
+}
+
+#define PUT_SUM put_counter
+#define PUT_NOW put_counter
+#define PUT_TIMES(...) (void)0
+
 static void put_stats(struct buffer *to, const struct session *s)
 {
     const struct engine_counters *n = &s->engine->counters;
 
     if (session_may_see_status(s)) {
-        put_number(to, "total_connections_received", n->connections_accepted);
-        put_number(to, "total_commands_processed", n->commands);
-        put_number(to, "total_net_input_bytes", n->bytes_received);
-        put_number(to, "total_net_output_bytes", n->bytes_sent);
+#define GATEWAY_COUNTER(name, info, kind, ...) PUT_##kind(to, info, n->name);
+#include "common/counters.def"
         stats_put_rates(to, s->engine);
         put_number(to, "expired_subkeys", n->fields_expired);
         put_number(to, "expired_fields", n->fields_expired); /* Valkey's name */
         put_number(to, "total_error_replies", stats_errors(s->engine));
-        put_number(to, "keyspace_hits", n->keyspace_hits);
-        put_number(to, "keyspace_misses", n->keyspace_misses);
-        put_number(to, "rejected_connections", n->connections_refused);
-        put_number(to, "evicted_clients", n->connections_dropped);
-        put_number(to, "acl_access_denied_auth", n->logins_failed);
-        put_number(to, "acl_access_denied_key", n->commands_forbidden);
-        put_number(to, "avocado_unavailable", n->commands_unavailable);
-        put_number(to, "avocado_indeterminate", n->commands_indeterminate);
-        put_number(to, "avocado_forwarded", n->commands_forwarded);
-        put_number(to, "avocado_executed_for_others", n->commands_executed_for_others);
-        put_number(to, "avocado_executors_lost", n->executors_lost);
-        put_number(to, "avocado_protocol_errors", n->protocol_errors);
-        put_number(to, "avocado_passwords_hashed", n->passwords_hashed);
-        put_number(to, "avocado_cursors_searched", n->cursors_searched);
-        put_number(to, "avocado_scans_restarted", n->scans_restarted);
     }
     if (knows_usage(s)) {
         put_number(to, "expired_keys", s->user->usage.keys_expired);

@@ -53,6 +53,8 @@ class Ports(Case):
             for kind, count in ("read", 3), ("write", 2), ("exec", 1):
                 self.assertEqual(metric(port + GATEWAY, f"avocado_gateway_{kind}_seconds_count"), count)
                 self.assertGreater(metric(port + GATEWAY, f"avocado_gateway_{kind}_seconds_sum"), 0)
+            self.assertEqual(metric(port + GATEWAY, "avocado_gateway_keyspace_hits_total"), redis.info("keyspace_hits"))
+            self.assertIn("\navocado_gateway_commands_returned_total 0\n", get(port + GATEWAY, "/metrics")[1])
 
     def test_in_split_mode_the_host_serves_and_names_the_address(self):
         port = free_ports(6)
