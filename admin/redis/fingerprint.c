@@ -3,6 +3,7 @@
 
 #include "common/codec.h"
 #include "common/siphash.h"
+#include "gateway/objects/types.h"
 #include "gateway/resp/word.h"
 
 enum { HLL_HEAD = 16, HLL_ENCODING_AT = 4, HLL_REGISTERS = 16384, HLL_BITS = 6 };
@@ -58,6 +59,7 @@ static uint64_t hash_of_hyperloglog(struct bytes value)
 
 static uint64_t hash_of_element(const struct fingerprint *f, const struct rdb_item *item)
 {
+    const struct data_type *type = &data_types[item->kind];
     const struct element *e = &item->element;
     const double score = e->score == 0 ? 0 : e->score; /* The two zeros are one score. */
     uint64_t hash;
@@ -66,10 +68,11 @@ static uint64_t hash_of_element(const struct fingerprint *f, const struct rdb_it
         word_has_prefix(e->name, word_of("HYLL"))) {
         return hash_of_hyperloglog(e->name);
     }
-    hash = mix(item->kind == AVO_LIST ? f->items_n : 0, e->name);
-    return item->kind == AVO_HASH   ? MIX(mix(hash, e->value), e->deadline_ms)
-           : item->kind == AVO_ZSET ? MIX(hash, score)
-                                    : hash;
+    hash = mix(type->is_sequence ? f->items_n : 0, e->name);
+    if (type->extra == EXTRA_VALUE) {
+        return MIX(mix(hash, e->value), e->deadline_ms);
+    }
+    return type->extra == EXTRA_SCORE ? MIX(hash, score) : hash;
 }
 
 void fingerprint_add(struct fingerprint *f, const struct rdb_item *item)

@@ -8,6 +8,7 @@
 #include "cli/data/terms.h"
 #include "gateway/objects/long_key.h"
 #include "gateway/objects/string_layout.h"
+#include "gateway/objects/types.h"
 #include "os/json_field.h"
 #include "trusted/crypto/kdf.h"
 
@@ -31,16 +32,11 @@ static enum avo_status read_key(const struct lookup *l, uint32_t flags, struct a
     return avo_run(l->client, &get, ret);
 }
 
-static bool is_collection(enum avo_kind kind)
-{
-    return kind != AVO_STRING && kind != AVO_LARGE_STRING;
-}
-
 static json_t *json_of(const struct lookup *l, struct avo_result result)
 {
     json_t *object;
 
-    result.kind = is_collection(result.kind) ? result.kind : AVO_STRING;
+    result.kind = kind_is_string(result.kind) ? AVO_STRING : result.kind;
     object = terms_json(&(struct avo_request){.key = l->name.p, .key_len = l->name.n}, &result);
     if (l->db != 0) {
         field_set_unsigned(object, "db", l->db);
@@ -152,13 +148,13 @@ static int stat_key(const struct lookup *l)
         r.kind = view.kind;
         object = json_of(l, r);
         field_set_unsigned(object, "bytes", size.bytes);
-        if (is_collection(view.kind)) {
+        if (!kind_is_string(view.kind)) {
             field_set_unsigned(object, "elements", size.elements);
         }
         cli_json_print(object);
         return CLI_OK;
     }
-    if (is_collection(view.kind)) {
+    if (!kind_is_string(view.kind)) {
         (void)printf("kind     %s\nelements %" PRIu64 "\n", records_kind_name(view.kind),
                      size.elements);
     }

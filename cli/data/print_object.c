@@ -2,9 +2,9 @@
 #include "cli/data/print_object.h"
 
 #include "admin/cli.h"
-#include "gateway/objects/collection_layout.h"
 #include "gateway/objects/sequence_layout.h"
 #include "gateway/objects/string_layout.h"
+#include "gateway/objects/types.h"
 #include "gateway/resp/number.h"
 
 #include <errno.h>
@@ -34,30 +34,20 @@ static void add_cell(struct printer *p, json_t *to, const char *name, struct byt
     escape_write(stdout, cell.p, cell.n, ESCAPE_FILE);
 }
 
-static bool add_list_element(struct printer *p, uint64_t rank)
-{
-    struct entry e;
-
-    if (!tree_at(p->source->object, LIST_ELEMENTS, rank, &e)) {
-        return false;
-    }
-    add_cell(p, p->row, "value", e.value);
-    return true;
-}
-
-static bool add_member(struct printer *p, enum avo_kind kind, uint64_t rank)
+static bool add_element(struct printer *p, enum avo_kind kind, uint64_t rank)
 {
     const struct collection collection = {p->source->object, kind, &p->source->memory};
+    const struct data_type *type = &data_types[kind];
     uint8_t score[NUMBER_DOUBLE_MAX];
     struct element e;
 
-    if (!collection_at(&collection, rank, &e)) {
+    if (type->element_at == NULL || !type->element_at(&collection, rank, &e)) {
         return false;
     }
-    add_cell(p, p->row, kind == AVO_HASH ? "field" : "member", e.name);
-    if (kind == AVO_HASH) {
+    add_cell(p, p->row, type->element_label, e.name);
+    if (type->extra == EXTRA_VALUE) {
         add_cell(p, p->row, "value", e.value);
-    } else if (kind == AVO_ZSET) { /* JSON has no infinite numbers, so a score is text. */
+    } else if (type->extra == EXTRA_SCORE) { /* JSON has no infinite numbers, so it is text. */
         add_cell(p, p->row, "score", number_from_double(e.score, score));
     }
     return true;
@@ -108,9 +98,7 @@ static bool print_elements(struct printer *p, enum avo_kind kind)
     for (uint64_t rank = 0; rank < n && is_good && !ferror(stdout); rank++) {
         p->cells_n = 0;
         (void)json_object_clear(p->row);
-        is_good = kind == AVO_LIST     ? add_list_element(p, rank)
-                  : kind == AVO_STREAM ? add_stream_entry(p, rank)
-                                       : add_member(p, kind, rank);
+        is_good = kind == AVO_STREAM ? add_stream_entry(p, rank) : add_element(p, kind, rank);
         is_good = is_good && (p->row == NULL || print_json(p->row, 0));
         (void)fputs(p->row == NULL ? "\n" : rank + 1 < n ? "," : "", stdout);
         if (p->bytes > RELEASE_BYTES) {

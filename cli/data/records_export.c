@@ -5,6 +5,7 @@
 #include "cli/data/records_internal.h"
 #include "common/decimal.h"
 #include "common/hex.h"
+#include "gateway/objects/types.h"
 #include "trusted/wire/key_space.h"
 
 #include <inttypes.h>
@@ -27,14 +28,9 @@ static bool is_one_of(uint8_t byte, const char *set)
     return byte != '\0' && strchr(set, byte) != NULL;
 }
 
-enum { KINDS = 8 };
-
-static const char *const stored_kinds[KINDS] = {"string", "list",   "set",          "zset",
-                                                "hash",   "stream", "large-string", "long-key"};
-
 const char *records_kind_name(enum avo_kind kind)
 {
-    return (unsigned)kind < KINDS ? stored_kinds[kind] : "unknown";
+    return (unsigned)kind < DATA_TYPES ? data_types[kind].stored_name : "unknown";
 }
 
 /* ---- reading ---- */
@@ -134,7 +130,7 @@ static bool take_marks(const struct cells *c, struct record *r, struct place *re
         ret->space = KEY_SPACE_SYSTEM;
         return db.p == NULL;
     }
-    while (kind.p != NULL && r->kind < KINDS - 1 && !is(kind, records_kind_name(r->kind))) {
+    while (kind.p != NULL && r->kind < DATA_TYPES - 1 && !is(kind, records_kind_name(r->kind))) {
         r->kind++;
     }
     return kind.p == NULL || is(kind, records_kind_name(r->kind));

@@ -3,6 +3,7 @@
 #include "common/level.h"
 #include "gateway/engine/large.h"
 #include "gateway/engine/staging.h"
+#include "gateway/objects/types.h"
 
 /* It counts while its cell points to it: whatever replaces the cell's value lets go of it. */
 struct cell_object {
@@ -146,16 +147,11 @@ static void use(struct batch *b, struct cell_object *h)
     }
 }
 
-/* A large string has no entries if it is all zeros. */
-static bool may_be_empty(enum avo_kind kind)
-{
-    return kind == AVO_STREAM || kind == AVO_LARGE_STRING;
-}
-
 static bool is_well_formed(const struct cell *cell, const struct object *o)
 {
-    return object_failure(o) != OBJECT_DAMAGED && (!cell->exists || may_be_empty(cell->kind) ||
-                                                   object_has_failed(o) || !object_is_empty(o));
+    return object_failure(o) != OBJECT_DAMAGED &&
+           (!cell->exists || data_types[cell->kind].may_be_empty || object_has_failed(o) ||
+            !object_is_empty(o));
 }
 
 /* False: it has replied, or the batch has failed. */
@@ -287,7 +283,7 @@ static void end_use(struct cell_object *h)
 {
     struct cell *cell = h->cell;
 
-    if (may_be_empty(cell->kind) || !object_is_empty(h->object)) {
+    if (data_types[cell->kind].may_be_empty || !object_is_empty(h->object)) {
         cell->has_new_value |= object_is_changed(h->object);
     } else if (h->is_new && !object_is_changed(h->object)) {
         cell->object = NULL; /* The key was never there, as WATCH has to see. */

@@ -11,6 +11,7 @@
 #include "common/level.h"
 #include "gateway/engine/call.h"
 #include "gateway/objects/string_layout.h"
+#include "gateway/objects/types.h"
 
 struct string {
     struct call *call;
@@ -18,11 +19,6 @@ struct string {
     struct object *object; /* NULL: a plain value */
     size_t length;
 };
-
-static inline bool kind_is_string(enum avo_kind kind)
-{
-    return kind == AVO_STRING || kind == AVO_LARGE_STRING;
-}
 
 /* The longest string or element that this user can store. */
 static inline size_t string_length_max(const struct user *u)

@@ -5,6 +5,7 @@
 /* Every command is one row in the table of its family. Dispatch, access checks, COMMAND, the manual
  * page and the compatibility page come from it. commands/commands.c lists the families. */
 
+#include "client/avocado.h"
 #include "trusted/access/access.h"
 
 struct call;
@@ -111,6 +112,7 @@ struct family {
     const char *group; /* as COMMAND DOCS names it */
     const struct command *commands;
     size_t commands_n;
+    enum avo_kind kind;                       /* for handlers that serve several data types */
     void (*tick)(struct engine *e);           /* at the times of engine_wake_at, and at others */
     void (*reset_session)(struct session *s); /* at RESET, and when it ends */
     void (*end_user)(struct engine *e, struct user *u);

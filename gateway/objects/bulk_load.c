@@ -2,6 +2,7 @@
 #include "gateway/objects/bulk_load.h"
 
 #include "gateway/objects/sequence_layout.h"
+#include "gateway/objects/types.h"
 
 void bulk_load_init(struct bulk_load *l, struct memory *m, struct object_builder *builder,
                     struct spill *spill, enum avo_kind kind, enum bulk_order order)
@@ -32,7 +33,7 @@ bool bulk_load_add(struct bulk_load *l, const struct element *e)
 {
     struct entry entry;
 
-    if (l->kind == AVO_LIST) {
+    if (data_types[l->kind].is_sequence) {
         return object_builder_add(l->builder, LIST_ELEMENTS, (struct entry){.value = e->name});
     }
     if (l->order != BULK_UNORDERED && !add_to_second_tree(l, e)) {

@@ -21,5 +21,6 @@ object_format_sources = files(
     'root.c',
     'sequence_layout.c',
     'string_layout.c',
+    'types.c',
 )
 gateway_sources += object_format_sources

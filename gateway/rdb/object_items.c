@@ -2,6 +2,7 @@
 #include "gateway/rdb/object_items.h"
 
 #include "gateway/objects/elements.h"
+#include "gateway/objects/types.h"
 
 struct walk {
     rdb_visitor *visit;
@@ -16,23 +17,14 @@ static void emit(struct walk *w, enum rdb_what what)
     w->has_stopped = w->has_stopped || !w->visit(w->arg, &w->item);
 }
 
-static void visit_list(struct walk *w, struct object *o)
-{
-    struct entry e;
-
-    for (uint64_t rank = 0; !w->has_stopped && tree_at(o, LIST_ELEMENTS, rank, &e); rank++) {
-        w->item.element.name = e.value;
-        emit(w, RDB_ELEMENT);
-    }
-}
-
 /* A small collection keeps the order in which it is listed. */
-static void visit_collection(struct walk *w, const struct collection *s)
+static void visit_elements(struct walk *w, const struct collection *s)
 {
+    const struct data_type *type = &data_types[s->kind];
     struct elements few = {.memory = s->memory};
 
-    if (!collection_is_small(s)) {
-        for (uint64_t rank = 0; !w->has_stopped && collection_at(s, rank, &w->item.element);
+    if (type->is_sequence || !collection_is_small(s)) {
+        for (uint64_t rank = 0; !w->has_stopped && type->element_at(s, rank, &w->item.element);
              rank++) {
             emit(w, RDB_ELEMENT);
         }
@@ -104,12 +96,10 @@ void object_visit(struct object *o, enum avo_kind kind, struct memory *m, rdb_vi
 {
     struct walk w = {.visit = visit, .arg = arg, .item.kind = kind};
 
-    if (kind == AVO_LIST) {
-        visit_list(&w, o);
-    } else if (kind == AVO_STREAM) {
+    if (kind == AVO_STREAM) {
         visit_stream(&w, o, m);
     } else {
-        visit_collection(&w, &(struct collection){o, kind, m});
+        visit_elements(&w, &(struct collection){o, kind, m});
     }
 }
 
@@ -156,11 +146,9 @@ static void load_consumer(struct object_loader *l, const struct stream_consumer 
 
 void object_load(struct object_loader *l, const struct rdb_item *item)
 {
-    if (item->what == RDB_ELEMENT && item->kind == AVO_LIST) {
-        list_append(l->object, item->element.name);
-    } else if (item->what == RDB_ELEMENT) {
-        (void)collection_put(&(struct collection){l->object, item->kind, l->memory},
-                             &item->element);
+    if (item->what == RDB_ELEMENT) {
+        (void)data_types[item->kind].add(&(struct collection){l->object, item->kind, l->memory},
+                                         &item->element);
     } else if (item->what == RDB_KEY && item->kind == AVO_STREAM) {
         l->stream = stream_open(l->object, l->memory);
     } else if (item->what == RDB_ENTRY) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Reads the value of one key, in each of the encodings that Redis has had. */
+#include "gateway/objects/types.h"
 #include "gateway/rdb/input.h"
 #include "gateway/rdb/packed.h"
 #include "gateway/resp/number.h"
@@ -93,9 +94,9 @@ static void read_element(struct rdb_reader *r, uint8_t type)
     *e = (struct element){.name = input_string(r, &r->strings[0]),
                           .deadline_ms =
                               offset == 0 ? 0 : (int64_t)((uint64_t)r->deadline_base + offset - 1)};
-    if (r->item.kind == AVO_HASH) {
+    if (data_types[r->item.kind].extra == EXTRA_VALUE) {
         e->value = input_string(r, &r->strings[1]);
-    } else if (r->item.kind == AVO_ZSET) {
+    } else if (data_types[r->item.kind].extra == EXTRA_SCORE) {
         e->score = read_score(r, type);
     }
     if (is_valkey) { /* It has -1 for none. */
@@ -114,10 +115,10 @@ static void read_array(struct rdb_reader *r, enum packing packing)
 
     while (packed_has_more(&p) && input_is_good(r)) {
         *e = (struct element){.name = packed_next(&p, rooms[0])};
-        if (r->item.kind == AVO_HASH) {
+        if (data_types[r->item.kind].extra == EXTRA_VALUE) {
             e->value = packed_next(&p, rooms[1]);
             e->deadline_ms = r->item.has_deadlines ? packed_next_integer(&p) : 0;
-        } else if (r->item.kind == AVO_ZSET) {
+        } else if (data_types[r->item.kind].extra == EXTRA_SCORE) {
             e->score = score_of(packed_next(&p, rooms[1]));
         }
         if (!p.elements.failed) {

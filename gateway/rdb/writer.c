@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/rdb/writer.h"
 
+#include "gateway/objects/types.h"
 #include "gateway/rdb/crc64.h"
 #include "gateway/resp/word.h"
 
@@ -287,9 +288,9 @@ static void add_element(struct rdb_writer *w, const struct element *e)
             (uint64_t)(e->deadline_ms < REDIS_DEADLINE_MAX ? e->deadline_ms : REDIS_DEADLINE_MAX));
     }
     rdb_put_string(&w->elements.bytes, e->name);
-    if (w->kind == AVO_HASH) {
+    if (data_types[w->kind].extra == EXTRA_VALUE) {
         rdb_put_string(&w->elements.bytes, e->value);
-    } else if (w->kind == AVO_ZSET) {
+    } else if (data_types[w->kind].extra == EXTRA_SCORE) {
         buffer_append(&w->elements.bytes,
                       (struct bytes){(const uint8_t *)&e->score, sizeof(e->score)});
     }
@@ -327,15 +328,11 @@ size_t rdb_writer_size(const struct rdb_writer *w)
 
 void rdb_writer_finish_parts(struct rdb_writer *w, struct buffer *head, struct buffer *rest)
 {
-    static const uint8_t types[] = {
-        [AVO_STRING] = RDB_STRING, [AVO_STREAM] = RDB_STREAM_7_0, [AVO_LIST] = RDB_LIST,
-        [AVO_SET] = RDB_SET,       [AVO_ZSET] = RDB_ZSET,         [AVO_HASH] = RDB_HASH};
-
     end_node(w);
     rdb_put_byte(head, w->version == RDB_REDIS_7_2   ? RDB_STREAM_7_2
                        : w->version == RDB_REDIS_7_4 ? RDB_HASH_TTL
                        : w->version == RDB_VALKEY_9  ? RDB_HASH_TTL_VALKEY
-                                                     : types[w->kind]);
+                                                     : data_types[w->kind].rdb_type);
     if (w->version == RDB_REDIS_7_4) {
         rdb_put_u64(head, 1); /* Deadlines count from here, so they stand as they are. */
     }

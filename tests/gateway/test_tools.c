@@ -79,6 +79,14 @@ TEST(config_set_never_pretends)
          "+OK *2 $22 list-max-listpack-size $1 7");
 }
 
+/* KND-11: a native client can store any kind. */
+TEST(dump_refuses_a_value_of_no_data_type)
+{
+    TALK(me, "sadd a x", ":1");
+    rig->keys[0].cell.kind = AVO_LONG_KEY;
+    TALK(me, "type a;dump a", "+unknown -WRONGTYPE");
+}
+
 TEST(the_slow_log_has_no_values)
 {
     TALK(me, "get quick", "$-1");
@@ -166,6 +174,7 @@ int main(void)
         CASE(info_counts_few_keys_anew_although_the_store_is_far),
         CASE(info_counts_hits_calls_and_errors),
         CASE(config_set_never_pretends),
+        CASE(dump_refuses_a_value_of_no_data_type),
         CASE(the_slow_log_has_no_values),
         CASE(a_monitor_sees_commands_and_no_password),
         CASE(replies_can_be_switched_off),

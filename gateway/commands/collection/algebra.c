@@ -396,9 +396,9 @@ static void evaluate(struct algebra *a, const struct elements *order)
     }
 }
 
-static void run_algebra(struct call *c, enum avo_kind kind, enum operation operation,
-                        enum outcome outcome)
+static void run_algebra(struct call *c, enum operation operation, enum outcome outcome)
 {
+    const enum avo_kind kind = family_kind(c);
     struct algebra a = {.call = c, .kind = kind, .operation = operation, .outcome = outcome};
     struct elements order = no_elements(c);
 
@@ -422,114 +422,81 @@ static void run_algebra(struct call *c, enum avo_kind kind, enum operation opera
     elements_fini(&order);
 }
 
-static void do_sunion(struct call *c)
+static void do_union(struct call *c)
 {
-    run_algebra(c, AVO_SET, UNION, REPLIED);
+    run_algebra(c, UNION, REPLIED);
 }
 
-static void do_sunionstore(struct call *c)
+static void do_unionstore(struct call *c)
 {
-    run_algebra(c, AVO_SET, UNION, STORED);
+    run_algebra(c, UNION, STORED);
 }
 
-static void do_sinter(struct call *c)
+static void do_inter(struct call *c)
 {
-    run_algebra(c, AVO_SET, INTERSECTION, REPLIED);
+    run_algebra(c, INTERSECTION, REPLIED);
 }
 
-static void do_sinterstore(struct call *c)
+static void do_interstore(struct call *c)
 {
-    run_algebra(c, AVO_SET, INTERSECTION, STORED);
+    run_algebra(c, INTERSECTION, STORED);
 }
 
-static void do_sintercard(struct call *c)
+static void do_intercard(struct call *c)
 {
-    run_algebra(c, AVO_SET, INTERSECTION, COUNTED);
+    run_algebra(c, INTERSECTION, COUNTED);
 }
 
-static void do_sdiff(struct call *c)
+static void do_diff(struct call *c)
 {
-    run_algebra(c, AVO_SET, DIFFERENCE, REPLIED);
+    run_algebra(c, DIFFERENCE, REPLIED);
 }
 
-static void do_sdiffstore(struct call *c)
+static void do_diffstore(struct call *c)
 {
-    run_algebra(c, AVO_SET, DIFFERENCE, STORED);
-}
-
-static void do_zunion(struct call *c)
-{
-    run_algebra(c, AVO_ZSET, UNION, REPLIED);
-}
-
-static void do_zunionstore(struct call *c)
-{
-    run_algebra(c, AVO_ZSET, UNION, STORED);
-}
-
-static void do_zinter(struct call *c)
-{
-    run_algebra(c, AVO_ZSET, INTERSECTION, REPLIED);
-}
-
-static void do_zinterstore(struct call *c)
-{
-    run_algebra(c, AVO_ZSET, INTERSECTION, STORED);
-}
-
-static void do_zintercard(struct call *c)
-{
-    run_algebra(c, AVO_ZSET, INTERSECTION, COUNTED);
-}
-
-static void do_zdiff(struct call *c)
-{
-    run_algebra(c, AVO_ZSET, DIFFERENCE, REPLIED);
-}
-
-static void do_zdiffstore(struct call *c)
-{
-    run_algebra(c, AVO_ZSET, DIFFERENCE, STORED);
+    run_algebra(c, DIFFERENCE, STORED);
 }
 
 static const struct command set_algebra_rows[] = {
-    {"sdiff", -2, KEYS_ALL, COMMAND_READ, CAT_SET, do_sdiff, "key ...",
+    {"sdiff", -2, KEYS_ALL, COMMAND_READ, CAT_SET, do_diff, "key ...",
      "The members of the first set that no other has."},
-    {"sdiffstore", -3, KEYS_ALL, STORES, CAT_SET, do_sdiffstore, "destination key ...",
+    {"sdiffstore", -3, KEYS_ALL, STORES, CAT_SET, do_diffstore, "destination key ...",
      "Stores the difference."},
-    {"sinter", -2, KEYS_ALL, COMMAND_READ, CAT_SET, do_sinter, "key ...",
+    {"sinter", -2, KEYS_ALL, COMMAND_READ, CAT_SET, do_inter, "key ...",
      "The members that all sets have."},
-    {"sintercard", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SET, do_sintercard,
+    {"sintercard", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SET, do_intercard,
      "numkeys key ... [LIMIT n]", "The size of the intersection."},
-    {"sinterstore", -3, KEYS_ALL, STORES, CAT_SET, do_sinterstore, "destination key ...",
+    {"sinterstore", -3, KEYS_ALL, STORES, CAT_SET, do_interstore, "destination key ...",
      "Stores the intersection."},
-    {"sunion", -2, KEYS_ALL, COMMAND_READ, CAT_SET, do_sunion, "key ...",
+    {"sunion", -2, KEYS_ALL, COMMAND_READ, CAT_SET, do_union, "key ...",
      "The members of all sets."},
-    {"sunionstore", -3, KEYS_ALL, STORES, CAT_SET, do_sunionstore, "destination key ...",
+    {"sunionstore", -3, KEYS_ALL, STORES, CAT_SET, do_unionstore, "destination key ...",
      "Stores the union."},
 };
 
-const struct family set_algebra_family = {"set", FAMILY_COMMANDS(set_algebra_rows)};
+const struct family set_algebra_family = {"set", FAMILY_COMMANDS(set_algebra_rows),
+                                          .kind = AVO_SET};
 
 static const struct command zset_algebra_rows[] = {
-    {"zdiff", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_zdiff,
+    {"zdiff", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_diff,
      "numkeys key ... [WITHSCORES]", "The members of the first key that no other has."},
-    {"zdiffstore", -4, KEYS_FIRST_AND_COUNTED, STORES, CAT_SORTEDSET, do_zdiffstore,
+    {"zdiffstore", -4, KEYS_FIRST_AND_COUNTED, STORES, CAT_SORTEDSET, do_diffstore,
      "destination numkeys key ...", "Stores the difference."},
-    {"zinter", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_zinter,
+    {"zinter", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_inter,
      "numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
      "The members that all keys have."},
-    {"zintercard", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_zintercard,
+    {"zintercard", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_intercard,
      "numkeys key ... [LIMIT n]", "The size of the intersection."},
-    {"zinterstore", -4, KEYS_FIRST_AND_COUNTED, STORES, CAT_SORTEDSET, do_zinterstore,
+    {"zinterstore", -4, KEYS_FIRST_AND_COUNTED, STORES, CAT_SORTEDSET, do_interstore,
      "destination numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX]",
      "Stores the intersection."},
-    {"zunion", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_zunion,
+    {"zunion", -3, KEYS_COUNTED_FIRST, COMMAND_READ, CAT_SORTEDSET, do_union,
      "numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
      "The members of all keys."},
-    {"zunionstore", -4, KEYS_FIRST_AND_COUNTED, STORES, CAT_SORTEDSET, do_zunionstore,
+    {"zunionstore", -4, KEYS_FIRST_AND_COUNTED, STORES, CAT_SORTEDSET, do_unionstore,
      "destination numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX]",
      "Stores the union."},
 };
 
-const struct family zset_algebra_family = {"sorted-set", FAMILY_COMMANDS(zset_algebra_rows)};
+const struct family zset_algebra_family = {"sorted-set", FAMILY_COMMANDS(zset_algebra_rows),
+                                           .kind = AVO_ZSET};

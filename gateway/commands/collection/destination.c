@@ -131,11 +131,7 @@ static struct object *assign_pending(struct destination *d)
         return NULL;
     }
     while (next_pending(&rest, &e)) {
-        if (d->kind == AVO_LIST) {
-            list_append(s.object, e.name);
-        } else {
-            (void)collection_put(&s, &e);
-        }
+        (void)data_types[d->kind].add(&s, &e);
     }
     return s.object;
 }

@@ -110,8 +110,12 @@ static bool read_arguments(struct call *c, const char *option, int64_t *ret_coun
            refuse(c, "value is out of range");
 }
 
-void run_random(struct call *c, enum avo_kind kind, const char *option)
+void cmd_random_elements(struct call *c)
 {
+    static const char *const options[] = {
+        [EXTRA_VALUE] = "withvalues", [EXTRA_SCORE] = "withscores"};
+    const enum avo_kind kind = family_kind(c);
+    const char *option = options[data_types[kind].extra];
     enum shape shape = c->argc == 4 ? PAIRS : NAMES;
     struct elements list = no_elements(c);
     struct collection s;

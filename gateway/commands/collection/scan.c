@@ -32,15 +32,15 @@ static bool read_cursor(struct call *c, uint64_t *ret)
     return true;
 }
 
-static bool read_options(struct call *c, enum avo_kind kind, struct scan_options *o)
+static bool read_options(struct call *c, enum element_extra extra, struct scan_options *o)
 {
     for (size_t i = 3; i < c->argc; i++) {
         int64_t count;
 
-        if (word_is(c->argv[i], "novalues") && kind != AVO_HASH) {
+        if (word_is(c->argv[i], "novalues") && extra != EXTRA_VALUE) {
             return refuse(c, "NOVALUES option can only be used in HSCAN");
         }
-        if (word_is(c->argv[i], "noscores") && kind != AVO_ZSET) {
+        if (word_is(c->argv[i], "noscores") && extra != EXTRA_SCORE) {
             return refuse(c, "NOSCORES option can only be used in ZSCAN");
         }
         if (word_is(c->argv[i], "novalues") || word_is(c->argv[i], "noscores")) {
@@ -92,26 +92,29 @@ static uint64_t step(const struct collection *s, uint64_t cursor, uint64_t count
     return 0;
 }
 
-static void reply_step(struct call *c, enum avo_kind kind, uint64_t cursor,
+static void reply_step(struct call *c, enum element_extra extra, uint64_t cursor,
                        const struct elements *list)
 {
     uint8_t room[NUMBER_DOUBLE_MAX];
 
     reply_array(&c->reply, 2);
     reply_bulk(&c->reply, word_from_integer((int64_t)cursor, room));
-    reply_array(&c->reply, kind == AVO_SET ? list->n : 2 * list->n);
+    reply_array(&c->reply, extra == EXTRA_NONE ? list->n : 2 * list->n);
     for (size_t i = 0; i < list->n; i++) {
         const struct element *e = &list->at[i];
 
         reply_bulk(&c->reply, e->name);
-        if (kind != AVO_SET) {
-            reply_bulk(&c->reply, kind == AVO_HASH ? e->value : number_from_double(e->score, room));
+        if (extra != EXTRA_NONE) {
+            reply_bulk(&c->reply,
+                       extra == EXTRA_VALUE ? e->value : number_from_double(e->score, room));
         }
     }
 }
 
-void run_scan(struct call *c, enum avo_kind kind)
+void cmd_scan_elements(struct call *c)
 {
+    const enum avo_kind kind = family_kind(c);
+    const enum element_extra extra = data_types[kind].extra;
     struct scan_options o = {.pattern = word_of("*"), .count = 10};
     struct elements list = no_elements(c);
     struct collection s;
@@ -119,7 +122,7 @@ void run_scan(struct call *c, enum avo_kind kind)
     size_t kept = 0;
 
     if (!read_cursor(c, &cursor) || !open_collection(c, 1, kind, &s) ||
-        (s.object != NULL && !read_options(c, kind, &o))) {
+        (s.object != NULL && !read_options(c, extra, &o))) {
         return;
     }
     if (s.object == NULL || (cursor == 0 && collection_count(&s) <= WHOLE_MAX)) {
@@ -134,6 +137,6 @@ void run_scan(struct call *c, enum avo_kind kind)
         }
     }
     list.n = kept;
-    reply_step(c, o.has_only_names ? AVO_SET : kind, cursor, &list);
+    reply_step(c, o.has_only_names ? EXTRA_NONE : extra, cursor, &list);
     elements_fini(&list);
 }

@@ -49,16 +49,6 @@ bool make_collection(struct call *c, size_t key, enum avo_kind kind, struct coll
     return attach(c, key_cell(c, key, ACCESS_WRITE), kind, true, ret);
 }
 
-enum event_class event_class_of(enum avo_kind kind)
-{
-    static const enum event_class classes[] = {[AVO_LIST] = EVENT_LIST,
-                                               [AVO_SET] = EVENT_SET,
-                                               [AVO_ZSET] = EVENT_ZSET,
-                                               [AVO_HASH] = EVENT_HASH};
-
-    return classes[kind];
-}
-
 void notify_change(struct call *c, size_t key, const struct collection *s, const char *event)
 {
     call_notify(c, event_class_of(s->kind), event, c->argv[key]);
@@ -154,7 +144,7 @@ void reply_element(struct call *c, enum avo_kind kind, const struct element *e, 
         reply_array(&c->reply, 2);
     }
     reply_bulk(&c->reply, e->name);
-    if (shape != NAMES && kind == AVO_HASH) {
+    if (shape != NAMES && data_types[kind].extra == EXTRA_VALUE) {
         reply_bulk(&c->reply, e->value);
     } else if (shape != NAMES) {
         reply_double(&c->reply, e->score);
@@ -197,21 +187,21 @@ void reply_whole(struct call *c, const struct collection *s, bool has_names, boo
 
 /* ---- commands that differ only in the kind ---- */
 
-void run_count(struct call *c, enum avo_kind kind)
+void cmd_count_elements(struct call *c)
 {
     struct collection s;
 
-    if (open_collection(c, 1, kind, &s)) {
+    if (open_collection(c, 1, family_kind(c), &s)) {
         reply_integer(&c->reply, (int64_t)collection_count(&s));
     }
 }
 
-void run_remove(struct call *c, enum avo_kind kind, const char *event)
+void cmd_remove_elements(struct call *c)
 {
     struct collection s;
     int64_t removed = 0;
 
-    if (!open_collection(c, 1, kind, &s)) {
+    if (!open_collection(c, 1, family_kind(c), &s)) {
         return;
     }
     expect_arguments(c, &s, 1);
@@ -219,7 +209,7 @@ void run_remove(struct call *c, enum avo_kind kind, const char *event)
         removed += collection_remove(&s, c->argv[i]);
     }
     if (removed > 0) {
-        notify_change(c, 1, &s, event);
+        notify_change(c, 1, &s, c->command->name);
     }
     reply_integer(&c->reply, removed);
 }

@@ -7,6 +7,7 @@
 
 #include "gateway/engine/large.h"
 #include "gateway/objects/elements.h"
+#include "gateway/objects/types.h"
 #include "gateway/pubsub/events.h"
 
 /* The flags of commands that write: their keys, only their first, or a key named by an option. */
@@ -24,7 +25,12 @@ bool collection_of(struct call *c, struct cell *cell, enum avo_kind kind, struct
 bool open_collection(struct call *c, size_t key, enum avo_kind kind, struct collection *ret);
 /* Creates the collection if the key is missing. */
 bool make_collection(struct call *c, size_t key, enum avo_kind kind, struct collection *ret);
-enum event_class event_class_of(enum avo_kind kind);
+
+static inline enum event_class event_class_of(enum avo_kind kind)
+{
+    return (enum event_class)data_types[kind].event_class;
+}
+
 /* Announces a change, and the end of the key if nothing is left. */
 void notify_change(struct call *c, size_t key, const struct collection *s, const char *event);
 /* Replaces the key, whatever it holds, and replies with the number of elements. */
@@ -68,12 +74,12 @@ static inline struct elements no_elements(struct call *c)
 
 /* ---- commands that differ only in the kind ---- */
 
-void run_count(struct call *c, enum avo_kind kind);
-void run_remove(struct call *c, enum avo_kind kind, const char *event);
-/* scan.c */
-void run_scan(struct call *c, enum avo_kind kind);
-/* random.c; `option` asks for pairs, and is NULL for sets. */
-void run_random(struct call *c, enum avo_kind kind, const char *option);
+static inline enum avo_kind family_kind(const struct call *c)
+{
+    return c->row->family->kind;
+}
+
+command_handler cmd_count_elements, cmd_remove_elements, cmd_scan_elements, cmd_random_elements;
 /* Adds n different elements, or all, each with the same chance. */
 void sample(struct call *c, const struct collection *s, uint64_t n, struct elements *list);
 

@@ -205,28 +205,8 @@ static void do_hvals(struct call *c)
     reply_all(c, false, true);
 }
 
-static void do_hdel(struct call *c)
-{
-    run_remove(c, AVO_HASH, "hdel");
-}
-
-static void do_hlen(struct call *c)
-{
-    run_count(c, AVO_HASH);
-}
-
-static void do_hrandfield(struct call *c)
-{
-    run_random(c, AVO_HASH, "withvalues");
-}
-
-static void do_hscan(struct call *c)
-{
-    run_scan(c, AVO_HASH);
-}
-
 static const struct command hashes_rows[] = {
-    {"hdel", -3, KEYS_FIRST, CHANGES, CAT_HASH | CAT_FAST, do_hdel, "key field ...",
+    {"hdel", -3, KEYS_FIRST, CHANGES, CAT_HASH | CAT_FAST, cmd_remove_elements, "key field ...",
      "Removes fields."},
     {"hexists", 3, KEYS_FIRST, COMMAND_READ, CAT_HASH | CAT_FAST, do_hexists, "key field",
      "Whether the field exists."},
@@ -239,15 +219,15 @@ static const struct command hashes_rows[] = {
     {"hincrbyfloat", 4, KEYS_FIRST, CHANGES, CAT_HASH | CAT_FAST, do_hincrbyfloat,
      "key field increment", "Adds a number to a field."},
     {"hkeys", 2, KEYS_FIRST, COMMAND_READ, CAT_HASH, do_hkeys, "key", "All fields."},
-    {"hlen", 2, KEYS_FIRST, COMMAND_READ, CAT_HASH | CAT_FAST, do_hlen, "key",
+    {"hlen", 2, KEYS_FIRST, COMMAND_READ, CAT_HASH | CAT_FAST, cmd_count_elements, "key",
      "The number of fields."},
     {"hmget", -3, KEYS_FIRST, COMMAND_READ, CAT_HASH | CAT_FAST, do_hmget, "key field ...",
      "The values of fields."},
     {"hmset", -4, KEYS_FIRST, CHANGES, CAT_HASH | CAT_FAST, do_hmset, "key field value ...",
      "Sets fields; the old form of HSET."},
-    {"hrandfield", -2, KEYS_FIRST, COMMAND_READ, CAT_HASH, do_hrandfield,
+    {"hrandfield", -2, KEYS_FIRST, COMMAND_READ, CAT_HASH, cmd_random_elements,
      "key [count [WITHVALUES]]", "Random fields."},
-    {"hscan", -3, KEYS_FIRST, COMMAND_READ, CAT_HASH, do_hscan,
+    {"hscan", -3, KEYS_FIRST, COMMAND_READ, CAT_HASH, cmd_scan_elements,
      "key cursor [MATCH pattern] [COUNT n] [NOVALUES]", "Iterates over the fields."},
     {"hset", -4, KEYS_FIRST, CHANGES, CAT_HASH | CAT_FAST, do_hset, "key field value ...",
      "Sets fields."},
@@ -258,4 +238,4 @@ static const struct command hashes_rows[] = {
     {"hvals", 2, KEYS_FIRST, COMMAND_READ, CAT_HASH, do_hvals, "key", "All values."},
 };
 
-const struct family hashes_family = {"hash", FAMILY_COMMANDS(hashes_rows)};
+const struct family hashes_family = {"hash", FAMILY_COMMANDS(hashes_rows), .kind = AVO_HASH};

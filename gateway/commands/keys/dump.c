@@ -39,11 +39,9 @@ static bool dump_item(void *arg, const struct rdb_item *item)
 
 static bool is_large(const struct call *c, struct object *o, enum avo_kind kind)
 {
-    const bool is_collection = kind == AVO_HASH || kind == AVO_SET || kind == AVO_ZSET;
-
     return object_bytes(o) > 2 * call_large_bytes(c) &&
-           (is_collection ? !collection_is_small(&(struct collection){.object = o, .kind = kind})
-                          : kind == AVO_LIST || kind == AVO_STREAM);
+           (data_types[kind].is_sequence ||
+            !collection_is_small(&(struct collection){.object = o, .kind = kind}));
 }
 
 static void cmd_dump(struct call *c)
@@ -58,6 +56,10 @@ static void cmd_dump(struct call *c)
 
     if (c->argc > 2 && target == RDB_ANY) {
         reply_error(&c->reply, "ERR the server must be " RDB_TARGET_NAMES);
+        return;
+    }
+    if (cell->exists && cell->kind == AVO_LONG_KEY) {
+        call_fail(c, AVO_WRONG_KIND);
         return;
     }
     if (cell->kind == AVO_HASH && !collection_of(c, cell, AVO_HASH, &hash)) {

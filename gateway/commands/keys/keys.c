@@ -2,6 +2,7 @@
 /* Commands about keys as such. */
 #include "gateway/commands/keys/keys.h"
 #include "gateway/engine/call.h"
+#include "gateway/objects/types.h"
 #include "gateway/pubsub/events.h"
 
 void cmd_del(struct call *c)
@@ -147,19 +148,9 @@ static void cmd_move(struct call *c)
     }
 }
 
-const char *kind_name(enum avo_kind kind)
-{
-    static const char *const names[] = {
-        [AVO_STRING] = "string",      [AVO_LIST] = "list", [AVO_SET] = "set",
-        [AVO_ZSET] = "zset",          [AVO_HASH] = "hash", [AVO_STREAM] = "stream",
-        [AVO_LARGE_STRING] = "string"};
-
-    return (size_t)kind < sizeof(names) / sizeof(names[0]) ? names[kind] : "unknown";
-}
-
 static void then_type(struct call *c, const struct avo_result *result)
 {
-    reply_status(&c->reply, result->status == AVO_OK ? kind_name(result->kind) : "none");
+    reply_status(&c->reply, result->status == AVO_OK ? data_types[result->kind].name : "none");
 }
 
 static void cmd_type(struct call *c)

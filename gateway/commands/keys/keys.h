@@ -12,8 +12,6 @@
 command_handler cmd_del;
 /* Copies value and time to live. */
 void copy_cell(struct call *c, struct cell *to, struct cell *from);
-/* As TYPE says it. */
-const char *kind_name(enum avo_kind kind);
 
 /* ---- expiry.c ---- */
 

@@ -4,6 +4,7 @@
 #include "gateway/commands/keys/keys.h"
 #include "gateway/commands/keys/keyspace.h"
 #include "gateway/engine/transaction.h"
+#include "gateway/objects/types.h"
 
 enum {
     COUNT_DEFAULT = 100,
@@ -144,7 +145,7 @@ static void on_found(void *arg, struct bytes listed, enum avo_kind kind)
     } else {
         position_set(&p->last, key);
         if (p->phase == LISTING && word_matches(p->pattern, name) &&
-            (p->type.p == NULL || word_is(p->type, kind_name(kind))) &&
+            (p->type.p == NULL || word_is(p->type, data_types[kind].name)) &&
             session_may(p->call->session, ACCESS_SCAN, name)) {
             add_match(p, name);
         }

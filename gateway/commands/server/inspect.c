@@ -1,28 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 /* OBJECT and MEMORY: how a key is stored. */
-#include "gateway/commands/keys/keys.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/objects/storage.h"
+#include "gateway/objects/types.h"
 
 enum { EMBSTR_MAX = 44 };
 
 /* Tools know only the names of Redis. An object that lies in its root gets the compact one. */
 static const char *encoding_of(const struct cell *cell)
 {
-    static const char *const paged[] = {[AVO_LIST] = "quicklist",
-                                        [AVO_SET] = "hashtable",
-                                        [AVO_ZSET] = "skiplist",
-                                        [AVO_HASH] = "hashtable"};
+    const struct data_type *type = &data_types[cell->kind];
     const struct bytes value = buffer_bytes(&cell->value);
     int64_t number;
 
     if (cell->kind == AVO_STRING) {
         return word_to_integer(value, &number) ? "int" : value.n <= EMBSTR_MAX ? "embstr" : "raw";
     }
-    if (cell->kind >= AVO_STREAM) {
-        return cell->kind == AVO_LARGE_STRING ? "raw" : kind_name(cell->kind);
-    }
-    return object_root_id(value) == 0 ? "listpack" : paged[cell->kind];
+    return object_root_id(value) == 0 ? type->encoding : type->paged_encoding;
 }
 
 static void cmd_object_encoding(struct call *c)

@@ -111,30 +111,10 @@ static void do_spop(struct call *c)
     elements_fini(&list);
 }
 
-static void do_scard(struct call *c)
-{
-    run_count(c, AVO_SET);
-}
-
-static void do_srandmember(struct call *c)
-{
-    run_random(c, AVO_SET, NULL);
-}
-
-static void do_srem(struct call *c)
-{
-    run_remove(c, AVO_SET, "srem");
-}
-
-static void do_sscan(struct call *c)
-{
-    run_scan(c, AVO_SET);
-}
-
 static const struct command sets_rows[] = {
     {"sadd", -3, KEYS_FIRST, CHANGES, CAT_SET | CAT_FAST, do_sadd, "key member ...",
      "Adds members."},
-    {"scard", 2, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, do_scard, "key",
+    {"scard", 2, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, cmd_count_elements, "key",
      "The number of members."},
     {"sismember", 3, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, do_sismember, "key member",
      "Whether it is a member."},
@@ -145,12 +125,12 @@ static const struct command sets_rows[] = {
      "Moves a member to another set."},
     {"spop", -2, KEYS_FIRST, CHANGES, CAT_SET | CAT_FAST, do_spop, "key [count]",
      "Removes and returns random members."},
-    {"srandmember", -2, KEYS_FIRST, COMMAND_READ, CAT_SET, do_srandmember, "key [count]",
+    {"srandmember", -2, KEYS_FIRST, COMMAND_READ, CAT_SET, cmd_random_elements, "key [count]",
      "Random members."},
-    {"srem", -3, KEYS_FIRST, CHANGES, CAT_SET | CAT_FAST, do_srem, "key member ...",
+    {"srem", -3, KEYS_FIRST, CHANGES, CAT_SET | CAT_FAST, cmd_remove_elements, "key member ...",
      "Removes members."},
-    {"sscan", -3, KEYS_FIRST, COMMAND_READ, CAT_SET, do_sscan,
+    {"sscan", -3, KEYS_FIRST, COMMAND_READ, CAT_SET, cmd_scan_elements,
      "key cursor [MATCH pattern] [COUNT n]", "Iterates over the members."},
 };
 
-const struct family sets_family = {"set", FAMILY_COMMANDS(sets_rows)};
+const struct family sets_family = {"set", FAMILY_COMMANDS(sets_rows), .kind = AVO_SET};

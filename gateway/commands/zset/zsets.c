@@ -188,47 +188,27 @@ static void do_zrevrank(struct call *c)
     reply_rank(c, true);
 }
 
-static void do_zcard(struct call *c)
-{
-    run_count(c, AVO_ZSET);
-}
-
-static void do_zrandmember(struct call *c)
-{
-    run_random(c, AVO_ZSET, "withscores");
-}
-
-static void do_zrem(struct call *c)
-{
-    run_remove(c, AVO_ZSET, "zrem");
-}
-
-static void do_zscan(struct call *c)
-{
-    run_scan(c, AVO_ZSET);
-}
-
 static const struct command zsets_rows[] = {
     {"zadd", -4, KEYS_FIRST, CHANGES, CAT_SORTEDSET | CAT_FAST, do_zadd,
      "key [NX|XX] [GT|LT] [CH] [INCR] score member ...", "Adds members, or changes their scores."},
-    {"zcard", 2, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET | CAT_FAST, do_zcard, "key",
+    {"zcard", 2, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET | CAT_FAST, cmd_count_elements, "key",
      "The number of members."},
     {"zincrby", 4, KEYS_FIRST, CHANGES, CAT_SORTEDSET | CAT_FAST, do_zincrby,
      "key increment member", "Adds to a member's score."},
     {"zmscore", -3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET | CAT_FAST, do_zmscore,
      "key member ...", "The scores of members."},
-    {"zrandmember", -2, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET, do_zrandmember,
+    {"zrandmember", -2, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET, cmd_random_elements,
      "key [count [WITHSCORES]]", "Random members."},
     {"zrank", -3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET | CAT_FAST, do_zrank,
      "key member [WITHSCORE]", "A member's rank, from the lowest score."},
-    {"zrem", -3, KEYS_FIRST, CHANGES, CAT_SORTEDSET | CAT_FAST, do_zrem, "key member ...",
-     "Removes members."},
+    {"zrem", -3, KEYS_FIRST, CHANGES, CAT_SORTEDSET | CAT_FAST, cmd_remove_elements,
+     "key member ...", "Removes members."},
     {"zrevrank", -3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET | CAT_FAST, do_zrevrank,
      "key member [WITHSCORE]", "A member's rank, from the highest score."},
-    {"zscan", -3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET, do_zscan,
+    {"zscan", -3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET, cmd_scan_elements,
      "key cursor [MATCH pattern] [COUNT n] [NOSCORES]", "Iterates over the members."},
     {"zscore", 3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET | CAT_FAST, do_zscore, "key member",
      "The score of a member."},
 };
 
-const struct family zsets_family = {"sorted-set", FAMILY_COMMANDS(zsets_rows)};
+const struct family zsets_family = {"sorted-set", FAMILY_COMMANDS(zsets_rows), .kind = AVO_ZSET};
