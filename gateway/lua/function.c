@@ -403,8 +403,8 @@ static void describe_slow_function(struct call *c, const struct user_scripts *u)
     for (size_t i = 0; i < r->call->argc; i++) {
         reply_bulk(&c->reply, r->call->argv[i]);
     }
-    reply_text(&c->reply, "duration_ms");
-    reply_integer(&c->reply, (int64_t)(c->session->engine->now_ms - r->began_ms));
+    reply_integer_pair(&c->reply, "duration_ms",
+                       (int64_t)(c->session->engine->now_ms - r->began_ms));
 }
 
 static int function_stats(lua_State *L)
@@ -426,10 +426,8 @@ static int function_stats(lua_State *L)
     reply_map(&c->reply, 1);
     reply_text(&c->reply, "LUA");
     reply_map(&c->reply, 2);
-    reply_text(&c->reply, "libraries_count");
-    reply_integer(&c->reply, libraries_n);
-    reply_text(&c->reply, "functions_count");
-    reply_integer(&c->reply, functions_n);
+    reply_integer_pair(&c->reply, "libraries_count", libraries_n);
+    reply_integer_pair(&c->reply, "functions_count", functions_n);
     return 0;
 }
 

@@ -149,6 +149,18 @@ void reply_text(struct reply *r, const char *text)
     reply_bulk(r, word_of(text));
 }
 
+void reply_pair(struct reply *r, const char *name, const char *value)
+{
+    reply_text(r, name);
+    reply_text(r, value);
+}
+
+void reply_integer_pair(struct reply *r, const char *name, int64_t value)
+{
+    reply_text(r, name);
+    reply_integer(r, value);
+}
+
 void reply_verbatim(struct reply *r, struct bytes text)
 {
     reply_verbatim_as(r, "txt", text);

@@ -31,6 +31,9 @@ void reply_bulk(struct reply *r, struct bytes value);
 void reply_bulk_begin(struct reply *r, size_t n);
 void reply_bulk_end(struct reply *r);
 void reply_text(struct reply *r, const char *text);
+/* A name and its value, as in a map. */
+void reply_pair(struct reply *r, const char *name, const char *value);
+void reply_integer_pair(struct reply *r, const char *name, int64_t value);
 /* Lines for people to read. */
 void reply_verbatim(struct reply *r, struct bytes text);
 /* The same in a format other than "txt", which is cut or padded to three characters. */

@@ -123,12 +123,6 @@ static void cmd_slots(struct call *c)
     }
 }
 
-static void reply_pair(struct reply *r, const char *name, const char *value)
-{
-    reply_text(r, name);
-    reply_text(r, value);
-}
-
 static void cmd_shards(struct call *c)
 {
     const struct engine_cluster *k = cluster_of(c);
@@ -148,13 +142,11 @@ static void cmd_shards(struct call *c)
     for (size_t i = 0; i < k->nodes_n; i++) {
         reply_map(r, 7);
         reply_pair(r, "id", k->nodes[i].id);
-        reply_text(r, "port");
-        reply_integer(r, k->nodes[i].port);
+        reply_integer_pair(r, "port", k->nodes[i].port);
         reply_pair(r, "ip", k->nodes[i].host);
         reply_pair(r, "endpoint", k->nodes[i].host);
         reply_pair(r, "role", i == 0 ? "master" : "replica");
-        reply_text(r, "replication-offset");
-        reply_integer(r, OFFSET);
+        reply_integer_pair(r, "replication-offset", OFFSET);
         reply_pair(r, "health", "online");
     }
 }

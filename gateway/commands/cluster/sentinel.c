@@ -31,12 +31,6 @@ static const struct engine_cluster *named_cluster(struct call *c)
     return k;
 }
 
-static void reply_pair(struct reply *r, const char *name, const char *value)
-{
-    reply_text(r, name);
-    reply_text(r, value);
-}
-
 /* Sentinel sends its numbers as strings. */
 static void reply_digits(struct reply *r, uint64_t number)
 {

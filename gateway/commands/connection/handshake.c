@@ -50,12 +50,6 @@ static bool read_hello(struct call *c, struct hello *ret)
     return ret->name == NULL || client_name_is_good(c, *ret->name);
 }
 
-static void reply_pair(struct reply *r, const char *name, const char *value)
-{
-    reply_text(r, name);
-    reply_text(r, value);
-}
-
 static void greet(struct call *c, const struct hello *h)
 {
     struct session *s = c->session;
@@ -69,10 +63,8 @@ static void greet(struct call *c, const struct hello *h)
     reply_map(r, 8);
     reply_pair(r, "server", "redis");
     reply_pair(r, "version", ENGINE_REDIS_VERSION);
-    reply_text(r, "proto");
-    reply_integer(r, h->resp3 ? 3 : 2);
-    reply_text(r, "id");
-    reply_integer(r, (int64_t)s->id);
+    reply_integer_pair(r, "proto", h->resp3 ? 3 : 2);
+    reply_integer_pair(r, "id", (int64_t)s->id);
     reply_pair(r, "mode", cluster_mode(s));
     reply_pair(r, "role", gateway_is_replica(s->engine) ? "replica" : "master");
     reply_text(r, "modules");

@@ -212,19 +212,13 @@ static void reply_field(struct reply *r, const char *name, struct bytes value)
     reply_bulk(r, value);
 }
 
-static void reply_number(struct reply *r, const char *name, int64_t value)
-{
-    reply_text(r, name);
-    reply_integer(r, value);
-}
-
 static void reply_entry(struct reply *r, const struct session *s, const struct audit_entry *x)
 {
     static const char *const reasons[AUDIT_REASONS] = {"auth", "command", "key", "channel",
                                                        "flush"};
 
     reply_map(r, 10);
-    reply_number(r, "count", (int64_t)x->count);
+    reply_integer_pair(r, "count", (int64_t)x->count);
     reply_field(r, "reason", word_of(reasons[x->reason]));
     reply_field(r, "context", word_of(x->context));
     reply_field(r, "object", object_of(s, x));
@@ -232,9 +226,9 @@ static void reply_entry(struct reply *r, const struct session *s, const struct a
     reply_text(r, "age-seconds");
     reply_double(r, (double)(s->engine->now_ms - x->updated_ms) / 1000);
     reply_field(r, "client-info", (struct bytes){x->client, x->client_len});
-    reply_number(r, "entry-id", (int64_t)x->id);
-    reply_number(r, "timestamp-created", x->created_unix_ms);
-    reply_number(r, "timestamp-last-updated", x->updated_unix_ms);
+    reply_integer_pair(r, "entry-id", (int64_t)x->id);
+    reply_integer_pair(r, "timestamp-created", x->created_unix_ms);
+    reply_integer_pair(r, "timestamp-last-updated", x->updated_unix_ms);
 }
 
 static void reply_entries(struct call *c, int64_t most)

@@ -76,18 +76,11 @@ static void reply_key_flags(struct reply *r, const struct command *command, bool
     reply_names(r, flags, sizeof(flags) / sizeof(flags[0]));
 }
 
-static void reply_number(struct reply *r, const char *name, int value)
-{
-    reply_text(r, name);
-    reply_integer(r, value);
-}
-
 static void reply_search(struct reply *r, const char *name, const char *type, size_t pairs)
 {
     reply_text(r, name);
     reply_map(r, 2);
-    reply_text(r, "type");
-    reply_text(r, type);
+    reply_pair(r, "type", type);
     reply_text(r, "spec");
     reply_map(r, pairs);
 }
@@ -102,9 +95,9 @@ static void begin_key_spec(struct reply *r, const struct command *command, bool 
 static void reply_range(struct reply *r, int last, int step, int limit)
 {
     reply_search(r, "find_keys", "range", 3);
-    reply_number(r, "lastkey", last);
-    reply_number(r, "keystep", step);
-    reply_number(r, "limit", limit);
+    reply_integer_pair(r, "lastkey", last);
+    reply_integer_pair(r, "keystep", step);
+    reply_integer_pair(r, "limit", limit);
 }
 
 static void reply_key_specs(struct reply *r, const struct command *command)
@@ -115,24 +108,23 @@ static void reply_key_specs(struct reply *r, const struct command *command)
     if (p->first != 0) {
         begin_key_spec(r, command, (command->flags & COMMAND_KEEPS_FIRST) == 0);
         reply_search(r, "begin_search", "index", 1);
-        reply_number(r, "index", p->first);
+        reply_integer_pair(r, "index", p->first);
         reply_range(r, p->last < 0 ? p->last : p->last - p->first, p->step, 0);
     }
     if (p->count_at != 0) {
         begin_key_spec(r, command, p->first == 0);
         reply_search(r, "begin_search", "index", 1);
-        reply_number(r, "index", p->count_at);
+        reply_integer_pair(r, "index", p->count_at);
         reply_search(r, "find_keys", "keynum", 3);
-        reply_number(r, "keynumidx", 0);
-        reply_number(r, "firstkey", 1);
-        reply_number(r, "keystep", command->keys == KEYS_COUNTED_PAIRS ? 2 : 1);
+        reply_integer_pair(r, "keynumidx", 0);
+        reply_integer_pair(r, "firstkey", 1);
+        reply_integer_pair(r, "keystep", command->keys == KEYS_COUNTED_PAIRS ? 2 : 1);
     }
     if (command->keys == KEYS_STREAMS) {
         begin_key_spec(r, command, true);
         reply_search(r, "begin_search", "keyword", 2);
-        reply_text(r, "keyword");
-        reply_text(r, "STREAMS");
-        reply_number(r, "startfrom", 1);
+        reply_pair(r, "keyword", "STREAMS");
+        reply_integer_pair(r, "startfrom", 1);
         reply_range(r, -1, 1, 2);
     }
 }
@@ -180,18 +172,14 @@ static void reply_docs(const struct call *c, struct reply *r, const struct table
 
     reply_text(r, command->name);
     reply_map(r, n > 0 ? 4 : 3);
-    reply_text(r, "summary");
-    reply_text(r, command->summary);
-    reply_text(r, "group");
-    reply_text(r, row->family->group);
+    reply_pair(r, "summary", command->summary);
+    reply_pair(r, "group", row->family->group);
     reply_text(r, "arguments");
     reply_array(r, command->syntax[0] == '\0' ? 0 : 1);
     if (command->syntax[0] != '\0') { /* redis-cli shows this name as its hint */
         reply_map(r, 2);
-        reply_text(r, "name");
-        reply_text(r, command->syntax);
-        reply_text(r, "type");
-        reply_text(r, "string");
+        reply_pair(r, "name", command->syntax);
+        reply_pair(r, "type", "string");
     }
     if (n > 0) {
         reply_text(r, "subcommands");

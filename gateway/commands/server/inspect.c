@@ -79,12 +79,10 @@ static void reply_memory_stats(struct call *c)
     }
     reply_map(&c->reply, (size_t)knows_usage + (n != NULL));
     if (knows_usage) {
-        reply_text(&c->reply, "total.allocated");
-        reply_integer(&c->reply, (int64_t)s->user->usage.memory_used);
+        reply_integer_pair(&c->reply, "total.allocated", (int64_t)s->user->usage.memory_used);
     }
     if (n != NULL) {
-        reply_text(&c->reply, "keys.count");
-        reply_integer(&c->reply, (int64_t)keys);
+        reply_integer_pair(&c->reply, "keys.count", (int64_t)keys);
     }
 }
 

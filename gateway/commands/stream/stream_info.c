@@ -4,15 +4,9 @@
 
 enum { FULL_COUNT = 10 };
 
-static void put_integer(struct reply *r, const char *name, int64_t value)
-{
-    reply_text(r, name);
-    reply_integer(r, value);
-}
-
 static void put_count(struct reply *r, const char *name, struct ranks ranks)
 {
-    put_integer(r, name, (int64_t)(ranks.end - ranks.first));
+    reply_integer_pair(r, name, (int64_t)(ranks.end - ranks.first));
 }
 
 static void put_if_known(struct reply *r, const char *name, bool is_known, int64_t value)
@@ -98,8 +92,9 @@ void cmd_xinfo_consumers(struct call *c)
     while (all.first < all.end && stream_consumer_at(&s, all.first++, &k)) {
         begin_named(r, 4, k.name);
         put_count(r, "pending", stream_ranks(&s, STREAM_OWNED, k.number));
-        put_integer(r, "idle", ms_since(call_unix_ms(c), k.seen_ms));
-        put_integer(r, "inactive", k.active_ms < 0 ? -1 : ms_since(call_unix_ms(c), k.active_ms));
+        reply_integer_pair(r, "idle", ms_since(call_unix_ms(c), k.seen_ms));
+        reply_integer_pair(r, "inactive",
+                           k.active_ms < 0 ? -1 : ms_since(call_unix_ms(c), k.active_ms));
     }
 }
 
@@ -143,8 +138,8 @@ static void describe_group(struct call *c, struct stream *s, const struct stream
     reply_array(r, all.end - all.first);
     while (all.first < all.end && stream_consumer_at(s, all.first++, &k)) {
         begin_named(r, 5, k.name);
-        put_integer(r, "seen-time", k.seen_ms);
-        put_integer(r, "active-time", k.active_ms);
+        reply_integer_pair(r, "seen-time", k.seen_ms);
+        reply_integer_pair(r, "active-time", k.active_ms);
         put_pending(c, s, g, &k, count);
     }
 }
@@ -168,12 +163,12 @@ static void put_counters(struct call *c, struct stream *s)
     const uint64_t block = stream_block(c);
     const int64_t blocks = (int64_t)((stream_length(s) + block - 1) / block);
 
-    put_integer(r, "length", (int64_t)stream_length(s));
-    put_integer(r, "radix-tree-keys", blocks);
-    put_integer(r, "radix-tree-nodes", blocks + 1);
+    reply_integer_pair(r, "length", (int64_t)stream_length(s));
+    reply_integer_pair(r, "radix-tree-keys", blocks);
+    reply_integer_pair(r, "radix-tree-nodes", blocks + 1);
     put_id(r, "last-generated-id", s->last_id);
     put_id(r, "max-deleted-entry-id", s->max_deleted_id);
-    put_integer(r, "entries-added", (int64_t)s->entries_added);
+    reply_integer_pair(r, "entries-added", (int64_t)s->entries_added);
     put_id(r, "recorded-first-entry-id", stream_first_id(s));
 }
 
@@ -206,7 +201,7 @@ void cmd_xinfo_stream(struct call *c)
     if (c->argc == 3) {
         reply_map(r, 10);
         put_counters(c, &s);
-        put_integer(r, "groups", (int64_t)tree_count(s.object, STREAM_GROUPS));
+        reply_integer_pair(r, "groups", (int64_t)tree_count(s.object, STREAM_GROUPS));
         put_entry_at(r, "first-entry", &s, 0);
         put_entry_at(r, "last-entry", &s, stream_length(&s) - 1);
     } else if (!word_is(c->argv[3], "full") || (c->argc > 4 && !has_count)) {
