@@ -196,6 +196,33 @@ void cmd_count_elements(struct call *c)
     }
 }
 
+/* A command that takes any number of names, such as HMGET, replies with an array. */
+void cmd_find_elements(struct call *c)
+{
+    const enum element_extra extra = data_types[family_kind(c)].extra;
+    struct collection s;
+    struct element e;
+
+    if (!open_collection(c, 1, family_kind(c), &s)) {
+        return;
+    }
+    if (c->command->arity < 0) {
+        reply_array(&c->reply, c->argc - 2);
+        expect_arguments(c, &s, 1);
+    }
+    for (size_t i = 2; i < c->argc && !call_has_failed(c); i++) {
+        if (extra == EXTRA_NONE) {
+            reply_integer(&c->reply, collection_find(&s, c->argv[i], NULL));
+        } else if (!collection_find(&s, c->argv[i], &e)) {
+            reply_null(&c->reply);
+        } else if (extra == EXTRA_VALUE) {
+            reply_bulk(&c->reply, e.value);
+        } else {
+            reply_double(&c->reply, e.score);
+        }
+    }
+}
+
 void cmd_remove_elements(struct call *c)
 {
     struct collection s;

@@ -79,7 +79,8 @@ static inline enum avo_kind family_kind(const struct call *c)
     return c->row->family->kind;
 }
 
-command_handler cmd_count_elements, cmd_remove_elements, cmd_scan_elements, cmd_random_elements;
+command_handler cmd_count_elements, cmd_find_elements, cmd_remove_elements, cmd_scan_elements,
+    cmd_random_elements;
 /* Adds n different elements, or all, each with the same chance. */
 void sample(struct call *c, const struct collection *s, uint64_t n, struct elements *list);
 

@@ -131,37 +131,6 @@ static void do_hincrbyfloat(struct call *c)
     }
 }
 
-static void reply_values(struct call *c, bool is_array)
-{
-    struct collection s;
-    struct element e;
-
-    if (!open_collection(c, 1, AVO_HASH, &s)) {
-        return;
-    }
-    if (is_array) {
-        reply_array(&c->reply, c->argc - 2);
-        expect_arguments(c, &s, 1);
-    }
-    for (size_t i = 2; i < c->argc && !call_has_failed(c); i++) {
-        if (collection_find(&s, c->argv[i], &e)) {
-            reply_bulk(&c->reply, e.value);
-        } else {
-            reply_null(&c->reply);
-        }
-    }
-}
-
-static void do_hget(struct call *c)
-{
-    reply_values(c, false);
-}
-
-static void do_hmget(struct call *c)
-{
-    reply_values(c, true);
-}
-
 static void do_hexists(struct call *c)
 {
     struct element e;
@@ -210,7 +179,7 @@ static const struct command hashes_rows[] = {
      "Removes fields."},
     {"hexists", 3, KEYS_FIRST, COMMAND_READ, CAT_HASH | CAT_FAST, do_hexists, "key field",
      "Whether the field exists."},
-    {"hget", 3, KEYS_FIRST, COMMAND_READ, CAT_HASH | CAT_FAST, do_hget, "key field",
+    {"hget", 3, KEYS_FIRST, COMMAND_READ, CAT_HASH | CAT_FAST, cmd_find_elements, "key field",
      "The value of a field."},
     {"hgetall", 2, KEYS_FIRST, COMMAND_READ, CAT_HASH, do_hgetall, "key",
      "All fields with their values."},
@@ -221,7 +190,7 @@ static const struct command hashes_rows[] = {
     {"hkeys", 2, KEYS_FIRST, COMMAND_READ, CAT_HASH, do_hkeys, "key", "All fields."},
     {"hlen", 2, KEYS_FIRST, COMMAND_READ, CAT_HASH | CAT_FAST, cmd_count_elements, "key",
      "The number of fields."},
-    {"hmget", -3, KEYS_FIRST, COMMAND_READ, CAT_HASH | CAT_FAST, do_hmget, "key field ...",
+    {"hmget", -3, KEYS_FIRST, COMMAND_READ, CAT_HASH | CAT_FAST, cmd_find_elements, "key field ...",
      "The values of fields."},
     {"hmset", -4, KEYS_FIRST, CHANGES, CAT_HASH | CAT_FAST, do_hmset, "key field value ...",
      "Sets fields; the old form of HSET."},

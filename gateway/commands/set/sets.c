@@ -21,32 +21,6 @@ static void do_sadd(struct call *c)
     reply_integer(&c->reply, added);
 }
 
-static void reply_memberships(struct call *c, bool is_array)
-{
-    struct collection s;
-
-    if (!open_collection(c, 1, AVO_SET, &s)) {
-        return;
-    }
-    if (is_array) {
-        reply_array(&c->reply, c->argc - 2);
-        expect_arguments(c, &s, 1);
-    }
-    for (size_t i = 2; i < c->argc; i++) {
-        reply_integer(&c->reply, collection_find(&s, c->argv[i], NULL));
-    }
-}
-
-static void do_sismember(struct call *c)
-{
-    reply_memberships(c, false);
-}
-
-static void do_smismember(struct call *c)
-{
-    reply_memberships(c, true);
-}
-
 static void do_smembers(struct call *c)
 {
     struct collection s;
@@ -116,10 +90,10 @@ static const struct command sets_rows[] = {
      "Adds members."},
     {"scard", 2, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, cmd_count_elements, "key",
      "The number of members."},
-    {"sismember", 3, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, do_sismember, "key member",
+    {"sismember", 3, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, cmd_find_elements, "key member",
      "Whether it is a member."},
     {"smembers", 2, KEYS_FIRST, COMMAND_READ, CAT_SET, do_smembers, "key", "All members."},
-    {"smismember", -3, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, do_smismember,
+    {"smismember", -3, KEYS_FIRST, COMMAND_READ, CAT_SET | CAT_FAST, cmd_find_elements,
      "key member ...", "Whether each is a member."},
     {"smove", 4, KEYS_TWO, CHANGES, CAT_SET | CAT_FAST, do_smove, "source destination member",
      "Moves a member to another set."},

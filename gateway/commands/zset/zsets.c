@@ -115,37 +115,6 @@ static void do_zincrby(struct call *c)
     run_zadd(c, true);
 }
 
-static void reply_scores(struct call *c, bool is_array)
-{
-    struct collection s;
-    struct element e;
-
-    if (!open_collection(c, 1, AVO_ZSET, &s)) {
-        return;
-    }
-    if (is_array) {
-        reply_array(&c->reply, c->argc - 2);
-        expect_arguments(c, &s, 1);
-    }
-    for (size_t i = 2; i < c->argc; i++) {
-        if (collection_find(&s, c->argv[i], &e)) {
-            reply_double(&c->reply, e.score);
-        } else {
-            reply_null(&c->reply);
-        }
-    }
-}
-
-static void do_zscore(struct call *c)
-{
-    reply_scores(c, false);
-}
-
-static void do_zmscore(struct call *c)
-{
-    reply_scores(c, true);
-}
-
 static void reply_rank(struct call *c, bool is_reverse)
 {
     bool has_score = c->argc == 4;
@@ -195,7 +164,7 @@ static const struct command zsets_rows[] = {
      "The number of members."},
     {"zincrby", 4, KEYS_FIRST, CHANGES, CAT_SORTEDSET | CAT_FAST, do_zincrby,
      "key increment member", "Adds to a member's score."},
-    {"zmscore", -3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET | CAT_FAST, do_zmscore,
+    {"zmscore", -3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET | CAT_FAST, cmd_find_elements,
      "key member ...", "The scores of members."},
     {"zrandmember", -2, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET, cmd_random_elements,
      "key [count [WITHSCORES]]", "Random members."},
@@ -207,8 +176,8 @@ static const struct command zsets_rows[] = {
      "key member [WITHSCORE]", "A member's rank, from the highest score."},
     {"zscan", -3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET, cmd_scan_elements,
      "key cursor [MATCH pattern] [COUNT n] [NOSCORES]", "Iterates over the members."},
-    {"zscore", 3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET | CAT_FAST, do_zscore, "key member",
-     "The score of a member."},
+    {"zscore", 3, KEYS_FIRST, COMMAND_READ, CAT_SORTEDSET | CAT_FAST, cmd_find_elements,
+     "key member", "The score of a member."},
 };
 
 const struct family zsets_family = {"sorted-set", FAMILY_COMMANDS(zsets_rows), .kind = AVO_ZSET};
