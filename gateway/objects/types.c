@@ -21,15 +21,15 @@ static bool list_add(const struct collection *s, const struct element *e)
 
 const struct data_type data_types[DATA_TYPES] = {
     [AVO_STRING] = {"string", "string", .rdb_type = RDB_STRING},
-    [AVO_LIST] = {"list", "list", "value", "listpack", "quicklist", 'l', RDB_LIST,
+    [AVO_LIST] = {"list", "list", "value", "listpack", "quicklist", EXTRA_NONE, 'l', RDB_LIST,
                   .is_sequence = true, .element_at = list_element_at, .add = list_add},
-    [AVO_SET] = {"set", "set", "member", "listpack", "hashtable", 's', RDB_SET,
+    [AVO_SET] = {"set", "set", "member", "listpack", "hashtable", EXTRA_NONE, 's', RDB_SET,
                  .element_at = collection_at, .add = collection_put},
-    [AVO_ZSET] = {"zset", "zset", "member", "listpack", "skiplist", 'z', RDB_ZSET,
-                  .extra = EXTRA_SCORE, .element_at = collection_at, .add = collection_put},
-    [AVO_HASH] = {"hash", "hash", "field", "listpack", "hashtable", 'h', RDB_HASH,
-                  .extra = EXTRA_VALUE, .element_at = collection_at, .add = collection_put},
-    [AVO_STREAM] = {"stream", "stream", "id", "stream", "stream", 't', RDB_STREAM_7_0,
+    [AVO_ZSET] = {"zset", "zset", "member", "listpack", "skiplist", EXTRA_SCORE, 'z', RDB_ZSET,
+                  .element_at = collection_at, .add = collection_put},
+    [AVO_HASH] = {"hash", "hash", "field", "listpack", "hashtable", EXTRA_VALUE, 'h', RDB_HASH,
+                  .element_at = collection_at, .add = collection_put},
+    [AVO_STREAM] = {"stream", "stream", "id", "stream", "stream", EXTRA_NONE, 't', RDB_STREAM_7_0,
                     .is_sequence = true, .may_be_empty = true},
     /* It has no entries if it is all zeros. */
     [AVO_LARGE_STRING] = {"string", "large-string", NULL, "raw", "raw", .may_be_empty = true},

@@ -19,9 +19,9 @@ struct data_type {
     const char *stored_name;               /* in exports, and in the output of `avocado` */
     const char *element_label;             /* the JSON key of an element's name in `avocado get` */
     const char *encoding, *paged_encoding; /* the nearest of Redis, without and with pages */
-    char event_class;                      /* its letter in notify-keyspace-events */
-    uint8_t rdb_type;                      /* the encoding that DUMP writes (enum rdb_type) */
     enum element_extra extra;
+    char event_class;  /* its letter in notify-keyspace-events */
+    uint8_t rdb_type;  /* the encoding that DUMP writes (enum rdb_type) */
     bool is_sequence;  /* The order of its elements is data, and they may repeat. */
     bool may_be_empty; /* Otherwise the key goes with its last element. */
     /* These are NULL unless it is an object of elements. False: there is none at that rank. */
