@@ -202,6 +202,7 @@ void cmd_find_elements(struct call *c)
     const enum element_extra extra = data_types[family_kind(c)].extra;
     struct collection s;
     struct element e;
+    size_t i = 2;
 
     if (!open_collection(c, 1, family_kind(c), &s)) {
         return;
@@ -210,7 +211,7 @@ void cmd_find_elements(struct call *c)
         reply_array(&c->reply, c->argc - 2);
         expect_arguments(c, &s, 1);
     }
-    for (size_t i = 2; i < c->argc && !call_has_failed(c); i++) {
+    do {
         if (extra == EXTRA_NONE) {
             reply_integer(&c->reply, collection_find(&s, c->argv[i], NULL));
         } else if (!collection_find(&s, c->argv[i], &e)) {
@@ -220,7 +221,7 @@ void cmd_find_elements(struct call *c)
         } else {
             reply_double(&c->reply, e.score);
         }
-    }
+    } while (++i < c->argc && !call_has_failed(c));
 }
 
 void cmd_remove_elements(struct call *c)
