@@ -111,9 +111,10 @@ endforeach
 test('sim-clean-aim-caches', avocado_sim, suite: ['sim', 'aims'], timeout: 600,
     args: ['--aim', 'caches', '--seeds', '10', '--twice', '15'])
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
-first_seeds = {'short-pauses': '100', 'gateway-lease-ignored': '40',
+first_seeds = {'validates-unheld': '994', 'return-from-majority': '641',
+    'short-pauses': '100', 'gateway-lease-ignored': '40',
     'split-drops-notes': '80', 'split-shares-keys': '35', 'split-replays-by-number': '32',
-    'split-drops-state': '210', 'snapshot-strangers': '122', 'snapshot-misses-drops': '115',
+    'split-drops-state': '210', 'snapshot-strangers': '122', 'snapshot-misses-drops': '225',
     'copy-loses-name': '1093', 'disk-forgets': '239', 'rejoin-round': '8479',
     'plan-unchecked': '1221', 'own-vote-unflushed': '357', 'answers-late': '453',
     'reruns-undrained': '47', 'reruns-unasked': '47', 'accepts-late': '13', 'gateway-sweep-unflushed': '25'}
@@ -244,7 +245,7 @@ foreach aimed : [
     foreach plant : aimed[2]
         test('sim-aim-@0@-finds-txn-@1@'.format(aimed[0], plant), python, suite: 'plants', timeout: 600,
             args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', 'txn-' + plant,
-                '--seeds', '1000', '--twice', '1000'])
+                '--seed', first_seeds.get(plant, '1'), '--seeds', '5000', '--twice', '1000'])
     endforeach
 endforeach
 foreach plant : ['confirms-changed', 'confirms-early', 'strangers', 'misses-new', 'misses-drops', 'live-records',
