@@ -50,9 +50,10 @@ fuzz_targets = {
     'watch': [client_core_dep, replica_dep],
 }
 fuzzers = []
+replay_main = static_library('replay_main', 'replay/main.c', include_directories: root)
 foreach name, deps : fuzz_targets
     source = (name.endswith('_wire') ? 'wire/' : '') + 'fuzz_@0@.c'.format(name)
-    replay = executable('replay_' + name, source, 'replay/main.c',
+    replay = executable('replay_' + name, source, link_whole: replay_main,
         include_directories: root, dependencies: [deps, check_dep])
     test('corpus-' + name, replay, args: [meson.current_source_dir() / 'corpus' / name], suite: 'fuzz')
     if get_option('fuzz')
