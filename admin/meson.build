@@ -113,7 +113,7 @@ admin_lib = static_library('admin', object_tool_sources, object_format_sources, 
     'upgrade/upgrade_cas.c',
     'upgrade/upgrade_journal.c',
     'upgrade/upgrade_processes.c',
-), dependencies: admin_deps)
+), c_args: cold_args, dependencies: admin_deps)
 admin_dep = declare_dependency(link_with: admin_lib, dependencies: admin_deps)
 
 subdir('redis')

@@ -116,7 +116,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/view_facts.c',
     'status/watch.c',
     'status/watch_view.c',
-), c_args: libdir_arg, dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
+), c_args: [libdir_arg, cold_args], dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
 cli_dep = declare_dependency(link_with: cli_lib, dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
 
 programs += {

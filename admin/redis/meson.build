@@ -24,5 +24,5 @@ importer_lib = static_library('importer', rdb_codec, files(
     'sources.c',
     'spool.c',
     'verify.c',
-), dependencies: [admin_dep, dependency('zlib')])
+), c_args: cold_args, dependencies: [admin_dep, dependency('zlib')])
 importer_dep = declare_dependency(link_with: importer_lib, dependencies: [admin_dep, dependency('zlib')])

@@ -70,7 +70,8 @@ cas_lib = static_library('cas', files(
     'store/cas_annex.c',
     'store/cas_batch.c',
     'store/cas_records.c',
-), cas_group_sources, cas_store_sources, include_directories: root, dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep,
+), cas_group_sources, cas_store_sources, include_directories: root, c_args: cold_args,
+    dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep,
     las_dep, pki_dep, membership_dep, cyaml, jansson, openssl, sqlite])
 cas_dep = declare_dependency(link_with: cas_lib, include_directories: root,
     dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep, las_dep, pki_dep, membership_dep, cyaml,
