@@ -58,7 +58,6 @@ struct copy {
     bool is_rewritten;      /* Its object is written whole, under a new id (OBJ-14). */
     uint64_t ttl_ends_ms;   /* by its read, on the engine's clock; 0: it has no time to live */
     struct avo_tag written; /* the version that its write has made, outside of a transaction */
-    struct avo_tag seen;    /* the version that was read, or the proof of absence (TXN-8) */
     struct cell cell;
 };
 
@@ -114,7 +113,6 @@ struct batch {
     bool is_closed; /* no other connection may join */
     bool opens;     /* a step may use keys that it does not name */
     bool is_transaction;
-    bool validates_itself;  /* It reads several keys without a transaction (GW-32). */
     bool has_early_read;    /* This attempt rests on one (GW-42). */
     bool avoids_near_reads; /* The nearest replica lags, or its timer disagrees (GW-5). */
     bool has_news;          /* This attempt has read something else than the one before. */
@@ -282,7 +280,7 @@ void reads_guess_key(struct copy *k);
 void reads_add_ttl(struct copy *k);
 /* Reads the versions of its keys again. One that has changed is a conflict. */
 void reads_check_versions(struct batch *b);
-/* The same for the keys that were read near, or for a batch that validates itself. */
+/* The same for the keys that were read near. */
 void reads_confirm(struct batch *b);
 /* Whether a repeated attempt has read near, and found only what has just failed. */
 bool reads_are_stuck(const struct batch *b);

@@ -2,7 +2,6 @@
 /* How a batch reads its keys. A writer asks the nearest replica alone. What that shows counts only
  * once the commit or a quorum read has confirmed it (GW-5). */
 #include "client/near.h"
-#include "common/level.h"
 #include "common/prefetch.h"
 #include "gateway/engine/batch.h"
 #include "gateway/engine/dates.h"
@@ -10,9 +9,6 @@
 #include "gateway/engine/transaction.h"
 #include "gateway/objects/key_cache.h"
 #include "trusted/wire/value_head.h"
-
-/* More keys are read in a transaction, which can be aborted if their values are too long. */
-enum { SELF_VALIDATED_KEYS_MAX = 128 };
 
 /* ---- the versions that batches have read lately (GW-32) ---- */
 
@@ -94,7 +90,6 @@ static void load(struct copy *k, const struct avo_result *result)
     cell_init(&k->cell, &k->batch->memory, key_value_max(k->lock->key, k->batch->user->value_max),
               result);
     k->is_near = client_result_is_near(result);
-    k->seen = result->version;
     k->ttl_ends_ms = 0;
     if (k->cell.ttl_ms != 0) {
         note_ttl(k, k->cell.ttl_ms);
@@ -110,8 +105,7 @@ void reads_guess_key(struct copy *k)
 /* GW-32. A later attempt may hold its keys, and has to commit to let go of them. */
 static bool may_skip_validation(const struct batch *b)
 {
-    return b->validates_itself ||
-           (!b->writes && b->is_transaction && !b->opens && b->conflicts == 0);
+    return !b->writes && b->is_transaction && !b->opens && b->conflicts == 0;
 }
 
 static void on_read(struct ask *a, const struct avo_result *result)
@@ -156,8 +150,6 @@ static void read_key(struct copy *k)
                                       ((k->need & value_needs) == 0 ? AVO_NO_VALUE : AVO_ANY_KIND)};
     if (k->batch->txn.reads_near && !k->batch->is_transaction) {
         k->ask.request.flags |= CLIENT_READ_NEAR;
-    } else if (k->batch->validates_itself) {
-        k->ask.request.flags |= CLIENT_READ_FLUSHED;
     }
     k->is_near = false;
     k->state = COPY_READING;
@@ -206,20 +198,11 @@ static bool load_early_read(struct copy *k)
     return result != NULL;
 }
 
-/* GW-32: a pipeline of reads of single keys needs nothing of a transaction but the second read. */
-static bool can_validate_itself(const struct batch *b)
-{
-    return !b->writes && b->purpose != PURPOSE_ATOMIC && b->conflicts == 0 && b->copies_n > 1 &&
-           b->copies_n <= SELF_VALIDATED_KEYS_MAX && b->user->level >= LEVEL_0_4;
-}
-
 void reads_begin(struct batch *b)
 {
-    b->validates_itself = can_validate_itself(b);
     b->has_early_read = false;
     /* Only a transaction that has had an attempt can be restarted. */
-    b->is_transaction = (b->copies_n > 1 && !b->validates_itself) || b->needs_transaction ||
-                        b->mode != ATTEMPT_OPTIMISTIC ||
+    b->is_transaction = b->copies_n > 1 || b->needs_transaction || b->mode != ATTEMPT_OPTIMISTIC ||
                         b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
     b->bytes_read = 0;
     b->read_at = b->engine->wait_clock;
@@ -290,7 +273,6 @@ static void on_version(struct ask *a, const struct avo_result *result)
     struct batch *b = k->batch;
     const bool is_same =
         has_version_of(&k->cell, result) &&
-        (!b->validates_itself || memcmp(&k->seen, &result->version, sizeof(k->seen)) == 0) &&
         ((a->request.flags & AVO_RETURN_TTL) == 0 ||
          time_left_agrees(reads_time_left(k), result->ttl_ms, b->user->round_trip_us * 1000));
 
@@ -304,7 +286,7 @@ static void check_version(struct copy *k, bool checks_time)
 {
     k->ask.request = (struct avo_request){
         .op = AVO_GET,
-        .flags = AVO_NO_VALUE | (k->batch->validates_itself ? CLIENT_READ_FLUSHED : 0U) |
+        .flags = AVO_NO_VALUE |
                  (checks_time && k->is_near && k->ttl_ends_ms != 0 ? AVO_RETURN_TTL : 0U)};
     batch_ask_key(k, on_version);
 }
@@ -336,9 +318,6 @@ void reads_confirm(struct batch *b)
 {
     if (b->txn.reads_near && !batch_has_plant(b, GATEWAY_PLANT_NEAR_UNCONFIRMED)) {
         check_versions(b, false);
-    } else if (b->validates_itself && b->unchanged_n < b->copies_n &&
-               !batch_has_plant(b, GATEWAY_PLANT_READS_UNCHECKED)) {
-        check_versions(b, true);
     }
 }
 
@@ -350,7 +329,6 @@ void reads_need_transaction(struct batch *b, const struct copy *added)
     if (b->is_transaction) {
         return;
     }
-    CHECK(!b->validates_itself); /* Reads of single keys add no others. */
     if (first != NULL && first->state != COPY_LOADED) {
         (void)evaluation_wait(b);
     }

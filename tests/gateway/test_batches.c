@@ -195,16 +195,15 @@ TEST(an_early_read_does_not_hide_a_later_write)
     assert_int_equal(rig->engine.counters.updates_repeated, 1);
 }
 
-TEST(a_pipeline_of_reads_needs_no_transaction) /* GW-32 */
+TEST(a_pipeline_of_reads_is_validated_only_once) /* GW-32 */
 {
-    rig->user.level = LEVEL_0_4;
     TALK(me, "set a 1;set b 2", "+OK +OK");
     for (unsigned expected = 2; expected > 0; expected--) {
         say(me, "get a;get b;get c");
         assert_int_equal(rounds(me), expected);
         HEARS(me, "$1 1 $1 2 $-1");
     }
-    assert_int_equal(rig->commits, 0);
+    assert_int_equal(rig->commits, 1);
 }
 
 TEST(connections_that_share_a_key_commit_together) /* GW-18 */
@@ -375,7 +374,7 @@ int main(void)
         CASE(slow_transactions_make_pipelines_write_one_by_one),
         CASE(the_next_key_of_a_pipeline_is_read_during_a_commit),
         CASE(an_early_read_does_not_hide_a_later_write),
-        CASE(a_pipeline_of_reads_needs_no_transaction),
+        CASE(a_pipeline_of_reads_is_validated_only_once),
         CASE(connections_that_share_a_key_commit_together),
         CASE(writes_wait_for_a_reader_and_readers_not_for_each_other),
         CASE(a_watch_notices_a_write_in_its_own_batch),
