@@ -79,35 +79,19 @@ static void note_heartbeats(struct batch *b)
     }
 }
 
-void batch_interrupt(struct batch *b)
-{
-    if (b->failure == AVO_OK) {
-        b->failure = AVO_CONFLICT;
-        b->is_interrupted = true;
-    }
-}
-
-void batch_refuse(struct batch *b, const char *error)
-{
-    if (b->failure == AVO_OK) {
-        b->failure = AVO_USAGE;
-        reply_error(&b->refusal, "%s", error);
-    }
-}
-
 /* ---- the end of a batch ---- */
 
 static void fail_step(const struct batch *b, struct call *c)
 {
-    enum avo_status status = b->failure;
+    enum avo_status status = b->failure.status;
 
     if (status == AVO_INDETERMINATE &&
         (!c->writes || batch_has_plant(b, GATEWAY_PLANT_DOUBT_DENIED))) {
         status = AVO_UNAVAILABLE; /* Its reply may rest on writes that never happened. */
     }
-    if (buffer_length(&b->refusal.buffer) > 0) {
+    if (buffer_length(&b->failure.error.buffer) > 0) {
         buffer_clear(&c->reply.buffer);
-        buffer_append(&c->reply.buffer, buffer_bytes(&b->refusal.buffer));
+        buffer_append(&c->reply.buffer, buffer_bytes(&b->failure.error.buffer));
     } else if (status == AVO_TOO_BIG && b->copies_n > 1) {
         call_fail_too_large(c);
     } else {
@@ -118,12 +102,12 @@ static void fail_step(const struct batch *b, struct call *c)
 static void answer_steps(struct batch *b)
 {
     const struct blocker *blocker = b->engine->commands->blocker;
-    const struct attempt attempt = {b->failure, b->read_at};
+    const struct attempt attempt = {b->failure.status, b->read_at};
     struct call *c;
 
     while ((c = TAILQ_FIRST(&b->steps)) != NULL) {
         TAILQ_REMOVE(&b->steps, c, step_link);
-        if (b->failure != AVO_OK) {
+        if (batch_has_failed(b)) {
             fail_step(b, c);
         } else if (c->multi != NULL) {
             transaction_answer(c);
@@ -136,7 +120,7 @@ static void answer_steps(struct batch *b)
             call_finish(c);
         }
     }
-    if (b->failure != AVO_OK || b->engine->wait_queues_n == 0) {
+    if (batch_has_failed(b) || b->engine->wait_queues_n == 0) {
         return;
     }
     for (struct copy *k = b->copies; k != NULL; k = k->next) {
@@ -151,8 +135,8 @@ static void leave(struct batch *b)
     if (b->stream != NULL) {
         reply_stream_free(b);
     }
-    buffer_clear(&b->refusal.buffer);
-    batch_unlock(b, !batch_is_failure_of_store(b->failure));
+    batch_unlock(b, b->failure.kind != FAILURE_STORE);
+    batch_clear_failure(b);
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_END);
     }
@@ -213,8 +197,7 @@ static void restart(struct batch *b, enum attempt_mode mode, bool keeps_age)
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, keeps_age ? ASK_ABORT : ASK_END);
     }
-    b->failure = AVO_OK;
-    buffer_clear(&b->refusal.buffer);
+    batch_clear_failure(b);
     batch_drop_temporary_copies(b);
 }
 
@@ -238,10 +221,7 @@ static void try_again(struct batch *b)
  * conflict on such keys still counts, so that the batch gets to hold. */
 static bool may_be_due_to_speculation(const struct batch *b)
 {
-    if (batch_is_failure_of_store(b->failure)) {
-        return false;
-    }
-    if (b->failure != AVO_CONFLICT && buffer_length(&b->refusal.buffer) == 0) {
+    if (b->failure.kind == FAILURE_REFUSAL && buffer_length(&b->failure.error.buffer) == 0) {
         for (const struct copy *k = b->copies; k != NULL; k = k->next) {
             if (k->origin == COPY_READ_AHEAD) {
                 return true;
@@ -256,7 +236,6 @@ static void repeat_attempt(struct batch *b)
 {
     const bool holds = b->mode == ATTEMPT_HOLDING;
 
-    b->is_interrupted = false;
     restart(b, holds ? ATTEMPT_HOLDING : ATTEMPT_OPTIMISTIC, holds);
     batch_await(b, BATCH_RESTARTING);
 }
@@ -288,7 +267,7 @@ static void retry_in_full_store(struct batch *b)
 {
     if ((b->txn.only_removes && !b->is_transaction) || object_write_retries_without_space(b)) {
         b->needs_transaction = true;
-        b->failure = AVO_OK;
+        batch_clear_failure(b);
         batch_interrupt(b);
     }
 }
@@ -297,26 +276,26 @@ static void conclude(struct batch *b)
 {
     const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
 
-    if (b->failure == AVO_HOST_MEMORY || b->failure == AVO_ENCLAVE_MEMORY) {
+    if (b->failure.status == AVO_HOST_MEMORY || b->failure.status == AVO_ENCLAVE_MEMORY) {
         retry_in_full_store(b);
     }
     if (b->stream != NULL) {
         reply_stream_conclude(b);
     }
-    stored_conclude(b, b->failure == AVO_OK);
-    if (b->failure == AVO_OK) {
+    stored_conclude(b, !batch_has_failed(b));
+    if (!batch_has_failed(b)) {
         b->engine->commands->observer.committed(b);
     }
     if (b->user->forwarding != NULL) {
         b->engine->commands->forwarder->concluded(b);
     }
-    evaluation_conclude(b, b->failure == AVO_OK);
-    if (b->is_interrupted || (b->failure != AVO_OK && may_be_due_to_speculation(b))) {
-        b->avoids_read_ahead |= !b->is_interrupted;
+    evaluation_conclude(b, !batch_has_failed(b));
+    if (b->failure.kind == FAILURE_INTERRUPTION || may_be_due_to_speculation(b)) {
+        b->avoids_read_ahead |= b->failure.kind == FAILURE_REFUSAL;
         repeat_attempt(b);
         return;
     }
-    if (b->failure == AVO_CONFLICT) {
+    if (b->failure.kind == FAILURE_CONFLICT) {
         batch_note_bytes(b, b->bytes + b->bytes_read);
         b->engine->counters.updates_repeated++;
         b->conflicts++;
@@ -325,12 +304,12 @@ static void conclude(struct batch *b)
             try_again(b);
             return;
         }
-    } else if (b->failure == AVO_BUSY && b->conflicts > 0) {
-        b->failure = AVO_CONFLICT; /* Its attempts have used the time up. */
+    } else if (b->failure.status == AVO_BUSY && b->conflicts > 0) {
+        batch_replace_failure(b, AVO_CONFLICT); /* Its attempts have used the time up. */
     }
-    if (b->failure == AVO_OK) {
+    if (!batch_has_failed(b)) {
         note_commit(b);
-    } else if (can_split && (!batch_is_failure_of_store(b->failure) ||
+    } else if (can_split && (b->failure.kind != FAILURE_STORE ||
                              batch_has_plant(b, GATEWAY_PLANT_DOUBT_SPLITS))) {
         b->engine->counters.batches_split++;
         pipeline_split(&b->steps);
@@ -366,7 +345,7 @@ static void end_reading(struct batch *b)
         b->avoids_near_reads = true;
         restart(b, ATTEMPT_OPTIMISTIC, false);
         batch_await(b, BATCH_RESTARTING);
-    } else if (b->mode == ATTEMPT_SNAPSHOT && b->failure == AVO_OK && b->txn.handle != NULL) {
+    } else if (b->mode == ATTEMPT_SNAPSHOT && !batch_has_failed(b) && b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_COMMIT);
         batch_enter(b, BATCH_VALIDATING);
     } else {
@@ -377,7 +356,7 @@ static void end_reading(struct batch *b)
 /* A step that needs the store after this begins a new transaction, which commit_begin refuses. */
 static void end_validation(struct batch *b)
 {
-    if (b->failure == AVO_OK) {
+    if (!batch_has_failed(b)) {
         b->mode = ATTEMPT_VALIDATED;
         batch_ask_txn(b, ASK_END);
     }
@@ -434,7 +413,7 @@ void batch_await(struct batch *b, enum batch_state state)
 
 void batch_note_answer(struct batch *b, enum avo_status status)
 {
-    b->failure = b->failure == AVO_OK ? status : b->failure;
+    batch_fail(b, status);
     if (--b->awaited == 0) {
         advance(b);
     }

@@ -94,7 +94,7 @@ static struct batch *new_batch(const struct session *s, const struct sequence *q
                         .is_closed = TAILQ_FIRST(&s->ready)->company != COMPANY_ANY,
                         .made_us = e->now_us,
                         .since_ms = e->now_ms};
-    b->effects.memory = b->refusal.buffer.memory = &b->memory;
+    b->effects.memory = b->failure.error.buffer.memory = &b->memory;
     b->user->references++;
     TAILQ_INIT(&b->steps);
     TAILQ_INSERT_TAIL(&e->batches, b, link);
@@ -109,7 +109,7 @@ static struct copy *new_copy(struct batch *b, struct lock *l)
         l == NULL || b->copies_n == AVO_TXN_KEYS_LIMIT ? NULL : memory_take(&b->memory, sizeof(*k));
 
     if (k == NULL) {
-        b->failure = b->copies_n == AVO_TXN_KEYS_LIMIT ? AVO_TOO_BIG : AVO_NO_MEMORY;
+        batch_fail(b, b->copies_n == AVO_TXN_KEYS_LIMIT ? AVO_TOO_BIG : AVO_NO_MEMORY);
         if (l != NULL) {
             locks_give(&b->engine->locks, l);
         }
@@ -160,7 +160,7 @@ static enum batch_purpose purpose_of(const struct call *c, const struct sequence
 
 static void add_step(struct batch *b, struct call *c, enum batch_purpose purpose)
 {
-    for (struct key_use *u = c->uses; u < c->uses + c->uses_n && b->failure == AVO_OK; u++) {
+    for (struct key_use *u = c->uses; u < c->uses + c->uses_n && !batch_has_failed(b); u++) {
         struct copy *k = copy_for(b, u);
 
         if (k != NULL) {
@@ -386,14 +386,14 @@ static struct batch *follower_of(const struct batch *b)
 {
     const struct call *first = TAILQ_FIRST(&b->steps);
     const struct copy *k =
-        first->uses_n == 0 || b->failure != AVO_OK ? NULL : copy_of(first->uses->cell);
+        first->uses_n == 0 || batch_has_failed(b) ? NULL : copy_of(first->uses->cell);
     struct batch *other;
 
     k = k == NULL ? NULL : TAILQ_PREV(k, copies, lock_link);
     other = k == NULL ? NULL : k->batch;
 
     return other != NULL && other->conflicts == 0 && !other->is_closed &&
-                   other->failure == AVO_OK &&
+                   !batch_has_failed(other) &&
                    takes(b, other->user,
                          &(struct sequence){other->steps_n, other->copies_n, other->bytes,
                                             other->writes})

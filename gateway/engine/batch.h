@@ -20,6 +20,7 @@
  */
 
 #include "gateway/engine/call.h"
+#include "gateway/engine/failure.h"
 
 /* What a batch of several steps may grow to. One step may be as large as a transaction. */
 enum { BATCH_STEPS_MAX = 1024, BATCH_COPIES_MAX = 1024, BATCH_BYTES_MAX = 512 << 10 };
@@ -104,7 +105,7 @@ struct batch {
     enum batch_state state;
     enum batch_purpose purpose;
     enum attempt_mode mode;
-    enum avo_status failure;
+    struct failure failure;
     struct steps steps;
     struct copy *copies;
     struct batch_ranges *ranges; /* NULL until it has scanned within its transaction */
@@ -120,7 +121,6 @@ struct batch {
     bool needs_transaction; /* even for one key */
     bool has_local_rival;   /* It and another batch of this gateway have used a key together. */
     bool keeps_age;         /* Its next attempt restarts its transaction (TXN-13). */
-    bool is_interrupted;    /* This attempt is given up, but not for a rival. */
     bool is_long;           /* An evaluation has taken long (GW-36). */
     bool avoids_read_ahead; /* Reading ahead has made an attempt fail. */
     bool needs_claim;       /* It has run a step of a remote session, and writes (FWD-8). */
@@ -134,7 +134,6 @@ struct batch {
     struct buffer effects;
     struct batch_objects *objects; /* stored.c */
     struct read_ahead *read_ahead; /* or NULL */
-    struct reply refusal;          /* the error for its failure, if that has one of its own */
     uint64_t work;                 /* calls of evaluation_poll */
     uint64_t slice_began_us;       /* 0: the clock has not been read in this turn */
     uint64_t paused_us;            /* the sum of the slices that evaluation_poll has ended */
@@ -180,10 +179,9 @@ static inline size_t batch_read_bytes_max(const struct batch *b)
     return b->steps_n == 1 ? STEP_BYTES_MAX : SHARED_BYTES_MAX;
 }
 
-/* GW-19: any batch would meet these. All other failures may be due to one step. */
-static inline bool batch_is_failure_of_store(enum avo_status status)
+static inline bool batch_has_failed(const struct batch *b)
 {
-    return status == AVO_UNAVAILABLE || status == AVO_BUSY || status == AVO_INDETERMINATE;
+    return b->failure.kind != FAILURE_NONE;
 }
 
 static inline bool batch_has_plant(const struct batch *b, enum gateway_plant plant)
@@ -257,10 +255,6 @@ void batch_note_progress(struct batch *b);
 void batch_note_bytes(struct batch *b, size_t n);
 /* The same without the limit of a minute, for work that ends with the data. */
 void batch_restart_timeout(struct batch *b);
-/* Fails the batch with an error that is due to one step, unless it has failed already. */
-void batch_refuse(struct batch *b, const char *error);
-/* Fails the attempt without counting a conflict. The next one follows at once. */
-void batch_interrupt(struct batch *b);
 /* Drops the present evaluation, and makes another within the same attempt (LUA-7). */
 void attempt_evaluate_again(struct batch *b);
 

@@ -26,7 +26,7 @@ static void send_commit(struct batch *b)
 {
     const bool is_unchanged = b->copies_n > 0 && b->unchanged_n == b->copies_n; /* GW-32 */
 
-    if (b->failure == AVO_OK && b->txn.handle != NULL && !is_unchanged &&
+    if (!batch_has_failed(b) && b->txn.handle != NULL && !is_unchanged &&
         (b->writes || !batch_has_plant(b, GATEWAY_PLANT_READS_UNCHECKED))) {
         batch_ask_txn(b, ASK_COMMIT);
     }
@@ -47,11 +47,11 @@ static void on_receipt(struct ask *a, const struct avo_result *result)
 
 void commit_begin(struct batch *b)
 {
-    if (b->failure == AVO_OK && b->txn.handle != NULL && b->mode == ATTEMPT_VALIDATED &&
+    if (b->txn.handle != NULL && b->mode == ATTEMPT_VALIDATED &&
         !batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS)) {
-        b->failure = AVO_CONFLICT;
+        batch_fail(b, AVO_CONFLICT);
     }
-    if (b->failure != AVO_OK || !b->needs_claim) {
+    if (batch_has_failed(b) || !b->needs_claim) {
         send_commit(b);
         return;
     }
@@ -63,7 +63,7 @@ void commit_begin(struct batch *b)
 
 void commit_claimed(struct batch *b)
 {
-    if (b->failure == AVO_OK && !b->is_transaction) {
+    if (!batch_has_failed(b) && !b->is_transaction) {
         b->copies->ask.receipt = b->ask.receipt;
         b->copies->ask.done = on_written;
         batch_send(b, &b->copies->ask, ASK_CLAIMED_WRITE, NULL);
@@ -126,7 +126,7 @@ static void write_keys(struct batch *b)
         b->is_transaction || (batch_has_plant(b, GATEWAY_PLANT_WRITES_BLIND) && !has_remotes);
 
     b->needs_claim = false;
-    for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
+    for (struct copy *k = b->copies; k != NULL && !batch_has_failed(b); k = k->next) {
         const bool has_changed = is_checked_later || k->need == NEED_NOTHING
                                      ? cell_write_request(&k->cell, &k->ask.request)
                                      : cell_commit_request(&k->cell, &k->ask.request);
@@ -148,7 +148,7 @@ static void write_keys(struct batch *b)
             }
         }
     }
-    if (!b->is_transaction && b->awaited == 0 && !b->needs_claim && b->failure == AVO_OK) {
+    if (!b->is_transaction && b->awaited == 0 && !b->needs_claim && !batch_has_failed(b)) {
         reads_confirm(b); /* There is no write whose condition would. */
     }
     batch_await(b, BATCH_WRITING);
@@ -185,21 +185,17 @@ static size_t evaluate_step(struct batch *b, struct call *c)
  * batch of several steps is split instead, and answers nothing. */
 static void confirm_failure(struct batch *b)
 {
-    const enum avo_status failure = b->failure;
-    struct buffer refusal = {.memory = &b->memory};
+    struct failure aside = {.error.buffer.memory = &b->memory};
 
-    if (failure == AVO_CONFLICT || batch_is_failure_of_store(failure) || b->fiber == NULL ||
-        b->steps_n > 1) {
+    if (b->failure.kind != FAILURE_REFUSAL || b->fiber == NULL || b->steps_n > 1) {
         return;
     }
-    buffer_move(&refusal, &b->refusal.buffer);
-    b->failure = AVO_OK;
+    batch_swap_failure(b, &aside);
     reads_confirm(b);
     if (evaluation_wait(b)) {
-        b->failure = failure;
-        buffer_move(&b->refusal.buffer, &refusal);
+        batch_swap_failure(b, &aside);
     }
-    buffer_clear(&refusal);
+    buffer_clear(&aside.error.buffer);
 }
 
 /* FWD-2: the user's rights may have changed while a step of another gateway was suspended. That
@@ -208,7 +204,7 @@ static void check_remote_steps(struct batch *b)
 {
     struct call *c = b->user->forwarding == NULL ? NULL : TAILQ_FIRST(&b->steps);
 
-    for (; c != NULL && b->failure == AVO_OK; c = TAILQ_NEXT(c, step_link)) {
+    for (; c != NULL && !batch_has_failed(b); c = TAILQ_NEXT(c, step_link)) {
         if (c->session->is_remote && !c->is_skipped &&
             !batch_has_plant(b, GATEWAY_PLANT_RIGHTS_OF_EXECUTOR) &&
             !forwarder_of(c)->may_evaluate(c)) {
@@ -229,29 +225,29 @@ void commit_evaluate(struct batch *b)
     b->slice_began_us = 0;
     b->hits = b->misses = b->fields_expired = 0;
     b->has_guessed_wrong = false;
-    for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && b->failure == AVO_OK;
+    for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && !batch_has_failed(b);
          c = TAILQ_NEXT(c, step_link)) {
         b->step = c;
         c->evaluation = b->evaluation;
         note_keys_seen(c);
         reply_bytes += evaluate_step(b, c);
         note_keys_seen(c);
-        if ((reply_bytes > batch_read_bytes_max(b) && b->stream == NULL && b->failure == AVO_OK) ||
+        if ((reply_bytes > batch_read_bytes_max(b) && b->stream == NULL) ||
             c->session->memory.failed || b->memory.failed) {
-            b->failure = AVO_NO_MEMORY;
+            batch_fail(b, AVO_NO_MEMORY);
         }
         if (b->engine->wait_queues_n > 0) {
             parking_offer_turn(b, c);
         }
     }
-    b->step = b->failure == AVO_OK ? NULL : b->step;
+    b->step = !batch_has_failed(b) ? NULL : b->step;
     (void)evaluation_wait(b); /* for what was guessed, or prefetched and not used */
-    if (b->has_guessed_wrong && b->failure == AVO_OK) {
+    if (b->has_guessed_wrong && !batch_has_failed(b)) {
         attempt_evaluate_again(b);
         return;
     }
     check_remote_steps(b);
-    if (b->failure == AVO_OK) {
+    if (!batch_has_failed(b)) {
         stored_flush(b);
     }
     if (!evaluation_wait(b)) {

@@ -50,7 +50,7 @@ static void work(void *arg)
 /* A batch that has failed runs no step, and so needs no fiber. */
 static void fail_for_memory(struct batch *b)
 {
-    b->failure = b->failure == AVO_OK ? AVO_NO_MEMORY : b->failure;
+    batch_fail(b, AVO_NO_MEMORY);
     b->fiber = NULL;
     commit_evaluate(b);
 }
@@ -192,7 +192,7 @@ static void take_turn(struct batch *b, enum batch_state state)
     fiber_yield(b->fiber);
     b->slice_began_us = 0;
     b->is_long |= ++b->turns_n >= LONG_TURNS && e->now_ms - b->asked_ms >= LONG_MS;
-    if (b->failure != AVO_OK) {
+    if (batch_has_failed(b)) {
         return;
     }
     batch_note_progress(b);
@@ -206,7 +206,7 @@ bool evaluation_wait(struct batch *b)
     if (b->awaited > 0) {
         take_turn(b, BATCH_SUSPENDED);
     }
-    return b->failure == AVO_OK;
+    return !batch_has_failed(b);
 }
 
 void evaluation_send(struct batch *b, struct side_ask *a)
@@ -219,7 +219,7 @@ void evaluation_send(struct batch *b, struct side_ask *a)
 
 bool call_has_failed(const struct call *c)
 {
-    return c->batch->failure != AVO_OK || c->batch->memory.failed || c->session->memory.failed;
+    return batch_has_failed(c->batch) || c->batch->memory.failed || c->session->memory.failed;
 }
 
 /* False: too many batches are paused. */
@@ -288,7 +288,7 @@ bool call_isolate(struct call *c)
 
     if (b->steps_n > 1) {
         b->step->company = COMPANY_NONE;
-        b->failure = b->failure == AVO_OK ? AVO_USAGE : b->failure;
+        batch_fail(b, AVO_USAGE);
     }
     return b->steps_n == 1;
 }
@@ -320,20 +320,24 @@ void call_note_limit(struct call *c)
 {
     const struct bytes reply = buffer_bytes(&c->reply.buffer);
     struct batch *b = c->batch;
+    const char *suffix = "";
 
     /* Values that were never of one instant can send a correct script to a limit (LUA-5). */
     if (!c->is_on_copies || batch_has_plant(b, GATEWAY_PLANT_LIMIT_TEARS) || !call_isolate(c) ||
-        (c->parent != NULL && b->copies_n > 1 && !call_validate(c)) || b->failure != AVO_OK) {
+        (c->parent != NULL && b->copies_n > 1 && !call_validate(c))) {
         return;
     }
-    b->failure = reply.n < strlen("-\r\n") ? AVO_NO_MEMORY : AVO_USAGE;
-    if (b->failure == AVO_USAGE) {
-        reply_error(&b->refusal, "%.*s%s", (int)(reply.n - strlen("-\r\n")),
-                    (const char *)reply.p + 1,
-                    c == b->step             ? ""
-                    : b->step->multi != NULL ? "; the whole transaction was discarded"
-                                             : "; the script has written nothing");
+    if (reply.n < strlen("-\r\n")) {
+        batch_fail(b, AVO_NO_MEMORY);
+        return;
     }
+    if (c != b->step && b->step->multi != NULL) {
+        suffix = "; the whole transaction was discarded";
+    } else if (c != b->step) {
+        suffix = "; the script has written nothing";
+    }
+    batch_fail_with_error(b, AVO_USAGE, (struct bytes){reply.p + 1, reply.n - strlen("-\r\n")},
+                          suffix);
 }
 
 /* ---- effects ---- */

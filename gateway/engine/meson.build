@@ -17,6 +17,7 @@ gateway_sources += files(
     'early_read.c',
     'engine.c',
     'evaluate.c',
+    'failure.c',
     'internal_call.c',
     'key_watch.c',
     'lease.c',

@@ -37,7 +37,7 @@ static bool may_rewrite(const struct batch *b)
 /* Encoding has used the object up, so the steps have to run again. */
 void object_write_overflow(struct batch *b)
 {
-    if (b->failure == AVO_OK && b->written_in_place != NULL && may_rewrite(b)) {
+    if (!batch_has_failed(b) && b->written_in_place != NULL && may_rewrite(b)) {
         b->written_in_place->is_rewritten = true;
         b->rewrites_n++;
         batch_interrupt(b);
@@ -134,7 +134,7 @@ static void drop_pages(struct page_writer *w, uint64_t id, uint64_t before, uint
     if (is_read) {
         retain_pages(&w->owner, names, n);
     }
-    for (size_t i = 0; !is_read && i < n && b->failure == AVO_OK; i++) {
+    for (size_t i = 0; !is_read && i < n && !batch_has_failed(b); i++) {
         (void)overwrite(&w->owner, &names[i]);
     }
 }
@@ -175,7 +175,7 @@ static enum object_failure rebuild(struct batch *b, struct cell *cell, struct ob
 
     for (unsigned tree = 0; builder != NULL && tree < OBJECT_TREES; tree++) {
         tree_prefetch(o, tree, 0, tree_count(o, tree));
-        for (uint64_t rank = 0; b->failure == AVO_OK && tree_at(o, tree, rank, &e) &&
+        for (uint64_t rank = 0; !batch_has_failed(b) && tree_at(o, tree, rank, &e) &&
                                 object_builder_add(builder, tree, e);
              rank++) {
             stored_release_pages(b);

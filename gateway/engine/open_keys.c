@@ -9,9 +9,9 @@ enum { WRONG_GUESSES_MAX = 4 };
 static struct copy *request_copy(struct batch *b, struct bytes key, enum copy_origin origin,
                                  unsigned need)
 {
-    struct copy *k = b->failure == AVO_OK ? batch_find_copy(b, key) : NULL;
+    struct copy *k = !batch_has_failed(b) ? batch_find_copy(b, key) : NULL;
 
-    if (k == NULL && b->failure == AVO_OK && (k = batch_add_copy(b, key, origin, need)) != NULL) {
+    if (k == NULL && !batch_has_failed(b) && (k = batch_add_copy(b, key, origin, need)) != NULL) {
         reads_add_key(k);
     }
     return k;

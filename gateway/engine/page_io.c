@@ -116,7 +116,7 @@ static struct cached_page *fetch(const struct page_owner *owner, const struct pa
 {
     struct batch *b = owner->batch;
     const size_t key_len = owned_key_len(owner->key), size = n * (sizeof(struct fetch) + key_len);
-    struct fetch *fetches = b->failure == AVO_OK ? memory_take(&b->memory, size) : NULL;
+    struct fetch *fetches = !batch_has_failed(b) ? memory_take(&b->memory, size) : NULL;
     struct cached_page *last;
 
     if (fetches == NULL) {
@@ -159,7 +159,7 @@ static void note_missing(struct batch *b, const struct page_name *name)
 
     b->missing_page = siphash(b->engine->secret, (struct bytes){name->bytes, sizeof(name->bytes)});
     if ((b->conflicts > 0 || b->mode != ATTEMPT_OPTIMISTIC) && b->missing_page != previous) {
-        b->failure = AVO_CONFLICT;
+        batch_fail(b, AVO_CONFLICT);
         return;
     }
     reads_check_versions(b);
@@ -177,12 +177,12 @@ static bool read_page(void *context, const struct page_name *name, struct bytes 
     struct cached_page *p;
     uint8_t room[KEY_MAX];
 
-    if (cache == NULL || b->failure != AVO_OK) {
+    if (cache == NULL || batch_has_failed(b)) {
         return false;
     }
     p = page_cache_find(cache, page_key(owner->key, name, room));
     if (p == NULL && (p = fetch(owner, name, 1)) == NULL) {
-        if (b->failure == AVO_OK && !b->memory.failed) {
+        if (!batch_has_failed(b) && !b->memory.failed) {
             note_missing(b, name);
         }
         return false;

@@ -95,7 +95,7 @@ static void adopt(struct batch *b, struct call *c)
 /* A step may change its place because a blocking command is the only step of its connection. */
 void parking_offer_turn(struct batch *b, struct call *c)
 {
-    struct call *next = blocker_of(c)->next_step(c, b->writes && b->failure == AVO_OK);
+    struct call *next = blocker_of(c)->next_step(c, b->writes && !batch_has_failed(b));
 
     if (next == NULL) {
         return;

@@ -131,7 +131,7 @@ void ranges_add_listed_keys(struct batch *b)
 {
     struct bytes list = buffer_bytes(&b->ranges->listed), key;
 
-    while (b->failure == AVO_OK && b->copies_n < LISTED_KEYS_MAX && key_list_next(&list, &key)) {
+    while (!batch_has_failed(b) && b->copies_n < LISTED_KEYS_MAX && key_list_next(&list, &key)) {
         if (batch_find_copy(b, key) == NULL) {
             (void)batch_add_copy(b, key, COPY_LISTED, NEED_VERSION);
         }

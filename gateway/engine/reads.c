@@ -119,7 +119,7 @@ static void on_read(struct ask *a, const struct avo_result *result)
     if (was_guessed) {
         b->has_guessed_wrong |= result->status == AVO_OK;
         k->is_near = client_result_is_near(result);
-    } else if (status == AVO_OK && b->failure == AVO_OK) {
+    } else if (status == AVO_OK && !batch_has_failed(b)) {
         b->bytes_read += result->value_len;
         batch_note_bytes(b, b->bytes_read);
         if (b->bytes_read <= batch_read_bytes_max(b)) {
@@ -211,7 +211,7 @@ void reads_begin(struct batch *b)
     b->asked_ms = b->engine->now_ms;
     b->has_news = false;
     b->txn.reads_near = may_read_near(b);
-    for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
+    for (struct copy *k = b->copies; k != NULL && !batch_has_failed(b); k = k->next) {
         if (b->opens &&
             (k->origin == COPY_NAMED || !b->is_transaction)) { /* Any step may open it. */
             k->need |= b->is_transaction ? NEED_VALUE : NEED_ALL;
@@ -230,7 +230,7 @@ bool reads_are_stuck(const struct batch *b)
     while (k != NULL && !k->is_near) {
         k = k->next;
     }
-    return k != NULL && b->failure == AVO_OK;
+    return k != NULL && !batch_has_failed(b);
 }
 
 void reads_repeat(struct batch *b)

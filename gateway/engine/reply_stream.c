@@ -188,12 +188,12 @@ void reply_stream_conclude(struct batch *b)
         return;
     }
     b->engine->streams_n--;
-    if (b->failure == AVO_OK) {
+    if (!batch_has_failed(b)) {
         send_part(c);
         return;
     }
     /* RESP cannot take back a part of a reply. */
-    b->failure = AVO_UNAVAILABLE;
+    batch_replace_failure(b, AVO_UNAVAILABLE);
     c->is_silent = true;
     if (!c->session->is_stopped) {
         b->engine->counters.connections_dropped++;

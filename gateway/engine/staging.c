@@ -40,17 +40,19 @@ _Static_assert(AVO_TXN_BYTES_LIMIT >> 20 == 96, "an error names it");
 /* Nothing that is staged is visible, so an unknown outcome still means that nothing was done. */
 static void fail_batch(struct batch *b, enum avo_status status)
 {
-    if (b->failure != AVO_OK) {
-        return;
-    }
+    static const char FULL[] = "OOM command not allowed when used memory > 'maxmemory'. It writes "
+                               "a large value beside the old one; nothing was done. Free memory, "
+                               "or add some";
+
     if ((status == AVO_HOST_MEMORY || status == AVO_ENCLAVE_MEMORY) && !b->user->are_disks_full) {
-        reply_error(&b->refusal,
-                    "OOM command not allowed when used memory > 'maxmemory'. It writes a large "
-                    "value beside the old one; nothing was done. Free memory, or add some");
+        batch_fail_with_error(b, status, word_of(FULL), "");
+    } else if (status == AVO_INDETERMINATE) {
+        batch_fail(b, AVO_UNAVAILABLE);
+    } else if (status == AVO_NOT_FOUND || status == AVO_MISMATCH) {
+        batch_fail(b, AVO_CONFLICT);
+    } else {
+        batch_fail(b, status);
     }
-    b->failure = status == AVO_INDETERMINATE                         ? AVO_UNAVAILABLE
-                 : status == AVO_NOT_FOUND || status == AVO_MISMATCH ? AVO_CONFLICT
-                                                                     : status;
 }
 
 static struct bytes key_of(const struct stage *s, uint64_t serial, uint8_t *to)
@@ -66,7 +68,7 @@ static enum avo_status on_put(struct side_ask *a, const struct avo_result *resul
     struct batch *b = a->batch;
 
     /* One slow request among a hundred thousand should not fail them all. */
-    if (batch_is_failure_of_store(result->status) && b->failure == AVO_OK &&
+    if (failure_kind_of(result->status) == FAILURE_STORE && !batch_has_failed(b) &&
         ++put->attempts < PUT_ATTEMPTS) {
         batch_restart_timeout(b);
         evaluation_send(b, a);
@@ -96,7 +98,7 @@ static void put_staged(struct stage *s, uint64_t serial, struct bytes page)
     if (!batch_has_plant(b, GATEWAY_PLANT_LEASE_IGNORED)) {
         fail_batch(b, lease_status(s->lease));
     }
-    if (b->failure != AVO_OK || (put = memory_take(&b->memory, size)) == NULL) {
+    if (batch_has_failed(b) || (put = memory_take(&b->memory, size)) == NULL) {
         fail_batch(b, AVO_NO_MEMORY);
         return;
     }
@@ -127,13 +129,13 @@ struct stage *stage_open(struct batch *b, struct cell *cell)
     struct stage *s;
 
     /* GW-36: without holds, any write to one of its keys would waste all the pages. */
-    if (b->mode != ATTEMPT_HOLDING && b->failure == AVO_OK) {
+    if (b->mode != ATTEMPT_HOLDING && !batch_has_failed(b)) {
         b->mode = ATTEMPT_HOLDING;
         b->purpose = PURPOSE_ATOMIC;
         b->is_long = true;
         batch_interrupt(b);
     }
-    if (b->failure != AVO_OK || (s = memory_take(&b->memory, sizeof(*s))) == NULL) {
+    if (batch_has_failed(b) || (s = memory_take(&b->memory, sizeof(*s))) == NULL) {
         fail_batch(b, AVO_NO_MEMORY);
         return NULL;
     }
@@ -147,7 +149,7 @@ struct stage *stage_open(struct batch *b, struct cell *cell)
     s->sink.put = put_page;
     s->sink.context = s;
     fail_batch(b, s->lease == NULL ? AVO_NO_MEMORY : lease_status(s->lease));
-    return b->failure == AVO_OK ? s : NULL;
+    return !batch_has_failed(b) ? s : NULL;
 }
 
 struct object_sink stage_sink(struct stage *s)
@@ -174,7 +176,7 @@ static bool write_block(void *context, uint32_t run, uint32_t block, struct byte
     if (s->stage != NULL || (s->stage = stage_open(s->batch, s->cell)) != NULL) {
         put_staged(s->stage, block_serial(run, block), bytes);
     }
-    return s->batch->failure == AVO_OK;
+    return !batch_has_failed(s->batch);
 }
 
 static enum avo_status on_block(struct side_ask *a, const struct avo_result *result)

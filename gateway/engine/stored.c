@@ -44,8 +44,8 @@ static void note_failure(struct batch *b, struct cell *cell, enum object_failure
                    : "ERR An element with its field name must be shorter than value_max; nothing "
                      "was done. Raise value_max, or finish the upgrade, after which elements "
                      "may have 64 MiB");
-    } else if (failure != OBJECT_OK && b->failure == AVO_OK) {
-        b->failure = AVO_NO_MEMORY;
+    } else if (failure != OBJECT_OK) {
+        batch_fail(b, AVO_NO_MEMORY);
     }
 }
 _Static_assert(KEY_MAX - KEY_SPACE_HEAD_LEN - PAGE_NAME_LEN == 999, "an error names it");
@@ -355,12 +355,12 @@ void stored_flush(struct batch *b)
     b->txn.only_removes = only_removes(b);
     release_all(b); /* From here on only the object that is being written refers to pages. */
     LIST_FOREACH (h, &b->objects->all, link) {
-        if (h->cell->object == h && h->cell->has_new_value && b->failure == AVO_OK) {
+        if (h->cell->object == h && h->cell->has_new_value && !batch_has_failed(b)) {
             encode(b, h);
         }
     }
-    if (b->failure == AVO_OK && b->memory.failed) {
-        b->failure = AVO_NO_MEMORY;
+    if (b->memory.failed) {
+        batch_fail(b, AVO_NO_MEMORY);
     }
     if (b->stages != NULL) {
         staging_prepare_commit(b);

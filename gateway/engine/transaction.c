@@ -324,7 +324,7 @@ size_t transaction_evaluate(struct call *exec, struct batch *b)
     }
     m->has_had_intents |= b->is_transaction;
     TAILQ_FOREACH (c, &m->queued, step_link) {
-        if (call_is_step(c) && reply_bytes <= STEP_BYTES_MAX && b->failure == AVO_OK) {
+        if (call_is_step(c) && reply_bytes <= STEP_BYTES_MAX && !batch_has_failed(b)) {
             reply_bytes += call_evaluate(c, b);
         }
     }

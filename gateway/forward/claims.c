@@ -163,14 +163,14 @@ static void report_unclaimed(struct batch *b)
 
 void claims_conclude(struct batch *b)
 {
-    const enum outcome outcome = b->failure == AVO_OK              ? OUTCOME_COMMITTED
-                                 : b->failure == AVO_INDETERMINATE ? OUTCOME_UNKNOWN
-                                                                   : OUTCOME_ABORTED;
+    const enum outcome outcome = !batch_has_failed(b)                     ? OUTCOME_COMMITTED
+                                 : b->failure.status == AVO_INDETERMINATE ? OUTCOME_UNKNOWN
+                                                                          : OUTCOME_ABORTED;
     struct claim *claim = b->claim;
     struct call *c;
 
     if (claim == NULL) {
-        if (b->failure == AVO_OK) {
+        if (!batch_has_failed(b)) {
             report_unclaimed(b);
         }
         return;

@@ -222,7 +222,7 @@ static void cmd_flush(struct call *c)
     if ((!is_alone || finish_deletes(&f)) && goes_on) {
         reply_ok(&c->reply);
     } else if (f.has_sent) {
-        c->batch->failure = AVO_INDETERMINATE; /* GW-6 */
+        batch_replace_failure(c->batch, AVO_INDETERMINATE); /* GW-6 */
     }
 }
 
