@@ -13,9 +13,6 @@
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
 
-/* GW-34: fences do not keep keys from expiring, so a batch that scans holds its keys in the end. */
-enum { CONFLICTS_BEFORE_HOLDING_RANGES = CONFLICTS_BEFORE_RESTART + 2 };
-
 /* ---- asks ---- */
 
 void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store_txn *txn)
@@ -39,19 +36,19 @@ void batch_ask_txn(struct batch *b, enum ask_kind kind)
     batch_send(b, &b->ask, kind, &b->txn);
 }
 
-void batch_ask_key(struct copy *k, void (*done)(struct ask *a, const struct avo_result *result))
+void batch_ask_key(struct copy *k, struct store_txn *txn,
+                   void (*done)(struct ask *a, const struct avo_result *result))
 {
-    struct batch *b = k->batch;
-
     k->ask.request.key = k->lock->key.p;
     k->ask.request.key_len = k->lock->key.n;
     k->ask.done = done;
-    batch_send(b, &k->ask, ASK_REQUEST, b->is_transaction ? &b->txn : NULL);
+    batch_send(k->batch, &k->ask, ASK_REQUEST, txn);
 }
 
 void batch_note_progress(struct batch *b)
 {
-    if (b->conflicts < PROGRESS_ATTEMPTS && b->engine->now_ms - b->began_ms < PROGRESS_MS_MAX) {
+    if (b->history.conflicts < PROGRESS_ATTEMPTS &&
+        b->engine->now_ms - b->began_ms < PROGRESS_MS_MAX) {
         b->since_ms = b->engine->now_ms;
     }
 }
@@ -150,8 +147,8 @@ static void leave(struct batch *b)
 static bool may_try_again(const struct batch *b)
 {
     return b->engine->now_ms - b->since_ms <= b->user->habits.timeout_ms &&
-           (!b->has_restarted_timeout || b->conflicts < PROGRESS_ATTEMPTS) &&
-           (b->purpose == PURPOSE_ATOMIC || b->conflicts == 1);
+           (!b->has_restarted_timeout || b->history.conflicts < PROGRESS_ATTEMPTS) &&
+           (b->purpose == PURPOSE_ATOMIC || b->history.conflicts == 1);
 }
 
 static bool has_changes(const struct batch *b)
@@ -164,38 +161,41 @@ static bool has_changes(const struct batch *b)
     return false;
 }
 
-/* GW-36. A snapshot delays no writer, and also survives plain writes, which ignore holds. */
-static enum attempt_mode mode_after_conflict(const struct batch *b)
+static enum footprint footprint_after_conflict(const struct batch *b)
 {
-    if (b->ranges != NULL && (b->is_long || b->conflicts >= CONFLICTS_BEFORE_HOLDING_RANGES)) {
-        return ATTEMPT_HOLDING;
+    if (b->is_validated) {
+        return FOOTPRINT_MORE;
     }
-    if (!b->is_long) {
-        return ATTEMPT_OPTIMISTIC;
+    if (b->plan.holds == HOLDS_WITH_HEARTBEATS) {
+        return b->has_run_all && !has_changes(b) ? FOOTPRINT_READS : FOOTPRINT_MORE;
     }
-    switch (b->mode) {
-    case ATTEMPT_OPTIMISTIC:
-        return b->writes && !batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS) ? ATTEMPT_HOLDING
-                                                                              : ATTEMPT_SNAPSHOT;
-    case ATTEMPT_SNAPSHOT:
-        return ATTEMPT_SNAPSHOT;
-    case ATTEMPT_HOLDING:
-        return b->step == NULL && !has_changes(b) ? ATTEMPT_SNAPSHOT : ATTEMPT_HOLDING;
-    case ATTEMPT_VALIDATED:
-        break;
-    }
-    return ATTEMPT_HOLDING;
+    return batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS) ? FOOTPRINT_READS
+                                                            : b->history.footprint;
 }
 
-/* A transaction that keeps its age only ends here. Its next life may fence keys, so it begins when
- * the batch has its locks. */
-static void restart(struct batch *b, enum attempt_mode mode, bool keeps_age)
+struct plan attempt_plan(const struct batch *b)
 {
-    b->mode = mode;
-    b->txn.is_long = mode == ATTEMPT_HOLDING;
-    b->keeps_age = keeps_age && b->txn.handle != NULL;
+    struct plan_input in = {.history = b->history,
+                            .previous_holds = b->plan.holds,
+                            .keys_n = b->copies_n,
+                            .writes = b->writes,
+                            .has_scanned = b->ranges != NULL,
+                            .can_forward =
+                                b->user->may_forward && batch_count_remote_steps(b) == 0};
+    const struct call *c;
+
+    TAILQ_FOREACH (c, &b->steps, step_link) {
+        in.watches_absent_key |= b->writes && transaction_needs_quorum_reads(c);
+    }
+    return plan_choose(&in);
+}
+
+/* A transaction that will hold keys is aborted but keeps its priority. Its restart may fence keys,
+ * so that waits until the batch has its locks. */
+static void end_attempt(struct batch *b)
+{
     if (b->txn.handle != NULL) {
-        batch_ask_txn(b, keeps_age ? ASK_ABORT : ASK_END);
+        batch_ask_txn(b, attempt_plan(b).holds == HOLDS_NOTHING ? ASK_END : ASK_ABORT);
     }
     batch_clear_failure(b);
     batch_drop_temporary_copies(b);
@@ -203,12 +203,7 @@ static void restart(struct batch *b, enum attempt_mode mode, bool keeps_age)
 
 static void try_again(struct batch *b)
 {
-    const enum attempt_mode mode = mode_after_conflict(b);
-    const bool stops_holding = b->mode == ATTEMPT_HOLDING && mode != ATTEMPT_HOLDING;
-
-    restart(b, mode,
-            mode == ATTEMPT_HOLDING ||
-                (b->conflicts >= CONFLICTS_BEFORE_RESTART && !stops_holding));
+    end_attempt(b);
     b->shares_keys = false;
     b->purging_evaluation = 0; /* Newer steps may join it. */
     if (b->ranges != NULL) {
@@ -231,12 +226,10 @@ static bool may_be_due_to_speculation(const struct batch *b)
     return false;
 }
 
-/* The attempt has failed for a reason that is gone now, and not for a rival. */
+/* The attempt has failed for a reason that is gone now, so the batch keeps its locks. */
 static void repeat_attempt(struct batch *b)
 {
-    const bool holds = b->mode == ATTEMPT_HOLDING;
-
-    restart(b, holds ? ATTEMPT_HOLDING : ATTEMPT_OPTIMISTIC, holds);
+    end_attempt(b);
     batch_await(b, BATCH_RESTARTING);
 }
 
@@ -249,10 +242,10 @@ static void note_commit(struct batch *b)
             dates_keep(b->engine, k->lock->node.hash, k->cell.date_ms, b->asked_ms);
         }
     }
-    if (b->engine->contention != NULL || b->is_transaction) {
+    if (b->engine->contention != NULL || b->plan.is_transaction) {
         contention_note_commit(b);
     }
-    if (b->is_transaction && b->writes) {
+    if (b->plan.is_transaction && b->writes) {
         pipeline_note_transaction(b);
     }
     counters->batches++;
@@ -265,8 +258,8 @@ static void note_commit(struct batch *b)
 /* OBJ-7: a removal can make a root longer. A full store takes that only in a transaction. */
 static void retry_in_full_store(struct batch *b)
 {
-    if ((b->txn.only_removes && !b->is_transaction) || object_write_retries_without_space(b)) {
-        b->needs_transaction = true;
+    if ((b->txn.only_removes && !b->plan.is_transaction) || object_write_retries_without_space(b)) {
+        b->history.needs_transaction = true;
         batch_clear_failure(b);
         batch_interrupt(b);
     }
@@ -291,20 +284,21 @@ static void conclude(struct batch *b)
     }
     evaluation_conclude(b, !batch_has_failed(b));
     if (b->failure.kind == FAILURE_INTERRUPTION || may_be_due_to_speculation(b)) {
-        b->avoids_read_ahead |= b->failure.kind == FAILURE_REFUSAL;
+        b->history.avoids_read_ahead |= b->failure.kind == FAILURE_REFUSAL;
         repeat_attempt(b);
         return;
     }
     if (b->failure.kind == FAILURE_CONFLICT) {
         batch_note_bytes(b, b->bytes + b->bytes_read);
         b->engine->counters.updates_repeated++;
-        b->conflicts++;
+        b->history.conflicts++;
+        b->history.footprint = footprint_after_conflict(b);
         contention_note_conflict(b);
         if (may_try_again(b)) {
             try_again(b);
             return;
         }
-    } else if (b->failure.status == AVO_BUSY && b->conflicts > 0) {
+    } else if (b->failure.status == AVO_BUSY && b->history.conflicts > 0) {
         batch_replace_failure(b, AVO_CONFLICT); /* Its attempts have used the time up. */
     }
     if (!batch_has_failed(b)) {
@@ -332,8 +326,12 @@ void attempt_evaluate_again(struct batch *b)
 
 static void begin_reading(struct batch *b)
 {
-    if (b->keeps_age) {
-        b->keeps_age = false;
+    b->plan = attempt_plan(b);
+    b->txn.reads_near = b->plan.reads == READS_NEAR;
+    b->txn.is_long = b->plan.holds == HOLDS_WITH_HEARTBEATS;
+    b->txn.gives_way = b->plan.gives_way;
+    b->is_validated = false;
+    if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_RESTART);
     }
     reads_begin(b);
@@ -342,10 +340,10 @@ static void begin_reading(struct batch *b)
 static void end_reading(struct batch *b)
 {
     if (reads_are_stuck(b)) {
-        b->avoids_near_reads = true;
-        restart(b, ATTEMPT_OPTIMISTIC, false);
-        batch_await(b, BATCH_RESTARTING);
-    } else if (b->mode == ATTEMPT_SNAPSHOT && !batch_has_failed(b) && b->txn.handle != NULL) {
+        b->history.avoids_near_reads = true;
+        repeat_attempt(b);
+    } else if (b->plan.reads == READS_SNAPSHOT && !b->is_validated && !batch_has_failed(b) &&
+               b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_COMMIT);
         batch_enter(b, BATCH_VALIDATING);
     } else {
@@ -357,7 +355,7 @@ static void end_reading(struct batch *b)
 static void end_validation(struct batch *b)
 {
     if (!batch_has_failed(b)) {
-        b->mode = ATTEMPT_VALIDATED;
+        b->is_validated = true;
         batch_ask_txn(b, ASK_END);
     }
     evaluation_begin(b);
@@ -421,12 +419,10 @@ void batch_note_answer(struct batch *b, enum avo_status status)
 
 void attempt_begin(struct batch *b)
 {
-    b->began_ms = b->conflicts == 0 ? b->engine->now_ms : b->began_ms;
+    b->began_ms = b->history.conflicts == 0 ? b->engine->now_ms : b->began_ms;
     b->attempt_began_us = b->engine->now_us;
     b->locked_n = b->engine->locks.table.n;
     b->has_local_rival = false;
-    b->txn.gives_way =
-        b->user->may_forward && b->conflicts == 0 && b->writes && batch_count_remote_steps(b) == 0;
     note_heartbeats(b);
     begin_reading(b);
 }

@@ -392,7 +392,7 @@ static struct batch *follower_of(const struct batch *b)
     k = k == NULL ? NULL : TAILQ_PREV(k, copies, lock_link);
     other = k == NULL ? NULL : k->batch;
 
-    return other != NULL && other->conflicts == 0 && !other->is_closed &&
+    return other != NULL && other->history.conflicts == 0 && !other->is_closed &&
                    !batch_has_failed(other) &&
                    takes(b, other->user,
                          &(struct sequence){other->steps_n, other->copies_n, other->bytes,
@@ -426,7 +426,7 @@ void batch_requeue(struct batch *b)
     }
     batch_enter(b, BATCH_WAITING);
     b->number = e->batches_made++;
-    b->is_closed |= b->is_long || b->ranges != NULL;
+    b->is_closed |= b->history.is_long || b->ranges != NULL;
     ranges_lock(b);
     TAILQ_REMOVE(&e->running, b, link);
     TAILQ_INSERT_TAIL(&e->batches, b, link);
@@ -440,7 +440,7 @@ void batch_requeue(struct batch *b)
  * one that `was_slow`. */
 static void note_queue_moved(struct batch *waiter, bool was_slow)
 {
-    if (waiter->conflicts == 0) {
+    if (waiter->history.conflicts == 0) {
         waiter->since_ms = waiter->engine->now_ms;
     } else if (was_slow) {
         batch_note_progress(waiter);
@@ -456,7 +456,7 @@ void batch_unlock(struct batch *b, bool has_store_answered)
         next = k->next;
         for (const struct copy *waiter = TAILQ_FIRST(&k->lock->waiters);
              waiter != NULL && has_store_answered; waiter = TAILQ_NEXT(waiter, lock_link)) {
-            note_queue_moved(waiter->batch, b->is_long);
+            note_queue_moved(waiter->batch, b->history.is_long);
         }
         free_copy(k);
     }
@@ -464,7 +464,7 @@ void batch_unlock(struct batch *b, bool has_store_answered)
     TAILQ_REMOVE(&e->running, b, link);
     if (!LIST_EMPTY(&e->range_locks)) { /* Any batch may have waited for this one. */
         for (struct batch *waiter = TAILQ_FIRST(&e->batches);
-             waiter != NULL && has_store_answered && (b->ranges != NULL || b->is_long);
+             waiter != NULL && has_store_answered && (b->ranges != NULL || b->history.is_long);
              waiter = TAILQ_NEXT(waiter, link)) {
             note_queue_moved(waiter, true);
         }

@@ -21,13 +21,11 @@
 
 #include "gateway/engine/call.h"
 #include "gateway/engine/failure.h"
+#include "gateway/engine/plan.h"
 
 /* What a batch of several steps may grow to. One step may be as large as a transaction. */
 enum { BATCH_STEPS_MAX = 1024, BATCH_COPIES_MAX = 1024, BATCH_BYTES_MAX = 512 << 10 };
 enum { SHARED_BYTES_MAX = 32 << 20 };
-/* A restarted transaction holds or fences its keys (TXN-14, TXN-25). That makes rivals wait, so a
- * batch first makes attempts without. */
-enum { CONFLICTS_BEFORE_RESTART = 3 };
 
 /* Why a batch has a copy of a key. */
 enum copy_origin {
@@ -80,14 +78,6 @@ enum batch_purpose {
     PURPOSE_ATOMIC,         /* A step could meet a conflict even by itself. */
 };
 
-/* How an attempt keeps writers from spoiling it (GW-36). */
-enum attempt_mode {
-    ATTEMPT_OPTIMISTIC, /* It is validated when it commits. */
-    ATTEMPT_SNAPSHOT,   /* Its reads will be validated before the evaluation. */
-    ATTEMPT_VALIDATED,  /* That has happened, so it must neither read more nor write. */
-    ATTEMPT_HOLDING,    /* It holds its keys, and sends heartbeats. */
-};
-
 /* Whether a batch takes memory of the store that it could do without (OBJ-14, OBJ-15). */
 enum store_space {
     SPACE_UNUSED,
@@ -104,26 +94,23 @@ struct batch {
     uint64_t number; /* The lower goes first. */
     enum batch_state state;
     enum batch_purpose purpose;
-    enum attempt_mode mode;
+    struct plan_history history;
+    struct plan plan;
     struct failure failure;
     struct steps steps;
     struct copy *copies;
     struct batch_ranges *ranges; /* NULL until it has scanned within its transaction */
     size_t steps_n, copies_n, bytes;
     bool writes;
-    bool is_closed; /* no other connection may join */
-    bool opens;     /* a step may use keys that it does not name */
-    bool is_transaction;
-    bool has_early_read;    /* This attempt rests on one (GW-42). */
-    bool avoids_near_reads; /* The nearest replica lags, or its timer disagrees (GW-5). */
-    bool has_news;          /* This attempt has read something else than the one before. */
-    bool shares_keys;       /* Its locks hold up no other batch. */
-    bool needs_transaction; /* even for one key */
-    bool has_local_rival;   /* It and another batch of this gateway have used a key together. */
-    bool keeps_age;         /* Its next attempt restarts its transaction (TXN-13). */
-    bool is_long;           /* An evaluation has taken long (GW-36). */
-    bool avoids_read_ahead; /* Reading ahead has made an attempt fail. */
-    bool needs_claim;       /* It has run a step of a remote session, and writes (FWD-8). */
+    bool is_closed;       /* no other connection may join */
+    bool opens;           /* a step may use keys that it does not name */
+    bool has_early_read;  /* This attempt rests on one (GW-42). */
+    bool is_validated;    /* Its reads stand, so it must neither read more nor write. */
+    bool has_run_all;     /* Its last step has ended without a failure. */
+    bool has_news;        /* This attempt has read something else than the one before. */
+    bool shares_keys;     /* Its locks hold up no other batch. */
+    bool has_local_rival; /* It and another batch of this gateway have used a key together. */
+    bool needs_claim;     /* It has run a step of a remote session, and writes (FWD-8). */
 
     /* Of the present evaluation. */
     TAILQ_ENTRY(batch) evaluation_link;
@@ -159,7 +146,6 @@ struct batch {
     uint64_t read_at;            /* the engine's wait_clock when its reads left */
     uint64_t read_number;        /* its reads_begun then */
     size_t unchanged_n;          /* keys that have the version that was seen before (GW-32) */
-    unsigned conflicts;
     unsigned purging_evaluation; /* the one that has waited for purges, or 0 (HFE-3) */
     unsigned wrong_guesses;      /* evaluations that they have spoiled */
     bool has_guessed_wrong;
@@ -182,6 +168,12 @@ static inline size_t batch_read_bytes_max(const struct batch *b)
 static inline bool batch_has_failed(const struct batch *b)
 {
     return b->failure.kind != FAILURE_NONE;
+}
+
+/* NULL: the attempt is no transaction. */
+static inline struct store_txn *batch_txn(struct batch *b)
+{
+    return b->plan.is_transaction ? &b->txn : NULL;
 }
 
 static inline bool batch_has_plant(const struct batch *b, enum gateway_plant plant)
@@ -235,6 +227,8 @@ void batch_free(struct batch *b);
 
 /* ---- attempts.c ---- */
 
+/* The plan that an attempt would get now. */
+struct plan attempt_plan(const struct batch *b);
 /* For a batch that has just got its locks. */
 void attempt_begin(struct batch *b);
 /* The same for one that makes no attempt. Its steps return to their connections. */
@@ -247,8 +241,9 @@ void batch_note_answer(struct batch *b, enum avo_status status);
 void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store_txn *txn);
 /* Asks for something about the batch's whole transaction. */
 void batch_ask_txn(struct batch *b, enum ask_kind kind);
-/* Sends the request in the copy's ask for its key, in the batch's transaction if there is one. */
-void batch_ask_key(struct copy *k, void (*done)(struct ask *a, const struct avo_result *result));
+/* Sends the request in the copy's ask for its key. `txn` may be NULL. */
+void batch_ask_key(struct copy *k, struct store_txn *txn,
+                   void (*done)(struct ask *a, const struct avo_result *result));
 /* The time that it has just spent was no waiting, for a minute and a few attempts. */
 void batch_note_progress(struct batch *b);
 /* The same if it has transferred long values or many keys. */

@@ -47,7 +47,7 @@ static void on_receipt(struct ask *a, const struct avo_result *result)
 
 void commit_begin(struct batch *b)
 {
-    if (b->txn.handle != NULL && b->mode == ATTEMPT_VALIDATED &&
+    if (b->txn.handle != NULL && b->is_validated &&
         !batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS)) {
         batch_fail(b, AVO_CONFLICT);
     }
@@ -57,13 +57,13 @@ void commit_begin(struct batch *b)
     }
     b->ask.request = b->copies->ask.request;
     b->ask.done = on_receipt;
-    batch_send(b, &b->ask, ASK_RECEIPT, b->is_transaction ? &b->txn : NULL);
+    batch_send(b, &b->ask, ASK_RECEIPT, batch_txn(b));
     batch_await(b, BATCH_CLAIMING);
 }
 
 void commit_claimed(struct batch *b)
 {
-    if (!batch_has_failed(b) && !b->is_transaction) {
+    if (!batch_has_failed(b) && !b->plan.is_transaction) {
         b->copies->ask.receipt = b->ask.receipt;
         b->copies->ask.done = on_written;
         batch_send(b, &b->copies->ask, ASK_CLAIMED_WRITE, NULL);
@@ -106,7 +106,7 @@ static struct copy *find_transient_key(const struct batch *b)
  * confirms that by itself (TXN-27). */
 static bool rests_on_one_timer(const struct copy *k)
 {
-    return k->is_near && k->cell.is_time_used && !k->batch->is_transaction &&
+    return k->is_near && k->cell.is_time_used && !k->batch->plan.is_transaction &&
            !batch_has_plant(k->batch, GATEWAY_PLANT_NEAR_TIME_UNCHECKED);
 }
 
@@ -115,7 +115,8 @@ static bool is_pipelined(const struct batch *b)
 {
     const struct call *next = TAILQ_FIRST(&TAILQ_FIRST(&b->steps)->session->ready);
 
-    return !b->is_transaction && (b->has_early_read || (next != NULL && next->early_read != NULL));
+    return !b->plan.is_transaction &&
+           (b->has_early_read || (next != NULL && next->early_read != NULL));
 }
 
 static void write_keys(struct batch *b)
@@ -123,7 +124,7 @@ static void write_keys(struct batch *b)
     const bool has_remotes = has_run_remote(b);
     const struct copy *transient = find_transient_key(b);
     const bool is_checked_later =
-        b->is_transaction || (batch_has_plant(b, GATEWAY_PLANT_WRITES_BLIND) && !has_remotes);
+        b->plan.is_transaction || (batch_has_plant(b, GATEWAY_PLANT_WRITES_BLIND) && !has_remotes);
 
     b->needs_claim = false;
     for (struct copy *k = b->copies; k != NULL && !batch_has_failed(b); k = k->next) {
@@ -133,22 +134,23 @@ static void write_keys(struct batch *b)
 
         if (has_changed || k == transient) {
             if (k == transient) {
-                k->ask.request.flags = b->is_transaction ? 0 : CLIENT_DELETE_ABSENT;
+                k->ask.request.flags = b->plan.is_transaction ? 0 : CLIENT_DELETE_ABSENT;
             } else if (rests_on_one_timer(k)) { /* EXP-11 */
                 k->ask.request.flags |= CLIENT_CHECK_TIME_LEFT;
                 k->ask.request.ttl_ms = reads_time_left(k);
             }
             k->ask.request.flags |= is_pipelined(b) && !has_remotes ? CLIENT_PIPELINED : 0U;
             b->needs_claim = has_remotes;
-            if (has_remotes && !b->is_transaction) { /* It leaves when the claim is accepted. */
+            if (has_remotes &&
+                !b->plan.is_transaction) { /* It leaves when the claim is accepted. */
                 k->ask.request.key = k->lock->key.p;
                 k->ask.request.key_len = k->lock->key.n;
             } else {
-                batch_ask_key(k, on_written);
+                batch_ask_key(k, batch_txn(b), on_written);
             }
         }
     }
-    if (!b->is_transaction && b->awaited == 0 && !b->needs_claim && !batch_has_failed(b)) {
+    if (!b->plan.is_transaction && b->awaited == 0 && !b->needs_claim && !batch_has_failed(b)) {
         reads_confirm(b); /* There is no write whose condition would. */
     }
     batch_await(b, BATCH_WRITING);
@@ -240,7 +242,8 @@ void commit_evaluate(struct batch *b)
             parking_offer_turn(b, c);
         }
     }
-    b->step = !batch_has_failed(b) ? NULL : b->step;
+    b->has_run_all = !batch_has_failed(b);
+    b->step = NULL;
     (void)evaluation_wait(b); /* for what was guessed, or prefetched and not used */
     if (b->has_guessed_wrong && !batch_has_failed(b)) {
         attempt_evaluate_again(b);

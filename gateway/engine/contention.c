@@ -192,7 +192,7 @@ static bool has_undeclared_keys(const struct batch *b)
 static bool gains_by_forwarding(const struct batch *b)
 {
     if (b->purpose == PURPOSE_ATOMIC) {
-        return b->writes || b->conflicts > 1;
+        return b->writes || b->history.conflicts > 1;
     }
     return b->purpose == PURPOSE_KEEPS_ORDER && b->writes && b->copies_n == 1;
 }
@@ -200,6 +200,7 @@ static bool gains_by_forwarding(const struct batch *b)
 static void back_off(struct batch *b)
 {
     struct engine *e = b->engine;
+    const struct plan next = attempt_plan(b);
     uint64_t rivals = 1;
 
     for (const struct copy *copy = b->copies; copy != NULL; copy = copy->next) {
@@ -210,9 +211,10 @@ static void back_off(struct batch *b)
             rivals = k->rivals > rivals ? k->rivals : rivals;
         }
     }
-    if (b->conflicts < CONFLICTS_BEFORE_RESTART && b->mode == ATTEMPT_OPTIMISTIC && !b->is_long) {
+    if (plan_is_optimistic(&next)) {
         b->resume_us =
-            e->now_us + prng_below(&e->prng, b->conflicts * rivals * b->user->round_trip_us + 1);
+            e->now_us +
+            prng_below(&e->prng, b->history.conflicts * rivals * b->user->round_trip_us + 1);
     }
 }
 
@@ -267,8 +269,8 @@ static void leave_turn_to_rivals(const struct batch *b, struct key_state *k,
     k->quiet_left = foreign > 0 ? QUIET_COMMITS : k->quiet_left - 1;
     k->rivals = (uint8_t)(foreign < RIVALS_MAX ? foreign : RIVALS_MAX);
     k->version = cell->version;
-    k->own_versions = !cell->existed || k->quiet_left == 0 ? 0 : b->is_transaction ? 2 : 1;
-    if (k->quiet_left > 0 && !b->is_long) {
+    k->own_versions = !cell->existed || k->quiet_left == 0 ? 0 : b->plan.is_transaction ? 2 : 1;
+    if (k->quiet_left > 0 && !b->history.is_long) {
         /* A rival's replica learns of the commit up to a round trip later, as ours will of its. */
         k->resume_us = now_us + 2 * trip_us + (took_us < most_us ? took_us : most_us);
     }
@@ -300,7 +302,7 @@ static void await_clients(const struct batch *b, struct key_state *k, const stru
     k->gather_n = 0;
     if (k->gather_skips > 0) {
         k->gather_skips--;
-    } else if (b->is_transaction) {
+    } else if (b->plan.is_transaction) {
         k->gather_n = waiting_n + (uint32_t)b->steps_n;
         k->useful_n = k->gather_n - (uint32_t)b->steps_n / 4;
         k->gather_until_us = now_us + (took_us < most_us ? took_us : most_us);
@@ -325,7 +327,7 @@ void contention_note_commit(const struct batch *b)
     const uint32_t remote_n = batch_count_remote_steps(b);
 
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
-        const bool is_awaited = b->is_transaction && !TAILQ_EMPTY(&copy->lock->waiters);
+        const bool is_awaited = b->plan.is_transaction && !TAILQ_EMPTY(&copy->lock->waiters);
         struct key_state *k = !copy->cell.has_new_value ? NULL
                               : is_awaited              ? keep(b->engine, copy->lock->node.hash)
                                                         : find(b->engine, copy->lock->node.hash);
@@ -380,8 +382,8 @@ uint64_t contention_resume_us(const struct batch *b)
 {
     uint64_t resume_us = later(executor_expected_us(b), b->resume_us);
 
-    for (const struct copy *copy = b->copies; copy != NULL && b->writes && b->conflicts == 0;
-         copy = copy->next) {
+    for (const struct copy *copy = b->copies;
+         copy != NULL && b->writes && b->history.conflicts == 0; copy = copy->next) {
         struct key_state *k = find(b->engine, copy->lock->node.hash);
 
         resume_us = k == NULL ? resume_us : later(resume_us, resume_us_at_key(b, k));

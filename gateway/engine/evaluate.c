@@ -191,12 +191,13 @@ static void take_turn(struct batch *b, enum batch_state state)
     batch_enter(b, state);
     fiber_yield(b->fiber);
     b->slice_began_us = 0;
-    b->is_long |= ++b->turns_n >= LONG_TURNS && e->now_ms - b->asked_ms >= LONG_MS;
+    b->history.is_long |= ++b->turns_n >= LONG_TURNS && e->now_ms - b->asked_ms >= LONG_MS;
     if (batch_has_failed(b)) {
         return;
     }
     batch_note_progress(b);
-    if (b->mode == ATTEMPT_HOLDING && e->now_ms - b->heartbeat_ms >= HEARTBEAT_MS) {
+    if (b->plan.holds == HOLDS_WITH_HEARTBEATS && !b->is_validated &&
+        e->now_ms - b->heartbeat_ms >= HEARTBEAT_MS) {
         send_heartbeat(b);
     }
 }
@@ -303,8 +304,8 @@ void call_share_keys(struct call *c)
         batch_interrupt(b);
         return;
     }
-    b->is_long = true;
-    if (b->mode == ATTEMPT_VALIDATED || b->conflicts == 0) {
+    b->history.is_long = true;
+    if (b->is_validated || b->history.conflicts == 0) {
         batch_share_keys(b);
     }
 }

@@ -28,6 +28,7 @@ gateway_sources += files(
     'page_io.c',
     'parking.c',
     'pipeline.c',
+    'plan.c',
     'ranges.c',
     'read_ahead.c',
     'reads.c',

@@ -51,7 +51,7 @@ struct cell *evaluation_read_scratch(struct batch *b, struct bytes key, unsigned
  * only for a command that needs it. */
 static unsigned need_to_read(const struct call *c)
 {
-    return c->batch->is_transaction ? NEED_VALUE | (call_need(c) & NEED_TTL) : NEED_ALL;
+    return c->batch->plan.is_transaction ? NEED_VALUE | (call_need(c) & NEED_TTL) : NEED_ALL;
 }
 
 /* Whether the command only deletes or replaces the keys that it opens. Other steps than scripts and
@@ -136,7 +136,7 @@ struct cell *evaluation_open_nested(struct call *c, struct bytes key)
 {
     const struct batch *b = c->batch;
     const bool may_guess =
-        b->is_transaction && b->steps_n > 1 && b->wrong_guesses < WRONG_GUESSES_MAX;
+        b->plan.is_transaction && b->steps_n > 1 && b->wrong_guesses < WRONG_GUESSES_MAX;
 
     return call_may_use(c, c->database, key, ACCESS_READ)
                ? open_cell(c, c->database, key, may_guess)
@@ -153,8 +153,8 @@ static void prefetch(struct call *c, unsigned space, struct bytes key, enum copy
     }
     evaluation_poll(c->batch);
     k = request_named(c->batch, space, key, origin,
-                      c->batch->is_transaction && ignores_values(c) ? NEED_VERSION
-                                                                    : need_to_read(c));
+                      c->batch->plan.is_transaction && ignores_values(c) ? NEED_VERSION
+                                                                         : need_to_read(c));
     if (k != NULL && k->state == COPY_LOADED) {
         (void)complete_copy(c, k);
     }

@@ -54,7 +54,7 @@ bool step_may_join(const struct call *parked, const struct call *current, bool m
     const struct batch *b = current->batch;
 
     if (parked->session->user != b->user || b->is_closed || b->steps_n >= BATCH_STEPS_MAX ||
-        (b->txn.reads_near && transaction_needs_quorum_reads(parked))) {
+        (b->plan.reads == READS_NEAR && transaction_needs_quorum_reads(parked))) {
         return false;
     }
     for (const struct key_use *u = parked->uses; u < parked->uses + parked->uses_n; u++) {

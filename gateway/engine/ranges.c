@@ -169,7 +169,7 @@ static bool join_transaction(struct batch *b, struct bytes prefix)
         key_list_add(&r->prefixes, prefix);
         r->prefixes_n++;
     }
-    b->needs_transaction = true;
+    b->history.needs_transaction = true;
     b->purpose = PURPOSE_ATOMIC;
     reads_need_transaction(b, NULL);
     /* A scan that leaves before the transaction's first HOLD would take that for a rival's. */

@@ -94,7 +94,8 @@ void read_ahead_note_reply(const struct call *c)
     struct read_ahead *a;
     struct kept_reply *slot;
 
-    if (reply.n < REPLY_BYTES_MIN || reply.n > SHARED_BYTES_MAX || c->batch->avoids_read_ahead ||
+    if (reply.n < REPLY_BYTES_MIN || reply.n > SHARED_BYTES_MAX ||
+        c->batch->history.avoids_read_ahead ||
         (reply.p[0] != '*' && reply.p[0] != '~' && reply.p[0] != '%') ||
         (a = state_of(c->batch)) == NULL) {
         return;

@@ -6,7 +6,6 @@
 #include "gateway/engine/batch.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
-#include "gateway/engine/transaction.h"
 #include "gateway/objects/key_cache.h"
 #include "trusted/wire/value_head.h"
 
@@ -105,7 +104,7 @@ void reads_guess_key(struct copy *k)
 /* GW-32. A later attempt may hold its keys, and has to commit to let go of them. */
 static bool may_skip_validation(const struct batch *b)
 {
-    return !b->writes && b->is_transaction && !b->opens && b->conflicts == 0;
+    return !b->writes && b->plan.is_transaction && !b->opens && b->history.conflicts == 0;
 }
 
 static void on_read(struct ask *a, const struct avo_result *result)
@@ -138,7 +137,8 @@ static void on_read(struct ask *a, const struct avo_result *result)
 
 static void read_key(struct copy *k)
 {
-    const unsigned value_needs = NEED_VALUE | (k->batch->is_transaction ? NEED_VALUE_IN_TXN : 0U);
+    const unsigned value_needs =
+        NEED_VALUE | (k->batch->plan.is_transaction ? NEED_VALUE_IN_TXN : 0U);
 
     if (k->need == NEED_NOTHING) {
         load(k, &(struct avo_result){.status = AVO_OK}); /* so that a delete is written */
@@ -148,7 +148,7 @@ static void read_key(struct copy *k)
         (struct avo_request){.op = AVO_GET,
                              .flags = ((k->need & NEED_TTL) != 0 ? AVO_RETURN_TTL : 0U) |
                                       ((k->need & value_needs) == 0 ? AVO_NO_VALUE : AVO_ANY_KIND)};
-    if (k->batch->txn.reads_near && !k->batch->is_transaction) {
+    if (k->batch->plan.reads == READS_NEAR && !k->batch->plan.is_transaction) {
         k->ask.request.flags |= CLIENT_READ_NEAR;
     }
     k->is_near = false;
@@ -156,25 +156,7 @@ static void read_key(struct copy *k)
     if (may_skip_validation(k->batch)) {
         versions_prefetch(k);
     }
-    batch_ask_key(k, on_read);
-}
-
-/* A reader would need a quorum read all the same, and an attempt that holds its keys reads by
- * writing. */
-static bool may_read_near(const struct batch *b)
-{
-    const struct call *c;
-
-    if (!b->writes || b->avoids_near_reads || b->mode != ATTEMPT_OPTIMISTIC ||
-        b->conflicts >= CONFLICTS_BEFORE_RESTART) {
-        return false;
-    }
-    TAILQ_FOREACH (c, &b->steps, step_link) {
-        if (transaction_needs_quorum_reads(c)) {
-            return false;
-        }
-    }
-    return true;
+    batch_ask_key(k, batch_txn(k->batch), on_read);
 }
 
 /* GW-42. The result is from before the step's turn, so even a majority's has to be confirmed. */
@@ -187,7 +169,7 @@ static bool load_early_read(struct copy *k)
     if (c->early_read == NULL) {
         return false;
     }
-    if (b->txn.reads_near && !b->is_transaction && k->need == NEED_VALUE &&
+    if (b->plan.reads == READS_NEAR && !b->plan.is_transaction && k->need == NEED_VALUE &&
         (result = early_read_result(c)) != NULL) {
         load(k, result);
         k->is_near = !batch_has_plant(b, GATEWAY_PLANT_EARLY_READ_TRUSTED);
@@ -201,20 +183,16 @@ static bool load_early_read(struct copy *k)
 void reads_begin(struct batch *b)
 {
     b->has_early_read = false;
-    /* Only a transaction that has had an attempt can be restarted. */
-    b->is_transaction = b->copies_n > 1 || b->needs_transaction || b->mode != ATTEMPT_OPTIMISTIC ||
-                        b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
     b->bytes_read = 0;
     b->read_at = b->engine->wait_clock;
     b->read_number = ++b->engine->reads_begun;
     b->unchanged_n = 0;
     b->asked_ms = b->engine->now_ms;
     b->has_news = false;
-    b->txn.reads_near = may_read_near(b);
     for (struct copy *k = b->copies; k != NULL && !batch_has_failed(b); k = k->next) {
         if (b->opens &&
-            (k->origin == COPY_NAMED || !b->is_transaction)) { /* Any step may open it. */
-            k->need |= b->is_transaction ? NEED_VALUE : NEED_ALL;
+            (k->origin == COPY_NAMED || !b->plan.is_transaction)) { /* Any step may open it. */
+            k->need |= b->plan.is_transaction ? NEED_VALUE : NEED_ALL;
         }
         if (!load_early_read(k)) {
             read_key(k);
@@ -225,7 +203,7 @@ void reads_begin(struct batch *b)
 
 bool reads_are_stuck(const struct batch *b)
 {
-    const struct copy *k = b->conflicts > 0 && !b->has_news ? b->copies : NULL;
+    const struct copy *k = b->history.conflicts > 0 && !b->has_news ? b->copies : NULL;
 
     while (k != NULL && !k->is_near) {
         k = k->next;
@@ -264,7 +242,7 @@ void reads_add_ttl(struct copy *k)
     k->need |= NEED_TTL;
     k->state = COPY_READING_TTL;
     k->ask.request = (struct avo_request){.op = AVO_GET, .flags = AVO_RETURN_TTL | AVO_NO_VALUE};
-    batch_ask_key(k, on_ttl);
+    batch_ask_key(k, batch_txn(k->batch), on_ttl);
 }
 
 static void on_version(struct ask *a, const struct avo_result *result)
@@ -282,41 +260,37 @@ static void on_version(struct ask *a, const struct avo_result *result)
                                                    : AVO_CONFLICT);
 }
 
-static void check_version(struct copy *k, bool checks_time)
+static void check_version(struct copy *k, struct store_txn *txn, bool checks_time)
 {
     k->ask.request = (struct avo_request){
         .op = AVO_GET,
         .flags = AVO_NO_VALUE |
                  (checks_time && k->is_near && k->ttl_ends_ms != 0 ? AVO_RETURN_TTL : 0U)};
-    batch_ask_key(k, on_version);
+    batch_ask_key(k, txn, on_version);
 }
 
 /* A transaction would answer from what it has read, so these reads go beside it. While the steps
  * run, one may yet use a time to live. */
 static void check_versions(struct batch *b, bool checks_all)
 {
-    const bool was_transaction = b->is_transaction;
-
-    b->is_transaction = false;
     for (struct copy *k = b->copies; k != NULL; k = k->next) {
         if (k->need != NEED_NOTHING && (checks_all || k->is_near)) {
-            check_version(k, checks_all || k->cell.is_time_used);
+            check_version(k, NULL, checks_all || k->cell.is_time_used);
         }
     }
-    b->is_transaction = was_transaction;
 }
 
 /* These reads would abort a transaction that holds its keys. */
 void reads_check_versions(struct batch *b)
 {
-    if (b->mode == ATTEMPT_OPTIMISTIC && b->conflicts < CONFLICTS_BEFORE_RESTART) {
+    if (plan_is_optimistic(&b->plan) && !b->is_validated) {
         check_versions(b, true);
     }
 }
 
 void reads_confirm(struct batch *b)
 {
-    if (b->txn.reads_near && !batch_has_plant(b, GATEWAY_PLANT_NEAR_UNCONFIRMED)) {
+    if (b->plan.reads == READS_NEAR && !batch_has_plant(b, GATEWAY_PLANT_NEAR_UNCONFIRMED)) {
         check_versions(b, false);
     }
 }
@@ -326,15 +300,15 @@ void reads_need_transaction(struct batch *b, const struct copy *added)
 {
     struct copy *first = added == NULL ? b->copies : added->next;
 
-    if (b->is_transaction) {
+    if (b->plan.is_transaction) {
         return;
     }
     if (first != NULL && first->state != COPY_LOADED) {
         (void)evaluation_wait(b);
     }
-    b->is_transaction = true;
+    b->plan.is_transaction = true;
     if (first != NULL && first->need != NEED_NOTHING) {
-        check_version(first, true);
+        check_version(first, &b->txn, true);
     }
 }
 

@@ -129,10 +129,10 @@ struct stage *stage_open(struct batch *b, struct cell *cell)
     struct stage *s;
 
     /* GW-36: without holds, any write to one of its keys would waste all the pages. */
-    if (b->mode != ATTEMPT_HOLDING && !batch_has_failed(b)) {
-        b->mode = ATTEMPT_HOLDING;
+    if (b->plan.holds != HOLDS_WITH_HEARTBEATS && !batch_has_failed(b)) {
+        b->history.footprint = FOOTPRINT_STAGED;
         b->purpose = PURPOSE_ATOMIC;
-        b->is_long = true;
+        b->history.is_long = true;
         batch_interrupt(b);
     }
     if (batch_has_failed(b) || (s = memory_take(&b->memory, sizeof(*s))) == NULL) {

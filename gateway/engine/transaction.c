@@ -322,7 +322,7 @@ size_t transaction_evaluate(struct call *exec, struct batch *b)
             return 0;
         }
     }
-    m->has_had_intents |= b->is_transaction;
+    m->has_had_intents |= b->plan.is_transaction;
     TAILQ_FOREACH (c, &m->queued, step_link) {
         if (call_is_step(c) && reply_bytes <= STEP_BYTES_MAX && !batch_has_failed(b)) {
             reply_bytes += call_evaluate(c, b);

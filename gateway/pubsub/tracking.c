@@ -326,7 +326,7 @@ void tracking_note_commit(const struct batch *b)
     }
     for (const struct copy *k = b->copies; k != NULL; k = k->next) {
         if (key_space_of(k->lock->key) < KEY_SPACE_DATABASES && cell_write_request(&k->cell, &q)) {
-            changes[n++] = (struct change){k->lock->key, b->is_transaction || !k->cell.exists
+            changes[n++] = (struct change){k->lock->key, b->plan.is_transaction || !k->cell.exists
                                                              ? (struct avo_tag){0}
                                                              : k->written};
         }

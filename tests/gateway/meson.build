@@ -16,6 +16,7 @@ test('gateway-databases', executable('test_gateway_databases', 'test_databases.c
     dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-forwarding', executable('test_gateway_forwarding', 'test_forwarding.c',
     dependencies: gateway_rig_dep), suite: 'unit')
+test('gateway-plan', executable('test_gateway_plan', 'test_plan.c', dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-tools', executable('test_gateway_tools', 'test_tools.c',
     dependencies: gateway_rig_dep), suite: 'unit')
 foreach room : ['lists', 'lua', 'objects', 'pubsub', 'rdb', 'strings', 'types']

@@ -148,8 +148,8 @@ static void await_purge(struct batch *b, struct bytes key)
     struct user *u = find_writer(b, key);
 
     if (u != NULL && (b->purging_evaluation == 0 || b->purging_evaluation == b->evaluation) &&
-        b->mode == ATTEMPT_OPTIMISTIC && b->conflicts < CONFLICTS_BEFORE_RESTART &&
-        b->stream == NULL && field_expiry_purge(b->engine, u, key, on_purged, b)) {
+        plan_is_optimistic(&b->plan) && b->stream == NULL &&
+        field_expiry_purge(b->engine, u, key, on_purged, b)) {
         b->purging_evaluation = b->evaluation;
         b->awaited++;
         batch_share_keys(b);

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/engine/plan.h"
+
+enum {
+    CONFLICTS_BEFORE_PRIORITY = 3,
+    /* Only a transaction that has had an attempt can be restarted with its priority. */
+    CONFLICTS_BEFORE_TRANSACTION = CONFLICTS_BEFORE_PRIORITY - 1,
+    /* Fences do not keep keys from expiring, so a batch that scans holds them in the end. */
+    CONFLICTS_BEFORE_HOLDING_SCANS = CONFLICTS_BEFORE_PRIORITY + 2,
+};
+
+static bool is_expected_to_read_only(const struct plan_input *in)
+{
+    if (in->history.footprint == FOOTPRINT_UNKNOWN) {
+        return !in->writes;
+    }
+    return in->history.footprint == FOOTPRINT_READS;
+}
+
+struct plan plan_choose(const struct plan_input *in)
+{
+    const struct plan_history *h = &in->history;
+    /* Another optimistic attempt would take as long, and probably meet another conflict. */
+    const bool is_starving = h->is_long && h->conflicts > 0;
+    struct plan p = {.reads = READS_QUORUM, .holds = HOLDS_NOTHING};
+
+    if (h->footprint == FOOTPRINT_STAGED ||
+        (in->has_scanned && (is_starving || h->conflicts >= CONFLICTS_BEFORE_HOLDING_SCANS)) ||
+        (is_starving && !is_expected_to_read_only(in))) {
+        p.holds = HOLDS_WITH_HEARTBEATS;
+    } else if (h->conflicts >= CONFLICTS_BEFORE_PRIORITY &&
+               in->previous_holds != HOLDS_WITH_HEARTBEATS) {
+        p.holds = HOLDS_BY_PRIORITY; /* A restarted long transaction would stay a long one. */
+    }
+
+    /* A snapshot delays no writer, and also survives plain writes, which ignore holds. A near read
+     * saves nothing for a reader, which would have to confirm it by a quorum read. */
+    if (is_starving && p.holds != HOLDS_WITH_HEARTBEATS) {
+        p.reads = READS_SNAPSHOT;
+    } else if (p.holds == HOLDS_NOTHING && in->writes && !in->watches_absent_key &&
+               !h->avoids_near_reads) {
+        p.reads = READS_NEAR;
+    }
+
+    p.is_transaction = in->keys_n > 1 || h->needs_transaction || !plan_is_optimistic(&p) ||
+                       h->conflicts >= CONFLICTS_BEFORE_TRANSACTION;
+    p.gives_way = in->can_forward && in->writes && h->conflicts == 0;
+    return p;
+}

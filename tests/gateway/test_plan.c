@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The plan of an attempt for each kind of batch and history (GW-5, GW-34, GW-36, FWD-1). */
+#include "gateway/engine/plan.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#define ONE_WRITE .is_transaction = false
+#define TRANSACTION .is_transaction = true
+
+static const struct row {
+    const char *name;
+    struct plan_input in;
+    struct plan expected;
+} rows[] = {
+    {"a reader of one key", {.keys_n = 1}, {READS_QUORUM, HOLDS_NOTHING, ONE_WRITE}},
+    {"a reader of several keys", {.keys_n = 2}, {READS_QUORUM, HOLDS_NOTHING, TRANSACTION}},
+    {"a writer of one key", {.keys_n = 1, .writes = true}, {READS_NEAR, HOLDS_NOTHING, ONE_WRITE}},
+    {"a writer of several keys",
+     {.keys_n = 2, .writes = true},
+     {READS_NEAR, HOLDS_NOTHING, TRANSACTION}},
+    {"a writer that watches an absent key",
+     {.keys_n = 1, .writes = true, .watches_absent_key = true},
+     {READS_QUORUM, HOLDS_NOTHING, ONE_WRITE}},
+    {"a writer whose nearest replica lags",
+     {{.conflicts = 1, .avoids_near_reads = true}, .keys_n = 1, .writes = true},
+     {READS_QUORUM, HOLDS_NOTHING, ONE_WRITE}},
+    {"a removal in a full store",
+     {{.needs_transaction = true}, .keys_n = 1, .writes = true},
+     {READS_NEAR, HOLDS_NOTHING, TRANSACTION}},
+
+    {"a writer that can forward",
+     {.keys_n = 2, .writes = true, .can_forward = true},
+     {READS_NEAR, HOLDS_NOTHING, TRANSACTION, .gives_way = true}},
+    {"a reader that can forward",
+     {.keys_n = 2, .can_forward = true},
+     {READS_QUORUM, HOLDS_NOTHING, TRANSACTION}},
+    {"a writer after one conflict",
+     {{.conflicts = 1}, .keys_n = 1, .writes = true, .can_forward = true},
+     {READS_NEAR, HOLDS_NOTHING, ONE_WRITE}},
+    {"a writer after two conflicts",
+     {{.conflicts = 2}, .keys_n = 1, .writes = true},
+     {READS_NEAR, HOLDS_NOTHING, TRANSACTION}},
+    {"a writer after three conflicts",
+     {{.conflicts = 3}, .keys_n = 1, .writes = true},
+     {READS_QUORUM, HOLDS_BY_PRIORITY, TRANSACTION}},
+    {"a reader after many conflicts",
+     {{.conflicts = 9}, HOLDS_BY_PRIORITY, .keys_n = 2},
+     {READS_QUORUM, HOLDS_BY_PRIORITY, TRANSACTION}},
+
+    {"a long writer without a conflict",
+     {{.is_long = true}, .keys_n = 1, .writes = true},
+     {READS_NEAR, HOLDS_NOTHING, ONE_WRITE}},
+    {"a long writer after a conflict",
+     {{.conflicts = 1, .is_long = true}, .keys_n = 1, .writes = true},
+     {READS_QUORUM, HOLDS_WITH_HEARTBEATS, TRANSACTION}},
+    {"a long reader after a conflict",
+     {{.conflicts = 1, .is_long = true}, .keys_n = 1},
+     {READS_SNAPSHOT, HOLDS_NOTHING, TRANSACTION}},
+    {"a long reader whose snapshots keep failing",
+     {{.conflicts = 3, .is_long = true}, .keys_n = 2},
+     {READS_SNAPSHOT, HOLDS_BY_PRIORITY, TRANSACTION}},
+    {"a long reader that has needed more than its snapshot",
+     {{.conflicts = 2, FOOTPRINT_MORE, .is_long = true}, .keys_n = 2},
+     {READS_QUORUM, HOLDS_WITH_HEARTBEATS, TRANSACTION}},
+    {"a long script that has held its keys and changed nothing",
+     {{.conflicts = 3, FOOTPRINT_READS, .is_long = true},
+      HOLDS_WITH_HEARTBEATS,
+      .keys_n = 2,
+      .writes = true},
+     {READS_SNAPSHOT, HOLDS_NOTHING, TRANSACTION}},
+    {"a writer that is about to stage an object",
+     {{.footprint = FOOTPRINT_STAGED}, .keys_n = 1, .writes = true},
+     {READS_QUORUM, HOLDS_WITH_HEARTBEATS, TRANSACTION}},
+
+    {"a scan after four conflicts",
+     {{.conflicts = 4, .needs_transaction = true}, HOLDS_BY_PRIORITY, .has_scanned = true},
+     {READS_QUORUM, HOLDS_BY_PRIORITY, TRANSACTION}},
+    {"a scan after five conflicts",
+     {{.conflicts = 5, .needs_transaction = true}, HOLDS_BY_PRIORITY, .has_scanned = true},
+     {READS_QUORUM, HOLDS_WITH_HEARTBEATS, TRANSACTION}},
+    {"a long scan after a conflict",
+     {{.conflicts = 1, .is_long = true, .needs_transaction = true}, .has_scanned = true},
+     {READS_QUORUM, HOLDS_WITH_HEARTBEATS, TRANSACTION}},
+};
+
+static void each_batch_gets_its_plan(void **state)
+{
+    (void)state;
+    for (const struct row *r = rows; r < rows + sizeof(rows) / sizeof(rows[0]); r++) {
+        const struct plan p = plan_choose(&r->in);
+
+        if (p.reads != r->expected.reads || p.holds != r->expected.holds ||
+            p.is_transaction != r->expected.is_transaction ||
+            p.gives_way != r->expected.gives_way) {
+            fail_msg("%s: reads %d, holds %d, transaction %d, gives way %d", r->name, p.reads,
+                     p.holds, p.is_transaction, p.gives_way);
+        }
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(each_batch_gets_its_plan)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
