@@ -96,7 +96,9 @@ void read_key(struct call *c, struct bytes key)
 /* Zero bytes separate the parts. One that begins with `k` is a missed key, any other a reply. */
 static void read_ahead(struct allocator *allocator, struct bytes rest)
 {
-    struct batch batch = {.memory = {.allocator = allocator, .limit = 64 << 10}};
+    struct evaluation evaluation = {0};
+    struct batch batch = {.memory = {.allocator = allocator, .limit = 64 << 10},
+                          .evaluation = &evaluation};
     struct call script = {.batch = &batch, .reply.buffer.memory = &batch.memory};
 
     while (rest.n > 0) {
@@ -108,13 +110,13 @@ static void read_ahead(struct allocator *allocator, struct bytes rest)
             buffer_append(&script.reply.buffer, part);
             read_ahead_note_reply(&script);
             buffer_clear(&script.reply.buffer);
-        } else if (part.n > 1 && part.n - 1 <= KEY_MAX && batch.read_ahead != NULL) {
+        } else if (part.n > 1 && part.n - 1 <= KEY_MAX && evaluation.read_ahead != NULL) {
             read_ahead_note_miss(&script, (struct bytes){part.p + 1, part.n - 1});
         }
         rest = (struct bytes){rest.p + taken, rest.n - taken};
     }
     CHECK(batch.copies_n <= AVO_TXN_KEYS_LIMIT);
-    if (batch.read_ahead != NULL) {
+    if (evaluation.read_ahead != NULL) {
         read_ahead_free(&batch);
     }
     CHECK(allocator->used == 0);

@@ -99,7 +99,7 @@ static void fail_step(const struct batch *b, struct call *c)
 static void answer_steps(struct batch *b)
 {
     const struct blocker *blocker = b->engine->commands->blocker;
-    const struct attempt attempt = {b->failure.status, b->read_at};
+    const struct attempt_result attempt = {b->failure.status, b->attempt.read_at};
     struct call *c;
 
     while ((c = TAILQ_FIRST(&b->steps)) != NULL) {
@@ -109,7 +109,7 @@ static void answer_steps(struct batch *b)
         } else if (c->multi != NULL) {
             transaction_answer(c);
         }
-        pipeline_end(c, b->bytes_read / b->steps_n);
+        pipeline_end(c, b->attempt.bytes_read / b->steps_n);
         if (call_may_block(c) && blocker->attempt_ended(c, &attempt)) {
             call_enter(c, CALL_PARKED);
             c->company = c->company == COMPANY_OWN_CONNECTION ? COMPANY_ANY : c->company;
@@ -163,11 +163,11 @@ static bool has_changes(const struct batch *b)
 
 static enum footprint footprint_after_conflict(const struct batch *b)
 {
-    if (b->is_validated) {
+    if (b->attempt.is_validated) {
         return FOOTPRINT_MORE;
     }
     if (b->plan.holds == HOLDS_WITH_HEARTBEATS) {
-        return b->has_run_all && !has_changes(b) ? FOOTPRINT_READS : FOOTPRINT_MORE;
+        return b->attempt.has_run_all && !has_changes(b) ? FOOTPRINT_READS : FOOTPRINT_MORE;
     }
     return batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS) ? FOOTPRINT_READS
                                                             : b->history.footprint;
@@ -239,7 +239,7 @@ static void note_commit(struct batch *b)
 
     for (const struct copy *k = b->copies; k != NULL; k = k->next) {
         if (k->cell.has_new_ttl && k->cell.keeps_date) {
-            dates_keep(b->engine, k->lock->node.hash, k->cell.date_ms, b->asked_ms);
+            dates_keep(b->engine, k->lock->node.hash, k->cell.date_ms, b->attempt.asked_ms);
         }
     }
     if (b->engine->contention != NULL || b->plan.is_transaction) {
@@ -250,9 +250,9 @@ static void note_commit(struct batch *b)
     }
     counters->batches++;
     counters->batched_commands += b->steps_n;
-    counters->keyspace_hits += b->hits;
-    counters->keyspace_misses += b->misses;
-    counters->fields_expired += b->fields_expired;
+    counters->keyspace_hits += b->attempt.counts.hits;
+    counters->keyspace_misses += b->attempt.counts.misses;
+    counters->fields_expired += b->attempt.counts.fields_expired;
 }
 
 /* OBJ-7: a removal can make a root longer. A full store takes that only in a transaction. */
@@ -289,7 +289,7 @@ static void conclude(struct batch *b)
         return;
     }
     if (b->failure.kind == FAILURE_CONFLICT) {
-        batch_note_bytes(b, b->bytes + b->bytes_read);
+        batch_note_bytes(b, b->bytes + b->attempt.bytes_read);
         b->engine->counters.updates_repeated++;
         b->history.conflicts++;
         b->history.footprint = footprint_after_conflict(b);
@@ -318,7 +318,6 @@ void attempt_evaluate_again(struct batch *b)
 {
     stored_conclude(b, false);
     evaluation_conclude(b, false);
-    b->wrong_guesses++;
     reads_repeat(b);
 }
 
@@ -326,11 +325,16 @@ void attempt_evaluate_again(struct batch *b)
 
 static void begin_reading(struct batch *b)
 {
+    struct engine *e = b->engine;
+
+    b->attempt = (struct attempt){.began_us = e->now_us,
+                                  .asked_ms = e->now_ms,
+                                  .read_at = ++e->read_clock,
+                                  .locked_n = e->locks.table.n};
     b->plan = attempt_plan(b);
     b->txn.reads_near = b->plan.reads == READS_NEAR;
     b->txn.is_long = b->plan.holds == HOLDS_WITH_HEARTBEATS;
     b->txn.gives_way = b->plan.gives_way;
-    b->is_validated = false;
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_RESTART);
     }
@@ -342,8 +346,8 @@ static void end_reading(struct batch *b)
     if (reads_are_stuck(b)) {
         b->history.avoids_near_reads = true;
         repeat_attempt(b);
-    } else if (b->plan.reads == READS_SNAPSHOT && !b->is_validated && !batch_has_failed(b) &&
-               b->txn.handle != NULL) {
+    } else if (b->plan.reads == READS_SNAPSHOT && !b->attempt.is_validated &&
+               !batch_has_failed(b) && b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_COMMIT);
         batch_enter(b, BATCH_VALIDATING);
     } else {
@@ -355,7 +359,7 @@ static void end_reading(struct batch *b)
 static void end_validation(struct batch *b)
 {
     if (!batch_has_failed(b)) {
-        b->is_validated = true;
+        b->attempt.is_validated = true;
         batch_ask_txn(b, ASK_END);
     }
     evaluation_begin(b);
@@ -420,9 +424,6 @@ void batch_note_answer(struct batch *b, enum avo_status status)
 void attempt_begin(struct batch *b)
 {
     b->began_ms = b->history.conflicts == 0 ? b->engine->now_ms : b->began_ms;
-    b->attempt_began_us = b->engine->now_us;
-    b->locked_n = b->engine->locks.table.n;
-    b->has_local_rival = false;
     note_heartbeats(b);
     begin_reading(b);
 }

@@ -338,7 +338,7 @@ struct copy *batch_add_copy(struct batch *b, struct bytes key, enum copy_origin 
     k->origin = origin;
     k->need = need;
     if (other != NULL && (other->batch->writes || b->writes)) {
-        b->has_local_rival = other->batch->has_local_rival = true;
+        b->attempt.has_local_rival = other->batch->attempt.has_local_rival = true;
     }
     if (b->writes) {
         TAILQ_INSERT_HEAD(&k->lock->holders, k, lock_link);

@@ -23,6 +23,8 @@
 #include "gateway/engine/failure.h"
 #include "gateway/engine/plan.h"
 
+struct fiber;
+
 /* What a batch of several steps may grow to. One step may be as large as a transaction. */
 enum { BATCH_STEPS_MAX = 1024, BATCH_COPIES_MAX = 1024, BATCH_BYTES_MAX = 512 << 10 };
 enum { SHARED_BYTES_MAX = 32 << 20 };
@@ -85,6 +87,26 @@ enum store_space {
     SPACE_LACKING, /* The store was full, so it does without from now on. */
 };
 
+/* What holds for one attempt. It is zeroed when the next one begins. */
+struct attempt {
+    uint64_t began_us;
+    uint64_t asked_ms; /* when its reads or its writes left */
+    uint64_t read_at;  /* the engine's read_clock when its reads left */
+    size_t locked_n;   /* the keys of all batches at that time (GW-17) */
+    size_t bytes_read;
+    size_t unchanged_n;   /* keys that have the version that was seen before (GW-32) */
+    bool has_early_read;  /* It rests on one (GW-42). */
+    bool has_news;        /* It has read something else than the attempt before. */
+    bool has_local_rival; /* It and another batch of this gateway have used a key together. */
+    bool is_validated;    /* Its reads stand, so it must neither read more nor write. */
+    bool has_run_all;     /* Its last step has ended without a failure. */
+    bool needs_claim;     /* It has run a step of a remote session, and writes (FWD-8). */
+    struct claim *claim;  /* or NULL */
+    struct keyspace_counts {
+        uint64_t hits, misses, fields_expired;
+    } counts; /* They are added to the engine's if it commits. */
+};
+
 struct batch {
     struct ask ask; /* about the whole transaction; first, so that it leads back to the batch */
     TAILQ_ENTRY(batch) link;
@@ -93,65 +115,45 @@ struct batch {
     struct memory memory;
     uint64_t number; /* The lower goes first. */
     enum batch_state state;
-    enum batch_purpose purpose;
-    struct plan_history history;
-    struct plan plan;
-    struct failure failure;
+    size_t awaited; /* The asks of one state are under way together. */
+
     struct steps steps;
     struct copy *copies;
-    struct batch_ranges *ranges; /* NULL until it has scanned within its transaction */
     size_t steps_n, copies_n, bytes;
+    enum batch_purpose purpose;
     bool writes;
-    bool is_closed;       /* no other connection may join */
-    bool opens;           /* a step may use keys that it does not name */
-    bool has_early_read;  /* This attempt rests on one (GW-42). */
-    bool is_validated;    /* Its reads stand, so it must neither read more nor write. */
-    bool has_run_all;     /* Its last step has ended without a failure. */
-    bool has_news;        /* This attempt has read something else than the one before. */
-    bool shares_keys;     /* Its locks hold up no other batch. */
-    bool has_local_rival; /* It and another batch of this gateway have used a key together. */
-    bool needs_claim;     /* It has run a step of a remote session, and writes (FWD-8). */
+    bool opens;       /* A step may use keys that it does not name. */
+    bool is_closed;   /* No other connection may join. */
+    bool shares_keys; /* Its locks hold up no other batch. */
 
-    /* Of the present evaluation. */
+    uint64_t made_us;
+    uint64_t resume_us;          /* It does not start before this (GW-38). */
+    uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
+    bool has_restarted_timeout;  /* Its attempts are limited by their number instead. */
+
+    struct plan_history history;
+    struct plan plan;
+    struct attempt attempt;
+    struct failure failure;
+    struct store_txn txn;
+
     TAILQ_ENTRY(batch) evaluation_link;
-    unsigned evaluation; /* counts them, from 1 */
-    unsigned turns_n;    /* how often it was suspended or paused */
-    struct fiber *fiber;
-    struct call *step; /* that is running or has failed; NULL when all have run */
+    struct evaluation *evaluation; /* NULL unless its steps are running */
+    unsigned evaluations_n;
+    unsigned purging_evaluation; /* the one that has waited for purges, or 0 (HFE-3) */
     struct buffer effects;
-    struct batch_objects *objects; /* stored.c */
-    struct read_ahead *read_ahead; /* or NULL */
-    uint64_t work;                 /* calls of evaluation_poll */
-    uint64_t slice_began_us;       /* 0: the clock has not been read in this turn */
-    uint64_t paused_us;            /* the sum of the slices that evaluation_poll has ended */
-    uint64_t heartbeat_ms;
-    uint64_t hits, misses, fields_expired;
+
+    /* Each is NULL until the batch needs it. */
+    struct batch_ranges *ranges;
+    struct batch_objects *objects;
+    struct reply_stream *stream;
+
     struct stage *stages;          /* staging.c */
     struct copy *written_in_place; /* whose object is being encoded, or NULL */
     size_t page_bytes_put;         /* by its transaction */
-
-    struct reply_stream *stream; /* or NULL */
     enum store_space space;
     unsigned rewrites_n;
     uint64_t missing_page; /* a hash of the name of the last page that was not found */
-
-    struct claim *claim; /* or NULL */
-
-    struct store_txn txn;
-    uint64_t resume_us; /* It does not start before this (GW-38). */
-    uint64_t made_us, attempt_began_us;
-    size_t locked_n;             /* the keys of all batches when its attempt began */
-    uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
-    uint64_t asked_ms;           /* when its reads or its writes left */
-    uint64_t read_at;            /* the engine's wait_clock when its reads left */
-    uint64_t read_number;        /* its reads_begun then */
-    size_t unchanged_n;          /* keys that have the version that was seen before (GW-32) */
-    unsigned purging_evaluation; /* the one that has waited for purges, or 0 (HFE-3) */
-    unsigned wrong_guesses;      /* evaluations that they have spoiled */
-    bool has_guessed_wrong;
-    bool has_restarted_timeout; /* Its attempts are limited by their number instead. */
-    /* The asks of one state are under way together. */
-    size_t awaited, bytes_read;
 };
 
 static inline size_t batch_bytes_max(const struct user *u)
@@ -287,8 +289,9 @@ void early_read_note_write(const struct copy *k);
 
 /* ---- commit.c ---- */
 
-/* Runs on a fiber, when the keys are read. It leaves the batch writing, or reading again. */
-void commit_evaluate(struct batch *b);
+/* Runs on a fiber, when the keys are read. It leaves the batch writing, or reading again.
+ * A batch that has failed needs no fiber. */
+void commit_evaluate(struct batch *b, struct fiber *fiber);
 /* For a batch whose writes are answered. */
 void commit_begin(struct batch *b);
 /* For a batch whose claim is answered. */

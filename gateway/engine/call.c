@@ -72,7 +72,7 @@ static void count_lookups(const struct call *c)
     struct batch *b = c->batch;
 
     for (size_t i = 0; (c->command->flags & COMMAND_WRITE) == 0 && i < c->keys.n; i++) {
-        ++*(call_cell(c, i)->exists ? &b->hits : &b->misses);
+        ++*(call_cell(c, i)->exists ? &b->attempt.counts.hits : &b->attempt.counts.misses);
     }
 }
 

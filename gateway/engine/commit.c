@@ -24,7 +24,7 @@ static void on_written(struct ask *a, const struct avo_result *result)
 
 static void send_commit(struct batch *b)
 {
-    const bool is_unchanged = b->copies_n > 0 && b->unchanged_n == b->copies_n; /* GW-32 */
+    const bool is_unchanged = b->copies_n > 0 && b->attempt.unchanged_n == b->copies_n; /* GW-32 */
 
     if (!batch_has_failed(b) && b->txn.handle != NULL && !is_unchanged &&
         (b->writes || !batch_has_plant(b, GATEWAY_PLANT_READS_UNCHECKED))) {
@@ -47,11 +47,11 @@ static void on_receipt(struct ask *a, const struct avo_result *result)
 
 void commit_begin(struct batch *b)
 {
-    if (b->txn.handle != NULL && b->is_validated &&
+    if (b->txn.handle != NULL && b->attempt.is_validated &&
         !batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS)) {
         batch_fail(b, AVO_CONFLICT);
     }
-    if (batch_has_failed(b) || !b->needs_claim) {
+    if (batch_has_failed(b) || !b->attempt.needs_claim) {
         send_commit(b);
         return;
     }
@@ -116,7 +116,7 @@ static bool is_pipelined(const struct batch *b)
     const struct call *next = TAILQ_FIRST(&TAILQ_FIRST(&b->steps)->session->ready);
 
     return !b->plan.is_transaction &&
-           (b->has_early_read || (next != NULL && next->early_read != NULL));
+           (b->attempt.has_early_read || (next != NULL && next->early_read != NULL));
 }
 
 static void write_keys(struct batch *b)
@@ -126,7 +126,6 @@ static void write_keys(struct batch *b)
     const bool is_checked_later =
         b->plan.is_transaction || (batch_has_plant(b, GATEWAY_PLANT_WRITES_BLIND) && !has_remotes);
 
-    b->needs_claim = false;
     for (struct copy *k = b->copies; k != NULL && !batch_has_failed(b); k = k->next) {
         const bool has_changed = is_checked_later || k->need == NEED_NOTHING
                                      ? cell_write_request(&k->cell, &k->ask.request)
@@ -140,7 +139,7 @@ static void write_keys(struct batch *b)
                 k->ask.request.ttl_ms = reads_time_left(k);
             }
             k->ask.request.flags |= is_pipelined(b) && !has_remotes ? CLIENT_PIPELINED : 0U;
-            b->needs_claim = has_remotes;
+            b->attempt.needs_claim = has_remotes;
             if (has_remotes &&
                 !b->plan.is_transaction) { /* It leaves when the claim is accepted. */
                 k->ask.request.key = k->lock->key.p;
@@ -150,7 +149,8 @@ static void write_keys(struct batch *b)
             }
         }
     }
-    if (!b->plan.is_transaction && b->awaited == 0 && !b->needs_claim && !batch_has_failed(b)) {
+    if (!b->plan.is_transaction && b->awaited == 0 && !b->attempt.needs_claim &&
+        !batch_has_failed(b)) {
         reads_confirm(b); /* There is no write whose condition would. */
     }
     batch_await(b, BATCH_WRITING);
@@ -189,7 +189,7 @@ static void confirm_failure(struct batch *b)
 {
     struct failure aside = {.error.buffer.memory = &b->memory};
 
-    if (b->failure.kind != FAILURE_REFUSAL || b->fiber == NULL || b->steps_n > 1) {
+    if (b->failure.kind != FAILURE_REFUSAL || b->evaluation->fiber == NULL || b->steps_n > 1) {
         return;
     }
     batch_swap_failure(b, &aside);
@@ -215,22 +215,14 @@ static void check_remote_steps(struct batch *b)
     }
 }
 
-void commit_evaluate(struct batch *b)
+static void evaluate_steps(struct batch *b)
 {
     size_t reply_bytes = 0;
 
-    batch_enter(b, BATCH_EVALUATING);
-    b->asked_ms = b->engine->now_ms;
-    b->evaluation++;
-    b->step = TAILQ_FIRST(&b->steps);
-    b->turns_n = 0;
-    b->slice_began_us = 0;
-    b->hits = b->misses = b->fields_expired = 0;
-    b->has_guessed_wrong = false;
     for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && !batch_has_failed(b);
          c = TAILQ_NEXT(c, step_link)) {
-        b->step = c;
-        c->evaluation = b->evaluation;
+        b->evaluation->step = c;
+        c->evaluation = b->evaluations_n;
         note_keys_seen(c);
         reply_bytes += evaluate_step(b, c);
         note_keys_seen(c);
@@ -242,13 +234,17 @@ void commit_evaluate(struct batch *b)
             parking_offer_turn(b, c);
         }
     }
-    b->has_run_all = !batch_has_failed(b);
-    b->step = NULL;
-    (void)evaluation_wait(b); /* for what was guessed, or prefetched and not used */
-    if (b->has_guessed_wrong && !batch_has_failed(b)) {
-        attempt_evaluate_again(b);
-        return;
+    b->attempt.has_run_all = !batch_has_failed(b);
+    b->evaluation->step = NULL;
+    if (b->evaluation->read_ahead != NULL) {
+        read_ahead_free(b);
     }
+    (void)evaluation_wait(b); /* for what was guessed, or prefetched and not used */
+}
+
+/* Does all that may have to wait for the store before the writes can leave. */
+static void prepare_writes(struct batch *b)
+{
     check_remote_steps(b);
     if (!batch_has_failed(b)) {
         stored_flush(b);
@@ -259,5 +255,24 @@ void commit_evaluate(struct batch *b)
         reads_confirm(b); /* EXP-11 does not cover a write that moves the key's end. */
         (void)evaluation_wait(b);
     }
+}
+
+void commit_evaluate(struct batch *b, struct fiber *fiber)
+{
+    struct evaluation evaluation = {.fiber = fiber};
+
+    batch_enter(b, BATCH_EVALUATING);
+    b->evaluation = &evaluation;
+    b->evaluations_n++;
+    b->attempt.asked_ms = b->engine->now_ms;
+    b->attempt.counts = (struct keyspace_counts){0};
+    evaluate_steps(b);
+    if (evaluation.has_guessed_wrong && !batch_has_failed(b)) {
+        b->evaluation = NULL;
+        attempt_evaluate_again(b);
+        return;
+    }
+    prepare_writes(b);
+    b->evaluation = NULL;
     write_keys(b);
 }

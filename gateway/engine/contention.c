@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/contention.h"
 
+#include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 
 enum { SLOTS = 8192, WAYS = 2 };
@@ -170,7 +171,7 @@ void contention_note_use(const struct call *c)
             k->written_ms = b->engine->now_ms;
         }
         if (is_recent(b->engine, k->writer == s->origin ? k->other_written_ms : k->written_ms)) {
-            b->step->sharing |=
+            b->evaluation->step->sharing |=
                 copy->origin == COPY_NAMED ? SHARES_NAMED_KEY : SHARES_UNDECLARED_KEY;
         }
     }
@@ -233,7 +234,8 @@ static void mark_steps(const struct batch *b)
 
 void contention_note_conflict(struct batch *b)
 {
-    if (b->has_local_rival || b->has_early_read || b->ranges != NULL || !gains_by_forwarding(b)) {
+    if (b->attempt.has_local_rival || b->attempt.has_early_read || b->ranges != NULL ||
+        !gains_by_forwarding(b)) {
         return;
     }
     mark_steps(b);
@@ -260,7 +262,7 @@ static void leave_turn_to_rivals(const struct batch *b, struct key_state *k,
                                  const struct cell *cell)
 {
     const uint64_t now_us = b->engine->now_us, trip_us = b->user->round_trip_us;
-    const uint64_t took_us = now_us - b->attempt_began_us, most_us = TURN_TRIPS_MAX * trip_us;
+    const uint64_t took_us = now_us - b->attempt.began_us, most_us = TURN_TRIPS_MAX * trip_us;
     const uint32_t foreign = foreign_commits(k, cell);
 
     if (foreign > 0) { /* Taking turns avoids conflicts, but the rival may be the executor. */
@@ -293,7 +295,7 @@ static void await_clients(const struct batch *b, struct key_state *k, const stru
 {
     const struct copy *next = TAILQ_FIRST(&l->waiters);
     const uint32_t waiting_n = next == NULL ? 0 : (uint32_t)next->batch->steps_n;
-    const uint64_t now_us = b->engine->now_us, took_us = now_us - b->attempt_began_us;
+    const uint64_t now_us = b->engine->now_us, took_us = now_us - b->attempt.began_us;
     const uint64_t most_us = GATHER_TRIPS_MAX * b->user->round_trip_us;
 
     if (k->gather_n != 0 && b->steps_n < k->useful_n) {

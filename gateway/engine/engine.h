@@ -274,9 +274,9 @@ struct engine {
     TAILQ_HEAD(, batch) batches; /* that have not started, the oldest first */
     TAILQ_HEAD(, batch) running; /* that have their locks */
     LIST_HEAD(, batch_ranges) range_locks;
-    uint64_t batches_made, reads_begun;
+    uint64_t batches_made;
     size_t wait_queues_n; /* While this is 0, batches need not tell the blocker of their keys. */
-    uint64_t wait_clock;  /* orders reads and the changes that waiters hear of */
+    uint64_t read_clock;  /* orders reads, their results, and the changes that waiters hear of */
     uint64_t resume_us;   /* when the first pause of a waiting batch ends; 0: none pauses */
     uint64_t shared_until_ms; /* No key is shared from then on (contention.h). */
     size_t forwardings_n;     /* users that have that state */

@@ -39,8 +39,7 @@ static void work(void *arg)
         struct batch *b;
 
         while ((b = pop(&v->fresh)) != NULL) {
-            b->fiber = v->running;
-            commit_evaluate(b);
+            commit_evaluate(b, v->running);
         }
         v->idle[v->idle_n++] = v->running;
         fiber_yield(v->running);
@@ -51,8 +50,7 @@ static void work(void *arg)
 static void fail_for_memory(struct batch *b)
 {
     batch_fail(b, AVO_NO_MEMORY);
-    b->fiber = NULL;
-    commit_evaluate(b);
+    commit_evaluate(b, NULL);
 }
 
 void evaluation_begin(struct batch *b)
@@ -106,7 +104,7 @@ void evaluator_run(struct engine *e)
     }
     while ((b = pop(&v->resumable)) != NULL) {
         batch_enter(b, BATCH_EVALUATING);
-        v->running = b->fiber;
+        v->running = b->evaluation->fiber;
         fiber_resume(v->running);
     }
     while (!TAILQ_EMPTY(&v->fresh) && (v->running = take_fiber(v)) != NULL) {
@@ -178,7 +176,7 @@ static void send_heartbeat(struct batch *b)
 
     if (a != NULL) {
         *a = (struct side_ask){.ask.done = on_side_answer, .batch = b, .done = on_heartbeat};
-        b->heartbeat_ms = b->engine->now_ms;
+        b->evaluation->heartbeat_ms = b->engine->now_ms;
         batch_send(b, &a->ask, ASK_HEARTBEAT, &b->txn);
     }
 }
@@ -189,15 +187,16 @@ static void take_turn(struct batch *b, enum batch_state state)
     const struct engine *e = b->engine;
 
     batch_enter(b, state);
-    fiber_yield(b->fiber);
-    b->slice_began_us = 0;
-    b->history.is_long |= ++b->turns_n >= LONG_TURNS && e->now_ms - b->asked_ms >= LONG_MS;
+    fiber_yield(b->evaluation->fiber);
+    b->evaluation->slice_began_us = 0;
+    b->history.is_long |=
+        ++b->evaluation->turns_n >= LONG_TURNS && e->now_ms - b->attempt.asked_ms >= LONG_MS;
     if (batch_has_failed(b)) {
         return;
     }
     batch_note_progress(b);
-    if (b->plan.holds == HOLDS_WITH_HEARTBEATS && !b->is_validated &&
-        e->now_ms - b->heartbeat_ms >= HEARTBEAT_MS) {
+    if (b->plan.holds == HOLDS_WITH_HEARTBEATS && !b->attempt.is_validated &&
+        e->now_ms - b->evaluation->heartbeat_ms >= HEARTBEAT_MS) {
         send_heartbeat(b);
     }
 }
@@ -247,13 +246,13 @@ bool call_pause(struct call *c)
 void evaluation_check_slice(struct batch *b)
 {
     const struct engine *e = b->engine;
-    const uint64_t now_us = e->clock_us != NULL ? e->clock_us() : b->work / WORK_PER_US;
+    const uint64_t now_us = e->clock_us != NULL ? e->clock_us() : b->evaluation->work / WORK_PER_US;
 
-    if (b->slice_began_us == 0) {
-        b->slice_began_us = now_us;
-    } else if (now_us > b->slice_began_us + SLICE_US) {
-        b->paused_us += now_us - b->slice_began_us;
-        b->slice_began_us = now_us;
+    if (b->evaluation->slice_began_us == 0) {
+        b->evaluation->slice_began_us = now_us;
+    } else if (now_us > b->evaluation->slice_began_us + SLICE_US) {
+        b->evaluation->paused_us += now_us - b->evaluation->slice_began_us;
+        b->evaluation->slice_began_us = now_us;
         (void)pause_batch(b);
     }
 }
@@ -265,7 +264,7 @@ void call_poll(void *call)
 
 uint64_t call_paused_us(const struct call *c)
 {
-    return c->batch->paused_us;
+    return c->batch->evaluation->paused_us;
 }
 
 bool call_validate(struct call *c)
@@ -288,7 +287,7 @@ bool call_isolate(struct call *c)
     struct batch *b = c->batch;
 
     if (b->steps_n > 1) {
-        b->step->company = COMPANY_NONE;
+        b->evaluation->step->company = COMPANY_NONE;
         batch_fail(b, AVO_USAGE);
     }
     return b->steps_n == 1;
@@ -305,7 +304,7 @@ void call_share_keys(struct call *c)
         return;
     }
     b->history.is_long = true;
-    if (b->is_validated || b->history.conflicts == 0) {
+    if (b->attempt.is_validated || b->history.conflicts == 0) {
         batch_share_keys(b);
     }
 }
@@ -332,9 +331,9 @@ void call_note_limit(struct call *c)
         batch_fail(b, AVO_NO_MEMORY);
         return;
     }
-    if (c != b->step && b->step->multi != NULL) {
+    if (c != b->evaluation->step && b->evaluation->step->multi != NULL) {
         suffix = "; the whole transaction was discarded";
-    } else if (c != b->step) {
+    } else if (c != b->evaluation->step) {
         suffix = "; the script has written nothing";
     }
     batch_fail_with_error(b, AVO_USAGE, (struct bytes){reply.p + 1, reply.n - strlen("-\r\n")},
@@ -371,7 +370,7 @@ void call_defer(struct call *c, call_effect *effect, const struct bytes *parts, 
 {
     struct buffer at_once = {.memory = &c->session->memory};
     struct effect head = {effect, c->parent != NULL ? c->parent : c,
-                          c->is_on_copies ? c->batch->step : c, 0};
+                          c->is_on_copies ? c->batch->evaluation->step : c, 0};
     uint8_t *to;
 
     for (size_t i = 0; i < parts_n; i++) {
@@ -396,7 +395,4 @@ void evaluation_conclude(struct batch *b, bool has_committed)
         run_effects(&b->effects);
     }
     buffer_clear(&b->effects);
-    if (b->read_ahead != NULL) {
-        read_ahead_free(b);
-    }
 }

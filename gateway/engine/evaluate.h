@@ -6,6 +6,19 @@
 
 #include "gateway/engine/batch.h"
 
+/* One run of a batch's steps. It lies on the stack of its fiber. */
+struct evaluation {
+    struct fiber *fiber;
+    struct call *step;             /* that is running, or NULL after the last one */
+    struct read_ahead *read_ahead; /* or NULL */
+    uint64_t work;                 /* calls of evaluation_poll */
+    uint64_t slice_began_us;       /* 0: the clock has not been read in this turn */
+    uint64_t paused_us;            /* the sum of the slices that evaluation_poll has ended */
+    uint64_t heartbeat_ms;
+    unsigned turns_n; /* how often it was suspended or paused */
+    bool has_guessed_wrong;
+};
+
 /* Of call_defer. */
 struct effect {
     call_effect *run;
@@ -51,7 +64,7 @@ static inline void evaluation_poll(struct batch *b)
 {
     enum { WORK_PER_CHECK = 256 };
 
-    if (++b->work % WORK_PER_CHECK == 0) {
+    if (++b->evaluation->work % WORK_PER_CHECK == 0) {
         evaluation_check_slice(b);
     }
 }

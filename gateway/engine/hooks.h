@@ -35,9 +35,9 @@ struct observer {
 };
 
 /* How an attempt of a batch has ended. */
-struct attempt {
+struct attempt_result {
     enum avo_status status;
-    uint64_t read_at; /* the engine's wait_clock when its reads left */
+    uint64_t read_at; /* the engine's read_clock when its reads left */
 };
 
 /* Implements commands that wait for a key (blocking/blocking.h). It uses parking.h. */
@@ -50,9 +50,10 @@ struct blocker {
      * to run next: a parked one that may join, or a step that the evaluation has passed. */
     struct call *(*next_step)(struct call *c, bool has_room);
     /* When a batch ends, for each step that may block. True: the step is parked. */
-    bool (*attempt_ended)(struct call *c, const struct attempt *a);
+    bool (*attempt_ended)(struct call *c, const struct attempt_result *a);
     /* For each key of a batch that has committed, after its steps. */
-    void (*key_committed)(struct engine *e, const struct key_use *key, const struct attempt *a);
+    void (*key_committed)(struct engine *e, const struct key_use *key,
+                          const struct attempt_result *a);
     /* A session whose barrier has a waiter, or is forwarded, is advanced. */
     void (*session_woken)(struct session *s);
     /* The executor has returned a blocking command. True: it waits no longer, and has replied. */

@@ -3,7 +3,7 @@
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/transaction.h"
 
-enum { WRONG_GUESSES_MAX = 4 };
+enum { GUESSING_EVALUATIONS_MAX = 4 };
 
 /* Finds the copy, or adds it and starts its read. NULL: the batch has failed. */
 static struct copy *request_copy(struct batch *b, struct bytes key, enum copy_origin origin,
@@ -75,7 +75,7 @@ static bool complete_copy(const struct call *c, struct copy *k)
         return true;
     }
     if (cell->existed && !cell->has_new_ttl && (call_need(c) & ~k->need & NEED_TTL) != 0 &&
-        !c->batch->has_guessed_wrong) {
+        !c->batch->evaluation->has_guessed_wrong) {
         reads_add_ttl(k);
         return true;
     }
@@ -91,7 +91,7 @@ static bool can_use_guess(const struct call *c, const struct copy *k)
 /* False: the batch has failed. */
 static bool wait_for_key(struct call *c, struct bytes key)
 {
-    if (c->batch->read_ahead != NULL && c->parent != NULL && key.n - 1 < KEY_MAX) {
+    if (c->batch->evaluation->read_ahead != NULL && c->parent != NULL && key.n - 1 < KEY_MAX) {
         read_ahead_note_miss(c, key);
     }
     return evaluation_wait(c->batch);
@@ -119,7 +119,7 @@ static struct cell *open_cell(struct call *c, unsigned space, struct bytes key, 
     if (complete_copy(c, k) && !wait_for_key(c, key)) {
         return NULL;
     }
-    if (k->cell.exists && !b->has_guessed_wrong) {
+    if (k->cell.exists && !b->evaluation->has_guessed_wrong) {
         transaction_saw_key(c->session, k->lock->key);
     }
     return &k->cell;
@@ -135,8 +135,8 @@ struct cell *call_open(struct call *c, unsigned space, struct bytes key, unsigne
 struct cell *evaluation_open_nested(struct call *c, struct bytes key)
 {
     const struct batch *b = c->batch;
-    const bool may_guess =
-        b->plan.is_transaction && b->steps_n > 1 && b->wrong_guesses < WRONG_GUESSES_MAX;
+    const bool may_guess = b->plan.is_transaction && b->steps_n > 1 &&
+                           b->evaluations_n - b->history.conflicts <= GUESSING_EVALUATIONS_MAX;
 
     return call_may_use(c, c->database, key, ACCESS_READ)
                ? open_cell(c, c->database, key, may_guess)

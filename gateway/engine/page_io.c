@@ -158,7 +158,7 @@ static void note_missing(struct batch *b, const struct page_name *name)
     const uint64_t previous = b->missing_page;
 
     b->missing_page = siphash(b->engine->secret, (struct bytes){name->bytes, sizeof(name->bytes)});
-    if ((b->history.conflicts > 0 || !plan_is_optimistic(&b->plan) || b->is_validated) &&
+    if ((b->history.conflicts > 0 || !plan_is_optimistic(&b->plan) || b->attempt.is_validated) &&
         b->missing_page != previous) {
         batch_fail(b, AVO_CONFLICT);
         return;

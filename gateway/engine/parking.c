@@ -19,7 +19,7 @@ void step_use_keys(struct call *c, size_t n)
 bool step_was_evaluated(const struct call *step, const struct call *current)
 {
     return step->state == CALL_BATCHED && step->batch == current->batch &&
-           step->evaluation == current->batch->evaluation;
+           step->evaluation == current->batch->evaluations_n;
 }
 
 static void unpark(struct call *c)

@@ -180,8 +180,9 @@ void pipeline_note_transaction(const struct batch *b)
     struct user *u = b->user;
     const uint64_t due_us = b->made_us + TRANSACTION_TRIPS_MAX * u->round_trip_us;
 
-    if (b->locked_n >= KEY_COST_KEYS_MIN && b->steps_n >= WRITES_MIN) {
-        const uint64_t ns = e->now_us > due_us ? (e->now_us - due_us) * 1000 / b->locked_n : 0;
+    if (b->attempt.locked_n >= KEY_COST_KEYS_MIN && b->steps_n >= WRITES_MIN) {
+        const uint64_t ns =
+            e->now_us > due_us ? (e->now_us - due_us) * 1000 / b->attempt.locked_n : 0;
 
         u->key_cost_ns =
             (15 * key_cost_ns(e, u) + (ns < KEY_COST_NS_MAX ? ns : KEY_COST_NS_MAX)) / 16;

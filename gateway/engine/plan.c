@@ -30,7 +30,8 @@ struct plan plan_choose(const struct plan_input *in)
         p.holds = HOLDS_WITH_HEARTBEATS;
     } else if (h->conflicts >= CONFLICTS_BEFORE_PRIORITY &&
                in->previous_holds != HOLDS_WITH_HEARTBEATS) {
-        p.holds = HOLDS_BY_PRIORITY; /* A restarted long transaction would stay a long one. */
+        /* A long transaction is not restarted for a snapshot, because it would hold again. */
+        p.holds = HOLDS_BY_PRIORITY;
     }
 
     /* A snapshot delays no writer, and also survives plain writes, which ignore holds. A near read

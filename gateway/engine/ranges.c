@@ -317,7 +317,7 @@ static bool scan_store(struct listing *l, uint64_t limit)
 /* A command that is a step by itself scans key by key, unless it reads values too, as SWAPDB. */
 static bool is_atomic(const struct call *c)
 {
-    return c != c->batch->step || (c->command->flags & COMMAND_READ) != 0;
+    return c != c->batch->evaluation->step || (c->command->flags & COMMAND_READ) != 0;
 }
 
 bool call_scan(struct call *c, const struct key_scan *wanted)

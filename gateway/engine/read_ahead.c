@@ -53,9 +53,10 @@ static void drop_reply(struct kept_reply *r)
 /* NULL: out of memory. */
 static struct read_ahead *state_of(struct batch *b)
 {
-    struct read_ahead *a = b->read_ahead;
+    struct read_ahead *a = b->evaluation->read_ahead;
 
-    if (a == NULL && (a = b->read_ahead = memory_take(&b->memory, sizeof(*a))) != NULL) {
+    if (a == NULL &&
+        (a = b->evaluation->read_ahead = memory_take(&b->memory, sizeof(*a))) != NULL) {
         memset(a, 0, sizeof(*a));
         for (size_t i = 0; i < REPLIES_KEPT; i++) {
             a->replies[i].bytes.memory = a->replies[i].strings.memory = &b->memory;
@@ -69,7 +70,7 @@ static struct read_ahead *state_of(struct batch *b)
 
 void read_ahead_free(struct batch *b)
 {
-    struct read_ahead *a = b->read_ahead;
+    struct read_ahead *a = b->evaluation->read_ahead;
 
     for (size_t i = 0; i < REPLIES_KEPT; i++) {
         drop_reply(&a->replies[i]);
@@ -78,7 +79,7 @@ void read_ahead_free(struct batch *b)
         buffer_clear(&a->misses[i]);
     }
     memory_give(&b->memory, a, sizeof(*a));
-    b->read_ahead = NULL;
+    b->evaluation->read_ahead = NULL;
 }
 
 static bool is_less_useful(const struct kept_reply *r, const struct kept_reply *than)
@@ -207,7 +208,7 @@ static void read_neighbours(struct call *c, struct bytes key, const struct match
 
 void read_ahead_note_miss(struct call *c, struct bytes key)
 {
-    struct read_ahead *a = c->batch->read_ahead;
+    struct read_ahead *a = c->batch->evaluation->read_ahead;
     const struct match m = a->misses_n == 0 ? (struct match){0} : find_match(a, key);
     struct buffer *slot = &a->misses[a->misses_n++ % MISSES_KEPT];
 
@@ -222,7 +223,7 @@ void read_ahead_note_miss(struct call *c, struct bytes key)
 
 void read_ahead_note_use(struct batch *b)
 {
-    if (b->read_ahead != NULL) {
-        b->read_ahead->used_n++;
+    if (b->evaluation->read_ahead != NULL) {
+        b->evaluation->read_ahead->used_n++;
     }
 }

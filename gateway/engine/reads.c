@@ -52,9 +52,9 @@ static bool versions_note(const struct copy *k, const struct avo_result *read)
     }
     v = key_cache_slot(all, k->lock->node.hash, hash);
     if (v->id == hash && memcmp(&v->version, &version, sizeof(version)) == 0) {
-        return v->stamp < b->read_number || planted(b->engine->plants, GATEWAY_PLANT_SEEN_LATE);
+        return v->stamp < b->attempt.read_at || planted(b->engine->plants, GATEWAY_PLANT_SEEN_LATE);
     }
-    *v = (struct key_fact){.id = hash, .stamp = b->engine->reads_begun, .version = version};
+    *v = (struct key_fact){.id = hash, .stamp = b->engine->read_clock, .version = version};
     return false;
 }
 
@@ -72,7 +72,7 @@ static void note_ttl(struct copy *k, uint64_t ttl_ms)
     const struct batch *b = k->batch;
 
     k->cell.ttl_ms = ttl_ms;
-    k->cell.date_ms = dates_find(b->engine, k->lock->node.hash, ttl_ms, b->asked_ms);
+    k->cell.date_ms = dates_find(b->engine, k->lock->node.hash, ttl_ms, b->attempt.asked_ms);
     k->ttl_ends_ms = b->engine->now_ms + ttl_ms;
 }
 
@@ -116,15 +116,15 @@ static void on_read(struct ask *a, const struct avo_result *result)
 
     k->state = COPY_LOADED;
     if (was_guessed) {
-        b->has_guessed_wrong |= result->status == AVO_OK;
+        b->evaluation->has_guessed_wrong |= result->status == AVO_OK;
         k->is_near = client_result_is_near(result);
     } else if (status == AVO_OK && !batch_has_failed(b)) {
-        b->bytes_read += result->value_len;
-        batch_note_bytes(b, b->bytes_read);
-        if (b->bytes_read <= batch_read_bytes_max(b)) {
-            b->has_news |= !has_version_of(&k->cell, result);
+        b->attempt.bytes_read += result->value_len;
+        batch_note_bytes(b, b->attempt.bytes_read);
+        if (b->attempt.bytes_read <= batch_read_bytes_max(b)) {
+            b->attempt.has_news |= !has_version_of(&k->cell, result);
             load(k, result);
-            b->unchanged_n += may_skip_validation(b) && versions_note(k, result);
+            b->attempt.unchanged_n += may_skip_validation(b) && versions_note(k, result);
         } else {
             status = AVO_NO_MEMORY;
             if (b->txn.handle != NULL) {
@@ -173,8 +173,8 @@ static bool load_early_read(struct copy *k)
         (result = early_read_result(c)) != NULL) {
         load(k, result);
         k->is_near = !batch_has_plant(b, GATEWAY_PLANT_EARLY_READ_TRUSTED);
-        b->bytes_read = result->value_len;
-        b->has_early_read = true;
+        b->attempt.bytes_read = result->value_len;
+        b->attempt.has_early_read = true;
     }
     early_read_drop(c);
     return result != NULL;
@@ -182,13 +182,6 @@ static bool load_early_read(struct copy *k)
 
 void reads_begin(struct batch *b)
 {
-    b->has_early_read = false;
-    b->bytes_read = 0;
-    b->read_at = b->engine->wait_clock;
-    b->read_number = ++b->engine->reads_begun;
-    b->unchanged_n = 0;
-    b->asked_ms = b->engine->now_ms;
-    b->has_news = false;
     for (struct copy *k = b->copies; k != NULL && !batch_has_failed(b); k = k->next) {
         if (b->opens &&
             (k->origin == COPY_NAMED || !b->plan.is_transaction)) { /* Any step may open it. */
@@ -203,7 +196,7 @@ void reads_begin(struct batch *b)
 
 bool reads_are_stuck(const struct batch *b)
 {
-    const struct copy *k = b->history.conflicts > 0 && !b->has_news ? b->copies : NULL;
+    const struct copy *k = b->history.conflicts > 0 && !b->attempt.has_news ? b->copies : NULL;
 
     while (k != NULL && !k->is_near) {
         k = k->next;
@@ -213,8 +206,8 @@ bool reads_are_stuck(const struct batch *b)
 
 void reads_repeat(struct batch *b)
 {
-    b->has_news = true;
-    b->bytes_read = 0;
+    b->attempt.has_news = true;
+    b->attempt.bytes_read = 0;
     for (struct copy *k = b->copies; k != NULL; k = k->next) {
         read_key(k);
     }
@@ -283,7 +276,7 @@ static void check_versions(struct batch *b, bool checks_all)
 /* These reads would abort a transaction that holds its keys. */
 void reads_check_versions(struct batch *b)
 {
-    if (plan_is_optimistic(&b->plan) && !b->is_validated) {
+    if (plan_is_optimistic(&b->plan) && !b->attempt.is_validated) {
         check_versions(b, true);
     }
 }

@@ -88,7 +88,7 @@ static void start(struct call *c)
     }
     b->engine->streams_n++;
     b->stream->has_started = true;
-    b->is_validated = true;
+    b->attempt.is_validated = true;
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_END);
     }

@@ -129,7 +129,7 @@ void claims_make(struct batch *b, struct receipt *receipt, struct bytes bytes)
         claim->parts[claim->parts_n++] = (struct claim_part){in, tunnel_written(&in->tunnel)};
         in->claims_n++;
     }
-    b->claim = claim;
+    b->attempt.claim = claim;
     TAILQ_INSERT_TAIL(&f->claims, claim, link);
     f->engine->are_batches_due = true;
 }
@@ -166,7 +166,7 @@ void claims_conclude(struct batch *b)
     const enum outcome outcome = !batch_has_failed(b)                     ? OUTCOME_COMMITTED
                                  : b->failure.status == AVO_INDETERMINATE ? OUTCOME_UNKNOWN
                                                                           : OUTCOME_ABORTED;
-    struct claim *claim = b->claim;
+    struct claim *claim = b->attempt.claim;
     struct call *c;
 
     if (claim == NULL) {
@@ -184,7 +184,7 @@ void claims_conclude(struct batch *b)
     }
     claim->state = CLAIM_REPORTED;
     claim->batch = NULL;
-    b->claim = NULL;
+    b->attempt.claim = NULL;
     b->engine->are_batches_due = true;
     if (batch_has_plant(b, GATEWAY_PLANT_RECEIPT_REUSED)) {
         b->engine->relay_driver->close_receipt(claim->receipt, true);

@@ -361,7 +361,8 @@ void notify_note_commit(const struct batch *b)
             notify_publish(e, b->user, "new", k->lock->key);
         }
         if (!cell->exists || cell->has_new_ttl) {
-            expiries_note(e, b->user, k->lock->key, cell->exists ? cell->ttl_ms : 0, b->asked_ms);
+            expiries_note(e, b->user, k->lock->key, cell->exists ? cell->ttl_ms : 0,
+                          b->attempt.asked_ms);
         }
     }
 }

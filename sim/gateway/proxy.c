@@ -6,7 +6,7 @@
 #include "gateway/commands/commands.h"
 #include "gateway/commands/server/usage.h"
 #include "gateway/driver/driver.h"
-#include "gateway/engine/batch.h"
+#include "gateway/engine/evaluate.h"
 #include "gateway/resp/word.h"
 #include "sim/gateway/sim_client.h"
 #include "sim/grow.h"
@@ -372,7 +372,8 @@ bool proxy_has_suspended_remote(const struct proxy *p)
     const struct batch *b;
 
     TAILQ_FOREACH (b, &p->engine.running, link) {
-        if (b->state == BATCH_SUSPENDED && b->step != NULL && b->step->session->is_remote) {
+        if (b->state == BATCH_SUSPENDED && b->evaluation->step != NULL &&
+            b->evaluation->step->session->is_remote) {
             return true;
         }
     }

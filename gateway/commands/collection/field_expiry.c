@@ -103,7 +103,7 @@ static void remove_due_fields(struct call *c, struct cell *cell, const struct co
         object_ignore_growth(s->object); /* OBJ-7 */
         field_expiry_expect(c, s);
     }
-    c->batch->fields_expired += n;
+    c->batch->attempt.counts.fields_expired += n;
     call_notify_in(c, key_space_of(key), EVENT_HASH, "hexpired", key_name(key));
     if (is_whole) {
         cell_delete(cell);
@@ -147,10 +147,10 @@ static void await_purge(struct batch *b, struct bytes key)
 {
     struct user *u = find_writer(b, key);
 
-    if (u != NULL && (b->purging_evaluation == 0 || b->purging_evaluation == b->evaluation) &&
+    if (u != NULL && (b->purging_evaluation == 0 || b->purging_evaluation == b->evaluations_n) &&
         plan_is_optimistic(&b->plan) && b->stream == NULL &&
         field_expiry_purge(b->engine, u, key, on_purged, b)) {
-        b->purging_evaluation = b->evaluation;
+        b->purging_evaluation = b->evaluations_n;
         b->awaited++;
         batch_share_keys(b);
     }
@@ -177,12 +177,12 @@ void field_expiry_check(struct call *c, struct cell *cell, const struct collecti
 /* Opening the hash does the work. */
 static void cmd_hpurge(struct call *c)
 {
-    const uint64_t before = c->batch->fields_expired;
+    const uint64_t before = c->batch->attempt.counts.fields_expired;
     struct collection s = {0};
 
     if (call_cell(c, 0)->kind != AVO_HASH || open_collection(c, 1, AVO_HASH, &s)) {
         reply_array(&c->reply, 2);
-        reply_integer(&c->reply, (int64_t)(c->batch->fields_expired - before));
+        reply_integer(&c->reply, (int64_t)(c->batch->attempt.counts.fields_expired - before));
         reply_integer(&c->reply, hash_next_deadline(&s));
     }
 }

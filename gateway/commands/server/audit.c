@@ -136,8 +136,8 @@ static void record(const struct session *s, const struct audit_event *v)
 static void record_call(const struct call *c, enum audit_reason reason, struct bytes subject)
 {
     const struct session *s = c->session;
-    const bool is_in_multi =
-        s->transaction.is_open || c->is_spliced || (c->is_on_copies && c->batch->step != c);
+    const bool is_in_multi = s->transaction.is_open || c->is_spliced ||
+                             (c->is_on_copies && c->batch->evaluation->step != c);
     struct audit_event v = {.reason = reason, .command = "AUTH", .user = subject};
 
     v.context = c->parent != NULL ? "lua" : is_in_multi ? "multi" : "toplevel";

@@ -146,7 +146,7 @@ void queue_schedule(struct wait_queue *q)
 void queue_note_change(struct wait_queue *q)
 {
     q->is_due = q->has_changed = true;
-    q->changed_at = ++q->engine->wait_clock;
+    q->changed_at = ++q->engine->read_clock;
     queue_schedule(q);
 }
 
@@ -164,14 +164,14 @@ static void start_watch(struct wait_queue *q, struct avo_tag version)
     q->watch_user = s->user;
     q->version = version;
     q->has_changed = false;
-    q->changed_at = ++q->engine->wait_clock; /* Earlier reads may have seen an older version. */
+    q->changed_at = ++q->engine->read_clock; /* Earlier reads may have seen an older version. */
     if (q->watch == NULL) {
         s->memory.failed = true;
         session_wake(s);
     }
 }
 
-void queue_note_empty(struct wait_queue *q, const struct attempt *a, const struct cell *cell)
+void queue_note_empty(struct wait_queue *q, const struct attempt_result *a, const struct cell *cell)
 {
     /* If the batch has written a value, the watch reports that, which costs one more attempt. */
     const struct avo_tag version =
@@ -193,7 +193,7 @@ void queue_note_empty(struct wait_queue *q, const struct attempt *a, const struc
     queue_schedule(q);
 }
 
-void blocking_note_key(struct engine *e, const struct key_use *key, const struct attempt *a)
+void blocking_note_key(struct engine *e, const struct key_use *key, const struct attempt_result *a)
 {
     for (struct wait_queue *q = queue_next(e, key, NULL); q != NULL; q = queue_next(e, key, q)) {
         if (q->kind == AVO_STREAM) {

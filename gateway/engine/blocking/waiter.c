@@ -255,7 +255,7 @@ static void park(struct waiter *w)
     }
 }
 
-static void note_attempt(struct waiter *w, const struct attempt *a)
+static void note_attempt(struct waiter *w, const struct attempt_result *a)
 {
     const struct call *c = w->call;
 
@@ -271,7 +271,7 @@ static void note_attempt(struct waiter *w, const struct attempt *a)
     w->has_waited |= w->is_blocked && !w->has_deferred && c->keys_skipped == 0;
 }
 
-static bool blocking_end_attempt(struct call *c, const struct attempt *a)
+static bool blocking_end_attempt(struct call *c, const struct attempt_result *a)
 {
     const bool did_nothing =
         a->status == AVO_UNAVAILABLE || a->status == AVO_BUSY || a->status == AVO_CONFLICT;

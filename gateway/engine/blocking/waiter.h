@@ -55,7 +55,7 @@ struct wait_queue {
     const struct user *watch_user;
     struct avo_tag version; /* at which the watch began */
     bool has_changed;       /* since then */
-    uint64_t changed_at;    /* on the engine's wait_clock */
+    uint64_t changed_at;    /* on the engine's read_clock */
 };
 
 struct engine_blocking {
@@ -113,7 +113,8 @@ void queue_leave(struct queue_entry *n);
 void queue_schedule(struct wait_queue *q);
 void queue_note_change(struct wait_queue *q);
 /* A batch has committed, and has found nothing for this queue in the cell. */
-void queue_note_empty(struct wait_queue *q, const struct attempt *a, const struct cell *cell);
+void queue_note_empty(struct wait_queue *q, const struct attempt_result *a,
+                      const struct cell *cell);
 /* Runs the waiters whose turn it is. */
 void queue_serve(struct wait_queue *q);
 
@@ -131,6 +132,6 @@ void waiter_run(struct waiter *w, size_t n);
 /* ---- members of wait_queues, which hooks.h describes ---- */
 
 struct call *blocking_invite(struct call *c, bool has_room);
-void blocking_note_key(struct engine *e, const struct key_use *key, const struct attempt *a);
+void blocking_note_key(struct engine *e, const struct key_use *key, const struct attempt_result *a);
 
 #endif
