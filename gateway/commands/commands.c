@@ -4,6 +4,7 @@
 #include "gateway/commands/server/admin.h"
 #include "gateway/commands/server/audit.h"
 #include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/large.h"
 #include "gateway/forward/forward.h"
 #include "gateway/pubsub/events.h"
 
@@ -32,6 +33,7 @@
     X(inspect)                                                                                     \
     X(keys)                                                                                        \
     X(key_watches)                                                                                 \
+    X(leases)                                                                                      \
     X(lists)                                                                                       \
     X(monitor)                                                                                     \
     X(notify)                                                                                      \
@@ -70,5 +72,6 @@ const struct command_set redis_commands = {
                  .replying = stats_note,
                  .audit = audit_note},
     .blocker = &wait_queues,
+    .pager = &pager,
     .forwarder = &forwarder,
 };

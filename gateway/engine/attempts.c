@@ -129,8 +129,8 @@ static void answer_steps(struct batch *b)
 
 static void leave(struct batch *b)
 {
-    if (b->stream != NULL) {
-        reply_stream_free(b);
+    if (b->objects != NULL) {
+        pager_of(b->engine)->release(b);
     }
     batch_unlock(b, b->failure.kind != FAILURE_STORE);
     batch_clear_failure(b);
@@ -255,13 +255,10 @@ static void note_commit(struct batch *b)
     counters->fields_expired += b->attempt.counts.fields_expired;
 }
 
-/* OBJ-7: a removal can make a root longer. A full store takes that only in a transaction. */
-static void retry_in_full_store(struct batch *b)
+static void conclude_objects(struct batch *b, bool has_committed)
 {
-    if ((b->txn.only_removes && !b->plan.is_transaction) || object_write_retries_without_space(b)) {
-        b->history.needs_transaction = true;
-        batch_clear_failure(b);
-        batch_interrupt(b);
+    if (b->objects != NULL) {
+        pager_of(b->engine)->conclude(b, has_committed);
     }
 }
 
@@ -269,13 +266,7 @@ static void conclude(struct batch *b)
 {
     const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
 
-    if (b->failure.status == AVO_HOST_MEMORY || b->failure.status == AVO_ENCLAVE_MEMORY) {
-        retry_in_full_store(b);
-    }
-    if (b->stream != NULL) {
-        reply_stream_conclude(b);
-    }
-    stored_conclude(b, !batch_has_failed(b));
+    conclude_objects(b, !batch_has_failed(b));
     if (!batch_has_failed(b)) {
         b->engine->commands->observer.committed(b);
     }
@@ -316,7 +307,7 @@ static void conclude(struct batch *b)
 
 void attempt_evaluate_again(struct batch *b)
 {
-    stored_conclude(b, false);
+    conclude_objects(b, false);
     evaluation_conclude(b, false);
     reads_repeat(b);
 }

@@ -80,13 +80,6 @@ enum batch_purpose {
     PURPOSE_ATOMIC,         /* A step could meet a conflict even by itself. */
 };
 
-/* Whether a batch takes memory of the store that it could do without (OBJ-14, OBJ-15). */
-enum store_space {
-    SPACE_UNUSED,
-    SPACE_SPENT,
-    SPACE_LACKING, /* The store was full, so it does without from now on. */
-};
-
 /* What holds for one attempt. It is zeroed when the next one begins. */
 struct attempt {
     uint64_t began_us;
@@ -147,13 +140,6 @@ struct batch {
     struct batch_ranges *ranges;
     struct batch_objects *objects;
     struct reply_stream *stream;
-
-    struct stage *stages;          /* staging.c */
-    struct copy *written_in_place; /* whose object is being encoded, or NULL */
-    size_t page_bytes_put;         /* by its transaction */
-    enum store_space space;
-    unsigned rewrites_n;
-    uint64_t missing_page; /* a hash of the name of the last page that was not found */
 };
 
 static inline size_t batch_bytes_max(const struct user *u)

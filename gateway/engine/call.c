@@ -4,7 +4,7 @@
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
-#include "gateway/engine/string_value.h"
+#include "gateway/engine/string_limits.h"
 #include "gateway/engine/transaction.h"
 
 struct call *call_new(struct session *s, const struct resp_event *event, const uint8_t *request)
@@ -88,7 +88,9 @@ size_t call_evaluate(struct call *c, struct batch *b)
     }
     evaluation_poll(b);
     c->command->run(c);
-    stored_end_command(c);
+    if (b->objects != NULL) {
+        pager_of(b->engine)->command_ended(c);
+    }
     if (c->session->tracking != NULL) {
         observer_of(c)->evaluated(c);
     }
@@ -172,7 +174,7 @@ void call_send(struct call *c, size_t i, struct ask *a)
 
         if (result.status == AVO_TOO_BIG ||
             (result.status == AVO_WRONG_KIND && result.kind == AVO_LARGE_STRING)) {
-            result = string_serve(c, call_cell(c, i), &a->request);
+            result = pager_of(c->session->engine)->serve_string(c, call_cell(c, i), &a->request);
         }
         a->done(a, &result);
         return;

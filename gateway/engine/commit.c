@@ -246,8 +246,8 @@ static void evaluate_steps(struct batch *b)
 static void prepare_writes(struct batch *b)
 {
     check_remote_steps(b);
-    if (!batch_has_failed(b)) {
-        stored_flush(b);
+    if (b->objects != NULL && !batch_has_failed(b)) {
+        pager_of(b->engine)->flush(b);
     }
     if (!evaluation_wait(b)) {
         confirm_failure(b);

@@ -3,7 +3,7 @@
 #include "gateway/engine/batch.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
-#include "gateway/engine/string_value.h"
+#include "gateway/engine/string_limits.h"
 #include "gateway/engine/transaction.h"
 
 static void refuse_unknown(struct call *c)

@@ -3,7 +3,7 @@
  * `one-by-one`: then the keys go to the store in waves. */
 #include "gateway/engine/call.h"
 #include "gateway/engine/hooks.h"
-#include "gateway/engine/string_value.h"
+#include "gateway/engine/string_limits.h"
 
 enum { WAVE_MAX = 64 };
 

@@ -4,8 +4,6 @@
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal_call.h"
-#include "gateway/engine/lease.h"
-#include "gateway/engine/pages.h"
 #include "gateway/objects/key_cache.h"
 
 const struct gateway_options gateway_defaults = {
@@ -67,9 +65,7 @@ void engine_set_epoch(struct engine *e, struct user *u, uint64_t epoch)
     if (u->epoch != epoch && u->epoch != 0) {
         key_cache_free(&e->memory, e->versions);
         e->versions = NULL;
-        if (e->objects != NULL && e->objects->cache != NULL) {
-            page_cache_clear(e->objects->cache);
-        }
+        pager_of(e)->clear_cache(e);
     }
     u->epoch = epoch;
 }
@@ -81,7 +77,6 @@ void engine_remove_user(struct engine *e, struct user *u)
             (*f)->end_user(e, u);
         }
     }
-    leases_end_user(e, u);
     LIST_REMOVE(u, link);
 }
 
@@ -94,7 +89,6 @@ void engine_start_batches(struct engine *e)
 {
     if (e->now_ms >= e->due_ms) {
         e->due_ms = UINT64_MAX;
-        leases_tick(e);
         for (const struct family *const *f = e->commands->families; *f != NULL; f++) {
             if ((*f)->tick != NULL) {
                 (*f)->tick(e);

@@ -81,28 +81,6 @@ struct cell *evaluation_overwrite(struct batch *b, struct bytes key);
 /* The same for a key that is read. Its cell is filled in after the next evaluation_wait. */
 struct cell *evaluation_read_scratch(struct batch *b, struct bytes key, unsigned need);
 
-/* ---- stored.c ---- */
-
-/* After each handler that ran on copies. */
-void stored_end_command(struct call *c);
-/* On the fiber, after the last step: encodes the changed objects into their cells. */
-void stored_flush(struct batch *b);
-/* After each evaluation, when its outcome is known. */
-void stored_conclude(struct batch *b, bool has_committed);
-
-/* ---- object_write.c ---- */
-
-/* After a full store has refused the batch: whether another attempt can do with less of it. */
-bool object_write_retries_without_space(struct batch *b);
-
-/* ---- reply_stream.c ---- */
-
-/* For the first call of a session, if it `awaits_client`: resumes it if there is room now. */
-void reply_stream_resume(struct call *c);
-/* For a batch with a `stream`: after each attempt, and at its end. */
-void reply_stream_conclude(struct batch *b);
-void reply_stream_free(struct batch *b);
-
 /* ---- parking.c ---- */
 
 /* On the fiber, after a step: lets a blocking command for which it has left something run next. */

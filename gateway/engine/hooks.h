@@ -62,6 +62,25 @@ struct blocker {
     void (*released)(struct call *c);
 };
 
+/* Stores collections and large strings in pages (pages/). The first four are called only for a
+ * batch that has `objects`. */
+struct pager {
+    /* After each handler that ran on copies. */
+    void (*command_ended)(struct call *c);
+    /* On the fiber, after the last step: encodes the changed objects into their cells. */
+    void (*flush)(struct batch *b);
+    /* After each evaluation, when its outcome is known. It may replace a failure by another. */
+    void (*conclude)(struct batch *b, bool has_committed);
+    /* At the end of the batch. */
+    void (*release)(struct batch *b);
+    /* As cell_serve, for a request that finds or makes a large string. */
+    struct avo_result (*serve_string)(struct call *c, struct cell *cell,
+                                      const struct avo_request *q);
+    /* For the first call of a session, if it `awaits_client`: resumes it if there is room now. */
+    void (*resume_stream)(struct call *c);
+    void (*clear_cache)(struct engine *e);
+};
+
 /* Runs steps on shared keys at one gateway (gateway/forward). */
 struct forwarder {
     /* A batch of this user has marked keys as shared. */
@@ -96,6 +115,7 @@ struct command_set {
     const struct family *const *families; /* ends with NULL */
     struct observer observer;
     const struct blocker *blocker;
+    const struct pager *pager;
     const struct forwarder *forwarder;
 };
 
@@ -107,6 +127,11 @@ static inline const struct observer *observer_of(const struct call *c)
 static inline const struct blocker *blocker_of(const struct call *c)
 {
     return c->session->engine->commands->blocker;
+}
+
+static inline const struct pager *pager_of(const struct engine *e)
+{
+    return e->commands->pager;
 }
 
 static inline const struct forwarder *forwarder_of(const struct call *c)

@@ -8,6 +8,8 @@
 #include "gateway/engine/call.h"
 #include "gateway/objects/storage.h"
 
+extern const struct pager pager;
+
 /* About how much of an object a handler should hold at a time. */
 static inline size_t call_large_bytes(const struct call *c)
 {

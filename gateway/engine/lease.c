@@ -158,7 +158,7 @@ void lease_abandon(struct lease *l)
     advance(l);
 }
 
-void leases_tick(struct engine *e)
+static void tick(struct engine *e)
 {
     for (struct lease *l = LIST_FIRST(&e->leases), *next; l != NULL; l = next) {
         next = LIST_NEXT(l, link);
@@ -166,7 +166,8 @@ void leases_tick(struct engine *e)
     }
 }
 
-void leases_end_user(struct engine *e, const struct user *u)
+/* The requests of this user will get no more answers. */
+static void end_user(struct engine *e, struct user *u)
 {
     for (struct lease *l = LIST_FIRST(&e->leases), *next; l != NULL; l = next) {
         next = LIST_NEXT(l, link);
@@ -175,3 +176,5 @@ void leases_end_user(struct engine *e, const struct user *u)
         }
     }
 }
+
+const struct family leases_family = {.group = "generic", .tick = tick, .end_user = end_user};

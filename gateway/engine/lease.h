@@ -27,8 +27,4 @@ void lease_release(struct lease *l);
 /* Deletes its key, so that the sweep frees the staged pages, and then frees the lease. */
 void lease_abandon(struct lease *l);
 
-void leases_tick(struct engine *e);
-/* For a user whose requests will get no more answers. */
-void leases_end_user(struct engine *e, const struct user *u);
-
 #endif

@@ -37,6 +37,7 @@ gateway_sources += files(
     'staging.c',
     'states.c',
     'stored.c',
+    'string_limits.c',
     'string_value.c',
     'sweep.c',
     'sweep_job.c',

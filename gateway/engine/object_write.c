@@ -31,15 +31,15 @@ static size_t page_bytes_of(const struct engine *e)
 
 static bool may_rewrite(const struct batch *b)
 {
-    return staging_is_available(b) && b->rewrites_n < REWRITES_MAX;
+    return staging_is_available(b) && b->objects->rewrites_n < REWRITES_MAX;
 }
 
 /* Encoding has used the object up, so the steps have to run again. */
 void object_write_overflow(struct batch *b)
 {
-    if (!batch_has_failed(b) && b->written_in_place != NULL && may_rewrite(b)) {
-        b->written_in_place->is_rewritten = true;
-        b->rewrites_n++;
+    if (!batch_has_failed(b) && b->objects->written_in_place != NULL && may_rewrite(b)) {
+        b->objects->written_in_place->is_rewritten = true;
+        b->objects->rewrites_n++;
         batch_interrupt(b);
     }
 }
@@ -69,11 +69,11 @@ static void put_page(void *context, const struct page_name *name, struct bytes p
         cell->kind =
             page_owner_is_truncated(w->owner.key) ? (enum avo_kind)PAGE_KIND_GUARDED : AVO_STRING;
     }
-    b->page_bytes_put += page.n;
-    if (b->page_bytes_put > (TXN_BYTES_UNITS + 1) * b->engine->large_bytes) {
+    b->objects->page_bytes_put += page.n;
+    if (b->objects->page_bytes_put > (TXN_BYTES_UNITS + 1) * b->engine->large_bytes) {
         object_write_overflow(b);
     }
-    if (b->page_bytes_put > AVO_TXN_BYTES_LIMIT && !staging_is_available(b)) {
+    if (b->objects->page_bytes_put > AVO_TXN_BYTES_LIMIT && !staging_is_available(b)) {
         staging_refuse_unavailable(b);
     }
 }
@@ -91,7 +91,7 @@ static bool is_being_read(const struct page_owner *owner, uint64_t id)
     const struct cell *lease;
     uint8_t room[KEY_MAX];
 
-    if (!staging_is_available(b) || b->space == SPACE_LACKING || staging_has_id(b, id)) {
+    if (!staging_is_available(b) || b->objects->space == SPACE_LACKING || staging_has_id(b, id)) {
         return false;
     }
     lease = evaluation_read_scratch(
@@ -104,7 +104,7 @@ static void retain_pages(const struct page_owner *owner, const struct page_name 
     struct batch *b = owner->batch;
     uint8_t room[KEY_MAX];
 
-    b->space = SPACE_SPENT;
+    b->objects->space = SPACE_SPENT;
     for (size_t i = 0; i < n; i++) {
         (void)evaluation_read_scratch(b, page_key(owner->key, &names[i], room), NEED_VALUE);
     }
@@ -122,13 +122,13 @@ static void drop_pages(struct page_writer *w, uint64_t id, uint64_t before, uint
     const size_t n = buffer_length(&w->dropped) / sizeof(*names);
     const size_t large = b->engine->large_bytes, many = large / page_bytes_of(b->engine);
     const bool is_read = before > large && is_being_read(&w->owner, id);
-    const uint64_t dropped_bytes = before + b->page_bytes_put - after;
+    const uint64_t dropped_bytes = before + b->objects->page_bytes_put - after;
 
     if (n > many && b->copies_n + n > TXN_PAGES_UNITS * many) {
         object_write_overflow(b);
-    } else if (b->space != SPACE_LACKING && may_rewrite(b) &&
+    } else if (b->objects->space != SPACE_LACKING && may_rewrite(b) &&
                ((n > many && after < before / 8) || (is_read && dropped_bytes > 2 * large))) {
-        b->space = SPACE_SPENT;
+        b->objects->space = SPACE_SPENT;
         object_write_overflow(b);
     }
     if (is_read) {
@@ -154,14 +154,14 @@ static void write_in_place(struct page_writer *w, struct cell *cell, struct obje
     const struct bytes old = buffer_bytes(&cell->value);
     struct bytes root;
 
-    b->written_in_place = copy_of(cell);
+    b->objects->written_in_place = copy_of(cell);
     if (object_encode(o, sink, &root)) {
         if (buffer_length(&w->dropped) > 0) {
             drop_pages(w, object_root_id(old), paged_root_bytes(old), paged_root_bytes(root));
         }
         set_root(cell, root);
     }
-    b->written_in_place = NULL;
+    b->objects->written_in_place = NULL;
 }
 
 /* Unlike object_copy, this takes bounded memory however many pages the changes touch. */
@@ -192,7 +192,7 @@ static enum object_failure rebuild(struct batch *b, struct cell *cell, struct ob
 static bool fits_transaction(const struct batch *b, uint64_t bytes)
 {
     return bytes <= 2 * page_bytes_of(b->engine) ||
-           b->page_bytes_put + bytes <= TXN_BYTES_UNITS * b->engine->large_bytes;
+           b->objects->page_bytes_put + bytes <= TXN_BYTES_UNITS * b->engine->large_bytes;
 }
 
 static enum object_failure write_whole(struct batch *b, struct cell *cell, struct object *o,
@@ -256,10 +256,10 @@ enum object_failure object_write(struct batch *b, struct cell *cell, struct obje
 
 bool object_write_retries_without_space(struct batch *b)
 {
-    if (b->space != SPACE_SPENT) {
+    if (b->objects->space != SPACE_SPENT) {
         return false;
     }
-    b->space = SPACE_LACKING;
+    b->objects->space = SPACE_LACKING;
     for (struct copy *k = b->copies; k != NULL; k = k->next) {
         k->is_rewritten = false;
     }

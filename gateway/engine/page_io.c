@@ -36,6 +36,13 @@ static struct page_cache *cache_of(struct engine *e)
     return state == NULL ? NULL : state->cache;
 }
 
+void pages_clear_cache(struct engine *e)
+{
+    if (e->objects != NULL && e->objects->cache != NULL) {
+        page_cache_clear(e->objects->cache);
+    }
+}
+
 void pages_fini(struct engine *e)
 {
     if (e->objects != NULL) {
@@ -155,11 +162,12 @@ static void prefetch(void *context, const struct page_name *names, size_t n)
  * that, but a page is also lost if a root that was read afterwards still reaches it. */
 static void note_missing(struct batch *b, const struct page_name *name)
 {
-    const uint64_t previous = b->missing_page;
+    const uint64_t previous = b->objects->missing_page;
 
-    b->missing_page = siphash(b->engine->secret, (struct bytes){name->bytes, sizeof(name->bytes)});
+    b->objects->missing_page =
+        siphash(b->engine->secret, (struct bytes){name->bytes, sizeof(name->bytes)});
     if ((b->history.conflicts > 0 || !plan_is_optimistic(&b->plan) || b->attempt.is_validated) &&
-        b->missing_page != previous) {
+        b->objects->missing_page != previous) {
         batch_fail(b, AVO_CONFLICT);
         return;
     }

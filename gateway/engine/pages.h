@@ -28,6 +28,28 @@ struct page_pins {
     uint64_t attempt;    /* 0 until there is one */
 };
 
+/* Whether a batch takes memory of the store that it could do without (OBJ-14, OBJ-15). */
+enum store_space {
+    SPACE_UNUSED,
+    SPACE_SPENT,
+    SPACE_LACKING, /* The store was full, so it does without from now on. */
+};
+
+/* What a batch needs for its objects. It exists from their first use to the end of the batch. */
+struct batch_objects {
+    /* These belong to one evaluation. */
+    LIST_HEAD(, cell_object) all;
+    struct cell_object *used;
+    struct page_pins pins;
+    struct stage *stages;
+    struct copy *written_in_place; /* whose object is being encoded, or NULL */
+    size_t page_bytes_put;         /* by its transaction */
+
+    enum store_space space;
+    unsigned rewrites_n;
+    uint64_t missing_page; /* a hash of the name of the last page that was not found */
+};
+
 /* The pages of one key, as a batch uses them. */
 struct page_owner {
     struct batch *batch;
@@ -49,10 +71,13 @@ struct object_sink pages_sink(const struct page_owner *owner);
 void pages_unpin(struct batch *b, struct page_pins *pins);
 /* Updates the cache with what the batch has committed, and unpins. */
 void pages_conclude(struct batch *b, struct page_pins *pins, bool has_committed);
+void pages_clear_cache(struct engine *e);
 void pages_fini(struct engine *e);
 
 /* ---- stored.c ---- */
 
+/* NULL: out of memory. */
+struct batch_objects *stored_objects(struct batch *b);
 /* call_release_pages for the engine. */
 void stored_release_pages(struct batch *b);
 /* Whether the command has passed so much of its first key's object that it should be streamed. */
@@ -65,5 +90,14 @@ enum object_failure object_write(struct batch *b, struct cell *cell, struct obje
                                  bool is_copy);
 /* If an object is being written in place, ends the attempt so that the next one writes it whole. */
 void object_write_overflow(struct batch *b);
+/* After a full store has refused the batch: whether another attempt can do with less of it. */
+bool object_write_retries_without_space(struct batch *b);
+
+/* ---- reply_stream.c ---- */
+
+void reply_stream_resume(struct call *c);
+/* For a batch with a `stream`: after each attempt, and at its end. */
+void reply_stream_conclude(struct batch *b);
+void reply_stream_free(struct batch *b);
 
 #endif

@@ -403,7 +403,7 @@ void session_advance(struct session *s)
         }
     } while ((has_room_for_reply(s) || s->is_stopped) && (dispatch_next(s) || pipeline_start(s)));
     if (session_awaits_reader(s)) {
-        reply_stream_resume(STAILQ_FIRST(&s->calls));
+        pager_of(s->engine)->resume_stream(STAILQ_FIRST(&s->calls));
     }
 }
 

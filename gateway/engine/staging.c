@@ -135,13 +135,15 @@ struct stage *stage_open(struct batch *b, struct cell *cell)
         b->history.is_long = true;
         batch_interrupt(b);
     }
-    if (batch_has_failed(b) || (s = memory_take(&b->memory, sizeof(*s))) == NULL) {
+    if (batch_has_failed(b) || stored_objects(b) == NULL ||
+        (s = memory_take(&b->memory, sizeof(*s))) == NULL) {
         fail_batch(b, AVO_NO_MEMORY);
         return NULL;
     }
-    *s = (struct stage){
-        .next = b->stages, .owner = {.batch = b, .key = copy_of(cell)->lock->key}, .cell = cell};
-    b->stages = s;
+    *s = (struct stage){.next = b->objects->stages,
+                        .owner = {.batch = b, .key = copy_of(cell)->lock->key},
+                        .cell = cell};
+    b->objects->stages = s;
     s->sink = pages_sink(&s->owner);
     if (s->sink.fresh_id != 0) {
         s->lease = lease_acquire(b, b->user, LEASE_FOR_STAGING, s->owner.key, s->sink.fresh_id);
@@ -226,7 +228,7 @@ struct spill staged_spill(struct staged_spill *s)
 
 bool staging_has_id(const struct batch *b, uint64_t id)
 {
-    const struct stage *s = b->stages;
+    const struct stage *s = b->objects->stages;
 
     while (s != NULL && s->sink.fresh_id != id) {
         s = s->next;
@@ -249,7 +251,7 @@ void staging_prepare_commit(struct batch *b)
         return;
     }
     /* A renewal would change the version that the transaction reads. */
-    for (struct stage *s = b->stages; s != NULL; s = s->next) {
+    for (struct stage *s = b->objects->stages; s != NULL; s = s->next) {
         s->is_in_commit = s->cell->kind != AVO_STRING &&
                           object_root_id(buffer_bytes(&s->cell->value)) == s->sink.fresh_id;
         lease_freeze(s->lease, b);
@@ -257,12 +259,12 @@ void staging_prepare_commit(struct batch *b)
     if (!evaluation_wait(b) || batch_has_plant(b, GATEWAY_PLANT_LEASE_IGNORED)) {
         return;
     }
-    for (const struct stage *s = b->stages; s != NULL; s = s->next) {
+    for (const struct stage *s = b->objects->stages; s != NULL; s = s->next) {
         if (s->is_in_commit) {
             (void)read_lease(s);
         }
     }
-    for (const struct stage *s = b->stages; s != NULL && evaluation_wait(b); s = s->next) {
+    for (const struct stage *s = b->objects->stages; s != NULL && evaluation_wait(b); s = s->next) {
         struct cell *lease = s->is_in_commit ? read_lease(s) : NULL;
 
         if (lease != NULL) {
@@ -278,8 +280,8 @@ void staging_conclude(struct batch *b, bool has_committed)
 {
     struct stage *s;
 
-    while ((s = b->stages) != NULL) {
-        b->stages = s->next;
+    while ((s = b->objects->stages) != NULL) {
+        b->objects->stages = s->next;
         if (has_committed && s->is_in_commit) {
             lease_release(s->lease);
         } else if (s->lease != NULL) {

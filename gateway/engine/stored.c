@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* An object is decoded when a step first asks for it, and encoded after the last step. */
 #include "common/level.h"
+#include "gateway/engine/hooks.h"
 #include "gateway/engine/large.h"
 #include "gateway/engine/staging.h"
+#include "gateway/engine/string_value.h"
 #include "gateway/objects/types.h"
 
 /* It counts while its cell points to it: whatever replaces the cell's value lets go of it. */
@@ -17,12 +19,6 @@ struct cell_object {
     bool is_new;  /* That command has created it, and the cell had the following. */
     bool had_new_value;
     uint64_t bytes; /* of the object; 0 until a large read asks */
-};
-
-struct batch_objects {
-    LIST_HEAD(, cell_object) all;
-    struct cell_object *used;
-    struct page_pins pins;
 };
 
 static const char DAMAGED[] = "ERR The stored value of this key is malformed; nothing was done. "
@@ -53,6 +49,14 @@ _Static_assert(KEY_MAX - KEY_SPACE_HEAD_LEN - PAGE_NAME_LEN == 999, "an error na
 void call_fail_object(struct call *c, struct cell *cell, enum object_failure failure)
 {
     note_failure(c->batch, cell, failure);
+}
+
+struct batch_objects *stored_objects(struct batch *b)
+{
+    if (b->objects == NULL && (b->objects = memory_take(&b->memory, sizeof(*b->objects))) != NULL) {
+        *b->objects = (struct batch_objects){.pins.pages.memory = &b->memory};
+    }
+    return b->objects;
 }
 
 /* ---- passing over large objects ---- */
@@ -101,10 +105,12 @@ bool stored_is_large_read(const struct call *c)
 
 bool call_may_rewrite(struct call *c)
 {
-    if (!staging_is_available(c->batch) || c->batch->space == SPACE_LACKING) {
+    struct batch_objects *objects = stored_objects(c->batch);
+
+    if (objects == NULL || !staging_is_available(c->batch) || objects->space == SPACE_LACKING) {
         return false;
     }
-    c->batch->space = SPACE_SPENT;
+    objects->space = SPACE_SPENT;
     return true;
 }
 
@@ -113,15 +119,8 @@ bool call_may_rewrite(struct call *c)
 /* Without its object. NULL: out of memory. */
 static struct cell_object *new_holder(struct batch *b, struct cell *cell)
 {
-    struct cell_object *h;
+    struct cell_object *h = stored_objects(b) == NULL ? NULL : memory_take(&b->memory, sizeof(*h));
 
-    if (b->objects == NULL) {
-        if ((b->objects = memory_take(&b->memory, sizeof(*b->objects))) == NULL) {
-            return NULL;
-        }
-        *b->objects = (struct batch_objects){.pins.pages.memory = &b->memory};
-    }
-    h = memory_take(&b->memory, sizeof(*h));
     if (h != NULL) {
         *h = (struct cell_object){.cell = cell,
                                   .source = {b, &b->objects->pins, copy_of(cell)->lock->key}};
@@ -296,12 +295,12 @@ static void end_use(struct cell_object *h)
     }
 }
 
-void stored_end_command(struct call *c)
+static void end_command(struct call *c)
 {
     struct batch *b = c->batch;
     struct cell_object *h;
 
-    while (b->objects != NULL && (h = b->objects->used) != NULL) {
+    while ((h = b->objects->used) != NULL) {
         b->objects->used = h->next_used;
         note_failure(b, h->cell, object_failure(h->object));
         if (h->cell->object == h) {
@@ -312,10 +311,8 @@ void stored_end_command(struct call *c)
             free_holder(b, h);
         }
     }
-    if (b->objects != NULL) {
-        b->objects->pins.passed = 0;
-        stored_release_pages(b);
-    }
+    b->objects->pins.passed = 0;
+    stored_release_pages(b);
 }
 
 /* ---- the end of an attempt ---- */
@@ -345,11 +342,11 @@ static bool only_removes(const struct batch *b)
     return removes;
 }
 
-void stored_flush(struct batch *b)
+static void flush(struct batch *b)
 {
     struct cell_object *h;
 
-    if (b->objects == NULL || !b->writes) {
+    if (!b->writes) {
         return;
     }
     b->txn.only_removes = only_removes(b);
@@ -362,24 +359,53 @@ void stored_flush(struct batch *b)
     if (b->memory.failed) {
         batch_fail(b, AVO_NO_MEMORY);
     }
-    if (b->stages != NULL) {
+    if (b->objects->stages != NULL) {
         staging_prepare_commit(b);
     }
 }
 
-void stored_conclude(struct batch *b, bool has_committed)
+/* OBJ-7: a removal can make a root longer. A full store takes that only in a transaction. */
+static void retry_in_full_store(struct batch *b)
 {
-    if (b->stages != NULL) {
-        staging_conclude(b, has_committed);
-    }
-    b->page_bytes_put = 0;
-    b->txn.only_removes = false;
-    if (b->objects != NULL) {
-        while (!LIST_EMPTY(&b->objects->all)) {
-            free_holder(b, LIST_FIRST(&b->objects->all));
-        }
-        pages_conclude(b, &b->objects->pins, has_committed);
-        memory_give(&b->memory, b->objects, sizeof(*b->objects));
-        b->objects = NULL;
+    if ((b->txn.only_removes && !b->plan.is_transaction) || object_write_retries_without_space(b)) {
+        b->history.needs_transaction = true;
+        batch_clear_failure(b);
+        batch_interrupt(b);
     }
 }
+
+static void conclude(struct batch *b, bool has_committed)
+{
+    if (b->failure.status == AVO_HOST_MEMORY || b->failure.status == AVO_ENCLAVE_MEMORY) {
+        retry_in_full_store(b);
+    }
+    if (b->stream != NULL) {
+        reply_stream_conclude(b);
+    }
+    staging_conclude(b, has_committed);
+    b->objects->page_bytes_put = 0;
+    b->txn.only_removes = false;
+    while (!LIST_EMPTY(&b->objects->all)) {
+        free_holder(b, LIST_FIRST(&b->objects->all));
+    }
+    b->objects->used = NULL;
+    b->objects->pins.passed = 0;
+    pages_conclude(b, &b->objects->pins, has_committed);
+}
+
+static void release(struct batch *b)
+{
+    if (b->stream != NULL) {
+        reply_stream_free(b);
+    }
+    memory_give(&b->memory, b->objects, sizeof(*b->objects));
+    b->objects = NULL;
+}
+
+const struct pager pager = {.command_ended = end_command,
+                            .flush = flush,
+                            .conclude = conclude,
+                            .release = release,
+                            .serve_string = string_serve,
+                            .resume_stream = reply_stream_resume,
+                            .clear_cache = pages_clear_cache};

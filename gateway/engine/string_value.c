@@ -1,28 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/string_value.h"
 
-#include "gateway/engine/batch.h"
-
 /* ---- limits ---- */
-
-void string_refuse_length(struct call *c, size_t limit)
-{
-    buffer_clear(&c->reply.buffer);
-    if (limit == LARGE_VALUE_MAX) {
-        reply_error(&c->reply,
-                    "ERR string exceeds maximum allowed size (proto-max-bulk-len, which is fixed "
-                    "at %d MiB whatever value_max is); nothing was done. Split the value",
-                    LARGE_VALUE_MAX >> 20);
-    } else {
-        reply_error(&c->reply,
-                    "ERR string exceeds maximum allowed size (value_max, %zu bytes); nothing was "
-                    "done. Raise value_max in the cluster's configuration%s",
-                    limit,
-                    c->session->user->level >= LEVEL_0_4
-                        ? ""
-                        : ", or finish the upgrade, after which keys hold values of 64 MiB");
-    }
-}
 
 bool string_fits(struct call *c, uint64_t length)
 {
@@ -218,20 +197,4 @@ struct avo_result string_serve(struct call *c, struct cell *cell, const struct a
         return FAILED;
     }
     return result;
-}
-
-bool string_needs_batch(const struct call *c, const struct avo_result *result)
-{
-    /* The answer to a get that was sent together with others names no kind. */
-    return c->state == CALL_DIRECT &&
-           !planted(c->session->engine->plants, GATEWAY_PLANT_LARGE_STAYS_DIRECT) &&
-           c->session->user->level >= LEVEL_0_4 &&
-           (result->status == AVO_TOO_BIG ||
-            (result->status == AVO_WRONG_KIND && kind_is_string(result->kind)));
-}
-
-void string_retry_in_batch(struct call *c)
-{
-    c->is_direct = false;
-    pipeline_put_back(c);
 }

@@ -8,10 +8,7 @@
  * returns false, it has replied with an error, or the batch has failed.
  */
 
-#include "common/level.h"
-#include "gateway/engine/call.h"
-#include "gateway/objects/string_layout.h"
-#include "gateway/objects/types.h"
+#include "gateway/engine/string_limits.h"
 
 struct string {
     struct call *call;
@@ -20,15 +17,7 @@ struct string {
     size_t length;
 };
 
-/* The longest string or element that this user can store. */
-static inline size_t string_length_max(const struct user *u)
-{
-    return u->level >= LEVEL_0_4 ? LARGE_VALUE_MAX : u->value_max;
-}
-
 bool string_fits(struct call *c, uint64_t length);
-/* Replies that a value is longer than `limit`, which is value_max or LARGE_VALUE_MAX. */
-void string_refuse_length(struct call *c, size_t limit);
 
 /* A missing key is an empty string. No page is read. */
 bool string_open(struct call *c, struct cell *cell, struct string *ret);
@@ -44,9 +33,5 @@ bool string_set(struct call *c, struct cell *cell, struct bytes value);
 
 /* As cell_serve, for a request that finds or makes a large string. */
 struct avo_result string_serve(struct call *c, struct cell *cell, const struct avo_request *q);
-/* Whether the store has refused a direct request only because it finds or makes a large string. */
-bool string_needs_batch(const struct call *c, const struct avo_result *result);
-/* Runs such a call again, in a batch. It must have had no effect. */
-void string_retry_in_batch(struct call *c);
 
 #endif
