@@ -4,7 +4,7 @@
 #include "gateway/commands/server/admin.h"
 #include "gateway/commands/server/audit.h"
 #include "gateway/engine/blocking/blocking.h"
-#include "gateway/engine/large.h"
+#include "gateway/engine/pages/large.h"
 #include "gateway/forward/forward.h"
 #include "gateway/pubsub/events.h"
 

@@ -5,7 +5,7 @@
 /* Collects the new value of a key element by element: a list, set or sorted set of any size. The
  * key keeps its old value until the end, so it may also be a source. GW-41 */
 
-#include "gateway/engine/staging.h"
+#include "gateway/engine/pages/staging.h"
 #include "gateway/objects/bulk_load.h"
 
 struct destination {

@@ -3,7 +3,7 @@
 #include "common/level.h"
 #include "gateway/commands/collection/field_expiry.h"
 #include "gateway/engine/dates.h"
-#include "gateway/engine/sweep.h"
+#include "gateway/engine/pages/sweep.h"
 #include "trusted/wire/deadline_index.h"
 
 enum {

@@ -5,7 +5,7 @@
 /* What the commands of lists and streams share. */
 
 #include "gateway/engine/blocking/blocking.h"
-#include "gateway/engine/large.h"
+#include "gateway/engine/pages/large.h"
 #include "gateway/objects/sequence_layout.h"
 #include "gateway/pubsub/events.h"
 

@@ -5,7 +5,7 @@
 /* What the commands of hashes, sets and sorted sets share: keys, arguments and replies. A function
  * that returns false has replied with the error, and the handler just returns. */
 
-#include "gateway/engine/large.h"
+#include "gateway/engine/pages/large.h"
 #include "gateway/objects/elements.h"
 #include "gateway/objects/types.h"
 #include "gateway/pubsub/events.h"

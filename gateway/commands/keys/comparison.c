@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* DIGEST, and the conditions of SET and DELEX that replicas cannot evaluate. */
 #include "gateway/commands/keys/keys.h"
-#include "gateway/engine/string_value.h"
+#include "gateway/engine/pages/string_value.h"
 #include "gateway/resp/digest.h"
 
 enum { DIGEST_DIGITS = 16 };

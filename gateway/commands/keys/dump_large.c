@@ -2,7 +2,7 @@
 /* DUMP of a large collection. The payload's length and its count of elements come before them, so a
  * first pass over the object measures it, and a second one streams it (GW-40). */
 #include "gateway/commands/keys/keys.h"
-#include "gateway/engine/large.h"
+#include "gateway/engine/pages/large.h"
 #include "gateway/rdb/crc64.h"
 #include "gateway/rdb/object_items.h"
 #include "gateway/rdb/writer.h"

@@ -3,7 +3,7 @@
 
 #include "gateway/commands/collection/destination.h"
 #include "gateway/commands/collection/support.h"
-#include "gateway/engine/string_value.h"
+#include "gateway/engine/pages/string_value.h"
 #include "gateway/objects/sequence_layout.h"
 #include "gateway/resp/number.h"
 

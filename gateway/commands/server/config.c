@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* CONFIG. A setting either takes effect, or has no meaning here, or cannot be changed. */
 #include "gateway/commands/server/admin.h"
-#include "gateway/engine/string_value.h"
+#include "gateway/engine/pages/string_value.h"
 #include "gateway/pubsub/events.h"
 
 enum { VALUE_MAX_LEN = 31 };

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Strings as arrays of bits. */
 #include "gateway/commands/string/parts.h"
-#include "gateway/engine/large.h"
+#include "gateway/engine/pages/large.h"
 #include "gateway/pubsub/events.h"
 
 /* Long strings are read in windows of up to this size. */

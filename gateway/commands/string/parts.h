@@ -4,7 +4,7 @@
 
 /* What the commands share that work on parts of a string. */
 
-#include "gateway/engine/string_value.h"
+#include "gateway/engine/pages/string_value.h"
 
 /* Redis refuses a longer string with errors of its own. Ours end earlier (string_fits). */
 enum { REDIS_STRING_MAX = 512 << 20 };

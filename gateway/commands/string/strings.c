@@ -2,7 +2,7 @@
 /* Strings and counters. Nearly every command here is one request to the store. */
 #include "gateway/commands/keys/keys.h"
 #include "gateway/engine/call.h"
-#include "gateway/engine/string_value.h"
+#include "gateway/engine/pages/string_value.h"
 #include "gateway/pubsub/events.h"
 
 static struct avo_request *write_request(struct call *c, enum avo_op op, struct bytes value)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Staged writes and streamed replies (OBJ-14, OBJ-15, GW-40, GW-41), with a lowered threshold. */
 #include "common/level.h"
-#include "gateway/engine/pages.h"
+#include "gateway/engine/pages/pages.h"
 #include "tests/gateway/talk.h"
 #include "trusted/wire/page_keys.h"
 

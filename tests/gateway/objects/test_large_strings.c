@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Strings that are longer than value_max (OBJ-13). */
 #include "common/level.h"
-#include "gateway/engine/pages.h"
+#include "gateway/engine/pages/pages.h"
 #include "tests/gateway/talk.h"
 
 enum { SMALL_VALUE_MAX = 400, WORD_MAX = 1500, TEXT_MAX = 1 << 15 };

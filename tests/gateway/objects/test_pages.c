@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Objects with pages in the gateway's engine (OBJ-4, OBJ-5, OBJ-6). */
-#include "gateway/engine/pages.h"
+#include "gateway/engine/pages/pages.h"
 #include "tests/gateway/talk.h"
 
 enum { SWEEP_MS = 1000 };

@@ -6,9 +6,9 @@
  * can be read at all. A lease sees to that (OBJ-15). It has to exist before the root is read, so a
  * command that turns out to be large takes the lease and starts again.
  */
-#include "gateway/engine/large.h"
-#include "gateway/engine/lease.h"
-#include "gateway/engine/staging.h"
+#include "gateway/engine/pages/large.h"
+#include "gateway/engine/pages/lease.h"
+#include "gateway/engine/pages/staging.h"
 
 enum { PART_BYTES = 64 << 10, UNSENT_MAX = 1 << 20 };
 /* Each stream occupies a fiber for as long as its client takes to read. */

@@ -5,10 +5,10 @@
  * The scrub is slow, because it only has to find what no marker names. Below level 3 there are no
  * markers, and the scrub runs at their pace.
  */
-#include "gateway/engine/sweep.h"
+#include "gateway/engine/pages/sweep.h"
 
 #include "common/level.h"
-#include "gateway/engine/pages.h"
+#include "gateway/engine/pages/pages.h"
 #include "trusted/wire/page_keys.h"
 
 enum {

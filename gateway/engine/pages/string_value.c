@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/engine/string_value.h"
+#include "gateway/engine/pages/string_value.h"
 
 /* ---- limits ---- */
 

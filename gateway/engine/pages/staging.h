@@ -8,7 +8,7 @@
  * step. Otherwise it is abandoned, so a stage can also hold temporary data.
  */
 
-#include "gateway/engine/pages.h"
+#include "gateway/engine/pages/pages.h"
 #include "gateway/objects/entry_sorter.h"
 
 struct stage;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/engine/staging.h"
+#include "gateway/engine/pages/staging.h"
 
 #include "common/level.h"
-#include "gateway/engine/lease.h"
+#include "gateway/engine/pages/lease.h"
 #include "trusted/wire/page_keys.h"
 
 enum { PUTS_IN_FLIGHT_MAX = 256, BYTES_IN_FLIGHT_MAX = 1 << 20, PUT_ATTEMPTS = 3 };

@@ -2,9 +2,9 @@
 /* An object is decoded when a step first asks for it, and encoded after the last step. */
 #include "common/level.h"
 #include "gateway/engine/hooks.h"
-#include "gateway/engine/large.h"
-#include "gateway/engine/staging.h"
-#include "gateway/engine/string_value.h"
+#include "gateway/engine/pages/large.h"
+#include "gateway/engine/pages/staging.h"
+#include "gateway/engine/pages/string_value.h"
 #include "gateway/objects/types.h"
 
 /* It counts while its cell points to it: whatever replaces the cell's value lets go of it. */

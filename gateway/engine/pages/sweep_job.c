@@ -9,7 +9,7 @@
  */
 #include "client/near.h"
 #include "gateway/engine/call.h"
-#include "gateway/engine/sweep.h"
+#include "gateway/engine/pages/sweep.h"
 #include "gateway/objects/storage.h"
 #include "trusted/wire/page_keys.h"
 

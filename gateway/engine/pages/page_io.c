@@ -2,7 +2,7 @@
 /* Reads pages beside the transaction, for they never change (OBJ-5). */
 #include "client/near.h"
 #include "common/level.h"
-#include "gateway/engine/pages.h"
+#include "gateway/engine/pages/pages.h"
 #include "trusted/wire/page_keys.h"
 
 /* Parts of the gateway's memory_max, which they come on top of. Only pins exceed the first. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/engine/lease.h"
+#include "gateway/engine/pages/lease.h"
 
 #include "trusted/wire/page_keys.h"
 
