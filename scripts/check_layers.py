@@ -30,6 +30,7 @@ class Layers:
     def __init__(self, policy):
         self.rooms = policy["rooms"]
         self.parts = policy.get("parts", {})
+        self.private = policy["private"]
         self.system = policy["system"]
         self.limits = policy["limits"]
         self.banned = [
@@ -88,6 +89,10 @@ def check_include(layers, root, path, match):
         return f'"{ours}" is not a path from the root of the tree'
     if not layers.may(room, target):
         return f"{room} may not include {target} ({ours})"
+    for group in layers.private:
+        if ours in group["headers"] and path not in group["headers"] and \
+                "*" not in layers.rooms[room] and not (path.endswith(".c") and room in group["rooms"]):
+            return f"{ours} is private to the .c files of {' and '.join(group['rooms'])}"
     return None
 
 

@@ -3,17 +3,22 @@
  * GW-5: a batch reads its keys, runs its steps on the copies, and writes the result if no key has
  * changed. This file moves it from state to state, and decides what follows a failed attempt.
  */
-#include "gateway/engine/batch.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/internal.h"
 #include "gateway/engine/ranges.h"
 #include "gateway/engine/transaction.h"
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
 
 /* ---- asks ---- */
+
+void batch_expect_answer(struct batch *b)
+{
+    b->awaited++;
+}
 
 void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store_txn *txn)
 {
@@ -22,7 +27,7 @@ void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store
     a->kind = kind;
     a->since_ms = b->since_ms; /* Waiting and all attempts share one deadline. */
     STAILQ_INSERT_TAIL(&b->user->asks, a, link);
-    b->awaited++;
+    batch_expect_answer(b);
 }
 
 static void on_txn_answer(struct ask *a, const struct avo_result *result)
@@ -205,7 +210,7 @@ static void try_again(struct batch *b)
 {
     end_attempt(b);
     b->shares_keys = false;
-    b->purging_evaluation = 0; /* Newer steps may join it. */
+    b->yielding_evaluation = 0; /* Newer steps may join it. */
     if (b->ranges != NULL) {
         ranges_add_listed_keys(b);
     }
@@ -271,7 +276,8 @@ static void conclude(struct batch *b)
         b->engine->commands->observer.committed(b);
     }
     if (b->user->forwarding != NULL) {
-        b->engine->commands->forwarder->concluded(b);
+        b->engine->commands->forwarder->concluded(b->user->forwarding, b, b->attempt.claim,
+                                                  &b->failure);
     }
     evaluation_conclude(b, !batch_has_failed(b));
     if (b->failure.kind == FAILURE_INTERRUPTION || may_be_due_to_speculation(b)) {

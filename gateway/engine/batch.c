@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-18: steps that want the same keys gather in one batch while the batch before it commits. A
  * batch takes all its locks at once, and waits only for older ones and those under way. */
-#include "gateway/engine/batch.h"
+#include "gateway/engine/internal.h"
 
 #include "gateway/engine/contention.h"
 #include "gateway/engine/ranges.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/engine/batch.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/internal.h"
 #include "gateway/engine/string_limits.h"
 #include "gateway/engine/transaction.h"
 

@@ -249,7 +249,7 @@ bool call_is_for_scripts(const struct call *c);
 /* Judges and runs it. It then has its reply, unless the batch has failed. */
 void call_run_nested(struct call *c);
 
-/* ---- stored.c: objects ---- */
+/* ---- pages/stored.c: objects ---- */
 
 /* The object that a key holds. Without one, *ret is NULL or, with `creates`, a new and empty one.
  * An object that is empty when the command ends deletes its key, unless it is a stream.
@@ -266,6 +266,15 @@ void call_swap_values(struct call *c, struct cell *const pair[static 2]);
 enum each_reply { EACH_VALUE, EACH_COUNT, EACH_OK };
 /* AVO_PUT writes the argument behind each key. */
 void each_key(struct call *c, enum avo_op op, enum avo_condition when, enum each_reply reply);
+
+/* ---- pipeline.c ---- */
+
+/* Takes a ready step out of its connection's queue, to run as CALL_DIRECT or CALL_BATCHED. */
+void pipeline_take(struct call *c, enum call_state state);
+/* For a step that has its reply. `bytes_read`: its share of what its batch has read. */
+void pipeline_end(struct call *c, size_t bytes_read);
+/* Makes a step that has done nothing the first one of its connection that is ready. */
+void pipeline_put_back(struct call *c);
 
 /* ---- dispatch.c ---- */
 

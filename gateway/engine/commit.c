@@ -2,9 +2,9 @@
 /* GW-5: runs the steps of a batch on its copies, and writes what has changed. One key takes a
  * conditional write, and several keys a transaction of the store. */
 #include "client/near.h"
-#include "gateway/engine/batch.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/internal.h"
 #include "gateway/engine/transaction.h"
 
 /* ---- writing ---- */
@@ -38,10 +38,14 @@ static void on_receipt(struct ask *a, const struct avo_result *result)
 {
     struct batch *b = (struct batch *)a;
 
-    if (result->status == AVO_OK) {
-        b->engine->commands->forwarder->claim(b, a->receipt, result_value(result));
-    } else {
+    if (result->status != AVO_OK) {
         batch_note_answer(b, result->status);
+        return;
+    }
+    b->attempt.claim = b->engine->commands->forwarder->claim(b->user->forwarding, b, a->receipt,
+                                                             result_value(result));
+    if (b->attempt.claim == NULL) {
+        batch_note_answer(b, AVO_NO_MEMORY);
     }
 }
 

@@ -8,7 +8,7 @@
  * never a result.
  */
 
-#include "gateway/engine/batch.h"
+#include "gateway/engine/call.h"
 
 /* Why a step belongs at the executor, as bits. */
 enum sharing {

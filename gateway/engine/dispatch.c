@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a command must pass before its handler runs. All of it follows from its row in the table. */
-#include "gateway/engine/batch.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/internal.h"
 #include "gateway/engine/string_limits.h"
 #include "gateway/engine/transaction.h"
 

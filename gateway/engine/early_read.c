@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-42: while one step of a pipeline commits, the key of the next one is already being read. */
 #include "client/near.h"
-#include "gateway/engine/batch.h"
 #include "gateway/engine/contention.h"
+#include "gateway/engine/internal.h"
 
 struct early_read {
     struct ask ask;    /* first, so that the ask leads back to the read */

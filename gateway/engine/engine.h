@@ -311,6 +311,8 @@ void engine_remove_user(struct engine *e, struct user *u);
 void engine_wake_at(struct engine *e, uint64_t ms);
 /* What connections and their commands have left of memory_max. */
 size_t engine_free_memory(const struct engine *e);
+/* Frees the spare fibers, unless they were needed since the last call. */
+void evaluator_trim(struct engine *e);
 /* The next session to which something has happened, or NULL. */
 struct session *engine_next_woken(struct engine *e);
 /* Starts the batches whose keys are free, and evaluates those that have read them. Until then the

@@ -4,7 +4,7 @@
 
 /* GW-21: the steps of a batch run on a fiber, which is suspended while they wait for the store. */
 
-#include "gateway/engine/batch.h"
+#include "gateway/engine/internal.h"
 
 /* One run of a batch's steps. It lies on the stack of its fiber. */
 struct evaluation {
@@ -19,17 +19,6 @@ struct evaluation {
     bool has_guessed_wrong;
 };
 
-/* Of call_defer. */
-struct effect {
-    call_effect *run;
-    struct call *step;
-    struct call *owner; /* that step, or its EXEC */
-    size_t n;           /* bytes that follow */
-};
-
-/* Takes the next effect off the bytes of a batch's `effects`. False: there is none. */
-bool effects_next(struct bytes *rest, struct effect *ret, struct bytes *ret_data);
-
 /* ---- for the engine and attempts.c ---- */
 
 /* Queues a batch that has read its keys, for commit_evaluate. */
@@ -41,23 +30,10 @@ void evaluation_conclude(struct batch *b, bool has_committed);
 void evaluator_run(struct engine *e);
 void evaluator_unpause(struct engine *e);
 bool evaluator_has_paused(const struct engine *e);
-/* Frees the spare fibers, unless they were needed since the last call. */
-void evaluator_trim(struct engine *e);
 void evaluator_fini(struct engine *e);
 
 /* ---- on the batch's fiber ---- */
 
-/* A request that is no part of the batch's transaction. `done` runs outside the fiber, and returns
- * AVO_OK or the status with which the batch fails. AVO_CONFLICT makes it begin again. */
-struct side_ask {
-    struct ask ask; /* first; the caller fills in its request */
-    struct batch *batch;
-    enum avo_status (*done)(struct side_ask *a, const struct avo_result *result);
-};
-
-void evaluation_send(struct batch *b, struct side_ask *a);
-/* Returns when everything is answered. False: the batch has failed. */
-bool evaluation_wait(struct batch *b);
 /* Counts a small piece of work, and pauses the batch if its time slice is over (GW-36). */
 void evaluation_check_slice(struct batch *b);
 static inline void evaluation_poll(struct batch *b)

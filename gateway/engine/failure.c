@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/failure.h"
 
-#include "gateway/engine/batch.h"
+#include "gateway/engine/internal.h"
 
 enum failure_kind failure_kind_of(enum avo_status status)
 {

@@ -5,6 +5,10 @@
 /* The engine calls the layers above it only through these tables. gateway/commands fills them. */
 
 #include "gateway/engine/call.h"
+#include "gateway/engine/failure.h"
+
+struct claim;
+struct forwarding;
 
 enum audit_reason {
     AUDIT_AUTH,
@@ -104,10 +108,13 @@ struct forwarder {
     void (*woken)(struct session *s);
     /* Before and after each evaluation of a step. False: it is skipped, or must not count. */
     bool (*may_evaluate)(struct call *c);
-    /* FWD-8: takes the receipt over, and ends with batch_note_answer. */
-    void (*claim)(struct batch *b, struct receipt *receipt, struct bytes bytes);
-    /* An attempt has ended that may have had such steps. Its effects have not run yet. */
-    void (*concluded)(struct batch *b);
+    /* FWD-8: takes the receipt over, and calls batch_note_answer later. NULL: out of memory. */
+    struct claim *(*claim)(struct forwarding *f, struct batch *b, struct receipt *receipt,
+                           struct bytes bytes);
+    /* An attempt has ended that may have had such steps. Its effects have not run yet.
+     * `claim` is NULL if it has made none. */
+    void (*concluded)(struct forwarding *f, const struct batch *b, struct claim *claim,
+                      const struct failure *failure);
     void (*finished)(struct call *c);
 };
 

@@ -3,6 +3,7 @@ gateway_needs += declare_dependency(link_with: static_library('fiber', 'fiber/fi
 gateway_sources += files(
     'attempts.c',
     'batch.c',
+    'batch_access.c',
     'blocking/await.c',
     'blocking/invite.c',
     'blocking/queue.c',

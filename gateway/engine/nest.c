@@ -72,7 +72,7 @@ void call_run_nested(struct call *c)
     } else if (call_has_good_keys(c) && open_keys(c)) {
         (void)call_evaluate(c, b);
         if (c->pending > 0) { /* until call_settle */
-            b->awaited++;
+            batch_expect_answer(b);
             (void)evaluation_wait(b);
         }
         read_ahead_note_reply(c);

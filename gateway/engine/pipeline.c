@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-4: the steps of a connection start when those before them have ended. This file chooses how
  * many start together (GW-17), which decides the cost and never the result. */
-#include "gateway/engine/batch.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/hooks.h"
+#include "gateway/engine/internal.h"
 
 enum {
     /* A transaction takes the round trips of two reads, or of three writes. */

@@ -310,7 +310,7 @@ static bool scan_store(struct listing *l, uint64_t limit)
     l->scan.options.flags |= l->reads_values ? AVO_SCAN_VALUES : 0;
     l->fetched_n = l->first_alias = 0;
     scan_start(&l->scan, b->engine, b->user);
-    b->awaited++;
+    batch_expect_answer(b);
     return evaluation_wait(b) && !call_has_failed(l->call);
 }
 

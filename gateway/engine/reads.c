@@ -3,9 +3,9 @@
  * once the commit or a quorum read has confirmed it (GW-5). */
 #include "client/near.h"
 #include "common/prefetch.h"
-#include "gateway/engine/batch.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/internal.h"
 #include "gateway/objects/key_cache.h"
 #include "trusted/wire/value_head.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/states.h"
 
-#include "gateway/engine/batch.h"
+#include "gateway/engine/internal.h"
 
 #define TO(state) (1U << (state))
 

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/string_limits.h"
 
-#include "gateway/engine/batch.h"
-
 void string_refuse_length(struct call *c, size_t limit)
 {
     buffer_clear(&c->reply.buffer);

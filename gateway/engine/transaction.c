@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* MULTI, EXEC and WATCH, GW-5 and GW-33. */
 #include "gateway/engine/transaction.h"
-#include "gateway/engine/batch.h"
+#include "gateway/engine/internal.h"
 #include "gateway/engine/key_watch.h"
 
 struct watch {

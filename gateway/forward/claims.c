@@ -4,7 +4,6 @@
  * with the relays. A sender that loses the executor can then learn what has happened by itself.
  */
 #include "gateway/engine/blocking/blocking.h"
-#include "gateway/engine/evaluate.h"
 #include "gateway/forward/internal.h"
 
 /* A longer reply would hold up every commit that has a step of the same tunnel. */
@@ -41,11 +40,10 @@ static bool has_run(const struct call *c)
 /* Lists the tunnels of the batch's remote sessions, and returns how many there are. */
 static size_t list_tunnels(const struct batch *b, struct incoming **ret_first)
 {
-    const struct call *c;
     size_t n = 0;
 
     *ret_first = NULL;
-    TAILQ_FOREACH (c, &b->steps, step_link) {
+    for (struct call *c = batch_first_step(b); c != NULL; c = TAILQ_NEXT(c, step_link)) {
         struct incoming *in = has_run(c) ? remote_of(c)->tunnel : NULL;
 
         if (in != NULL && !in->is_listed) {
@@ -70,9 +68,8 @@ static struct buffer *log_of(const struct call *c)
 static void write_claims(const struct batch *b, struct incoming *first, uint64_t number,
                          struct bytes receipt)
 {
-    struct bytes effects = buffer_bytes(&b->effects), data;
+    struct bytes effects = batch_effects(b), data;
     struct effect effect;
-    struct call *c;
 
     for (struct incoming *in = first; in != NULL; in = in->next_listed) {
         in->record_at = tunnel_begin_record(&in->tunnel, RECORD_CLAIM);
@@ -84,7 +81,7 @@ static void write_claims(const struct batch *b, struct incoming *first, uint64_t
             results_encode_effect(log_of(effect.owner), &effect, data);
         }
     }
-    TAILQ_FOREACH (c, &b->steps, step_link) {
+    for (struct call *c = batch_first_step(b); c != NULL; c = TAILQ_NEXT(c, step_link)) {
         c->is_reported = has_run(c) && !call_is_blocked(c);
         if (c->is_reported) {
             results_encode_reply(log_of(c), c);
@@ -111,17 +108,16 @@ static size_t size_of_claim(size_t parts_n)
     return sizeof(struct claim) + parts_n * sizeof(struct claim_part);
 }
 
-void claims_make(struct batch *b, struct receipt *receipt, struct bytes bytes)
+struct claim *claims_make(struct forwarding *f, struct batch *b, struct receipt *receipt,
+                          struct bytes bytes)
 {
-    struct forwarding *f = b->user->forwarding;
     struct incoming *in;
     const size_t n = list_tunnels(b, &in);
     struct claim *claim = memory_take(&f->engine->memory, size_of_claim(n));
 
     if (claim == NULL) {
         f->engine->relay_driver->close_receipt(receipt, true);
-        batch_note_answer(b, AVO_NO_MEMORY);
-        return;
+        return NULL;
     }
     *claim = (struct claim){.batch = b, .receipt = receipt, .number = ++f->claims_made};
     write_claims(b, in, claim->number, bytes);
@@ -129,17 +125,15 @@ void claims_make(struct batch *b, struct receipt *receipt, struct bytes bytes)
         claim->parts[claim->parts_n++] = (struct claim_part){in, tunnel_written(&in->tunnel)};
         in->claims_n++;
     }
-    b->attempt.claim = claim;
     TAILQ_INSERT_TAIL(&f->claims, claim, link);
     f->engine->are_batches_due = true;
+    return claim;
 }
 
 /* The batch has written nothing, so its steps can still be returned. */
 static void return_long_replies(const struct batch *b)
 {
-    struct call *c;
-
-    TAILQ_FOREACH (c, &b->steps, step_link) {
+    for (struct call *c = batch_first_step(b); c != NULL; c = TAILQ_NEXT(c, step_link)) {
         if (c->session->is_remote &&
             (remote_of(c)->has_long_reply || buffer_length(&c->reply.buffer) > READ_REPLY_MAX)) {
             c->is_skipped = c->session->is_leaving = remote_of(c)->has_long_reply = true;
@@ -148,9 +142,9 @@ static void return_long_replies(const struct batch *b)
 }
 
 /* A batch that has changed nothing needs no receipt. */
-static void report_unclaimed(struct batch *b)
+static void report_unclaimed(struct forwarding *f, const struct batch *b)
 {
-    const uint64_t number = ++b->user->forwarding->claims_made;
+    const uint64_t number = ++f->claims_made;
     struct incoming *in;
 
     return_long_replies(b);
@@ -161,17 +155,22 @@ static void report_unclaimed(struct batch *b)
     }
 }
 
-void claims_conclude(struct batch *b)
+static enum outcome outcome_of(const struct failure *failure)
 {
-    const enum outcome outcome = !batch_has_failed(b)                     ? OUTCOME_COMMITTED
-                                 : b->failure.status == AVO_INDETERMINATE ? OUTCOME_UNKNOWN
-                                                                          : OUTCOME_ABORTED;
-    struct claim *claim = b->attempt.claim;
-    struct call *c;
+    if (failure->kind == FAILURE_NONE) {
+        return OUTCOME_COMMITTED;
+    }
+    return failure->status == AVO_INDETERMINATE ? OUTCOME_UNKNOWN : OUTCOME_ABORTED;
+}
+
+void claims_conclude(struct forwarding *f, const struct batch *b, struct claim *claim,
+                     const struct failure *failure)
+{
+    const enum outcome outcome = outcome_of(failure);
 
     if (claim == NULL) {
-        if (!batch_has_failed(b)) {
-            report_unclaimed(b);
+        if (outcome == OUTCOME_COMMITTED) {
+            report_unclaimed(f, b);
         }
         return;
     }
@@ -179,15 +178,14 @@ void claims_conclude(struct batch *b)
         write_outcome(&p->tunnel->tunnel, claim->number, outcome);
         p->end = tunnel_written(&p->tunnel->tunnel);
     }
-    TAILQ_FOREACH (c, &b->steps, step_link) {
+    for (struct call *c = batch_first_step(b); c != NULL; c = TAILQ_NEXT(c, step_link)) {
         c->is_reported = c->is_reported && outcome != OUTCOME_ABORTED;
     }
     claim->state = CLAIM_REPORTED;
     claim->batch = NULL;
-    b->attempt.claim = NULL;
-    b->engine->are_batches_due = true;
-    if (batch_has_plant(b, GATEWAY_PLANT_RECEIPT_REUSED)) {
-        b->engine->relay_driver->close_receipt(claim->receipt, true);
+    f->engine->are_batches_due = true;
+    if (planted(f->engine->plants, GATEWAY_PLANT_RECEIPT_REUSED)) {
+        f->engine->relay_driver->close_receipt(claim->receipt, true);
         claim->receipt = NULL;
     }
 }

@@ -5,7 +5,6 @@
 /* What the files of this folder share. forward.h lists them. */
 
 #include "gateway/engine/batch.h"
-#include "gateway/engine/evaluate.h"
 #include "gateway/forward/tunnel.h"
 
 /* A request about the pool or a whole tunnel. */
@@ -221,8 +220,10 @@ void executor_advance_remotes(struct forwarding *f);
 bool executor_may_evaluate(struct call *c);
 void executor_wake(struct session *s);
 void executor_finish_step(struct call *c);
-void claims_make(struct batch *b, struct receipt *receipt, struct bytes bytes);
-void claims_conclude(struct batch *b);
+struct claim *claims_make(struct forwarding *f, struct batch *b, struct receipt *receipt,
+                          struct bytes bytes);
+void claims_conclude(struct forwarding *f, const struct batch *b, struct claim *claim,
+                     const struct failure *failure);
 /* Goes on with the claims for which the relays have answered. */
 void claims_advance(struct forwarding *f);
 

@@ -9,7 +9,6 @@
  */
 #include "gateway/engine/blocking/blocking.h"
 #include "gateway/engine/contention.h"
-#include "gateway/engine/evaluate.h"
 #include "gateway/engine/transaction.h"
 #include "gateway/forward/internal.h"
 #include "gateway/lua/scripts.h"

@@ -245,7 +245,7 @@ static void start_clock(struct run *r)
     r->paused_us = call_paused_us(r->call);
     r->turn_us = e->now_us + 1;
     read_clock(r);
-    if (u->slice_batch == r->call->batch->number && u->slice_turn_us == e->now_us) {
+    if (u->slice_batch == batch_number(r->call->batch) && u->slice_turn_us == e->now_us) {
         r->slice_us = u->slice_used_us;
     }
     r->vm->random =
@@ -258,7 +258,7 @@ static void stop_clock(struct run *r)
     struct user_scripts *u = r->user;
 
     read_clock(r);
-    u->slice_batch = r->call->batch->number;
+    u->slice_batch = batch_number(r->call->batch);
     u->slice_turn_us = r->turn_us;
     u->slice_used_us = r->slice_us;
     r->call->session->user->busy_n -= r->is_busy;

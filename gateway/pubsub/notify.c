@@ -342,8 +342,8 @@ void notify_note_request(struct call *c, const struct avo_request *q,
 
 void notify_note_commit(const struct batch *b)
 {
-    struct engine *e = b->engine;
-    struct avo_request q;
+    const struct session *s = batch_first_step(b)->session;
+    struct engine *e = s->engine;
 
     if (e->pubsub != NULL && e->pubsub->trackers != NULL) {
         tracking_note_commit(b);
@@ -351,18 +351,12 @@ void notify_note_commit(const struct batch *b)
     if (!notify_is_on(e, 'n') && !notify_is_on(e, 'x')) {
         return;
     }
-    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
-        const struct cell *cell = &k->cell;
-
-        if (key_space_of(k->lock->key) >= KEY_SPACE_DATABASES || !cell_write_request(cell, &q)) {
-            continue;
+    for (struct batch_write w = {0}; batch_next_write(b, &w);) {
+        if (!w.cell->existed && notify_is_on(e, 'n')) {
+            notify_publish(e, s->user, "new", w.key);
         }
-        if (!cell->existed && notify_is_on(e, 'n')) {
-            notify_publish(e, b->user, "new", k->lock->key);
-        }
-        if (!cell->exists || cell->has_new_ttl) {
-            expiries_note(e, b->user, k->lock->key, cell->exists ? cell->ttl_ms : 0,
-                          b->attempt.asked_ms);
+        if (!w.cell->exists || w.cell->has_new_ttl) {
+            expiries_note(e, s->user, w.key, w.cell->exists ? w.cell->ttl_ms : 0, w.sent_ms);
         }
     }
 }

@@ -285,38 +285,38 @@ void tracking_note_flush(const struct call *c)
     struct trackers *all = trackers_of(c->session->engine);
 
     if (all != NULL) {
-        all->flushing = c->batch->number + 1;
+        all->flushing = batch_number(c->batch) + 1;
     }
 }
 
 static const struct session *only_session(const struct batch *b)
 {
-    const struct call *first = TAILQ_FIRST(&b->steps), *c;
+    const struct call *first = batch_first_step(b);
 
-    TAILQ_FOREACH (c, &b->steps, step_link) {
+    for (const struct call *c = first; c != NULL; c = TAILQ_NEXT(c, step_link)) {
         if (c->session != first->session) {
             return NULL;
         }
     }
-    return first == NULL ? NULL : first->session;
+    return first->session;
 }
 
 void tracking_note_commit(const struct batch *b)
 {
     enum { CHANGES_MAX = 64 };
-    struct trackers *all = trackers_of(b->engine);
+    struct engine *e = batch_first_step(b)->session->engine;
+    struct trackers *all = trackers_of(e);
     const struct session *writer = only_session(b);
     struct change changes[CHANGES_MAX];
-    struct avo_request q;
     struct tracking *t;
     size_t n = 0;
 
-    for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL; c = TAILQ_NEXT(c, step_link)) {
+    for (struct call *c = batch_first_step(b); c != NULL; c = TAILQ_NEXT(c, step_link)) {
         if (c->session->tracking != NULL && !call_is_blocked(c)) {
             push_await(c);
         }
     }
-    if (all->flushing == b->number + 1) {
+    if (all->flushing == batch_number(b) + 1) {
         all->flushing = 0;
         LIST_FOREACH (t, &all->all, link) {
             forget_all(t);
@@ -324,17 +324,14 @@ void tracking_note_commit(const struct batch *b)
         }
         return;
     }
-    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
-        if (key_space_of(k->lock->key) < KEY_SPACE_DATABASES && cell_write_request(&k->cell, &q)) {
-            changes[n++] = (struct change){k->lock->key, b->plan.is_transaction || !k->cell.exists
-                                                             ? (struct avo_tag){0}
-                                                             : k->written};
-        }
-        if (n == CHANGES_MAX || k->next == NULL) {
-            tracking_note_changes(b->engine, writer, changes, n);
+    for (struct batch_write w = {0}; batch_next_write(b, &w);) {
+        changes[n++] = (struct change){w.key, w.version};
+        if (n == CHANGES_MAX) {
+            tracking_note_changes(e, writer, changes, n);
             n = 0;
         }
     }
+    tracking_note_changes(e, writer, changes, n);
 }
 
 /* ---- life ---- */

@@ -4,7 +4,6 @@
 #include "common/hex.h"
 #include "common/sanitizer.h"
 #include "gateway/commands/commands.h"
-#include "gateway/engine/evaluate.h"
 #include "gateway/forward/forward.h"
 #include "gateway/server/account.h"
 #include "gateway/server/address_check.h"

@@ -17,8 +17,11 @@ struct pending_head {
 void destination_init(struct destination *d, struct call *c, struct cell *cell, enum avo_kind kind,
                       enum bulk_order order)
 {
-    *d = (struct destination){
-        .call = c, .cell = cell, .kind = kind, .order = order, .pending.memory = &c->batch->memory};
+    *d = (struct destination){.call = c,
+                              .cell = cell,
+                              .kind = kind,
+                              .order = order,
+                              .pending.memory = batch_memory(c->batch)};
 }
 
 static bool next_pending(struct bytes *rest, struct element *ret)
@@ -58,10 +61,10 @@ static void begin_staging(struct destination *d)
         return;
     }
     sink = stage_sink(stage);
-    d->builder = object_builder_new(&b->memory, &sink);
+    d->builder = object_builder_new(batch_memory(b), &sink);
     d->staged_spill = (struct staged_spill){.batch = b, .cell = d->cell};
     d->spill = staged_spill(&d->staged_spill);
-    bulk_load_init(&d->load, &b->memory, d->builder, &d->spill, d->kind, d->order);
+    bulk_load_init(&d->load, batch_memory(b), d->builder, &d->spill, d->kind, d->order);
     while (!call_has_failed(d->call) && next_pending(&rest, &e)) {
         if (!bulk_load_add(&d->load, &e)) {
             fail_load(d);

@@ -92,7 +92,7 @@ static uint64_t remove_named_fields(struct call *c, const struct collection *s, 
 static void remove_due_fields(struct call *c, struct cell *cell, const struct collection *s,
                               int64_t now_ms)
 {
-    const struct bytes key = copy_of(cell)->lock->key;
+    const struct bytes key = cell_key(cell);
     const uint64_t due_n = hash_count_due(s, now_ms), most = removals_max(c, s);
     const bool is_whole = due_n == collection_count(s);
     uint64_t n = is_whole || due_n <= most ? due_n : most;
@@ -103,7 +103,7 @@ static void remove_due_fields(struct call *c, struct cell *cell, const struct co
         object_ignore_growth(s->object); /* OBJ-7 */
         field_expiry_expect(c, s);
     }
-    c->batch->attempt.counts.fields_expired += n;
+    (void)batch_count_expired_fields(c->batch, n);
     call_notify_in(c, key_space_of(key), EVENT_HASH, "hexpired", key_name(key));
     if (is_whole) {
         cell_delete(cell);
@@ -119,13 +119,13 @@ static bool may_purge(const struct user *u, struct bytes key)
            access_lacks_key(&u->access, ACCESS_READ | ACCESS_WRITE, key_name(key)) == 0;
 }
 
-/* Prefers the batch's own user. NULL: no user of this gateway may write the key. */
-static struct user *find_writer(const struct batch *b, struct bytes key)
+/* Prefers the session's own user. NULL: no user of this gateway may write the key. */
+static struct user *find_writer(const struct session *s, struct bytes key)
 {
-    struct user *u = b->user;
+    struct user *u = s->user;
 
     if (!may_purge(u, key)) {
-        LIST_FOREACH (u, &b->engine->users, link) {
+        LIST_FOREACH (u, &s->engine->users, link) {
             if (!u->is_leaving && may_purge(u, key)) {
                 break;
             }
@@ -141,48 +141,43 @@ static void on_purged(void *batch, const struct purge_result *result)
     batch_note_answer(batch, AVO_OK);
 }
 
-/* Only one evaluation of a batch asks, so that steady expiry cannot starve it. A batch that holds
- * its keys would block the purge, and one that streams its reply cannot run again. */
-static void await_purge(struct batch *b, struct bytes key)
+static void await_purge(struct call *c, struct bytes key)
 {
-    struct user *u = find_writer(b, key);
+    struct user *u = find_writer(c->session, key);
 
-    if (u != NULL && (b->purging_evaluation == 0 || b->purging_evaluation == b->evaluations_n) &&
-        plan_is_optimistic(&b->plan) && b->stream == NULL &&
-        field_expiry_purge(b->engine, u, key, on_purged, b)) {
-        b->purging_evaluation = b->evaluations_n;
-        b->awaited++;
-        batch_share_keys(b);
+    if (u != NULL && batch_may_await_write(c->batch) &&
+        field_expiry_purge(c->session->engine, u, key, on_purged, c->batch)) {
+        batch_await_write(c->batch);
     }
 }
 
 void field_expiry_check(struct call *c, struct cell *cell, const struct collection *s)
 {
-    struct batch *b = c->batch;
-    const struct bytes key = copy_of(cell)->lock->key;
-    const int64_t now_ms = dates_now_ms(b->engine);
+    const struct engine *e = c->session->engine;
+    const struct bytes key = cell_key(cell);
+    const int64_t now_ms = dates_now_ms(e);
 
     if (hash_next_deadline(s) > now_ms) {
         return;
     }
-    if (b->writes && may_purge(b->user, key)) {
+    if (batch_writes(c->batch) && may_purge(c->session->user, key)) {
         remove_due_fields(c, cell, s, now_ms);
-    } else if (batch_has_plant(b, GATEWAY_PLANT_FIELDS_ONLY_HIDDEN)) {
+    } else if (planted(e->plants, GATEWAY_PLANT_FIELDS_ONLY_HIDDEN)) {
         hash_remove_earliest(s, hash_count_due(s, now_ms));
     } else {
-        await_purge(b, key);
+        await_purge(c, key);
     }
 }
 
 /* Opening the hash does the work. */
 static void cmd_hpurge(struct call *c)
 {
-    const uint64_t before = c->batch->attempt.counts.fields_expired;
+    const uint64_t before = batch_count_expired_fields(c->batch, 0);
     struct collection s = {0};
 
     if (call_cell(c, 0)->kind != AVO_HASH || open_collection(c, 1, AVO_HASH, &s)) {
         reply_array(&c->reply, 2);
-        reply_integer(&c->reply, (int64_t)(c->batch->attempt.counts.fields_expired - before));
+        reply_integer(&c->reply, (int64_t)(batch_count_expired_fields(c->batch, 0) - before));
         reply_integer(&c->reply, hash_next_deadline(&s));
     }
 }

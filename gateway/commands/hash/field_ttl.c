@@ -86,7 +86,7 @@ static void put_with_deadline(struct call *c, const struct collection *s, struct
                               int64_t deadline_ms)
 {
     if (has_passed(c, deadline_ms)) {
-        c->batch->attempt.counts.fields_expired += collection_remove(s, e.name);
+        (void)batch_count_expired_fields(c->batch, collection_remove(s, e.name));
     } else {
         e.deadline_ms = deadline_ms;
         (void)collection_put(s, &e);

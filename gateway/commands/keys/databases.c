@@ -3,7 +3,7 @@
 #include "gateway/commands/keys/cursor.h"
 #include "gateway/commands/keys/keys.h"
 #include "gateway/commands/keys/keyspace.h"
-#include "gateway/engine/evaluate.h"
+#include "gateway/engine/batch.h"
 #include "gateway/pubsub/events.h"
 
 enum { SINGLE_DELETES_MAX = 512 }; /* under way at a time */
@@ -100,7 +100,8 @@ static bool finish_deletes(struct flush *f)
         if (item->status == AVO_OK) {
             continue;
         }
-        asks = asks != NULL ? asks : memory_take(&b->memory, SINGLE_DELETES_MAX * sizeof(*asks));
+        asks =
+            asks != NULL ? asks : memory_take(batch_memory(b), SINGLE_DELETES_MAX * sizeof(*asks));
         is_ok = asks != NULL && item->status != AVO_INDETERMINATE;
         if (is_ok) {
             asks[n].ask.request =
@@ -112,7 +113,7 @@ static bool finish_deletes(struct flush *f)
         }
     }
     is_ok = evaluation_wait(b) && is_ok;
-    memory_give(&b->memory, asks, SINGLE_DELETES_MAX * sizeof(*asks));
+    memory_give(batch_memory(b), asks, SINGLE_DELETES_MAX * sizeof(*asks));
     buffer_clear(&f->keys);
     buffer_clear(&f->items);
     f->put.n = 0;
@@ -204,8 +205,9 @@ static void cmd_flush(struct call *c)
     const bool is_all = (c->command->flags & COMMAND_VARIANT_A) != 0;
     const unsigned end = is_all ? KEY_SPACE_DATABASES : c->database + 1U;
     const bool is_alone = c->state == CALL_BATCHED;
-    struct flush f = {
-        .batch = c->batch, .keys.memory = &c->batch->memory, .items.memory = &c->batch->memory};
+    struct flush f = {.batch = c->batch,
+                      .keys.memory = batch_memory(c->batch),
+                      .items.memory = batch_memory(c->batch)};
     bool goes_on = true;
 
     if (c->argc > 2 ||

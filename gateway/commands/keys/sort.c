@@ -372,7 +372,7 @@ static void store_large(struct sort *s, const struct collection *source)
     struct entry_sorter sorter;
     struct destination d;
 
-    entry_sorter_init(&sorter, &c->batch->memory, &spill);
+    entry_sorter_init(&sorter, batch_memory(c->batch), &spill);
     sorter.is_descending = s->is_descending;
     clamp(s, count_items(source));
     if (runs.cell != NULL && (s->keeps_order || fill_sorter(s, source, &sorter))) {

@@ -3,7 +3,6 @@
 
 #include "gateway/commands/connection/client.h"
 #include "gateway/engine/batch.h"
-#include "gateway/engine/evaluate.h"
 
 enum { GROUP_MS = 60000, SHOWN_DEFAULT = 10 }; /* as in Redis */
 
@@ -136,8 +135,8 @@ static void record(const struct session *s, const struct audit_event *v)
 static void record_call(const struct call *c, enum audit_reason reason, struct bytes subject)
 {
     const struct session *s = c->session;
-    const bool is_in_multi = s->transaction.is_open || c->is_spliced ||
-                             (c->is_on_copies && c->batch->evaluation->step != c);
+    const bool is_in_multi =
+        s->transaction.is_open || c->is_spliced || (c->is_on_copies && call_is_within_step(c));
     struct audit_event v = {.reason = reason, .command = "AUTH", .user = subject};
 
     v.context = c->parent != NULL ? "lua" : is_in_multi ? "multi" : "toplevel";

@@ -125,7 +125,7 @@ struct lease *lease_acquire(struct batch *b, struct user *user, enum lease_purpo
     user->references++;
     LIST_INSERT_HEAD(&e->leases, l, link);
     write_lease(l);
-    b->awaited++;
+    batch_expect_answer(b);
     (void)evaluation_wait(b);
     return l;
 }
@@ -140,7 +140,7 @@ void lease_freeze(struct lease *l, struct batch *b)
     l->state = LEASE_FROZEN;
     if (l->is_in_flight) {
         l->waiter = b;
-        b->awaited++;
+        batch_expect_answer(b);
     }
 }
 

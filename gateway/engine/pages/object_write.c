@@ -4,6 +4,7 @@
  * transaction puts and deletes the pages that differ. A copy, and an object whose changes are too
  * many for that, is written whole under a new id: in the transaction if it is small, else staged.
  */
+#include "gateway/engine/pages/pages.h"
 #include "gateway/engine/pages/staging.h"
 #include "gateway/objects/builder.h"
 #include "gateway/objects/copy.h"

@@ -8,6 +8,7 @@
  */
 #include "gateway/engine/pages/large.h"
 #include "gateway/engine/pages/lease.h"
+#include "gateway/engine/pages/pages.h"
 #include "gateway/engine/pages/staging.h"
 
 enum { PART_BYTES = 64 << 10, UNSENT_MAX = 1 << 20 };
@@ -120,7 +121,7 @@ static bool wait_for_client(struct call *c)
 {
     if (!may_send(c)) {
         c->awaits_client = true;
-        c->batch->awaited++;
+        batch_expect_answer(c->batch);
         session_wake(c->session);
         (void)evaluation_wait(c->batch);
     }

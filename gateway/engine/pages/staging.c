@@ -3,6 +3,7 @@
 
 #include "common/level.h"
 #include "gateway/engine/pages/lease.h"
+#include "gateway/engine/pages/pages.h"
 #include "trusted/wire/page_keys.h"
 
 enum { PUTS_IN_FLIGHT_MAX = 256, BYTES_IN_FLIGHT_MAX = 1 << 20, PUT_ATTEMPTS = 3 };

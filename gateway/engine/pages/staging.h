@@ -8,8 +8,9 @@
  * step. Otherwise it is abandoned, so a stage can also hold temporary data.
  */
 
-#include "gateway/engine/pages/pages.h"
+#include "gateway/engine/batch.h"
 #include "gateway/objects/entry_sorter.h"
+#include "gateway/objects/storage.h"
 
 struct stage;
 

@@ -3,6 +3,7 @@
 #include "common/level.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/pages/large.h"
+#include "gateway/engine/pages/pages.h"
 #include "gateway/engine/pages/staging.h"
 #include "gateway/engine/pages/string_value.h"
 #include "gateway/objects/types.h"

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The functions of batch.h that only stand between the layers above and a batch's members. */
+#include "gateway/engine/evaluate.h"
+
+uint64_t batch_number(const struct batch *b)
+{
+    return b->number;
+}
+
+struct call *batch_first_step(const struct batch *b)
+{
+    return TAILQ_FIRST(&b->steps);
+}
+
+bool batch_writes(const struct batch *b)
+{
+    return b->writes;
+}
+
+struct memory *batch_memory(struct batch *b)
+{
+    return &b->memory;
+}
+
+struct bytes cell_key(struct cell *cell)
+{
+    return copy_of(cell)->lock->key;
+}
+
+bool call_is_within_step(const struct call *c)
+{
+    return c != c->batch->evaluation->step;
+}
+
+uint64_t batch_count_expired_fields(struct batch *b, uint64_t n)
+{
+    b->attempt.counts.fields_expired += n;
+    return b->attempt.counts.fields_expired;
+}
+
+/* Only one evaluation of a batch waits, so that steady writes cannot starve it. A batch that holds
+ * its keys would block the write, and one that streams its reply cannot run again. */
+bool batch_may_await_write(const struct batch *b)
+{
+    return (b->yielding_evaluation == 0 || b->yielding_evaluation == b->evaluations_n) &&
+           plan_is_optimistic(&b->plan) && b->stream == NULL;
+}
+
+void batch_await_write(struct batch *b)
+{
+    b->yielding_evaluation = b->evaluations_n;
+    batch_expect_answer(b);
+    batch_share_keys(b);
+}
+
+struct bytes batch_effects(const struct batch *b)
+{
+    return buffer_bytes(&b->effects);
+}
+
+bool batch_next_write(const struct batch *b, struct batch_write *w)
+{
+    struct avo_request unused;
+
+    for (const struct copy *k = w->position == NULL ? b->copies : w->position->next; k != NULL;
+         k = k->next) {
+        if (key_space_of(k->lock->key) < KEY_SPACE_DATABASES &&
+            cell_write_request(&k->cell, &unused)) {
+            *w = (struct batch_write){k->lock->key, &k->cell, .sent_ms = b->attempt.asked_ms,
+                                      .position = k};
+            if (!b->plan.is_transaction && k->cell.exists) {
+                w->version = k->written;
+            }
+            return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,271 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_INTERNAL_H
+#define GATEWAY_ENGINE_INTERNAL_H
+
+/*
+ * The members of a batch (batch.h), and the calls between the files that move it along.
+ *
+ *   pipeline.c   which steps of a connection start together (GW-4, GW-17)
+ *   batch.c      which batch they join, and when it has its keys (GW-18)
+ *   attempts.c   the course of a batch, and what follows a failure (GW-5, GW-19)
+ *   plan.c       how an attempt reads, what it holds and how it commits
+ *   failure.c    why an attempt has failed
+ *   contention.c which keys other gateways write too (GW-38, FWD-1)
+ *   reads.c      how it reads its keys, and confirms near reads (GW-5, GW-32, LUA-7)
+ *   early_read.c the read for a step whose turn comes next (GW-42)
+ *   commit.c     how it evaluates its steps and writes the result
+ *   evaluate.c   the fibers on which steps run, and their time slices (GW-21, GW-36)
+ *   open_keys.c  keys that a step does not name, and read_ahead.c for those of scripts (LUA-8)
+ *   ranges.c     scans (GW-34)
+ */
+
+#include "gateway/engine/batch.h"
+#include "gateway/engine/plan.h"
+
+struct fiber;
+
+enum { SHARED_BYTES_MAX = 32 << 20 };
+
+/* Why a batch has a copy of a key. */
+enum copy_origin {
+    COPY_NAMED,      /* A step names the key. */
+    COPY_OPENED,     /* A step has added it while it ran. */
+    COPY_LISTED,     /* A scan of an earlier attempt has passed it. */
+    COPY_READ_AHEAD, /* A script may ask for it. It is dropped after this attempt. */
+    COPY_SCRATCH,    /* It is a page or a lease, and dropped after this attempt. */
+};
+
+enum copy_state {
+    COPY_LOADED,
+    COPY_READING,
+    COPY_GUESSED, /* Its cell is absent until its read returns (LUA-7). */
+    COPY_READING_TTL,
+};
+
+/* A batch's copy of one key, and its place at the lock of that key. */
+struct copy {
+    struct ask ask; /* first, so that the ask leads back to the copy */
+    struct batch *batch;
+    struct copy *next;
+    struct lock *lock;
+    TAILQ_ENTRY(copy) lock_link;
+    unsigned need;
+    enum copy_origin origin;
+    enum copy_state state;
+    bool is_near;           /* One replica has answered its read, and no majority since (GW-5). */
+    bool is_rewritten;      /* Its object is written whole, under a new id (OBJ-14). */
+    uint64_t ttl_ends_ms;   /* by its read, on the engine's clock; 0: it has no time to live */
+    struct avo_tag written; /* the version that its write has made, outside of a transaction */
+    struct cell cell;
+};
+
+static inline struct copy *copy_of(struct cell *cell)
+{
+    return (struct copy *)(void *)((uint8_t *)cell - offsetof(struct copy, cell));
+}
+
+/* Consecutive steps of one connection, which start together. */
+struct sequence {
+    size_t n, keys_n, bytes; /* A key counts as often as it is named. */
+    bool writes;
+};
+
+/* What the steps of a batch would do without it. That decides when it is split (GW-19). */
+enum batch_purpose {
+    PURPOSE_SAVES_REQUESTS, /* Each step could have gone to the store by itself. */
+    PURPOSE_KEEPS_ORDER,    /* Some steps are consecutive ones of one connection. */
+    PURPOSE_ATOMIC,         /* A step could meet a conflict even by itself. */
+};
+
+/* What holds for one attempt. It is zeroed when the next one begins. */
+struct attempt {
+    uint64_t began_us;
+    uint64_t asked_ms; /* when its reads or its writes left */
+    uint64_t read_at;  /* the engine's read_clock when its reads left */
+    size_t locked_n;   /* the keys of all batches at that time (GW-17) */
+    size_t bytes_read;
+    size_t unchanged_n;   /* keys that have the version that was seen before (GW-32) */
+    bool has_early_read;  /* It rests on one (GW-42). */
+    bool has_news;        /* It has read something else than the attempt before. */
+    bool has_local_rival; /* It and another batch of this gateway have used a key together. */
+    bool is_validated;    /* Its reads stand, so it must neither read more nor write. */
+    bool has_run_all;     /* Its last step has ended without a failure. */
+    bool needs_claim;     /* It has run a step of a remote session, and writes (FWD-8). */
+    struct claim *claim;  /* or NULL */
+    struct keyspace_counts {
+        uint64_t hits, misses, fields_expired;
+    } counts; /* They are added to the engine's if it commits. */
+};
+
+struct batch {
+    struct ask ask; /* about the whole transaction; first, so that it leads back to the batch */
+    TAILQ_ENTRY(batch) link;
+    struct engine *engine;
+    struct user *user;
+    struct memory memory;
+    uint64_t number; /* The lower goes first. */
+    enum batch_state state;
+    size_t awaited; /* The asks of one state are under way together. */
+
+    struct steps steps;
+    struct copy *copies;
+    size_t steps_n, copies_n, bytes;
+    enum batch_purpose purpose;
+    bool writes;
+    bool opens;       /* A step may use keys that it does not name. */
+    bool is_closed;   /* No other connection may join. */
+    bool shares_keys; /* Its locks hold up no other batch. */
+
+    uint64_t made_us;
+    uint64_t resume_us;          /* It does not start before this (GW-38). */
+    uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
+    bool has_restarted_timeout;  /* Its attempts are limited by their number instead. */
+
+    struct plan_history history;
+    struct plan plan;
+    struct attempt attempt;
+    struct failure failure;
+    struct store_txn txn;
+
+    TAILQ_ENTRY(batch) evaluation_link;
+    struct evaluation *evaluation; /* NULL unless its steps are running */
+    unsigned evaluations_n;
+    unsigned yielding_evaluation; /* the one that has called batch_await_write, or 0 */
+    struct buffer effects;
+
+    /* Each is NULL until the batch needs it. */
+    struct batch_ranges *ranges;
+    struct batch_objects *objects;
+    struct reply_stream *stream;
+};
+
+static inline size_t batch_bytes_max(const struct user *u)
+{
+    return u->value_max < BATCH_BYTES_MAX ? u->value_max : BATCH_BYTES_MAX;
+}
+
+/* Of the values that it reads, and of its replies. Several steps can be split, and stop sooner. */
+static inline size_t batch_read_bytes_max(const struct batch *b)
+{
+    return b->steps_n == 1 ? STEP_BYTES_MAX : SHARED_BYTES_MAX;
+}
+
+static inline bool batch_has_failed(const struct batch *b)
+{
+    return b->failure.kind != FAILURE_NONE;
+}
+
+/* NULL: the attempt is no transaction. */
+static inline struct store_txn *batch_txn(struct batch *b)
+{
+    return b->plan.is_transaction ? &b->txn : NULL;
+}
+
+static inline bool batch_has_plant(const struct batch *b, enum gateway_plant plant)
+{
+    return planted(b->engine->plants, plant);
+}
+
+/* ---- pipeline.c ---- */
+
+/* Puts a step behind those of its connection that have not started. */
+void pipeline_add(struct call *c);
+/* Starts the next steps if they may. False: nothing has changed. */
+bool pipeline_start(struct session *s);
+/* pipeline_put_back for all steps of a batch, which then run in smaller ones (GW-19). */
+void pipeline_split(struct steps *steps);
+/* Measures the cost of keys in transactions by a batch that has committed one (GW-17). */
+void pipeline_note_transaction(const struct batch *b);
+/* FWD-1: whether the step has a shared key, and can be forwarded now. */
+bool step_goes_to_executor(struct call *c);
+
+/* ---- batch.c ---- */
+
+/* Whether a write that needs no batch has to let one go first. */
+bool batch_is_ahead(struct call *c);
+/* Moves the session's next steps into a batch. */
+void batch_add(struct session *s, const struct sequence *q);
+/* The same for one step, if it names a key of the waiting batch that has the step `before`. */
+bool batch_add_behind(const struct call *before, const struct sequence *q);
+uint32_t batch_count_remote_steps(const struct batch *b);
+/* Starts those whose keys are free. */
+void batches_start(struct engine *e);
+/* The copy of a stored key in a batch that has started, or NULL. */
+struct copy *batch_find_copy(const struct batch *b, struct bytes key);
+/* Adds one, without waiting for its lock. NULL: the batch has failed. */
+struct copy *batch_add_copy(struct batch *b, struct bytes key, enum copy_origin origin,
+                            unsigned need);
+/* Drops the copies that last for one attempt. */
+void batch_drop_temporary_copies(struct batch *b);
+void batch_share_keys(struct batch *b);
+/* Lets it wait for its locks again, at the end of the queue. Further steps can join it. */
+void batch_requeue(struct batch *b);
+/* Frees the copies, and lets the batches go on that wait for them. */
+void batch_unlock(struct batch *b, bool has_store_answered);
+void batch_free(struct batch *b);
+
+/* ---- attempts.c ---- */
+
+/* The plan that an attempt would get now. */
+struct plan attempt_plan(const struct batch *b);
+/* For a batch that has just got its locks. */
+void attempt_begin(struct batch *b);
+/* The same for one that makes no attempt. Its steps return to their connections. */
+void attempt_dissolve(struct batch *b);
+/* Enters a state that lasts until all asks of the batch are answered. */
+void batch_await(struct batch *b, enum batch_state state);
+/* Asks for something about the batch's whole transaction. */
+void batch_ask_txn(struct batch *b, enum ask_kind kind);
+/* Sends the request in the copy's ask for its key. `txn` may be NULL. */
+void batch_ask_key(struct copy *k, struct store_txn *txn,
+                   void (*done)(struct ask *a, const struct avo_result *result));
+/* The time that it has just spent was no waiting, for a minute and a few attempts. */
+void batch_note_progress(struct batch *b);
+/* The same if it has transferred long values or many keys. */
+void batch_note_bytes(struct batch *b, size_t n);
+/* Drops the present evaluation, and makes another within the same attempt (LUA-7). */
+void attempt_evaluate_again(struct batch *b);
+
+/* ---- reads.c ---- */
+
+/* Begins an attempt. The batch is evaluated when the reads are answered. */
+void reads_begin(struct batch *b);
+/* Fills the copies anew from what the transaction has read. */
+void reads_repeat(struct batch *b);
+/* On the fiber: makes the attempt a transaction. `added` is its newest, unread copy, or NULL. */
+void reads_need_transaction(struct batch *b, const struct copy *added);
+/* Reads a key that was added during the evaluation. It may make the batch a transaction. */
+void reads_add_key(struct copy *k);
+/* Lets steps use such a key while it is being read. */
+void reads_guess_key(struct copy *k);
+/* Adds the time to live to a copy that was read without it. */
+void reads_add_ttl(struct copy *k);
+/* Reads the versions of its keys again. One that has changed is a conflict. */
+void reads_check_versions(struct batch *b);
+/* The same for the keys that were read near. */
+void reads_confirm(struct batch *b);
+/* Whether a repeated attempt has read near, and found only what has just failed. */
+bool reads_are_stuck(const struct batch *b);
+/* What the key should have left by now of the time to live that was read; at least 1. */
+uint64_t reads_time_left(const struct copy *k);
+
+/* ---- early_read.c ---- */
+
+/* Reads the key of a step whose turn comes next, if its batch is likely to use the result. */
+void early_read_begin(struct call *c);
+/* For a step in a batch. NULL: there is none, or this gateway may have written the key since. */
+const struct avo_result *early_read_result(const struct call *c);
+void early_read_drop(struct call *c); /* for a step that has one */
+void early_read_note_write(const struct copy *k);
+
+/* ---- commit.c ---- */
+
+/* Runs on a fiber, when the keys are read. It leaves the batch writing, or reading again.
+ * A batch that has failed needs no fiber. */
+void commit_evaluate(struct batch *b, struct fiber *fiber);
+/* For a batch whose writes are answered. */
+void commit_begin(struct batch *b);
+/* For a batch whose claim is answered. */
+void commit_claimed(struct batch *b);
+
+#endif
