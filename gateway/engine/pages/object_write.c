@@ -196,8 +196,9 @@ static bool fits_transaction(const struct batch *b, uint64_t bytes)
            b->objects->page_bytes_put + bytes <= TXN_BYTES_UNITS * b->engine->large_bytes;
 }
 
+/* `is_computed`: the steps have made most of it, so that it lies in memory. */
 static enum object_failure write_whole(struct batch *b, struct cell *cell, struct object *o,
-                                       struct object_sink *sink)
+                                       struct object_sink *sink, bool is_computed)
 {
     const uint64_t bytes = object_live_bytes(o);
     struct stage *stage;
@@ -205,7 +206,8 @@ static enum object_failure write_whole(struct batch *b, struct cell *cell, struc
 
     if (sink->put != NULL && staging_is_available(b) &&
         (bytes > b->engine->large_bytes || !fits_transaction(b, bytes))) {
-        if ((stage = stage_open(b, cell)) == NULL) {
+        stage = is_computed ? stage_open_without_holds(b, cell) : stage_open(b, cell);
+        if (stage == NULL) {
             return OBJECT_OK;
         }
         *sink = stage_sink(stage);
@@ -245,8 +247,10 @@ enum object_failure object_write(struct batch *b, struct cell *cell, struct obje
         sink.drop = drop_page;
         sink.context = &w;
     }
-    if (is_copy || copy_of(cell)->is_rewritten || has_large_changes(b, cell, o)) {
-        failure = write_whole(b, cell, o, &sink);
+    if (is_copy || copy_of(cell)->is_rewritten) {
+        failure = write_whole(b, cell, o, &sink, false);
+    } else if (has_large_changes(b, cell, o)) {
+        failure = write_whole(b, cell, o, &sink, true);
     } else {
         write_in_place(&w, cell, o, &sink);
         failure = object_failure(o);

@@ -125,17 +125,12 @@ static void put_page(void *stage, const struct page_name *name, struct bytes pag
     put_staged(stage, owned_key_number((struct bytes){name->bytes, sizeof(name->bytes)}), page);
 }
 
-struct stage *stage_open(struct batch *b, struct cell *cell)
+struct stage *stage_open_without_holds(struct batch *b, struct cell *cell)
 {
     struct stage *s;
 
-    /* GW-36: without holds, any write to one of its keys would waste all the pages. */
-    if (b->plan.holds != HOLDS_WITH_HEARTBEATS && !batch_has_failed(b)) {
-        b->history.footprint = FOOTPRINT_STAGED;
-        b->purpose = PURPOSE_ATOMIC;
-        b->history.is_long = true;
-        batch_interrupt(b);
-    }
+    b->purpose = PURPOSE_ATOMIC;
+    b->history.is_long = true;
     if (batch_has_failed(b) || stored_objects(b) == NULL ||
         (s = memory_take(&b->memory, sizeof(*s))) == NULL) {
         fail_batch(b, AVO_NO_MEMORY);
@@ -153,6 +148,15 @@ struct stage *stage_open(struct batch *b, struct cell *cell)
     s->sink.context = s;
     fail_batch(b, s->lease == NULL ? AVO_NO_MEMORY : lease_status(s->lease));
     return !batch_has_failed(b) ? s : NULL;
+}
+
+struct stage *stage_open(struct batch *b, struct cell *cell)
+{
+    if (b->plan.holds != HOLDS_WITH_HEARTBEATS && !batch_has_failed(b)) {
+        b->history.footprint = FOOTPRINT_STAGED;
+        batch_interrupt(b);
+    }
+    return stage_open_without_holds(b, cell);
 }
 
 struct object_sink stage_sink(struct stage *s)

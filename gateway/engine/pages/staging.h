@@ -21,9 +21,12 @@ void staging_refuse_unavailable(struct batch *b);
 
 /* ---- on the batch's fiber ---- */
 
-/* The stage lasts until the evaluation is concluded. NULL: the batch has failed. That includes the
- * restart of a batch that does not hold its keys yet. */
+/* The stage lasts until the evaluation is concluded. NULL: the batch has failed. It is for work that
+ * still lies ahead, which any conflict would waste. So it interrupts an attempt that does not hold
+ * its keys, and the next one does (GW-36). */
 struct stage *stage_open(struct batch *b, struct cell *cell);
+/* The same for data that the steps have already computed, and should not compute twice. */
+struct stage *stage_open_without_holds(struct batch *b, struct cell *cell);
 /* Its `put` blocks while too many pages are in flight. They are stored after evaluation_wait. */
 struct object_sink stage_sink(struct stage *s);
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Strings that are longer than value_max (OBJ-13). */
 #include "common/level.h"
+#include "gateway/engine/hooks.h"
+#include "gateway/engine/pages/large.h"
 #include "gateway/engine/pages/pages.h"
 #include "tests/gateway/talk.h"
 
@@ -164,12 +166,74 @@ TEST(a_command_costs_the_pages_that_it_touches)
     rig_free(rig);
 }
 
+static unsigned evaluations_n;
+
+static void count_and_conclude(struct batch *b, bool has_committed)
+{
+    evaluations_n++;
+    pager.conclude(b, has_committed);
+}
+
+/* OBJ-14 */
+TEST(a_string_that_is_staged_is_evaluated_once)
+{
+    enum { LENGTH = 12000 };
+    static const char *const forms_and_replies[][2] = {
+        {"set a %s", "+OK"},         {"set a %s xx", "+OK"},
+        {"append b %s", ":12000"},   {"mset c %s d 1", "+OK"},
+        {"bitop not e a", ":12000"}, {"eval return(redis.call('set','f',ARGV[1])) 0 %s", "+OK"},
+    };
+    struct command_set counting = *new_rig(SMALL_VALUE_MAX)->engine.commands;
+    static char value[LENGTH + 1], text[2 * LENGTH];
+    struct pager counting_pager = pager;
+
+    counting_pager.conclude = count_and_conclude;
+    counting.pager = &counting_pager;
+    rig->engine.commands = &counting;
+    rig->engine.large_bytes = LENGTH / 2;
+    memset(value, 'v', LENGTH);
+    for (size_t i = 0; i < sizeof(forms_and_replies) / sizeof(forms_and_replies[0]); i++) {
+        const char *form = forms_and_replies[i][0], *hole = strstr(form, "%s");
+        const uint64_t pages_before = rig->engine.counters.pages_written;
+
+        if (hole != NULL) {
+            (void)snprintf(text, sizeof(text), "%.*s%s%s", (int)(hole - form), form, value,
+                           hole + 2);
+        }
+        evaluations_n = 0;
+        TALK(me, hole != NULL ? text : form, forms_and_replies[i][1]);
+        assert_int_equal(evaluations_n, 1);
+        assert_true(rig->engine.counters.pages_written > pages_before);
+    }
+    TALK(me, "strlen a;strlen b;strlen c;bitcount e;getrange f -2 -1",
+         ":12000 :12000 :12000 :36000 $2 vv");
+    rig_free(rig);
+}
+
+/* Its first attempt holds nothing, so another writer gets through. */
+TEST(a_staged_string_is_written_again_after_a_conflict)
+{
+    static char text[12100] = "setrange a 3 ";
+
+    new_rig(SMALL_VALUE_MAX)->engine.large_bytes = 6000;
+    memset(text + strlen(text), 'v', 12000);
+    say(me, text);
+    rig_answer_round(rig);
+    rig_put(rig, "a", "123");
+    HEARS(me, ":12003");
+    assert_int_equal(rig->engine.counters.updates_repeated, 1);
+    TALK(me, "getrange a 0 4", "$5 123vv");
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(large_strings_answer_as_plain_ones_do),
         cmocka_unit_test(a_string_is_large_only_from_level_3_on),
         cmocka_unit_test(a_command_costs_the_pages_that_it_touches),
+        cmocka_unit_test(a_string_that_is_staged_is_evaluated_once),
+        cmocka_unit_test(a_staged_string_is_written_again_after_a_conflict),
     };
 
     (void)set_up;
