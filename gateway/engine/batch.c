@@ -214,32 +214,13 @@ bool batch_add_behind(const struct call *before, const struct sequence *q)
     return true;
 }
 
-uint32_t batch_count_remote_steps(const struct batch *b)
-{
-    uint32_t n = 0;
-
-    for (const struct call *c = b->user->forwarding == NULL ? NULL : TAILQ_FIRST(&b->steps);
-         c != NULL; c = TAILQ_NEXT(c, step_link)) {
-        n += c->session->is_remote;
-    }
-    return n;
-}
-
 /* ---- locking ---- */
-
-/* FWD-13: a read of one key is ahead of the next write once it has left. The few readers of an
- * executor therefore need not hold up the writers of all gateways. */
-static bool can_overlap(const struct batch *running, const struct batch *next)
-{
-    return !running->writes && running->copies_n == 1 && running->purpose != PURPOSE_ATOMIC &&
-           batch_count_remote_steps(next) > 0;
-}
 
 static bool may_lock(const struct copy *k)
 {
     const struct copy *other = TAILQ_FIRST(&k->lock->holders);
 
-    while (other != NULL && (other->batch->shares_keys || can_overlap(other->batch, k->batch))) {
+    while (other != NULL && other->batch->shares_keys) {
         other = TAILQ_NEXT(other, lock_link);
     }
     if (other != NULL && (other->batch->writes || k->batch->writes)) {
