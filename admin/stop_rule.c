@@ -43,9 +43,9 @@ static bool has_lost_keys(const json_t *health, int64_t node, struct explain *wh
         if (other != node && field_number(member, "keys_lost") > 0 &&
             !(node == STOP_ANY_NODE && field_flag(member, "lost"))) {
             explain(why,
-                    "node %" PRId64 " has lost %" PRId64 " keys to its host, so another node's "
-                    "restart could end their last copy; wait until 'avocado member list' shows it "
-                    "replaced, or else restart that node alone",
+                    "another node has lost keys, and this restart could end their last copy: "
+                    "node %" PRId64 " has lost %" PRId64 " keys to its host; wait until 'avocado "
+                    "member list' shows it replaced, or else restart that node alone",
                     other, field_number(member, "keys_lost"));
             return true;
         }
