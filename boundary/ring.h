@@ -95,19 +95,13 @@ struct ring_offer {
     uint8_t address[28]; /* a struct sockaddr */
 };
 
-/* A shard's thread, for the host to schedule it (RING-10). The replica never reads this. */
-struct ring_thread {
-    int32_t id;   /* 0: not told yet */
-    int32_t home; /* a processor; -1: any */
-};
-
 /* The first page of the memory. The rest follows from the number of shards. */
 struct ring_page {
     struct ring_offer offer;
     uint32_t index_key;   /* how the host knows connection indexes, CTL-7; 0: it does not */
     uint32_t interrupted; /* non-zero: SIGTERM stands for SIGINT (RING-12) */
     uint64_t kernel_dropped[SHARDS_MAX]; /* the host's, by shard: for statistics */
-    struct ring_thread threads[SHARDS_MAX];
+    uint64_t unused[SHARDS_MAX];         /* Replicas up to release 0.4 write here. */
 };
 
 struct ring {

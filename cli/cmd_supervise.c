@@ -10,7 +10,7 @@
 int cmd_supervise(struct cli *c, int argc, char **argv)
 {
     struct supervisor *s = calloc(1, sizeof(*s));
-    const char *dir = cli_default_dir, *restart = "yes", *io = "udp";
+    const char *dir = cli_default_dir, *restart = "yes", *io = "udp", *ignored = NULL;
     int rest, code = CLI_UNAVAILABLE;
 
     if (s == NULL) {
@@ -23,7 +23,7 @@ int cmd_supervise(struct cli *c, int argc, char **argv)
         TEXT_OPTION("io", "KIND", &io, "of members: udp, shm, ring, ring+shm or dpdk"),
         TEXT_OPTION("poll", "KIND", &s->wishes.poll, "for avocadod"),
         TEXT_OPTION("cpus", "LIST", &s->wishes.cpus, "for avocadod"),
-        TEXT_OPTION("homes", "LIST", &s->wishes.homes, "for avocadod"),
+        TEXT_OPTION("homes", "LIST", &ignored, "has no effect"),
         TEXT_OPTION("arena-dir", "DIR", &s->wishes.arena_dir, "for avocadod"),
         TEXT_OPTION("memory", "KIND", &s->wishes.memory, "for avocadod"),
         {0},

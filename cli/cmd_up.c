@@ -549,8 +549,7 @@ int cmd_up(struct cli *c, int argc, char **argv)
                     "adaptive (default) or busy: spin instead of sleeping"),
         TEXT_OPTION(
             "cpus", "LIST", &u->cpus,
-            "bind shards to these processors in turn, e.g. 0-3,8; auto (default): bind them if "
-            "they outnumber the processors and no other process is busy; any: never"),
+            "bind shards to these processors in turn, e.g. 0-3,8; auto (default), any: do not"),
         TEXT_OPTION("arena-dir", "DIR", &u->arena_dir,
                     "keep host memory in files there, e.g. on hugetlbfs"),
         TEXT_OPTION(

@@ -10,7 +10,6 @@
  */
 
 #include "os/clock.h"
-#include "os/trial.h"
 
 #include <sched.h>
 #include <stdbool.h>
@@ -34,14 +33,15 @@ enum {
 };
 
 struct courtesy {
-    struct trial trial;
-    uint32_t debt;   /* short turns */
-    uint64_t gap_ns; /* smoothed time between having nothing to do and the next thing to do */
+    uint64_t resume_ns; /* It does not yield before this time. */
+    uint64_t pause_ns;  /* The length of the last pause, or 0. */
+    uint32_t debt;      /* short turns */
+    uint64_t gap_ns;    /* smoothed time between having nothing to do and the next thing to do */
 };
 
 static inline bool courtesy_pays(const struct courtesy *c, uint64_t now_ns)
 {
-    return trial_may(&c->trial, now_ns);
+    return now_ns >= c->resume_ns;
 }
 
 /* A wait has ended; say COURTESY_GAP_MAX_NS at the start. */
@@ -68,11 +68,17 @@ static inline void courtesy_yield(struct courtesy *c)
     now = clock_now_ns();
     if (now - began <= COURTESY_LONG_NS) {
         c->debt -= c->debt > 0;
-        trial_well(&c->trial, now);
+        if (now > c->resume_ns + c->pause_ns) {
+            c->pause_ns = 0;
+        }
     } else if (c->debt + COURTESY_LONG_COSTS <= COURTESY_DEBT_MAX) {
         c->debt += COURTESY_LONG_COSTS;
     } else {
-        trial_failed(&c->trial, now, COURTESY_PAUSE_NS, COURTESY_PAUSE_MAX_NS);
+        c->pause_ns = c->pause_ns == 0 ? COURTESY_PAUSE_NS : 2 * c->pause_ns;
+        if (c->pause_ns > COURTESY_PAUSE_MAX_NS) {
+            c->pause_ns = COURTESY_PAUSE_MAX_NS;
+        }
+        c->resume_ns = now + c->pause_ns;
     }
 }
 

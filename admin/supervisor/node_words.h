@@ -17,7 +17,7 @@ struct node_words {
 struct node_wishes {
     const char *cas; /* address */
     /* options of avocadod; NULL: its defaults */
-    const char *poll, *cpus, *homes, *arena_dir, *memory;
+    const char *poll, *cpus, *arena_dir, *memory;
     const char *program; /* absolute path of avocadod */
     const char *hostd;   /* absolute path of avocado-hostd: split mode; NULL: avocadod alone */
     bool is_shm;         /* whoever has the sockets gets --io shm */

@@ -39,7 +39,6 @@ struct options {
     const char *mesh_dir; /* with --io dpdk: links to all others there, instead of ports */
     enum shard_loop_polling polling;
     struct cpus cpus;
-    enum shard_loop_place place;
     enum port_memory_choice memory;
 };
 
@@ -70,25 +69,15 @@ static const char *take_disk(void *ctx, const char *text)
     return text[0] != '\0' ? NULL : "must name a folder";
 }
 
-static const char *take_homes(void *ctx, const char *text)
-{
-    struct options *o = ctx;
-
-    o->place = SHARD_LOOP_AT_HOME;
-    return cpus_parse(text, &o->cpus) ? NULL : "must be a list such as 0-3,8";
-}
-
 static const char *take_cpus(void *ctx, const char *text)
 {
-    const char *wrong = take_homes(ctx, text);
-
-    ((struct options *)ctx)->place = SHARD_LOOP_BOUND;
-    return wrong;
+    return cpus_parse(text, ctx) ? NULL : "must be a list such as 0-3,8";
 }
 
 static int read_options(int argc, char **argv, struct options *o)
 {
     struct join_options *j = &o->join;
+    const char *ignored = NULL;
     const struct option_spec specs[] = {
         U32_OPTION("node", "N", &j->node, 1, UINT32_MAX, "which node this is"),
         TEXT_OPTION("cas", "HOST:PORT", &j->cas,
@@ -121,11 +110,10 @@ static int read_options(int argc, char **argv, struct options *o)
                     "the same in an enclave: their file in --arena-dir"),
         CHOICE_OPTION("poll", "adaptive|busy", &o->polling,
                       "how to wait for packets (default adaptive)"),
-        CALL_OPTION("cpus", "LIST", take_cpus, o,
+        CALL_OPTION("cpus", "LIST", take_cpus, &o->cpus,
                     "bind shards to processors, such as 0-3,8: those of node 1 to its first "
                     "entries, those of node 2 to the next, and so on round the list"),
-        CALL_OPTION("homes", "LIST", take_homes, o,
-                    "the same, but only while no other process computes there"),
+        TEXT_OPTION("homes", "LIST", &ignored, "has no effect; --cpus pins shards"),
         U32_OPTION("sync", "N", &o->sync_pages, 0, SYNC_PAGES_MAX,
                    "anti-entropy: each shard compares N batches (64 keys, 16 KiB) a second "
                    "with other replicas (default 50; 0: never)"),
@@ -211,7 +199,7 @@ static int parse_options(int argc, char **argv, struct options *o)
     wrong = misfit(o);
     if (wrong == NULL && !cpus_allowed(&o->cpus, &bad)) {
         explain(&why,
-                "--cpus, --homes: this process may not run on processor %u; `taskset -pc $$` shows "
+                "--cpus: this process may not run on processor %u; `taskset -pc $$` shows "
                 "where it may",
                 bad);
         wrong = why.text;
@@ -362,7 +350,6 @@ static int run_as(const struct options *o, const struct cluster *cluster,
                              .identity = identity,
                              .polling = o->polling,
                              .cpus = &o->cpus,
-                             .place = o->place,
                              .arena_dir = o->arena_dir,
                              .listen = o->join.listen,
                              .listen_port = o->join.listen_port,

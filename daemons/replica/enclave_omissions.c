@@ -8,7 +8,6 @@
 #include "daemons/replica/node_watch.h"
 #include "host/net/index_gate.h"
 #include "host/net/pktio.h"
-#include "host/run/deference.h"
 #include "os/enclave.h"
 #include "os/quota.h"
 #include "trusted/config/explain.h"
@@ -69,18 +68,6 @@ RESULT index_gate_attach(int sock, uint32_t key)
 uint64_t index_gate_dropped(int sock)
 {
     return 0;
-}
-
-void deference_start(struct deference *d, int home)
-{
-}
-
-void deference_review(struct deference *d, uint64_t now_ns)
-{
-}
-
-void deference_stop(struct deference *d)
-{
 }
 
 /* avocado-hostd serves metrics, and the replica's counters come with `avocado status`. */

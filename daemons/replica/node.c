@@ -309,7 +309,7 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
         .io = s->io,
         .arena = &s->arena,
         .polling = n->options.polling,
-        .place = has_place ? n->options.place : SHARD_LOOP_ANYWHERE,
+        .is_pinned = has_place,
         .cpu =
             has_place ? cpus_of_shard(n->options.cpus, c->members[n->self].node, c->shards, i) : 0,
         .notify_fd = n->notify_fd,

@@ -33,9 +33,8 @@ struct node_options {
     const struct identity *identity;
     uint8_t self; /* our place among its members */
     enum shard_loop_polling polling;
-    const struct cpus *cpus;     /* where shards run, by cpus_of_shard; NULL or none: anywhere */
-    enum shard_loop_place place; /* with `cpus`: how strictly */
-    const char *listen;          /* address to bind; NULL: that of the configuration */
+    const struct cpus *cpus; /* where shards run, by cpus_of_shard; NULL or none: anywhere */
+    const char *listen;      /* address to bind; NULL: that of the configuration */
     uint16_t listen_port;    /* to bind for TCP and the first shard; 0: as in the configuration */
     const char *arena_dir;   /* NULL: anonymous */
     uint32_t collect_rounds; /* per second and shard; at most COLLECT_ROUNDS_MAX; 0: none */

@@ -158,13 +158,15 @@ static json_t *shard_json(const struct node *n, uint32_t i)
 #define SHARD_COUNTER(name, field, ...) field_set_unsigned(o, #name, s->report.field);
 #define IO_COUNTER(name, ...) field_set_unsigned(host, #name, io->name);
 #include "common/counters.def"
-    ADD_FIELDS(
-        host, {"bad_descriptors", s->host.bad_descriptors}, {"clock_lies", s->host.clock_lies},
-        {"sleeps", s->loop.sleeps}, {"spin_hits", s->loop.spin_hits},
-        {"arena_dropped", s->loop.dropped}, {"defers", s->loop.deference.defers},
-        {"defers_given_up", s->loop.deference.given_up}, {"arena_faults", arena_faults(&s->arena)});
-    if (s->loop.place != SHARD_LOOP_ANYWHERE) {
-        ADD_FIELDS(host, {s->loop.place == SHARD_LOOP_BOUND ? "cpu" : "home", s->loop.cpu});
+    ADD_FIELDS(host, {"bad_descriptors", s->host.bad_descriptors},
+               {"clock_lies", s->host.clock_lies}, {"sleeps", s->loop.sleeps},
+               {"spin_hits", s->loop.spin_hits}, {"arena_dropped", s->loop.dropped},
+               {"arena_faults", arena_faults(&s->arena)});
+    /* Programs that were written for earlier releases may read these keys. */
+    ADD_FIELDS(host, {"defers", 0}, {"defers_given_up", 0});
+    (void)json_object_set_new(host, "home", json_integer(-1));
+    if (s->loop.is_pinned) {
+        ADD_FIELDS(host, {"cpu", s->loop.cpu});
     }
     if (s->io->ops->dropped != NULL) {
         ADD_FIELDS(host, {"kernel_dropped", s->io->ops->dropped(s->io)});

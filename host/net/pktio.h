@@ -56,8 +56,6 @@ struct pktio_ops {
     bool (*spin)(struct pktio *p, uint64_t until_ns);
     /* The clock to go by; NULL: CLOCK_MONOTONIC. */
     uint64_t (*now)(struct pktio *p);
-    /* Leaves the deference (host/run/deference.h) of the calling thread to the host. */
-    void (*introduce)(struct pktio *p, int home);
 };
 
 struct pktio {

@@ -249,17 +249,6 @@ bool pktio_ring_release(void *ring, uint64_t off, uint64_t len)
 
 /* ---- life ---- */
 
-/* RING-10. The host does not know a thread by the id that it has in an enclave. */
-static void introduce(struct pktio *base, int home)
-{
-    struct pktio_ring *p = (struct pktio_ring *)base;
-    volatile struct ring_thread *t = &p->page->threads[p->shard];
-
-    t->home = home;
-    atomic_thread_fence(memory_order_release);
-    t->id = p->host == NULL ? gettid() : 0;
-}
-
 static void close_ring(struct pktio *base)
 {
     (void)close(((struct pktio_ring *)base)->wake_fd);
@@ -275,7 +264,7 @@ static uint64_t dropped(const struct pktio *base)
 
 #define RING_OPS                                                                                   \
     .rx = rx, .tx = tx, .close = close_ring, .dropped = dropped, .wait = wait_for_packets,         \
-    .wake = wake, .introduce = introduce
+    .wake = wake
 static const struct pktio_ops process_ops = {RING_OPS};
 static const struct pktio_ops enclave_ops = {RING_OPS, .spin = spin, .now = now};
 

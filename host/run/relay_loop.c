@@ -41,8 +41,6 @@ RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t 
     l->host = h->is_enclave ? ring_host_of(h->memory, shard) : NULL;
     l->arena = h->arena[shard];
     tell_time(l);
-    l->shard = &((const struct ring_page *)(const void *)h->memory)->threads[shard];
-    l->deference.fd = -1;
     l->rx = rx;
     l->rx_bytes = bytes;
     l->regions = (struct abi_regions){
@@ -162,20 +160,6 @@ static bool looks(const struct relay_loop *l, uint64_t since_ns)
     return now - since_ns < courtesy_patience(&l->courtesy, now);
 }
 
-/* RING-10: the shard may not ask the kernel, so this thread defers for both. On one processor they
- * hand packets over without an interrupt, and find them in its cache. */
-static void defer(struct relay_loop *l, uint64_t now_ns)
-{
-    pid_t shard = l->deference.companion == 0 ? l->shard->id : 0;
-
-    if (shard != 0) {
-        atomic_thread_fence(memory_order_acquire);
-        deference_start(&l->deference, l->shard->home);
-        l->deference.companion = shard;
-    }
-    deference_review(&l->deference, now_ns);
-}
-
 static void *run(void *self)
 {
     struct relay_loop *l = self;
@@ -190,7 +174,6 @@ static void *run(void *self)
             uint64_t now = clock_now_ns();
 
             courtesy_waited(&l->courtesy, now - since);
-            defer(l, now);
             since = now;
         }
         /* Right after a hand-over the socket is empty as a rule, so the replica goes first. */
@@ -200,7 +183,6 @@ static void *run(void *self)
             rest(l);
         }
     }
-    deference_stop(&l->deference);
     return NULL;
 }
 

@@ -30,8 +30,6 @@ struct relay_loop {
     uint64_t rx_bytes;
     int epoll_fd;
     _Atomic bool stop;
-    const volatile struct ring_thread *shard;
-    struct deference deference;
     struct courtesy courtesy;
     atomic_bool is_coarse; /* patience.h */
     uint64_t ring_full;    /* packets that came in and found no room */

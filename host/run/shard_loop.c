@@ -144,30 +144,15 @@ static void drop_idle(struct shard_loop *l)
     atomic_fetch_add_explicit(&l->dropped, n, memory_order_relaxed);
 }
 
-/* In split mode the thread may not even ask the kernel how long it waited. */
-static bool may_defer(const struct shard_loop *l)
-{
-    return l->io->ops->introduce == NULL;
-}
-
 static void *run(void *self)
 {
     struct shard_loop *l = self;
     struct abi_poll *b = &l->block;
-    int home = l->place == SHARD_LOOP_AT_HOME ? l->cpu : -1;
 
     (void)prctl(PR_SET_NAME, "shard");
-    if (may_defer(l)) {
-        deference_start(&l->deference, home);
-    } else {
-        l->io->ops->introduce(l->io, home);
-    }
     b->rx_n = 0;
     while (!atomic_load_explicit(&l->stop, memory_order_relaxed)) {
         b->now_ns = now_ns(l);
-        if (may_defer(l)) {
-            deference_review(&l->deference, b->now_ns);
-        }
         if (l->arena != NULL) {
             look_after_arena(l);
         }
@@ -191,9 +176,6 @@ static void *run(void *self)
             idle(l, b->now_ns);
         }
     }
-    if (may_defer(l)) {
-        deference_stop(&l->deference);
-    }
     return NULL;
 }
 
@@ -212,7 +194,7 @@ static int start_thread(struct shard_loop *l)
     if (err == 0 && l->stack != NULL) {
         err = pthread_attr_setstack(&attr, l->stack, l->stack_bytes);
     }
-    if (err == 0 && l->place == SHARD_LOOP_BOUND) {
+    if (err == 0 && l->is_pinned) {
         cpu_set_t only;
 
         CPU_ZERO(&only);

@@ -362,7 +362,7 @@ static void test_the_loop_serves_wakes_and_stops(void **state)
     while (!CPU_ISSET((size_t)cpu, &all)) {
         cpu--;
     }
-    loop.place = SHARD_LOOP_BOUND;
+    loop.is_pinned = true;
     loop.cpu = (uint16_t)cpu;
     assert_int_equal(shard_loop_start(&loop), OK);
     for (uint32_t i = 1; i <= 100; i++) {

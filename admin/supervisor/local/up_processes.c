@@ -6,14 +6,13 @@
 #include "admin/supervisor/node_words.h"
 #include "os/clock.h"
 
-#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { ASK_MS = 1000, PAUSE_MS = 20, HOMES_TEXT = 512 };
+enum { ASK_MS = 1000, PAUSE_MS = 20 };
 
 static volatile sig_atomic_t interrupted;
 
@@ -43,29 +42,6 @@ bool up_has_cpus(const struct up *u)
     return u->cpus != NULL && strcmp(u->cpus, "auto") != 0 && strcmp(u->cpus, "any") != 0;
 }
 
-/* With fewer processors than shards: all of them. NULL: shards do without. */
-static const char *homes_of(const struct up *u, char text[static HOMES_TEXT])
-{
-    const struct cluster *c = &u->folder.cluster;
-    cpu_set_t all;
-    size_t n = 0;
-
-    if ((u->cpus != NULL && strcmp(u->cpus, "any") == 0) ||
-        sched_getaffinity(0, sizeof(all), &all) != 0 ||
-        (uint32_t)CPU_COUNT(&all) >= c->members_n * c->shards) {
-        return NULL;
-    }
-    for (size_t i = 0; i < CPU_SETSIZE; i++) {
-        if (CPU_ISSET(i, &all)) {
-            n += (size_t)snprintf(text + n, HOMES_TEXT - n, n == 0 ? "%zu" : ",%zu", i);
-        }
-        if (n >= HOMES_TEXT) {
-            return NULL;
-        }
-    }
-    return text;
-}
-
 RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why)
 {
     struct node_words w = {.start = {.dir = u->folder.fd,
@@ -73,7 +49,6 @@ RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why)
                                      .node = NODE_SUPERVISOR,
                                      .argv = {"avocado", "supervise"}}};
     struct node_process p;
-    char homes[HOMES_TEXT];
 
     if (u->in_enclave) {
         const uint64_t began_ms = clock_now_ms();
@@ -89,8 +64,7 @@ RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why)
     node_words_add(&w, "--restart", u->restart);
     node_words_add(&w, "--io", u->io == NULL && u->in_enclave ? "ring" : u->io);
     node_words_add(&w, "--poll", u->poll);
-    node_words_add(&w, up_has_cpus(u) ? "--cpus" : "--homes",
-                   up_has_cpus(u) ? u->cpus : homes_of(u, homes));
+    node_words_add(&w, "--cpus", up_has_cpus(u) ? u->cpus : NULL);
     node_words_add(&w, "--arena-dir", u->arena_dir);
     node_words_add(&w, "--memory", u->memory);
     if (founds) {

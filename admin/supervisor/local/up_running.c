@@ -114,9 +114,8 @@ static int check_supervisor(const struct up *u)
     for (size_t i = 0; code == CLI_OK && i < sizeof(settings) / sizeof(settings[0]); i++) {
         const char *now = word_behind((const char *)words, n, settings[i].option);
 
-        /* With enough processors, "auto" and "any" start the same supervisor. */
-        if (now == NULL && settings[i].wish != NULL && strcmp(settings[i].wish, "any") == 0 &&
-            word_behind((const char *)words, n, "--homes") == NULL) {
+        /* "any" is another name for "auto". */
+        if (now == NULL && settings[i].wish != NULL && strcmp(settings[i].wish, "any") == 0) {
             continue;
         }
         now = now == NULL ? settings[i].otherwise : now;

@@ -239,21 +239,12 @@ class Lifecycle(Case):
                 self.assertEqual([s["host"]["cpu"] for s in c.shards(n)], want)
                 self.assertEqual(self.shard_threads(c, n), sorted([cpu] for cpu in want))
 
-    def test_shards_at_home_while_nobody_computes(self):
-        """More shards than processors: one after the other, and they go there, sooner or later."""
+    def test_shards_are_not_pinned_by_default(self):
         every = sorted(os.sched_getaffinity(0))
         shards = len(every) // 3 + 1
-        with Cluster("--workers", shards) as c:
-            for n in (1, 2, 3):
-                want = [every[((n - 1) * shards + i) % len(every)] for i in range(shards)]
-                self.assertEqual([s["host"]["home"] for s in c.shards(n)], want)
-                if not os.path.exists("/proc/self/schedstat"):
-                    continue  # a kernel that does not say how long threads wait
-                for cpu in want:
-                    self.eventually("a shard at home", lambda n=n, cpu=cpu: [cpu] in self.shard_threads(c, n),
-                                    seconds=60)
         with Cluster("--workers", shards, "--cpus", "any") as c:
-            self.assertNotIn("home", c.shards(1)[0]["host"])
+            self.expect(c.avocado("up", "--cpus", "auto"), OK)
+            self.assertNotIn("cpu", c.shards(1)[0]["host"])
             self.assertEqual(self.shard_threads(c, 1), [every] * shards)
 
     def test_deadline_without_cluster(self):

@@ -130,18 +130,6 @@ class Life(Case):
             self.assertLessEqual(counts.pop("write", 0), 2)
             self.assertEqual(counts, {})
 
-    def test_the_host_defers_for_its_shard(self):
-        """RING-10. Beside others who compute it does not defer, and then neither does the shard."""
-        def alike():
-            self.expect(c.avocado("put", "k", "1"), OK)
-            host = Path(f"/proc/{hosts_of(c.pid(1))[0]}/task")
-            defers = os.SCHED_BATCH in [os.sched_getscheduler(int(t.name)) for t in host.iterdir()]
-            return defers == (os.sched_getscheduler(shard_threads(c.pid(1))[0]) == os.SCHED_BATCH)
-
-        with Cluster("--io", "ring", nodes=1) as c:
-            for _ in range(5):
-                self.eventually("both have one policy", alike)
-
     def test_usage(self):
         self.expect(run("avocado-hostd", "--address", "127.0.0.1"), USAGE, "--data-port")
         self.expect(run("avocadod", "--cas", "127.0.0.1:1", "--cas-ca", "x", "--node", "1", "--las", "x",
