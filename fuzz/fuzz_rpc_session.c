@@ -83,12 +83,11 @@ static void drain(struct victim *v)
 {
     struct rpc_event event;
     struct bytes rest = {0}, body;
-    uint64_t cookies[RPC_SLOTS_CLIENT], user;
+    uint64_t user;
     uint8_t sum = 0;
 
     for (int i = 0; i < 4 && rpc_peek(v->rpc, &rest, &body, &user); i++) {
     }
-    (void)rpc_peek_cookies(v->rpc, cookies);
     while (rpc_next(v->rpc, &event)) {
         for (size_t i = 0; i < event.body.n; i++) {
             sum ^= event.body.p[i]; /* the sanitizer looks on */

@@ -7,7 +7,6 @@
 #include "client/core/core_tunnels.h"
 #include "client/watch/watch.h"
 #include "common/check.h"
-#include "common/prefetch.h"
 #include "common/slots.h"
 #include "trusted/wire/tunnel_wire.h"
 #include "trusted/wire/watch_wire.h"
@@ -278,34 +277,6 @@ static void drain(struct core *c)
     }
 }
 
-static ALWAYS_INLINE void fetch_caller(const struct core *c, uint64_t cookie)
-{
-    uint32_t i = (uint32_t)cookie; /* The first call of an operation has the number 0. */
-
-    if (i < c->ops_n) {
-        prefetch(core_op_at(c, i), offsetof(struct op, calls[1]));
-    }
-}
-
-/* With a deep queue, operations wait too long to stay in the processor's caches. */
-static NOINLINE void drain_looking_ahead(struct core *c)
-{
-    enum { AHEAD = 4 };
-    uint64_t cookies[RPC_SLOTS_CLIENT];
-    size_t n = rpc_peek_cookies(c->rpc, cookies), i = 0;
-    struct rpc_event e;
-
-    while (i < n && i < AHEAD) {
-        fetch_caller(c, cookies[i++]);
-    }
-    while (rpc_next(c->rpc, &e)) {
-        if (i < n) {
-            fetch_caller(c, cookies[i++]);
-        }
-        on_event(c, &e);
-    }
-}
-
 RESULT core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t shard,
                        const struct rpc_session_params *p)
 {
@@ -427,11 +398,7 @@ void core_receive(struct core *c, uint64_t now_ns, struct bytes datagram, struct
     enum err err = rpc_receive(c->rpc, c->now_ns, datagram, from);
 
     (void)err;
-    if (c->in_flight > CORE_DEEP) {
-        drain_looking_ahead(c);
-    } else {
-        drain(c);
-    }
+    drain(c);
 }
 
 bool core_transmit(struct core *c, uint64_t now_ns, struct mbytes to, struct abi_addr *ret_addr,

@@ -4,7 +4,6 @@
 #include "client/core/core_progress.h"
 #include "client/watch/watch.h"
 #include "common/check.h"
-#include "common/prefetch.h"
 #include "common/slots.h"
 
 size_t core_ops_max(const struct core *c)
@@ -145,10 +144,6 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
         core_probe_all(c);
     }
     (void)op_list_pop(&c->free);
-    /* Its answer did not touch the rest of an operation, which has left the caches by now. */
-    if (c->ops_n > CORE_DEEP && c->free.n > 1) {
-        prefetch(&c->free.head->next->calls, sizeof(*o) - offsetof(struct op, calls));
-    }
     fill(c, o, q, block);
     core_route(c, o);
     count_in(c, o, q->inner);

@@ -62,13 +62,8 @@ static void small_messages_share_datagrams(void **state)
     assert_int_equal(asked, RPC_SLOTS_CLIENT);
     assert_int_equal(packets, 5); /* 27 requests of 49 bytes fit 1368 */
     while (pair_take(&p, &p.b, datagram, &n)) {
-        uint64_t cookies[RPC_SLOTS_CLIENT];
-        size_t cookies_n, at = 0;
-
         assert_int_equal(pair_give(&p, &p.a, datagram, n), OK);
-        cookies_n = rpc_peek_cookies(p.a.rpc, cookies);
         while (rpc_next(p.a.rpc, &event)) {
-            assert_true(at < cookies_n && event.cookie == cookies[at++]);
             assert_int_equal(event.kind, RPC_EVENT_RESPONSE);
             assert_int_equal(event.user, 'a');
             assert_int_equal(event.body.n, 1 + event.cookie);

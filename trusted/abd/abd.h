@@ -419,23 +419,16 @@ struct abd_expected {
     size_t n, keys_n;
     struct bytes keys[STORE_AHEAD];
     struct store *stores[STORE_AHEAD]; /* of these keys */
-    struct abd_expected_lane {
-        const struct abd *group;
-        uint64_t lane;    /* 0: the step has none */
-    } lanes[STORE_AHEAD]; /* a ring */
 };
 
-/* Announces one more step; its key may be empty, and its write unnamed. The first STORE_AHEAD steps
+/* Announces one more step; its key may be empty. The first STORE_AHEAD steps
  * of a run are announced before it begins, and then one before each step (STORE-28). */
-void abd_expect(struct abd *a, struct abd_expected *run, struct bytes key, uint64_t lane);
+void abd_expect(struct abd *a, struct abd_expected *run, struct bytes key);
 /* The run begins, however few steps it has. */
 void abd_expect_begin(struct abd_expected *run);
 /* The same as abd_expect for a request. */
 void abd_expect_request(struct abd *a, struct abd_expected *run, const struct client_request *r);
-/* The same for the end of a call. A stale cookie does no harm. Returns the `user` of an operation
- * that will probably reply then, or UINT64_MAX. */
-uint64_t abd_expect_answer(struct abd *a, struct abd_expected *run, uint64_t cookie);
-/* Asks for what abd_expect_answer will read. */
-void abd_fetch_caller(const struct abd *a, uint64_t cookie);
+/* The same for the end of a call. A stale cookie does no harm. */
+void abd_expect_answer(struct abd *a, struct abd_expected *run, uint64_t cookie);
 
 #endif

@@ -282,7 +282,7 @@ void replica_bundle_ended(struct replica *r, const struct rpc_event *e)
         bool good = bundle_get_answer(&answers, &m) == OK;
 
         if (prefetches) {
-            replica_prefetch_answer(r, &run, b->member, b->cookies + i, b->n - i);
+            replica_prefetch_answer(r, &run, b->cookies + i, b->n - i);
         }
         r->requests_refused += e->kind != RPC_EVENT_FAILED && !good;
         ended(r, b->member, b->cookies[i], good ? &m : NULL);

@@ -573,7 +573,7 @@ struct replica_ahead {
 bool replica_prefetch_requests(const struct replica *r, struct replica_ahead *ahead);
 void replica_prefetch_request(const struct replica *r, struct replica_ahead *ahead);
 /* Before each answer in a member's bundle, with the n cookies from that answer on. */
-void replica_prefetch_answer(const struct replica *r, struct abd_expected *run, uint8_t member,
+void replica_prefetch_answer(const struct replica *r, struct abd_expected *run,
                              const uint64_t *cookies, size_t n);
 
 /* ---- replica_report.c ---- */

@@ -122,9 +122,9 @@ static NOINLINE void answer_all_looking_ahead(struct replica *r, const struct re
             n++;
         }
         if (asks[at] != NULL) {
-            abd_expect(replica_prefetch_group(r, groups[at])->abd, &run, ask->key, ask->name.lane);
+            abd_expect(replica_prefetch_group(r, groups[at])->abd, &run, ask->key);
         } else if (i < n || n > STORE_AHEAD) {
-            abd_expect(r->any_group->abd, &run, (struct bytes){0}, 0);
+            abd_expect(r->any_group->abd, &run, (struct bytes){0});
         }
         if (i >= STORE_AHEAD) {
             on_question(r, to, groups[due], asks[due]);

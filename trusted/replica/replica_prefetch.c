@@ -1,11 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/prefetch.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/wire/client_wire.h"
 #include "trusted/wire/peer_wire.h"
-
-/* Answers between asking for an operation, and reading its key. */
-enum { CALLER_LAG = 3 };
 
 static void expect_body(const struct replica *r, struct abd_expected *run, struct bytes body,
                         uint64_t user)
@@ -26,9 +22,9 @@ static void expect_body(const struct replica *r, struct abd_expected *run, struc
     if (replica_is_member(user) && body.n > 0 &&
         peer_ask_decode((struct bytes){body.p + 1, body.n - 1}, &m) == OK &&
         !peer_ask_is_batch(m.kind) && !peer_ask_is_copy(m.kind)) {
-        abd_expect(replica_prefetch_group(r, body.p[0])->abd, run, m.key, m.name.lane);
+        abd_expect(replica_prefetch_group(r, body.p[0])->abd, run, m.key);
     } else {
-        abd_expect(r->any_group->abd, run, (struct bytes){0}, 0);
+        abd_expect(r->any_group->abd, run, (struct bytes){0});
     }
 }
 
@@ -59,50 +55,27 @@ void replica_prefetch_request(const struct replica *r, struct replica_ahead *ahe
     if (rpc_peek(r->rpc, &ahead->frames, &body, &user)) {
         expect_body(r, &ahead->run, body, user);
     } else {
-        abd_expect(r->any_group->abd, &ahead->run, (struct bytes){0}, 0);
+        abd_expect(r->any_group->abd, &ahead->run, (struct bytes){0});
     }
-}
-
-static void fetch_call(const struct replica *r, uint8_t member, uint64_t cookie)
-{
-    const struct replica_group *g = replica_prefetch_group(r, replica_cookie_group(cookie));
-    const uint8_t place = g->place_of[member];
-
-    if (place != REPLICA_NOWHERE && g->calls[place] != NULL &&
-        abd_cookie_op(cookie) < g->places_n) {
-        __builtin_prefetch(&g->calls[place][abd_cookie_op(cookie)]);
-    }
-    abd_fetch_caller(g->abd, cookie);
 }
 
 static void expect_answer(const struct replica *r, struct abd_expected *run, uint64_t cookie)
 {
-    uint64_t user = abd_expect_answer(replica_prefetch_group(r, replica_cookie_group(cookie))->abd,
-                                      run, cookie);
-
-    if (user < OPS_MAX) {
-        rpc_expect_reply(r->rpc, r->pending[user].request);
-    }
+    abd_expect_answer(replica_prefetch_group(r, replica_cookie_group(cookie))->abd, run, cookie);
 }
 
-void replica_prefetch_answer(const struct replica *r, struct abd_expected *run, uint8_t member,
+void replica_prefetch_answer(const struct replica *r, struct abd_expected *run,
                              const uint64_t *cookies, size_t n)
 {
     if (run->n == 0) {
-        for (size_t i = 0; i < n && i < STORE_AHEAD + CALLER_LAG; i++) {
-            fetch_call(r, member, cookies[i]);
-        }
         for (size_t i = 0; i < n && i < STORE_AHEAD; i++) {
             expect_answer(r, run, cookies[i]);
         }
         abd_expect_begin(run);
     }
-    if (STORE_AHEAD + CALLER_LAG < n) {
-        fetch_call(r, member, cookies[STORE_AHEAD + CALLER_LAG]);
-    }
     if (STORE_AHEAD < n) {
         expect_answer(r, run, cookies[STORE_AHEAD]);
     } else if (n > 1) {
-        abd_expect(r->any_group->abd, run, (struct bytes){0}, 0);
+        abd_expect(r->any_group->abd, run, (struct bytes){0});
     }
 }

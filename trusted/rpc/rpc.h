@@ -165,10 +165,6 @@ bool rpc_next(struct rpc *r, struct rpc_event *ret);
  * bytes, and whether it becomes an event is not decided yet: for hints only. It is valid as the
  * body of an event is. */
 bool rpc_peek(const struct rpc *r, struct bytes *rest, struct bytes *ret, uint64_t *ret_user);
-/* Likewise the cookies of the calls that its responses seem to answer; UINT64_MAX for none. */
-size_t rpc_peek_cookies(const struct rpc *r, uint64_t ret[static RPC_SLOTS_CLIENT]);
-/* A hint that this request is about to be answered. It may have ended long ago. */
-void rpc_expect_reply(const struct rpc *r, struct rpc_request q);
 /* Detaches the body of the event just returned: true if it was a reassembled message, whose heap
  * block (*ret_block, *ret_block_n for heap_free; the body lies inside) is the caller's now. False:
  * it lies in the receive buffer, copy it. */
