@@ -30,7 +30,7 @@ class Layers:
     def __init__(self, policy):
         self.rooms = policy["rooms"]
         self.parts = policy.get("parts", {})
-        self.private = policy["private"]
+        self.private = policy.get("private", [])
         self.system = policy["system"]
         self.limits = policy["limits"]
         self.banned = [

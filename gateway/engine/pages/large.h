@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_LARGE_H
-#define GATEWAY_ENGINE_LARGE_H
+#ifndef GATEWAY_ENGINE_PAGES_LARGE_H
+#define GATEWAY_ENGINE_PAGES_LARGE_H
 
 /* What a handler uses to pass over an object of any size in bounded memory. All of it is only for
  * calls that run on copies. */

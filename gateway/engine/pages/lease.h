@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_LEASE_H
-#define GATEWAY_ENGINE_LEASE_H
+#ifndef GATEWAY_ENGINE_PAGES_LEASE_H
+#define GATEWAY_ENGINE_PAGES_LEASE_H
 
 /*
  * A lease is a key with a time to live that keeps the pages of one object id from being freed. A

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_PAGES_H
-#define GATEWAY_ENGINE_PAGES_H
+#ifndef GATEWAY_ENGINE_PAGES_PAGES_H
+#define GATEWAY_ENGINE_PAGES_PAGES_H
 
 /*
  * Objects in the store. docs/internals/protocol/objects.md

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_STAGING_H
-#define GATEWAY_ENGINE_STAGING_H
+#ifndef GATEWAY_ENGINE_PAGES_STAGING_H
+#define GATEWAY_ENGINE_PAGES_STAGING_H
 
 /*
  * Staged writes (OBJ-9, OBJ-14). A stage is a fresh object id of one key, whose pages are written
@@ -21,9 +21,9 @@ void staging_refuse_unavailable(struct batch *b);
 
 /* ---- on the batch's fiber ---- */
 
-/* The stage lasts until the evaluation is concluded. NULL: the batch has failed. It is for work that
- * still lies ahead, which any conflict would waste. So it interrupts an attempt that does not hold
- * its keys, and the next one does (GW-36). */
+/* The stage lasts until the evaluation is concluded. NULL: the batch has failed. It is for work
+ * that still lies ahead, which any conflict would waste. So it interrupts an attempt that does not
+ * hold its keys, and the next one does (GW-36). */
 struct stage *stage_open(struct batch *b, struct cell *cell);
 /* The same for data that the steps have already computed, and should not compute twice. */
 struct stage *stage_open_without_holds(struct batch *b, struct cell *cell);

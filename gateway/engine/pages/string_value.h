@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_STRING_VALUE_H
-#define GATEWAY_ENGINE_STRING_VALUE_H
+#ifndef GATEWAY_ENGINE_PAGES_STRING_VALUE_H
+#define GATEWAY_ENGINE_PAGES_STRING_VALUE_H
 
 /*
  * The string in a working copy. Up to value_max it is a plain value, which native clients can

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_SWEEP_H
-#define GATEWAY_ENGINE_SWEEP_H
+#ifndef GATEWAY_ENGINE_PAGES_SWEEP_H
+#define GATEWAY_ENGINE_PAGES_SWEEP_H
 
 /* The sweep frees the pages of objects that are gone. sweep.c finds the objects that may be, and
  * sweep_job.c checks and frees one of them. */
