@@ -243,7 +243,7 @@ class Lifecycle(Case):
         every = sorted(os.sched_getaffinity(0))
         shards = len(every) // 3 + 1
         with Cluster("--workers", shards, "--cpus", "any") as c:
-            self.expect(c.avocado("up", "--cpus", "auto"), OK)
+            self.expect(run("avocado", "up", "--dir", c.dir, "--cpus", "auto"), OK)
             self.assertNotIn("cpu", c.shards(1)[0]["host"])
             self.assertEqual(self.shard_threads(c, 1), [every] * shards)
 
