@@ -185,12 +185,12 @@ struct plan attempt_plan(const struct batch *b)
                             .keys_n = b->copies_n,
                             .writes = b->writes,
                             .has_scanned = b->ranges != NULL,
-                            .can_forward = b->user->may_forward};
+                            .can_forward =
+                                b->user->may_forward && batch_count_remote_steps(b) == 0};
     const struct call *c;
 
     TAILQ_FOREACH (c, &b->steps, step_link) {
         in.watches_absent_key |= b->writes && transaction_needs_quorum_reads(c);
-        in.can_forward &= !c->session->is_remote;
     }
     return plan_choose(&in);
 }

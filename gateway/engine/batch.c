@@ -214,6 +214,17 @@ bool batch_add_behind(const struct call *before, const struct sequence *q)
     return true;
 }
 
+uint32_t batch_count_remote_steps(const struct batch *b)
+{
+    uint32_t n = 0;
+
+    for (const struct call *c = b->user->forwarding == NULL ? NULL : TAILQ_FIRST(&b->steps);
+         c != NULL; c = TAILQ_NEXT(c, step_link)) {
+        n += c->session->is_remote;
+    }
+    return n;
+}
+
 /* ---- locking ---- */
 
 static bool may_lock(const struct copy *k)

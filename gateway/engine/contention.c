@@ -8,6 +8,7 @@ enum { SLOTS = 8192, WAYS = 2 };
 enum { SHARED_MS = 2000, WRITER_MS = 1000 };                     /* FWD-1 */
 enum { QUIET_COMMITS = 3, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 }; /* GW-38 */
 enum { GATHER_TRIPS_MAX = 4, GATHER_SKIPS = 16 };                /* GW-39 */
+enum { SENDERS_SKIPS = 4 };                                      /* FWD-13 */
 enum { SCRIPT_BYTES_HASHED = 256 };
 
 struct key_state {
@@ -28,6 +29,10 @@ struct key_state {
     uint64_t gather_until_us;
     uint32_t gather_n, useful_n; /* With fewer than `useful_n` the wait was in vain. */
     uint8_t gather_skips;
+
+    /* The same for the forwarded steps that answer those of the last commit but one. */
+    uint64_t senders_until_us, committed_us;
+    uint32_t senders_n, committed_remote_n, senders_skips;
 };
 
 /* NULL: nothing is known of it. */
@@ -306,8 +311,23 @@ static void await_clients(const struct batch *b, struct key_state *k, const stru
     }
 }
 
+/* FWD-13. A client of another gateway needs a little more than one short commit to come back.
+ * Without this wait it would just miss every second batch. */
+static void await_senders(const struct batch *b, struct key_state *k, uint32_t remote_n)
+{
+    const bool was_in_vain = remote_n < k->senders_n && k->committed_us < k->senders_until_us;
+
+    k->senders_skips = was_in_vain ? SENDERS_SKIPS : k->senders_skips - (k->senders_skips > 0);
+    k->senders_n = k->senders_skips > 0 ? 0 : k->committed_remote_n;
+    k->senders_until_us = k->committed_us + b->user->round_trip_us * 3 / 2;
+    k->committed_remote_n = remote_n;
+    k->committed_us = b->engine->now_us;
+}
+
 void contention_note_commit(const struct batch *b)
 {
+    const uint32_t remote_n = batch_count_remote_steps(b);
+
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
         const bool is_awaited = b->plan.is_transaction && !TAILQ_EMPTY(&copy->lock->waiters);
         struct key_state *k = !copy->cell.has_new_value ? NULL
@@ -319,6 +339,7 @@ void contention_note_commit(const struct batch *b)
         }
         if (k != NULL) {
             await_clients(b, k, copy->lock);
+            await_senders(b, k, remote_n);
         }
     }
 }
@@ -352,6 +373,9 @@ static uint64_t resume_us_at_key(const struct batch *b, struct key_state *k)
             k->gather_until_us = soon_us; /* The last few may never come. */
         }
         resume_us = later(resume_us, k->gather_until_us);
+    }
+    if (k->senders_until_us > now_us && batch_count_remote_steps(b) < k->senders_n) {
+        resume_us = later(resume_us, k->senders_until_us);
     }
     return resume_us;
 }

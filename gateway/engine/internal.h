@@ -187,6 +187,7 @@ bool batch_is_ahead(struct call *c);
 void batch_add(struct session *s, const struct sequence *q);
 /* The same for one step, if it names a key of the waiting batch that has the step `before`. */
 bool batch_add_behind(const struct call *before, const struct sequence *q);
+uint32_t batch_count_remote_steps(const struct batch *b);
 /* Starts those whose keys are free. */
 void batches_start(struct engine *e);
 /* The copy of a stored key in a batch that has started, or NULL. */
