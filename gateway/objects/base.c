@@ -19,14 +19,6 @@ struct page_name page_name_of(uint64_t id, uint64_t serial)
     return name;
 }
 
-uint64_t page_name_id(const struct page_name *name)
-{
-    uint64_t word;
-
-    memcpy(&word, name->bytes, sizeof(word));
-    return __builtin_bswap64(word);
-}
-
 bool base_read_bytes(struct object *o, uint64_t serial, struct bytes *ret)
 {
     const struct page_name name = page_name_of(o->id, serial);

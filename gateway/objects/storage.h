@@ -62,7 +62,6 @@ uint64_t object_bytes(const struct object *o);
 uint64_t object_live_bytes(const struct object *o);
 /* About what the entries take that are not in pages yet. */
 uint64_t object_pending_bytes(const struct object *o);
-uint64_t page_name_id(const struct page_name *name);
 
 /* The start of a counter of serial numbers. It stays clear of the numbers that release 0.3 took
  * from its clock, and of those of large leaves. */

@@ -37,7 +37,6 @@ enum {
     ROOT_HAS_LARGE_TREE = 0x80,
 
     ROOT_ID_AT = 1,
-    ROOT_ID_END = ROOT_ID_AT + 8,
     ROOT_ID_AND_SERIAL_LEN = 8 + 8,
     ROOT_BASE_LEN = 8 + 8 + 4 + 1,
     ROOT_BASE_BYTES_AT = 8, /* where a base states the size of its pages */
@@ -65,16 +64,6 @@ static inline uint64_t object_root_id(struct bytes root)
 static inline void object_root_set_id(struct mbytes root, uint64_t id)
 {
     put_u64(&(struct writer){.to = {root.p + ROOT_ID_AT, root.n - ROOT_ID_AT}}, id);
-}
-
-/* Whether two roots differ in their ids at most. */
-static inline bool object_roots_match(struct bytes a, struct bytes b)
-{
-    if (object_root_id(a) == 0 || object_root_id(b) == 0) {
-        return bytes_equal(a, b);
-    }
-    return a.n == b.n && a.p[0] == b.p[0] &&
-           memcmp(a.p + ROOT_ID_END, b.p + ROOT_ID_END, a.n - ROOT_ID_END) == 0;
 }
 
 #endif
