@@ -359,6 +359,8 @@ static void was_decided(struct txns *x, struct job *j, const struct core_complet
             leave_record(t);
         }
     } else if (proof == t->abort_proof) {
+        /* TXN-21: without heartbeats, any reader would abort its next life for being slow too. */
+        t->is_large |= !t->is_small && x->now_ns - t->heartbeat_at_ns > TXN_PATIENCE_MS_MAX * MS;
         txn_fail(t, ERR_CONFLICT, 0);
     } else if (done->status == ERR_NOT_FOUND) {
         t->abandons_record = t->lost_record = true; /* TXN-12 */

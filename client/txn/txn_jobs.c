@@ -79,6 +79,12 @@ static void enqueue(struct txns *x, struct job *j)
         j->txn->flying_bytes += j->bytes;
         j->txn->rank.is_large = j->txn->is_large;
     }
+    /* A heartbeat that waited behind other steps would make its transaction look dead. */
+    if (j->txn != NULL && j == j->txn->heartbeat && x->queue != NULL) {
+        j->next = x->queue;
+        x->queue = j;
+        return;
+    }
     *x->queue_end = j;
     x->queue_end = &j->next;
 }

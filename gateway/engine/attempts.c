@@ -12,6 +12,8 @@
 #include "gateway/engine/transaction.h"
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
+/* Nobody waits longer than this for an intent whose owner sends no heartbeats (TXN-13). */
+enum { SLOW_ATTEMPT_US = 1000000 };
 
 /* ---- asks ---- */
 
@@ -289,6 +291,7 @@ static void conclude(struct batch *b)
         batch_note_bytes(b, b->bytes + b->attempt.bytes_read);
         b->engine->counters.updates_repeated++;
         b->history.conflicts++;
+        b->history.is_long |= b->engine->now_us - b->attempt.began_us > SLOW_ATTEMPT_US;
         b->history.footprint = footprint_after_conflict(b);
         contention_note_conflict(b);
         if (may_try_again(b)) {

@@ -49,7 +49,7 @@ enum footprint {
 struct plan_history {
     unsigned conflicts;
     enum footprint footprint;
-    bool is_long;           /* An evaluation has taken long. */
+    bool is_long;           /* An evaluation or a whole attempt has taken long. */
     bool needs_transaction; /* even for one key: it scans, or uses the reserve of a full store */
     bool avoids_near_reads; /* The nearest replica lags, or its timer disagrees. */
     bool avoids_read_ahead; /* Reading ahead has made an attempt fail (LUA-8). */
