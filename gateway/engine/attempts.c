@@ -386,7 +386,9 @@ static void advance(struct batch *b)
         commit_claimed(b);
         break;
     case BATCH_COMMITTING:
-        conclude(b);
+        if (!status_is_full_store(b->failure.status) || !pager_of(b->engine)->await_room(b)) {
+            conclude(b);
+        }
         break;
     case BATCH_RESTARTING:
         begin_reading(b);

@@ -135,13 +135,23 @@ struct avo_request *call_request(struct call *c, enum avo_op op)
     return &c->ask.request;
 }
 
+/* OBJ-16: only a batch can wait for the sweep, which may be about to make room. */
+static bool may_await_room(const struct call *c, enum avo_status status)
+{
+    const struct user *u = c->session->user;
+
+    return status_is_full_store(status) && c->state == CALL_DIRECT &&
+           user_may_expect_room(c->session->engine, u) &&
+           access_lacks_key(&u->access, ACCESS_READ, call_key(c, 0)) == 0;
+}
+
 static void go_on(struct ask *a, const struct avo_result *result)
 {
     struct call *c = a->call;
     struct engine *e = c->session->engine;
 
     if (result_is_failure(result)) {
-        if (string_needs_batch(c, result)) {
+        if (string_needs_batch(c, result) || may_await_room(c, result->status)) {
             string_retry_in_batch(c);
         } else {
             call_fail(c, result->status);

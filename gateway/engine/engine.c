@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/level.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
@@ -118,6 +119,11 @@ void engine_start_batches(struct engine *e)
         engine_wake_at(e, (e->resume_us + 999) / 1000);
     }
     e->are_batches_due = evaluator_has_paused(e) || !TAILQ_EMPTY(&e->woken_internal);
+}
+
+bool user_may_expect_room(const struct engine *e, const struct user *u)
+{
+    return e->sweep_ms != 0 && u->level >= LEVEL_0_4 && !u->are_disks_full;
 }
 
 void scan_start(struct scan *s, const struct engine *e, struct user *u)

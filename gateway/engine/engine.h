@@ -266,6 +266,7 @@ struct engine {
     TAILQ_HEAD(, session) woken, woken_internal;
     size_t background_n; /* internal calls and other work that must end before engine_fini */
     LIST_HEAD(, lease) leases;
+    LIST_HEAD(, sweep_waiter) sweep_waiters;
     size_t streams_n; /* replies that are being sent in parts */
     size_t monitors_n;
     size_t pipelines_peak; /* the most of the following lately */
@@ -318,6 +319,9 @@ struct session *engine_next_woken(struct engine *e);
 /* Starts the batches whose keys are free, and evaluates those that have read them. Until then the
  * steps of other sessions can join them. */
 void engine_start_batches(struct engine *e);
+
+/* Whether the sweep can tell quickly if a full store holds garbage (OBJ-16). */
+bool user_may_expect_room(const struct engine *e, const struct user *u);
 
 /* For an ask that was taken from its queue. The result is not needed afterwards. */
 void ask_finish(struct ask *a, const struct avo_result *result);

@@ -27,6 +27,11 @@ struct failure {
     struct reply error;     /* If it is empty, clients get the usual error for the status. */
 };
 
+static inline bool status_is_full_store(enum avo_status status)
+{
+    return status == AVO_HOST_MEMORY || status == AVO_ENCLAVE_MEMORY;
+}
+
 enum failure_kind failure_kind_of(enum avo_status status);
 
 /* These do nothing if the attempt has failed already, or if the status is AVO_OK. */

@@ -84,14 +84,15 @@ struct attempt {
     uint64_t read_at;  /* the engine's read_clock when its reads left */
     size_t locked_n;   /* the keys of all batches at that time (GW-17) */
     size_t bytes_read;
-    size_t unchanged_n;   /* keys that have the version that was seen before (GW-32) */
-    bool has_early_read;  /* It rests on one (GW-42). */
-    bool has_news;        /* It has read something else than the attempt before. */
-    bool has_local_rival; /* It and another batch of this gateway have used a key together. */
-    bool is_validated;    /* Its reads stand, so it must neither read more nor write. */
-    bool has_run_all;     /* Its last step has ended without a failure. */
-    bool needs_claim;     /* It has run a step of a remote session, and writes (FWD-8). */
-    struct claim *claim;  /* or NULL */
+    size_t unchanged_n;    /* keys that have the version that was seen before (GW-32) */
+    bool has_early_read;   /* It rests on one (GW-42). */
+    bool has_news;         /* It has read something else than the attempt before. */
+    bool has_local_rival;  /* It and another batch of this gateway have used a key together. */
+    bool is_validated;     /* Its reads stand, so it must neither read more nor write. */
+    bool has_run_all;      /* Its last step has ended without a failure. */
+    bool has_awaited_room; /* A full store has refused it, and it has waited for the sweep. */
+    bool needs_claim;      /* It has run a step of a remote session, and writes (FWD-8). */
+    struct claim *claim;   /* or NULL */
     struct keyspace_counts {
         uint64_t hits, misses, fields_expired;
     } counts; /* They are added to the engine's if it commits. */

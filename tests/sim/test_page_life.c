@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What freeing pages costs, and how full a cache of paged objects stays (OBJ-8, EVI-7 to EVI-9). */
+/* What freeing pages costs, and how full a cache of paged objects stays (OBJ-8, EVI-7 to EVI-9).
+ * Dead pages cause neither an eviction nor a refusal (OBJ-16). */
 #include "sim/redis/resp.h"
 #include "sim/replicas.h"
 #include "sim/zones/trips.h"
@@ -16,6 +17,7 @@ enum { GATEWAYS = 3, SWEEP_MS = 1000, MEMORY = 8 << 20, SMALL = 12000, LARGE = 2
 
 static struct trips *trips;
 static struct proxy *gateways[GATEWAYS];
+static size_t large_bytes; /* of the gateways; 0: the default */
 
 static void open_cluster(enum eviction_mode mode, uint8_t groups_n, uint64_t plant)
 {
@@ -36,10 +38,12 @@ static void open_cluster(enum eviction_mode mode, uint8_t groups_n, uint64_t pla
     }
     trips = trips_open_planted(&s, 1, plant);
     for (uint32_t i = 0; i < GATEWAYS; i++) {
-        gateways[i] = trips_gateway(
-            trips, i,
-            (struct proxy_config){
-                .habits.timeout_ms = 900, .sessions_n = 1, .seed = i, .sweep_ms = SWEEP_MS});
+        gateways[i] = trips_gateway(trips, i,
+                                    (struct proxy_config){.habits.timeout_ms = 900,
+                                                          .sessions_n = 1,
+                                                          .seed = i,
+                                                          .sweep_ms = SWEEP_MS,
+                                                          .large_bytes = large_bytes});
     }
 }
 
@@ -57,36 +61,56 @@ static void compact_stores(void)
     }
 }
 
+static void step(void)
+{
+    trips_step(trips);
+    compact_stores();
+}
+
 /* Sends one command, with a last argument of `padding` bytes unless that is 0. */
-__attribute__((format(printf, 2, 3))) static struct resp_token call(size_t padding,
-                                                                    const char *format, ...)
+static void send_text(struct proxy *gateway, size_t padding, const char *command)
 {
     static const uint8_t zeros[LARGE];
-    struct buffer *replies = proxy_replies(gateways[0], 0);
-    struct bytes words[8], rest, reply;
+    struct bytes words[8];
     char text[100], *place = NULL;
-    va_list arguments;
     size_t n = 0;
 
-    va_start(arguments, format);
-    (void)vsnprintf(text, sizeof(text), format, arguments);
-    va_end(arguments);
+    (void)snprintf(text, sizeof(text), "%s", command);
     for (char *w = strtok_r(text, " ", &place); w != NULL; w = strtok_r(NULL, " ", &place)) {
         words[n++] = (struct bytes){(const uint8_t *)w, strlen(w)};
     }
     words[n] = (struct bytes){zeros, padding};
-    buffer_clear(replies);
-    proxy_command(gateways[0], words, n + (padding != 0));
-    proxy_send(gateways[0], 0);
-    do {
-        trips_step(trips);
-        compact_stores();
-        rest = buffer_bytes(replies);
-    } while (!resp_take_value(&rest, &reply));
+    buffer_clear(proxy_replies(gateway, 0));
+    proxy_command(gateway, words, n + (padding != 0));
+    proxy_send(gateway, 0);
+}
+
+/* Waits for the reply, which must be no error. */
+static struct resp_token receive(struct proxy *gateway, const char *command)
+{
+    struct bytes rest = buffer_bytes(proxy_replies(gateway, 0)), reply;
+
+    while (!resp_take_value(&rest, &reply)) {
+        step();
+        rest = buffer_bytes(proxy_replies(gateway, 0));
+    }
     if (reply.p[0] == '-') {
-        fail_msg("%s %s: %.*s", text, (const char *)words[n > 1].p, (int)reply.n, reply.p);
+        fail_msg("%s: %.*s", command, (int)reply.n, reply.p);
     }
     return resp_first(reply);
+}
+
+__attribute__((format(printf, 2, 3))) static struct resp_token call(size_t padding,
+                                                                    const char *format, ...)
+{
+    char text[100];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    send_text(gateways[0], padding, text);
+    return receive(gateways[0], text);
 }
 
 static void add_hashes(unsigned from, unsigned to, size_t bytes)
@@ -218,6 +242,81 @@ static void eviction_spares_objects_while_nobody_frees_pages(void **state)
     trips_close(trips);
 }
 
+/* ---- dead pages ---- */
+
+static const enum eviction_mode MODES[] = {EVICTION_NONE, EVICTION_ALLKEYS_LRU};
+
+/* Objects of over 128 KiB are staged, and their replies streamed from twice that size on. */
+static void open_scaled_cluster(enum eviction_mode mode, uint64_t plant)
+{
+    large_bytes = 128 << 10;
+    open_cluster(mode, 4, plant);
+    large_bytes = 0;
+}
+
+/* Adds strings until the store is about so many percent full. Returns the number of all keys. */
+static int64_t fill_to(unsigned percent)
+{
+    struct store_stats stats = {0};
+
+    for (unsigned i = 0; stats.arena_live < (uint64_t)MEMORY * percent / 100; i++) {
+        assert_int_equal(call(SMALL, "set s%05u", i).kind, '+');
+        store_stats(trips_run(trips)->ops->store(trips_run(trips), 0, 0), &stats);
+    }
+    return call(0, "dbsize").number;
+}
+
+static void push_bytes(const char *key, size_t bytes)
+{
+    for (size_t i = 0; i < bytes / SMALL; i++) {
+        assert_int_equal(call(SMALL, "rpush %s", key).kind, ':');
+    }
+}
+
+static void a_write_waits_for_the_pages_of_a_deleted_key(void **state)
+{
+    (void)state;
+    open_scaled_cluster(EVICTION_NONE, 0);
+    push_bytes("list", MEMORY / 4);
+    (void)fill_to(90);
+    assert_int_equal(call(0, "del list").number, 1);
+    for (unsigned i = 0; i < MEMORY / 5 / LARGE; i++) {
+        assert_int_equal(call(LARGE, "set new%u", i).kind, '+');
+    }
+    trips_close(trips);
+}
+
+/* The store has room for one copy. The gateway stands still when that is nearly written, so a
+ * competing writer aborts the attempt. */
+static void a_second_attempt_does_not_stage_beside_the_first(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof(MODES) / sizeof(MODES[0]); i++) {
+        const uint64_t *written;
+        uint64_t nearly_all;
+        int64_t keys;
+
+        open_scaled_cluster(MODES[i], 0);
+        push_bytes("old", MEMORY / 4);
+        keys = fill_to(62);
+        written = &proxy_counters(gateways[0])->pages_written;
+        nearly_all = *written + MEMORY / 4 / SMALL * 3 / 4;
+        send_text(gateways[0], 0, "rename old new");
+        while (*written < nearly_all) {
+            step();
+        }
+        proxy_pause(gateways[0], trips_run(trips)->world.now_ns + 1500 * MS);
+        proxy_set_timeout(gateways[0], 5000);
+        proxy_set_timeout(gateways[1], 5000);
+        send_text(gateways[1], 0, "rpush old last");
+        assert_int_equal(receive(gateways[1], "rpush").kind, ':');
+        assert_int_equal(receive(gateways[0], "rename").kind, '+');
+        assert_int_equal(call(0, "llen new").number, MEMORY / 4 / SMALL + 1);
+        assert_int_equal(call(0, "dbsize").number, keys);
+        trips_close(trips);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -226,6 +325,8 @@ int main(void)
         cmocka_unit_test(a_busy_group_does_not_evict_for_all),
         cmocka_unit_test(groups_do_not_each_evict_a_large_object),
         cmocka_unit_test(eviction_spares_objects_while_nobody_frees_pages),
+        cmocka_unit_test(a_write_waits_for_the_pages_of_a_deleted_key),
+        cmocka_unit_test(a_second_attempt_does_not_stage_beside_the_first),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

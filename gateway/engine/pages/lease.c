@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/pages/lease.h"
 
+#include "gateway/engine/pages/sweep.h"
 #include "trusted/wire/page_keys.h"
 
 enum { RENEWALS_PER_TTL = 5 };
@@ -97,6 +98,13 @@ static void on_answer(struct ask *a, const struct avo_result *result)
         send_request(l, l->marker, &(struct avo_request){.op = AVO_PUT, .when = AVO_IF_ABSENT});
         return;
     }
+    if (l->state == LEASE_ABANDONED || l->state == LEASE_DELETING) {
+        advance(l);
+        return;
+    }
+    if (l->state == LEASE_RELEASED && waiter != NULL) {
+        (void)sweep_await(waiter);
+    }
     if (l->state == LEASE_CREATING || l->state == LEASE_MARKING ||
         (l->state == LEASE_HELD && result->status == AVO_NOT_FOUND)) {
         l->status = result->status;
@@ -152,8 +160,12 @@ void lease_release(struct lease *l)
     }
 }
 
-void lease_abandon(struct lease *l)
+void lease_abandon(struct lease *l, struct batch *waiter)
 {
+    l->waiter = waiter;
+    if (waiter != NULL) {
+        batch_expect_answer(waiter);
+    }
     l->state = LEASE_ABANDONED;
     advance(l);
 }

@@ -24,7 +24,8 @@ enum avo_status lease_status(const struct lease *l);
 void lease_freeze(struct lease *l, struct batch *b);
 /* Frees the lease, and leaves its key as it is. NULL is allowed. */
 void lease_release(struct lease *l);
-/* Deletes its key, so that the sweep frees the staged pages, and then frees the lease. */
-void lease_abandon(struct lease *l);
+/* Deletes its key, so that the sweep frees the staged pages, and then frees the lease. Unless
+ * `waiter` is NULL, that batch awaits an answer, which comes when the pages are gone. */
+void lease_abandon(struct lease *l, struct batch *waiter);
 
 #endif

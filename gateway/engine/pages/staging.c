@@ -45,7 +45,7 @@ static void fail_batch(struct batch *b, enum avo_status status)
                                "a large value beside the old one; nothing was done. Free memory, "
                                "or add some";
 
-    if ((status == AVO_HOST_MEMORY || status == AVO_ENCLAVE_MEMORY) && !b->user->are_disks_full) {
+    if (status_is_full_store(status) && !b->user->are_disks_full) {
         batch_fail_with_error(b, status, word_of(FULL), "");
     } else if (status == AVO_INDETERMINATE) {
         batch_fail(b, AVO_UNAVAILABLE);
@@ -283,6 +283,9 @@ void staging_prepare_commit(struct batch *b)
  * read decides the transaction. */
 void staging_conclude(struct batch *b, bool has_committed)
 {
+    /* OBJ-16: another attempt would write its pages beside those of this one. */
+    const bool is_repeated =
+        b->failure.kind == FAILURE_CONFLICT || b->failure.kind == FAILURE_INTERRUPTION;
     struct stage *s;
 
     while ((s = b->objects->stages) != NULL) {
@@ -290,7 +293,7 @@ void staging_conclude(struct batch *b, bool has_committed)
         if (has_committed && s->is_in_commit) {
             lease_release(s->lease);
         } else if (s->lease != NULL) {
-            lease_abandon(s->lease);
+            lease_abandon(s->lease, is_repeated ? b : NULL);
         }
         memory_give(&b->memory, s, sizeof(*s));
     }

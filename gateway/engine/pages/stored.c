@@ -6,7 +6,11 @@
 #include "gateway/engine/pages/pages.h"
 #include "gateway/engine/pages/staging.h"
 #include "gateway/engine/pages/string_value.h"
+#include "gateway/engine/pages/sweep.h"
 #include "gateway/objects/types.h"
+
+/* Other clients may keep making garbage in a store that will never have room for the batch. */
+enum { ATTEMPTS_FOR_ROOM = 8 };
 
 /* It counts while its cell points to it: whatever replaces the cell's value lets go of it. */
 struct cell_object {
@@ -366,18 +370,35 @@ static void flush(struct batch *b)
 }
 
 /* OBJ-7: a removal can make a root longer. A full store takes that only in a transaction. */
+static bool needs_reserve(const struct batch *b)
+{
+    return b->txn.only_removes && !b->plan.is_transaction;
+}
+
 static void retry_in_full_store(struct batch *b)
 {
-    if ((b->txn.only_removes && !b->plan.is_transaction) || object_write_retries_without_space(b)) {
+    if (needs_reserve(b) || object_write_retries_without_space(b)) {
         b->history.needs_transaction = true;
         batch_clear_failure(b);
         batch_interrupt(b);
     }
 }
 
+/* A batch that can do with less memory tries that first. */
+static bool await_room(struct batch *b)
+{
+    if (b->attempt.has_awaited_room || needs_reserve(b) ||
+        (b->objects != NULL && b->objects->space == SPACE_SPENT) ||
+        b->evaluations_n > b->history.conflicts + ATTEMPTS_FOR_ROOM) {
+        return false;
+    }
+    b->attempt.has_awaited_room = true;
+    return sweep_await(b);
+}
+
 static void conclude(struct batch *b, bool has_committed)
 {
-    if (b->failure.status == AVO_HOST_MEMORY || b->failure.status == AVO_ENCLAVE_MEMORY) {
+    if (status_is_full_store(b->failure.status)) {
         retry_in_full_store(b);
     }
     if (b->stream != NULL) {
@@ -409,4 +430,5 @@ const struct pager pager = {.command_ended = end_command,
                             .release = release,
                             .serve_string = string_serve,
                             .resume_stream = reply_stream_resume,
-                            .clear_cache = pages_clear_cache};
+                            .clear_cache = pages_clear_cache,
+                            .await_room = await_room};

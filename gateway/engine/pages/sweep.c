@@ -29,6 +29,7 @@ struct pass {
     unsigned spaces; /* KEY_SPACE_MARKERS or KEY_SPACE_PAGES */
     uint64_t due_ms;
     bool is_running, is_cut, has_freed, has_failed_to_list;
+    bool has_left_work;         /* to another gateway, since the pass began */
     size_t listed_n, objects_n; /* in this round */
     /* A user with rules has one range for each rule and database; any other has one. */
     unsigned range;
@@ -41,6 +42,16 @@ struct sweep {
     struct pass markers, scrub;
     uint64_t hasty_until_ms; /* Until then writers may be waiting for evicted pages (EVI-7). */
     uint64_t commands;       /* the engine's counter at the last tick */
+    uint64_t freed_ms;       /* when a round last found garbage */
+};
+
+/* A batch that waits for one whole pass over the markers. */
+struct sweep_waiter {
+    LIST_ENTRY(sweep_waiter) link;
+    struct batch *batch;
+    struct sweep *sweep;
+    uint64_t until_ms;
+    bool has_pass_begun;
 };
 
 /* ---- ranges ---- */
@@ -129,6 +140,94 @@ static uint64_t pause_after_round(const struct pass *p)
                             : r->engine->sweep_ms * p->objects_n / FAST_SCRUB_OBJECTS_PER_PERIOD;
 }
 
+/* ---- batches that wait for room ---- */
+
+static void end_wait(struct sweep_waiter *w)
+{
+    struct batch *b = w->batch;
+
+    if (status_is_full_store(b->failure.status) &&
+        w->sweep->freed_ms >= b->attempt.began_us / 1000) {
+        batch_clear_failure(b);
+        batch_interrupt(b);
+    }
+    LIST_REMOVE(w, link);
+    memory_give(&b->engine->memory, w, sizeof(*w));
+    batch_note_progress(b);
+    batch_note_answer(b, AVO_OK);
+}
+
+/* Ends the waits at this sweep that have seen its pass begin, or all of them. */
+static void end_waits(struct engine *e, const struct sweep *s, bool ends_all)
+{
+    for (struct sweep_waiter *w = LIST_FIRST(&e->sweep_waiters), *next; w != NULL; w = next) {
+        next = LIST_NEXT(w, link);
+        if (w->sweep == s && (ends_all || w->has_pass_begun)) {
+            end_wait(w);
+        }
+    }
+}
+
+static void end_overdue_waits(struct engine *e)
+{
+    for (struct sweep_waiter *w = LIST_FIRST(&e->sweep_waiters), *next; w != NULL; w = next) {
+        next = LIST_NEXT(w, link);
+        if (e->now_ms >= w->until_ms || e->sweep_ms == 0) {
+            end_wait(w);
+        } else {
+            engine_wake_at(e, w->until_ms);
+        }
+    }
+}
+
+/* The first batch that waits for this pass, or NULL. */
+static struct sweep_waiter *next_waiter(const struct pass *p, struct sweep_waiter *w)
+{
+    while (w != NULL && &w->sweep->markers != p) {
+        w = LIST_NEXT(w, link);
+    }
+    return w;
+}
+
+static struct sweep_waiter *first_waiter(const struct pass *p)
+{
+    return next_waiter(p, LIST_FIRST(&p->round.engine->sweep_waiters));
+}
+
+/* The user that sweeps for all, or else the batch's own. NULL: there is none. */
+static struct sweep *sweep_for(const struct batch *b)
+{
+    const struct user *u;
+
+    LIST_FOREACH (u, &b->engine->users, link) {
+        if (u->replicas != 0 && sweep_covers_all(u) && u->sweep != NULL &&
+            !u->sweep->markers.has_failed_to_list) {
+            return u->sweep;
+        }
+    }
+    return b->user->sweep;
+}
+
+bool sweep_await(struct batch *b)
+{
+    struct engine *e = b->engine;
+    struct sweep *s = user_may_expect_room(e, b->user) ? sweep_for(b) : NULL;
+    struct sweep_waiter *w = s == NULL ? NULL : memory_take(&e->memory, sizeof(*w));
+
+    if (w == NULL) {
+        return false;
+    }
+    *w = (struct sweep_waiter){.batch = b, .sweep = s, .until_ms = e->now_ms + e->lease_ms};
+    LIST_INSERT_HEAD(&e->sweep_waiters, w, link);
+    batch_expect_answer(b);
+    hurry(e, s);
+    if (!s->markers.has_left_work) {
+        s->markers.due_ms = e->now_ms;
+    }
+    engine_wake_at(e, e->now_ms);
+    return true;
+}
+
 /* ---- a round, from its end to its beginning ---- */
 
 static void end_round(struct sweep_round *r)
@@ -146,7 +245,31 @@ static void end_round(struct sweep_round *r)
         p->has_freed = true;
         hurry(r->engine, r->user->sweep);
     }
+    if (r->freed_n + r->lost_n > 0) {
+        r->user->sweep->freed_ms = r->engine->now_ms;
+    }
+    p->has_left_work |= r->lost_n > 0;
     pause_for(p, pause_after_round(p));
+    if (p->has_failed_to_list && first_waiter(p) != NULL) {
+        end_waits(r->engine, r->user->sweep, true);
+    }
+}
+
+static void end_pass(struct pass *p)
+{
+    const bool has_freed = p->has_freed;
+
+    p->range = 0;
+    p->start_len = 0;
+    p->has_freed = false;
+    if (!p->has_left_work && first_waiter(p) != NULL) {
+        end_waits(p->round.engine, p->round.user->sweep, false);
+    }
+    if ((has_freed && !is_slow_scrub(p)) || (first_waiter(p) != NULL && !p->has_left_work)) {
+        pause_for(p, 0);
+    } else {
+        pause_for(p, period_of(p));
+    }
 }
 
 /* `last` becomes the key of the object's lease, so that the next round skips its other keys. */
@@ -190,11 +313,15 @@ static void begin_round(struct pass *p)
     p->scan = (struct scan){.options.limit = ROUND_KEYS, .found = on_listed, .done = on_all_listed};
     p->round.freed_n = p->round.lost_n = p->listed_n = p->objects_n = p->last_len = 0;
     p->round.has_failed = p->is_cut = false;
+    if (p->range == 0 && p->start_len == 0) {
+        p->has_left_work = false;
+        for (struct sweep_waiter *w = first_waiter(p); w != NULL;
+             w = next_waiter(p, LIST_NEXT(w, link))) {
+            w->has_pass_begun = true;
+        }
+    }
     if (!find_range(p, &p->scan.options)) {
-        pause_for(p, p->has_freed && !is_slow_scrub(p) ? 0 : period_of(p));
-        p->range = 0;
-        p->start_len = 0;
-        p->has_freed = false;
+        end_pass(p);
         return;
     }
     p->scan.options.start = p->start_len == 0 ? NULL : p->start;
@@ -279,6 +406,7 @@ void sweep_choose_users(struct engine *e, bool (*try_user)(struct engine *e, str
 
 static void tick(struct engine *e)
 {
+    end_overdue_waits(e);
     sweep_choose_users(e, tick_user);
 }
 
@@ -286,6 +414,7 @@ static void tick(struct engine *e)
 static void end_user(struct engine *e, struct user *u)
 {
     if (u->sweep != NULL) {
+        end_waits(e, u->sweep, true);
         sweep_round_cancel(&u->sweep->markers.round);
         sweep_round_cancel(&u->sweep->scrub.round);
         memory_give(&e->memory, u->sweep, sizeof(*u->sweep));
