@@ -83,8 +83,8 @@ struct pager {
     /* For the first call of a session, if it `awaits_client`: resumes it if there is room now. */
     void (*resume_stream)(struct call *c);
     void (*clear_cache)(struct engine *e);
-    /* OBJ-16: for a batch that a full store has refused. True: it awaits an answer, which comes when
-     * the sweep has freed what it can. That may replace the failure by an interruption. */
+    /* OBJ-16: for a batch that a full store has refused. True: it awaits an answer, which comes
+     * when the sweep has freed what it can. That may replace the failure by an interruption. */
     bool (*await_room)(struct batch *b);
 };
 

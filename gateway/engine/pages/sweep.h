@@ -25,9 +25,9 @@ void sweep_round_start(struct sweep_round *r);
 /* Frees the jobs. None of their requests may be answered afterwards. */
 void sweep_round_cancel(struct sweep_round *r);
 
-/* OBJ-16: lets the batch await an answer, which comes when the sweep has freed all that is marked as
- * garbage now. If a full store has refused the batch and anything was freed, the answer makes that
- * an interruption. False: nobody sweeps for this batch, and it awaits nothing. */
+/* OBJ-16: lets the batch await an answer, which comes when the sweep has freed all that is marked
+ * as garbage now. If a full store has refused the batch and anything was freed, the answer makes
+ * that an interruption. False: nobody sweeps for this batch, and it awaits nothing. */
 bool sweep_await(struct batch *b);
 
 /* Whether the user may read, write and scan every key. */
