@@ -26,6 +26,8 @@ static inline uint32_t outbox_number(struct bytes result)
 void pubsub_announce(struct engine *e, struct user *u, struct bytes announcement, uint32_t number);
 /* Sends a message to the listeners at this gateway alone. */
 void pubsub_tell_locally(struct engine *e, struct bytes channel, struct bytes message);
+/* The same for an event of Sentinel, which every user may hear (PUB-9). */
+void pubsub_tell_of_gateways(struct engine *e, struct bytes channel, struct bytes message);
 
 /* ---- for the driver ---- */
 

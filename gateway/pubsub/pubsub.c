@@ -54,6 +54,32 @@ static void confirm(struct call *c, struct bytes name, bool ends_one)
     reply_integer(&c->reply, (int64_t)(n - ends_one));
 }
 
+/* The channels to which clients of Sentinel subscribe by name. */
+static bool is_of_sentinel(struct bytes name)
+{
+    static const char *const names[] = {
+        "+switch-master",
+        "+slave",
+        "+sentinel",
+        "+reboot",
+        "+sdown",
+        "-sdown",
+        "+odown",
+        "-odown",
+        "+failover-end",
+        "+slave-reconf-done",
+        "+replica-reconf-done",
+        "+convert-to-slave",
+    };
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        if (bytes_equal(name, word_of(names[i]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Where the name does not tell which keys its messages are about, anybody may listen, because the
  * rules are judged again for each message. */
 static bool may_subscribe(struct call *c, struct bytes name)
@@ -63,7 +89,7 @@ static bool may_subscribe(struct call *c, struct bytes name)
                            name.n <= CHANNEL_NAME_MAX - KEY_MAX + LONG_KEY_MAX;
 
     return (is_of_key || name_fits(c, name, is_pattern)) &&
-           (is_pattern || channel_is_key_event(name) ||
+           (is_pattern || channel_is_key_event(name) || is_of_sentinel(name) ||
             bytes_equal(name, word_of(TRACKING_CHANNEL)) ||
             call_may(c, ACCESS_READ, channel_subject(name, (struct bytes){0})));
 }

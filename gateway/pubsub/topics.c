@@ -283,6 +283,7 @@ struct delivery {
     struct bytes subject;
     size_t free_memory;
     uint32_t reached;
+    bool is_public; /* It needs no right. */
     bool sends;
 };
 
@@ -316,21 +317,18 @@ static void deliver_to(struct delivery *d, const struct topic *t)
     }
     LIST_FOREACH (sub, &t->subscriptions, of_topic) {
         d->reached += takes_pushes(sub->session) &&
-                      session_may(sub->session, ACCESS_READ, d->subject) &&
+                      (d->is_public || session_may(sub->session, ACCESS_READ, d->subject)) &&
                       (!d->sends || send_message(d, sub));
     }
 }
 
-uint32_t topics_deliver(struct engine *e, const struct user *u, const struct channel_item *message,
-                        bool sends)
+static uint32_t deliver(struct engine *e, struct delivery d)
 {
-    struct delivery d = {.message = message,
-                         .user = u,
-                         .subject = channel_subject(message->name, message->message),
-                         .free_memory = engine_free_memory(e),
-                         .sends = sends};
+    const struct channel_item *message = d.message;
     const struct name_entry *pattern = NULL;
 
+    d.subject = channel_subject(message->name, message->message);
+    d.free_memory = engine_free_memory(e);
     for (const struct topic *t = first_topic(e, message->kind, message->name); t != NULL;
          t = next_topic(t)) {
         deliver_to(&d, t);
@@ -344,6 +342,12 @@ uint32_t topics_deliver(struct engine *e, const struct user *u, const struct cha
     return d.reached;
 }
 
+uint32_t topics_deliver(struct engine *e, const struct user *u, const struct channel_item *message,
+                        bool sends)
+{
+    return deliver(e, (struct delivery){.message = message, .user = u, .sends = sends});
+}
+
 void topics_publish(struct engine *e, struct user *u, const struct channel_item *message)
 {
     (void)topics_deliver(e, NULL, message, true);
@@ -355,4 +359,11 @@ void pubsub_tell_locally(struct engine *e, struct bytes channel, struct bytes me
     const struct channel_item item = {CHANNEL_PUBLISH, CHANNEL_PLAIN, 0, channel, message};
 
     (void)topics_deliver(e, NULL, &item, true);
+}
+
+void pubsub_tell_of_gateways(struct engine *e, struct bytes channel, struct bytes message)
+{
+    const struct channel_item item = {CHANNEL_PUBLISH, CHANNEL_PLAIN, 0, channel, message};
+
+    (void)deliver(e, (struct delivery){.message = &item, .is_public = true, .sends = true});
 }

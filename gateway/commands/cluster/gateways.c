@@ -123,7 +123,7 @@ static void tell_of_switch(struct engine_cluster *k, const struct gateway_node *
     k->epoch++;
     buffer_format(&text, "%s %s %u ", k->primary_name, former->host, former->port);
     buffer_format(&text, "%s %u", k->nodes[0].host, k->nodes[0].port);
-    pubsub_tell_locally(k->engine, word_of("+switch-master"), buffer_bytes(&text));
+    pubsub_tell_of_gateways(k->engine, word_of("+switch-master"), buffer_bytes(&text));
     buffer_clear(&text);
 }
 
@@ -135,7 +135,7 @@ static void tell_of_replica(const struct engine_cluster *k, const char *event,
 
     buffer_format(&text, "slave %s %s %u ", n->id, n->host, n->port);
     buffer_format(&text, "@ %s %s %u", k->primary_name, k->nodes[0].host, k->nodes[0].port);
-    pubsub_tell_locally(k->engine, word_of(event), buffer_bytes(&text));
+    pubsub_tell_of_gateways(k->engine, word_of(event), buffer_bytes(&text));
     buffer_clear(&text);
 }
 

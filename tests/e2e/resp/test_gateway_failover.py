@@ -5,7 +5,7 @@ import shutil
 import socket
 import subprocess
 
-from cluster import HANG_S, USAGE, ClusterCase, run
+from cluster import HANG_S, OK, USAGE, ClusterCase, run
 from gateway import Gateway, tls_context
 from test_gateway_clients import APPS, DEBIAN_PYTHON, MODULES, install_modules, require
 
@@ -82,6 +82,22 @@ class Failover(ClusterCase):
         # Clients that have forgotten the stopped gateway would not find it after its restart.
         self.eventually("the other takes over", lambda: slots(there) == [replica.port, primary.port])
         self.assertEqual(there("SENTINEL", "REPLICAS", "mymaster"), [])
+
+    def test_a_user_with_a_prefix_hears_of_a_failover(self):
+        password = self.cluster.base / "password"
+        password.write_text("a long password")
+        self.expect(run("avocado", "client", "--dir", self.cluster.dir, "add", "web", "--prefix", "web:",
+                        "--password-file", password), OK)
+        first, owner = self.start()
+        self.eventually("it is confirmed", lambda: "is reached at" in first.log.read_text())
+        second, redis = self.start()
+        self.eventually("it is a replica", lambda: redis("ROLE")[0] == b"slave" and "is reached at" in second.log.read_text())
+        self.eventually("the user can log in", lambda: redis("AUTH", "web", "a long password") == "OK")
+        self.assertEqual(redis("SUBSCRIBE", "+other").code, "NOPERM")
+        self.assertEqual(redis("SUBSCRIBE", "+switch-master"), [b"subscribe", b"+switch-master", 1])
+        owner("PUBLISH", "+switch-master", "not for this user")
+        first.stop()
+        self.assertEqual(redis.reply()[1:], [b"+switch-master", b"mymaster 127.0.0.1 %d 127.0.0.1 %d" % (first.port, second.port)])
 
     def test_a_port_for_sentinel_and_a_gateway_that_is_always_primary(self):
         first, _ = self.start()
