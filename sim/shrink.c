@@ -38,6 +38,20 @@ void run_apart(const struct run_spec *spec, bool twice, struct run_result *ret)
     CHECK(waitpid(child, &status, 0) == child);
 }
 
+/* Whether two reasons differ only in their numbers. */
+static bool is_same_reason(const char *a, const char *b)
+{
+    static const char digits[] = "0123456789";
+
+    for (;; a++, b++) {
+        a += strspn(a, digits);
+        b += strspn(b, digits);
+        if (*a != *b || *a == '\0') {
+            return *a == *b;
+        }
+    }
+}
+
 /* True, and the best so far: it fails alike. */
 static bool still_fails(struct search *s, const struct run_spec *spec)
 {
@@ -48,7 +62,9 @@ static bool still_fails(struct search *s, const struct run_spec *spec)
     }
     s->tries++;
     run_apart(spec, s->wanted == VERDICT_UNEQUAL, &result);
-    if (result.verdict != s->wanted) {
+    /* A run can fail to be live for unrelated reasons, so the verdict alone says too little. */
+    if (result.verdict != s->wanted ||
+        (s->wanted == VERDICT_NOT_LIVE && !is_same_reason(result.why, s->why))) {
         return false;
     }
     s->best = *spec;

@@ -7,6 +7,8 @@
 
 static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
 
+enum { REPLICA_ARENA_BYTES = 4 << 20 };
+
 static void draw_network(struct swarm *s, struct prng *p)
 {
     s->delay_min_ns = PICK(p, 10 * us, 100 * us, 500 * us);
@@ -106,7 +108,7 @@ static void draw_replica(struct swarm *s, struct prng *p)
     s->heap_bytes = (size_t)24 << 20;
     s->ops_max = OPS_MAX;
     s->tight = false;
-    s->arena_bytes = (size_t)4 << 20;
+    s->arena_bytes = REPLICA_ARENA_BYTES;
     s->timeout_ms_min = (uint32_t)PICK(p, 20, 200, 2000);
     s->timeout_ms_max = s->timeout_ms_min * (uint32_t)PICK(p, 1, 4);
 }
@@ -336,12 +338,15 @@ _Static_assert(sizeof(traits) / sizeof(traits[0]) <= 64, "each has a bit of run_
 /* Last, so that what stays is drawn as in the run that failed. */
 static void restrict_to(struct swarm *s, const struct run_spec *spec)
 {
-    bool had_groups = s->groups_n != 0;
+    bool had_groups = s->groups_n != 0, was_tight = s->tight;
 
     for (size_t i = 0; i < traits_n; i++) {
         if ((spec->without >> i & 1) != 0) {
             memset((uint8_t *)s + traits[i].at, 0, traits[i].size);
         }
+    }
+    if (was_tight && !s->tight) { /* An aim may have chosen a store that is too small. */
+        s->arena_bytes = REPLICA_ARENA_BYTES;
     }
     if (had_groups && s->groups_n == 0 && s->dynamic) { /* all are voters: an odd number again */
         s->nodes_n |= 1;

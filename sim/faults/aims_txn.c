@@ -23,6 +23,7 @@ static void few_spans(struct swarm *s, struct prng *p, enum level level)
     aims_crowd(s, p);
     s->tight = true;
     s->arena_bytes = (size_t)PICK(p, 5, 7, 9) << 16;
+    s->lacks_spare_spans = true;
 }
 
 /* Plain appends form convoys, and run into intents. */

@@ -409,7 +409,9 @@ static bool try_all_keys(struct run *r, uint32_t worker, enum action_kind kind)
 {
     struct txn_load *l = r->txn;
     struct worker *w = &l->workers[worker];
-    bool may_fail = run_may_stay_broken(r) || (kind != ACTION_GET && r->swarm.tight);
+    const bool lacks_span = r->swarm.lacks_spare_spans && w->status == ERR_HOST_MEMORY;
+    const bool may_fail =
+        run_may_stay_broken(r) || (r->swarm.tight && (kind != ACTION_GET || lacks_span));
 
     if (l->tries_n != 0 && (w->status == OK || may_fail)) {
         return true;
