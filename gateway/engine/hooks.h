@@ -82,6 +82,8 @@ struct pager {
                                       const struct avo_request *q);
     /* For the first call of a session, if it `awaits_client`: resumes it if there is room now. */
     void (*resume_stream)(struct call *c);
+    /* The object that a step has opened in this cell, and may have changed. */
+    struct object *(*opened_object)(const struct cell *cell);
     void (*clear_cache)(struct engine *e);
     /* OBJ-16: for a batch that a full store has refused. True: it awaits an answer, which comes
      * when the sweep has freed what it can. That may replace the failure by an interruption. */

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* MULTI, EXEC and WATCH, GW-5 and GW-33. */
 #include "gateway/engine/transaction.h"
+#include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
 #include "gateway/engine/key_watch.h"
+#include "gateway/objects/sequence_layout.h"
+#include "gateway/objects/storage.h"
 
 struct watch {
     struct ask ask; /* first, so that the ask leads back to the watch */
@@ -11,6 +14,7 @@ struct watch {
     bool has_existed, was_written;  /* since then, as its subscription has told */
     struct key_watch *subscription; /* to an absent key, or NULL */
     struct avo_tag version;         /* or that of its tombstone */
+    uint64_t fingerprint;           /* of a stream without a time to live; otherwise 0 */
     struct bytes key;               /* its bytes follow */
 };
 
@@ -117,9 +121,14 @@ static bool watches_absent_key(const struct multi *m)
     return w != NULL;
 }
 
-bool transaction_watches_absent_key(const struct session *s)
+bool transaction_can_travel(const struct session *s)
 {
-    return watches_absent_key(&s->transaction.multi);
+    const struct watch *w = SLIST_FIRST(&s->transaction.multi.watches);
+
+    while (w != NULL && !w->was_absent && w->fingerprint == 0) {
+        w = SLIST_NEXT(w, link);
+    }
+    return w == NULL;
 }
 
 bool transaction_needs_quorum_reads(const struct call *step)
@@ -147,12 +156,36 @@ static void on_absent_key_changed(void *arg, struct bytes key)
     w->has_existed |= key.n > 0 && key_watch_version(w->subscription).writer != 0;
 }
 
+/* 0: the root is malformed, or there is no memory. */
+static uint64_t fingerprint_of_root(struct session *s, struct bytes root)
+{
+    struct object *o = object_open(&s->memory, NULL, root);
+    uint64_t fingerprint = 0;
+
+    if (o != NULL && !object_has_failed(o)) {
+        fingerprint = stream_fingerprint(o, s->engine->secret);
+    }
+    object_free(o);
+    return fingerprint;
+}
+
 static void on_watched(struct ask *a, const struct avo_result *result)
 {
     struct session *s = a->call->session;
     struct multi *m = &s->transaction.multi;
     struct watch *w = (struct watch *)a;
 
+    if (result->status == AVO_OK && result->kind == AVO_STREAM) {
+        if ((a->request.flags & AVO_NO_VALUE) != 0) {
+            a->request.flags = AVO_ANY_KIND | AVO_RETURN_TTL;
+            call_send(a->call, 0, a);
+            return;
+        }
+        if (result->ttl_ms == 0) {
+            w->fingerprint =
+                fingerprint_of_root(s, (struct bytes){result->value, result->value_len});
+        }
+    }
     w->was_absent = result->status != AVO_OK;
     w->version = result->version;
     if (result->status == AVO_NOT_FOUND && !s->user->has_no_watches &&
@@ -270,11 +303,31 @@ static bool has_come_and_gone(const struct multi *m, const struct watch *w, cons
     return w->has_existed || (!m->has_had_intents && (w->was_written || has_new_tombstone));
 }
 
-static bool has_changed(const struct engine *e, const struct multi *m, const struct watch *w,
+/* GW-33: as in Redis, the commands of consumer groups do not count as a change of a stream. */
+static bool has_same_entries(struct session *s, const struct watch *w, const struct cell *cell)
+{
+    const struct engine *e = s->engine;
+
+    if (w->fingerprint == 0 || !cell->exists || cell->kind != AVO_STREAM || cell->ttl_ms != 0) {
+        return false;
+    }
+    if (planted(e->plants, GATEWAY_PLANT_WATCH_IGNORES_STREAM)) {
+        return true;
+    }
+    if (cell->object != NULL) {
+        return w->fingerprint == stream_fingerprint(pager_of(e)->opened_object(cell), e->secret);
+    }
+    return w->fingerprint == fingerprint_of_root(s, buffer_bytes(&cell->value));
+}
+
+static bool has_changed(struct session *s, const struct multi *m, const struct watch *w,
                         const struct cell *cell)
 {
+    if (has_same_entries(s, w, cell)) {
+        return false;
+    }
     if ((cell->has_new_value || cell->has_new_ttl) &&
-        !planted(e->plants, GATEWAY_PLANT_WATCH_STALE)) {
+        !planted(s->engine->plants, GATEWAY_PLANT_WATCH_STALE)) {
         return true; /* by an earlier step of the batch */
     }
     return w->was_absent ? cell->existed || has_come_and_gone(m, w, cell)
@@ -318,7 +371,7 @@ size_t transaction_evaluate(struct call *exec, struct batch *b)
     }
     SLIST_FOREACH(w, &m->watches, link)
     {
-        if (has_changed(exec->session->engine, m, w, use++->cell)) {
+        if (has_changed(exec->session, m, w, use++->cell)) {
             return 0;
         }
     }
@@ -390,7 +443,8 @@ static void submit(struct call *exec, size_t uses_n)
     }
     SLIST_FOREACH(w, &m->watches, link)
     {
-        exec->uses[exec->uses_n++] = (struct key_use){.key = w->key, .need = NEED_VERSION};
+        exec->uses[exec->uses_n++] =
+            (struct key_use){.key = w->key, .need = w->fingerprint != 0 ? NEED_ALL : NEED_VERSION};
     }
     TAILQ_FOREACH (c, &m->queued, step_link) {
         if (call_is_step(c)) {

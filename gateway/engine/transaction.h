@@ -40,6 +40,7 @@ const struct watch *transaction_next_watch(const struct multi *m, const struct w
                                            struct watch_state *ret);
 /* Without memory, the session's memory has failed. */
 void transaction_add_watch(struct session *s, const struct watch_state *state);
-bool transaction_watches_absent_key(const struct session *s);
+/* False: it watches an absent key or a stream, which only this gateway can judge. */
+bool transaction_can_travel(const struct session *s);
 
 #endif

@@ -68,7 +68,7 @@ bool steps_can_travel(struct call *c)
 
     return c->company != COMPANY_NONE && s->tracking == NULL &&
            c->request_bytes <= REQUEST_BYTES_MAX &&
-           c->uses_n + c->keys_skipped <= BATCH_COPIES_MAX && !transaction_watches_absent_key(s) &&
+           c->uses_n + c->keys_skipped <= BATCH_COPIES_MAX && transaction_can_travel(s) &&
            holds_for_commands(c, can_leave);
 }
 

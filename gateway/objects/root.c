@@ -174,6 +174,11 @@ static struct sizes measure(const struct object *o, struct sizes each[static OBJ
     return sum;
 }
 
+uint64_t object_pages_id(const struct object *o)
+{
+    return o->id;
+}
+
 uint64_t object_bytes(const struct object *o)
 {
     struct sizes each[OBJECT_TREES];

@@ -2,6 +2,7 @@
 #include "gateway/objects/sequence_layout.h"
 
 #include "common/codec.h"
+#include "gateway/objects/storage.h"
 
 enum {
     NUMBER_LEN = 8,
@@ -82,6 +83,30 @@ void stream_save(const struct stream *s)
                              s->max_deleted_id.seq, s->entries_added, s->numbers};
 
     object_set_meta(s->object, bytes_at(meta, sizeof(meta)));
+}
+
+void stream_note_counters_set(struct stream *s)
+{
+    s->numbers += UINT64_C(1) << 32;
+    stream_save(s);
+}
+
+uint64_t stream_fingerprint(struct object *o, const uint8_t key[static SIPHASH_KEY_LEN])
+{
+    const struct stream s = stream_open(o, NULL);
+    const uint64_t counters[] = {
+        object_pages_id(o),  tree_count(o, STREAM_ENTRIES), s.last_id.ms,    s.last_id.seq,
+        s.max_deleted_id.ms, s.max_deleted_id.seq,          s.entries_added, s.numbers >> 32};
+    uint64_t hash = siphash(key, bytes_at(counters, sizeof(counters)));
+    struct entry e;
+
+    /* Without pages it has no id that tells it from an earlier stream under the same key. */
+    for (uint64_t i = 0; object_pages_id(o) == 0 && tree_at(o, STREAM_ENTRIES, i, &e); i++) {
+        const uint64_t parts[] = {hash, siphash(key, e.key), siphash(key, e.value)};
+
+        hash = siphash(key, bytes_at(parts, sizeof(parts)));
+    }
+    return hash | 1;
 }
 
 static void give_number(struct stream *s, uint64_t *number)

@@ -16,8 +16,10 @@
  *   OWNED              consumer number, id    nothing; it is the index of PENDING by consumer
  *
  * Its meta data: last id, highest deleted id, entries ever added, and the last number given out.
+ * XSETID skips 2^32 numbers, so the upper half of that number counts how often it has run.
  */
 
+#include "common/siphash.h"
 #include "gateway/objects/object.h"
 #include "gateway/resp/buffer.h"
 
@@ -81,6 +83,11 @@ struct ranks {
 
 struct stream stream_open(struct object *o, struct memory *m);
 void stream_save(const struct stream *s);
+/* For XSETID, after which the counters alone no longer identify the entries. It saves. */
+void stream_note_counters_set(struct stream *s);
+/* A keyed hash that changes with the entries of a stream, but not with its groups (GW-33). It reads
+ * no page, and is never 0. */
+uint64_t stream_fingerprint(struct object *o, const uint8_t key[static SIPHASH_KEY_LEN]);
 
 /* Functions that return bool return false if there is no such thing. */
 

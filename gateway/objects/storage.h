@@ -53,9 +53,10 @@ void object_release(struct object *o);
 
 enum object_failure object_failure(const struct object *o);
 bool object_is_changed(const struct object *o);
-bool object_has_grown(const struct object *o); /* a change has added bytes */
-void object_ignore_growth(struct object *o);   /* of the changes so far */
-bool object_is_empty(const struct object *o);  /* no tree has an entry */
+bool object_has_grown(const struct object *o);    /* a change has added bytes */
+void object_ignore_growth(struct object *o);      /* of the changes so far */
+bool object_is_empty(const struct object *o);     /* no tree has an entry */
+uint64_t object_pages_id(const struct object *o); /* 0: it has no pages */
 /* About what its root and pages take. */
 uint64_t object_bytes(const struct object *o);
 /* The same without what the root is known to hide. */

@@ -538,6 +538,7 @@ const struct aim aims[] = {
     {"scans", "MULTI and scripts list, flush and swap databases beside writers", true, aim_scans},
     {"large-values", "strings and elements are longer than value_max", true, aim_large_values},
     {"limits", "MULTI and scripts pass limits that Redis does not have", true, aim_limits},
+    {"watched-streams", "streams change between WATCH and EXEC", true, aim_watched_streams},
     {"near-reads", "gateways read from the replica of their zone, which lags", true,
      aim_near_reads},
     {"patches", "even short roots are cached, and travel as patches", true, aim_patches},

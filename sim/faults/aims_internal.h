@@ -32,6 +32,7 @@ void aim_redis(struct swarm *s, struct prng *p, enum level level);
 void aim_scans(struct swarm *s, struct prng *p, enum level level);
 void aim_large_values(struct swarm *s, struct prng *p, enum level level);
 void aim_limits(struct swarm *s, struct prng *p, enum level level);
+void aim_watched_streams(struct swarm *s, struct prng *p, enum level level);
 void aim_slow_scripts(struct swarm *s, struct prng *p, enum level level);
 void aim_patches(struct swarm *s, struct prng *p, enum level level);
 void aim_near_reads(struct swarm *s, struct prng *p, enum level level);

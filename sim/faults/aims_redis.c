@@ -90,6 +90,15 @@ void aim_scans(struct swarm *s, struct prng *p, enum level level)
     s->redis.favored = FORM_SCANS;
 }
 
+/* GW-33: many connections watch and change two streams. */
+void aim_watched_streams(struct swarm *s, struct prng *p, enum level level)
+{
+    draw_run(s, p, level);
+    s->redis.multi_chance = 600;
+    s->redis.keys_n = 2;
+    s->redis.types[0] = TYPE_STREAM;
+}
+
 void aim_limits(struct swarm *s, struct prng *p, enum level level)
 {
     draw_run(s, p, level);

@@ -387,6 +387,8 @@ const struct plant plants[] = {
      GATEWAY_PLANT_NEAR_TIME_UNCHECKED, false, true},
     {"gateway-watch-stale", "EXEC overlooks a write of its own batch to a watched key", 0,
      GATEWAY_PLANT_WATCH_STALE, false, true},
+    {"gateway-watch-ignores-stream", "EXEC takes any change of a stream for that of a consumer", 0,
+     GATEWAY_PLANT_WATCH_IGNORES_STREAM, false, true},
     {"split-drops-state", "a child takes over no proposals, clock or state of collection",
      REPLICA_PLANT_SPLIT_DROPS_STATE, 0, false, true},
     {"split-shares-keys", "a child walks over and forgets the keys of its siblings too",

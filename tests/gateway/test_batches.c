@@ -250,6 +250,79 @@ TEST(a_watch_notices_a_write_in_its_own_batch)
     HEARS(other, "+OK +QUEUED *-1");
 }
 
+/* Whether an EXEC runs after another connection has sent `commands`, under a WATCH of stream s. */
+static bool exec_runs_after(const char *commands)
+{
+    TALK(me, "watch s", "+OK");
+    say(other, commands);
+    assert_null(strstr(heard(other), "-ERR"));
+    say(me, "multi;xlen s;exec");
+    return strstr(heard(me), "*-1") == NULL;
+}
+
+static void check_watch_of_stream(void)
+{
+    static const char *const harmless[] = {
+        "xgroup create s g 0",      "xreadgroup group g c count 2 streams s >",
+        "xclaim s g d 0 1-0",       "xack s g 1-0",
+        "xgroup delconsumer s g c", "xgroup destroy s g",
+    };
+    static const char *const changes[] = {
+        "xadd s 1000 f v",
+        "xdel s 2-0",
+        "xtrim s minid 2",
+        "xtrim s maxlen 0;xadd s 2000 f v",
+        "xtrim s maxlen 0;xsetid s 1999 entriesadded 0;xadd s 2000 f v",
+        "xtrim s maxlen 0;xsetid s 1999 entriesadded 0;xadd s 2000 f w", /* equal counters */
+        "del s;xadd s 1 f v",
+        "del s;xadd s 1 f w", /* likewise */
+        "expire s 100",
+        "expire s 200",
+        "persist s",
+        "del s;set s 1;del s",
+    };
+
+    for (size_t i = 0; i < sizeof(harmless) / sizeof(harmless[0]); i++) {
+        assert_true(exec_runs_after(harmless[i]));
+    }
+    for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
+        assert_false(exec_runs_after(changes[i]));
+    }
+}
+
+static void fill_stream(unsigned n)
+{
+    for (unsigned i = 1; i <= n; i++) {
+        char command[80];
+
+        (void)snprintf(command, sizeof(command), "xadd s %u field %040u", i, i);
+        say(me, command);
+        (void)heard(me);
+    }
+}
+
+TEST(a_watch_of_a_stream_ignores_its_consumers) /* GW-33 */
+{
+    fill_stream(3);
+    check_watch_of_stream();
+    fill_stream(500); /* It has pages. */
+    check_watch_of_stream();
+}
+
+TEST(a_watch_of_a_stream_tells_consumers_from_writers_in_its_own_batch)
+{
+    struct session *third = &rig->sessions[2];
+
+    TALK(me, "xadd s 1 f v;xgroup create s g 0;watch s", "$3 1-0 +OK +OK");
+    say(third, "mget s b");
+    say(other, "xreadgroup group g c streams s >");
+    say(me, "multi;xadd s 2 f v;exec;watch s");
+    HEARS(me, "+OK +QUEUED *1 $3 2-0 +OK");
+    say(third, "mget s b");
+    say(other, "xadd s 3 f v");
+    TALK(me, "multi;xadd s 4 f v;exec", "+OK +QUEUED *-1");
+}
+
 TEST(an_unknown_outcome_is_told_to_the_writes_of_the_batch) /* GW-6 */
 {
     struct session *third = &rig->sessions[2];
@@ -378,6 +451,8 @@ int main(void)
         CASE(connections_that_share_a_key_commit_together),
         CASE(writes_wait_for_a_reader_and_readers_not_for_each_other),
         CASE(a_watch_notices_a_write_in_its_own_batch),
+        CASE(a_watch_of_a_stream_ignores_its_consumers),
+        CASE(a_watch_of_a_stream_tells_consumers_from_writers_in_its_own_batch),
         CASE(an_unknown_outcome_is_told_to_the_writes_of_the_batch),
         CASE(the_error_of_one_command_fails_no_other),
         CASE(a_pipeline_gets_through_while_a_key_is_overwritten_from_outside),

@@ -231,6 +231,7 @@ foreach aimed : [
     ['large-values', '6', []],
     ['scans', '2', []],
     ['limits', '2', []],
+    ['watched-streams', '2', []],
     ['near-reads', '6', []],
     ['patches', '3', []],
     ['revocations', '2', []],
@@ -274,7 +275,8 @@ foreach plant : ['gateway-lease-ignored', 'gateway-sweep-ignores-lease']
             '--seed', first_seeds.get(plant, '1'), '--seeds', '1000', '--twice', '1000'])
 endforeach
 foreach aimed : [['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale'],
-        ['slow-scripts', 'snapshot-grows'], ['large-values', 'large-stays-direct']]
+        ['slow-scripts', 'snapshot-grows'], ['watched-streams', 'watch-ignores-stream'],
+        ['large-values', 'large-stays-direct']]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', 'gateway-' + aimed[1],
             '--seeds', '1000', '--twice', '1000'])

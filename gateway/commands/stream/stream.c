@@ -427,7 +427,7 @@ void cmd_xsetid(struct call *c)
     if (stream_id_compare(n.max_deleted, STREAM_ID_MIN) != 0) {
         s.max_deleted_id = n.max_deleted;
     }
-    stream_save(&s);
+    stream_note_counters_set(&s);
     call_notify(c, EVENT_STREAM, "xsetid", call_key(c, 0));
     reply_ok(&c->reply);
 }

@@ -424,11 +424,17 @@ static void release(struct batch *b)
     b->objects = NULL;
 }
 
+static struct object *opened_object(const struct cell *cell)
+{
+    return cell->object->object;
+}
+
 const struct pager pager = {.command_ended = end_command,
                             .flush = flush,
                             .conclude = conclude,
                             .release = release,
                             .serve_string = string_serve,
                             .resume_stream = reply_stream_resume,
+                            .opened_object = opened_object,
                             .clear_cache = pages_clear_cache,
                             .await_room = await_room};
