@@ -231,6 +231,8 @@ const struct plant plants[] = {
      CORE_PLANT_LOOK_EPOCHS, false, true},
     {"look-strangers", "a client makes an answer of what members hold that do not know each other",
      0, CORE_PLANT_LOOK_STRANGERS, false, true},
+    {"look-one-group", "a replica reads all keys of a look in the group that the look names",
+     REPLICA_PLANT_LOOK_ONE_GROUP, 0, false, true},
     {"look-lives", "a client makes an answer of what is held before and after a collection", 0,
      CORE_PLANT_LOOK_LIVES, false, true},
     {"relay-unjudged", "a client believes a replica that has relayed its look", 0,

@@ -14,6 +14,8 @@ test('page-life', executable('test_page_life', 'test_page_life.c', include_direc
 test('restores', executable('test_restores', 'test_restores.c', 'restore_world.c', object_tool_sources,
     c_args: ['-DAVOCADO_PLANTS', '-Dclock_gettime=sim_client_clock_gettime', '-Dentropy_fill=sim_client_entropy_fill'],
     include_directories: root, dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('collection-waits', executable('test_collection_waits', 'test_collection_waits.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('near-reads', executable('test_near_reads', 'test_near_reads.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('group-cost', executable('test_group_cost', 'test_group_cost.c', include_directories: root,
@@ -261,6 +263,9 @@ foreach plant : ['overtakes', 'reads-unchecked', 'writes-blind', 'split-reorders
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'gateways', '--plant', 'gateway-' + plant,
             '--seeds', '1000', '--twice', '1000'])
 endforeach
+test('sim-aim-gateways-finds-look-one-group', python, suite: 'plants', timeout: 600,
+    args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'gateways', '--plant', 'look-one-group',
+        '--seeds', '1000', '--twice', '1000'])
 test('sim-aim-objects-finds-sweep-guesses', python, suite: 'plants', timeout: 600,
     args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'objects', '--plant', 'gateway-sweep-guesses',
         '--seeds', '1000', '--twice', '1000'])

@@ -140,6 +140,16 @@ static void write_list(struct restore_world *w, uint32_t list)
     await_reply(w);
 }
 
+void world_write_large_list(struct restore_world *w, uint32_t elements_n)
+{
+    static const uint8_t element[8 << 10];
+
+    for (uint32_t i = 0; i < elements_n; i++) {
+        SEND(w, word_of("rpush"), word_of("large"), {element, sizeof(element)});
+        await_reply(w);
+    }
+}
+
 /* ---- the tools ---- */
 
 struct tool_client *world_enter(struct tool_process *p)
@@ -199,7 +209,7 @@ static void await_views(struct snapshot_run *s)
     client_run(s->process->tool.client, &s->has_news, now_ns + MS);
 }
 
-static bool try_snapshot(struct tool_process *p, struct record_spool *to)
+bool world_try_snapshot(struct tool_process *p, struct record_spool *to)
 {
     struct snapshot_run s = {.process = p};
     const struct snapshot_reader_config config = {.core = world_enter(p)->client->core,
@@ -233,7 +243,7 @@ static bool try_snapshot(struct tool_process *p, struct record_spool *to)
 
 void world_snapshot(struct tool_process *p, struct record_spool *to)
 {
-    for (int attempts = 1; !try_snapshot(p, to); attempts++) {
+    for (int attempts = 1; !world_try_snapshot(p, to); attempts++) {
         CHECK(attempts < 3);
         record_spool_clear(to);
     }
@@ -318,7 +328,7 @@ void world_open_lists(struct restore_world *w, uint64_t seed, bool is_durable, u
     struct proxy_config gateway = {
         .habits.timeout_ms = 5000, .sessions_n = 1, .seed = seed, .page_bytes = PAGE_BYTES};
 
-    *w = (struct restore_world){.trips = trips_open(&swarm, seed), .prng = {seed}};
+    *w = (struct restore_world){.trips = trips_open_planted(&swarm, seed, plants), .prng = {seed}};
     w->run = trips_run(w->trips);
     gateway.sweep_ms = prng_chance(&w->prng, 1, 2) ? 100 : 0;
     w->gateway = trips_gateway(w->trips, 0, gateway);

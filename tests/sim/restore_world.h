@@ -48,10 +48,13 @@ void world_require(struct restore_world *w, bool holds, const char *violation);
 struct tool_client *world_enter(struct tool_process *p);
 /* Appends all records of a snapshot to an empty spool. */
 void world_snapshot(struct tool_process *p, struct record_spool *to);
+/* The same with a single attempt. False: it has failed. */
+bool world_try_snapshot(struct tool_process *p, struct record_spool *to);
 
 void world_pass(struct restore_world *w, uint64_t ms);
 void world_set_load(struct restore_world *w, bool has_load);
-/* These two need the load to be off. The second returns how many lists are whole. */
+/* These three need the load to be off. The last returns how many lists are whole. */
+void world_write_large_list(struct restore_world *w, uint32_t elements_n);
 void world_flush_all(struct restore_world *w);
 uint32_t world_read_lists(struct restore_world *w);
 

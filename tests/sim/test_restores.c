@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Backups, restores and repairs of paged objects in the simulator, beside a gateway under load,
- * with power cuts, stalls and lost groups (KND-10, KND-12, KND-13, DUR-22).
+ * with power cuts, stalls and lost groups (KND-10, KND-12, KND-13, DUR-22, SNAP-10).
  *
  *     test_restores [SEEDS [FIRST_SEED]]
  */
@@ -11,6 +11,7 @@
 #include "client/flush.h"
 #include "common/check.h"
 #include "tests/sim/restore_world.h"
+#include "trusted/replica/replica.h"
 
 #include <inttypes.h>
 #include <setjmp.h>
@@ -220,6 +221,37 @@ static const char *lost_groups(uint64_t seed, unsigned plants)
     return expect_everything(&backup);
 }
 
+static void read_slowly(struct restore_world *w)
+{
+    world_pass(w, 500);
+    w->restorer.interruption = read_slowly;
+    w->restorer.interrupt_at_ns = w->run->world.now_ns + 1000000;
+}
+
+static void flush_and_read_slowly(struct restore_world *w)
+{
+    world_flush_all(w);
+    read_slowly(w);
+}
+
+/* SNAP-10: the sweep frees a large list that a slow backup still has to read. */
+static const char *slow_backups(uint64_t seed, unsigned plants)
+{
+    struct restore_world w;
+    struct record_spool records = {0};
+
+    world_open_lists(&w, seed, false, plants);
+    proxy_set_sweep(w.gateway, 100);
+    world_write_large_list(&w, 800);
+    w.restorer.interruption = flush_and_read_slowly;
+    w.restorer.interrupt_at_ns = w.run->world.now_ns + 3000000;
+    world_require(&w, world_try_snapshot(&w.restorer, &records), "a backup loses its snapshot");
+    world_require(&w, w.restorer.interruption == read_slowly, "the backup ends before the flush");
+    record_spool_clear(&records);
+    world_close_lists(&w);
+    return w.violation;
+}
+
 /* ---- tests ---- */
 
 struct search {
@@ -268,6 +300,7 @@ int main(int argc, char **argv)
         HOLDS(stalls),
         HOLDS(power_cuts),
         HOLDS(lost_groups),
+        FINDS(slow_backups, REPLICA_PLANT_VIEW_DELAYS_NOTHING),
         FINDS(repairs, TOOL_PLANT_ROOT_FIRST),
         FINDS(repairs, TOOL_PLANT_FREES_STAGED),
         FINDS(stalls, TOOL_PLANT_IGNORES_LOST_LEASE),

@@ -32,6 +32,9 @@ static NOINLINE RESULT find_groups(const struct replica_group *named)
             r->members.groups[g->number].voters != r->members.groups[named->number].voters) {
             return ERR_UNAVAILABLE;
         }
+        if (planted(r->plants, REPLICA_PLANT_LOOK_ONE_GROUP)) {
+            g = r->groups[named->number];
+        }
         abd_set_time(g->abd, r->now_ns);
         r->look_groups[i] = g;
         r->look_stores[i] = g->store;

@@ -196,7 +196,8 @@ bool replica_views_delay_delete(struct replica_group *g, struct bytes key)
         is_needed |= v != NULL && v->failure == OK && view_needs(v, key) &&
                      r->now_ns - v->asked_ns < EVICTABLE_MS * MS;
     }
-    if (!is_needed || store_find(g->store, key, &held) != OK) {
+    if (!is_needed || planted(r->plants, REPLICA_PLANT_VIEW_DELAYS_NOTHING) ||
+        store_find(g->store, key, &held) != OK) {
         return false;
     }
     if (r->views.log_bytes + r->views.freed_bytes > heap_limit(r->heap) / BACKLOG_SHARE / 4) {

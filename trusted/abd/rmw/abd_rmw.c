@@ -214,7 +214,8 @@ bool abd_rmw_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     if (abd_is_quorum(a->quorum, op->vote.voted)) {
         conclude_prepare(a, op, false, out);
-    } else if (abd_gc_is_listed(a, abd_key(op))) {
+    } else if (abd_gc_is_listed(a, abd_key(op)) &&
+               !abd_has_plant(a, ABD_PLANT_PREPARE_BLOCKS_BARRIER)) {
         abd_rmw_pause(a, op, out); /* COL-3: with its old stamp it would hold up the barrier. */
     } else {
         return false;
