@@ -154,6 +154,35 @@ static void test_a_standby_is_replaced_too(void **state)
     assert_int_equal(choose(&f, (struct healing_reports){.sound = 7, .damaged = 8}), 4);
 }
 
+/* The successor of a lost member loses pages while it copies, so the cluster is never whole. */
+static void test_a_damaged_learner_is_replaced(void **state)
+{
+    struct fixture f;
+    uint32_t learner;
+
+    (void)state;
+    bootstrap(&f, 3);
+    register_on_lost(&f.r, 2);
+    for (int turn = 0; turn < 8; turn++) { /* Everybody installs, but nobody has copied. */
+        const struct cluster c = *register_latest(&f.r);
+
+        for (uint32_t i = 0; i < 2 * c.members_n; i++) {
+            const struct cluster_member *m = &c.members[i % c.members_n];
+
+            keeping_hear(&f.r, &(struct keeping_report){m->incarnation, c.epoch,
+                                                        m->node == 2 ? 0 : c.epoch, m->node != 2});
+        }
+        (void)register_advance(&f.r);
+    }
+    assert_int_equal(f.r.current.groups[0].learners, 2);
+    learner = f.r.current.members[1].incarnation;
+    assert_int_equal(choose(&f, (struct healing_reports){.sound = 6, .damaged = 1}), 0);
+    assert_int_equal(choose(&f, (struct healing_reports){.sound = 1, .damaged = 6}), 0);
+    assert_int_equal(choose(&f, (struct healing_reports){.sound = 5, .damaged = 2}), learner);
+    register_on_lost(&f.r, learner);
+    settle(&f.r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -162,6 +191,7 @@ int main(void)
         cmocka_unit_test(test_the_pause_doubles_and_starts_over),
         cmocka_unit_test(test_a_silent_member_goes_only_if_it_is_in_the_way),
         cmocka_unit_test(test_a_standby_is_replaced_too),
+        cmocka_unit_test(test_a_damaged_learner_is_replaced),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

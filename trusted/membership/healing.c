@@ -37,7 +37,9 @@ uint32_t healing_choose(struct healing *h, const struct config_register *r,
     }
     for (place = 0; place < r->current.members_n; place++) {
         if ((candidates & register_bit(place)) != 0 &&
-            register_can_spare(r, place, reports->sound)) {
+            (register_can_spare(r, place, reports->sound) ||
+             ((reports->damaged & register_bit(place)) != 0 &&
+              register_can_spare_learner(r, place, reports->sound)))) {
             h->chosen = r->current.members[place].incarnation;
             return h->chosen;
         }

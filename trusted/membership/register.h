@@ -171,6 +171,9 @@ RESULT register_resume(struct config_register *r, const struct cluster *base, ui
  * when what is left of some group would be no majority, or when what is left and sound is none to
  * copy from. */
 bool register_can_spare(const struct config_register *r, uint32_t place, uint32_t sound);
+/* The same for a member that is still copying, and so keeps the cluster from being whole. Only the
+ * groups in which it already votes must be at rest. */
+bool register_can_spare_learner(const struct config_register *r, uint32_t place, uint32_t sound);
 
 /* MEM-19: gives up the silent member at `place` of the current configuration, and wants its node no
  * more. `live`: the places that are heard. False, and nothing changes, unless every group has a

@@ -51,11 +51,9 @@ enum register_health register_health(const struct config_register *r)
                : REGISTER_HEALTH_CHANGING;
 }
 
-bool register_can_spare(const struct config_register *r, uint32_t place, uint32_t sound)
+/* Whether each of its groups keeps a majority without it, and a sound one to copy from. */
+static bool others_suffice(const struct config_register *r, uint32_t place, uint32_t sound)
 {
-    if (register_health(r) != REGISTER_HEALTH_WHOLE || place >= r->current.members_n) {
-        return false;
-    }
     for (uint32_t g = 0; g < r->current.groups_n; g++) {
         uint32_t voters = r->current.groups[g].voters;
         uint32_t rest = voters & ~register_bit(place);
@@ -69,6 +67,35 @@ bool register_can_spare(const struct config_register *r, uint32_t place, uint32_
         }
     }
     return true;
+}
+
+bool register_can_spare(const struct config_register *r, uint32_t place, uint32_t sound)
+{
+    return register_health(r) == REGISTER_HEALTH_WHOLE && place < r->current.members_n &&
+           others_suffice(r, place, sound);
+}
+
+/* With a single replica of each key, it might get the only vote before its supervisor ends it. */
+bool register_can_spare_learner(const struct config_register *r, uint32_t place, uint32_t sound)
+{
+    const struct cluster *c = &r->current;
+    bool is_joining = false;
+
+    if (register_health(r) != REGISTER_HEALTH_CHANGING || r->phase != REGISTER_ACTIVE ||
+        c->returning.heirs != 0 || r->replication_factor < 3 || place >= c->members_n) {
+        return false;
+    }
+    for (uint32_t g = 0; g < c->groups_n; g++) {
+        const uint32_t voters = c->groups[g].voters;
+
+        if ((voters & register_bit(place)) != 0 &&
+            (voters != register_target(r, c, g) || !r->groups[g].settled ||
+             (voters & r->lost) != 0)) {
+            return false;
+        }
+        is_joining |= (joining(r, c, g) & register_bit(place)) != 0;
+    }
+    return is_joining && others_suffice(r, place, sound);
 }
 
 bool register_survives(const struct config_register *r, const uint32_t *incarnations, uint32_t n)
