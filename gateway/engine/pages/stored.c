@@ -235,9 +235,15 @@ static struct cell_object *copy_holder(struct batch *b, struct cell *to, struct 
 }
 
 /* The value is that of the holder, if there is one. */
-static void assign(struct cell *to, enum avo_kind kind, struct bytes value, struct cell_object *h)
+static void assign(struct call *c, struct cell *to, enum avo_kind kind, struct bytes value,
+                   struct cell_object *h)
 {
     cell_delete(to);
+    /* A long key's name takes a part of its value (KND-11), so the same string may need pages. */
+    if (kind == AVO_STRING && value.n > to->value_max) {
+        (void)string_set(c, to, value);
+        return;
+    }
     cell_set(to, h == NULL ? value : (struct bytes){0});
     to->object = h;
     to->kind = kind;
@@ -248,7 +254,7 @@ void call_copy_value(struct call *c, struct cell *to, struct cell *from)
     struct cell_object *h = NULL;
 
     if (!needs_holder(from) || (h = copy_holder(c->batch, to, from)) != NULL) {
-        assign(to, from->kind, buffer_bytes(&from->value), h);
+        assign(c, to, from->kind, buffer_bytes(&from->value), h);
     }
 }
 
@@ -275,7 +281,7 @@ void call_swap_values(struct call *c, struct cell *const pair[static 2])
     }
     for (size_t i = 0; i < 2; i++) {
         if (before[i].exists) {
-            assign(pair[1 - i], before[i].kind, buffer_bytes(&before[i].value), holders[i]);
+            assign(c, pair[1 - i], before[i].kind, buffer_bytes(&before[i].value), holders[i]);
         } else {
             cell_delete(pair[1 - i]);
         }

@@ -33,6 +33,12 @@ class LargeValues(GatewayCase):
         self.same(r.pipeline("MULTI", "RENAME twin string", "MGET string twin", "EXEC")[-1], ["OK", [value, None]])
         self.same(r("SET", "string", "short", "GET"), value)
 
+    def test_a_string_of_value_max_moves_to_a_long_key(self):
+        r, value, long = self.redis, noise(MIB), "k" * 2000
+        self.same(r("SET", "moving", value, "EX", 1000), "OK")
+        self.same([r("COPY", "moving", long + "copy"), r("RENAME", "moving", long)], [1, "OK"])
+        self.same([r("GETDEL", long + "copy"), r("PERSIST", long), r("GETDEL", long)], [value, 1, value])
+
     def check_elements(self, r, other, value):
         for add, read, expected, remove in (
             (("RPUSH", "a", value, "z"), ("LRANGE", 0, -1), [b"a", value, b"z"], ("LREM", 1, value)),
