@@ -5,9 +5,19 @@
  * Stopwatches, late values, the round LEASE and the replacement of members are spelled out.
  * Replica 0 may lie about time, and with ALL_LIE any may.
  *
+ * With TXN the renewal is the commit of a transaction (TXN-30). Version 2 is then its intent, which
+ * may stand for any time, and version 3 the settled value.
+ *
  * To hold: the three promises, named below where they are asserted.
  */
+#ifdef STARTS_AT_SETTLE
+#define TXN
+#endif
+#ifdef TXN
+#define TTL 1
+#else
 #define TTL 2
+#endif
 #define GONE 0        /* in the place of a lease: the tombstone */
 #define NOTHING 9     /* likewise: the value has not arrived */
 #define MAX(a, b) ((a) > (b) -> (a) : (b))
@@ -21,10 +31,22 @@ byte grace = TTL; /* until it must have ended; it runs while replicas 1 and 2 ho
 byte forbidden = NOTHING; /* the lease that was overdue when the read began */
 bool lied, seen_gone, replaced_one;
 
+#ifdef TXN
+byte coming[3] = TTL;                     /* what the new lease has left by each intent's age */
+byte next_owed = TTL, next_grace = TTL;   /* as above, for the new lease */
+bool placed;
+#define INTENT (placed && version == 2)
+#else
+#define INTENT false
+#endif
+
 inline store(i)
 {
     if
     :: holds[i] == version
+#if defined(TXN) && !defined(STARTS_AT_SETTLE)
+    :: placed && holds[i] == 2 && lease == 3 -> left[i] = coming[i]
+#endif
 #ifndef LEASE_RESTARTS
     :: holds[i] != version && held[i] == lease /* EXP-5 */
 #endif
@@ -73,10 +95,11 @@ active proctype reader()
 
 begin:
 #ifndef ALL_LIE
-    forbidden = (grace == 0 -> lease : NOTHING);
+    forbidden = (grace == 0 && held[1] == lease && held[2] == lease -> lease : NOTHING);
 #endif
 again:
     atomic {
+        !INTENT; /* It waits until somebody has settled that. */
         zeros = 0;
         overtaken = false;
         if
@@ -128,6 +151,11 @@ inline tick(t)
     t = (t > 0 -> t - 1 : 0)
 }
 
+inline age(i)
+{
+    coming[i] = (holds[i] == 2 && coming[i] > 0 -> coming[i] - 1 : coming[i])
+}
+
 /* EXP-6: a new member takes the place of replica 2, and copies from the others. */
 inline replace()
 {
@@ -141,8 +169,12 @@ inline replace()
 #else
     left[2] = (held[0] == lease && held[1] == lease -> MAX(left[0], left[1]) : TTL);
 #endif
+#ifdef TXN
+    coming[2] = (INTENT && holds[0] == 2 && holds[1] == 2 -> MAX(coming[0], coming[1]) : TTL);
+    next_grace = (lied || holds[0] != 2 || coming[0] > next_grace -> TTL : next_grace);
+#endif
     if
-    :: lied || held[0] != lease || left[0] > grace -> /* That is a second fault. */
+    :: lied || held[0] != lease || held[1] != lease || left[0] > grace -> /* That is a second fault. */
        grace = TTL; forbidden = NOTHING
     :: else
     fi
@@ -165,13 +197,29 @@ end:
 #else
     :: atomic {
            tick(owed); tick(left[0]); tick(left[1]); tick(left[2]);
-           grace = (grace > 0 && held[1] == lease && held[2] == lease -> grace - 1 : grace)
+           grace = (grace > 0 && held[1] == lease && held[2] == lease -> grace - 1 : grace);
+#ifdef TXN
+           if
+           :: placed ->
+              tick(next_owed); age(0); age(1); age(2);
+              next_grace = (next_grace > 0 && holds[1] == 2 && holds[2] == 2 -> next_grace - 1 : next_grace)
+           :: else
+           fi
+#endif
        }
 #endif
+#ifdef TXN
+    :: atomic { version == 1 -> version++; placed = true }
+    :: atomic { INTENT -> version++; lease = 3; owed = next_owed; grace = next_grace } /* committed */
+    :: atomic { INTENT -> version++ }                                                  /* aborted */
+    :: atomic { placed -> lied = true; coming[0] = 0 }
+    :: atomic { placed -> lied = true; coming[0] = TTL }
+#else
     :: atomic { version == 1 -> version++ }                                     /* an increment */
     :: atomic { version == 1 -> version++; lease = 2; owed = TTL; grace = TTL } /* a renewal */
+#endif
     :: atomic { /* Another coordinator finds it expired. */
-           lease != GONE && held[1] == lease && held[2] == lease && left[1] + left[2] == 0 ->
+           !INTENT && lease != GONE && held[1] == lease && held[2] == lease && left[1] + left[2] == 0 ->
            version++; lease = GONE
        }
     :: atomic { !replaced_one && MAX(holds[0], holds[1]) == version -> replace() }

@@ -169,6 +169,11 @@ static bool execute(const struct lists *l, size_t txn, size_t index, const uint6
         cell->expires != 0 && (t->status != SERIAL_OK || cell->expires <= t->ret);
 
     if (step->kind == SERIAL_APPEND) {
+        /* The reads of a transaction are lost with its reply, also one that found a key expired. */
+        if (t->status == SERIAL_UNKNOWN && may_expire && facts->sighting != 0 &&
+            facts->digest == 0 && may_end(l, cell, txn, taken)) {
+            *cell = (struct cell){0};
+        }
         if (facts->sighting != 0 && facts->digest != cell->digest) {
             return false;
         }

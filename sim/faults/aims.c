@@ -496,6 +496,7 @@ const struct aim aims[] = {
     {"txns", "transactions meet the faults of the other aims, and their clients vanish", true,
      aim_txns},
     {"races", "transactions and plain operations on few keys overtake each other", true, aim_races},
+    {"lifetimes", "commits set times to live, and their owners stall or die", true, aim_lifetimes},
     {"updates", "transactions lock what they read, and validate beside PLACE", true, aim_updates},
     {"records", "records are used again and swept while commits are unsettled", true, aim_records},
     {"absence", "keys come, go and are collected between the reads of a snapshot", true,

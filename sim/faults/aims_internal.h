@@ -11,6 +11,7 @@ void aims_crowd(struct swarm *s, struct prng *p);
 void aim_disks(struct swarm *s, struct prng *p, enum level level);
 void aim_txns(struct swarm *s, struct prng *p, enum level level);
 void aim_races(struct swarm *s, struct prng *p, enum level level);
+void aim_lifetimes(struct swarm *s, struct prng *p, enum level level);
 void aim_updates(struct swarm *s, struct prng *p, enum level level);
 void aim_records(struct swarm *s, struct prng *p, enum level level);
 void aim_absence(struct swarm *s, struct prng *p, enum level level);

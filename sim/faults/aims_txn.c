@@ -86,6 +86,44 @@ void aim_races(struct swarm *s, struct prng *p, enum level level)
     s->txn.cut_chance = s->txn.vanish_chance = s->txn.sweep_chance = 0;
 }
 
+/* TXN-30. The network is punctual, so the log can tell when a key must have gone. Clients and
+ * gateways stall or die between the steps of their commits, and keys are read seldom. */
+void aim_lifetimes(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    txns_without_faults(s, p);
+    s->ttl_ms_max = (uint32_t)PICK(p, 30, 150);
+    s->txn.late_ms = 10;
+    s->true_clocks_n = (uint8_t)(s->hosts_n / 2 + 1);
+    s->jump = (uint32_t)PICK(p, 0, 1);
+    s->fault_ns = 500 * ms;
+    s->timeout_ms_min = s->timeout_ms_max = 300;
+    s->txn.jobs_n /= 3;
+    s->txn.keys_n = (uint32_t)PICK(p, 4, 8);
+    s->txn.replace_chance = 800;
+    s->txn.delete_chance = s->txn.cut_chance = s->txn.sweep_chance = 0;
+    s->txn.gateway_chance = (uint32_t)PICK(p, 0, 500, 1000);
+    s->txn.skew_us = PICK(p, 5, 5000, 10800000) * 1000;
+    s->txn.pause_chance = (uint32_t)PICK(p, 0, 10);
+    s->txn.vanish_chance = (uint32_t)PICK(p, 100, 400);
+    s->txn.stall_chance = (uint32_t)PICK(p, 0, 50, 150);
+    s->txn.stall_ns = PICK(p, 10, 200) * ms;
+    s->txn.think_ns = PICK(p, 20, 200, 1000) * ms;
+    if (prng_chance(p, 1, 4)) { /* Members are replaced while intents stand. */
+        s->groups_n = 1;
+        s->dynamic = true;
+        s->restart = 1;
+        s->jump = 0;
+        s->true_clocks_n = s->hosts_n;
+        s->txn.jobs_n /= 3;
+        s->txn.think_ns = 3000 * ms;
+        s->txn.late_ms = 200;
+        s->ttl_ms_max = 3000;
+        s->txn.vanish_chance = 800;
+        s->txn.stall_chance = 150;
+    }
+}
+
 void aim_updates(struct swarm *s, struct prng *p, enum level level)
 {
     if (prng_chance(p, 1, 2)) {

@@ -46,7 +46,8 @@ struct proxy *pipelines_open_gateway(struct run *r, uint32_t index, uint64_t see
         .skips_scrub = t->skips_scrub,
         .sessions_n = t->workers_n,
         .plants = r->client_plants,
-        .faults = {t->stall_chance, t->cut_chance, t->stall_ns, t->pause_chance, PAUSE_NS, SKEW_US},
+        .faults = {t->stall_chance, t->cut_chance, t->stall_ns, t->pause_chance, PAUSE_NS,
+                   t->skew_us != 0 ? t->skew_us : SKEW_US},
         .after_turn = after_turn};
 
     return proxy_open(r, &config);
@@ -263,6 +264,11 @@ bool pipelines_receive(struct worker *w)
 
 void pipelines_drop(struct worker *w)
 {
+    const struct pipeline *line = w->pipeline;
+
+    for (uint32_t i = line == NULL ? 0 : line->at; line != NULL && i < line->n; i++) {
+        txn_log_abandon(w->run, w->log, line->sent[i].entry);
+    }
     free(w->pipeline);
     w->pipeline = NULL;
 }

@@ -119,6 +119,9 @@ static void vanish(struct run *r, struct txn_client *client)
     trace_event(&r->trace, r->world.now_ns, "vanish", client->end, 0, 0);
     for (struct worker *w = l->workers; w < l->workers + r->swarm.txn.workers_n; w++) {
         if (w->client == client && w->is_busy) {
+            if (w->pipeline == NULL && w->object_replies_n == 0) {
+                txn_log_abandon(r, w->log, w->entry);
+            }
             pipelines_drop(w);
             w->object_replies_n = 0;
             w->is_busy = false;
@@ -555,8 +558,10 @@ void txn_load_open(struct run *r)
     for (uint32_t i = 0; i < t->workers_n; i++) {
         l->workers[i] = (struct worker){
             .run = r, .log = &l->log, .client = &l->clients[i % t->clients_n], .user = i};
-        /* By then the sessions stand, so no contender has a head start. */
-        world_push(&r->world, t->contends ? 100 * ms + i : 0, EVENT_TXN, NEXT_JOB, i, NULL);
+        /* By then the sessions stand, so no contender has a head start, and no replica misses a
+         * write and starts its timer late. */
+        world_push(&r->world, t->contends || t->late_ms != 0 ? 100 * ms + i : 0, EVENT_TXN,
+                   NEXT_JOB, i, NULL);
     }
     if (t->steps_end) {
         schedule(r, 500 * ms, WATCH, 0);

@@ -37,7 +37,9 @@ struct txn_swarm {
     uint32_t restarts_max;
     uint32_t update_chance; /* A transaction that may write is for update (TXN-24). */
     uint64_t think_ns, stall_ns;
-    uint32_t view_chance;      /* Beside a job its client begins a snapshot (txn_snapshots.h). */
+    uint32_t late_ms;     /* Unless 0, no read may find a value so long after its end (TXN-30). */
+    uint64_t skew_us;     /* As in struct proxy_faults; 0: the default. */
+    uint32_t view_chance; /* Beside a job its client begins a snapshot (txn_snapshots.h). */
     uint64_t snapshot_read_ns; /* The longest wait of its reader after a key. */
     uint32_t watch_chance;     /* Beside a job its client changes a watch (txn_watches.h). */
     bool publishes;            /* Beside each job its client publishes (txn_channels.h). */

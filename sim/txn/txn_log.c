@@ -6,6 +6,8 @@
 
 #include <inttypes.h>
 
+static const uint64_t MS = UINT64_C(1000000);
+
 enum { STEPS_MAX = 4 * SERIAL_SEARCH_KEYS };
 
 struct txn_entry {
@@ -21,7 +23,8 @@ struct txn_entry {
 struct txn_number {
     uint8_t kind;
     struct tag version;
-    bool expires;
+    size_t entry;    /* that has written it */
+    uint64_t ttl_ns; /* 0: it does not expire */
 };
 
 void txn_log_fini(struct txn_log *l)
@@ -49,6 +52,11 @@ void txn_log_end(struct run *r, struct txn_log *l, size_t entry, enum err status
     l->entries[entry].status = status;
     l->entries[entry].ret_ns = r->world.now_ns;
     trace_event(&r->trace, r->world.now_ns, "outcome", entry, status, 0);
+}
+
+void txn_log_abandon(const struct run *r, struct txn_log *l, size_t entry)
+{
+    l->entries[entry].ret_ns = r->world.now_ns;
 }
 
 static void add(struct txn_entry *e, struct serial_step step, int64_t *list)
@@ -93,7 +101,7 @@ void txn_log_check_ttl(struct run *r, const struct txn_log *l, size_t entry, boo
     const struct serial_step *read = &l->entries[entry].steps[l->entries[entry].n - 1];
     uint64_t number = read->list_n == 0 ? UINT64_MAX : (uint64_t)read->list[read->list_n - 1];
 
-    if (number < l->numbers_n && l->numbers[number].expires != expires) {
+    if (number < l->numbers_n && (l->numbers[number].ttl_ns != 0) != expires) {
         run_fault(r, VERDICT_WRONG, "T%zu found that %" PRIu64 " has %s a time to live", entry,
                   number, expires ? "gained" : "lost");
     }
@@ -110,7 +118,7 @@ int64_t txn_log_append(struct txn_log *l, size_t entry, uint32_t key, uint64_t t
         .kind = SERIAL_APPEND, .key = key, .number = (int64_t)l->numbers_n, .ttl = ttl_ns};
 
     l->numbers = grow(l->numbers, l->numbers_n, &l->numbers_cap, sizeof(*l->numbers));
-    l->numbers[l->numbers_n++] = (struct txn_number){.expires = ttl_ns != 0};
+    l->numbers[l->numbers_n++] = (struct txn_number){.entry = entry, .ttl_ns = ttl_ns};
     add(&l->entries[entry], step, NULL);
     return step.number;
 }
@@ -225,6 +233,42 @@ struct serial_txn *txn_log_history(const struct run *r, const struct txn_log *l)
     return txns;
 }
 
+/* TXN-30: no read that begins more than late_ms after the end of a time to live finds the value.
+ * That time counts from the writer's reply. Without one it counts from the writer's death and one
+ * timeout, because another gateway may still run a forwarded command. */
+static void judge_lateness(struct run *r, const struct txn_log *l, size_t reader,
+                           const struct serial_step *read)
+{
+    const uint64_t last = read->list_n == 0 ? UINT64_MAX : (uint64_t)read->list[read->list_n - 1];
+    const struct txn_entry *writer;
+    uint64_t end_ns;
+
+    if (last >= l->numbers_n || l->numbers[last].ttl_ns == 0 || l->numbers[last].entry == reader) {
+        return;
+    }
+    writer = &l->entries[l->numbers[last].entry];
+    end_ns = writer->ret_ns + l->numbers[last].ttl_ns;
+    if (writer->status != OK) {
+        end_ns += r->swarm.timeout_ms_max * MS;
+    }
+    if (l->entries[reader].call_ns > end_ns + r->swarm.txn.late_ms * MS) {
+        run_fault(r, VERDICT_WRONG, "T%zu read the value of T%zu %" PRIu64 " ms after its end",
+                  reader, l->numbers[last].entry, (l->entries[reader].call_ns - end_ns) / MS);
+    }
+}
+
+static void judge_expiry(struct run *r, const struct txn_log *l)
+{
+    if (r->swarm.txn.late_ms == 0) {
+        return;
+    }
+    for (size_t i = 0; i < l->n; i++) {
+        for (size_t k = 0; l->entries[i].status == OK && k < l->entries[i].n; k++) {
+            judge_lateness(r, l, i, &l->entries[i].steps[k]);
+        }
+    }
+}
+
 void txn_log_judge(struct run *r, const struct txn_log *l)
 {
     struct serial_txn *txns = txn_log_history(r, l);
@@ -240,6 +284,7 @@ void txn_log_judge(struct run *r, const struct txn_log *l)
         (void)snprintf(why, sizeof(why), "no order gets past T%" PRIu64, stuck);
     }
     free(txns);
+    judge_expiry(r, l);
     r->undecided = r->undecided || verdict == LINEAR_GAVE_UP;
     for (size_t i = 0; r->trace.verbose && i < l->n; i++) {
         print_entry(i, &l->entries[i]);

@@ -19,6 +19,8 @@ void txn_log_fini(struct txn_log *l);
 /* Returns the new entry. It counts as failed until txn_log_end says otherwise. */
 size_t txn_log_begin(struct run *r, struct txn_log *l, const char *what, uint64_t call_ns);
 void txn_log_end(struct run *r, struct txn_log *l, size_t entry, enum err status);
+/* The client of an entry without an outcome has just died. */
+void txn_log_abandon(const struct run *r, struct txn_log *l, size_t entry);
 
 /* KND-1: a value has the kind of the write that appended its last number. */
 void txn_log_set_kind(struct txn_log *l, int64_t number, uint8_t kind);

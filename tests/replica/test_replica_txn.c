@@ -136,6 +136,27 @@ static void an_abort_keeps_version_and_lease(void **state)
     assert_int_equal(get(other, "x").status, ERR_NOT_FOUND);
 }
 
+/* TXN-30. The old value has a timer of its own, which runs out under the intent. */
+static void a_time_to_live_runs_although_its_owner_has_died(void **state)
+{
+    const struct core_request ttl = {
+        .op = CLIENT_GET, .key = text("x"), .terms.flags = CLIENT_RETURN_TTL};
+    struct txn_write write = {.key = text("x"), .value = text("2"), .ttl_ms = 500};
+    struct txn *t = user_begin(owner, NULL);
+
+    (void)state;
+    assert_int_equal(put("x", text("1"), 100), OK);
+    assert_int_equal(txn_write(t, &write), OK);
+    write.key = text("z");
+    write.ttl_ms = 200;
+    assert_int_equal(txn_write(t, &write), OK);
+    die_in(t, TXN_DECIDING);
+    world_pass(w, 300);
+    assert_in_range(user_run(other, ttl).ttl_ms, 150, 200);
+    assert_text(get(other, "x").value, "2");
+    assert_int_equal(get(other, "z").status, ERR_NOT_FOUND);
+}
+
 static void increments_and_multi_gets_finish_a_commit(void **state)
 {
     const struct core_request incr = {
@@ -480,6 +501,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(an_abort_keeps_version_and_lease),
+        TEST(a_time_to_live_runs_although_its_owner_has_died),
         TEST(increments_and_multi_gets_finish_a_commit),
         TEST(a_reader_finishes_but_cannot_choose),
         TEST(only_a_reader_that_is_blocked_calls_the_caretaker),

@@ -208,6 +208,7 @@ foreach aimed : [
     ['races', '15', ['no-validation', 'writes-unchecked', 'no-ranges', 'new-version', 'loses-lease', 'passes-first']],
     ['records', '3', ['abort-loses', 'record-early', 'record-unasked', 'places-anywhere', 'doubt-fails',
         'alone-blind', 'sweeps-early', 'clears-changed', 'waits']],
+    ['lifetimes', '20', ['ttl-late', 'age-uncopied']],
     ['updates', '20', ['validates-unheld']],
     ['absence', '5', ['absence', 'any-gc', 'any-drop']],
     ['blackouts', '10', []],

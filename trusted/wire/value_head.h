@@ -45,7 +45,9 @@ enum {
 
 /* Times are those of the replica that stores it. A receiver ignores the sender's stopwatch, except
  * in a page of a copy, where ends_ms is the time that is left (EXP-6), and in a direct proposal,
- * where it is the time that the client expects to be left, or 0 (EXP-11). */
+ * where it is the time that the client expects to be left, or 0 (EXP-11). From LEVEL_0_5 on,
+ * heard_ms in a page is the age of an intent (TXN-30). A stored intent packs more into that word
+ * (abd_intent_watch.h). */
 struct stopwatch {
     uint64_t ends_ms;
     uint64_t heard_ms; /* the latest end that one of the witnesses has named */

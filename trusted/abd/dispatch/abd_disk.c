@@ -16,6 +16,7 @@ bool abd_disk_has_timers(const struct abd *a)
     const struct abd_reaper *r = &a->expiry.reaper;
 
     return r->walking || r->soonest_ms != ABD_NEVER ||
+           abd_timer_now(a) < a->expiry.intents_end_ms ||
            (a->expiry.wheel.n | r->keys_n | r->checks_n) != 0;
 }
 

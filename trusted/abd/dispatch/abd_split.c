@@ -94,6 +94,7 @@ static void copy_clock(struct abd *child, const struct abd *parent)
 static void copy_expiry(struct abd *child, const struct abd *parent)
 {
     child->expiry.replayed_ms = parent->expiry.replayed_ms;
+    child->expiry.intents_end_ms = parent->expiry.intents_end_ms;
     child->expiry.copies = parent->expiry.copies;
     if (abd_disk_has_timers(parent)) {
         abd_reaper_restart(child);

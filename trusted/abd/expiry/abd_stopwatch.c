@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The stopwatch that this replica keeps for each lease that it holds. */
+/* The stopwatch that this replica keeps for each lease that it holds. That of an intent also
+ * measures how long the intent has stood, because a lease that its commit begins counts from the
+ * placement (TXN-30). */
 #include "trusted/abd/expiry/abd_stopwatch.h"
+
+#include "trusted/abd/expiry/abd_intent_watch.h"
 
 enum { SHORT_VALUE = 4096 };
 
@@ -12,7 +16,57 @@ static uint64_t end_after(const struct abd *a, uint64_t ms)
 
 static struct stopwatch start(const struct abd *a, const struct value_head *h)
 {
-    return (struct stopwatch){.ends_ms = h->ttl_ms == 0 ? ABD_NEVER : end_after(a, h->ttl_ms)};
+    struct stopwatch w = {.ends_ms = h->ttl_ms == 0 ? ABD_NEVER : end_after(a, h->ttl_ms)};
+
+    if (h->is_intent) {
+        w.heard_ms = intent_watch_pack((struct intent_watch){0}, end_after(a, 0));
+    }
+    return w;
+}
+
+static uint64_t excess(uint64_t x, uint64_t y)
+{
+    return x > y ? x - y : 0;
+}
+
+/* For any other value than an intent, only lease_lead_ms is set. */
+static struct intent_watch unpack(const struct abd *a, const struct value_head *h)
+{
+    if (h->is_intent) {
+        return intent_watch_unpack(h->watch.heard_ms, end_after(a, 0));
+    }
+    return (struct intent_watch){
+        .lease_lead_ms = h->watch.witnesses == 0 ? 0 : excess(h->watch.ends_ms, h->watch.heard_ms)};
+}
+
+static void pack(const struct abd *a, struct intent_watch w, struct value_head *h)
+{
+    if (h->is_intent) {
+        h->watch.heard_ms = intent_watch_pack(w, end_after(a, 0));
+    } else {
+        h->watch.heard_ms = h->watch.witnesses == 0 ? 0 : excess(h->watch.ends_ms, w.lease_lead_ms);
+    }
+}
+
+/* The end of a lease that the commit of this intent begins. */
+static uint64_t end_after_commit(const struct abd *a, const struct value_head *intent,
+                                 uint64_t ttl_ms)
+{
+    const uint64_t age_ms = abd_has_plant(a, ABD_PLANT_TXN_TTL_LATE) ? 0 : unpack(a, intent).age_ms;
+
+    return excess(end_after(a, ttl_ms), age_ms);
+}
+
+uint64_t abd_time_left_after_commit(struct abd *a, struct bytes key, struct tag intent,
+                                    uint64_t ttl_ms)
+{
+    struct value_head h;
+    struct tag tag;
+
+    if (store_head(a->store, key, &tag, &h) != OK || tag_compare(tag, intent) != 0) {
+        return ttl_ms;
+    }
+    return lesser(ttl_ms, excess(end_after_commit(a, &h, ttl_ms), abd_timer_now(a)));
 }
 
 uint64_t abd_time_left(const struct abd *a, const struct value_head *h)
@@ -78,22 +132,63 @@ uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease)
                : PEER_LEFT_UNKNOWN;
 }
 
+/* Returns true if the stopwatch of `h` is one that has already run for the value that is held. */
+static bool continue_stopwatch(struct abd *a, struct bytes key, struct tag tag,
+                               struct value_head *h, bool *ret_is_known)
+{
+    const struct tag lease = value_lease(tag, h);
+    struct value_head held;
+    struct tag held_tag;
+
+    /* A plain put always begins a lease of its own. */
+    if (h->ttl_ms == 0 || !tag_may_be_of_rmw(tag) ||
+        store_head(a->store, key, &held_tag, &held) != OK) {
+        return false;
+    }
+    if (held.ttl_ms != 0 && tag_compare(value_lease(held_tag, &held), lease) == 0) { /* EXP-5 */
+        h->watch = held.watch;
+        pack(a, (struct intent_watch){.lease_lead_ms = unpack(a, &held).lease_lead_ms}, h);
+        *ret_is_known = abd_time_left(a, h) != 0 && !abd_has_plant(a, ABD_PLANT_LEASE_RESTARTS);
+        return !abd_has_plant(a, ABD_PLANT_LEASE_RESTARTS);
+    }
+    if (held.is_intent && tag_compare(tag_after(held_tag, 1), lease) == 0) { /* TXN-30 */
+        h->watch = held.watch;
+        h->watch.ends_ms = end_after_commit(a, &held, h->ttl_ms);
+        pack(a, (struct intent_watch){.lease_lead_ms = unpack(a, &held).age_lead_ms}, h);
+        return true;
+    }
+    return false;
+}
+
+/* A journal records the passing of time only while a timer runs (DUR-21). */
+static void note_intent(struct abd *a, struct bytes value)
+{
+    struct txn_step step;
+    uint64_t end_ms;
+
+    txn_step_decode(value_body(true, value), &step);
+    end_ms = end_after(a, lesser(step.ttl_ms, INTENT_AGE_MS_MAX));
+    if (step.ttl_ms != 0 && end_ms > a->expiry.intents_end_ms) {
+        a->expiry.intents_end_ms = end_ms;
+    }
+}
+
 RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct bytes value,
                        bool *ret_applied)
 {
-    struct value_head h = value_head_decode(value.p), held;
+    struct value_head h = value_head_decode(value.p);
     bool is_known = false; /* to the reaper */
 
-    if (h.ttl_ms != 0 && h.since != tag.rmwc && find_lease(a, key, value_lease(tag, &h), &held) &&
-        !abd_has_plant(a, ABD_PLANT_LEASE_RESTARTS)) {
-        h.watch = held.watch; /* EXP-5 */
-        is_known = abd_time_left(a, &h) != 0;
-    } else if (!abd_has_plant(a, ABD_PLANT_FOREIGN_STOPWATCH) || h.watch.ends_ms == 0) {
+    if (!continue_stopwatch(a, key, tag, &h, &is_known) &&
+        (!abd_has_plant(a, ABD_PLANT_FOREIGN_STOPWATCH) || h.watch.ends_ms == 0)) {
         h.watch = start(a, &h); /* EXP-1 */
     }
     TRY(store_apply_headed(a->store, key, tag, &h, value, ret_applied));
     if (*ret_applied && !is_known) {
         abd_timer_add(a, key, tag, &h, abd_key_size(key, value.n));
+    }
+    if (h.is_intent) {
+        note_intent(a, value);
     }
     return OK;
 }
@@ -119,15 +214,51 @@ void abd_restart_stopwatch(struct abd *a, struct bytes key)
     }
 }
 
+/* By how much the timers that a page or a journal has `said` for the value `tag` are ahead of those
+ * here, which go to *ret_held and *ret_tag. Both leads are zero if there is nothing to compare. */
+static struct intent_watch find_leads(struct abd *a, struct bytes key, struct tag tag,
+                                      const struct value_head *said, struct value_head *ret_held,
+                                      struct tag *ret_tag)
+{
+    struct intent_watch leads = {0};
+
+    if (store_head(a->store, key, ret_tag, ret_held) != OK) {
+        return leads;
+    }
+    if (ret_held->ttl_ms != 0 && said->watch.ends_ms < abd_time_left(a, ret_held) &&
+        tag_compare(value_lease(*ret_tag, ret_held), value_lease(tag, said)) == 0) {
+        leads.lease_lead_ms = excess(ret_held->watch.ends_ms, end_after(a, said->watch.ends_ms));
+    }
+    if (ret_held->is_intent && tag_compare(*ret_tag, tag) == 0) {
+        leads.age_lead_ms = excess(said->watch.heard_ms, unpack(a, ret_held).age_ms);
+    }
+    return leads;
+}
+
+static bool has_lead(struct intent_watch leads)
+{
+    return leads.lease_lead_ms != 0 || leads.age_lead_ms != 0;
+}
+
+/* Moves the timers ahead by these leads, and forgets the witnesses. */
+static void catch_up(const struct abd *a, struct intent_watch leads, struct value_head *h)
+{
+    const uint64_t age_ms = unpack(a, h).age_ms + lesser(leads.age_lead_ms, INTENT_AGE_MS_MAX);
+
+    h->watch = (struct stopwatch){.ends_ms = h->watch.ends_ms - leads.lease_lead_ms};
+    pack(a, (struct intent_watch){.age_ms = age_ms}, h);
+}
+
 void abd_shorten_timer(struct abd *a, struct bytes key, struct tag tag,
                        const uint8_t head[static VALUE_HEAD_LEN])
 {
     const struct value_head said = value_head_decode(head);
     struct value_head h;
+    struct tag held_tag;
+    const struct intent_watch leads = find_leads(a, key, tag, &said, &h, &held_tag);
 
-    if (find_lease(a, key, value_lease(tag, &said), &h) &&
-        said.watch.ends_ms < abd_time_left(a, &h)) {
-        h.watch = (struct stopwatch){.ends_ms = end_after(a, said.watch.ends_ms)};
+    if (has_lead(leads)) {
+        catch_up(a, leads, &h);
         save(a, key, &h);
     }
 }
@@ -176,27 +307,41 @@ uint16_t abd_copy_number(struct abd *a)
     return ++a->expiry.copies;
 }
 
+/* The timers as durations, which mean the same on every clock. */
+static struct stopwatch export_stopwatch(const struct abd *a, const struct value_head *h)
+{
+    struct stopwatch w = {.ends_ms = abd_time_left(a, h)};
+
+    if (a->config.level >= LEVEL_0_5 && !abd_has_plant(a, ABD_PLANT_TXN_AGE_UNCOPIED)) {
+        w.heard_ms = excess(unpack(a, h).age_ms, 1); /* The age was rounded up. */
+    }
+    return w;
+}
+
 void abd_copy_out_head(const struct abd *a, uint8_t head[static VALUE_HEAD_LEN])
 {
     struct value_head h = value_head_decode(head);
 
-    h.watch = (struct stopwatch){.ends_ms = abd_time_left(a, &h)};
+    h.watch = export_stopwatch(a, &h);
     value_head_encode(&h, head);
 }
 
-/* Only the lease is recorded. The head of an intent would not parse without the intent. */
-static void tell_disk(const struct abd *a, const struct abd_copied *m, const struct value_head *own)
+/* Only the timers are recorded. The head of an intent would not parse without the intent, and
+ * neither would one in which nothing is set. */
+static void tell_disk(const struct abd *a, struct bytes key, struct tag tag,
+                      const struct value_head *own)
 {
-    const struct value_head h = {
-        .watch = own->watch, .since = value_head_decode(m->value.p).since, .ttl_ms = own->ttl_ms};
+    const struct value_head h = {.watch = export_stopwatch(a, own),
+                                 .since = own->since,
+                                 .ttl_ms = own->ttl_ms,
+                                 .undone = own->ttl_ms == 0};
     uint8_t head[VALUE_HEAD_LEN];
 
     if (a->disk != NULL && !abd_has_plant(a, ABD_PLANT_COPIED_TIME_UNRECORDED)) {
         value_head_encode(&h, head);
-        abd_copy_out_head(a, head);
-        a->disk->timer_set(a->disk_ctx, &(struct copy_entry){.tag = m->tag,
+        a->disk->timer_set(a->disk_ctx, &(struct copy_entry){.tag = tag,
                                                              .headed = true,
-                                                             .key = m->key,
+                                                             .key = key,
                                                              .value = {head, sizeof(head)}});
     }
 }
@@ -204,24 +349,32 @@ static void tell_disk(const struct abd *a, const struct abd_copied *m, const str
 void abd_copy_in_timer(struct abd *a, const struct abd_copied *m)
 {
     const struct value_head sent = value_head_decode(m->value.p);
+    struct intent_watch leads;
     struct value_head h;
-    struct stopwatch *w = &h.watch;
-    uint64_t ends_ms;
+    struct tag tag;
 
-    if (m->witness == 0 || !find_lease(a, m->key, value_lease(m->tag, &sent), &h) ||
-        sent.watch.ends_ms >= abd_time_left(a, &h) || abd_has_plant(a, ABD_PLANT_COPY_RESTARTS)) {
+    if (m->witness == 0 || abd_has_plant(a, ABD_PLANT_COPY_RESTARTS)) {
         return;
     }
-    if (w->copy != m->copy) {
-        *w = (struct stopwatch){.ends_ms = w->ends_ms, .copy = m->copy};
+    leads = find_leads(a, m->key, m->tag, &sent, &h, &tag);
+    if (!has_lead(leads)) {
+        return;
     }
-    ends_ms = end_after(a, sent.watch.ends_ms);
-    w->heard_ms = ends_ms > w->heard_ms ? ends_ms : w->heard_ms;
-    w->witnesses |= m->witness;
-    if (abd_set_n(w->witnesses) >= m->witnesses_needed ||
+    if (h.watch.copy == m->copy && h.watch.witnesses != 0) {
+        leads.lease_lead_ms = lesser(leads.lease_lead_ms, unpack(a, &h).lease_lead_ms);
+        leads.age_lead_ms = lesser(leads.age_lead_ms, unpack(a, &h).age_lead_ms);
+    } else {
+        h.watch.copy = m->copy;
+        h.watch.witnesses = 0;
+    }
+    h.watch.witnesses |= m->witness;
+    if (abd_set_n(h.watch.witnesses) >= m->witnesses_needed ||
         abd_has_plant(a, ABD_PLANT_COPY_ONE_WITNESS)) {
-        *w = (struct stopwatch){.ends_ms = w->heard_ms};
-        tell_disk(a, m, &h);
+        catch_up(a, leads, &h);
+        tell_disk(a, m->key, tag, &h);
+    } else {
+        leads.age_ms = unpack(a, &h).age_ms;
+        pack(a, leads, &h);
     }
     save(a, m->key, &h);
 }

@@ -13,13 +13,16 @@ bool abd_is_due(struct abd *a, struct bytes key);
 bool abd_walk_is_due(struct abd *a, struct store_walk *w);
 /* The same for a value that has a head, which it returns. */
 bool abd_walk_head_is_due(struct abd *a, struct store_walk *w, struct value_head *ret);
+/* TXN-30: what a lease of `ttl_ms` has left here if the commit of this intent begins it. */
+uint64_t abd_time_left_after_commit(struct abd *a, struct bytes key, struct tag intent,
+                                    uint64_t ttl_ms);
 /* What this replica answers to LEASE. */
 uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease);
 /* store_apply for a value with a head: its stopwatch starts, or goes on. */
 RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct bytes value,
                        bool *ret_applied);
 RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied);
-/* Lets the lease of this value end after the time that `head` has left, unless it ends sooner. */
+/* Takes the timers of this value from a head of the own disk, where they are ahead. */
 void abd_shorten_timer(struct abd *a, struct bytes key, struct tag tag,
                        const uint8_t head[static VALUE_HEAD_LEN]);
 /* After a repair, which has brought the stopwatch of another replica. */

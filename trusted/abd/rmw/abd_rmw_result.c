@@ -183,9 +183,10 @@ static NOINLINE bool settles_first(struct abd *a, struct abd_op *op, struct abd_
     enum err err;
 
     if ((rmw->request.terms.flags & ~(CLIENT_KEEP_TTL | CLIENT_ANY_KIND)) != 0 ||
-        !abd_txn_find_committed(a, (struct bytes){intent, op->vote.value_len}, op->vote.tag,
-                                (uint64_t)rmw->request.delta, &c) ||
-        c.keeps_lease || (settled = heap_alloc(a->heap, VALUE_HEAD_LEN + c.value.n)) == NULL) {
+        !abd_txn_find_committed(a, abd_key(op), (struct bytes){intent, op->vote.value_len},
+                                op->vote.tag, (uint64_t)rmw->request.delta, &c) ||
+        c.keeps_lease || c.is_due ||
+        (settled = heap_alloc(a->heap, VALUE_HEAD_LEN + c.value.n)) == NULL) {
         return false;
     }
     value_head_encode(&c.head, settled);

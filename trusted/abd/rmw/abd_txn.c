@@ -133,8 +133,8 @@ static enum err meet(const struct abd *a, const struct abd_op *op, const struct 
 
 /* ---- intents that are known to be committed (TXN-28) ---- */
 
-bool abd_txn_find_committed(const struct abd *a, struct bytes value, struct tag tag, uint64_t proof,
-                            struct abd_committed *ret)
+bool abd_txn_find_committed(struct abd *a, struct bytes key, struct bytes value, struct tag tag,
+                            uint64_t proof, struct abd_committed *ret)
 {
     const struct value_head h = value_head_decode(value.p);
     struct txn_step intent;
@@ -146,6 +146,12 @@ bool abd_txn_find_committed(const struct abd *a, struct bytes value, struct tag 
                                .value = intent.value,
                                .is_deleted = (intent.flags & TXN_DELETES) != 0,
                                .keeps_lease = (intent.flags & TXN_KEEPS_TTL) != 0 && h.ttl_ms != 0};
+    if (ret->keeps_lease) {
+        ret->is_due = abd_is_due(a, key);
+    } else if (ret->head.ttl_ms != 0) {
+        ret->left_ms = abd_time_left_after_commit(a, key, tag, ret->head.ttl_ms);
+        ret->is_due = ret->left_ms == 0;
+    }
     return intent.kind == TXN_PLACE && proof != 0 &&
            (intent.commit_proof == proof || abd_has_plant(a, ABD_PLANT_TXN_ANY_PROOF));
 }
@@ -177,11 +183,10 @@ uint32_t abd_show_intent(struct abd *a, struct bytes key, uint64_t proof, struct
     txn_step_decode(value_body(true, value), &intent);
     if (txn_word_passes(proof, intent.notice.ticket)) {
         shown = show_base(value, e.tag, &intent, item);
-    } else if (abd_txn_find_committed(a, value, e.tag, proof, &c) &&
-               !(c.keeps_lease && abd_is_due(a, key))) { /* EXP-4 */
+    } else if (abd_txn_find_committed(a, key, value, e.tag, proof, &c) && !c.is_due) { /* EXP-4 */
         *item = (struct look_item){
             .state = c.is_deleted ? LOOK_TOMBSTONE : LOOK_LIVE, .kind = c.head.kind, .tag = c.tag};
-        *left_ms = c.keeps_lease ? *left_ms : c.head.ttl_ms;
+        *left_ms = c.keeps_lease ? *left_ms : c.left_ms;
         shown = c.value;
     } else {
         return 0;

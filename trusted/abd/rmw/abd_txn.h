@@ -39,11 +39,13 @@ struct abd_committed {
     struct value_head head;
     struct bytes value; /* within the intent */
     bool is_deleted, keeps_lease;
+    bool is_due;      /* The timer of its lease has run out here. */
+    uint64_t left_ms; /* of a lease that the commit begins, by that timer */
 };
 
 /* TXN-28: returns whether `proof` commits this intent, which is given with its head and tag. */
-bool abd_txn_find_committed(const struct abd *a, struct bytes value, struct tag tag, uint64_t proof,
-                            struct abd_committed *ret);
+bool abd_txn_find_committed(struct abd *a, struct bytes key, struct bytes value, struct tag tag,
+                            uint64_t proof, struct abd_committed *ret);
 /* As abd_evaluate, for a step of a transaction or for anything on an intent. *ret_head, which is
  * all zero, becomes the head of the result. */
 enum err abd_txn_evaluate(struct abd *a, const struct abd_op *op, const struct abd_eval_in *in,

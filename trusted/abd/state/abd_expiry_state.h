@@ -51,6 +51,7 @@ struct abd_expiry_state {
     uint64_t at_ns;              /* the next step of the reaper or of eviction */
     struct abd_evictor *evictor; /* NULL while eviction is off, or has no memory */
     uint64_t replayed_ms;        /* Timers are so far ahead of the replica's clock (DUR-21). */
+    uint64_t intents_end_ms;     /* Until then the age of an intent may matter (TXN-30). */
     uint16_t copies;             /* that were begun (EXP-6) */
     struct abd_throttle throttle;
     struct abd_wheel wheel;
