@@ -57,7 +57,9 @@ bool node_report_parse(const char *json_text, struct node_report *ret)
     static const char *const kinds[] = {"gets", "shown", "puts",       "deletes",
                                         "rmws", "scans", "batch_gets", "batch_puts"};
     json_t *o = json_loads(json_text, JSON_REJECT_DUPLICATES, NULL);
-    struct node_report r = {.is_up = true, .json = o};
+    struct node_report r = {.is_up = true,
+                            .json = o,
+                            .gateway_clock_error_ms = field_unsigned(o, "gateway_clock_error_ms")};
     const json_t *shard;
     size_t i;
 

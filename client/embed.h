@@ -77,6 +77,24 @@ bool client_udp_greet(struct avo_client *c);
 /* Greets until all have answered and the nodes at `places` (bits) are connected or have failed. */
 void client_udp_check(struct avo_client *c, uint32_t places, uint32_t timeout_ms);
 
+/* CTL-19. A node's Unix time less clock_now_ms lies between the two offsets. */
+struct client_node_date {
+    int64_t least_ms, most_ms;
+};
+
+struct client_node_dates {
+    size_t nodes_n, dates_n;
+    size_t old_n;     /* Nodes that are connected, and too old to tell their time. */
+    size_t pending_n; /* Further nodes that are expected to tell it soon. */
+};
+
+/* Asks the nodes for their time, now and whenever one is connected. They are told by how much this
+ * machine's clock is known to be wrong. */
+void client_ask_dates(struct avo_client *c, uint64_t clock_error_ms);
+/* The last answer of each node, as avo_collect has received them. `dates` has room for all. */
+void client_node_dates(const struct avo_client *c, struct client_node_date *dates,
+                       struct client_node_dates *ret);
+
 /* Asks the nodes that are connected for their reports, and returns their places (bits). */
 uint32_t client_ask_reports(struct avo_client *c);
 /* NULL until avo_collect has received it. The text is good until the client is served again. */

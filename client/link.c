@@ -2,6 +2,7 @@
 #include "client/link.h"
 
 #include "client/tenant.h"
+#include "os/clock.h"
 #include "os/net/tcp_mss.h"
 #include "trusted/config/explain.h"
 
@@ -256,6 +257,33 @@ static bool pull(struct link *l, const struct link_env *env, enum err *ret_err, 
     return true;
 }
 
+/* These read the clock anew, because the range of an answer must include the node's reading. */
+void link_ask_date(struct link *l, struct link_env *env)
+{
+    const uint64_t now_ns = clock_now_ns();
+
+    if (l->state == LINK_STANDING && dialer_ask_date(l->dialer, env->clock_error_ms)) {
+        l->date_asked_ns = now_ns;
+        if (!push(l, env)) {
+            l->wake_at_ns = now_ns; /* The next step meets the broken connection. */
+        }
+    }
+}
+
+/* An answer that has taken long says little, so it does not replace an earlier one. */
+static void take_date(struct link *l)
+{
+    enum { SLOW_ANSWER_MS = 1000 };
+    struct link_date date = {.asked_ns = l->date_asked_ns};
+
+    if (dialer_take_date(l->dialer, &date.date_ms)) {
+        date.heard_ns = clock_now_ns();
+        if (l->date.heard_ns == 0 || date.heard_ns - date.asked_ns <= SLOW_ANSWER_MS * MS) {
+            l->date = date;
+        }
+    }
+}
+
 static enum link_news exchange(struct link *l, struct link_env *env, uint64_t now_ns)
 {
     struct explain why = {0};
@@ -267,11 +295,15 @@ static enum link_news exchange(struct link *l, struct link_env *env, uint64_t no
     if (!push(l, env)) {
         return fail(l, env, now_ns, ERR_IO, strerror(errno));
     }
+    take_date(l);
     if (l->state == LINK_SHAKING && dialer_ready(l->dialer)) {
         l->state = LINK_STANDING;
         l->wake_at_ns = UINT64_MAX;
         l->renew_at_ns = now_ns + (RENEW_MS + prng_below(&env->prng, RENEW_SPREAD_MS)) * MS;
         l->failures = 0;
+        if (env->wants_dates) {
+            link_ask_date(l, env);
+        }
         return LINK_UP;
     }
     return LINK_NOTHING;

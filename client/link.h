@@ -36,7 +36,9 @@ struct link_env {
     const struct identity *identity;
     uint32_t identity_serial; /* which of those that were read; never more than a few behind */
     const struct profile *profile;
-    bool reports_only; /* without sessions */
+    bool reports_only;       /* without sessions */
+    bool wants_dates;        /* A link asks for its node's time as soon as it stands. */
+    uint64_t clock_error_ms; /* It tells this with each such request. */
     uint8_t boot[BOOT_ID_LEN];
     struct prng prng; /* jitter of the pauses */
 };
@@ -56,6 +58,11 @@ struct link {
     bool wants_out;
     bool wants_hot_keys;
     bool wants_report; /* asked for, not yet come */
+    /* CTL-19. The last answer outlasts its connection. Its times are 0 until there is one. */
+    uint64_t date_asked_ns;
+    struct link_date {
+        uint64_t date_ms, asked_ns, heard_ns;
+    } date;
     uint8_t out[4096];
     size_t out_n, out_at;
     enum err err;       /* of the last failure; OK if there was none */
@@ -75,6 +82,8 @@ void link_leave(struct link *l, const struct link_env *env, enum err err, const 
 void link_drop(struct link *l, struct link_env *env, uint64_t now_ns, enum err err,
                const char *why);
 
+/* Asks a standing link's node for its time, if that is possible now. */
+void link_ask_date(struct link *l, struct link_env *env);
 /* Asks the node for its state. CLOSED unless standing. */
 RESULT link_ask_report(struct link *l, struct link_env *env, uint64_t now_ns);
 /* The answer, once; NULL until then. Valid until the next call. */

@@ -38,6 +38,7 @@ gateway_server = files(
     'server/address_check.c',
     'server/audit_lines.c',
     'server/budget.c',
+    'server/clock_check.c',
     'server/connection.c',
     'server/directory.c',
             'server/files.c',

@@ -369,6 +369,24 @@ static void add_gateways(json_t *list, const struct view *v)
     }
 }
 
+/* Gateways tell every node, so this covers those that no supervisor runs too. */
+static void add_gateway_clocks(json_t *list, const struct view *v)
+{
+    uint64_t worst_ms = 0;
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        if (v->nodes[i].report->gateway_clock_error_ms > worst_ms) {
+            worst_ms = v->nodes[i].report->gateway_clock_error_ms;
+        }
+    }
+    if (worst_ms != 0) {
+        add(list, "GATEWAY CLOCK WRONG", warning, NULL,
+            "a gateway's clock differs from the nodes' clocks by %.1f s; its log has a warning. "
+            "Check the time service of its machine.",
+            (double)worst_ms / 1000);
+    }
+}
+
 static void add_storage(json_t *list, const struct survey *s)
 {
     const json_t *health = s->health;
@@ -503,6 +521,7 @@ json_t *view_alarms(const struct view *v)
     add_network(list, v);
     add_cas(list, v);
     add_gateways(list, v);
+    add_gateway_clocks(list, v);
     add_storage(list, v->survey);
     add_zones(list, v);
     add_trust(list, v);

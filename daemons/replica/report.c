@@ -336,6 +336,7 @@ json_t *node_report(const struct node *n, const struct control *control)
     if (disk_health_of(n->options.disk) != NULL) {
         (void)json_object_set_new(o, "disk", disk_health_json(disk_health_of(n->options.disk)));
     }
+    field_set_unsigned(o, "gateway_clock_error_ms", control_worst_clock_ms(control));
     (void)json_object_set_new(o, "shards", shards);
     (void)json_object_set_new(o, "control", control_json(control_counters(control)));
     return o;

@@ -154,6 +154,7 @@ static bool on_received(void *arg, struct streamio_conn *conn, struct bytes b)
         cas_bridge_received(s->node->options.bridge, b);
         return true;
     }
+    control_set_date(s->control, clock_wall_ns() / 1000000);
     control_received(s->control, clock_now_ns(), t->id, b);
     return true;
 }

@@ -177,7 +177,9 @@ static void collect(struct driver_user *d)
         }
     }
     driver_follow_forwarding(d);
-    d->user.replicas = client_replication_factor(d->client);
+    if (was_connected || d->hooks->is_clock_checked(d)) {
+        d->user.replicas = client_replication_factor(d->client);
+    }
     if (is_connected(d)) {
         const uint64_t round_trip_us = client_round_trip_ns(d->client) / 1000;
 

@@ -18,6 +18,9 @@ struct driver_hooks {
     void (*connected)(struct driver_user *d);
     /* The driver calls this while the user `wants_usage`, until usage_finish has been called. */
     void (*fetch_usage)(struct driver_user *d);
+    /* Whether the user may begin, because its cluster_clock is as good as it will be (GW-48). The
+     * driver calls this after each of the client's turns until it has begun. */
+    bool (*is_clock_checked)(struct driver_user *d);
 };
 
 /* A user with a client of its own at the replicas. */

@@ -2,6 +2,7 @@
 /* GW-5: runs the steps of a batch on its copies, and writes what has changed. One key takes a
  * conditional write, and several keys a transaction of the store. */
 #include "client/near.h"
+#include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
@@ -250,12 +251,16 @@ static void evaluate_steps(struct batch *b)
 static void prepare_writes(struct batch *b)
 {
     check_remote_steps(b);
+    dates_delete_ended_keys(b);
     if (b->objects != NULL && !batch_has_failed(b)) {
         pager_of(b->engine)->flush(b);
     }
     if (!evaluation_wait(b)) {
         confirm_failure(b);
-    } else if (b->copies != NULL && b->copies->cell.has_new_ttl && rests_on_one_timer(b->copies)) {
+        return;
+    }
+    dates_prepare_writes(b);
+    if (b->copies != NULL && b->copies->cell.has_new_ttl && rests_on_one_timer(b->copies)) {
         reads_confirm(b); /* EXP-11 does not cover a write that moves the key's end. */
         (void)evaluation_wait(b);
     }
@@ -263,7 +268,10 @@ static void prepare_writes(struct batch *b)
 
 void commit_evaluate(struct batch *b, struct fiber *fiber)
 {
-    struct evaluation evaluation = {.fiber = fiber};
+    struct evaluation evaluation = {.fiber = fiber,
+                                    .began_ms = b->engine->now_ms,
+                                    .date_ms = dates_now_ms(b->engine),
+                                    .cluster_date_ms = dates_cluster_ms(b->engine, b->user)};
 
     batch_enter(b, BATCH_EVALUATING);
     b->evaluation = &evaluation;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/dates.h"
 
+#include "gateway/engine/evaluate.h"
 #include "gateway/objects/key_cache.h"
 
 enum {
@@ -11,13 +12,83 @@ enum {
     LAG_MS = 50,
 };
 
+/* ---- the cluster's date (GW-48) ---- */
+
+int64_t dates_cluster_ms(const struct engine *e, const struct user *u)
+{
+    const int64_t offset_ms = dates_now_ms(e) - (int64_t)e->now_ms;
+
+    if (!u->has_cluster_clock || planted(e->plants, GATEWAY_PLANT_OWN_CLOCK)) {
+        return dates_now_ms(e);
+    }
+    if (offset_ms < u->cluster_clock.least_ms) {
+        return (int64_t)e->now_ms + u->cluster_clock.least_ms;
+    }
+    if (offset_ms > u->cluster_clock.most_ms) {
+        return (int64_t)e->now_ms + u->cluster_clock.most_ms;
+    }
+    return dates_now_ms(e);
+}
+
+/* The range runs from the latest time that a majority has surely reached to the earliest that a
+ * majority has surely not passed. Each of these majorities includes a correct node, so a minority
+ * can widen the range, but cannot exclude the true time from it. */
+void dates_follow_nodes(struct user *u, const struct clock_range *nodes, size_t n, size_t nodes_n,
+                        size_t replicas)
+{
+    const size_t majority = nodes_n / 2 + 1 < n ? nodes_n / 2 + 1 : n;
+    struct clock_range range = {INT64_MIN, INT64_MAX};
+
+    if (n <= replicas / 2) {
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        size_t later_n = 0, earlier_n = 0;
+
+        for (size_t k = 0; k < n; k++) {
+            later_n += nodes[k].least_ms >= nodes[i].least_ms;
+            earlier_n += nodes[k].most_ms <= nodes[i].most_ms;
+        }
+        if (later_n >= majority && nodes[i].least_ms > range.least_ms) {
+            range.least_ms = nodes[i].least_ms;
+        }
+        if (earlier_n >= majority && nodes[i].most_ms < range.most_ms) {
+            range.most_ms = nodes[i].most_ms;
+        }
+    }
+    u->cluster_clock = range;
+    u->has_cluster_clock = true;
+}
+
+/* ---- the time of a command (GW-47) ---- */
+
+static bool has_frozen_time(const struct call *c)
+{
+    return c->is_on_copies && !batch_has_plant(c->batch, GATEWAY_PLANT_TIME_RUNS);
+}
+
+int64_t call_date_ms(const struct call *c)
+{
+    return has_frozen_time(c) ? c->batch->evaluation->date_ms : dates_now_ms(c->session->engine);
+}
+
+int64_t call_cluster_date_ms(const struct call *c)
+{
+    if (has_frozen_time(c)) {
+        return c->batch->evaluation->cluster_date_ms;
+    }
+    return dates_cluster_ms(c->session->engine, c->session->user);
+}
+
+/* ---- the ends of keys ---- */
+
 void dates_keep(struct engine *e, uint64_t hash, int64_t date_ms, uint64_t asked_ms)
 {
     if (e->dates == NULL &&
         (e->dates = key_cache_new(&e->memory, DATES / KEY_CACHE_WAYS)) == NULL) {
         return;
     }
-    /* A transaction's timers start after its answer, within about the time that it took (TXN-7). */
+    /* The timers have started by now, but a replica may have got the write later than the rest. */
     *key_cache_slot(e->dates, hash, hash) =
         (struct key_fact){.id = hash,
                           .stamp = e->now_ms + 1,
@@ -25,17 +96,106 @@ void dates_keep(struct engine *e, uint64_t hash, int64_t date_ms, uint64_t asked
                           .late_ms = 2 * (e->now_ms - asked_ms) + LAG_MS};
 }
 
-int64_t dates_find(const struct engine *e, uint64_t hash, uint64_t ttl_ms, uint64_t asked_ms)
+static int64_t date_after(int64_t date_ms, int64_t ms)
 {
-    const struct key_fact *f = e->dates == NULL ? NULL : key_cache_slot(e->dates, hash, hash);
-    int64_t end_ms, late_ms;
+    int64_t sum;
 
-    if (__builtin_add_overflow(dates_now_ms(e), ttl_ms, &end_ms)) {
-        return INT64_MAX;
-    }
+    return __builtin_add_overflow(date_ms, ms, &sum) ? INT64_MAX : sum;
+}
+
+/* The end of the time to live that was read, by the date of the evaluation. */
+static int64_t find_read_date(const struct copy *k)
+{
+    const struct engine *e = k->batch->engine;
+    const struct evaluation *v = k->batch->evaluation;
+    const uint64_t hash = k->lock->node.hash;
+    const struct key_fact *f = e->dates == NULL ? NULL : key_cache_slot(e->dates, hash, hash);
+    const int64_t read_at_ms = (int64_t)(k->ttl_ends_ms - k->cell.ttl_ms - v->began_ms);
+    const int64_t end_ms = date_after(v->date_ms + read_at_ms, (int64_t)k->cell.ttl_ms);
+    int64_t late_ms;
+
     if (f != NULL && f->id == hash && !__builtin_sub_overflow(end_ms, f->date_ms, &late_ms) &&
-        late_ms >= -ROUNDING_MS && late_ms <= (int64_t)(f->late_ms + e->now_ms - asked_ms)) {
+        late_ms >= -ROUNDING_MS && late_ms <= (int64_t)(f->late_ms + k->ttl_read_took_ms)) {
         return f->date_ms;
     }
     return end_ms;
+}
+
+/* The store still has the key, so something is left. A key that was read in the middle of the
+ * evaluation does not get more than it had then, which could be more than it was ever given. */
+static int64_t left_until(int64_t date_ms, int64_t now_ms, uint64_t ttl_ms)
+{
+    if (date_ms <= now_ms) {
+        return 1;
+    }
+    return (uint64_t)date_ms - (uint64_t)now_ms < ttl_ms ? date_ms - now_ms : (int64_t)ttl_ms;
+}
+
+int64_t call_key_date_ms(const struct call *c, struct cell *cell)
+{
+    struct copy *k = copy_of(cell);
+    const int64_t now_ms = call_date_ms(c);
+
+    if (cell->ttl_ms != 0 && !cell->has_new_ttl && !cell->is_time_used) {
+        cell->is_time_used = true;
+        cell->date_ms = k->read_date_ms = find_read_date(k);
+        k->told_date_ms = date_after(now_ms, left_until(cell->date_ms, now_ms, cell->ttl_ms));
+    }
+    return cell->date_ms != 0 ? cell->date_ms : date_after(now_ms, (int64_t)cell->ttl_ms);
+}
+
+int64_t call_key_left_ms(const struct call *c, struct cell *cell)
+{
+    return left_until(call_key_date_ms(c, cell), call_date_ms(c), cell->ttl_ms);
+}
+
+static bool has_new_date(const struct cell *cell)
+{
+    return cell->exists && cell->has_new_ttl && cell->ttl_ms != 0 && cell->date_ms != 0;
+}
+
+/* Whether the steps have given the key the end that they found. Only a put can keep a timer, so
+ * that needs the value. */
+static bool has_same_end(const struct copy *k)
+{
+    const struct cell *cell = &k->cell;
+
+    return cell->is_time_used && (cell->has_new_value || (k->need & NEED_VALUE) != 0) &&
+           (cell->date_ms == k->read_date_ms || cell->date_ms == k->told_date_ms);
+}
+
+/* With a new timer of a millisecond, a key that is moved all the time would never end. */
+void dates_delete_ended_keys(struct batch *b)
+{
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        if (has_new_date(&k->cell) && k->cell.date_ms <= b->evaluation->date_ms &&
+            !has_same_end(k)) {
+            cell_delete(&k->cell);
+        }
+    }
+}
+
+void dates_prepare_writes(struct batch *b)
+{
+    const uint64_t passed_ms = b->engine->now_ms - b->evaluation->began_ms;
+    bool is_time_used = false;
+
+    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+        is_time_used |= k->cell.is_time_used;
+    }
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        struct cell *cell = &k->cell;
+
+        if (!has_new_date(cell) || batch_has_plant(b, GATEWAY_PLANT_END_MOVES)) {
+            continue;
+        }
+        if (has_same_end(k)) {
+            cell->has_new_ttl = false;
+            cell->has_new_value = true;
+        } else if (cell->keeps_date || is_time_used) {
+            /* The duration may be derived from another key's, so it stands for a date too. */
+            cell->keeps_date = true;
+            cell->ttl_ms = cell->ttl_ms > passed_ms ? cell->ttl_ms - passed_ms : 1;
+        }
+    }
 }

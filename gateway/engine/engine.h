@@ -66,6 +66,9 @@ enum gateway_plant {
     GATEWAY_PLANT_SNAPSHOT_GROWS,
     GATEWAY_PLANT_NEAR_UNCONFIRMED,
     GATEWAY_PLANT_NEAR_TIME_UNCHECKED,
+    GATEWAY_PLANT_TIME_RUNS, /* GW-47, like the next */
+    GATEWAY_PLANT_END_MOVES,
+    GATEWAY_PLANT_OWN_CLOCK,         /* GW-48 */
     GATEWAY_PLANT_COMMITS_UNCLAIMED, /* FWD-8 */
     GATEWAY_PLANT_RECEIPT_REUSED,    /* FWD-7 */
     GATEWAY_PLANT_RERUNS_UNDRAINED,  /* FWD-9, like the next */
@@ -161,6 +164,11 @@ struct cluster_usage {
     uint64_t keys_expired, keys_evicted;
 };
 
+/* What is known of another clock: its Unix time less the engine's now_ms lies in this range. */
+struct clock_range {
+    int64_t least_ms, most_ms;
+};
+
 struct user {
     const char *name;
     uint64_t id; /* never used for another */
@@ -202,6 +210,8 @@ struct user {
     /* While this is set, the driver owes a call of usage_finish. */
     bool wants_usage;
     struct cluster_usage usage;
+    bool has_cluster_clock; /* Nodes before release 0.5 do not tell their time. */
+    struct clock_range cluster_clock;
 };
 
 #define COUNTER_TYPE_SUM uint64_t

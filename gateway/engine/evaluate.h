@@ -15,7 +15,9 @@ struct evaluation {
     uint64_t slice_began_us;       /* 0: the clock has not been read in this turn */
     uint64_t paused_us;            /* the sum of the slices that evaluation_poll has ended */
     uint64_t heartbeat_ms;
-    unsigned turns_n; /* how often it was suspended or paused */
+    uint64_t began_ms;
+    int64_t date_ms, cluster_date_ms; /* at that moment, for all its steps (dates.h) */
+    unsigned turns_n;                 /* how often it was suspended or paused */
     bool has_guessed_wrong;
 };
 

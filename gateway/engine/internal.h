@@ -52,9 +52,11 @@ struct copy {
     unsigned need;
     enum copy_origin origin;
     enum copy_state state;
-    bool is_near;           /* One replica has answered its read, and no majority since (GW-5). */
-    bool is_rewritten;      /* Its object is written whole, under a new id (OBJ-14). */
-    uint64_t ttl_ends_ms;   /* by its read, on the engine's clock; 0: it has no time to live */
+    bool is_near;         /* One replica has answered its read, and no majority since (GW-5). */
+    bool is_rewritten;    /* Its object is written whole, under a new id (OBJ-14). */
+    uint64_t ttl_ends_ms; /* by its read, on the engine's clock; 0: it has no time to live */
+    uint64_t ttl_read_took_ms;
+    int64_t read_date_ms, told_date_ms; /* that end, and now plus PTTL, once `is_time_used` */
     struct avo_tag written; /* the version that its write has made, outside of a transaction */
     struct cell cell;
 };

@@ -3,7 +3,6 @@
  * once the commit or a quorum read has confirmed it (GW-5). */
 #include "client/near.h"
 #include "common/prefetch.h"
-#include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/internal.h"
 #include "gateway/objects/key_cache.h"
@@ -72,7 +71,7 @@ static void note_ttl(struct copy *k, uint64_t ttl_ms)
     const struct batch *b = k->batch;
 
     k->cell.ttl_ms = ttl_ms;
-    k->cell.date_ms = dates_find(b->engine, k->lock->node.hash, ttl_ms, b->attempt.asked_ms);
+    k->ttl_read_took_ms = b->engine->now_ms - b->attempt.asked_ms;
     k->ttl_ends_ms = b->engine->now_ms + ttl_ms;
 }
 

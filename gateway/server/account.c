@@ -20,7 +20,8 @@ static void tick_channels(struct driver_user *d)
     }
 }
 
-static const struct driver_hooks hooks = {tick_channels, account_fetch_usage};
+static const struct driver_hooks hooks = {tick_channels, account_fetch_usage,
+                                          account_is_clock_checked};
 
 void account_free(struct account *a)
 {
@@ -58,6 +59,7 @@ RESULT account_new(struct gateway *g, const struct grant *grant, struct account 
         account_free(a);
         return err;
     }
+    client_ask_dates(a->driver.client, 0);
     *ret = a;
     return OK;
 }
@@ -186,12 +188,14 @@ void accounts_tick(struct gateway *g)
         if (!a->is_retired) {
             check_readiness(a);
             check_udp(a);
+            account_check_clock(a);
             client_trim(a->driver.client);
             tick_channels(&a->driver);
         } else if (a->driver.user.references == 0) {
             account_free(a);
         }
     }
+    accounts_report_clock(g);
 }
 
 void accounts_close(struct gateway *g)

@@ -42,6 +42,11 @@ struct account {
         uint64_t asked_ms;
         struct cluster_usage nodes[CLUSTER_MAX];
     } reports;
+    struct {
+        uint64_t asked_ms;
+        int64_t seen_ms;  /* by how much the gateway's clock was ahead at the last tick */
+        int64_t error_ms; /* the same once the nodes have confirmed it; 0: it is tolerable */
+    } clock;
     /* A quick digest of the password that has matched each hash (passwords.c). */
     struct known_password {
         char hash[GATEWAY_HASH_LEN + 1];
@@ -94,5 +99,10 @@ uint64_t accounts_mark_due(struct gateway *g);
 
 /* The driver's hook for an account whose user wants_usage. */
 void account_fetch_usage(struct driver_user *d);
+
+/* clock_check.c: the driver's hook, and the work of a tick for each account and for all. */
+bool account_is_clock_checked(struct driver_user *d);
+void account_check_clock(struct account *a);
+void accounts_report_clock(struct gateway *g);
 
 #endif

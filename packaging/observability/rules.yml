@@ -198,6 +198,13 @@ groups:
         annotations:
           summary: The gateway {{ $labels.instance }} refuses connections beyond its limit.
 
+      - alert: AvocadoGatewayClockWrong
+        expr: avocado_gateway_clock_error_ms > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of the gateway {{ $labels.instance }} disagrees with the nodes' clocks.
+
       - alert: AvocadoNodeRestarts
         expr: changes(avocado_node_incarnation[30m]) > 2
         labels: {severity: warning}

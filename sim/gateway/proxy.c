@@ -6,6 +6,7 @@
 #include "gateway/commands/commands.h"
 #include "gateway/commands/server/usage.h"
 #include "gateway/driver/driver.h"
+#include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/resp/word.h"
 #include "sim/gateway/sim_client.h"
@@ -255,7 +256,14 @@ static void fetch_usage(struct driver_user *d)
     usage_finish(d->engine, &d->user);
 }
 
-static const struct driver_hooks hooks = {on_connected, fetch_usage};
+/* The nodes' dates travel over control connections too, so proxy_tell_node_dates stands in. */
+static bool is_clock_checked(struct driver_user *d)
+{
+    (void)d;
+    return true;
+}
+
+static const struct driver_hooks hooks = {on_connected, fetch_usage, is_clock_checked};
 
 static void connect_session(struct proxy *p, struct session *s)
 {
@@ -436,6 +444,18 @@ void proxy_set_sweep(struct proxy *p, uint32_t ms)
 void proxy_set_skew(struct proxy *p, int64_t us)
 {
     p->skew_us = us;
+}
+
+void proxy_tell_node_dates(struct proxy *p, const int64_t *skews_ms, size_t n)
+{
+    const int64_t true_ms = PROXY_START_DATE * INT64_C(1000);
+    struct clock_range nodes[NODES_MAX];
+
+    CHECK(n <= NODES_MAX);
+    for (size_t i = 0; i < n; i++) {
+        nodes[i] = (struct clock_range){true_ms + skews_ms[i] - 1, true_ms + skews_ms[i] + 1};
+    }
+    dates_follow_nodes(&p->user.user, nodes, n, p->run->swarm.hosts_n, p->run->swarm.nodes_n);
 }
 
 void proxy_set_timeout(struct proxy *p, uint32_t ms)

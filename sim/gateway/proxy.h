@@ -76,6 +76,8 @@ void proxy_retire_records(struct proxy *p);
 bool proxy_sees_no_pages(struct proxy *p);
 void proxy_set_sweep(struct proxy *p, uint32_t ms); /* 0 ends the sweep for pages. */
 void proxy_set_skew(struct proxy *p, int64_t us);   /* Its date is ahead by so much. */
+/* So many nodes have told their dates, each of which is ahead by its skew (GW-48). */
+void proxy_tell_node_dates(struct proxy *p, const int64_t *skews_ms, size_t n);
 void proxy_set_timeout(struct proxy *p, uint32_t ms);
 /* Changes the rights of its user. As for a user of the access list, replicas do not judge them. */
 void proxy_set_rights(struct proxy *p, const struct access *rights);

@@ -87,6 +87,16 @@ static const struct golden golden[] = {
         .n = 13,
         .bytes = {9, 0, 0, 0, 25, 7, 0, 0, 0, 3, 0, 0, 0},
     },
+    {
+        .m = {.kind = CONTROL_GET_DATE, .clock_error_ms = 0x1234},
+        .n = 13,
+        .bytes = {9, 0, 0, 0, 26, 0x34, 0x12, 0, 0, 0, 0, 0, 0},
+    },
+    {
+        .m = {.kind = CONTROL_DATE, .date_ms = UINT64_C(0x10200000007)},
+        .n = 13,
+        .bytes = {9, 0, 0, 0, 27, 7, 0, 0, 0, 2, 1, 0, 0},
+    },
 };
 
 enum { GOLDEN_N = sizeof(golden) / sizeof(golden[0]) };

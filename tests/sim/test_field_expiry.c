@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Hash-field expiry (HFE-2 to HFE-5) through three gateways whose clocks differ. */
+/* Hash-field expiry (HFE-2 to HFE-5) and the time of commands (GW-47, GW-48), through three
+ * gateways whose clocks differ. */
 #include "sim/redis/resp.h"
 #include "sim/replicas.h"
 #include "sim/zones/trips.h"
@@ -73,7 +74,7 @@ __attribute__((format(printf, 2, 3))) static int64_t call(size_t gateway, const 
 {
     struct resp_token reply;
     va_list arguments;
-    char text[200];
+    char text[300];
 
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
@@ -183,6 +184,114 @@ static void a_gateway_that_cannot_write_hides_nothing(void **state)
     trips_close(trips);
 }
 
+/* ---- wrong clocks (GW-48) ---- */
+
+#define NEXT_ID_MS "eval return(tonumber(redis.call('xadd',KEYS[1],'*','f','v'):match('%%d+'))) 1 s"
+
+/* The last gateway and the node on its machine share a wrong clock. Returns whether the clients of
+ * the first gateway notice that. */
+static bool a_wrong_clock_harms_others(int64_t skew_ms, unsigned plant)
+{
+    const int64_t nodes_ms[] = {skew_ms, 0, 0};
+    int64_t late_ms, now_ms;
+    bool is_harmed;
+
+    open_cluster(1, 0, (struct proxy_config){.plants = plant, .sweep_ms = SWEEP_MS});
+    for (size_t g = 0; g < GATEWAYS; g++) {
+        proxy_tell_node_dates(gateways[g], nodes_ms, 3);
+    }
+    proxy_set_skew(gateways[2], skew_ms * 1000);
+    assert_int_equal(call(0, "hsetex h px 5000 fields 1 ours v"), 1);
+    assert_int_equal(call(2, "hsetex h px 5000 fields 1 theirs v"), 1);
+    (void)call(2, NEXT_ID_MS);
+    late_ms = call(0, NEXT_ID_MS);
+    now_ms = PROXY_START_DATE * INT64_C(1000) + (int64_t)(trips_run(trips)->world.now_ns / MS);
+    late_ms -= now_ms;
+    trips_pass(trips, 4900 * MS);
+    is_harmed = late_ms > 1 || call(2, "hlen h") != 2 || call(0, "hlen h") != 2;
+    trips_pass(trips, 200 * MS);
+    is_harmed |= call(0, "hlen h") != 0;
+    trips_close(trips);
+    return is_harmed;
+}
+
+static void a_wrong_clock_moves_no_deadline_and_no_stream_id(void **state)
+{
+    static const int64_t skews_ms[] = {
+        300, -300, 5000, -30000, INT64_C(2) * HOUR_MS, INT64_C(-2) * HOUR_MS};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(skews_ms) / sizeof(*skews_ms); i++) {
+        assert_false(a_wrong_clock_harms_others(skews_ms[i], 0));
+        assert_true(a_wrong_clock_harms_others(skews_ms[i], GATEWAY_PLANT_OWN_CLOCK));
+    }
+}
+
+static void a_minority_of_nodes_cannot_move_a_correct_gateway(void **state)
+{
+    const int64_t nodes_ms[] = {INT64_C(2) * HOUR_MS, 0, 0};
+
+    (void)state;
+    open_cluster(1, 0, (struct proxy_config){0});
+    assert_int_equal(call(0, "hsetex h ex 60 fields 1 f v"), 1);
+    for (size_t answered_n = 1; answered_n <= 3; answered_n++) {
+        proxy_tell_node_dates(gateways[1], nodes_ms, answered_n);
+        assert_int_equal(call(1, "hexists h f"), 1);
+    }
+    trips_close(trips);
+}
+
+/* ---- time stands still in a step (GW-47) ---- */
+
+/* Runs a script without a pause for two seconds, and returns how often it has answered 1. */
+static int64_t count_ones(const char *script, unsigned plant)
+{
+    int64_t n = 0;
+
+    open_cluster(1, 0, (struct proxy_config){.plants = plant});
+    for (const uint64_t end_ns = trips_run(trips)->world.now_ns + 2000 * MS;
+         trips_run(trips)->world.now_ns < end_ns;) {
+        n += call(0, "%s", script) == 1;
+    }
+    trips_close(trips);
+    return n;
+}
+
+#define LIMITER(write)                                                                             \
+    "eval local\tr=redis.call;local\tn,left=(r('get','a')or(0))+1,r('pttl','a')"                   \
+    "left=(left<0)and(200)or(left);" write "return(n) 1 a"
+
+static void a_rate_limiter_that_writes_pttl_back_begins_new_windows(void **state)
+{
+    static const char *const scripts[] = {
+        LIMITER("r('set','a',n,'px',left)"),
+        LIMITER("r('set','a',n,'px',left)r('incr','total')"),
+        LIMITER("r('set','a',n)r('pexpire','a',left)"),
+        LIMITER("r('set','b',n,'px',left)r('rename','b','a')"),
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(scripts) / sizeof(*scripts); i++) {
+        assert_in_range(count_ones(scripts[i], 0), 9, 10);
+    }
+    assert_in_range(count_ones(scripts[0], GATEWAY_PLANT_END_MOVES), 1, 8);
+    assert_in_range(count_ones(scripts[1], GATEWAY_PLANT_END_MOVES), 1, 8);
+}
+
+/* The script waits for a key that it has not named, so real time passes in its middle. It answers 1
+ * if PTTL has changed meanwhile, or if a rename has lost the key. */
+static void a_script_sees_one_instant(void **state)
+{
+    static const char script[] =
+        "eval local\tr=redis.call;r('set','a',1,'px',30,'nx')local\tleft=r('pttl','a')"
+        "r('get','other')r('rename','a','b')"
+        "return(r('pttl','b')==left)and(r('rename','b','a'))and(0)or(1) 2 a b";
+
+    (void)state;
+    assert_int_equal(count_ones(script, 0), 0);
+    assert_int_not_equal(count_ones(script, GATEWAY_PLANT_TIME_RUNS), 0);
+}
+
 /* ---- memory and cost ---- */
 
 static void memory_returns_without_a_read_after_the_writer_has_died(void **state)
@@ -240,6 +349,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_expired_field_never_returns),
         cmocka_unit_test(a_gateway_that_cannot_write_hides_nothing),
+        cmocka_unit_test(a_wrong_clock_moves_no_deadline_and_no_stream_id),
+        cmocka_unit_test(a_minority_of_nodes_cannot_move_a_correct_gateway),
+        cmocka_unit_test(a_rate_limiter_that_writes_pttl_back_begins_new_windows),
+        cmocka_unit_test(a_script_sees_one_instant),
         cmocka_unit_test(memory_returns_without_a_read_after_the_writer_has_died),
         cmocka_unit_test(an_index_entry_goes_with_its_hash),
         cmocka_unit_test(setting_a_deadline_takes_one_round_trip),

@@ -355,6 +355,8 @@ static void on_message(struct control *c, struct stream *s, const struct control
             s->owes_report = true;
             control_ask_report(c, s, m->kind == CONTROL_STATUS_KEYS);
         }
+    } else if (s->phase == STREAM_LIVE && m->kind == CONTROL_GET_DATE) {
+        control_on_get_date(c, s, m->clock_error_ms);
     } else if (m->kind == CONTROL_CONFIG) {
         control_on_config(c, s, m);
     } else if (m->kind == CONTROL_MARK && s->phase == STREAM_LIVE && s->role == ROLE_REPLICA) {

@@ -151,6 +151,10 @@ uint8_t control_self(const struct control *c);
 
 /* Which members have a live control stream with us (bit = place; our own bit is set). */
 uint32_t control_members_up(const struct control *c);
+/* CTL-19: the host's Unix time, which clients are told. Set it before control_received. */
+void control_set_date(struct control *c, uint64_t date_ms);
+/* The greatest error that a connected client has reported of its clock, or 0. */
+uint64_t control_worst_clock_ms(const struct control *c);
 const struct control_counters *control_counters(const struct control *c);
 /* Who we are, since the last renewal. */
 const struct identity *control_identity(const struct control *c);

@@ -68,10 +68,11 @@ struct stream {
     bool has_indices;  /* index[] is taken from the pools */
     bool has_sessions; /* SESSION_OPEN was queued for them */
     bool owes_report;
-    bool is_watcher; /* a client that wants no sessions, CTL-9 */
-    bool is_former;  /* the next one with this member stands; ends at due_at_ns */
-    bool is_doubted; /* made under a CA that is retired; likewise */
-    uint8_t member;  /* the other end's place; NO_MEMBER while unknown, and for clients */
+    uint64_t clock_error_ms; /* of a client, by its own word (CTL-19) */
+    bool is_watcher;         /* a client that wants no sessions, CTL-9 */
+    bool is_former;          /* the next one with this member stands; ends at due_at_ns */
+    bool is_doubted;         /* made under a CA that is retired; likewise */
+    uint8_t member;          /* the other end's place; NO_MEMBER while unknown, and for clients */
     enum control_role role;
     uint64_t opened_serial; /* grows from stream to stream */
     uint64_t live_ns;       /* clients: when they were through, */
@@ -144,6 +145,7 @@ struct control {
     bool has_time;
     uint64_t first_ns, now_ns;
     uint64_t first_s; /* Unix time at first_ns: that of the identity's loading */
+    uint64_t date_ms; /* of the host; it is only passed on (CTL-19) */
     struct acl *acl;  /* NULL until the CAS has told one */
     struct marks marks;
     struct queue queue;
@@ -175,6 +177,7 @@ __attribute__((format(printf, 3, 4))) void control_say_bounded(struct control *c
 
 /* The host's clock may stand still; it does not run backwards for us. */
 void control_set_time(struct control *c, uint64_t now_ns);
+void control_on_get_date(struct control *c, struct stream *s, uint64_t clock_error_ms);
 /* Unix time: that of the identity's loading and what has passed since. */
 uint64_t control_unix_time(const struct control *c);
 

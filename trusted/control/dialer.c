@@ -2,6 +2,7 @@
 #include "trusted/control/dialer.h"
 
 #include "common/check.h"
+#include "common/level.h"
 #include "trusted/config/explain.h"
 #include "trusted/control/frames.h"
 
@@ -29,6 +30,8 @@ struct dialer {
     bool is_reported; /* `report` has not been handed out yet */
     char *report;     /* heap, zero-terminated */
     size_t report_n;
+    bool awaits_date, has_date; /* The latter: `date_ms` has not been handed out yet. */
+    uint64_t date_ms;
     bool has_config; /* `config` has not been handed out yet */
     uint8_t *config; /* heap: signature, then text */
     size_t config_n, config_sig_n;
@@ -213,6 +216,12 @@ static enum err on_message(struct dialer *d, const struct control_message *m, st
     if (m->kind == CONTROL_REPORT && d->is_asked) {
         return on_report(d, m->text, why);
     }
+    if (m->kind == CONTROL_DATE && d->awaits_date) {
+        d->awaits_date = false;
+        d->has_date = true;
+        d->date_ms = m->date_ms;
+        return OK;
+    }
     if (m->kind == CONTROL_CONFIG && d->phase != PHASE_HANDSHAKE) {
         return on_config(d, m, why);
     }
@@ -395,6 +404,29 @@ RESULT dialer_send_mark(struct dialer *d, uint64_t mark)
         return ERR_CLOSED;
     }
     return frames_send(d->tls, &(struct control_message){.kind = CONTROL_MARK, .mark = mark});
+}
+
+bool dialer_ask_date(struct dialer *d, uint64_t clock_error_ms)
+{
+    const struct control_message m = {.kind = CONTROL_GET_DATE,
+                                      .clock_error_ms = clock_error_ms < CONTROL_DATE_MS_MAX
+                                                            ? clock_error_ms
+                                                            : CONTROL_DATE_MS_MAX};
+
+    if (!dialer_ready(d) || d->awaits_date || dialer_level(d) < LEVEL_0_5) {
+        return false;
+    }
+    d->awaits_date = frames_send(d->tls, &m) == OK;
+    return d->awaits_date;
+}
+
+bool dialer_take_date(struct dialer *d, uint64_t *ret_ms)
+{
+    const bool has_date = d->has_date;
+
+    d->has_date = false;
+    *ret_ms = d->date_ms;
+    return has_date;
 }
 
 RESULT dialer_ask_report(struct dialer *d, bool with_keys)

@@ -64,6 +64,11 @@ RESULT dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig)
 uint64_t dialer_mark(const struct dialer *d);
 RESULT dialer_send_mark(struct dialer *d, uint64_t mark);
 
+/* CTL-19. False: nothing was sent, because an answer is due or the node is too old. */
+bool dialer_ask_date(struct dialer *d, uint64_t clock_error_ms);
+/* Returns true once for each answer. */
+bool dialer_take_date(struct dialer *d, uint64_t *ret_ms);
+
 /* Asks for the node's state; later dialer_report gives the JSON text once (NULL until it came;
  * valid until the next dialer call). `with_keys`: ACL-6; only from level 1 on. */
 RESULT dialer_ask_report(struct dialer *d, bool with_keys);

@@ -3,6 +3,7 @@ control_of_replicas = files(
     'control.c',
     'control_admit.c',
     'control_config.c',
+    'control_date.c',
     'control_marks.c',
     'control_names.c',
     'control_queue.c',

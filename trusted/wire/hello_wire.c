@@ -53,6 +53,12 @@ RESULT control_message_encode(const struct control_message *m, struct mbytes to,
     case CONTROL_MARK:
         put_u64(&w, m->mark);
         break;
+    case CONTROL_GET_DATE:
+        put_u64(&w, m->clock_error_ms);
+        break;
+    case CONTROL_DATE:
+        put_u64(&w, m->date_ms);
+        break;
     case CONTROL_REPORT:
         put_bytes(&w, m->text);
         break;
@@ -169,6 +175,12 @@ RESULT control_message_decode(struct bytes from, struct control_message *ret)
     case CONTROL_MARK:
         m.mark = get_u64(&r);
         break;
+    case CONTROL_GET_DATE:
+        m.clock_error_ms = get_u64(&r);
+        break;
+    case CONTROL_DATE:
+        m.date_ms = get_u64(&r);
+        break;
     case CONTROL_REPORT:
         m.text = get_rest(&r);
         break;
@@ -181,7 +193,8 @@ RESULT control_message_decode(struct bytes from, struct control_message *ret)
     default:
         return ERR_MALFORMED;
     }
-    if (!reader_done(&r)) {
+    if (!reader_done(&r) || m.clock_error_ms > CONTROL_DATE_MS_MAX ||
+        m.date_ms > CONTROL_DATE_MS_MAX) {
         return ERR_MALFORMED;
     }
     *ret = m;

@@ -44,7 +44,12 @@ enum control_kind {
     CONTROL_CONFIG = 16,
     CONTROL_STATUS_KEYS = 24, /* from level 1 on */
     CONTROL_MARK = 25,        /* from level 2 on, between members */
+    CONTROL_GET_DATE = 26,    /* from level 4 on, like the next (CTL-19) */
+    CONTROL_DATE = 27,
 };
+
+/* Bounds both numbers below, so that sums of them cannot overflow. */
+static const uint64_t CONTROL_DATE_MS_MAX = UINT64_C(1) << 53;
 
 enum control_role {
     ROLE_REPLICA = 1,
@@ -66,6 +71,8 @@ struct control_message {
     uint32_t index[SHARDS_MAX]; /* where the sender of this message wants datagrams, per shard */
     uint16_t port[SHARDS_MAX];  /* WELCOME: UDP port of each shard */
     uint64_t mark;              /* MARK: of the sender's journal */
+    uint64_t clock_error_ms;    /* GET_DATE: by how much the sender knows its clock to be wrong */
+    uint64_t date_ms;           /* DATE: the Unix time of the node's host */
     struct bytes text;          /* REPORT, BYE, CONFIG; borrows from the input */
     struct bytes sig;           /* CONFIG; the same */
 };

@@ -155,7 +155,7 @@ void field_expiry_check(struct call *c, struct cell *cell, const struct collecti
 {
     const struct engine *e = c->session->engine;
     const struct bytes key = cell_key(cell);
-    const int64_t now_ms = dates_now_ms(e);
+    const int64_t now_ms = call_cluster_date_ms(c);
 
     if (hash_next_deadline(s) > now_ms) {
         return;

@@ -128,7 +128,7 @@ static void on_purged(void *arg, const struct purge_result *result)
 {
     struct visit *v = arg;
     struct field_sweep *w = v->sweep;
-    const int64_t overdue_ms = dates_now_ms(w->engine) - v->deadline_ms;
+    const int64_t overdue_ms = dates_cluster_ms(w->engine, w->user) - v->deadline_ms;
 
     if (result->removed_n > 0) {
         w->purged_n++;
@@ -214,7 +214,7 @@ static void on_listed(struct scan *scan, const struct scan_entry *entry)
     w->has_entries = true;
     bytes_copy(w->last, entry->key);
     w->last_len = entry->key.n;
-    if (deadline_ms > dates_now_ms(w->engine)) {
+    if (deadline_ms > dates_cluster_ms(w->engine, w->user)) {
         expect_deadline(w, deadline_ms);
     } else if (deadline_ms > 0 && owned_key_is_valid(entry->key) &&
                entry->value.n <= DEADLINE_ENTRY_MAX && !w->user->is_leaving) {
@@ -255,12 +255,12 @@ static void begin_round(struct field_sweep *w)
     struct bytes prefix;
 
     if (!w->is_in_pass) {
-        w->is_hasty = w->next_deadline_ms <= dates_now_ms(e);
+        w->is_hasty = w->next_deadline_ms <= dates_cluster_ms(e, w->user);
         w->next_deadline_ms = INT64_MAX;
         w->has_entries = false;
         w->start_len = w->range = 0;
     }
-    w->is_hasty |= w->next_deadline_ms <= dates_now_ms(e);
+    w->is_hasty |= w->next_deadline_ms <= dates_cluster_ms(e, w->user);
     w->is_in_pass = find_prefix(w, &prefix);
     if (!w->is_in_pass) {
         w->pass_ended_ms = e->now_ms;
@@ -285,7 +285,7 @@ static void begin_round(struct field_sweep *w)
 static uint64_t next_round_ms(const struct field_sweep *w)
 {
     const struct engine *e = w->engine;
-    const int64_t now_ms = dates_now_ms(e);
+    const int64_t now_ms = dates_cluster_ms(e, w->user);
     const uint64_t soonest = w->pass_ended_ms + e->sweep_ms / HASTY_PASSES_PER_PERIOD + 1;
     uint64_t wanted = e->now_ms;
 

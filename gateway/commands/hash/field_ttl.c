@@ -69,7 +69,8 @@ static bool read_deadline(struct call *c, struct bytes word, unsigned unit, int6
 
     *ret = 0;
     if (!call_integer(c, word, &given) ||
-        !(given < 0 ? expiry_refuse_time(c) : expiry_to_date(c, given, unit, ret))) {
+        !(given < 0 ? expiry_refuse_time(c)
+                    : expiry_to_date(c, given, unit, call_cluster_date_ms(c), ret))) {
         return false;
     }
     *ret += *ret == 0;
@@ -78,7 +79,7 @@ static bool read_deadline(struct call *c, struct bytes word, unsigned unit, int6
 
 static bool has_passed(const struct call *c, int64_t deadline_ms)
 {
-    return deadline_ms != 0 && deadline_ms <= dates_now_ms(c->session->engine);
+    return deadline_ms != 0 && deadline_ms <= call_cluster_date_ms(c);
 }
 
 /* Stores the field with this deadline, or deletes it if that has passed. */
@@ -161,7 +162,7 @@ static void cmd_hpersist(struct call *c)
 static int64_t time_of(const struct call *c, int64_t deadline_ms)
 {
     const unsigned unit = c->command->flags;
-    const int64_t base = (unit & COMMAND_UNIX_TIME) != 0 ? 0 : dates_now_ms(c->session->engine);
+    const int64_t base = (unit & COMMAND_UNIX_TIME) != 0 ? 0 : call_cluster_date_ms(c);
     const int64_t ms = deadline_ms > base ? deadline_ms - base : 1;
 
     return (unit & COMMAND_SECONDS) != 0 ? (ms - 1) / 1000 + 1 : ms;

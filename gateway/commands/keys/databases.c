@@ -4,6 +4,7 @@
 #include "gateway/commands/keys/keys.h"
 #include "gateway/commands/keys/keyspace.h"
 #include "gateway/engine/batch.h"
+#include "gateway/engine/dates.h"
 #include "gateway/pubsub/events.h"
 
 enum { SINGLE_DELETES_MAX = 512 }; /* under way at a time */
@@ -263,7 +264,7 @@ static bool swap_key(struct call *c, struct bytes key, const uint8_t pair[static
         return false;
     }
     for (size_t i = 0; i < 2; i++) {
-        dates_ms[i] = cells[i]->ttl_ms == 0 ? 0 : expiry_date(c, cells[i]);
+        dates_ms[i] = cells[i]->ttl_ms == 0 ? 0 : call_key_date_ms(c, cells[i]);
     }
     call_swap_values(c, cells);
     for (size_t i = 0; i < 2; i++) {

@@ -129,7 +129,7 @@ static bool load_item(void *arg, const struct rdb_item *item)
     struct restore *r = arg;
 
     if (item->what == RDB_ELEMENT && item->element.deadline_ms != 0 &&
-        item->element.deadline_ms <= dates_now_ms(r->call->session->engine)) {
+        item->element.deadline_ms <= call_cluster_date_ms(r->call)) {
         return true;
     }
     if (item->what == RDB_END && item->has_deadlines) {
@@ -248,7 +248,7 @@ static void cmd_restore(struct call *c)
         return;
     }
     cell_delete(cell);
-    if (ms > 0 && o.is_date && ms <= dates_now_ms(c->session->engine)) {
+    if (ms > 0 && o.is_date && ms <= call_date_ms(c)) {
         if (existed) {
             call_notify(c, EVENT_GENERIC, "del", c->argv[1]);
         }
@@ -259,6 +259,7 @@ static void cmd_restore(struct call *c)
             expiry_set_date(c, cell, ms);
         } else if (ms > 0) {
             cell_expire(cell, ms);
+            cell_set_date(cell, call_key_date_ms(c, cell), false);
         }
         call_notify(c, EVENT_GENERIC, "restore", c->argv[1]);
     }

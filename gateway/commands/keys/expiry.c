@@ -24,9 +24,9 @@ bool expiry_unit_of(struct bytes word, unsigned *ret)
     return true;
 }
 
-bool expiry_to_date(struct call *c, int64_t given, unsigned unit, int64_t *ret_ms)
+bool expiry_to_date(struct call *c, int64_t given, unsigned unit, int64_t now_ms, int64_t *ret_ms)
 {
-    const int64_t base = (unit & COMMAND_UNIX_TIME) != 0 ? 0 : dates_now_ms(c->session->engine);
+    const int64_t base = (unit & COMMAND_UNIX_TIME) != 0 ? 0 : now_ms;
 
     return !(__builtin_mul_overflow(given, (unit & COMMAND_SECONDS) != 0 ? 1000 : 1, ret_ms) ||
              __builtin_add_overflow(*ret_ms, base, ret_ms)) ||
@@ -35,9 +35,9 @@ bool expiry_to_date(struct call *c, int64_t given, unsigned unit, int64_t *ret_m
 
 static bool to_duration(struct call *c, int64_t given, unsigned unit, int64_t *ret_ms)
 {
-    int64_t now_ms = dates_now_ms(c->session->engine), date_ms;
+    int64_t now_ms = call_date_ms(c), date_ms;
 
-    if (!expiry_to_date(c, given, unit, &date_ms)) {
+    if (!expiry_to_date(c, given, unit, now_ms, &date_ms)) {
         return false;
     }
     *ret_ms = date_ms > now_ms ? date_ms - now_ms : 0;
@@ -54,23 +54,12 @@ bool expiry_read(struct call *c, struct bytes word, unsigned unit, int64_t *ret_
            (given > 0 ? to_duration(c, given, unit, ret_ms) : expiry_refuse_time(c));
 }
 
-int64_t expiry_date(const struct call *c, struct cell *cell)
-{
-    int64_t date_ms = cell->date_ms;
-
-    cell->is_time_used |= cell->ttl_ms != 0 && !cell->has_new_ttl;
-    if (date_ms == 0 &&
-        __builtin_add_overflow(dates_now_ms(c->session->engine), cell->ttl_ms, &date_ms)) {
-        return INT64_MAX;
-    }
-    return date_ms;
-}
-
+/* A key whose date has passed stays until the end of the batch, which then deletes it (GW-47). */
 void expiry_set_date(const struct call *c, struct cell *cell, int64_t date_ms)
 {
-    int64_t now_ms = dates_now_ms(c->session->engine);
+    const int64_t now_ms = call_date_ms(c);
 
-    cell_expire(cell, date_ms > now_ms ? date_ms - now_ms : 0);
+    cell_expire(cell, date_ms > now_ms ? date_ms - now_ms : 1);
     cell_set_date(cell, date_ms, cell->exists);
 }
 
@@ -114,7 +103,7 @@ bool expiry_conditions_hold(unsigned conditions, int64_t old_ms, int64_t new_ms)
 static void expire_on_condition(struct call *c, unsigned wanted, int64_t ms)
 {
     struct cell *cell = call_cell(c, 0);
-    const int64_t date_ms = (wanted & (IF_GREATER | IF_LESS)) != 0 ? expiry_date(c, cell) : 1;
+    const int64_t date_ms = (wanted & (IF_GREATER | IF_LESS)) != 0 ? call_key_date_ms(c, cell) : 1;
     const bool applies =
         cell->exists && expiry_conditions_hold(wanted, cell->ttl_ms == 0 ? 0 : date_ms, c->date_ms);
 
@@ -165,12 +154,7 @@ static void cmd_ttl(struct call *c)
         reply_integer(&c->reply, ms);
         return;
     }
-    ms = expiry_date(c, cell);
-    if ((unit & COMMAND_UNIX_TIME) == 0) {
-        int64_t now_ms = dates_now_ms(c->session->engine);
-
-        ms = ms > now_ms ? ms - now_ms : 1; /* The store still has the key. */
-    }
+    ms = (unit & COMMAND_UNIX_TIME) != 0 ? call_key_date_ms(c, cell) : call_key_left_ms(c, cell);
     reply_integer(&c->reply, (unit & COMMAND_SECONDS) != 0 ? ms / 1000 + (ms % 1000 >= 500) : ms);
 }
 

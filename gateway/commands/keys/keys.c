@@ -2,6 +2,7 @@
 /* Commands about keys as such. */
 #include "gateway/commands/keys/keys.h"
 #include "gateway/engine/call.h"
+#include "gateway/engine/dates.h"
 #include "gateway/objects/types.h"
 #include "gateway/pubsub/events.h"
 
@@ -47,7 +48,7 @@ void copy_cell(struct call *c, struct cell *to, struct cell *from)
 {
     call_copy_value(c, to, from);
     if (from->ttl_ms != 0) {
-        expiry_set_date(c, to, expiry_date(c, from));
+        expiry_set_date(c, to, call_key_date_ms(c, from));
     }
 }
 

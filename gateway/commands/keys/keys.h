@@ -20,16 +20,13 @@ void copy_cell(struct call *c, struct cell *to, struct cell *from);
 bool expiry_read(struct call *c, struct bytes word, unsigned unit, int64_t *ret_ms);
 /* These three return false when they have replied. */
 bool expiry_refuse_time(struct call *c);
-bool expiry_to_date(struct call *c, int64_t given, unsigned unit, int64_t *ret_ms);
+bool expiry_to_date(struct call *c, int64_t given, unsigned unit, int64_t now_ms, int64_t *ret_ms);
 /* Reads NX, XX, GT and LT from the fourth argument up to `end`. */
 bool expiry_read_conditions(struct call *c, size_t end, unsigned *ret);
 /* An `old_ms` of 0 stands for no time to live. */
 bool expiry_conditions_hold(unsigned conditions, int64_t old_ms, int64_t new_ms);
 /* Whether the word is EX, PX, EXAT or PXAT. */
 bool expiry_unit_of(struct bytes word, unsigned *ret);
-/* When a key with a time to live ends, in Unix milliseconds. */
-int64_t expiry_date(const struct call *c, struct cell *cell);
-/* A date that has passed deletes the key. */
 void expiry_set_date(const struct call *c, struct cell *cell, int64_t date_ms);
 
 /* Replies with the payload of DUMP in bounded memory. The object is a list, a stream, or a

@@ -5,6 +5,7 @@
 /* The handlers for streams, and what their files share. */
 
 #include "gateway/commands/collection/sequence.h"
+#include "gateway/engine/dates.h"
 
 /* stream.c */
 command_handler cmd_xadd, cmd_xlen, cmd_xrange, cmd_xrevrange, cmd_xsetid, cmd_xtrim;
@@ -83,11 +84,6 @@ void stream_group_advance(struct stream *s, struct stream_group *g, struct strea
 bool stream_group_lag(struct stream *s, const struct stream_group *g, int64_t *ret);
 
 /* ---- small helpers ---- */
-
-static inline int64_t call_unix_ms(const struct call *c)
-{
-    return c->session->engine->unix_us / 1000;
-}
 
 /* The clocks of gateways differ, so a stored time may lie ahead. */
 static inline int64_t ms_since(int64_t now_ms, int64_t then_ms)

@@ -321,7 +321,8 @@ static bool choose_id(struct call *c, struct stream_id last, struct wanted_id *w
         return refuse(c, "The stream has exhausted the last possible ID, unable to add more items");
     }
     if (!w->has_ms) {
-        w->id = (struct stream_id){call_unix_ms(c) < 0 ? 0 : (uint64_t)call_unix_ms(c), 0};
+        w->id = (struct stream_id){
+            call_cluster_date_ms(c) < 0 ? 0 : (uint64_t)call_cluster_date_ms(c), 0};
         if (w->id.ms <= last.ms) {
             w->id = last;
             (void)stream_id_next(&w->id);

@@ -86,7 +86,7 @@ struct stream_consumer call_consumer(struct call *c, size_t key, struct stream *
         stream_put_consumer(s, g, &k);
         call_notify(c, EVENT_STREAM, "xgroup-createconsumer", call_key(c, key));
     }
-    k.seen_ms = call_unix_ms(c);
+    k.seen_ms = call_cluster_date_ms(c);
     return k;
 }
 

@@ -92,9 +92,9 @@ void cmd_xinfo_consumers(struct call *c)
     while (all.first < all.end && stream_consumer_at(&s, all.first++, &k)) {
         begin_named(r, 4, k.name);
         put_count(r, "pending", stream_ranks(&s, STREAM_OWNED, k.number));
-        reply_integer_pair(r, "idle", ms_since(call_unix_ms(c), k.seen_ms));
+        reply_integer_pair(r, "idle", ms_since(call_cluster_date_ms(c), k.seen_ms));
         reply_integer_pair(r, "inactive",
-                           k.active_ms < 0 ? -1 : ms_since(call_unix_ms(c), k.active_ms));
+                           k.active_ms < 0 ? -1 : ms_since(call_cluster_date_ms(c), k.active_ms));
     }
 }
 

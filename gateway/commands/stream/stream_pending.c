@@ -120,7 +120,7 @@ static void list_pending(struct call *c, struct stream *s, const struct stream_g
     }
     while (r.first < r.end && (int64_t)found.n < f->count &&
            stream_pending_at(s, g, tree, r.first++, &p) && stream_id_compare(p.id, f->end) <= 0) {
-        const int64_t idle_ms = ms_since(call_unix_ms(c), p.delivered_ms);
+        const int64_t idle_ms = ms_since(call_cluster_date_ms(c), p.delivered_ms);
 
         if (idle_ms >= f->idle_ms) {
             reply_array(elements_add(&found), 4);
@@ -210,8 +210,9 @@ static bool read_claim_options(struct call *c, size_t at, struct claim *k)
             k->wants_ids = true;
         } else if (has_more && word_is(option, "idle")) {
             ok = read_number(c, c->argv[++at], "Invalid IDLE option argument for XCLAIM", &idle_ms);
-            k->delivered_ms =
-                idle_ms < 0 || idle_ms > call_unix_ms(c) ? -1 : call_unix_ms(c) - idle_ms;
+            k->delivered_ms = idle_ms < 0 || idle_ms > call_cluster_date_ms(c)
+                                  ? -1
+                                  : call_cluster_date_ms(c) - idle_ms;
         } else if (has_more && word_is(option, "time")) {
             ok = read_number(c, c->argv[++at], "Invalid TIME option argument for XCLAIM",
                              &k->delivered_ms);

@@ -2,9 +2,11 @@
 """Hash fields that expire, crossed with rights, long keys, backups, disks and full memory."""
 
 import itertools
+import os
 import time
+import unittest.mock
 
-from cluster import HANG_S, OK, Case, Cluster, kill_all, run, total
+from cluster import HANG_S, OK, Case, Cluster, kill_all, preload, run, total
 from gateway import Error, Gateway
 
 FAR_MS = 4102444800123
@@ -40,6 +42,39 @@ class FieldExpiry(Case):
             self.assertEqual(set_fields(redis, key, 200, "PX", 300), 1)
         self.assertCountEqual([listener.reply()[2] for _ in keys], keys)
         self.eventually("roots, pages and index entries are gone", lambda: stored_keys(c) == settings)
+
+    def test_a_gateway_with_a_wrong_clock_uses_the_nodes_time_and_raises_an_alarm(self):
+        """GW-48, CTL-19. Its user may not ask the nodes for their status."""
+        c, redis = self.start()
+        self.expect(run("avocado", "client", "add", "web", "--prefix", "a/", "--out", c.base / "web/client.yaml",
+                        "--dir", c.dir), OK)
+        set_fields(redis, "a/h", 1, "EX", 3600)
+        step = c.base / "step"
+        step.write_bytes((7200).to_bytes(8, "little"))
+        with unittest.mock.patch.dict(os.environ, {**preload("clock_step.so"), "AVOCADO_CLOCK_STEP": str(step)}):
+            gateway = self.enterContext(Gateway(c, client=c.base / "web/client.yaml"))
+        wrong = self.enterContext(gateway.connect())
+
+        def set_clock(seconds):
+            with open(step, "r+b") as f:
+                f.write(seconds.to_bytes(8, "little", signed=True))
+
+        def has_alarm():
+            return "GATEWAY CLOCK WRONG" in str(c.avocado("status").stdout)
+
+        for seconds in (7200, -7200):  # from its first command on, and right after a step
+            set_clock(seconds)
+            stream = f"a/s{seconds}"
+            self.assertAlmostEqual(int(wrong("XADD", stream, "*", "f", "v").split(b"-")[0]) / 1000, time.time(),
+                                   delta=600)
+            set_fields(wrong, "a/h", 1, "EX", 3600, name="g")
+            for each in (wrong, redis):
+                for left in each("HTTL", "a/h", "FIELDS", 2, "f0", "g0"):
+                    self.assertAlmostEqual(left, 3600, delta=600)
+        self.eventually("status has the alarm", has_alarm)
+        self.assertIn("the nodes' clocks. Hash fields", gateway.log.read_text())
+        set_clock(0)
+        self.eventually("the alarm ends", lambda: not has_alarm())
 
     def test_a_reader_without_the_right_to_write_sees_no_due_field(self):
         c = self.enterContext(Cluster(nodes=1))
