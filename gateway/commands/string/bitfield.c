@@ -101,7 +101,7 @@ static void put_field(struct string *s, const struct operation *o, uint64_t bits
     for (unsigned i = 0; i < o->width; i++) {
         bit_set(bytes, o->offset % 8 + i, (bits >> (o->width - 1 - i) & 1) != 0);
     }
-    (void)string_edit(s, o->offset / 8, value);
+    (void)string_write(s, o->offset / 8, value);
 }
 
 static int64_t get_field(const struct string *s, const struct operation *o)

@@ -58,7 +58,7 @@ static void cmd_setbit(struct call *c)
     was = bit_at((struct bytes){&byte, 1}, offset % 8);
     if (was != bit || offset / 8 >= s.length) {
         bit_set(&byte, offset % 8, bit);
-        if (!string_edit(&s, offset / 8, (struct bytes){&byte, 1})) {
+        if (!string_write(&s, offset / 8, (struct bytes){&byte, 1})) {
             return;
         }
         call_notify(c, EVENT_STRING, "setbit", c->argv[1]);

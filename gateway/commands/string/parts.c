@@ -56,7 +56,7 @@ static void cmd_setrange(struct call *c)
         reply_integer(&c->reply, (int64_t)s.length);
     } else if ((uint64_t)offset + part.n > REDIS_STRING_MAX) {
         reply_error(&c->reply, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
-    } else if (string_edit(&s, (size_t)offset, part)) {
+    } else if (string_write(&s, (size_t)offset, part)) {
         call_notify(c, EVENT_STRING, "setrange", c->argv[1]);
         reply_integer(&c->reply, (int64_t)s.length);
     }

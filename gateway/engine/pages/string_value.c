@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/pages/string_value.h"
 
-enum { EDITED_PLAIN_MAX = 64 << 10 };
-
 /* ---- limits ---- */
 
 bool string_fits(struct call *c, uint64_t length)
@@ -119,16 +117,6 @@ bool string_write(struct string *s, size_t offset, struct bytes part)
     large_string_write(s->object, offset, part);
     s->length = large_string_length(s->object);
     return !object_has_failed(s->object);
-}
-
-/* A plain value travels whole with each change. Release 0.4 keeps these strings plain, so they get
- * pages only once its nodes are gone. */
-bool string_edit(struct string *s, size_t offset, struct bytes part)
-{
-    const bool gets_pages = s->object == NULL && s->length > EDITED_PLAIN_MAX &&
-                            part.n < s->length / 2 && s->call->session->user->level >= LEVEL_0_5;
-
-    return (!gets_pages || make_large(s)) && string_write(s, offset, part);
 }
 
 bool string_set(struct call *c, struct cell *cell, struct bytes value)

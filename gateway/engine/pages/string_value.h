@@ -25,8 +25,6 @@ bool string_open(struct call *c, struct cell *cell, struct string *ret);
 bool string_read(const struct string *s, size_t offset, struct mbytes to);
 /* Pads the string with zeros up to the offset, and creates a missing key. */
 bool string_write(struct string *s, size_t offset, struct bytes part);
-/* The same for a command that changes a part. It gives pages to a string of over 64 KiB. */
-bool string_edit(struct string *s, size_t offset, struct bytes part);
 
 /* The whole string, valid until the cell changes. */
 bool string_get(struct call *c, struct cell *cell, struct bytes *ret);

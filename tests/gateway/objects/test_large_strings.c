@@ -226,19 +226,6 @@ TEST(a_staged_string_is_written_again_after_a_conflict)
     rig_free(rig);
 }
 
-TEST(a_bit_of_a_long_string_is_changed_without_writing_the_whole)
-{
-    new_rig(1 << 20)->user.level = LEVEL_0_5;
-    TALK(me, "setrange a 199999 x;setrange b 59999 x", ":200000 :60000");
-    assert_int_equal(rig->engine.counters.pages_written, 0);
-    TALK(me, "setbit b 7 1", ":0");
-    assert_int_equal(rig->engine.counters.pages_written, 0);
-    TALK(me, "setbit a 7 1", ":0");
-    assert_int_not_equal(rig->engine.counters.pages_written, 0);
-    TALK(me, "strlen a;bitcount a;getrange a -1 -1", ":200000 :5 $1 x");
-    rig_free(rig);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -247,7 +234,6 @@ int main(void)
         cmocka_unit_test(a_command_costs_the_pages_that_it_touches),
         cmocka_unit_test(a_string_that_is_staged_is_evaluated_once),
         cmocka_unit_test(a_staged_string_is_written_again_after_a_conflict),
-        cmocka_unit_test(a_bit_of_a_long_string_is_changed_without_writing_the_whole),
     };
 
     (void)set_up;
