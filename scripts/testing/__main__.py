@@ -21,7 +21,7 @@ def arguments() -> argparse.Namespace:
                                 epilog=f"stages, and the smallest size that runs them:\n{listing}")
     p.set_defaults(size=Size.QUICK, only=[], skip=[])
     p.add_argument("--ci", dest="size", action="store_const", const=Size.CI,
-                   help="what CI runs: about 25 minutes on two cores, instead of 5")
+                   help="what CI runs: 30 to 35 minutes on two cores, instead of 5")
     p.add_argument("--full", dest="size", action="store_const", const=Size.FULL, help="everything: about 80 minutes")
     p.add_argument("--only", nargs="+", action="extend", choices=names, metavar="STAGE",
                    help="only these stages, of any size, and the builds that they need")
