@@ -291,14 +291,15 @@ void tracking_note_flush(const struct call *c)
 
 static const struct session *only_session(const struct batch *b)
 {
-    const struct call *first = batch_first_step(b);
+    const struct session *session = NULL;
 
-    for (const struct call *c = first; c != NULL; c = TAILQ_NEXT(c, step_link)) {
-        if (c->session != first->session) {
+    for (const struct call *c = batch_first_step(b); c != NULL; c = TAILQ_NEXT(c, step_link)) {
+        if (session != NULL && c->session != session) {
             return NULL;
         }
+        session = c->session;
     }
-    return first->session;
+    return session;
 }
 
 void tracking_note_commit(const struct batch *b)
