@@ -55,7 +55,9 @@ class Calls(ClusterCase):
         with self.store.watch("k") as watch:
             self.assertEqual(watch.next(HANG_S), (kv.EventType.CHANGED, b"k", None, None))
             version = self.other.put("k", "1")
-            self.assertEqual(watch.next(HANG_S), (kv.EventType.CHANGED, b"k", b"1", version))
+            *repeats, changed = until(watch, lambda e: e.value is not None)  # An event may be repeated.
+            self.assertEqual(repeats, [(kv.EventType.CHANGED, b"k", None, None)] * len(repeats))
+            self.assertEqual(changed, (kv.EventType.CHANGED, b"k", b"1", version))
             for write, value in ((lambda: self.other.incr("k"), b"2"), (lambda: self.other.transact(transfer), b"txn"),
                                  (lambda: self.other.put_many({"k": bytes(500_000)}), bytes(500_000)),
                                  (lambda: self.other.delete("k"), None), (lambda: self.other.put("k", ""), b""),
