@@ -54,7 +54,8 @@ def unit(job: Job) -> None:
 
 def sim(job: Job) -> None:
     """the simulator with fixed seeds, and its scenarios"""
-    meson(job, DEV.make(job), "--suite=sim", "--suite=scenario")
+    left_to_ci = ["--no-suite=aims"] if job.run.size == Size.QUICK else []
+    meson(job, DEV.make(job), "--suite=sim", "--suite=scenario", *left_to_ci)
 
 
 def e2e(job: Job) -> None:
