@@ -272,12 +272,34 @@ static void test_bounds(void **state)
     assert_int_equal(n, CONTROL_WELCOME_MAX);
 }
 
+/* CTL-19: the receiver computes with these numbers as signed ones. */
+static void a_time_beyond_the_limit_is_refused(void **state)
+{
+    static const uint8_t kinds[] = {CONTROL_GET_DATE, CONTROL_DATE};
+    struct control_message m;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(kinds); i++) {
+        const uint8_t greatest[] = {kinds[i], 0, 0, 0, 0, 0, 0, 0x20, 0};
+        const uint8_t beyond[] = {kinds[i], 1, 0, 0, 0, 0, 0, 0x20, 0};
+
+        assert_int_equal(control_message_decode((struct bytes){greatest, sizeof(greatest)}, &m),
+                         OK);
+        assert_int_equal(control_message_decode((struct bytes){beyond, sizeof(beyond)}, &m),
+                         ERR_MALFORMED);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_golden),    cmocka_unit_test(test_round_trip),
-        cmocka_unit_test(test_lengths),   cmocka_unit_test(test_no_room),
-        cmocka_unit_test(test_values),    cmocka_unit_test(test_bounds),
+        cmocka_unit_test(a_time_beyond_the_limit_is_refused),
+        cmocka_unit_test(test_golden),
+        cmocka_unit_test(test_round_trip),
+        cmocka_unit_test(test_lengths),
+        cmocka_unit_test(test_no_room),
+        cmocka_unit_test(test_values),
+        cmocka_unit_test(test_bounds),
         cmocka_unit_test(test_port_zero),
     };
 
