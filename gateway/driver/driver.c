@@ -117,7 +117,8 @@ static void start_asks(struct driver_user *d)
 
     d->is_blocked = false;
     while ((ask = STAILQ_FIRST(&d->user.asks)) != NULL) {
-        enum avo_status status = d->readiness == AVO_OK ? AVO_BUSY : AVO_UNAVAILABLE;
+        enum avo_status status =
+            d->readiness == AVO_OK && is_connected(d) ? AVO_BUSY : AVO_UNAVAILABLE;
 
         if (ask->kind == ASK_RECEIPT) {
             STAILQ_REMOVE_HEAD(&d->user.asks, link);

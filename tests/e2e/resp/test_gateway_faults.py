@@ -132,3 +132,20 @@ class Ends(Case):
             done = [reply for reply in replies if not (isinstance(reply, Error) and reply.code == "UNAVAILABLE")]
             self.assertEqual(done, list(range(1, int(c.avocado("get", "n").stdout) + 1)))
             self.assertTrue(done)
+
+
+class Start(Case):
+    def test_a_gateway_that_starts_without_a_majority_says_so(self):
+        with Cluster("--restart", "no") as c:
+            paused = [c.pid(2), c.pid(3)]
+            try:
+                for pid in paused:
+                    os.kill(pid, signal.SIGSTOP)
+                with Gateway(c, timeout_ms=900) as gateway, gateway.connect() as redis:
+                    for _ in range(3):
+                        self.assertEqual(redis("SET", "k", "v").code, "CLUSTERDOWN")
+                    os.kill(paused[0], signal.SIGCONT)
+                    self.eventually("it serves with a majority", lambda: redis("SET", "k", "v") == "OK")
+            finally:
+                for pid in paused:
+                    os.kill(pid, signal.SIGCONT)
