@@ -47,15 +47,15 @@ void aims_crowd(struct swarm *s, struct prng *p)
     s->hedge_ns = PICK(p, 0, 1 * ms, 20 * ms);
 }
 
-static void only_registers(struct swarm *s)
+void aims_only_registers(struct swarm *s)
 {
     memset(s->flavours, 0, sizeof(s->flavours));
 }
 
 /* Keys are deleted and collected all the time, and stamps soon begin anew (COL-12). */
-static void short_lives(struct swarm *s, struct prng *p)
+void aims_short_lives(struct swarm *s, struct prng *p)
 {
-    only_registers(s);
+    aims_only_registers(s);
     s->collect_ns = 1 * ms;
     s->delete_chance = (uint32_t)PICK(p, 500, 900);
     s->limits.first_stamp = UINT32_MAX - (uint32_t)prng_below(p, 12);
@@ -84,14 +84,14 @@ static void aim_votes(struct swarm *s, struct prng *p, enum level level)
     s->skew = (uint32_t)PICK(p, 300, 600);
     s->scattered = true;
     if (prng_chance(p, 1, 4)) {
-        short_lives(s, p);
+        aims_short_lives(s, p);
     }
 }
 
 static void aim_offers(struct swarm *s, struct prng *p, enum level level)
 {
     aims_crowd(s, p);
-    only_registers(s);
+    aims_only_registers(s);
     s->rmw_chance = (uint32_t)PICK(p, 0, 0, 200);
     s->get_chance = (uint32_t)PICK(p, 600, 750);
     s->clients_n = 8;
@@ -131,7 +131,7 @@ static void aim_ballots(struct swarm *s, struct prng *p, enum level level)
 static void aim_collection(struct swarm *s, struct prng *p, enum level level)
 {
     aims_crowd(s, p);
-    short_lives(s, p);
+    aims_short_lives(s, p);
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
     s->keys_n = (uint32_t)PICK(p, 1, 1, 3);
     s->clients_n = (uint32_t)PICK(p, 3, 4, 6);
@@ -150,29 +150,11 @@ static void aim_collection(struct swarm *s, struct prng *p, enum level level)
     }
 }
 
-static void aim_answers(struct swarm *s, struct prng *p, enum level level)
-{
-    (void)level;
-    aims_crowd(s, p);
-    only_registers(s);
-    s->ops_n = (s->ops_n + 1) / 2; /* Each of them takes many datagrams. */
-    s->one_client = true;
-    s->clients_n = 8;
-    s->keys_n = (uint32_t)PICK(p, 1, 2);
-    s->batch_chance = (uint32_t)PICK(p, 0, 200);
-    s->datagram_bytes = DATAGRAM_MAX;
-    s->value_max = 36000;
-    s->value_limit = 2 * s->value_max; /* A compare-and-set carries two values. */
-    s->answers_kept = 1;
-    s->duplicate = 0;
-    s->fault_ns = 50 * ms;
-}
-
 static void aim_paths(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
     aims_crowd(s, p);
-    only_registers(s);
+    aims_only_registers(s);
     paths_draw(s, p);
     s->ops_n = (s->ops_n + 1) / 2;
     s->keys_n = 4;
@@ -198,40 +180,8 @@ static void aim_leaving(struct swarm *s, struct prng *p, enum level level)
     s->think_ns = PICK(p, 4 * ms, 16 * ms, 40 * ms);
     s->fault_ns = PICK(p, 20 * ms, 100 * ms);
     if (prng_chance(p, 1, 4)) {
-        short_lives(s, p);
+        aims_short_lives(s, p);
     }
-}
-
-static void aim_full(struct swarm *s, struct prng *p, enum level level)
-{
-    aims_crowd(s, p);
-    only_registers(s);
-    s->keys_n = (uint32_t)PICK(p, 2, 4);
-    s->rmw_chance = (uint32_t)PICK(p, 0, 500);
-    s->batch_chance = (uint32_t)PICK(p, 0, 200);
-    s->datagram_bytes = DATAGRAM_MAX;
-    s->think_ns = PICK(p, 4 * ms, 16 * ms);
-    s->fault_ns = PICK(p, 10 * ms, 30 * ms);
-    s->squeeze = (uint32_t)PICK(p, 4, 16);
-    s->tight = s->ballast = prng_chance(p, 1, 2);
-    s->value_max = s->ballast ? 24 : (uint32_t)PICK(p, 40, 3000);
-    if (prng_chance(p, 1, 3)) {
-        short_lives(s, p);
-    }
-    if (level == LEVEL_PROTOCOL) {
-        return;
-    }
-    s->dynamic = true;
-    if (!s->ballast && prng_chance(p, 1, 2)) {
-        /* A host destroys values while they are copied. That is the one loss that three survive. */
-        s->tamper = 16;
-        s->erases = true;
-        s->tampered_n = 1;
-    } else {
-        s->restart = 4;
-    }
-    s->change = s->tamper != 0 ? 4 : (uint32_t)PICK(p, 0, 1);
-    s->hosts_n = 4;
 }
 
 static void aim_evictions(struct swarm *s, struct prng *p, enum level level)
@@ -325,7 +275,7 @@ static void aim_power(struct swarm *s, struct prng *p, enum level level)
         members_move(s, p);
     }
     if (prng_chance(p, 1, 2)) {
-        short_lives(s, p);
+        aims_short_lives(s, p);
     }
     s->durable = s->dynamic = s->scattered = true;
     s->restart = 6;
@@ -352,10 +302,10 @@ static void aim_repeats(struct swarm *s, struct prng *p, enum level level)
     s->timeout_ms_max = 4 * s->timeout_ms_min;
     s->impatience = (uint32_t)PICK(p, 100, 400, 1000);
     if (s->rmw_chance == 0) {
-        only_registers(s);
+        aims_only_registers(s);
     }
     if (prng_chance(p, 1, 4)) {
-        short_lives(s, p);
+        aims_short_lives(s, p);
     }
     if (prng_chance(p, 1, 3)) {
         members_move(s, p);
@@ -390,7 +340,7 @@ static void aim_direct(struct swarm *s, struct prng *p, enum level level)
     s->hasty_chance = (uint32_t)PICK(p, 0, 500);
     s->slow = (uint32_t)PICK(p, 0, 100);
     if (prng_chance(p, 1, 4)) {
-        short_lives(s, p);
+        aims_short_lives(s, p);
     }
     if (prng_chance(p, 1, 3)) {
         members_move(s, p);
@@ -401,7 +351,7 @@ static void aim_ends(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
     aims_crowd(s, p);
-    only_registers(s);
+    aims_only_registers(s);
     s->all_named = s->scattered = true;
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
     s->ops_n = (s->ops_n + 1) / 2;
@@ -445,7 +395,7 @@ static void aim_returns(struct swarm *s, struct prng *p, enum level level)
     if (prng_chance(p, 1, 4)) {
         members_move(s, p);
     }
-    only_registers(s);
+    aims_only_registers(s);
     s->durable = s->dynamic = s->scattered = s->all_named = true;
     s->flush_ns = PICK(p, 0, 0, 0, 20 * ms);
     s->late_ns = 180000 * ms;

@@ -7,6 +7,8 @@
 #include "sim/faults/aims.h"
 
 void aims_crowd(struct swarm *s, struct prng *p);
+void aims_only_registers(struct swarm *s);
+void aims_short_lives(struct swarm *s, struct prng *p);
 
 void aim_disks(struct swarm *s, struct prng *p, enum level level);
 void aim_txns(struct swarm *s, struct prng *p, enum level level);
@@ -40,6 +42,8 @@ void aim_near_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_forwarding(struct swarm *s, struct prng *p, enum level level);
 void aim_revocations(struct swarm *s, struct prng *p, enum level level);
 
+void aim_answers(struct swarm *s, struct prng *p, enum level level);
+void aim_full(struct swarm *s, struct prng *p, enum level level);
 void aim_paged(struct swarm *s, struct prng *p, enum level level);
 void aim_allocations(struct swarm *s, struct prng *p, enum level level);
 

@@ -5,6 +5,56 @@
 
 static const uint64_t ms = UINT64_C(1000000);
 
+void aim_answers(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    aims_only_registers(s);
+    s->ops_n = (s->ops_n + 1) / 2; /* Each of them takes many datagrams. */
+    s->one_client = true;
+    s->clients_n = 8;
+    s->keys_n = (uint32_t)PICK(p, 1, 2);
+    s->batch_chance = (uint32_t)PICK(p, 0, 200);
+    s->datagram_bytes = DATAGRAM_MAX;
+    s->value_max = 36000;
+    s->value_limit = 2 * s->value_max; /* A compare-and-set carries two values. */
+    s->answers_kept = 1;
+    s->duplicate = 0;
+    s->fault_ns = 50 * ms;
+}
+
+void aim_full(struct swarm *s, struct prng *p, enum level level)
+{
+    aims_crowd(s, p);
+    aims_only_registers(s);
+    s->keys_n = (uint32_t)PICK(p, 2, 4);
+    s->rmw_chance = (uint32_t)PICK(p, 0, 500);
+    s->batch_chance = (uint32_t)PICK(p, 0, 200);
+    s->datagram_bytes = DATAGRAM_MAX;
+    s->think_ns = PICK(p, 4 * ms, 16 * ms);
+    s->fault_ns = PICK(p, 10 * ms, 30 * ms);
+    s->squeeze = (uint32_t)PICK(p, 4, 16);
+    s->tight = s->ballast = prng_chance(p, 1, 2);
+    s->value_max = s->ballast ? 24 : (uint32_t)PICK(p, 40, 3000);
+    if (prng_chance(p, 1, 3)) {
+        aims_short_lives(s, p);
+    }
+    if (level == LEVEL_PROTOCOL) {
+        return;
+    }
+    s->dynamic = true;
+    if (!s->ballast && prng_chance(p, 1, 2)) {
+        /* A host destroys values while they are copied. That is the one loss that three survive. */
+        s->tamper = 16;
+        s->erases = true;
+        s->tampered_n = 1;
+    } else {
+        s->restart = 4;
+    }
+    s->change = s->tamper != 0 ? 4 : (uint32_t)PICK(p, 0, 1);
+    s->hosts_n = 4;
+}
+
 void aim_paged(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
