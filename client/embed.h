@@ -49,6 +49,8 @@ uint64_t client_config_epoch(const struct avo_client *c);
 
 /* What the scan finds from now on survives a power cut (DUR-20). */
 void client_scan_read_flushed(struct avo_scan *s);
+/* Before its first entry: the scan is background work (TXN-33). */
+void client_scan_yield(struct avo_scan *s);
 /* When the last entry of a scan with AVO_SCAN_TTL expires, on clock_now_ms; 0: never. The time
  * counts from when its page was asked for, so a slow reader does not prolong it. */
 uint64_t client_scan_expires_ms(const struct avo_scan *s);

@@ -24,6 +24,8 @@ enum {
     /* A near GET, or a conditional write: it goes to the coordinator of this client's plain writes,
      * so that the requests of pipelines share their messages (CLI-42). */
     CLIENT_PIPELINED = 1 << 12,
+    /* It is background work, and aborts no transaction for being slow (TXN-33). */
+    CLIENT_YIELDS = 1 << 15,
 };
 
 enum { CLIENT_NEAR_WORD = 1 }; /* the index of a reserved word of a result */

@@ -79,7 +79,7 @@ const char *client_request_fault(const struct avo_request *r)
 static const char *embedded_fault_of(const struct avo_request *r)
 {
     const uint32_t embedded = CLIENT_READ_NEAR | CLIENT_CHECK_TIME_LEFT | CLIENT_DELETE_ABSENT |
-                              CLIENT_READ_FLUSHED | CLIENT_PIPELINED;
+                              CLIENT_READ_FLUSHED | CLIENT_PIPELINED | CLIENT_YIELDS;
 
     return fault_of(r, r->flags & ~embedded,
                     (r->flags & CLIENT_CHECK_TIME_LEFT) != 0 ? 0 : r->ttl_ms);
@@ -136,6 +136,7 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
         .delta = r->delta,
         .may_read_near = (r->flags & CLIENT_READ_NEAR) != 0,
         .is_pipelined = (r->flags & CLIENT_PIPELINED) != 0,
+        .yields = (r->flags & CLIENT_YIELDS) != 0,
         .needs_flush = (r->flags & CLIENT_READ_FLUSHED) != 0,
         .terms = {.ttl_ms = r->ttl_ms,
                   .when = (uint8_t)r->when,

@@ -67,6 +67,7 @@ struct core_request {
     bool may_read_near;            /* GET: one replica may answer it alone (CLI-42). */
     bool is_pipelined;             /* It is not routed by its key (CLI-42). */
     bool needs_flush;              /* DUR-20. The steps of transactions need no such flag. */
+    bool yields;                   /* It is background work, and waits for writers (TXN-33). */
     const struct write_name *name; /* that the application has kept; NULL: the core makes one */
     struct core_inner *inner;      /* core_intent.h; NULL for the application */
 };
@@ -227,6 +228,8 @@ enum core_plant {
     CORE_PLANT_DROPS_NAME,
     CORE_PLANT_TXN_NO_HEARTBEATS,
     CORE_PLANT_TXN_STAMP_ABORTS,
+    CORE_PLANT_TXN_NO_OWN_FENCE,
+    CORE_PLANT_SWEEP_ABORTS,
     CORE_PLANT_TXN_FIXED_DEADLINE, /* TXN-21 */
     CORE_PLANT_WATCH_NO_PROBE,
     CORE_PLANT_WATCH_HIDES_GAP,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What follows from the answer to a call, or from its failure (CLI-7). */
 #include "client/core/core_internal.h"
+#include "client/core/core_progress.h"
 
 static const uint8_t nothing; /* where the value of no bytes lies */
 
@@ -220,7 +221,7 @@ static struct op *look_up(struct core *c, uint64_t cookie, struct op_call **ret_
 }
 
 /* What a refusal says of its replica. Returns false if the answer is to be timed. */
-static NOINLINE bool note_refusal(struct core *c, const struct op *o, uint32_t place,
+static NOINLINE bool note_refusal(struct core *c, struct op *o, uint32_t place,
                                   const struct client_response *m)
 {
     if (m->status == ERR_CLOSED) {
@@ -229,6 +230,9 @@ static NOINLINE bool note_refusal(struct core *c, const struct op *o, uint32_t p
         c->are_disks_full = tag_compare_fields(m->tag, CLIENT_TAG_DISK_FULL) == 0;
     } else if (m->status == ERR_UNAVAILABLE && !op_is_read(o)) { /* CLI-33 */
         core_speed_note_failure(c, place);
+    } else if (m->status == ERR_BUSY && tag_compare_fields(m->tag, CLIENT_TAG_FENCED) == 0) {
+        c->counters.heartbeats_heard++; /* TXN-32 */
+        core_progress_heartbeat(c, o);
     } else {
         return m->status == ERR_BUSY;
     }

@@ -259,11 +259,26 @@ static bool goes_first(const struct core *c, const struct op *o, const struct tx
            (rank != NULL && rank->is_of_proxy && rank->ticket != 0 && seems_stale(c, n));
 }
 
-/* WCH-11: a key's watchers meet every intent there, and would abort every slow transaction. */
-static bool defers(const struct core *c, const struct op *o)
+/* How long this client has waited for an attempt. An operation with a short timeout goes on where
+ * the one before it has given up. */
+static uint64_t waited_in_all_ns(struct core *c, const struct op *o, const struct txn_notice *n)
 {
-    return o->inner != NULL && o->inner->is_of_watch &&
-           c->now_ns - o->blocked_at_ns < WATCH_PATIENCE_MS * MS;
+    struct first_wait *first = &c->first_waits[n->ticket / 2 % CORE_OUTCOMES];
+
+    if (first->ticket != n->ticket) {
+        *first = (struct first_wait){n->ticket, o->blocked_at_ns};
+    }
+    return c->now_ns - first->at_ns;
+}
+
+/* TXN-33: watchers and sweeps come upon every intent, and would abort every slow transaction. */
+static bool defers(struct core *c, const struct op *o, const struct txn_notice *n)
+{
+    if (o->inner != NULL && o->inner->is_of_watch) {
+        return c->now_ns - o->blocked_at_ns < WATCH_PATIENCE_MS * MS;
+    }
+    return o->yields && !planted(c->plants, CORE_PLANT_SWEEP_ABORTS) &&
+           waited_in_all_ns(c, o, n) < WATCH_PATIENCE_MS * MS;
 }
 
 /* TXN-22 */
@@ -272,19 +287,10 @@ static bool has_heartbeats(const struct core *c, const struct txn_notice *n)
     return n->patience_ms == TXN_PATIENCE_MS_LARGE && c->names_all;
 }
 
-/* Heartbeats count only for so long, or their sender could block a key for good. An operation with
- * a short timeout goes on where the one before it has given up. */
+/* Heartbeats count only for so long, or their sender could block a key for good. */
 static bool heeds_heartbeats(struct core *c, const struct op *o, const struct txn_notice *n)
 {
-    struct first_wait *first = &c->first_waits[n->ticket / 2 % CORE_OUTCOMES];
-
-    if (!has_heartbeats(c, n)) {
-        return false;
-    }
-    if (first->ticket != n->ticket) {
-        *first = (struct first_wait){n->ticket, o->blocked_at_ns};
-    }
-    return c->now_ns - first->at_ns < HEARTBEATS_NS_MAX;
+    return has_heartbeats(c, n) && waited_in_all_ns(c, o, n) < HEARTBEATS_NS_MAX;
 }
 
 /* No operation spends more than a third of its time on an intent whose owner shows no progress. */
@@ -445,7 +451,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
         settle_others(c, o, &n, &others);
     }
     is_first = is_known(c, &n) || goes_first(c, o, &n);
-    if (!(is_first || has_waited(c, o, &n)) || (defers(c, o) && !is_known(c, &n)) ||
+    if (!(is_first || has_waited(c, o, &n)) || (defers(c, o, &n) && !is_known(c, &n)) ||
         !begin_help(c, o, &n, key, !is_first && heeds_heartbeats(c, o, &n))) {
         poll_later(c, o, &n, is_own);
     }

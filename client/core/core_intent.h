@@ -64,6 +64,8 @@ uint64_t core_birth(struct core *c, uint64_t now_ns);
 bool core_carries_proofs(const struct core *c);
 /* Whether the cluster is at the level of TXN-19, TXN-20 and TXN-22. */
 bool core_steps_end(const struct core *c);
+/* Whether the cluster is at the level of TXN-32. */
+bool core_has_own_fences(const struct core *c);
 bool core_extends_timeouts(const struct core *c);
 /* Whether some group has no replica nearby, so that a get is answered well before a write. */
 bool core_is_remote(const struct core *c);

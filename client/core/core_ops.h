@@ -95,6 +95,7 @@ struct op {
     bool is_near;          /* Its look asks one replica alone (CLI-42). */
     bool needs_flush : 1;  /* DUR-20 */
     bool is_pipelined : 1; /* CLI-42 */
+    bool yields : 1;       /* TXN-33 */
     bool has_proof : 1;    /* Its delta is a proof (TXN-28), or a word of TXN-29. */
     bool is_settling : 1;  /* It is the SETTLE of such a commit. */
 

@@ -59,6 +59,11 @@ void core_progress_retry(const struct core *c, struct op *o)
     }
 }
 
+bool core_has_own_fences(const struct core *c)
+{
+    return c->level >= LEVEL_0_5 && !planted(c->plants, CORE_PLANT_TXN_NO_OWN_FENCE);
+}
+
 bool core_extends_timeouts(const struct core *c)
 {
     return c->config.extends_timeouts;

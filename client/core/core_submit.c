@@ -117,6 +117,7 @@ static void fill(const struct core *c, struct op *o, const struct core_request *
     o->terms = q->terms;
     o->is_pipelined = q->is_pipelined;
     o->needs_flush = q->needs_flush;
+    o->yields = q->yields;
     o->shard = q->shard;
     o->group = (uint8_t)q->group;
     bytes_copy(block, q->key);

@@ -77,6 +77,7 @@ static void ask(struct stream *t)
     struct core_request q = {
         .op = CLIENT_SCAN,
         .needs_flush = t->scan->needs_flush,
+        .yields = t->scan->yields,
         .timeout_ms = c->options.timeout_ms,
         .value = {body, scan_ask_encode(&m, false, (struct mbytes){body, sizeof(body)})},
     };
@@ -399,6 +400,11 @@ AVO_API enum avo_status avo_scan_open(struct avo_client *c, const struct avo_sca
     }
     *ret_scan = s;
     return AVO_OK;
+}
+
+void client_scan_yield(struct avo_scan *s)
+{
+    s->yields = true;
 }
 
 void client_scan_read_flushed(struct avo_scan *s)

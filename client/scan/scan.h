@@ -34,7 +34,7 @@ struct avo_scan {
     struct scan_view *view; /* of a transaction or a snapshot */
     struct stream *streams;
     uint32_t streams_n;
-    bool down, values, ttls, any_kind, spaces, nothing, needs_flush;
+    bool down, values, ttls, any_kind, spaces, nothing, needs_flush, yields;
     uint8_t last_kind;
     uint64_t last_ttl_ms, last_asked_ms; /* of the last entry, and of its page */
     bool ready;                          /* a page has come, or is known not to come */

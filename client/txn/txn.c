@@ -9,7 +9,7 @@ enum { FIRST_BYTES = 2048 };
 RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret)
 {
     /* A handle that is used again after each commit must not become the oldest for ever. */
-    const struct txn *after = o->after != NULL && !o->after->is_committed ? o->after : NULL;
+    struct txn *after = o->after != NULL && !o->after->is_committed ? o->after : NULL;
     struct txn *t = heap_alloc(x->config.heap, FIRST_BYTES);
 
     if (t == NULL) {
@@ -43,6 +43,9 @@ RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, s
         t->rank.is_fenced = true;
         txn_fence(after, now_ns);
     }
+    if (after != NULL && t->rank.is_of_proxy && t->holds) {
+        txn_fence_begin(t, after);
+    }
     if (t->next != NULL) {
         t->next->at = &t->next;
     }
@@ -74,6 +77,7 @@ void txn_spoil(struct txn *t, enum err why)
 void txn_free(struct txn *t)
 {
     txn_spoil(t, ERR_USAGE);
+    txn_fence_lift(t);
     txn_mute(t);
     t->is_freed = true;
     txn_advance(t);
@@ -94,6 +98,7 @@ void txn_declare_long(struct txn *t)
     t->has_written = true; /* Its next life holds its keys, even if this one only reads. */
     if (t->state == TXN_RUNNING && t->keys_n == 0) {
         t->holds = t->is_large = true;
+        txn_fence_begin(t, NULL);
     }
 }
 

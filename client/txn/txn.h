@@ -81,9 +81,9 @@ uint32_t txns_in_flight(const struct txns *x);
 struct txn_options {
     uint32_t timeout_ms; /* of each get, and of the commit */
     bool is_read_only;
-    const struct txn *after; /* NULL, or the former life, whose age it keeps (TXN-13) */
-    bool is_small;           /* It is refused where it would become large, as in release 0.2. */
-    bool is_for_update;      /* TXN-24 */
+    struct txn *after;  /* NULL, or the former life, whose age it keeps (TXN-13) */
+    bool is_small;      /* It is refused where it would become large, as in release 0.2. */
+    bool is_for_update; /* TXN-24 */
 };
 
 RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret);

@@ -110,6 +110,7 @@ void txn_fail(struct txn *t, enum err why, uint8_t lacks)
 static void succeed(struct txn *t)
 {
     t->is_committed = true;
+    txn_fence_lift(t);
     end_attempt(t);
     if ((t->keys_n <= TXN_SETTLE_LATER_MAX || t->rank.is_of_proxy) && !t->is_large) {
         tell_end(t);

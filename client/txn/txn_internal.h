@@ -100,6 +100,7 @@ struct txn {
     struct hash_table index;            /* once it has many keys */
     struct job *backlog, **backlog_end; /* jobs that wait for room in its window (TXN-21) */
     struct job *heartbeat;
+    struct own_fence *fence; /* or NULL (TXN-32) */
     struct chunk *chunks;
     struct mbytes room;
     struct event end;
@@ -134,11 +135,12 @@ struct txns {
     struct record *idle, *clearing;
     struct sweep *sweep;
     struct fence *fences;
+    struct own_fence *own_fences;
     struct job *queue, **queue_end;
     struct event *events, **events_end;
     void *(*map)(size_t n);
     void (*unmap)(void *p, size_t n);
-    uint64_t now_ns, draws, heartbeat_ns;
+    uint64_t now_ns, draws, heartbeat_ns, own_fences_made;
     uint32_t steps_max, jobs_n, promised_n;
     bool retires, owes_sweep;
     uint8_t digest_key[SIPHASH_KEY_LEN];
@@ -164,6 +166,8 @@ static inline struct tag txn_version_of(const struct txn_key *k)
 
 /* `t` may be NULL. */
 void txn_job_start(struct txns *x, struct txn *t, struct job *j, const struct job_kind *kind);
+/* The same without a transaction, ahead of the jobs that wait. */
+void txn_job_start_first(struct txns *x, struct job *j, const struct job_kind *kind);
 /* For a job that sends or stores the new value of its key. */
 void txn_job_start_write(struct txn *t, struct txn_key *k, const struct job_kind *kind);
 void txn_side_job_start(struct txn *t, struct side_job *j, struct txn_key *k,
@@ -241,10 +245,19 @@ void txn_validate(struct txn *t);
 
 /* Fences the keys that the former life of a reader has named. */
 void txn_fence(const struct txn *former, uint64_t now_ns);
+/* TXN-32: gives a transaction its own fence, which covers the keys that it names from now on. It
+ * takes over that of `former`, which may be NULL, and adds the ranges that this has scanned. */
+void txn_fence_begin(struct txn *t, struct txn *former);
+void txn_fence_renew(struct txn *t);
+void txn_fence_lift(struct txn *t);
+/* Sends the keys that such transactions have named since the last call. */
+void txns_fences_extend(struct txns *x);
 void txns_fences_fini(struct txns *x);
 
 /* ---- txn_range.c ---- */
 
+/* Steps through the scanned ranges, from NULL on, with a prefix of all keys of each. */
+bool txn_ranges_next_prefix(const struct txn *t, const struct txn_range **at, struct bytes *ret);
 void txn_ranges_validate(struct txn *t);
 /* After their jobs have ended: whether they have the same living keys. */
 bool txn_ranges_hold(struct txn *t);

@@ -72,6 +72,13 @@ static bool fits_window(const struct txn *t, const struct job *j)
            (t->flying_n < t->txns->steps_max && t->flying_bytes + j->bytes <= TXN_WINDOW_BYTES);
 }
 
+static void push_front(struct txns *x, struct job *j)
+{
+    j->next = x->queue;
+    x->queue_end = x->queue == NULL ? &j->next : x->queue_end;
+    x->queue = j;
+}
+
 static void enqueue(struct txns *x, struct job *j)
 {
     if (j->txn != NULL) {
@@ -80,9 +87,8 @@ static void enqueue(struct txns *x, struct job *j)
         j->txn->rank.is_large = j->txn->is_large;
     }
     /* A heartbeat that waited behind other steps would make its transaction look dead. */
-    if (j->txn != NULL && j == j->txn->heartbeat && x->queue != NULL) {
-        j->next = x->queue;
-        x->queue = j;
+    if (j->txn != NULL && j == j->txn->heartbeat) {
+        push_front(x, j);
         return;
     }
     *x->queue_end = j;
@@ -109,6 +115,13 @@ static void start(struct txns *x, struct txn *t, struct job *j, const struct job
 void txn_job_start(struct txns *x, struct txn *t, struct job *j, const struct job_kind *kind)
 {
     start(x, t, j, kind, 0);
+}
+
+void txn_job_start_first(struct txns *x, struct job *j, const struct job_kind *kind)
+{
+    *j = (struct job){.kind = kind};
+    x->jobs_n++;
+    push_front(x, j);
 }
 
 void txn_job_start_write(struct txn *t, struct txn_key *k, const struct job_kind *kind)
@@ -207,6 +220,9 @@ void txns_step(struct txns *x, uint64_t now_ns)
     while (txns_step_is_due(x)) {
         while ((inner = core_take_inner(x->config.core, &done)) != NULL) {
             end_job(x, (struct job *)inner, &done);
+        }
+        if (x->own_fences != NULL) {
+            txns_fences_extend(x);
         }
         while (x->queue != NULL && core_has_inner_room(x->config.core)) {
             struct job *j = x->queue;

@@ -60,6 +60,7 @@ static void send_heartbeat(struct txn *t)
 
 void txn_keep_alive(struct txn *t)
 {
+    txn_fence_renew(t);
     if (t->is_large && t->rank.ticket != 0 && t->state < TXN_DECIDING &&
         core_steps_end(t->txns->config.core) && !txn_has_plant(t, CORE_PLANT_TXN_NO_HEARTBEATS)) {
         send_heartbeat(t);

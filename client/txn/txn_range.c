@@ -155,6 +155,32 @@ void txn_range_cover(struct txn_range *r, struct bytes low, struct bytes high)
                     !txn_has_plant(r->txn, CORE_PLANT_TXN_NO_RANGES);
 }
 
+bool txn_ranges_next_prefix(const struct txn *t, const struct txn_range **at, struct bytes *ret)
+{
+    const struct txn_range *r = *at == NULL ? t->ranges : (*at)->next;
+    size_t n = 0;
+
+    while (r != NULL && !r->is_covered) {
+        r = r->next;
+    }
+    if (r == NULL) {
+        return false;
+    }
+    while (n < r->low_n && n < r->high_n && r->low[n] == r->high[n]) {
+        n++;
+    }
+    /* The range from "ab" up to "ac" has the prefix "ab", and that from "a\xff" up to "b" has
+     * the prefix "a\xff". */
+    if (n + 1 == r->high_n && n < r->low_n && r->low[n] + 1 == r->high[n]) {
+        do {
+            n++;
+        } while (n < r->low_n && r->low[n] == UINT8_MAX);
+    }
+    *at = r;
+    *ret = (struct bytes){r->low, n};
+    return true;
+}
+
 static enum err submit_page(struct txns *x, struct job *j)
 {
     struct walker *w = (struct walker *)j;

@@ -14,6 +14,15 @@ static void ask(struct bytes in)
     if (look_ask_decode(in, &m) != OK) {
         return;
     }
+    if (m.fence_id != 0) { /* TXN-32 */
+        struct bytes prefix;
+
+        CHECK(in.p[0] == LOOK_FLAGS_OWN_FENCE && m.is_fence && !m.values);
+        while (look_prefix_next(&m.prefixes, &prefix)) {
+        }
+        CHECK(m.prefixes.n == 0);
+        return;
+    }
     look_ask_encode_head(
         (m.values ? LOOK_FLAG_VALUES : 0U) | (m.relay ? LOOK_FLAG_RELAY : 0U) |
             (m.may_be_long ? LOOK_FLAG_LONG : 0U) | (m.is_fence ? LOOK_FLAG_FENCE : 0U) |

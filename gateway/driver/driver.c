@@ -210,6 +210,9 @@ static enum avo_status open_scan(const struct driver_user *d, struct scan *s)
         if (status == AVO_OK && s->needs_flush) {
             client_scan_read_flushed(s->handle);
         }
+        if (status == AVO_OK && !s->is_of_command) {
+            client_scan_yield(s->handle);
+        }
         return status;
     }
     status = open_txn(d, s->txn);

@@ -138,7 +138,8 @@ struct scan {
     uint64_t since_ms;
     struct store_txn *txn; /* whose commit validates the range, or NULL */
     struct avo_scan_options options;
-    bool needs_flush; /* DUR-20 */
+    bool needs_flush;   /* DUR-20 */
+    bool is_of_command; /* Any other scan yields to writers (TXN-33). */
     void (*found)(struct scan *s, const struct scan_entry *entry);
     bool (*may_end)(struct scan *s, struct bytes position); /* or NULL */
     void (*done)(struct scan *s, enum avo_status status);

@@ -5,8 +5,10 @@ enum {
     CONFLICTS_BEFORE_PRIORITY = 3,
     /* Only a transaction that has had an attempt can be restarted with its priority. */
     CONFLICTS_BEFORE_TRANSACTION = CONFLICTS_BEFORE_PRIORITY - 1,
-    /* Fences do not keep keys from expiring, so a batch that scans holds them in the end. */
-    CONFLICTS_BEFORE_HOLDING_SCANS = CONFLICTS_BEFORE_PRIORITY + 2,
+    /* Priority does nothing against plain writes, so in the end every batch fences its keys. */
+    CONFLICTS_BEFORE_FENCE = CONFLICTS_BEFORE_PRIORITY + 3,
+    /* Nor does it keep new keys out of a range. */
+    CONFLICTS_BEFORE_FENCING_SCANS = 2,
 };
 
 static bool is_expected_to_read_only(const struct plan_input *in)
@@ -24,8 +26,8 @@ struct plan plan_choose(const struct plan_input *in)
     const bool is_starving = h->is_long && h->conflicts > 0;
     struct plan p = {.reads = READS_QUORUM, .holds = HOLDS_NOTHING};
 
-    if (h->footprint == FOOTPRINT_STAGED ||
-        (in->has_scanned && (is_starving || h->conflicts >= CONFLICTS_BEFORE_HOLDING_SCANS)) ||
+    if (h->footprint == FOOTPRINT_STAGED || h->conflicts >= CONFLICTS_BEFORE_FENCE ||
+        (in->has_scanned && (is_starving || h->conflicts >= CONFLICTS_BEFORE_FENCING_SCANS)) ||
         (is_starving && !is_expected_to_read_only(in))) {
         p.holds = HOLDS_WITH_HEARTBEATS;
     } else if (h->conflicts >= CONFLICTS_BEFORE_PRIORITY &&

@@ -24,7 +24,7 @@ enum plan_holds {
     /* The transaction is restarted and keeps its priority. A writer then holds its keys (TXN-14),
      * and a reader fences them (TXN-25), but competing writers wait only briefly. */
     HOLDS_BY_PRIORITY,
-    HOLDS_WITH_HEARTBEATS, /* A long transaction holds its keys as long as it runs (TXN-26). */
+    HOLDS_WITH_HEARTBEATS, /* It holds and fences as long as it runs (TXN-26, TXN-32). */
 };
 
 struct plan {

@@ -323,12 +323,13 @@ static bool is_atomic(const struct call *c)
 bool call_scan(struct call *c, const struct key_scan *wanted)
 {
     struct batch *b = c->batch;
-    struct listing l = {.scan = {.found = on_found, .may_end = may_end, .done = on_done},
-                        .call = c,
-                        .wanted = wanted,
-                        .left = wanted->limit,
-                        .is_merged = is_atomic(c) && !wanted->is_reversed,
-                        .changed.memory = &b->memory};
+    struct listing l = {
+        .scan = {.found = on_found, .may_end = may_end, .done = on_done, .is_of_command = true},
+        .call = c,
+        .wanted = wanted,
+        .left = wanted->limit,
+        .is_merged = is_atomic(c) && !wanted->is_reversed,
+        .changed.memory = &b->memory};
     uint64_t limit;
     bool is_good;
 

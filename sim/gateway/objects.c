@@ -114,10 +114,7 @@ static bool has_ended(struct objects_end *end, struct worker *w)
     }
     job_for_all_keys(&w->run->swarm, end->stage == OBJECTS_READ ? ACTION_GET : ACTION_DELETE,
                      &w->job);
-    /* A sweep with a timeout of some milliseconds would abort every attempt of this long job. */
-    for (uint32_t i = 0; i < w->run->swarm.txn.clients_n; i++) {
-        proxy_set_timeout(w[i].client->proxy, w->job.timeout_ms);
-    }
+    proxy_set_timeout(w->client->proxy, w->job.timeout_ms);
     if (w->run->swarm.txn.has_transient_lists) {
         transient_send_for_all(w, end->stage == OBJECTS_DELETE);
     } else {

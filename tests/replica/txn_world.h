@@ -150,7 +150,7 @@ static inline void world_pass(struct world *w, uint64_t ms)
     }
 }
 
-static inline struct txn *user_begin(struct user *u, const struct txn *after)
+static inline struct txn *user_begin(struct user *u, struct txn *after)
 {
     const struct txn_options o = {.timeout_ms = TIMEOUT_MS, .after = after};
     struct txn *t = NULL;

@@ -8,6 +8,8 @@ test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('field-expiry', executable('test_field_expiry', 'test_field_expiry.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('fences', executable('test_fences', 'test_fences.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('page-life', executable('test_page_life', 'test_page_life.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 # The tools for objects, with their injected bugs, on the simulator's clock and random numbers.

@@ -31,6 +31,30 @@ static void refuse_ask(const char *bytes, size_t n)
     assert_int_equal(look_ask_decode((struct bytes){(const uint8_t *)bytes, n}, &m), ERR_MALFORMED);
 }
 
+/* TXN-32 */
+static void test_the_fence_of_a_transaction(void **state)
+{
+    static const char ASK[] = "\x09\x01\x00\x01\x00k\x07\0\0\0\0\0\0\0\x00\x02\x00p:";
+    enum { WITHOUT_PREFIX = 15, WHOLE = sizeof(ASK) - 1 };
+    struct look_ask m;
+    struct bytes prefix;
+
+    (void)state;
+    assert_int_equal(look_ask_decode((struct bytes){(const uint8_t *)ASK, WHOLE}, &m), OK);
+    assert_true(m.is_fence && !m.values && !m.lifts_fence && m.n == 1 && m.fence_id == 7);
+    assert_true(look_prefix_next(&m.prefixes, &prefix));
+    assert_int_equal(prefix.n, 2);
+    assert_memory_equal(prefix.p, "p:", 2);
+    assert_false(look_prefix_next(&m.prefixes, &prefix));
+    for (size_t n = 0; n < WHOLE; n++) {
+        if (n != WITHOUT_PREFIX) {
+            refuse_ask(ASK, n);
+        }
+    }
+    refuse_ask("\x09\0\0\0\0\0\0\0\0\0\0\x01", 12);   /* no id */
+    refuse_ask("\x09\0\0\x07\0\0\0\0\0\0\0\x02", 12); /* neither lifted nor kept */
+}
+
 static void test_questions_that_are_none(void **state)
 {
     static const uint8_t ASK[] = "\x01\x02\x00\x01\x00k\x01\x00l";
@@ -46,7 +70,7 @@ static void test_questions_that_are_none(void **state)
     refuse_ask("\x80\x01\x00\x01\x00k", 6);          /* another flag */
     refuse_ask("\x20\x01\x00\x01\x00k1234567", 13);  /* a proof that is too short */
     refuse_ask("\x18\x01\x00\x01\x00k", 6);          /* a fence with times */
-    refuse_ask("\x09\x01\x00\x01\x00k", 6);          /* a fence with values */
+    refuse_ask("\x09\x01\x00\x01\x00k", 6);          /* an own fence without its id */
     refuse_ask("\x05\x02\x00\x01\x00k\x01\x00l", 9); /* two long values */
     refuse_ask("\x01\x00\x00", 3);                   /* no key */
     refuse_ask("\x01\x01\x00\x00\x00", 5);           /* an empty key */
@@ -166,9 +190,13 @@ static void test_items_that_are_none(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_golden_question), cmocka_unit_test(test_questions_that_are_none),
-        cmocka_unit_test(test_golden_witness),  cmocka_unit_test(test_witnesses_that_are_none),
-        cmocka_unit_test(test_golden_items),    cmocka_unit_test(test_items_that_are_none),
+        cmocka_unit_test(test_golden_question),
+        cmocka_unit_test(test_questions_that_are_none),
+        cmocka_unit_test(test_the_fence_of_a_transaction),
+        cmocka_unit_test(test_golden_witness),
+        cmocka_unit_test(test_witnesses_that_are_none),
+        cmocka_unit_test(test_golden_items),
+        cmocka_unit_test(test_items_that_are_none),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -446,6 +446,7 @@ void replica_fini(struct replica *r)
     replica_channels_fini(r);
     tunnels_free(r->tunnels);
     replica_access_fini(r);
+    replica_fence_fini(r);
     replica_groups_fini(r);
     replica_space_fini(r);
     replica_disk_fini(r);

@@ -294,10 +294,11 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
         replica_on_watch(g, e, &m);
     } else if (m.op == CLIENT_CHANNEL) {
         replica_on_channels(r, e, &m);
-    } else if (r->views.is_paused || /* SNAP-8, SNAP-10, TXN-23 */
-               (m.rmw == CLIENT_RMW_DELETE && replica_views_delay_delete(g, m.key)) ||
-               (r->now_ns < r->fence.ends_ns && replica_fence_stops(g, &m))) {
+    } else if (r->views.is_paused || /* SNAP-8, SNAP-10 */
+               (m.rmw == CLIENT_RMW_DELETE && replica_views_delay_delete(g, m.key))) {
         replica_respond(r, e->request, &(struct client_response){.status = ERR_BUSY});
+    } else if (r->now_ns < r->fence.until_ns && replica_fence_stops(g, e, &m)) {
+        return;
     } else if (m.is_patch) {
         coordinate_patch(g, e, &m);
     } else {

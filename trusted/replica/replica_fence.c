@@ -1,9 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/replica/replica_internal.h"
 #include "trusted/wire/batch_wire.h"
+#include "trusted/wire/key_space.h"
 
 static const uint64_t MS = UINT64_C(1000000);
-enum { FENCE_MS_MAX = 400, OPEN_PER_FENCED = 2 };
+enum { FENCE_MS_MAX = 400, OPEN_PER_FENCED = 2, OWN_FENCE_MS = 500 };
+
+struct own_fence {
+    struct fence_name name;
+    uint64_t ends_ns;
+    struct fenced_keys keys;
+};
+
+/* ---- sets of keys ---- */
 
 static uint32_t bit_of(const struct replica *r, struct bytes key)
 {
@@ -11,34 +20,188 @@ static uint32_t bit_of(const struct replica *r, struct bytes key)
     return (uint32_t)(siphash(r->cluster_id, key) >> 24) % FENCE_BITS;
 }
 
-static bool covers(const struct replica *r, struct bytes key)
+static bool has_bit(const struct replica *r, const struct fenced_keys *set, struct bytes key)
 {
     const uint32_t bit = bit_of(r, key);
 
-    return (r->fence.keys[bit / 8] >> bit % 8 & 1) != 0;
+    return (set->bits[bit / 8] >> bit % 8 & 1) != 0;
 }
 
-void replica_fence_add(struct replica_group *g, struct bytes key, uint32_t ms)
+/* A prefix of database 0 does not cover the other key spaces. */
+static bool has_prefix_of(const struct replica *r, const struct fenced_keys *set, struct bytes key)
 {
-    struct replica *r = g->replica;
-    struct replica_fence *f = &r->fence;
+    for (uint8_t i = 0; i < set->lengths_n; i++) {
+        const struct bytes prefix = {key.p, set->lengths[i]};
+
+        if (prefix.n <= key.n && key_space_of(prefix) == key_space_of(key) &&
+            has_bit(r, set, prefix)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_to(const struct replica *r, struct fenced_keys *set, struct bytes key,
+                   bool is_prefix)
+{
     const uint32_t bit = bit_of(r, key);
+    uint8_t i = 0;
+
+    set->bits[bit / 8] |= (uint8_t)(1U << bit % 8);
+    while (i < set->lengths_n && set->lengths[i] != key.n) {
+        i++;
+    }
+    if (is_prefix && i == set->lengths_n && i < FENCE_PREFIX_LENGTHS) {
+        set->lengths[set->lengths_n++] = (uint16_t)key.n;
+    }
+}
+
+/* Whether a session still exists, and may write this key of a database. */
+static bool may_write(struct replica *r, uint32_t session, struct bytes key)
+{
+    const struct access *rules = replica_session_rules(r, session);
+
+    return rules != NULL && key_space_of(key) < KEY_SPACE_DATABASES &&
+           access_lacks_key(rules, ACCESS_WRITE, key) == 0;
+}
+
+/* ---- requests for fences ---- */
+
+/* Lets the readers' fence last for `ms`, as far as the writers' share of the time allows. False: it
+ * is the writers' turn. */
+static bool extend_shared(struct replica *r, uint32_t ms)
+{
+    struct replica_fence *f = &r->fence;
     uint64_t ends_ns;
 
     if (r->now_ns >= f->ends_ns + OPEN_PER_FENCED * (f->ends_ns - f->began_ns)) {
-        memset(f->keys, 0, sizeof(f->keys));
+        memset(&f->keys, 0, sizeof(f->keys));
         f->began_ns = r->now_ns;
     } else if (r->now_ns >= f->ends_ns) {
-        return;
+        return false;
     }
     /* A stream of short requests must not add up to a long fence. */
     ends_ns =
         lesser(r->now_ns + ms * MS, f->began_ns + lesser(2 * (uint64_t)ms, FENCE_MS_MAX) * MS);
     f->ends_ns = ends_ns > f->ends_ns ? ends_ns : f->ends_ns;
-    f->keys[bit / 8] |= (uint8_t)(1U << bit % 8);
+    f->until_ns = f->ends_ns > f->until_ns ? f->ends_ns : f->until_ns;
+    return true;
 }
 
-static bool covers_any(const struct replica *r, struct bytes body)
+static void drop_own(struct replica *r, struct own_fence **at)
+{
+    heap_free(r->heap, *at, sizeof(**at));
+    *at = NULL;
+}
+
+static bool is_of_request(const struct replica *r, uint32_t session, struct fence_name name)
+{
+    return name.session == session && name.id == r->look_ask.fence_id;
+}
+
+/* Returns the slot of the request's own fence, or else an unused one, or NULL. A session gets at
+ * most half of the slots. */
+static struct own_fence **find_own(struct replica *r, uint32_t session)
+{
+    struct own_fence **unused = NULL;
+    size_t taken_n = 0;
+
+    for (struct own_fence **at = r->fence.own; at < r->fence.own + OWN_FENCES_MAX; at++) {
+        if (*at != NULL && (*at)->ends_ns <= r->now_ns) {
+            drop_own(r, at);
+        }
+        if (*at == NULL) {
+            unused = at;
+        } else if (is_of_request(r, session, (*at)->name)) {
+            return at;
+        } else {
+            taken_n += (*at)->name.session == session;
+        }
+    }
+    return taken_n < OWN_FENCES_MAX / 2 ? unused : NULL;
+}
+
+static bool was_lifted(const struct replica *r, uint32_t session)
+{
+    for (size_t i = 0; i < OWN_FENCES_MAX; i++) {
+        if (is_of_request(r, session, r->fence.lifted[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* `own` may be NULL. The readers' fence is no substitute then, for it would stop the owner too. */
+static void add(struct replica *r, const struct rpc_event *e, struct own_fence **own, uint32_t ms,
+                struct bytes key, bool is_prefix)
+{
+    if (!replica_access_may_read(r, e->user, e->session, key)) {
+        return;
+    }
+    if (r->look_ask.fence_id == 0 || !may_write(r, e->session, key)) {
+        if (extend_shared(r, ms)) {
+            add_to(r, &r->fence.keys, key, is_prefix);
+        }
+    } else if (own != NULL &&
+               (*own != NULL || (*own = heap_zalloc(r->heap, sizeof(**own))) != NULL)) {
+        (*own)->name = (struct fence_name){r->look_ask.fence_id, e->session};
+        add_to(r, &(*own)->keys, key, is_prefix);
+    }
+}
+
+void replica_fence_serve(struct replica *r, const struct rpc_event *e, uint32_t ms)
+{
+    const struct look_ask *m = &r->look_ask;
+    struct own_fence **own = m->fence_id == 0 ? NULL : find_own(r, e->session);
+    struct bytes list = m->fence_id == 0 ? (struct bytes){0} : m->prefixes, prefix;
+
+    if (m->fence_id != 0 && was_lifted(r, e->session)) {
+        return;
+    }
+    if (m->fence_id != 0 && m->lifts_fence) {
+        r->fence.lifted[r->fence.lifted_n++ % OWN_FENCES_MAX] =
+            (struct fence_name){m->fence_id, e->session};
+        if (own != NULL) {
+            drop_own(r, own);
+        }
+        return;
+    }
+    for (uint32_t i = 0; i < m->n; i++) {
+        add(r, e, own, ms, m->keys[i], false);
+    }
+    while (look_prefix_next(&list, &prefix)) {
+        if (key_space_of(prefix) < KEY_SPACE_DATABASES) {
+            add(r, e, own, ms, prefix, true);
+        }
+    }
+    if (own != NULL && *own != NULL) {
+        /* This is later than the end of any other fence. */
+        r->fence.until_ns = (*own)->ends_ns = r->now_ns + OWN_FENCE_MS * MS;
+    }
+}
+
+void replica_fence_fini(struct replica *r)
+{
+    for (size_t i = 0; i < OWN_FENCES_MAX; i++) {
+        drop_own(r, &r->fence.own[i]);
+    }
+}
+
+/* ---- writes ---- */
+
+/* `own` is NULL for the readers' fence. An own fence leaves a read-modify-write of a named key to
+ * the intent there. Keys can share a hash, so the owner's rights are checked again: it must not be
+ * able to block a key that it may not write. */
+static bool stops_key(struct replica *r, const struct own_fence *own, struct bytes key, bool is_rmw)
+{
+    if (own == NULL) {
+        return has_prefix_of(r, &r->fence.keys, key) || has_bit(r, &r->fence.keys, key);
+    }
+    return (has_prefix_of(r, &own->keys, key) || (!is_rmw && has_bit(r, &own->keys, key))) &&
+           may_write(r, own->name.session, key);
+}
+
+static bool stops_any(struct replica *r, const struct own_fence *own, struct bytes body)
 {
     struct batch_list list;
     struct batch_item item;
@@ -47,7 +210,7 @@ static bool covers_any(const struct replica *r, struct bytes body)
         return false;
     }
     while (batch_list_next(&list, &item)) {
-        if (covers(r, item.key)) {
+        if (stops_key(r, own, item.key, false)) {
             return true;
         }
     }
@@ -64,14 +227,59 @@ static bool begins_intent(const struct replica_group *g, const struct client_req
            !(store_head(g->store, m->key, &tag, &head) == OK && head.is_intent);
 }
 
-bool replica_fence_stops(struct replica_group *g, const struct client_request *m)
+static bool is_fenced(const struct replica_group *g, const struct own_fence *own,
+                      const struct client_request *m)
+{
+    if (m->op == CLIENT_MPUT) {
+        return stops_any(g->replica, own, m->value);
+    }
+    return m->op >= CLIENT_PUT && m->op <= CLIENT_RMW &&
+           stops_key(g->replica, own, m->key, m->op == CLIENT_RMW) &&
+           (m->rmw != CLIENT_RMW_TXN || begins_intent(g, m));
+}
+
+static bool is_of_large_transaction(const struct client_request *m)
+{
+    struct txn_step step;
+
+    if (m->op != CLIENT_RMW || m->rmw != CLIENT_RMW_TXN) {
+        return false;
+    }
+    txn_step_decode(m->value, &step);
+    return step.kind <= TXN_HOLD && step.notice.patience_ms == TXN_PATIENCE_MS_LARGE;
+}
+
+/* A gateway's locks order its own writes. Owners of fences do not stop each other's intents, or
+ * both would wait for good; their ages decide between them (TXN-13). */
+static bool is_fenced_by_another(const struct replica_group *g, uint32_t session,
+                                 const struct client_request *m)
+{
+    const struct replica *r = g->replica;
+    bool stops = false, is_owner = false;
+
+    for (size_t i = 0; i < OWN_FENCES_MAX; i++) {
+        const struct own_fence *f = r->fence.own[i];
+
+        if (f != NULL && f->ends_ns > r->now_ns) {
+            is_owner |= f->name.session == session;
+            stops = stops || (f->name.session != session && is_fenced(g, f, m));
+        }
+    }
+    return stops && !(is_owner && is_of_large_transaction(m));
+}
+
+bool replica_fence_stops(struct replica_group *g, const struct rpc_event *e,
+                         const struct client_request *m)
 {
     struct replica *r = g->replica;
-    const bool stops = m->op == CLIENT_MPUT
-                           ? covers_any(r, m->value)
-                           : m->op >= CLIENT_PUT && m->op <= CLIENT_RMW && covers(r, m->key) &&
-                                 (m->rmw != CLIENT_RMW_TXN || begins_intent(g, m));
+    struct client_response busy = {.status = ERR_BUSY};
 
-    r->fence.refused += stops;
-    return stops;
+    if (is_fenced_by_another(g, e->session, m)) {
+        busy.tag = CLIENT_TAG_FENCED;
+    } else if (r->now_ns >= r->fence.ends_ns || !is_fenced(g, NULL, m)) {
+        return false;
+    }
+    r->fence.refused++;
+    replica_respond(r, e->request, &busy);
+    return true;
 }

@@ -2,25 +2,49 @@
 #ifndef TRUSTED_REPLICA_REPLICA_FENCE_H
 #define TRUSTED_REPLICA_REPLICA_FENCE_H
 
-/* TXN-23: a read fence delays new writes to some keys, so that a reader can see all of them
- * unchanged twice. It decides who goes first and no result, for the reader still validates. */
+/*
+ * A fence delays new writes to some keys and prefixes, so that a transaction can see all of them
+ * unchanged twice. It decides who goes first and no result, for the transaction still validates.
+ *
+ * Readers share one fence, which leaves most of the time to writers (TXN-23). A transaction that
+ * holds its keys has its own for those that it may write, for as long as it works (TXN-32).
+ */
 
+#include "trusted/rpc/rpc.h"
 #include "trusted/wire/client_wire.h"
 
-enum { FENCE_BITS = 1 << 15 };
+enum { FENCE_BITS = 1 << 15, FENCE_PREFIX_LENGTHS = 16, OWN_FENCES_MAX = 32 };
 
+struct replica;
 struct replica_group;
 
-/* A shard has one fence, which all its readers share. */
-struct replica_fence {
-    uint64_t began_ns, ends_ns;
-    uint64_t refused;
-    uint8_t keys[FENCE_BITS / 8]; /* a bit for each hash */
+struct fenced_keys {
+    uint8_t bits[FENCE_BITS / 8];           /* one for each hash of a key or prefix */
+    uint16_t lengths[FENCE_PREFIX_LENGTHS]; /* of the prefixes */
+    uint8_t lengths_n;
 };
 
-/* Adds a key for `ms` from now, as far as the writers' share of the time allows. */
-void replica_fence_add(struct replica_group *g, struct bytes key, uint32_t ms);
-/* Whether the request has to wait. Call it only before ends_ns. */
-bool replica_fence_stops(struct replica_group *g, const struct client_request *m);
+struct fence_name {
+    uint64_t id;
+    uint32_t session;
+};
+
+struct replica_fence {
+    uint64_t until_ns;          /* No fence of the shard lasts longer. */
+    uint64_t began_ns, ends_ns; /* of the readers' fence */
+    uint64_t refused;
+    struct own_fence *own[OWN_FENCES_MAX]; /* Unused ones are NULL. */
+    /* The last ones that were lifted, so that a late request does not bring them back. */
+    struct fence_name lifted[OWN_FENCES_MAX];
+    uint32_t lifted_n;
+    struct fenced_keys keys;
+};
+
+/* Serves the request in r->look_ask. The readers' fence is asked for `ms` from now. */
+void replica_fence_serve(struct replica *r, const struct rpc_event *e, uint32_t ms);
+/* Answers BUSY and returns true if the request has to wait. Call it only before until_ns. */
+bool replica_fence_stops(struct replica_group *g, const struct rpc_event *e,
+                         const struct client_request *m);
+void replica_fence_fini(struct replica *r);
 
 #endif

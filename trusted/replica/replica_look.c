@@ -173,11 +173,7 @@ static NOINLINE void fence(struct replica_group *g, const struct rpc_event *e, u
 {
     struct replica *r = g->replica;
 
-    for (uint32_t i = 0; i < r->look_ask.n; i++) {
-        if (replica_access_may_read(r, e->user, e->session, r->look_ask.keys[i])) {
-            replica_fence_add(g, r->look_ask.keys[i], ms);
-        }
-    }
+    replica_fence_serve(r, e, ms);
     replica_respond(r, e->request, &(struct client_response){.value = {&(uint8_t){0}, 1}});
 }
 

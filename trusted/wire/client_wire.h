@@ -192,6 +192,8 @@ struct client_request {
 
 /* SPC-6: the tag of the answer HOST_MEMORY if it is disks that are full. */
 static const struct tag CLIENT_TAG_DISK_FULL = {.rmwc = 1};
+/* TXN-32: the tag of the answer BUSY if a live transaction has fenced the key. */
+static const struct tag CLIENT_TAG_FENCED = {.rmwc = 2};
 
 /* Of an RMW, within its value. */
 static inline struct bytes client_request_expect(const struct client_request *m)

@@ -5,6 +5,33 @@
 #include "common/codec.h"
 #include "trusted/wire/value_head.h"
 
+bool look_prefix_next(struct bytes *list, struct bytes *ret)
+{
+    struct reader r = {.rest = *list};
+
+    *ret = get_bytes(&r, get_u16(&r));
+    if (r.failed || ret->n > KEY_MAX) {
+        return false;
+    }
+    *list = r.rest;
+    return true;
+}
+
+static RESULT decode_own_fence(struct reader *r, struct look_ask *ret)
+{
+    struct bytes prefix;
+    uint8_t lifts;
+
+    ret->values = false;
+    ret->fence_id = get_u64(r);
+    lifts = get_u8(r);
+    ret->lifts_fence = lifts != 0;
+    ret->prefixes = r->rest;
+    while (look_prefix_next(&r->rest, &prefix)) {
+    }
+    return reader_done(r) && ret->fence_id != 0 && lifts <= 1 ? OK : ERR_MALFORMED;
+}
+
 RESULT look_ask_decode(struct bytes from, struct look_ask *ret)
 {
     struct reader r = {.rest = from};
@@ -14,8 +41,8 @@ RESULT look_ask_decode(struct bytes from, struct look_ask *ret)
     if (((flags & ~(LOOK_FLAG_TIMES | LOOK_FLAG_PROOFS | LOOK_FLAG_KNOWN |
                     (n > 1 ? LOOK_FLAG_GROUPS : 0))) >
              (LOOK_FLAG_VALUES | LOOK_FLAG_RELAY | (n == 1 ? LOOK_FLAG_LONG : 0)) &&
-         flags != LOOK_FLAG_FENCE) ||
-        n < 1 || n > LOOK_KEYS_MAX) {
+         flags != LOOK_FLAG_FENCE && flags != LOOK_FLAGS_OWN_FENCE) ||
+        (n < 1 && flags != LOOK_FLAGS_OWN_FENCE) || n > LOOK_KEYS_MAX) {
         return ERR_MALFORMED;
     }
     for (uint16_t i = 0; i < n; i++) {
@@ -29,10 +56,14 @@ RESULT look_ask_decode(struct bytes from, struct look_ask *ret)
     ret->values = (flags & LOOK_FLAG_VALUES) != 0;
     ret->relay = (flags & LOOK_FLAG_RELAY) != 0;
     ret->may_be_long = (flags & LOOK_FLAG_LONG) != 0;
-    ret->is_fence = flags == LOOK_FLAG_FENCE;
+    ret->is_fence = (flags & LOOK_FLAG_FENCE) != 0;
     ret->times = (flags & LOOK_FLAG_TIMES) != 0;
     ret->spans_groups = (flags & LOOK_FLAG_GROUPS) != 0;
     ret->n = n;
+    ret->fence_id = 0;
+    if (flags == LOOK_FLAGS_OWN_FENCE) {
+        return decode_own_fence(&r, ret);
+    }
     return reader_done(&r) ? OK : ERR_MALFORMED;
 }
 

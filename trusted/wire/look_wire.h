@@ -14,6 +14,8 @@
  *           32 the keys are followed by n times u64: a proof (TXN-28), a word of TXN-29, or 0;
  *           64 after that n times tag 16: a version whose value is to be left out (PCH-4);
  *           128 the keys may be of any groups that have the voters of the named one (ABD-28)
+ *           from LEVEL_0_5 on, 9 alone: the fence of a holding transaction (TXN-32). n may be 0.
+ *           The keys are followed by: id u64 | lifts u8 | any number of times: len u16 | prefix
  *   LOOKED  witness | n times: state u8 | tag 16, and with values: value_len u32 | value
  *           in the order of the keys
  *           The high four bits of the state LIVE are the kind of the value (KND-3).
@@ -56,6 +58,7 @@ enum look_flag {
     LOOK_FLAG_RELAY = 2,
     LOOK_FLAG_LONG = 4,
     LOOK_FLAG_FENCE = 8,
+    LOOK_FLAGS_OWN_FENCE = LOOK_FLAG_FENCE | LOOK_FLAG_VALUES,
     LOOK_FLAG_TIMES = 16,
     LOOK_FLAG_PROOFS = 32,
     LOOK_FLAG_KNOWN = 64,
@@ -92,6 +95,9 @@ struct look_ask {
     struct bytes keys[LOOK_KEYS_MAX]; /* borrowed */
     struct bytes proofs;              /* borrowed; empty, or LOOK_PROOF_LEN for each key */
     struct bytes known;               /* likewise, TAG_WIRE_LEN */
+    uint64_t fence_id;                /* of a transaction's own fence, or 0 */
+    bool lifts_fence;
+    struct bytes prefixes; /* borrowed; valid for look_prefix_next */
 };
 
 struct look_item {
@@ -105,6 +111,9 @@ struct look_item {
 void look_ask_encode_head(unsigned flags, uint32_t n, uint8_t to[static LOOK_ASK_HEAD_LEN]);
 /* MALFORMED. */
 RESULT look_ask_decode(struct bytes from, struct look_ask *ret);
+
+/* Takes the first prefix off a list. False: there is none, or it is malformed. */
+bool look_prefix_next(struct bytes *list, struct bytes *ret);
 
 /* Returns the length. */
 size_t look_relayed_encode(struct bytes response, uint8_t to[static 2 + LOOK_RELAYED_MAX]);

@@ -10,7 +10,7 @@ void look_ask_encode_head(unsigned flags, uint32_t n, uint8_t to[static LOOK_ASK
 {
     struct writer w = {.to.n = LOOK_ASK_HEAD_LEN};
 
-    CHECK(n >= 1 && n <= LOOK_KEYS_MAX);
+    CHECK((n >= 1 || flags == LOOK_FLAGS_OWN_FENCE) && n <= LOOK_KEYS_MAX);
     w.to.p = to;
     put_u8(&w, (uint8_t)flags);
     put_u16(&w, (uint16_t)n);

@@ -2,6 +2,8 @@
 """Redis commands over several keys are atomic, through any number of gateways. GW-5, GW-33"""
 
 from concurrent.futures import ThreadPoolExecutor
+from itertools import count
+from threading import Barrier, Event
 
 from cluster import total
 from gateway import Gateway, GatewayCase, requests
@@ -49,6 +51,37 @@ class SeveralKeys(GatewayCase):
         self.assertEqual(r.pipeline("MULTI", "SET wide0 1", "EXEC"), ["OK", "QUEUED", None])
         loader = self.connect(self.enterContext(Gateway(self.cluster, transactions="one-by-one")))
         self.assertEqual([loader("MSET", *pairs(keys[:99], 1)), loader("EXISTS", *keys)], ["OK", 99])
+
+
+class BesidePlainWrites(GatewayCase):
+    """TXN-32"""
+
+    def test_pattern_deletes_commit_beside_other_gateways(self):
+        script = "local k = redis.call('keys', ARGV[1]) for i = 1, #k do redis.call('del', k[i]) end return #k"
+        stop, writing = Event(), Barrier(5, timeout=60)
+
+        def write(r, keys_n):
+            self.assertEqual(r("SET", "cache:first", 1), "OK")
+            writing.wait()
+            for turn in count():
+                self.assertEqual(r("SET", f"cache:{turn % keys_n}", turn), "OK")
+                if stop.is_set():
+                    return
+
+        others = [self.enterContext(Gateway(self.cluster)) for _ in range(2)]
+        with ThreadPoolExecutor(4) as pool:
+            writers = [pool.submit(write, self.connect(g), keys_n) for g in others for keys_n in (50, 5000)]
+            try:
+                writing.wait()
+                for commands in (["EVAL", script, 0, "cache:*"], ["EVAL", script, 0, "*cache:*"], ["FLUSHDB"], ["FLUSHALL"]):
+                    self.assertEqual(self.redis("MSET", *pairs([f"cache:old{i}" for i in range(500)], 1)), "OK")
+                    self.assertEqual([self.redis("MULTI"), self.redis(*commands)], ["OK", "QUEUED"])
+                    self.assertIsInstance(self.redis("EXEC"), list)
+                    self.assertEqual(self.redis("KEYS", "cache:old*"), [])
+            finally:
+                stop.set()
+            for writer in writers:
+                writer.result()
 
 
 class WatchOfAbsentKeys(GatewayCase):

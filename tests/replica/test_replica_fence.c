@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+/* TXN-32: whom the fence of a transaction stops, and for how long. */
+#include "tests/replica/txn_world.h"
+#include "trusted/wire/look_wire.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+enum { KEYS_FOR_ALL_HASHES = 20000, PUT_TIMEOUT_MS = 20 };
+
+static int setup(void **state)
+{
+    *state = world_open(16 << 20);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    world_close(*state);
+    return 0;
+}
+
+static void send_to_voters(struct user *u, struct bytes body)
+{
+    for (uint32_t place = 0; place < CLUSTER_NODES; place++) {
+        struct core_inner inner = {0};
+        const struct core_request q = {
+            .op = CLIENT_LOOK, .timeout_ms = 400, .value = body, .place = place, .inner = &inner};
+        struct core_completion done;
+
+        u->is_frozen = true; /* Its transactions would take the answer. */
+        assert_int_equal(core_submit(u->core, u->world->c.now_ns, &q), OK);
+        while (core_take_inner(u->core, &done) == NULL) {
+            world_hop(u->world);
+        }
+        assert_int_equal(done.status, OK);
+    }
+}
+
+/* Fences a prefix, or lifts the fence if that is NULL. */
+static void fence_prefix(struct user *u, uint64_t id, const char *prefix)
+{
+    uint8_t body[100];
+    struct writer w = {.to = {body, sizeof(body)}, .len = LOOK_ASK_HEAD_LEN};
+
+    look_ask_encode_head(LOOK_FLAGS_OWN_FENCE, 0, body);
+    put_u64(&w, id);
+    put_u8(&w, prefix == NULL);
+    if (prefix != NULL) {
+        put_u16(&w, (uint16_t)strlen(prefix));
+        put_bytes(&w, text(prefix));
+    }
+    send_to_voters(u, (struct bytes){body, w.len});
+}
+
+static void fence_many_keys(struct user *u, const char *prefix)
+{
+    for (unsigned n = 0; n < KEYS_FOR_ALL_HASHES;) {
+        uint8_t body[LOOK_KEYS_MAX * 16];
+        struct writer w = {.to = {body, sizeof(body)}, .len = LOOK_ASK_HEAD_LEN};
+        char key[16];
+
+        look_ask_encode_head(LOOK_FLAGS_OWN_FENCE, LOOK_KEYS_MAX, body);
+        for (unsigned i = 0; i < LOOK_KEYS_MAX; i++) {
+            put_u16(&w, (uint16_t)snprintf(key, sizeof(key), "%s%u", prefix, n++));
+            put_bytes(&w, text(key));
+        }
+        put_u64(&w, 1);
+        put_u8(&w, false);
+        send_to_voters(u, (struct bytes){body, w.len});
+    }
+}
+
+static bool can_put(struct user *u, const char *key)
+{
+    const struct core_request q = {
+        .op = CLIENT_PUT, .key = text(key), .timeout_ms = PUT_TIMEOUT_MS};
+    struct core_completion done;
+
+    core_release(u->core);
+    assert_int_equal(core_submit(u->core, u->world->c.now_ns, &q), OK);
+    while (!core_take(u->core, &done)) {
+        world_hop(u->world);
+    }
+    return done.status == OK;
+}
+
+static void a_fence_stops_the_others_until_it_is_lifted(void **state)
+{
+    struct user *owner = world_user(*state, LEVEL_NEWEST, NULL);
+    struct user *other = world_user(*state, LEVEL_NEWEST, NULL);
+
+    fence_prefix(owner, 1, "a/");
+    assert_false(can_put(other, "a/1"));
+    assert_true(can_put(other, "b/1"));
+    assert_true(can_put(owner, "a/1"));
+    fence_prefix(other, 1, NULL); /* The same number at another client is another fence. */
+    assert_false(can_put(other, "a/1"));
+    fence_prefix(owner, 1, NULL);
+    assert_true(can_put(other, "a/1"));
+    fence_prefix(owner, 1, "a/"); /* The lift has overtaken this request. */
+    assert_true(can_put(other, "a/1"));
+}
+
+static void a_fence_ends_without_renewals(void **state)
+{
+    struct user *owner = world_user(*state, LEVEL_NEWEST, NULL);
+    struct user *other = world_user(*state, LEVEL_NEWEST, NULL);
+
+    for (int i = 0; i < 3; i++) {
+        fence_prefix(owner, 1, "a/");
+        world_pass(*state, 450);
+        assert_false(can_put(other, "a/1"));
+    }
+    world_pass(*state, 50);
+    assert_true(can_put(other, "a/1"));
+}
+
+static void a_fence_stops_only_keys_that_its_owner_may_write(void **state)
+{
+    struct user *writer = world_user(*state, LEVEL_NEWEST, "read,write:a/");
+    struct user *reader = world_user(*state, LEVEL_NEWEST, "read:b/");
+    struct user *other = world_user(*state, LEVEL_NEWEST, NULL);
+    char key[16];
+
+    fence_prefix(writer, 1, "");
+    fence_prefix(writer, 1, "b/");
+    fence_many_keys(writer, "a/");
+    for (unsigned i = 0; i < 40; i++) {
+        (void)snprintf(key, sizeof(key), "b/%u", i);
+        assert_true(can_put(other, key));
+    }
+    assert_false(can_put(other, "a/1"));
+
+    fence_prefix(reader, 1, "b/");
+    world_pass(*state, 410); /* It has got the readers' fence (TXN-23). */
+    assert_true(can_put(other, "b/1"));
+}
+
+static void one_session_cannot_take_all_fences(void **state)
+{
+    struct user *greedy = world_user(*state, LEVEL_NEWEST, NULL);
+    struct user *owner = world_user(*state, LEVEL_NEWEST, NULL);
+
+    for (uint64_t id = 1; id <= 100; id++) {
+        fence_prefix(greedy, id, "g/");
+    }
+    fence_prefix(owner, 1, "a/");
+    world_pass(*state, 410);
+    assert_false(can_put(greedy, "a/1"));
+}
+
+int main(void)
+{
+#define CASE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        CASE(a_fence_stops_the_others_until_it_is_lifted),
+        CASE(a_fence_ends_without_renewals),
+        CASE(a_fence_stops_only_keys_that_its_owner_may_write),
+        CASE(one_session_cannot_take_all_fences),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
