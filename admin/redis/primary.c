@@ -24,6 +24,11 @@ enum {
 
 /* ---- the address ---- */
 
+static bool is_address(const char *host)
+{
+    return address_parse(host, 0, &(struct address){0});
+}
+
 static bool read_host(struct primary *s, const char *text)
 {
     char place[sizeof(s->name)];
@@ -42,6 +47,27 @@ static bool read_host(struct primary *s, const char *text)
     return address_split(place, s->host, sizeof(s->host), &s->port);
 }
 
+/* A Redis Cluster often announces addresses, while all its nodes have a certificate for the name
+ * that the user gave. Whoever has that certificate could have announced anything anyway. */
+static int accept_given_host(int is_valid, X509_STORE_CTX *store)
+{
+    const SSL *tls = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+    const struct primary *s = SSL_get_app_data(tls);
+    const int error = X509_STORE_CTX_get_error(store);
+    X509 *certificate = X509_STORE_CTX_get0_cert(store);
+
+    if (is_valid != 0 ||
+        (error != X509_V_ERR_IP_ADDRESS_MISMATCH && error != X509_V_ERR_HOSTNAME_MISMATCH)) {
+        return is_valid;
+    }
+    if (is_address(s->given_host) ? X509_check_ip_asc(certificate, s->given_host, 0) != 1
+                                  : X509_check_host(certificate, s->given_host, 0, 0, NULL) != 1) {
+        return 0;
+    }
+    X509_STORE_CTX_set_error(store, X509_V_OK);
+    return 1;
+}
+
 static bool set_up_tls(struct primary *s)
 {
     const struct redis_options *o = s->options;
@@ -53,7 +79,7 @@ static bool set_up_tls(struct primary *s)
         return outcome_fail(s->outcome, AVO_USAGE, "--tls-ca: no certificates can be read from %s",
                             o->tls_ca == NULL ? "this system's store" : o->tls_ca);
     }
-    SSL_CTX_set_verify(s->tls, SSL_VERIFY_PEER, NULL);
+    SSL_CTX_set_verify(s->tls, SSL_VERIFY_PEER, accept_given_host);
     (void)SSL_CTX_set_mode(s->tls,
                            SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     if ((o->tls_cert != NULL || o->tls_key != NULL) &&
@@ -87,6 +113,7 @@ bool primary_init(struct primary *s, const char *url, const struct redis_options
             "database: all of them are copied");
     }
     memcpy(s->user, rest, user_len);
+    memcpy(s->given_host, s->host, sizeof(s->given_host));
     if (!is_tls &&
         (options->tls_ca != NULL || options->tls_cert != NULL || options->tls_key != NULL)) {
         return outcome_fail(o, AVO_USAGE, "redis:// has no TLS; say rediss://");
@@ -107,6 +134,7 @@ void primary_init_like(struct primary *s, const struct primary *model, const cha
         (void)SSL_CTX_up_ref(s->tls);
     }
     memcpy(s->user, model->user, sizeof(s->user));
+    memcpy(s->given_host, model->given_host, sizeof(s->given_host));
     (void)snprintf(s->host, sizeof(s->host), "%s", host);
     (void)snprintf(s->name, sizeof(s->name), strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host,
                    port);
@@ -138,21 +166,20 @@ static int connect_to(const struct address *a)
     return p.fd;
 }
 
-static bool begin_tls(const struct primary *s, struct link *l)
+static bool begin_tls(struct primary *s, struct link *l)
 {
-    char host[sizeof(s->host)];
-    struct address literal;
+    char *name = is_address(s->host) ? s->given_host : s->host;
 
-    memcpy(host, s->host, sizeof(host));
     l->tls = SSL_new(s->tls);
-    if (l->tls == NULL || SSL_set_fd(l->tls, l->fd) != 1) {
+    if (l->tls == NULL || SSL_set_fd(l->tls, l->fd) != 1 || SSL_set_app_data(l->tls, s) != 1 ||
+        (!is_address(name) && SSL_set_tlsext_host_name(l->tls, name) != 1)) {
         return false;
     }
     SSL_set_connect_state(l->tls);
-    if (address_parse(host, 0, &literal)) {
-        return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(l->tls), host) == 1;
+    if (is_address(s->host)) {
+        return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(l->tls), s->host) == 1;
     }
-    return SSL_set1_host(l->tls, host) == 1 && SSL_set_tlsext_host_name(l->tls, host) == 1;
+    return SSL_set1_host(l->tls, s->host) == 1;
 }
 
 /* False: the link is broken, or the server has been silent for too long. */

@@ -15,6 +15,7 @@ struct primary {
     struct outcome *outcome;
     const struct redis_options *options;
     char host[256], user[128], name[272];
+    char given_host[256]; /* by the user; other primaries are found through that server */
     uint16_t port;
     SSL_CTX *tls;
     void (*meanwhile)(void *arg); /* is called while it waits before the stream begins */

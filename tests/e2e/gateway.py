@@ -92,11 +92,11 @@ class Connection:
         return int(dict(line.split(":", 1) for line in lines if ":" in line)[name])
 
 
-def server_certificate(folder, name="server"):
-    """A certificate for 127.0.0.1 that signs itself, and its key."""
+def server_certificate(folder, name="server", host="IP:127.0.0.1"):
+    """A certificate for `host` that signs itself, and its key."""
     cert, key = folder / f"{name}.crt", folder / f"{name}.key"
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-                    "-nodes", "-subj", f"/CN={name}", "-addext", "subjectAltName=IP:127.0.0.1",
+                    "-nodes", "-subj", f"/CN={name}", "-addext", f"subjectAltName={host}",
                     "-keyout", key, "-out", cert], check=True, capture_output=True)
     return cert, key
 

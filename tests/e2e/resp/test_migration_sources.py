@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import conda
 from cluster import HANG_S, NOT_FOUND, OK, REFUSED, UNAVAILABLE, USAGE, Cluster, free_ports
+from gateway import server_certificate
 from migration import SAMPLES, Case, Redis
 from rdb_samples import YEAR_2100_MS, contents, fill, run_all
 from redis_forms import FAMILIES, NEWER
@@ -112,6 +113,29 @@ class Sources(Case):
         self.assertEqual(self.redis("mget", *range(50)), [b"2"] * 50)
         nodes[0]("cluster", "setslot", 1, "migrating", nodes[1]("cluster", "myid"))
         self.expect(self.cluster.avocado("check", nodes[1].url), UNAVAILABLE, "moving")
+
+    def test_a_redis_cluster_with_tls_that_announces_addresses(self):
+        folder = self.cluster.base
+        hosts = {"given": "DNS:localhost", "own": "IP:127.0.0.1", "other": "DNS:other.example"}
+        files = {name: server_certificate(folder, name, host) for name, host in hosts.items()}
+        (folder / "all.crt").write_text("".join(cert.read_text() for cert, _ in files.values()))
+        ports, nodes = free_ports(4), []
+        for i in range(2):
+            nodes.append(Redis(self, "--cluster-enabled", "yes", "--cluster-port", ports[2 + i], "--tls-cluster", "yes",
+                               "--tls-port", ports[i], "--tls-cert-file", files["given"][0], "--tls-key-file", files["given"][1],
+                               "--tls-ca-cert-file", folder / "all.crt", "--tls-auth-clients", "no"))
+            nodes[i]("cluster", "addslotsrange", i * 8192, i * 8192 + 8191)
+        nodes[0]("cluster", "meet", "127.0.0.1", ports[1], ports[3])
+        self.eventually("it serves", lambda: all(b"cluster_state:ok" in node("cluster", "info") for node in nodes))
+        self.assertEqual([node("set", key, 1) for node, key in zip(nodes, "ba")], ["OK", "OK"])
+
+        def attempt(verb, certificate, *options):
+            nodes[1]("config", "set", "tls-cert-file", files[certificate][0], "tls-key-file", files[certificate][1])
+            return self.cluster.avocado(verb, f"rediss://localhost:{ports[0]}", "--tls-ca", folder / "all.crt", *options)
+
+        self.refuses(UNAVAILABLE, attempt("import", "other", "--once"), "mismatch")
+        self.expect(attempt("import", "given", "--once"), OK, "2 keys")
+        self.expect(attempt("check", "own"), OK)
 
     def test_a_server_that_forbids_replicas(self):
         source = Redis(self)
