@@ -59,6 +59,9 @@ static enum err add_unquoted(struct cells *c, uint8_t byte, struct explain *why)
         return refuse(
             c, "text follows the closing quote; a quote in a quoted cell is written twice", why);
     }
+    if (byte == ' ' && c->skips_spaces && c->state == CELL_START && c->count > 0) {
+        return OK;
+    }
     if (is_quote && c->state == CELL_START) {
         c->has_quoted = true;
         c->state = CELL_QUOTED;

@@ -19,6 +19,7 @@ enum cell_state { CELL_START, CELL_BARE, CELL_QUOTED, CELL_CLOSED };
 struct cells {
     uint8_t separator;
     bool ignores_quotes;
+    bool skips_spaces; /* after a separator */
     enum cell_state state;
     uint8_t *text; /* the cells of the row, back to back */
     size_t n, cap;

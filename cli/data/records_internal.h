@@ -55,5 +55,7 @@ RESULT survey_judge(const struct survey *s, const struct records *r, struct reco
 
 /* records_table.c: whether a cell could name a column. */
 bool records_may_be_title(struct bytes cell);
+/* Ignores case, and spaces and quotes at both ends. */
+bool records_is_title(struct bytes cell, const char *title);
 
 #endif

@@ -9,7 +9,6 @@
 #include "cli/data/records_internal.h"
 
 #include <inttypes.h>
-#include <strings.h>
 
 static void note_first(uint64_t *first, bool is_so, uint64_t line)
 {
@@ -21,7 +20,7 @@ static bool is_common_title(const void *p, size_t n)
     static const char *const titles[] = {"key", "keys", "id", "name", "value", "values", "data"};
 
     for (size_t i = 0; i < sizeof(titles) / sizeof(titles[0]); i++) {
-        if (n == strlen(titles[i]) && strncasecmp(p, titles[i], n) == 0) {
+        if (records_is_title((struct bytes){p, n}, titles[i])) {
             return true;
         }
     }
@@ -244,7 +243,9 @@ RESULT survey_judge(const struct survey *s, const struct records *r, struct reco
     if (may_be_other_than_plain(s, r)) {
         add_notes_of_plain(s, r, to);
     }
-    add_note(to, r, r->header_line, "skipped as the header");
+    add_note(to, r, r->header_line,
+             r->cells.skips_spaces ? "skipped as the header, and so are the spaces after separators"
+                                   : "skipped as the header");
     add_note(to, r, r->saved_line,
              "a spreadsheet has saved this export, and may have changed what it took for numbers "
              "or dates");

@@ -5,13 +5,25 @@
 
 #include <strings.h>
 
+/* A quote after a space has not opened a cell, so it is still part of the text. */
+bool records_is_title(struct bytes cell, const char *title)
+{
+    while (cell.n > 0 && (cell.p[0] == ' ' || cell.p[0] == '"')) {
+        cell = (struct bytes){cell.p + 1, cell.n - 1};
+    }
+    while (cell.n > 0 && (cell.p[cell.n - 1] == ' ' || cell.p[cell.n - 1] == '"')) {
+        cell.n--;
+    }
+    return cell.n == strlen(title) && strncasecmp((const char *)cell.p, title, cell.n) == 0;
+}
+
 /* The first column with this title, from 1; else 0. */
 static uint32_t column_named(const struct cells *c, const char *title)
 {
     for (uint32_t i = 0; i < c->filled && i < CELLS_MAX; i++) {
         const struct mbytes cell = cells_at(c, i);
 
-        if (cell.n == strlen(title) && strncasecmp((const char *)cell.p, title, cell.n) == 0) {
+        if (records_is_title((struct bytes){cell.p, cell.n}, title)) {
             return i + 1;
         }
     }
@@ -89,6 +101,11 @@ RESULT records_take_table(struct records *r, struct record *ret, struct explain 
     struct mbytes key, value, ttl = {0};
 
     if (r->rows_n++ == 0 && take_first_row(r)) {
+        /* Whoever writes "key, value" writes the rows in the same way. */
+        const struct mbytes second = cells_at(c, 1);
+
+        r->cells.skips_spaces = second.n > 0 && second.p[0] == ' ';
+        r->header_line = r->cells.skips_spaces ? r->row_line : r->header_line;
         return ERR_NOT_FOUND;
     }
     TRY(check_columns(r, why));

@@ -124,6 +124,20 @@ static void test_what_may_not_be_meant_so_is_noted(void **state)
     assert_string_equal(judged.notes[0], "");
 }
 
+static void test_a_header_with_spaces_sets_the_style(void **state)
+{
+    (void)state;
+    assert_string_equal(READ("key, value, ttl_ms\na, 1, 60\nb,  \" x, y\", \nc,2\n"),
+                        "a=1@60;b= x, y;c=2;");
+    assert_non_null(strstr(judged.notes[0], "so are the spaces after separators"));
+    assert_string_equal(READ("\"Value\";  \"Key\" \r\n\"1\";  \"a\"\r\n"), "a=1;");
+    assert_string_equal(READ_WITH("id, name\nu:1, Ada\n", .header = true), "u:1=Ada;");
+    assert_string_equal(READ("key,value\na, 1\n"), "a= 1;");
+    assert_string_equal(READ("a:1, 1\nb:1, 2\n"), "a:1= 1;b:1= 2;");
+    assert_string_equal(READ_WITH("key, value\n", .no_header = true), "key= value;");
+    refused(READ("Prices,\nkey, value\na, 1\n"), ", line 2: ", "header below a title");
+}
+
 static void test_csv(void **state)
 {
     (void)state;
@@ -369,6 +383,7 @@ int main(void)
         cmocka_unit_test(test_raw_keeps_every_byte),
         cmocka_unit_test(test_what_may_not_be_meant_so_is_noted),
         cmocka_unit_test(test_csv),
+        cmocka_unit_test(test_a_header_with_spaces_sets_the_style),
         cmocka_unit_test(test_plain_lines_keep_their_meaning),
         cmocka_unit_test(test_two_meanings),
         cmocka_unit_test(test_lines_of_scripts_need_no_flag),
