@@ -132,7 +132,9 @@ RESULT kube_call(struct kube *k, const struct kube_request *r, json_t **ret, str
     if (status / 100 != 2 || response == NULL) {
         explain(why, "Kubernetes answers %ld for %s/%s%s: %s", status, r->resource, r->name,
                 r->suffix, field_text(response, "message"));
-        return status / 100 == 4 && status != 409 && status != 429 ? ERR_POLICY : ERR_UNAVAILABLE;
+        return status / 100 == 4 && status != 408 && status != 409 && status != 429
+                   ? ERR_POLICY
+                   : ERR_UNAVAILABLE;
     }
     if (ret != NULL) {
         *ret = response;
@@ -229,6 +231,21 @@ const char *kube_text(const json_t *object, const char *path)
     const char *text = json_string_value(kube_field(object, path));
 
     return text == NULL ? "" : text;
+}
+
+const json_t *kube_own_container(const json_t *object, const char *path)
+{
+    const json_t *container;
+    size_t i;
+
+    json_array_foreach(kube_field(object, path), i, container)
+    {
+        if (field_is(container, "name", "node") || field_is(container, "name", "cas") ||
+            field_is(container, "name", "controller")) {
+            return container;
+        }
+    }
+    return NULL;
 }
 
 int64_t kube_ordinal(const char *pod_name, const char *set)

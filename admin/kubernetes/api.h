@@ -43,10 +43,14 @@ RESULT kube_read_secret(struct kube *k, const char *name, const char *suffix,
 RESULT kube_update_secret(struct kube *k, struct kube_secret *s, json_t *changes,
                           struct explain *why);
 
-/* Follows a path such as "spec.containers.image". An array on the way stands for its first item. */
+/* Follows a path such as "metadata.ownerReferences.name". An array on the way stands for its first
+ * item, so containers need kube_own_container. */
 json_t *kube_field(const json_t *object, const char *path);
 /* Returns "" if there is no such string. */
 const char *kube_text(const json_t *object, const char *path);
+/* The chart's main container in the list of containers or statuses at `path`, or NULL. A webhook
+ * may have put others before it, and the kubelet sorts statuses by name. */
+const json_t *kube_own_container(const json_t *object, const char *path);
 /* The ordinal of a pod of the StatefulSet `set`, or -1 for any other pod. */
 int64_t kube_ordinal(const char *pod_name, const char *set);
 bool kube_is_terminating(const json_t *object);

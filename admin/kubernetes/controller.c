@@ -108,6 +108,11 @@ static bool agree_on(const json_t *a, const json_t *b, const char *annotation)
                       json_object_get(kube_field(b, "metadata.annotations"), annotation));
 }
 
+static const char *image_of(const json_t *workload)
+{
+    return field_text(kube_own_container(workload, "spec.template.spec.containers"), "image");
+}
+
 static bool is_observed(const json_t *object)
 {
     return json_equal(kube_field(object, "metadata.generation"),
@@ -146,7 +151,6 @@ static RESULT check_newest(struct controller *c, const json_t *deployment, struc
 static RESULT observe(struct controller *c, struct explain *why)
 {
     static const char *const suffixes[ROLLOUT_SETS] = {"-cas", "-cas-members", ""};
-    static const char image[] = "spec.template.spec.containers.image";
     json_t *deployment;
 
     c->seen.now_s = time(NULL);
@@ -158,7 +162,7 @@ static RESULT observe(struct controller *c, struct explain *why)
 
         TRY(get(c, "statefulsets", suffixes[i], set, why));
         if (!agree_on(*set, deployment, "avocado/values") ||
-            !json_equal(kube_field(*set, image), kube_field(deployment, image))) {
+            strcmp(image_of(*set), image_of(deployment)) != 0) {
             explain(why,
                     "StatefulSet %s%s has other values or another image than the controller; "
                     "apply all manifests of the chart",
@@ -215,18 +219,20 @@ static RESULT scale_down(struct controller *c, struct explain *why)
 
 /* The claim template of a StatefulSet cannot change, so the claims themselves follow the memory. A
  * full disk only refuses writes, so a storage class that cannot expand stops nothing. */
-static void expand_volumes(struct controller *c)
+static void expand_volumes(struct controller *c, int set)
 {
-    const int64_t gib = field_number(c->settings, "storage_gib");
+    const int64_t gib =
+        field_number(c->settings, set == ROLLOUT_NODES ? "storage_gib" : "cas_storage_gib");
 
-    for (int64_t i = 0; i < rollout_replicas(&c->seen, ROLLOUT_NODES); i++) {
+    for (int64_t i = 0; gib > 0 && i < rollout_replicas(&c->seen, set); i++) {
         char name[96], size[32];
         struct kube_request request = {"GET", "persistentvolumeclaims", name, "", NULL};
         struct explain why;
         uint64_t bytes;
         json_t *claim;
 
-        (void)snprintf(name, sizeof(name), "data-%s-%lld", c->name, (long long)i);
+        (void)snprintf(name, sizeof(name), "data-%s-%lld",
+                       kube_text(c->seen.sets[set], "metadata.name"), (long long)i);
         if (kube_call(c->kube, &request, &claim, &why) != OK) {
             continue;
         }
@@ -257,7 +263,9 @@ static RESULT roll_pods(struct controller *c, struct explain *why)
     if (next != NULL) {
         return replace_pod(c, next, true, why);
     }
-    expand_volumes(c);
+    for (int set = 0; set < ROLLOUT_SETS; set++) {
+        expand_volumes(c, set);
+    }
     return OK;
 }
 

@@ -1,45 +1,46 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Kubernetes deletes all surplus pods at once when a StatefulSet shrinks, and together they may be
- * the majority of a group. So such a pod keeps serving until the controller has removed its node.
+ * Keeps a deleted pod serving while the cluster needs it. A deletion ignores the disruption budget:
+ * Kubernetes deletes all surplus pods at once when a StatefulSet shrinks, and Karpenter deletes the
+ * pods of all hosts whose time runs out. Together they may be the majority of a group.
+ *
+ * So a surplus pod stays until the controller has removed its node, and other pods stop in turn.
+ * The pod's grace period bounds the wait.
  */
 #include "admin/kubernetes/pod.h"
+#include "admin/kubernetes/rollout.h"
 #include "admin/supervisor/machine/machine.h"
 
 #include <unistd.h>
 
-/* Services need a moment to stop sending new connections to this pod. */
-enum { ENDPOINTS_S = 3, PAUSE_S = 1, ATTEMPTS = 10 };
+enum {
+    /* Services need a moment to stop sending new connections to this pod. After that moment it also
+     * sees all pods that were deleted in the same second. */
+    ENDPOINTS_S = 3,
+    PAUSE_S = 1,
+    REFUSALS_MAX = 3, /* An API server that is starting may refuse a request, too. */
+};
 
-static RESULT read_replicas(const struct pod *p, int64_t *ret)
+/* POLICY: the chart is being uninstalled. */
+static RESULT observe(const struct pod *p, struct rollout *ret)
 {
     const struct kube_request request = {"GET", "statefulsets", p->installation, "", NULL};
-    json_t *set;
+    struct explain unused;
 
-    TRY(kube_call(p->kube, &request, &set, &(struct explain){{0}}));
-    *ret = kube_is_terminating(set) ? 0 : json_integer_value(kube_field(set, "spec.replicas"));
-    return OK;
+    TRY(kube_call(p->kube, &request, &ret->sets[ROLLOUT_NODES], &unused));
+    return kube_list_pods(p->kube, p->installation, &ret->pods, &unused);
 }
 
-/* Counts the pods of the installation that stay, and the ready nodes below `ordinal` among them. */
-static RESULT count_pods(const struct pod *p, int64_t ordinal, int64_t *staying,
-                         int64_t *ready_below)
+/* The nodes are scaled to zero, or their StatefulSet or namespace is being deleted. */
+static bool is_cluster_stopping(const struct rollout *r)
 {
-    json_t *pods, *pod;
-    size_t i;
+    bool does_any_stay = false;
 
-    TRY(kube_list_pods(p->kube, p->installation, &pods, &(struct explain){{0}}));
-    json_array_foreach(pods, i, pod)
-    {
-        const int64_t other = kube_ordinal(kube_text(pod, "metadata.name"), p->installation);
-
-        if (!kube_is_terminating(pod)) {
-            *staying += 1;
-            *ready_below += other >= 0 && other < ordinal &&
-                            json_is_true(kube_field(pod, "status.containerStatuses.ready"));
-        }
+    for (size_t i = 0; i < json_array_size(r->pods); i++) {
+        does_any_stay = does_any_stay || !kube_is_terminating(json_array_get(r->pods, i));
     }
-    return OK;
+    return !does_any_stay || kube_is_terminating(r->sets[ROLLOUT_NODES]) ||
+           rollout_replicas(r, ROLLOUT_NODES) == 0;
 }
 
 static bool is_removed(const struct machine *m)
@@ -52,34 +53,36 @@ static bool is_removed(const struct machine *m)
     return is;
 }
 
-static int await_removal(struct machine *m, const void *pod)
+static bool may_stop(const struct machine *m, const struct rollout *r, int64_t ordinal)
+{
+    const bool runs = node_process_peek(m->fd, machine_number(m)).state == NODE_ALIVE;
+
+    return is_cluster_stopping(r) || (ordinal < rollout_replicas(r, ROLLOUT_NODES) &&
+                                      (!runs || rollout_may_stop(r, ordinal)));
+}
+
+/* While the API does not answer, any other pod may be stopping too, so this one stays. */
+static int await_turn(struct machine *m, const void *pod)
 {
     const struct pod *p = pod;
     const int64_t ordinal = kube_ordinal(p->name, p->installation);
-    bool was_surplus = false;
 
-    for (int attempt = 0; was_surplus || attempt < ATTEMPTS; attempt++) {
-        int64_t replicas = 0, staying = 0, ready_below = 0;
-        enum err err = read_replicas(p, &replicas);
+    for (int refusals = 0;;) {
+        struct rollout r = {0};
+        const enum err err = observe(p, &r);
 
-        err = err == OK ? count_pods(p, ordinal, &staying, &ready_below) : err;
-        if (err == ERR_POLICY || (err == OK && (replicas == 0 || staying == 0))) {
-            break; /* The chart or its namespace is being deleted, or the cluster stopped. */
-        }
-        was_surplus |= err == OK && ordinal >= replicas;
-        /* If the scaling is taken back, the deleted pods still restart, the lowest first. */
-        if ((ordinal < replicas && (!was_surplus || ready_below == ordinal)) || is_removed(m)) {
-            break;
+        refusals = err == ERR_POLICY ? refusals + 1 : 0;
+        if (refusals == REFUSALS_MAX || (err == OK && may_stop(m, &r, ordinal)) || is_removed(m)) {
+            return CLI_OK;
         }
         kube_release(p->kube);
         (void)sleep(PAUSE_S);
     }
-    return CLI_OK;
 }
 
 void pod_leave(const struct pod *p)
 {
-    /* This fails for a pod that has never joined, which has nothing to wait for. */
-    (void)machine_command(&(struct cli){0}, p->dir, await_removal, p);
     (void)sleep(ENDPOINTS_S);
+    /* This fails for a pod that has never joined, which has nothing to wait for. */
+    (void)machine_command(&(struct cli){0}, p->dir, await_turn, p);
 }

@@ -48,52 +48,83 @@ static const json_t *member_of(const struct rollout *r, const json_t *pod)
 
 /* ---- readiness ---- */
 
-RESULT rollout_check_pod(const json_t *pod, struct explain *why)
+static const json_t *condition(const json_t *pod, const char *type)
 {
-    const json_t *conditions = kube_field(pod, "status.conditions"), *container;
-    const json_t *scheduled = find(conditions, "type", "PodScheduled");
-    const json_t *ready = find(conditions, "type", "Ready");
-    const bool is_initialized =
-        !field_is(find(conditions, "type", "Initialized"), "status", "False");
+    return find(kube_field(pod, "status.conditions"), "type", type);
+}
+
+static const json_t *own_status(const json_t *pod)
+{
+    return kube_own_container(pod, "status.containerStatuses");
+}
+
+/* When a host falls silent, Kubernetes changes Ready but not ContainersReady. Minutes later it
+ * deletes the pod, which then stays until the host confirms its end. */
+static RESULT check_host(const json_t *pod, struct explain *why)
+{
+    const json_t *ready = condition(pod, "Ready");
+
+    if (field_is(ready, "status", "False") &&
+        ((!field_is(ready, "reason", "ReadinessGatesNotReady") &&
+          field_is(condition(pod, "ContainersReady"), "status", "True")) ||
+         field_is(condition(pod, "DisruptionTarget"), "reason", "DeletionByTaintManager"))) {
+        explain(why,
+                "host %s of pod %s does not answer; see 'kubectl get nodes', and taint the host "
+                "as out of service if it is off for good",
+                kube_text(pod, "spec.nodeName"), name_of(pod));
+        return ERR_POLICY;
+    }
+    return OK;
+}
+
+/* Takes the paths of the containers and of their statuses. */
+static RESULT check_containers(const json_t *pod, const char *specs, const char *statuses,
+                               struct explain *why)
+{
+    const json_t *container;
     size_t i;
 
+    json_array_foreach(kube_field(pod, statuses), i, container)
+    {
+        const json_t *state = kube_field(container, "state.waiting");
+        const char *name = field_text(container, "name");
+
+        state = state != NULL ? state : kube_field(container, "state.terminated");
+        if (state != NULL && !field_is(state, "reason", "ContainerCreating") &&
+            !field_is(state, "reason", "PodInitializing") &&
+            !field_is(state, "reason", "Completed")) {
+            explain(why,
+                    "container %s of pod %s does not start with image %s; correct the values or "
+                    "roll back (%s: %s)",
+                    name, name_of(pod),
+                    field_text(find(kube_field(pod, specs), "name", name), "image"),
+                    field_text(state, "reason"), field_text(state, "message"));
+            return ERR_POLICY;
+        }
+    }
+    return OK;
+}
+
+RESULT rollout_check_pod(const json_t *pod, struct explain *why)
+{
+    const json_t *scheduled = condition(pod, "PodScheduled");
+
+    TRY(check_host(pod, why));
     if (kube_is_terminating(pod)) {
         explain(why, "waiting for pod %s on host %s to stop", name_of(pod),
                 kube_text(pod, "spec.nodeName"));
         return ERR_UNAVAILABLE;
     }
-    if (field_is(ready, "status", "True")) {
+    if (field_is(condition(pod, "Ready"), "status", "True")) {
         return OK;
-    }
-    /* When a host falls silent, Kubernetes changes only the first of these conditions. */
-    if (field_is(ready, "status", "False") &&
-        !field_is(ready, "reason", "ReadinessGatesNotReady") &&
-        field_is(find(conditions, "type", "ContainersReady"), "status", "True")) {
-        explain(why, "host %s of pod %s does not answer; see 'kubectl get nodes'",
-                kube_text(pod, "spec.nodeName"), name_of(pod));
-        return ERR_POLICY;
     }
     if (field_is(scheduled, "status", "False")) {
         explain(why, "pod %s cannot be scheduled: %s", name_of(pod),
                 field_text(scheduled, "message"));
         return strstr(why->text, "unbound immediate") != NULL ? ERR_UNAVAILABLE : ERR_POLICY;
     }
-    json_array_foreach(kube_field(pod, is_initialized ? "status.containerStatuses"
-                                                      : "status.initContainerStatuses"),
-                       i, container)
-    {
-        const json_t *state = kube_field(container, "state.waiting");
-
-        state = state != NULL ? state : kube_field(container, "state.terminated");
-        if (state != NULL && !field_is(state, "reason", "ContainerCreating") &&
-            !field_is(state, "reason", "PodInitializing")) {
-            explain(why,
-                    "pod %s does not start with image %s; correct the values or roll back (%s: %s)",
-                    name_of(pod), kube_text(pod, "spec.containers.image"),
-                    field_text(state, "reason"), field_text(state, "message"));
-            return ERR_POLICY;
-        }
-    }
+    TRY(check_containers(pod, "spec.initContainers", "status.initContainerStatuses", why));
+    TRY(check_containers(pod, "spec.containers", "status.containerStatuses", why));
     explain(why, "waiting for pod %s to become ready", name_of(pod));
     return ERR_UNAVAILABLE;
 }
@@ -114,13 +145,21 @@ static const char *recent_end(const struct rollout *r, const json_t *member)
     return NULL;
 }
 
-static bool has_run_long(const struct rollout *r, const json_t *pod)
+/* Returns `otherwise` if there is no time at `path`. */
+static int64_t seconds_at(const json_t *object, const char *path, int64_t otherwise)
 {
-    const char *since = kube_text(pod, "status.containerStatuses.state.running.startedAt");
-    struct tm started = {0};
+    struct tm at = {0};
 
-    return strptime(since, "%Y-%m-%dT%H:%M:%SZ", &started) != NULL &&
-           r->now_s - timegm(&started) > CAS_START_S;
+    return strptime(kube_text(object, path), "%Y-%m-%dT%H:%M:%SZ", &at) == NULL ? otherwise
+                                                                                : timegm(&at);
+}
+
+/* A pod may also be unready because of another container. */
+static bool has_run_long_unready(const struct rollout *r, const json_t *pod)
+{
+    return !field_flag(own_status(pod), "ready") &&
+           r->now_s - seconds_at(own_status(pod), "state.running.startedAt", r->now_s) >
+               CAS_START_S;
 }
 
 static RESULT check_ordinal(const struct rollout *r, int set, int64_t ordinal, struct explain *why)
@@ -155,7 +194,7 @@ static RESULT check_ordinal(const struct rollout *r, int set, int64_t ordinal, s
                 gateways_failure(gateways_state(member)));
         return ERR_POLICY;
     }
-    if (set != ROLLOUT_NODES && r->health != NULL && has_run_long(r, pod)) {
+    if (set != ROLLOUT_NODES && r->health != NULL && has_run_long_unready(r, pod)) {
         explain(why,
                 "the CAS in pod %s does not join the others; see 'kubectl logs %s', "
                 "and roll back if the image is new",
@@ -192,6 +231,7 @@ RESULT rollout_check_pods(const struct rollout *r, struct explain *why)
     {
         if (kube_ordinal(name_of(pod), name_of(r->sets[ROLLOUT_NODES])) >=
             rollout_replicas(r, ROLLOUT_NODES)) {
+            TRY(check_host(pod, why));
             explain(why, "waiting for pod %s to hand over its keys and stop", name_of(pod));
             return ERR_UNAVAILABLE;
         }
@@ -203,10 +243,7 @@ bool rollout_cas_runs(const struct rollout *r)
 {
     for (int set = 0; set < ROLLOUT_NODES; set++) {
         for (int64_t ordinal = 0; ordinal < rollout_replicas(r, set); ordinal++) {
-            const json_t *statuses =
-                kube_field(pod_at(r, set, ordinal), "status.containerStatuses");
-
-            if (kube_field(find(statuses, "name", "cas"), "state.running") == NULL) {
+            if (kube_field(own_status(pod_at(r, set, ordinal)), "state.running") == NULL) {
                 return false;
             }
         }
@@ -277,11 +314,8 @@ static bool is_outdated(const struct rollout *r, int set, const json_t *pod)
  * startup probe, or whose replica has ended, holds nothing in memory that the cluster counts on. */
 static bool is_broken(const struct rollout *r, int set, const json_t *pod)
 {
-    const json_t *container = find(kube_field(pod, "status.containerStatuses"), "name",
-                                   set == ROLLOUT_NODES ? "node" : "cas");
-
     return has_former_template(r, set, pod) &&
-           ((!field_flag(container, "started") && !field_flag(member_of(r, pod), "ready")) ||
+           ((!field_flag(own_status(pod), "started") && !field_flag(member_of(r, pod), "ready")) ||
             (status_health_serves(r->health) && recent_end(r, member_of(r, pod)) != NULL));
 }
 
@@ -314,11 +348,9 @@ static bool is_unready_and_spare(const struct rollout *r, int set, const json_t 
     for (int other = 0; other < ROLLOUT_SETS; other++) {
         for (int64_t ordinal = 0; ordinal < rollout_replicas(r, other); ordinal++) {
             const json_t *p = pod_at(r, other, ordinal);
-            const bool works =
-                other == ROLLOUT_NODES
-                    ? !kube_is_terminating(p) &&
-                          json_is_true(kube_field(p, "status.containerStatuses.started"))
-                    : rollout_check_pod(p, &unused) == OK;
+            const bool works = other == ROLLOUT_NODES
+                                   ? !kube_is_terminating(p) && field_flag(own_status(p), "started")
+                                   : rollout_check_pod(p, &unused) == OK;
 
             if (p != pod && !works) {
                 return false;
@@ -334,6 +366,37 @@ const json_t *rollout_next_broken(const struct rollout *r)
     const json_t *pod = next_pod(r, is_broken);
 
     return pod != NULL ? pod : next_pod(r, is_unready_and_spare);
+}
+
+/* ---- stopping ---- */
+
+static int64_t deleted_at(const json_t *pod)
+{
+    return seconds_at(pod, "metadata.deletionTimestamp", INT64_MAX) -
+           json_integer_value(kube_field(pod, "metadata.deletionGracePeriodSeconds"));
+}
+
+/* The readiness of the whole pod would not do: its sidecar may end as soon as it is deleted. */
+static bool node_serves(const json_t *pod)
+{
+    return field_flag(own_status(pod), "ready") && check_host(pod, &(struct explain){{0}}) == OK;
+}
+
+bool rollout_may_stop(const struct rollout *r, int64_t ordinal)
+{
+    const json_t *own = pod_at(r, ROLLOUT_NODES, ordinal);
+
+    for (int64_t i = 0; node_serves(own) && i < rollout_replicas(r, ROLLOUT_NODES); i++) {
+        const json_t *other = pod_at(r, ROLLOUT_NODES, i);
+        const bool goes_first =
+            kube_is_terminating(other) && (deleted_at(other) < deleted_at(own) ||
+                                           (deleted_at(other) == deleted_at(own) && i < ordinal));
+
+        if (goes_first || !node_serves(other)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* ---- scaling down ---- */

@@ -147,6 +147,86 @@ static void test_a_silent_host_is_named_as_the_cause(void **state)
     assert_non_null(strstr(why.text, "host h7 of pod a-cas-0 does not answer"));
 }
 
+static void test_a_silent_host_is_still_named_when_its_pods_are_deleted(void **state)
+{
+    (void)state;
+    patch(pod(NODES - 1),
+          "{\"metadata\": {\"deletionTimestamp\": \"now\"}, \"spec\": {\"nodeName\": \"h7\"},"
+          "\"status\": {\"conditions\": [{\"type\": \"Ready\", \"status\": \"False\"},"
+          "{\"type\": \"DisruptionTarget\", \"reason\": \"DeletionByTaintManager\"}]}}");
+    for (int replicas = NODES; replicas >= NODES - 1; replicas--) {
+        json_integer_set(kube_field(r.sets[ROLLOUT_NODES], "spec.replicas"), replicas);
+        assert_int_equal(rollout_check_pods(&r, &why), ERR_POLICY);
+        assert_non_null(strstr(why.text, "host h7 of pod a-4 does not answer"));
+    }
+}
+
+static void test_an_injected_container_is_not_taken_for_ours(void **state)
+{
+    json_t *cas = json_array_get(r.pods, 0);
+
+    (void)state;
+    r.now_s = INT32_MAX;
+    patch(cas,
+          "{\"status\": {\"conditions\": [{\"type\": \"Initialized\", \"status\": \"False\"}],"
+          "\"initContainerStatuses\": [{\"state\": {\"terminated\": {\"reason\": \"Completed\"}}}],"
+          "\"containerStatuses\": [{\"name\": \"agent\", \"state\": {\"running\":"
+          "{\"startedAt\": \"2020-01-01T00:00:00Z\"}}}, {\"name\": \"cas\"}]}}");
+    assert_int_equal(rollout_check_pods(&r, &why), ERR_UNAVAILABLE);
+    patch(cas, "{\"status\": {\"conditions\": [{\"type\": \"Ready\", \"status\": \"True\"}]}}");
+
+    /* Only the sidecar has started in pod 0, so the cluster cannot spare pod 1. */
+    patch(pod(0), "{\"metadata\": {\"labels\": {\"controller-revision-hash\": \"new\"}},"
+                  "\"status\": {\"containerStatuses\": [{\"name\": \"agent\", \"started\": true},"
+                  "{\"name\": \"node\"}]}}");
+    patch(pod(1), "{\"status\": {\"conditions\": []}}");
+    assert_null(rollout_next_broken(&r));
+
+    patch(pod(1),
+          "{\"spec\": {\"containers\": [{\"name\": \"node\", \"image\": \"ours\"},"
+          "{\"name\": \"agent\", \"image\": \"theirs\"}]}, \"status\": {\"containerStatuses\":"
+          "[{\"name\": \"agent\", \"state\": {\"waiting\": {\"reason\": \"ErrImagePull\"}}}]}}");
+    assert_int_equal(rollout_check_pods(&r, &why), ERR_POLICY);
+    assert_non_null(strstr(why.text, "agent of pod a-1 does not start with image theirs"));
+}
+
+static void set_serving(size_t ordinal, bool serves)
+{
+    json_object_set_new(json_object_get(pod(ordinal), "status"), "containerStatuses",
+                        json_pack("[{s:s,s:b},{s:s,s:b}]", "name", "agent", "ready", !serves,
+                                  "name", "node", "ready", serves));
+}
+
+static void delete_pod(size_t ordinal, const char *deadline, int grace_s)
+{
+    json_object_update_new(json_object_get(pod(ordinal), "metadata"),
+                           json_pack("{s:s,s:i}", "deletionTimestamp", deadline,
+                                     "deletionGracePeriodSeconds", grace_s));
+}
+
+static void test_pods_that_are_deleted_together_stop_in_turn(void **state)
+{
+    static const int64_t turns[] = {3, 1, 2};
+
+    (void)state;
+    for (size_t i = 0; i < NODES; i++) {
+        set_serving(i, true);
+    }
+    delete_pod(3, "2030-01-01T01:00:00Z", 3600);
+    delete_pod(1, "2030-01-01T00:01:01Z", 60);
+    delete_pod(2, "2030-01-01T00:01:01Z", 60);
+    for (size_t turn = 0; turn < 3; turn++) {
+        for (size_t i = turn; i < 3; i++) {
+            assert_int_equal(rollout_may_stop(&r, turns[i]), i == turn);
+        }
+        json_object_del(json_object_get(pod((size_t)turns[turn]), "metadata"), "deletionTimestamp");
+        set_serving((size_t)turns[turn], false);
+        assert_int_equal(rollout_may_stop(&r, 2),
+                         turn == 2); /* It serves nobody in its own turn. */
+        set_serving((size_t)turns[turn], true);
+    }
+}
+
 static void assert_surplus(enum err err, int64_t expected)
 {
     int64_t node;
@@ -176,6 +256,12 @@ static void test_a_node_is_removed_only_if_the_others_can_hold_its_keys(void **s
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_a_silent_host_is_still_named_when_its_pods_are_deleted,
+                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_an_injected_container_is_not_taken_for_ours, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_pods_that_are_deleted_together_stop_in_turn, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_pods_whose_gateways_all_fail_are_replaced_in_turn,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_silent_host_is_named_as_the_cause, set_up,
