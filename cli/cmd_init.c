@@ -296,10 +296,12 @@ int cmd_init(struct cli *c, int argc, char **argv)
          &w->host_memory, 8 * mib, mib << 24, NULL},
         {0},
     };
+    char listen[ADDRESS_TEXT];
     int rest, code;
 
     machine_cas_specs(o.for_cas, specs);
     if (cli_parse(c, &(struct cli_line){"init", specs, 0, 0}, argc, argv, &rest, &code)) {
+        o.listen = machine_pod_listen(o.listen, o.address, listen);
         code = run(&m, &o);
     }
     free(o.accepted.rules);

@@ -393,11 +393,13 @@ int cmd_join(struct cli *c, int argc, char **argv)
         TEXT_OPTION("memory", "KIND", &o.memory, "as for avocadod"),
         {0},
     };
+    char listen[ADDRESS_TEXT];
     int rest, code;
 
     machine_cas_specs(o.for_cas, specs);
     if (cli_parse(c, &(struct cli_line){"join", specs, 1, 1}, argc, argv, &rest, &code)) {
         o.cas = argv[rest];
+        o.listen = machine_pod_listen(o.listen, o.address, listen);
         code = join_run(&m, &o);
     }
     machine_close(&m);

@@ -16,6 +16,7 @@
  *   machine_gateway.c the gateway beside the replica
  *   machine_enclave.c the options for enclaves
  *   machine_zone.c    tells the CAS of --zone
+ *   machine_pod.c     where a pod with IPv6 listens
  *   machine_orders.c  down, restart and upgrade, given on this machine
  *   machine_programs.c  the last two, ordered from elsewhere
  */
@@ -25,6 +26,7 @@
 #include "admin/gateways.h"
 #include "admin/supervisor/release.h"
 #include "admin/supervisor/supervision.h"
+#include "os/address.h"
 #include "trusted/collateral/collateral_keeper.h"
 
 enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
@@ -230,6 +232,11 @@ RESULT machine_gateway_step(struct supervision *v, void *machine, struct explain
 void machine_gateway_detach(struct supervision *v);
 /* Asks the gateway itself, and returns its state. NULL: this machine is to run none. */
 const char *machine_gateway_probe(const struct machine *m);
+
+bool machine_pod_has_ipv6(void);
+/* Returns what --listen means in this pod, if it is one, and adapts AVOCADO_METRICS likewise. */
+const char *machine_pod_listen(const char *listen, const char *address,
+                               char room[static ADDRESS_TEXT]);
 
 /* The duty that tells the service manager when the machine is ready, and until then why not. */
 RESULT machine_notify(struct supervision *v, void *machine, struct explain *why);

@@ -89,6 +89,7 @@ static void launch(const struct machine *m, struct service *gateway, const char 
     const char *evidence = machine_text(m, "evidence"), *word;
     const char *las = evidence == NULL ? NULL : machine_text(m, "las");
     char listen_at[GATEWAYS_ADDRESS_MAX + 4], options[WORDS_TEXT_MAX], *rest = options;
+    char other_family[GATEWAYS_ADDRESS_MAX + 4];
     struct node_words w = {
         .start = {.dir = m->fd,
                   .program = gateway->program,
@@ -99,6 +100,11 @@ static void launch(const struct machine *m, struct service *gateway, const char 
 
     (void)snprintf(listen_at, sizeof(listen_at), "tls:%s", address);
     (void)snprintf(options, sizeof(options), "%s", field_text(m->settings, "gateway-options"));
+    if (machine_pod_has_ipv6()) { /* A Service may have either family, or both. */
+        (void)snprintf(other_family, sizeof(other_family), "tls:%s:%u",
+                       address[0] == '[' ? "0.0.0.0" : "[::]", m->gateway.port);
+        node_words_add(&w, "--listen", other_family);
+    }
     node_words_add(&w, "--las", las);
     node_words_add(&w, "--evidence",
                    las != NULL        ? NULL

@@ -23,11 +23,12 @@ eviction: noeviction  # Or allkeys-lru, volatile-lru or volatile-ttl, each with 
 durable: true
 flushIntervalMs: 0    # 0 flushes before every reply. 100 to 1000 is faster.
 
-# Fixed at the installation. The nodes' volumes are expanded to six times `memory`.
+# The class and the sizes are fixed at the installation. Volumes are expanded when `memory` grows.
 storage:
   className: ""
-  node: 6Gi
-  cas: 10Gi
+  node: 6Gi           # At least six times `memory`, if durable.
+  cas: 10Gi           # With backups, at least three times the data that the cluster can hold.
+  expandable: false   # Accepts smaller sizes, because the storage class can expand volumes.
 
 # Each user gets a Secret. Set `default: null` to have no user with all rights.
 users:
@@ -46,7 +47,14 @@ service:
   port: 6379
   annotations: {}
   extraNames: []      # Further DNS names or addresses for the gateways' certificates.
+  ipFamilyPolicy: ""  # Such as PreferDualStack.
+  ipFamilies: []      # Such as [IPv6]. Default: the cluster's first family.
 clusterDomain: cluster.local
+
+networkPolicy:        # Limits who reaches the pods. Both lists default to the pods of this namespace.
+  enabled: false
+  clients: []         # Peers as in a NetworkPolicy: podSelector, namespaceSelector or ipBlock.
+  metrics: []
 
 gateway:
   memory: 256Mi
@@ -102,9 +110,24 @@ casService:           # Leads to the first member of the CAS, for the owner and 
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+
+commonLabels: {}      # For all objects and pods. The chart's own labels win.
+podLabels: {}
 podAnnotations: {}
+extraVolumes: []
+extraVolumeMounts: [] # This and the next are for the main container of each pod.
+extraEnv: []
+
+serviceAccount:
+  annotations: {}     # Such as eks.amazonaws.com/role-arn.
+  names: {controller: "", cas: "", node: ""}  # Accounts of your own, in place of the chart's.
+
+# The pods' user and group own the volumes, so both values are fixed at the installation.
+openShift: false        # Leaves the choice of user and group to OpenShift.
+podSecurityContext: {}  # Replaces keys of the chart's, such as runAsUser and fsGroup.
 
 nodePods:
+  terminationGracePeriodSeconds: 3600  # How long a deleted pod may serve on while it is needed.
   resources: {}       # Default: requests that follow from the memory and the workers, and no limit.
   runtimeClassName: ""
 casPods:

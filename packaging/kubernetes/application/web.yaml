@@ -37,7 +37,7 @@ spec:
           command: [avocado-gateway]
           args: [--cluster=/data/client.yaml, --listen=127.0.0.1:6379, --memory=128]
           env:
-            - {name: AVOCADO_METRICS, value: "0.0.0.0:9470"}
+            - {name: AVOCADO_METRICS, value: "0.0.0.0:9470"}  # With IPv6: "[::]:9470"
             - {name: AVOCADO_METRICS_TLS, value: none}
           ports:
             - {name: avocado-gateway, containerPort: 9472}

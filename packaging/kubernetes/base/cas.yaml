@@ -6,7 +6,7 @@ kind: PodDisruptionBudget
 metadata:
   name: avocado-cas
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
 spec:
   maxUnavailable: 1
   selector:
@@ -18,7 +18,7 @@ kind: Service
 metadata:
   name: avocado-join
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
 spec:
   selector: {app.kubernetes.io/component: avocado-cas}
   ports:
@@ -29,7 +29,7 @@ kind: Service
 metadata:
   name: avocado-cas
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
 spec:
   type: ClusterIP
   selector: {app.kubernetes.io/name: avocado-cas}
@@ -42,7 +42,7 @@ kind: Service
 metadata:
   name: avocado-cas-members
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
 spec:
   clusterIP: None
   selector: {app.kubernetes.io/name: avocado-cas-members}
@@ -55,7 +55,7 @@ kind: StatefulSet
 metadata:
   name: avocado-cas
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
   annotations:
     avocado/values: "plain"
 spec:
@@ -67,9 +67,9 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: avocado-cas
-        app.kubernetes.io/instance: "avocado"
         app.kubernetes.io/component: avocado-cas
+        app.kubernetes.io/instance: avocado
+        app.kubernetes.io/name: avocado-cas
       annotations:
         kubectl.kubernetes.io/default-container: cas
     spec:
@@ -77,11 +77,11 @@ spec:
       automountServiceAccountToken: true
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
         fsGroup: 65532
-        # Otherwise each mount makes the keys readable by the group, and Avocado refuses them.
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -126,6 +126,8 @@ spec:
             - name: ZONE  # Kubernetes copies this label from the node, by default from 1.35 on.
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            - name: AVOCADO_POD_IPS  # With an IPv6 address among them, 0.0.0.0 stands for [::] too.
+              valueFrom: {fieldRef: {fieldPath: status.podIPs}}
             - {name: AVOCADO_METRICS, value: "0.0.0.0:9470"}
             - {name: AVOCADO_METRICS_TLS, value: none}
           ports:
@@ -179,7 +181,7 @@ kind: StatefulSet
 metadata:
   name: avocado-cas-members
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
   annotations:
     avocado/values: "plain"
 spec:
@@ -192,9 +194,9 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: avocado-cas-members
-        app.kubernetes.io/instance: "avocado"
         app.kubernetes.io/component: avocado-cas
+        app.kubernetes.io/instance: avocado
+        app.kubernetes.io/name: avocado-cas-members
       annotations:
         kubectl.kubernetes.io/default-container: cas
     spec:
@@ -202,11 +204,11 @@ spec:
       automountServiceAccountToken: true
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
         fsGroup: 65532
-        # Otherwise each mount makes the keys readable by the group, and Avocado refuses them.
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -267,6 +269,8 @@ spec:
             - name: ZONE  # Kubernetes copies this label from the node, by default from 1.35 on.
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            - name: AVOCADO_POD_IPS  # With an IPv6 address among them, 0.0.0.0 stands for [::] too.
+              valueFrom: {fieldRef: {fieldPath: status.podIPs}}
             - {name: AVOCADO_METRICS, value: "0.0.0.0:9470"}
             - {name: AVOCADO_METRICS_TLS, value: none}
           ports:

@@ -6,14 +6,14 @@ kind: ConfigMap
 metadata:
   name: avocado-status
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: avocado-controller
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
   annotations:
     avocado/values: "plain"
 spec:
@@ -26,18 +26,22 @@ spec:
   template:
     metadata:
       labels:
+        app.kubernetes.io/instance: avocado
         app.kubernetes.io/name: avocado-controller
-        app.kubernetes.io/instance: "avocado"
-      annotations: {"avocado/values":"plain"}
+      annotations:
+        avocado/values: "plain"
+        kubectl.kubernetes.io/default-container: controller
     spec:
       serviceAccountName: avocado-controller
+      automountServiceAccountToken: true
+      tolerations: [{"effect":"NoExecute","key":"node.kubernetes.io/unreachable","operator":"Exists","tolerationSeconds":10}]
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
         fsGroup: 65532
-        # Otherwise each mount makes the keys readable by the group, and Avocado refuses them.
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: controller
           args:
@@ -49,6 +53,7 @@ spec:
               {
                 "approval": "automatic",
                 "cas": "avocado-join:7000",
+                "cas_storage_gib": 0,
                 "durable": true,
                 "enclave_memory": 98566144,
                 "eviction": "noeviction",

@@ -6,7 +6,7 @@ kind: PodDisruptionBudget
 metadata:
   name: avocado
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
 spec:
   maxUnavailable: 1
   selector:
@@ -17,7 +17,7 @@ kind: Service
 metadata:
   name: avocado-redis
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
 spec:
   type: ClusterIP
   selector: {app.kubernetes.io/name: avocado}
@@ -29,7 +29,7 @@ kind: Service
 metadata:
   name: avocado
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
 spec:
   clusterIP: None
   selector: {app.kubernetes.io/name: avocado}
@@ -39,7 +39,7 @@ kind: StatefulSet
 metadata:
   name: avocado
   labels:
-    app.kubernetes.io/instance: "avocado"
+    app.kubernetes.io/instance: avocado
   annotations:
     avocado/values: "plain"
 spec:
@@ -52,23 +52,23 @@ spec:
   template:
     metadata:
       labels:
+        app.kubernetes.io/instance: avocado
         app.kubernetes.io/name: avocado
-        app.kubernetes.io/instance: "avocado"
       annotations:
-        # A node reads this from the policy when it starts, so a change has to restart it.
         avocado/flush: 0ms
+        kubectl.kubernetes.io/default-container: node
     spec:
       serviceAccountName: avocado-node
       automountServiceAccountToken: true
       # A pod usually stops in seconds. It stays while the others still need its keys.
-      terminationGracePeriodSeconds: 86400
+      terminationGracePeriodSeconds: 3600
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
         fsGroup: 65532
-        # Otherwise each mount makes the keys readable by the group, and Avocado refuses them.
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -110,6 +110,8 @@ spec:
             - name: ZONE  # Kubernetes copies this label from the node, by default from 1.35 on.
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            - name: AVOCADO_POD_IPS  # With an IPv6 address among them, 0.0.0.0 stands for [::] too.
+              valueFrom: {fieldRef: {fieldPath: status.podIPs}}
             - {name: AVOCADO_METRICS, value: "0.0.0.0:9470"}
             - {name: AVOCADO_METRICS_TLS, value: none}
             - name: POD_IP

@@ -17,6 +17,7 @@ spec:
               {
                 "approval": "automatic",
                 "cas": "avocado-join:7000",
+                "cas_storage_gib": 0,
                 "durable": false,
                 "enclave_memory": 98566144,
                 "eviction": "noeviction",

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A Kubernetes of five hosts from scripts/kubernetes-lab, and what tests do in it.
+"""A Kubernetes from scripts/kubernetes-lab, and what tests do in it.
 
-The tests run with AVOCADO_KUBERNETES=1. If that names a folder instead, they boot the lab there unless it runs, and leave
-it running, with the namespace of a test that has failed.
+The tests run with AVOCADO_KUBERNETES=1. If that names a folder instead, they boot the lab below it unless it runs, and
+leave it running, with the namespace of a test that has failed.
 """
 
 import base64
@@ -21,7 +21,7 @@ from cluster import BUILD, ROOT, Case
 
 CHART = ROOT / "packaging/helm/avocado"
 PROGRAMS = ("avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-gateway", "avocado-resolver")
-HOSTS, HANG_S = 5, 480
+HANG_S = 480
 # Each write has a key of its own, so that any acknowledged one can be looked for.
 WRITER = """trap exit TERM; for ((i = 0; ; i++)); do
     echo "$i $(timeout 5 redis-cli --no-auth-warning -u $REDIS_URL $TLS set web:$HOSTNAME:$i $i 2>&1)"; sleep 0.3; done"""
@@ -32,6 +32,8 @@ def helm_program():
 
 
 class Lab(Case):
+    HOSTS, FAMILIES = 5, "4"
+
     @classmethod
     def setUpClass(cls):
         wanted = os.environ.get("AVOCADO_KUBERNETES")
@@ -41,14 +43,14 @@ class Lab(Case):
             raise unittest.SkipTest("needs root, control groups of version 1, and scripts/packages kubernetes")
         tools = conda.programs("kubernetes-server=1.34", "kubernetes-node=1.34", "kubernetes-client=1.34", "etcd")
         cls.work = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="avocado-lab-")))
-        cls.folder = cls.work / "lab" if wanted == "1" else Path(wanted)
+        cls.folder = cls.work / "lab" if wanted == "1" else Path(wanted, "ipv" + cls.FAMILIES.replace(",", "-"))
         cls.env = {**os.environ, "PATH": f"{tools}:{helm_program().parent}:{BUILD}:{os.environ['PATH']}", "HOME": str(cls.work)}
         if wanted == "1":
             cls.addClassCleanup(cls.lab, "down")
         if not (cls.folder / "lab.pid").exists():
-            cls.lab("up")
+            cls.lab("up", cls.FAMILIES)
             cls.lab("image", "localhost/web:1", "bash", *map(shutil.which, ("bash", "timeout", "sleep", "redis-cli", "openssl")))
-        for host in range(1, HOSTS + 1):
+        for host in range(1, cls.HOSTS + 1):
             if not (cls.folder / f"host{host}.pid").exists():
                 cls.lab("node", host)
         cls.image("one")

@@ -18,7 +18,8 @@ EVERYTHING = ("singleHost=true,nodes=5,groups=16,memory=8Gi,users.default=null,u
               "backup.s3.credentialsSecret=s3,backup.s3.caSecret=ca,restore.from=s3://b/p/,restore.keySecret=key,"
               "monitoring.podMonitor=true,monitoring.prometheusRule=true,monitoring.labels.release=x,image.pullSecrets={pull},"
               "approval=manual,casService.type=NodePort,casService.annotations.c=d,podAnnotations.a=b,tolerations[0].operator=Exists,"
-              "service.extraNames={redis.example},nodePods.resources.limits.memory=9Gi,storage.className=ssd,image.tag=20270101")
+              "service.extraNames={redis.example},nodePods.resources.limits.memory=9Gi,storage.className=ssd,image.tag=20270101,"
+              "storage.node=48Gi,storage.cas=40Gi")
 OWNER = "attestation.owner=" + "0a" * 32
 SGX = f"attestation.evidence=sgx,{OWNER},attestation.aesmd.image=aesmd:1"
 EMULATED = f"attestation.evidence=emulated,{OWNER},attestation.emulation.platformSecret=platform,attestation.emulation.seccompProfile=p"
@@ -54,6 +55,14 @@ class Chart(Case):
             self.assertNotEqual(done.returncode, OK, value)
             self.assertIn(word, done.stderr)
 
+    def test_small_volumes_are_refused_only_while_they_can_be_chosen(self):
+        for values, word in {"memory=2Gi": "storage.node is too small .* 12Gi", "storage.node=6000Mi": "storage.node .* 6Gi",
+                             "durable=false,memory=4Gi,backup.every=1h": "storage.cas .* 12Gi",
+                             f"nodes=12,groups=16,{BACKUPS}": "storage.cas .* 12Gi"}.items():
+            self.assertRegex(helm("template", "avocado", CHART, "--set", values).stderr, word)
+            for way in "--is-upgrade", "--set=storage.expandable=true", "--set=storage.node=1Ti,storage.cas=12Gi":
+                self.assertEqual(helm("template", "avocado", CHART, "--set", values, way).returncode, OK, way)
+
     def test_the_plain_manifests_are_generated_from_it(self):
         self.expect(subprocess.run([ROOT / "scripts/manifests", "--check", "--helm", helm_program()], capture_output=True), OK)
 
@@ -69,7 +78,8 @@ class Chart(Case):
         """`helm upgrade --reuse-values` takes the former chart's defaults, and not those of this one."""
         with tempfile.TemporaryDirectory() as folder:
             values = shutil.copytree(CHART, Path(folder, "chart")) / "values.yaml"
-            text = re.sub(r"(?m)^(attestation|casService):.*\n(  .*\n)*", "", values.read_text())
+            text = re.sub(r"(?m)^(attestation|casService|networkPolicy|serviceAccount):.*\n(  .*\n)*", "", values.read_text())
+            text = re.sub(r"(?m)^ *(expandable|ipFamil|\w+Labels|extra[VE]|openShift|podSecurity|termination).*\n", "", text)
             values.write_text(text + 'attestation: {evidence: "", accept: ""}\n')
             former, present = (helm("template", "avocado", chart) for chart in (values.parent, CHART))
         self.assertEqual(former.returncode, OK, former.stderr)
@@ -102,7 +112,7 @@ class Refusals(Case):
 
 
 @unittest.skipUnless(importlib.util.find_spec("yaml"), "needs python3-yaml")
-class InEnclaves(Case):
+class Rendered(Case):
     def render(self, *values, files=()):
         import yaml
         done = helm("template", "avocado", CHART, *files, "--set", ",".join(values))
@@ -111,6 +121,50 @@ class InEnclaves(Case):
         return [self.objects["StatefulSet", name]["spec"]["template"]["spec"]
                 for name in ("avocado-cas", "avocado-cas-members", "avocado")]
 
+
+class Platforms(Rendered):
+    def templates(self, *values):
+        self.render(*values)
+        return [o["spec"]["template"] for (kind, _), o in self.objects.items() if kind in ("StatefulSet", "Deployment")]
+
+    def test_openshift_chooses_user_and_group(self):
+        for values in "nodes=3", SGX:
+            for pod in self.templates(values, "openShift=true"):
+                self.assertNotRegex(str(pod), "runAsUser|runAsGroup|'fsGroup'|hostPath")
+                self.assertEqual(pod["spec"]["securityContext"]["seccompProfile"], {"type": "RuntimeDefault"})
+        for pod in self.templates("podSecurityContext.runAsUser=1000660000,podSecurityContext.fsGroup=7"):
+            self.assertEqual([pod["spec"]["securityContext"][key] for key in ("runAsUser", "fsGroup", "runAsNonRoot")],
+                             [1000660000, 7, True])
+
+    def test_a_grace_period_is_far_below_that_of_a_host(self):
+        for values, seconds in ("durable=true", 3600), ("nodePods.terminationGracePeriodSeconds=600", 600):
+            self.assertEqual(self.render(values)[2]["terminationGracePeriodSeconds"], seconds)
+
+    def test_the_usual_values_reach_every_pod(self):
+        pods = self.templates(
+            r"commonLabels.team=1a,podLabels.tier=db,podLabels.app\.kubernetes\.io/name=x,podAnnotations.a=b,monitoring.podMonitor=true",
+            "extraVolumes[0].name=v,extraVolumeMounts[0].name=v,extraEnv[0].name=E,serviceAccount.annotations.role=r",
+            "serviceAccount.names.cas=mine,networkPolicy.enabled=true")
+        self.assertEqual({o["metadata"]["labels"]["team"] for o in self.objects.values()}, {"1a"})
+        self.assertEqual({name: o["metadata"]["annotations"] for (kind, name), o in self.objects.items() if kind == "ServiceAccount"},
+                         {"avocado-controller": {"role": "r"}, "avocado-node": {"role": "r"}})
+        self.assertEqual({pod["spec"]["serviceAccountName"] for pod in pods},
+                         {o["subjects"][0]["name"] for (kind, _), o in self.objects.items() if kind == "RoleBinding"})
+        self.assertEqual({pod["metadata"]["labels"]["app.kubernetes.io/name"] for pod in pods},
+                         set(self.objects["NetworkPolicy", "avocado"]["spec"]["podSelector"]["matchExpressions"][0]["values"]))
+        for pod in pods:
+            main, labels = pod["spec"]["containers"][0], pod["metadata"]["labels"]
+            self.assertEqual((labels["team"], labels["tier"], pod["metadata"]["annotations"]["a"]), ("1a", "db", "b"))
+            self.assertEqual([items[-1]["name"] for items in (pod["spec"]["volumes"], main["volumeMounts"], main["env"])], list("vvE"))
+
+    def test_the_network_policy_admits_clients_to_their_ports_only(self):
+        self.render("networkPolicy.enabled=true,workers=2,networkPolicy.metrics[0].ipBlock.cidr=10.0.0.0/8")
+        _, clients, metrics = self.objects["NetworkPolicy", "avocado"]["spec"]["ingress"]
+        self.assertEqual((clients["from"], metrics["from"]), ([{"podSelector": {}}], [{"ipBlock": {"cidr": "10.0.0.0/8"}}]))
+        self.assertEqual([f"{p['port']}{p.get('protocol', '')}" for p in clients["ports"]], ["6379", "7000", "7101", "7101UDP", "7102UDP"])
+
+
+class InEnclaves(Rendered):
     def epc(self, *values):
         return [pod["containers"][0]["resources"]["limits"]["sgx.intel.com/epc"] for pod in self.render(SGX, *values)]
 
@@ -139,7 +193,7 @@ class InEnclaves(Case):
         (d / "list").write_text("".join(f"{str(i) * 64}  {name}\n" for i, name in enumerate(programs)))
         said = self.expect(run("avocado", "owner", "init", "--dir", d / "home", "--accept", d / "list", "--kubernetes", "default/avocado",
                                "--nodes=5", "--workers=2", "--host-memory=3G", "--eviction=allkeys-lru cache:", "--json"), OK).stdout
-        cas = self.render("attestation.aesmd.image=aesmd:1", files=["-f", d / "home/values.yaml"])[0]["containers"][0]["args"]
+        cas = self.render("attestation.aesmd.image=aesmd:1,storage.node=18Gi", files=["-f", d / "home/values.yaml"])[0]["containers"][0]["args"]
         settings = json.loads(self.objects["Deployment", "avocado-controller"]["spec"]["template"]["spec"]["containers"][0]["args"][-1])
         self.assertEqual(cas[1].replace("$(NAMESPACE)", "default"), json.loads(said)["cas"])
         self.assertIn("--owner=" + json.loads(said)["owner"], cas)

@@ -92,8 +92,6 @@ class Kubelets(Lab):
         host = self.busiest_host()
         self.lab("off", host[-1])
         self.kubectl("wait", "--for=condition=Ready=Unknown", f"node/{host}", f"--timeout={HANG_S}s")
-        # The controller may have run on that host, and Kubernetes would replace it only after five minutes.
-        self.kubectl("delete", "pods", "-l", "app.kubernetes.io/name=avocado-controller", "--wait=false")
         self.await_status(f"host {host} .* does not answer")
         self.check("a host's death")
         self.follow("A host that does not come back", HOST=host)

@@ -16,7 +16,7 @@ import unittest
 from pathlib import Path
 
 from cluster import ROOT
-from kubelets import CHART, HANG_S, HOSTS, PROGRAMS, WRITER, Lab
+from kubelets import CHART, HANG_S, PROGRAMS, WRITER, Lab
 
 PAGE = "kubernetes-enclaves.md"
 HOST_1 = "10.77.0.11"
@@ -83,7 +83,7 @@ class InEnclaves(Lab):
         profile["syscalls"].append({"names": ["personality"], "action": "SCMP_ACT_ALLOW",
                                     "args": [{"index": 0, "op": "SCMP_CMP_EQ", "value": ADDR_NO_RANDOMIZE}]})
         self.kubectl("delete", "pod", "probe")
-        for host in range(1, HOSTS + 1):
+        for host in range(1, Lab.HOSTS + 1):
             (self.folder / f"host{host}/lib/kubelet/seccomp").mkdir(exist_ok=True)
             (self.folder / f"host{host}/lib/kubelet/seccomp/gramine.json").write_text(json.dumps(profile))
 
@@ -241,7 +241,7 @@ class InEnclaves(Lab):
     def visible_files(self):
         """The volumes, the logs, and all that the kubelets keep for pods, which includes their Secrets."""
         folders = [self.volume(claim) for claim in self.get("pvc")["items"]]
-        for host in range(1, HOSTS + 1):
+        for host in range(1, Lab.HOSTS + 1):
             folders += [self.root_of(host) / "var/lib/kubelet/pods", self.folder / f"host{host}/log"]
         listed = subprocess.run(["find", *folders, "-type", "f", "-print0"], capture_output=True).stdout
         return [Path(name.decode()) for name in listed.split(b"\0") if name]
@@ -249,7 +249,7 @@ class InEnclaves(Lab):
     def shared_memory(self):
         """The values and rings that enclaves share with the lab's hosts. Their files are deleted once they are mapped."""
         mapped = {}
-        for host in range(1, HOSTS + 1):
+        for host in range(1, Lab.HOSTS + 1):
             folders = self.root_of(host).glob("proc/[0-9]*")
             listed = subprocess.run(["find", *(f / "map_files" for f in folders), "-lname", "/dev/shm/*", "-printf", "%l\t%p\n"],
                                     capture_output=True, text=True).stdout

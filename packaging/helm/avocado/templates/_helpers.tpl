@@ -5,13 +5,29 @@
 {{ .Release.Name }}{{ if not (contains "avocado" .Release.Name) }}-avocado{{ end }}
 {{- end }}
 
-{{/* Takes the root and a suffix of the name. */}}
+{{/* Takes the root, a suffix of the name, and perhaps more labels. */}}
 {{- define "avocado.metadata" -}}
 {{- $ := first . -}}
-name: {{ include "avocado.name" $ }}{{ last . }}
+name: {{ include "avocado.name" $ }}{{ index . 1 }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
-    app.kubernetes.io/instance: {{ $.Release.Name | quote }}
+    {{- $more := slice . 2 | first | default dict }}
+    {{- merge (dict "app.kubernetes.io/instance" $.Release.Name) $more ($.Values.commonLabels | default dict) | toYaml | nindent 4 }}
+{{- end }}
+
+{{/* Takes the root, the suffix of the pods' name, and the chart's labels and annotations, which win. */}}
+{{- define "avocado.podMetadata" -}}
+{{- $ := first . -}}
+{{- $own := dict "app.kubernetes.io/name" (print (include "avocado.name" $) (index . 1)) "app.kubernetes.io/instance" $.Release.Name -}}
+labels:
+  {{- merge $own (index . 2) ($.Values.podLabels | default dict) ($.Values.commonLabels | default dict) | toYaml | nindent 2 }}
+annotations:
+  {{- merge (index . 3) ($.Values.podAnnotations | default dict) | toYaml | nindent 2 }}
+{{- end }}
+
+{{/* Takes the root, and controller, cas or node. */}}
+{{- define "avocado.serviceAccount" -}}
+{{ dig "names" (last .) "" ((first .).Values.serviceAccount | default dict) | default (print (include "avocado.name" (first .)) "-" (last .)) }}
 {{- end }}
 
 {{/* The controller acts only when all workloads carry the same checksum. */}}
@@ -21,7 +37,7 @@ annotations:
 {{- end }}
 
 {{- define "avocado.bytes" -}}
-{{ mul (regexFind "^[0-9]+" .) (get (dict "Ki" 1024 "Mi" 1048576 "Gi" 1073741824) (trunc -2 .)) }}
+{{ mul (regexFind "^[0-9]+" .) (get (dict "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776) (trunc -2 .)) }}
 {{- end }}
 
 {{/* In MiB, with 256 for the programs themselves. */}}
@@ -33,32 +49,49 @@ annotations:
 {{- $sum }}
 {{- end }}
 
+{{/* The bytes that the volume of a node needs. */}}
+{{- define "avocado.nodeStorage" -}}
+{{ .Values.durable | ternary (mul 6 (include "avocado.bytes" .Values.memory)) 0 }}
+{{- end }}
+
+{{/* The same for a CAS: the last backup of a full cluster, the next one, and its temporary files. */}}
+{{- define "avocado.casStorage" -}}
+{{- $voters := min .Values.nodes (mul 3 .Values.groups) -}}  {{- /* They hold three copies, too. */ -}}
+{{ empty .Values.backup.every | ternary 0 (mul $voters (include "avocado.bytes" .Values.memory)) }}
+{{- end }}
+
 {{/* The suffix of a user's Secret. */}}
 {{- define "avocado.userSuffix" -}}
 -redis{{ if ne . "default" }}-{{ . }}{{ end }}
 {{- end }}
 
+{{/* Takes the root, perhaps with tolerations added. */}}
 {{- define "avocado.pod" -}}
+{{- with concat (.Values.tolerations | default list) (.tolerations | default list) -}}
+tolerations: {{ toJson . }}
+{{ end -}}
 enableServiceLinks: false
+{{- /* Without the policy each mount makes the keys readable by the group, and Avocado refuses them. */}}
+{{- $context := dict "runAsNonRoot" true "fsGroup" 65532 "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- if include "avocado.inEnclaves" . }}
+{{- /* A container runtime can give the SGX device to this user and group. */}}
+{{- $context = merge $context (dict "runAsUser" 65532 "runAsGroup" 65532 "supplementalGroups" (.Values.attestation.deviceGroups | default list)) }}
+{{- end }}
+{{- if .Values.openShift }}
+{{- $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}
+{{- end }}
+{{- range $key, $value := .Values.podSecurityContext }}
+{{- $context = kindIs "invalid" $value | ternary (omit $context $key) (set $context $key $value) }}
+{{- end }}
 securityContext:
-  runAsNonRoot: true
-  {{- if include "avocado.inEnclaves" . }}
-  # A container runtime can give the SGX device to this user and group.
-  runAsUser: 65532
-  runAsGroup: 65532
-  supplementalGroups: {{ .Values.attestation.deviceGroups | default list | toJson }}
-  {{- end }}
-  fsGroup: 65532
-  # Otherwise each mount makes the keys readable by the group, and Avocado refuses them.
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+  {{- toYaml $context | nindent 2 }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
   - name: {{ quote . }}
   {{- end }}
 {{- end }}
-{{- range $key, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
+{{- range $key, $value := pick .Values "nodeSelector" "priorityClassName" }}
 {{- if $value }}
 {{ $key }}: {{ toJson $value }}
 {{- end }}
@@ -105,6 +138,8 @@ env:
 - name: ZONE  # Kubernetes copies this label from the node, by default from 1.35 on.
   valueFrom:
     fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+- name: AVOCADO_POD_IPS  # With an IPv6 address among them, 0.0.0.0 stands for [::] too.
+  valueFrom: {fieldRef: {fieldPath: status.podIPs}}
 - {name: AVOCADO_METRICS, value: "0.0.0.0:9470"}
 - {name: AVOCADO_METRICS_TLS, value: none}
 {{- end }}

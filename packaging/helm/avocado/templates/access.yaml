@@ -27,20 +27,26 @@ metadata:
     argocd.argoproj.io/sync-options: Delete=false
   {{- end }}
 {{- end }}
-{{- range list "-controller" "-cas" "-node" }}
+{{- $accounts := .Values.serviceAccount | default dict }}
+{{- range $role := list "controller" "cas" "node" }}
+{{- if not (dig "names" $role "" $accounts) }}
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  {{ include "avocado.metadata" (list $ .) }}
+  {{ include "avocado.metadata" (list $ (print "-" $role)) }}
+  {{- with $accounts.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  {{ include "avocado.metadata" (list $ .) }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}{{ . }}}
+  {{ include "avocado.metadata" (list $ (print "-" $role)) }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-{{ $role }}}
 subjects:
-  - {kind: ServiceAccount, name: {{ $name }}{{ . }}}
+  - {kind: ServiceAccount, name: {{ include "avocado.serviceAccount" (list $ $role) }}}
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -67,6 +73,9 @@ rules:
 {{- /* All 32 ordinals are named, because `kubectl scale` does not change this Role. */}}
 {{- $pods := list (print $name "-cas-0") (print $name "-cas-members-0") (print $name "-cas-members-1") }}
 {{- $claims := list }}
+{{- range $pods }}
+{{- $claims = append $claims (print "data-" .) }}
+{{- end }}
 {{- range until 32 }}
 {{- $pods = append $pods (printf "%s-%d" $name .) }}
 {{- $claims = append $claims (printf "data-%s-%d" $name .) }}

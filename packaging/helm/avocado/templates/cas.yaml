@@ -70,17 +70,9 @@ spec:
     matchLabels: {app.kubernetes.io/name: {{ $name }}{{ $suffix }}}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: {{ $name }}{{ $suffix }}
-        app.kubernetes.io/instance: {{ quote .Release.Name }}
-        {{ $group }}
-      annotations:
-        kubectl.kubernetes.io/default-container: cas
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- include "avocado.podMetadata" (list . $suffix (fromYaml $group) (dict "kubectl.kubernetes.io/default-container" "cas")) | nindent 6 }}
     spec:
-      serviceAccountName: {{ $name }}-cas
+      serviceAccountName: {{ include "avocado.serviceAccount" (list . "cas") }}
       automountServiceAccountToken: true
       {{- include "avocado.pod" . | nindent 6 }}
       {{- if not .Values.singleHost }}
@@ -142,6 +134,7 @@ spec:
             - --foreground
           {{- include "avocado.container" (set (pick . "Values" "Chart") "seccompProfile" $platform.seccompProfile) | nindent 10 }}
             {{- include "avocado.serverEnv" . | nindent 12 }}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- if $s3.url }}
           {{- include "avocado.s3Env" $s3 | indent 10 }}
           {{- end }}
@@ -171,6 +164,7 @@ spec:
             {{- if $s3.caSecret }}
             - {name: s3, mountPath: /etc/s3, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
         - name: keys
           args: [kubernetes, {{ if $platform }}operator-key{{ else }}keys{{ end }}, --name={{ $name }}, --dir=/data/cas]
           {{- include "avocado.container" . | nindent 10 }}
@@ -195,6 +189,7 @@ spec:
         - name: s3
           secret: {secretName: {{ quote . }}}
         {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   {{- include "avocado.claim" (list . .Values.storage.cas) | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -17,7 +17,8 @@ groups: {{ .groups }}
 host_memory: {{ include "avocado.bytes" .memory }}
 enclave_memory: {{ include "avocado.bytes" .enclaveMemory }}
 value_max: {{ include "avocado.bytes" .valueMax }}
-storage_gib: {{ .durable | ternary (div (mul 6 (include "avocado.bytes" .memory)) 1073741824) 0 }}
+storage_gib: {{ div (include "avocado.nodeStorage" $) 1073741824 }}
+cas_storage_gib: {{ div (include "avocado.casStorage" $) 1073741824 }}
 eviction: {{ replace "$" "$$" .eviction | quote }}
 durable: {{ .durable }}
 flush_ms: {{ .flushIntervalMs }}
@@ -73,14 +74,15 @@ spec:
     matchLabels: {app.kubernetes.io/name: {{ $name }}-controller}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: {{ $name }}-controller
-        app.kubernetes.io/instance: {{ quote .Release.Name }}
       {{- /* Every change makes a new pod, which is not ready before the change is complete. */}}
-      annotations: {{ merge (include "avocado.checksum" . | fromYaml).annotations (.Values.podAnnotations | default dict) | toJson }}
+      {{- $annotations := set (include "avocado.checksum" . | fromYaml).annotations "kubectl.kubernetes.io/default-container" "controller" }}
+      {{- include "avocado.podMetadata" (list . "-controller" dict $annotations) | nindent 6 }}
     spec:
-      serviceAccountName: {{ $name }}-controller
-      {{- include "avocado.pod" . | nindent 6 }}
+      serviceAccountName: {{ include "avocado.serviceAccount" (list . "controller") }}
+      automountServiceAccountToken: true
+      {{- /* On a dead host the controller cannot report that, and by default it stays for five minutes. */}}
+      {{- $soon := dict "key" "node.kubernetes.io/unreachable" "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 10 }}
+      {{- include "avocado.pod" (set (pick . "Values") "tolerations" (list $soon)) | nindent 6 }}
       containers:
         - name: controller
           args:
@@ -93,6 +95,7 @@ spec:
           workingDir: /data
           {{- include "avocado.container" . | nindent 10 }}
             - {name: TMPDIR, value: /scratch}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- if or $s3.url .Values.restore.from }}
           {{- include "avocado.s3Env" $s3 | indent 10 }}
           {{- end }}
@@ -109,6 +112,7 @@ spec:
             {{- if $s3.caSecret }}
             - {name: s3, mountPath: /etc/s3, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: data
           emptyDir: {medium: Memory}
@@ -118,3 +122,4 @@ spec:
         - name: s3
           secret: {secretName: {{ quote . }}}
         {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}

@@ -4,8 +4,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  {{ include "avocado.metadata" (list . "") }}
-    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{ include "avocado.metadata" (list . "" .Values.monitoring.labels) }}
 spec:
   selector:
     matchExpressions:
@@ -24,8 +23,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  {{ include "avocado.metadata" (list . "") }}
-    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{ include "avocado.metadata" (list . "" .Values.monitoring.labels) }}
 spec:
   {{- .Files.Get "rules.yml" | nindent 2 }}
 {{- end }}

@@ -14,6 +14,11 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- range $key, $value := pick .Values.service "ipFamilyPolicy" "ipFamilies" }}
+  {{- if $value }}
+  {{ $key }}: {{ toJson $value }}
+  {{- end }}
+  {{- end }}
   selector: { {{- $label -}} }
   ports:
     - {name: rediss, port: {{ .Values.service.port }}, targetPort: rediss}
@@ -49,20 +54,14 @@ spec:
     matchLabels: { {{- $label -}} }
   template:
     metadata:
-      labels:
-        {{ $label }}
-        app.kubernetes.io/instance: {{ quote .Release.Name }}
-      annotations:
-        # A node reads this from the policy when it starts, so a change has to restart it.
-        avocado/flush: {{ .Values.durable | ternary (print .Values.flushIntervalMs "ms") "never" }}
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- /* A node reads this from the policy when it starts, so a change has to restart it. */}}
+      {{- $flush := .Values.durable | ternary (print .Values.flushIntervalMs "ms") "never" }}
+      {{- include "avocado.podMetadata" (list . "" dict (dict "avocado/flush" $flush "kubectl.kubernetes.io/default-container" "node")) | nindent 6 }}
     spec:
-      serviceAccountName: {{ $name }}-node
+      serviceAccountName: {{ include "avocado.serviceAccount" (list . "node") }}
       automountServiceAccountToken: true
       # A pod usually stops in seconds. It stays while the others still need its keys.
-      terminationGracePeriodSeconds: {{ .Values.durable | ternary 86400 3600 }}
+      terminationGracePeriodSeconds: {{ .Values.nodePods.terminationGracePeriodSeconds | default 3600 | int64 }}
       {{- with .Values.nodePods.runtimeClassName }}
       runtimeClassName: {{ quote . }}
       {{- end }}
@@ -95,6 +94,7 @@ spec:
             {{- include "avocado.serverEnv" . | nindent 12 }}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: rediss, containerPort: 6379}
             - {name: control, containerPort: 7101}
@@ -124,6 +124,7 @@ spec:
             {{- with $platform }}
             {{- include "avocado.enclaveMounts" . | nindent 12 }}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         {{- with $platform }}
         {{- include "avocado.enclaveVolumes" . | nindent 8 }}
@@ -132,4 +133,5 @@ spec:
           secret:
             secretName: {{ $name }}-invite
             items: [{key: invite, path: invite}]
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   {{- include "avocado.claim" (list . .Values.storage.node) | nindent 2 }}
