@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Files for `avocado import`: one that was judged good is read to its end, so that no fault comes
  * after a write. And any bytes come back from an export. The first byte chooses the options. */
-#include "admin/backup/s3_request.h"
 #include "cli/data/records.h"
 #include "common/check.h"
 
@@ -44,18 +43,6 @@ static FILE *new_file(void)
     return file;
 }
 
-/* BAK-10: the input is also read as the listing of a bucket. */
-static void check_listing(const uint8_t *data, size_t size)
-{
-    char text[2 * S3_KEY_MAX] = "", key[32], encoded[S3_ENCODED_MAX];
-
-    bytes_copy((uint8_t *)text, (struct bytes){data, size < sizeof(text) ? size : 0});
-    CHECK(strpbrk(s3_encode(text, false, encoded), "/?&=# \r\n") == NULL);
-    for (const char *xml = text; (xml = s3_xml_next(xml, "Key", key, sizeof(key))) != NULL;) {
-        CHECK(strpbrk(key, "<\033\r\n") == NULL);
-    }
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct records_options options[] = {
@@ -68,7 +55,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct record one;
     FILE *file;
 
-    check_listing(data, size);
     if (size < 2) {
         return 0;
     }

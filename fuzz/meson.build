@@ -39,6 +39,7 @@ fuzz_targets = {
     'records': cli_dep,
     'redis_source': importer_dep,
     'ring': ring_fuzz_dep,
+    's3': admin_dep,
     'socket_ring': declare_dependency(sources: '../gateway/rings/sockets.c', dependencies: host_dep),
     'rpc_frames': wire_dep,
     'rpc_session': rpc_dep,

@@ -72,15 +72,28 @@ struct stored_record stored_record_of_backup(const struct backup_record *r)
     return (struct stored_record){r->key, r->value, r->expires_ms, (enum avo_kind)r->kind};
 }
 
+static bool is_time_to_show(struct backup_progress *p)
+{
+    if (clock_now_ms() - p->shown_ms < PROGRESS_MS) {
+        return false;
+    }
+    p->shown_ms = clock_now_ms();
+    return isatty(STDERR_FILENO);
+}
+
+void backup_progress_show_bytes(struct backup_progress *p, uint64_t done, uint64_t total)
+{
+    if (is_time_to_show(p)) {
+        (void)fprintf(stderr, "\r\033[K%s: %" PRIu64 " of %" PRIu64 " MiB", p->what, done >> 20,
+                      total >> 20);
+    }
+}
+
 void backup_progress_show(void *progress, uint64_t done_n)
 {
     struct backup_progress *p = progress;
 
-    if (clock_now_ms() - p->shown_ms < PROGRESS_MS) {
-        return;
-    }
-    p->shown_ms = clock_now_ms();
-    if (isatty(STDERR_FILENO)) {
+    if (is_time_to_show(p)) {
         (void)fprintf(stderr, "\r\033[K%s: %" PRIu64 " records", p->what, done_n);
         if (p->total != 0) {
             (void)fprintf(stderr, " of %" PRIu64, p->total);

@@ -29,6 +29,7 @@ struct backup_progress {
     uint64_t total, shown_ms;
 };
 void backup_progress_show(void *progress, uint64_t done_n);
+void backup_progress_show_bytes(struct backup_progress *p, uint64_t done, uint64_t total);
 void backup_progress_end(void);
 
 #endif

@@ -77,7 +77,8 @@ static enum err put_part(struct upload *u, const char *query, struct s3_request 
         return fail_errno("cannot read the backup", why);
     }
     u->left -= n;
-    *ret = (struct s3_request){"PUT", u->key, query, .body = {u->part.p, n}};
+    *ret = (struct s3_request){"PUT", u->key, query, .body = {u->part.p, n},
+                               .creates_object = query[0] == '\0'};
     TRY(s3_send(u->s3, ret, why));
     return ret->etag[0] != '\0' ? OK : fail_response(why);
 }
@@ -100,7 +101,7 @@ static enum err put_parts(struct upload *u, FILE *manifest, struct explain *why)
 
 static enum err upload_in_parts(struct upload *u, struct explain *why)
 {
-    struct s3_request r = {"POST", u->key, .query = "uploads="};
+    struct s3_request r = {"POST", u->key, .query = "uploads=", .creates_object = true};
     char id[S3_KEY_MAX], encoded[S3_ENCODED_MAX], *text = NULL;
     size_t n = 0;
     FILE *manifest;
@@ -278,7 +279,8 @@ static enum err find_newest(const struct s3_folder *f, char key[static S3_KEY_MA
 RESULT s3_download(const char *location, const char *settings_file, FILE **ret, struct explain *why)
 {
     char key[S3_KEY_MAX];
-    struct s3_request r = {"GET", key, .query = ""};
+    struct s3_download d = {0};
+    struct s3_request r = {"GET", key, .query = "", .download = &d};
     struct s3_folder f;
     enum err err = OK;
 
@@ -289,11 +291,10 @@ RESULT s3_download(const char *location, const char *settings_file, FILE **ret, 
         err = find_newest(&f, key, why);
     }
     if (err == OK) {
-        *ret = r.download = scratch_open();
-        err = r.download == NULL ? fail_errno(scratch_folder(), why) : s3_send(f.s3, &r, why);
+        *ret = d.file = scratch_open();
+        err = d.file == NULL ? fail_errno(scratch_folder(), why) : s3_send(f.s3, &r, why);
         backup_progress_end();
     }
     s3_close(f.s3);
-    return err != OK || fseeko(r.download, 0, SEEK_SET) == 0 ? err
-                                                             : fail_errno(scratch_folder(), why);
+    return err != OK || fseeko(d.file, 0, SEEK_SET) == 0 ? err : fail_errno(scratch_folder(), why);
 }

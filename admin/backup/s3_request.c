@@ -1,186 +1,75 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/s3_request.h"
 
+#include "admin/backup/backup_scan.h"
+#include "admin/backup/interrupt.h"
+#include "admin/backup/s3_settings.h"
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/libcurl.h"
 #include "os/slurp.h"
 #include "trusted/crypto/kdf.h"
 
-#include <ctype.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 
 enum {
-    SETTING_MAX = 4096,
     RESPONSE_MAX = 4 << 20,
-    TEXT_MAX = 32 << 10, /* holds a URL or a canonical request with the longest settings */
+    TEXT_MAX = 64 << 10, /* holds a URL or a canonical request with the longest settings */
     DIGEST_TEXT = 2 * SHA256_LEN + 1,
+    IDENTITY_MAX = 20000, /* the longest token that STS takes */
     ATTEMPTS = 4,
+    RESUME_ATTEMPTS = 9, /* A download that has begun outlasts an outage of 50 s. */
     RETRY_US = 250000,
     CONNECT_S = 10,
     STALL_S = 60,
+    SESSION_MS = 10 * 60 * 1000, /* A session of STS lasts at least 15 minutes. */
 };
 
-enum setting { ENDPOINT, ACCESS_KEY, SECRET_KEY, REGION, TOKEN, CA_BUNDLE, SETTINGS };
-
-static const char *const setting_names[SETTINGS] = {"AWS_ENDPOINT_URL",      "AWS_ACCESS_KEY_ID",
-                                                    "AWS_SECRET_ACCESS_KEY", "AWS_REGION",
-                                                    "AWS_SESSION_TOKEN",     "AWS_CA_BUNDLE"};
+struct credentials {
+    char access_key[S3_SETTING_MAX], secret_key[S3_SETTING_MAX], token[S3_SETTING_MAX];
+};
 
 struct s3 {
     struct libcurl lib;
     CURL *curl;
-    char settings[SETTINGS][SETTING_MAX], bucket[256];
-    const char *host; /* within the endpoint */
+    char settings_file[PATH_MAX], bucket[256];
+    struct s3_settings settings;
+    struct credentials credentials;
+    uint64_t session_until_ms, deadline_ms; /* of clock_now_ms; 0: there is none */
     /* Of the request under way. */
-    FILE *download;
+    const struct s3_request *request;
+    bool has_body_begun;
     int write_error;
-    uint64_t shown_ms;
-    char path[S3_ENCODED_MAX + 260], time[20], body_digest[DIGEST_TEXT], scratch[TEXT_MAX];
+    struct backup_progress progress;
+    char path[S3_ENCODED_MAX + 260], time[20], body_digest[DIGEST_TEXT], body_md5[32];
     size_t response_n;
     char response[RESPONSE_MAX + 1];
 };
-
-/* ---- text ---- */
-
-const char *s3_encode(const char *text, bool keeps_slashes, char to[static S3_ENCODED_MAX])
-{
-    size_t n = 0;
-
-    for (size_t i = 0; i < S3_KEY_MAX && text[i] != '\0'; i++) {
-        const unsigned char c = (unsigned char)text[i];
-
-        if ((c < 0x80 && isalnum(c)) || strchr("-._~", c) != NULL || (keeps_slashes && c == '/')) {
-            to[n++] = (char)c;
-        } else {
-            n += (size_t)snprintf(to + n, 4, "%%%02X", c);
-        }
-    }
-    to[n] = '\0';
-    return to;
-}
-
-static bool copy_printable(char *to, size_t size, const char *text, size_t n)
-{
-    bool is_good = n < size;
-
-    for (size_t i = 0; is_good && i < n; i++) {
-        is_good = text[i] >= ' ' && text[i] <= '~';
-    }
-    (void)snprintf(to, size, "%.*s", is_good ? (int)n : 0, text);
-    return is_good;
-}
-
-const char *s3_xml_next(const char *xml, const char *name, char *to, size_t size)
-{
-    char tag[64];
-    const char *text;
-
-    to[0] = '\0';
-    (void)snprintf(tag, sizeof(tag), "<%s>", name);
-    text = strstr(xml, tag);
-    if (text == NULL) {
-        return NULL;
-    }
-    text += strlen(tag);
-    (void)copy_printable(to, size, text, strcspn(text, "<"));
-    return text + strcspn(text, "<");
-}
-
-/* ---- settings ---- */
-
-/* Finds a line NAME=VALUE, which may begin with "export". NULL: there is none. */
-static const char *find_in_file(const char *text, const char *name)
-{
-    for (; *text != '\0'; text += strcspn(text, "\n")) {
-        text += strspn(text, " \t\r\n");
-        text += strncmp(text, "export ", strlen("export ")) == 0 ? strlen("export ") : 0;
-        if (strncmp(text, name, strlen(name)) == 0 && text[strlen(name)] == '=') {
-            return text + strlen(name) + 1;
-        }
-    }
-    return NULL;
-}
-
-/* The two sources are never mixed, so no credentials go to the other one's endpoint. */
-static enum err read_settings(struct s3 *s, const char *path, struct explain *why)
-{
-    const bool has_file = slurp_into(AT_FDCWD, path, s->scratch, sizeof(s->scratch)) >= 0;
-
-    if (!has_file && errno != ENOENT) {
-        explain(why, "%s: %s", path, strerror(errno));
-        return ERR_USAGE;
-    }
-    for (size_t i = 0; i < SETTINGS; i++) {
-        const char *found =
-            has_file ? find_in_file(s->scratch, setting_names[i]) : getenv(setting_names[i]);
-        const char *value = found != NULL ? found : "";
-        const size_t n = strcspn(value, "\r\n");
-        const size_t quotes = n > 1 && strchr("\"'", value[0]) != NULL && value[n - 1] == value[0];
-
-        if (!copy_printable(s->settings[i], SETTING_MAX, value + quotes, n - 2 * quotes) ||
-            (i < REGION && s->settings[i][0] == '\0')) {
-            explain(why, "S3 needs a valid %s; set it in %s%s", setting_names[i], path,
-                    has_file ? "" : ", or in the environment of this command");
-            return ERR_USAGE;
-        }
-    }
-    if (s->settings[REGION][0] == '\0') {
-        (void)snprintf(s->settings[REGION], SETTING_MAX, "us-east-1");
-    }
-    return OK;
-}
-
-static enum err find_host(struct s3 *s, struct explain *why)
-{
-    char *url = s->settings[ENDPOINT];
-    const size_t scheme = strncmp(url, "https://", 8) == 0  ? 8
-                          : strncmp(url, "http://", 7) == 0 ? 7
-                                                            : 0;
-    const size_t end = scheme + strcspn(url + scheme, "/?#@ ");
-
-    if (scheme == 0 || end == scheme || (url[end] != '\0' && strcmp(url + end, "/") != 0)) {
-        explain(
-            why,
-            "AWS_ENDPOINT_URL must be https://HOST[:PORT] or http://HOST[:PORT], without bucket "
-            "or path");
-        return ERR_USAGE;
-    }
-    url[end] = '\0';
-    s->host = url + scheme;
-    return OK;
-}
-
-static enum err load_curl(struct s3 *s, struct explain *why)
-{
-    if (!libcurl_load(&s->lib) || (s->curl = s->lib.easy_init()) == NULL) {
-        explain(why, "S3 needs libcurl.so.4, version 7.85 or later; install the package libcurl4");
-        return ERR_UNAVAILABLE;
-    }
-    return OK;
-}
 
 RESULT s3_connect(struct bytes bucket, const char *settings_file, struct s3 **ret,
                   struct explain *why)
 {
     struct s3 *s = calloc(1, sizeof(*s));
-    enum err err;
 
     if (s == NULL) {
         explain(why, "out of memory");
         return ERR_UNAVAILABLE;
     }
     (void)snprintf(s->bucket, sizeof(s->bucket), "%.*s", (int)bucket.n, (const char *)bucket.p);
-    err = read_settings(s, settings_file, why);
-    err = err == OK ? find_host(s, why) : err;
-    err = err == OK ? load_curl(s, why) : err;
-    if (err != OK) {
+    (void)snprintf(s->settings_file, sizeof(s->settings_file), "%s", settings_file);
+    s->progress.what = "downloading";
+    if (!libcurl_load(&s->lib) || (s->curl = s->lib.easy_init()) == NULL) {
+        explain(why, "S3 needs libcurl.so.4, version 7.85 or later; install the package libcurl4");
         s3_close(s);
-        return err;
+        return ERR_UNAVAILABLE;
     }
     *ret = s;
     return OK;
@@ -194,7 +83,16 @@ void s3_close(struct s3 *s)
     free(s);
 }
 
+void s3_limit_time(struct s3 *s, uint64_t ms)
+{
+    s->deadline_ms = clock_now_ms() + ms;
+}
+
 /* ---- the signature. Some releases of libcurl sign queries wrongly (ADR 165). ---- */
+
+struct header {
+    const char *name, *value; /* An empty value leaves the header out. */
+};
 
 static struct bytes bytes_of(const char *text)
 {
@@ -209,6 +107,21 @@ static void digest_text(struct bytes data, char to[static DIGEST_TEXT])
     (void)hex_encode(digest, sizeof(digest), to);
 }
 
+/* A bucket with Object Lock demands Content-MD5. OpenSSL in FIPS mode has none. */
+static void digest_body(struct s3 *s, const struct s3_request *r)
+{
+    uint8_t md5[EVP_MAX_MD_SIZE];
+    unsigned n = 0;
+
+    digest_text(r->body, s->body_digest);
+    if (strcmp(r->method, "PUT") == 0 &&
+        EVP_Digest(r->body.p, r->body.n, md5, &n, EVP_md5(), NULL) != 1) {
+        ERR_clear_error();
+        n = 0;
+    }
+    (void)EVP_EncodeBlock((uint8_t *)s->body_md5, md5, (int)n);
+}
+
 static void chain_hmac(uint8_t key[static SHA256_LEN], const char *text)
 {
     const struct bytes data = bytes_of(text);
@@ -218,67 +131,43 @@ static void chain_hmac(uint8_t key[static SHA256_LEN], const char *text)
     memcpy(key, mac, sizeof(mac));
 }
 
-/* Leaves the value of the header Authorization in s->scratch. */
-static void sign(struct s3 *s, const struct s3_request *r)
+/* Writes the value of Authorization for headers that are sorted by name. */
+static void sign(const struct s3 *s, const struct header *headers, size_t headers_n,
+                 char text[static TEXT_MAX])
 {
-    const char *token = s->settings[TOKEN], *region = s->settings[REGION];
-    const bool has_token = token[0] != '\0';
-    const char *names = has_token ? "host;x-amz-content-sha256;x-amz-date;x-amz-security-token"
-                                  : "host;x-amz-content-sha256;x-amz-date";
+    const char *region = s->settings.text[S3_REGION];
     const struct bytes day = {(const uint8_t *)s->time, 8};
-    char text[TEXT_MAX], hex[DIGEST_TEXT];
+    char names[256], hex[DIGEST_TEXT];
     uint8_t key[SHA256_LEN];
+    size_t n, names_n = 0;
 
-    (void)snprintf(text, sizeof(text), "AWS4%s", s->settings[SECRET_KEY]);
+    (void)snprintf(text, TEXT_MAX, "AWS4%s", s->credentials.secret_key);
     hmac_sha256(bytes_of(text), &day, 1, key);
     chain_hmac(key, region);
     chain_hmac(key, "s3");
     chain_hmac(key, "aws4_request");
-    (void)snprintf(text, sizeof(text),
-                   "%s\n%s\n%s\nhost:%s\nx-amz-content-sha256:%s\nx-amz-date:%s\n%s%s%s\n%s\n%s",
-                   r->method, s->path, r->query, s->host, s->body_digest, s->time,
-                   has_token ? "x-amz-security-token:" : "", token, has_token ? "\n" : "", names,
-                   s->body_digest);
+    n = (size_t)snprintf(text, TEXT_MAX, "%s\n%s\n%s\n", s->request->method, s->path,
+                         s->request->query);
+    for (const struct header *h = headers; h < headers + headers_n; h++) {
+        if (h->value[0] != '\0') {
+            n += (size_t)snprintf(text + n, TEXT_MAX - n, "%s:%s\n", h->name, h->value);
+            names_n += (size_t)snprintf(names + names_n, sizeof(names) - names_n, "%s%s",
+                                        names_n == 0 ? "" : ";", h->name);
+        }
+    }
+    (void)snprintf(text + n, TEXT_MAX - n, "\n%s\n%s", names, s->body_digest);
     digest_text(bytes_of(text), hex);
-    (void)snprintf(text, sizeof(text), "AWS4-HMAC-SHA256\n%s\n%.8s/%s/s3/aws4_request\n%s", s->time,
+    (void)snprintf(text, TEXT_MAX, "AWS4-HMAC-SHA256\n%s\n%.8s/%s/s3/aws4_request\n%s", s->time,
                    s->time, region, hex);
     chain_hmac(key, text);
     (void)hex_encode(key, sizeof(key), hex);
     (void)snprintf(
-        s->scratch, sizeof(s->scratch),
+        text, TEXT_MAX,
         "AWS4-HMAC-SHA256 Credential=%s/%.8s/%s/s3/aws4_request, SignedHeaders=%s, Signature=%s",
-        s->settings[ACCESS_KEY], s->time, s->settings[REGION], names, hex);
+        s->credentials.access_key, s->time, region, names, hex);
 }
 
-/* libcurl leaves out the headers whose value is empty. NULL: out of memory. */
-static struct curl_slist *make_headers(struct s3 *s, const struct s3_request *r)
-{
-    const char *const headers[][2] = {
-        {"Host", s->host},       {"Authorization", s->scratch},
-        {"Content-Type", ""},    {"x-amz-content-sha256", s->body_digest},
-        {"x-amz-date", s->time}, {"x-amz-security-token", s->settings[TOKEN]}};
-    const time_t now = (time_t)(clock_wall_ms() / 1000);
-    struct curl_slist *list = NULL;
-    char line[TEXT_MAX + 32];
-    struct tm tm = {0};
-
-    (void)gmtime_r(&now, &tm);
-    (void)strftime(s->time, sizeof(s->time), "%Y%m%dT%H%M%SZ", &tm);
-    sign(s, r);
-    for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
-        struct curl_slist *longer;
-
-        (void)snprintf(line, sizeof(line), "%s: %s", headers[i][0], headers[i][1]);
-        if ((longer = s->lib.slist_append(list, line)) == NULL) {
-            s->lib.slist_free_all(list);
-            return NULL;
-        }
-        list = longer;
-    }
-    return list;
-}
-
-/* ---- sending ---- */
+/* ---- receiving ---- */
 
 static long status_of(const struct s3 *s)
 {
@@ -288,18 +177,54 @@ static long status_of(const struct s3 *s)
     return status;
 }
 
+static void copy_header(const struct s3 *s, const char *name, char to[static S3_ETAG_MAX])
+{
+    struct curl_header *h = NULL;
+
+    to[0] = '\0';
+    if (s->lib.easy_header(s->curl, name, 0, CURLH_HEADER, -1, &h) == CURLHE_OK) {
+        (void)s3_copy_printable(to, S3_ETAG_MAX, h->value, strlen(h->value));
+    }
+}
+
+/* Empties the file unless the response continues it. False: the response is of no use. */
+static bool begin_body(struct s3 *s, struct s3_download *d)
+{
+    char range[S3_ETAG_MAX], etag[S3_ETAG_MAX];
+    const bool is_whole = status_of(s) == 200;
+    curl_off_t length = 0;
+    uint64_t first = 0;
+    bool continues;
+
+    copy_header(s, "Content-Range", range);
+    copy_header(s, "ETag", etag);
+    (void)s->lib.easy_getinfo(s->curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &length);
+    d->total = length > 0 ? (uint64_t)length : 0;
+    continues = !is_whole && s3_read_range(range, &first, &d->total) && first == d->done &&
+                (first == 0 || strcmp(etag, d->etag) == 0);
+    memcpy(d->etag, etag, sizeof(etag));
+    d->done = continues ? d->done : 0;
+    if (fseeko(d->file, (off_t)d->done, SEEK_SET) != 0 ||
+        ftruncate(fileno(d->file), (off_t)d->done) != 0) {
+        s->write_error = errno;
+    }
+    s->has_body_begun = true;
+    return s->write_error == 0 && (is_whole || continues);
+}
+
 static size_t on_body(char *p, size_t size, size_t count, void *arg)
 {
     const size_t n = size * count;
     struct s3 *s = arg;
+    struct s3_download *d = s->request->download;
 
-    if (s->download != NULL && status_of(s) == 200) {
-        if (clock_now_ms() - s->shown_ms > 500 && isatty(STDERR_FILENO)) {
-            s->shown_ms = clock_now_ms();
-            (void)fprintf(stderr, "\r\033[Kdownloading: %lld MiB",
-                          (long long)ftello(s->download) >> 20);
+    if (d != NULL && status_of(s) / 100 == 2) {
+        if (!s->has_body_begun && !begin_body(s, d)) {
+            return 0;
         }
-        s->write_error = fwrite(p, 1, n, s->download) == n && fflush(s->download) == 0 ? 0 : errno;
+        s->write_error = fwrite(p, 1, n, d->file) == n && fflush(d->file) == 0 ? 0 : errno;
+        d->done += n;
+        backup_progress_show_bytes(&s->progress, d->done, d->total);
         return s->write_error == 0 ? n : 0;
     }
     if (n > RESPONSE_MAX - s->response_n) {
@@ -310,27 +235,61 @@ static size_t on_body(char *p, size_t size, size_t count, void *arg)
     return n;
 }
 
-/* Redirections are not followed, so requests go to the configured endpoint alone. */
-static CURLcode perform(struct s3 *s, const struct s3_request *r)
+static bool is_stopped(const struct s3 *s)
 {
-    struct curl_slist *headers = make_headers(s, r);
-    const bool has_body = r->method[0] == 'P'; /* PUT and POST */
-    const char *ca = s->settings[CA_BUNDLE];
-    CURLcode code = CURLE_FAILED_INIT;
-    char url[TEXT_MAX];
+    return interrupt_is_pending() && !s->request->cleans_up;
+}
 
-    (void)snprintf(url, sizeof(url), "%s%s%s%s", s->settings[ENDPOINT], s->path,
-                   r->query[0] == '\0' ? "" : "?", r->query);
-    s->download = r->download;
+static int on_progress(void *s, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+{
+    (void)a, (void)b, (void)c, (void)d;
+    return is_stopped(s);
+}
+
+/* ---- sending ---- */
+
+/* libcurl leaves out the headers whose value is empty. NULL: out of memory. */
+static struct curl_slist *list_headers(const struct s3 *s, const struct header *headers, size_t n)
+{
+    struct curl_slist *list = NULL;
+    char line[TEXT_MAX + 64];
+
+    for (size_t i = 0; i < n; i++) {
+        struct curl_slist *longer;
+
+        (void)snprintf(line, sizeof(line), "%s: %s", headers[i].name, headers[i].value);
+        if ((longer = s->lib.slist_append(list, line)) == NULL) {
+            s->lib.slist_free_all(list);
+            return NULL;
+        }
+        list = longer;
+    }
+    return list;
+}
+
+/* Redirections are not followed, so requests go to the configured endpoint alone. Frees `headers`.
+ */
+static CURLcode perform(struct s3 *s, const char *url, struct curl_slist *headers)
+{
+    const struct s3_request *r = s->request;
+    const bool has_body = r->method[0] == 'P'; /* PUT and POST */
+    const char *ca = s->settings.text[S3_CA_BUNDLE];
+    const uint64_t now_ms = clock_now_ms();
+    const long left_ms = s->deadline_ms > now_ms ? (long)(s->deadline_ms - now_ms) : 1;
+    CURLcode code = CURLE_FAILED_INIT;
+
     s->response_n = 0;
+    s->has_body_begun = false;
+    s->write_error = 0;
     s->lib.easy_reset(s->curl);
 #define SET(option, value) (s->lib.easy_setopt(s->curl, CURLOPT_##option, value) == CURLE_OK)
     if (headers != NULL && SET(URL, url) && SET(PATH_AS_IS, 1L) && SET(HTTPHEADER, headers) &&
         SET(CUSTOMREQUEST, r->method) && SET(NOBODY, (long)(strcmp(r->method, "HEAD") == 0)) &&
         SET(USERAGENT, "avocado/" AVOCADO_VERSION) && SET(CONNECTTIMEOUT, (long)CONNECT_S) &&
         SET(LOW_SPEED_TIME, (long)STALL_S) && SET(LOW_SPEED_LIMIT, 1L) &&
-        SET(WRITEFUNCTION, on_body) && SET(WRITEDATA, s) &&
-        (ca[0] == '\0' || (SET(CAINFO, ca) && SET(CAPATH, (char *)NULL))) &&
+        (s->deadline_ms == 0 || SET(TIMEOUT_MS, left_ms)) && SET(WRITEFUNCTION, on_body) &&
+        SET(WRITEDATA, s) && SET(XFERINFOFUNCTION, on_progress) && SET(XFERINFODATA, s) &&
+        SET(NOPROGRESS, 0L) && (ca[0] == '\0' || (SET(CAINFO, ca) && SET(CAPATH, (char *)NULL))) &&
         (!has_body || (SET(POSTFIELDSIZE_LARGE, (curl_off_t)r->body.n) &&
                        SET(POSTFIELDS, r->body.n == 0 ? "" : (const char *)r->body.p)))) {
         code = s->lib.easy_perform(s->curl);
@@ -341,73 +300,276 @@ static CURLcode perform(struct s3 *s, const struct s3_request *r)
     return code;
 }
 
-/* UNAVAILABLE: another attempt may succeed. The end of an upload can fail with status 200. */
-static enum err check_response(const struct s3 *s, const struct s3_request *r, struct explain *why)
+static enum err check_transfer(const struct s3 *s, enum s3_setting endpoint, CURLcode code,
+                               struct explain *why)
 {
-    const long status = status_of(s);
-    const char *advice = "check the bucket's name, AWS_ENDPOINT_URL and AWS_REGION";
-    char code[64];
-    enum err err = ERR_USAGE;
+    const bool is_untrusted =
+        code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
 
-    if (status / 100 == 2 && strstr(s->response, "<Error>") == NULL) {
-        return OK;
-    }
-    (void)s3_xml_next(s->response, "Code", code, sizeof(code));
-    if (status == 401 || status == 403) {
-        advice = "check the credentials, their rights, AWS_REGION and this machine's clock";
-        err = ERR_AUTH;
-    } else if (status == 404 && r->key[0] != '\0' && strcmp(code, "NoSuchBucket") != 0) {
-        advice = "there is no such object";
-        err = ERR_NOT_FOUND;
-    } else if (status / 100 == 2 || status >= 500 || status == 429 ||
-               strcmp(code, "RequestTimeout") == 0) {
-        advice = "try again later";
-        err = ERR_UNAVAILABLE;
-    }
-    explain(why, "%s s3:/%.160s: HTTP %ld %s; %s", r->method, s->path, status, code, advice);
-    return err;
-}
-
-static enum err attempt(struct s3 *s, struct s3_request *r, struct explain *why)
-{
-    struct curl_header *etag = NULL;
-    CURLcode code;
-
-    if (r->download != NULL &&
-        (fseeko(r->download, 0, SEEK_SET) != 0 || ftruncate(fileno(r->download), 0) != 0)) {
-        s->write_error = errno;
-    }
-    code = s->write_error == 0 ? perform(s, r) : CURLE_WRITE_ERROR;
     if (s->write_error != 0) {
         explain(why, "cannot store the download: %s; set TMPDIR to a folder with more space",
                 strerror(s->write_error));
         return ERR_IO;
     }
-    if (code != CURLE_OK) {
-        const bool is_untrusted =
-            code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
+    if (code == CURLE_OK) {
+        return OK;
+    }
+    explain(why, "%s at %.160s: %s; check %s", endpoint == S3_ENDPOINT ? "S3" : "STS",
+            s->settings.text[endpoint], s->lib.easy_strerror(code),
+            s3_setting_name(is_untrusted ? S3_CA_BUNDLE : endpoint));
+    return is_untrusted ? ERR_AUTH : ERR_UNAVAILABLE;
+}
 
-        explain(why, "S3 at %.160s: %s; check %s", s->settings[ENDPOINT],
-                s->lib.easy_strerror(code), setting_names[is_untrusted ? CA_BUNDLE : ENDPOINT]);
-        return is_untrusted ? ERR_AUTH : ERR_UNAVAILABLE;
+/* UNAVAILABLE: another attempt may succeed. The end of an upload can fail with status 200. */
+static enum err judge(const struct s3 *s, const char *code, const char **ret_advice)
+{
+    static const struct {
+        const char *code, *advice;
+        enum err err;
+    } known[] = {
+        {"ExpiredToken", "renew the token", ERR_AUTH},
+        {"ExpiredTokenException", "renew the token", ERR_AUTH},
+        {"InvalidToken", "check AWS_SESSION_TOKEN", ERR_AUTH},
+        {"InvalidIdentityToken", "check the token, and the role's identity provider", ERR_AUTH},
+        {"RequestTimeTooSkewed", "set this machine's clock", ERR_AUTH},
+        {"NoSuchBucket", "create the bucket, or correct its name", ERR_USAGE},
+        {"InvalidObjectState", "have the object restored from its archive first", ERR_USAGE},
+        {"RequestTimeout", "try again later", ERR_UNAVAILABLE},
+        {"BadDigest", "try again later", ERR_UNAVAILABLE},
+        {"Throttling", "try again later", ERR_UNAVAILABLE},
+        {"IDPCommunicationError", "try again later", ERR_UNAVAILABLE},
+    };
+    const long status = status_of(s);
+
+    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+        if (strcmp(code, known[i].code) == 0) {
+            *ret_advice = known[i].advice;
+            return known[i].err;
+        }
     }
-    if (s->lib.easy_header(s->curl, "ETag", 0, CURLH_HEADER, -1, &etag) == CURLHE_OK) {
-        (void)copy_printable(r->etag, sizeof(r->etag), etag->value, strlen(etag->value));
+    if (status == 401 || status == 403) {
+        *ret_advice = "check the credentials, their rights and AWS_REGION";
+        return ERR_AUTH;
     }
-    return check_response(s, r, why);
+    if (status == 404 && s->request->key[0] != '\0') {
+        *ret_advice = "there is no such object";
+        return ERR_NOT_FOUND;
+    }
+    if (status / 100 == 2 || (status >= 500 && status != 501) || status == 429 || status == 408) {
+        *ret_advice = "try again later";
+        return ERR_UNAVAILABLE;
+    }
+    *ret_advice = "check the endpoint, AWS_REGION and the other settings of S3";
+    return ERR_USAGE;
+}
+
+static enum err check_response(const struct s3 *s, const char *what, struct explain *why)
+{
+    char code[48], message[240];
+    const char *advice;
+    enum err err;
+
+    if (status_of(s) / 100 == 2 && strstr(s->response, "<Error>") == NULL) {
+        return OK;
+    }
+    (void)s3_xml_next(s->response, "Code", code, sizeof(code));
+    s3_error_message(s->response, message, sizeof(message));
+    err = judge(s, code, &advice);
+    explain(why, "%.130s: HTTP %ld%s%s%s%s%s; %s", what, status_of(s), code[0] == '\0' ? "" : " ",
+            code, message[0] == '\0' ? "" : " \"", message, message[0] == '\0' ? "" : "\"", advice);
+    return err;
+}
+
+/* ---- credentials ---- */
+
+static void write_parameter(FILE *form, const char *name, const char *value)
+{
+    char encoded[S3_ENCODED_MAX];
+
+    (void)fprintf(form, "&%s=", name);
+    for (size_t at = 0; at < strlen(value); at += S3_KEY_MAX) {
+        (void)fputs(s3_encode(value + at, false, encoded), form);
+    }
+}
+
+/* The caller frees *ret. */
+static enum err write_role_request(const struct s3 *s, char **ret, struct explain *why)
+{
+    const char *path = s->settings.text[S3_IDENTITY_FILE];
+    char identity[IDENTITY_MAX + 1];
+    const ssize_t got = slurp_into(AT_FDCWD, path, identity, sizeof(identity));
+    FILE *form;
+    size_t n;
+
+    if (got <= 0) {
+        explain(why, "%.300s: %s; check AWS_WEB_IDENTITY_TOKEN_FILE", path,
+                got == 0 ? "it is empty" : strerror(errno));
+        return ERR_USAGE;
+    }
+    identity[strcspn(identity, "\r\n")] = '\0';
+    if ((form = open_memstream(ret, &n)) != NULL) {
+        (void)fputs("Action=AssumeRoleWithWebIdentity&Version=2011-06-15", form);
+        write_parameter(form, "RoleArn", s->settings.text[S3_ROLE]);
+        write_parameter(form, "RoleSessionName", s->settings.text[S3_SESSION_NAME]);
+        write_parameter(form, "WebIdentityToken", identity);
+    }
+    explain(why, "out of memory");
+    return form != NULL && fclose(form) == 0 ? OK : ERR_IO;
+}
+
+/* The token proves who asks, so this request has no signature. */
+static enum err assume_role(struct s3 *s, struct explain *why)
+{
+    static const struct header type = {"Content-Type", "application/x-www-form-urlencoded"};
+    const struct s3_request *waiting = s->request;
+    struct s3_request r = {"POST", "", "", .cleans_up = waiting->cleans_up};
+    struct credentials *c = &s->credentials;
+    char *form = NULL;
+    enum err err = write_role_request(s, &form, why);
+
+    if (err == OK) {
+        r.body = bytes_of(form);
+        s->request = &r;
+        err = check_transfer(
+            s, S3_STS_ENDPOINT,
+            perform(s, s->settings.text[S3_STS_ENDPOINT], list_headers(s, &type, 1)), why);
+        err = err == OK ? check_response(s, "STS AssumeRoleWithWebIdentity", why) : err;
+        s->request = waiting;
+    }
+    free(form);
+    TRY(err);
+    (void)s3_xml_next(s->response, "AccessKeyId", c->access_key, sizeof(c->access_key));
+    (void)s3_xml_next(s->response, "SecretAccessKey", c->secret_key, sizeof(c->secret_key));
+    (void)s3_xml_next(s->response, "SessionToken", c->token, sizeof(c->token));
+    if (c->access_key[0] == '\0' || c->secret_key[0] == '\0' || c->token[0] == '\0') {
+        explain(why, "STS at %.160s has sent no credentials; check AWS_ENDPOINT_URL_STS",
+                s->settings.text[S3_STS_ENDPOINT]);
+        return ERR_USAGE;
+    }
+    s->session_until_ms = clock_now_ms() + SESSION_MS;
+    return OK;
+}
+
+static enum err read_credentials(struct s3 *s, struct explain *why)
+{
+    TRY(s3_settings_read(s->settings_file, &s->settings, why));
+    if (s->settings.text[S3_ACCESS_KEY][0] == '\0') {
+        return clock_now_ms() < s->session_until_ms ? OK : assume_role(s, why);
+    }
+    s->session_until_ms = 0;
+    memcpy(s->credentials.access_key, s->settings.text[S3_ACCESS_KEY], S3_SETTING_MAX);
+    memcpy(s->credentials.secret_key, s->settings.text[S3_SECRET_KEY], S3_SETTING_MAX);
+    memcpy(s->credentials.token, s->settings.text[S3_TOKEN], S3_SETTING_MAX);
+    return OK;
+}
+
+/* ---- one request ---- */
+
+static void write_range(const struct s3_download *d, char to[static 64])
+{
+    to[0] = '\0';
+    if (d != NULL && d->until != 0) {
+        (void)snprintf(to, 64, "bytes=%" PRIu64 "-%" PRIu64, d->done, d->until - 1);
+    } else if (d != NULL && d->done != 0) {
+        (void)snprintf(to, 64, "bytes=%" PRIu64 "-", d->done);
+    }
+}
+
+static struct curl_slist *make_headers(struct s3 *s, const struct s3_request *r)
+{
+    enum { UNSIGNED = 3 };
+    char authorization[TEXT_MAX], range[64];
+    const struct header headers[] = {
+        {"Authorization", authorization},
+        {"Content-Type", ""},
+        {"Range", range},
+        {"content-md5", s->body_md5},
+        {"host", strstr(s->settings.text[S3_ENDPOINT], "//") + 2},
+        {"x-amz-content-sha256", s->body_digest},
+        {"x-amz-date", s->time},
+        {"x-amz-security-token", s->credentials.token},
+        {"x-amz-server-side-encryption", r->creates_object ? s->settings.text[S3_ENCRYPTION] : ""},
+        {"x-amz-server-side-encryption-aws-kms-key-id",
+         r->creates_object ? s->settings.text[S3_KMS_KEY] : ""}};
+    const size_t n = sizeof(headers) / sizeof(headers[0]);
+    const time_t now = (time_t)(clock_wall_ms() / 1000);
+    struct tm tm = {0};
+
+    (void)gmtime_r(&now, &tm);
+    (void)strftime(s->time, sizeof(s->time), "%Y%m%dT%H%M%SZ", &tm);
+    write_range(r->download, range);
+    sign(s, headers + UNSIGNED, n - UNSIGNED, authorization);
+    return list_headers(s, headers, n);
+}
+
+static bool has_enough(const struct s3_download *d)
+{
+    return d->is_complete || (d->until != 0 && d->done >= d->until);
+}
+
+static enum err attempt(struct s3 *s, struct s3_request *r, struct explain *why)
+{
+    struct s3_download *d = r->download;
+    char text[TEXT_MAX];
+    CURLcode code;
+
+    if (d != NULL && has_enough(d)) {
+        return OK;
+    }
+    TRY(read_credentials(s, why));
+    (void)snprintf(text, sizeof(text), "%s%s%s%s", s->settings.text[S3_ENDPOINT], s->path,
+                   r->query[0] == '\0' ? "" : "?", r->query);
+    code = perform(s, text, make_headers(s, r));
+    TRY(check_transfer(s, S3_ENDPOINT, code, why));
+    copy_header(s, "ETag", r->etag);
+    (void)snprintf(text, sizeof(text), "%s s3:/%s", r->method, s->path);
+    if (d == NULL || status_of(s) != 416) { /* That status says that no byte is left. */
+        TRY(check_response(s, text, why));
+    }
+    if (d == NULL) {
+        return OK;
+    }
+    d->is_complete = status_of(s) != 206 || (s->has_body_begun && d->done >= d->total);
+    explain(why, "%.130s: the server has sent only a part; try again later", text);
+    return has_enough(d) ? OK : ERR_UNAVAILABLE;
 }
 
 RESULT s3_send(struct s3 *s, struct s3_request *r, struct explain *why)
 {
+    const struct s3_download *d = r->download;
     char key[S3_ENCODED_MAX];
-    enum err err;
+    bool was_refused = false;
+    uint64_t most = 0;
 
     (void)snprintf(s->path, sizeof(s->path), "/%s%s%s", s->bucket, r->key[0] == '\0' ? "" : "/",
                    s3_encode(r->key, true, key));
-    digest_text(r->body, s->body_digest);
+    digest_body(s, r);
+    s->request = r;
     r->text = s->response;
-    for (unsigned i = 1; (err = attempt(s, r, why)) == ERR_UNAVAILABLE && i < ATTEMPTS; i++) {
-        (void)usleep(RETRY_US * i * i);
+    for (unsigned failed = 1;; failed++) {
+        const uint64_t before = d == NULL ? 0 : d->done;
+        const enum err err = attempt(s, r, why);
+        unsigned pause_us;
+
+        if (d != NULL && d->done > most) {
+            most = d->done;
+            failed = 0;
+            was_refused = false;
+        } else if (d != NULL && d->done > before && status_of(s) == 206) {
+            failed--; /* It has had to start again, and is catching up. */
+        }
+        /* The credentials may have been replaced just now, or the session may have ended. */
+        if (err == ERR_AUTH && !was_refused) {
+            was_refused = true;
+            s->session_until_ms = 0;
+            continue;
+        }
+        pause_us = d != NULL && d->done > before ? 0 : RETRY_US * failed * failed;
+        if (err != ERR_UNAVAILABLE || failed >= (most == 0 ? ATTEMPTS : RESUME_ATTEMPTS) ||
+            is_stopped(s) ||
+            (s->deadline_ms != 0 && clock_now_ms() + pause_us / 1000 >= s->deadline_ms)) {
+            return err;
+        }
+        (void)usleep(pause_us);
     }
-    return err;
 }

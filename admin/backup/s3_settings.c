@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/backup/s3_settings.h"
+
+#include "admin/backup/s3_text.h"
+#include "os/slurp.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { FILE_MAX = 32 << 10 };
+
+const char *s3_setting_name(enum s3_setting setting)
+{
+    static const char *const names[S3_SETTINGS] = {
+        [S3_CREDENTIALS_DIR] = "AVOCADO_S3_CREDENTIALS_DIR",
+        [S3_ENDPOINT] = "AWS_ENDPOINT_URL",
+        [S3_REGION] = "AWS_REGION",
+        [S3_CA_BUNDLE] = "AWS_CA_BUNDLE",
+        [S3_ACCESS_KEY] = "AWS_ACCESS_KEY_ID",
+        [S3_SECRET_KEY] = "AWS_SECRET_ACCESS_KEY",
+        [S3_TOKEN] = "AWS_SESSION_TOKEN",
+        [S3_IDENTITY_FILE] = "AWS_WEB_IDENTITY_TOKEN_FILE",
+        [S3_ROLE] = "AWS_ROLE_ARN",
+        [S3_SESSION_NAME] = "AWS_ROLE_SESSION_NAME",
+        [S3_STS_ENDPOINT] = "AWS_ENDPOINT_URL_STS",
+        [S3_ENCRYPTION] = "AVOCADO_S3_SSE",
+        [S3_KMS_KEY] = "AVOCADO_S3_SSE_KMS_KEY_ID",
+    };
+
+    return names[setting];
+}
+
+/* Finds a line NAME=VALUE, which may begin with "export". NULL: there is none. */
+static const char *find_in_file(const char *text, const char *name)
+{
+    for (; *text != '\0'; text += strcspn(text, "\n")) {
+        text += strspn(text, " \t\r\n");
+        text += strncmp(text, "export ", strlen("export ")) == 0 ? strlen("export ") : 0;
+        if (strncmp(text, name, strlen(name)) == 0 && text[strlen(name)] == '=') {
+            return text + strlen(name) + 1;
+        }
+    }
+    return NULL;
+}
+
+/* `file` is the text of the settings file, or NULL for the environment. The two are never mixed,
+ * so no credentials go to the other one's endpoint. */
+static enum err read_one(struct s3_settings *s, enum s3_setting i, const char *file,
+                         struct explain *why)
+{
+    const char *name = s3_setting_name(i), *dir = s->text[S3_CREDENTIALS_DIR];
+    const char *value = file != NULL ? find_in_file(file, name) : getenv(name);
+    char path[S3_SETTING_MAX + 64], own[S3_SETTING_MAX + 4];
+    size_t n, quotes;
+
+    if (i != S3_CREDENTIALS_DIR && dir[0] != '\0') {
+        (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
+        if (slurp_into(AT_FDCWD, path, own, sizeof(own)) >= 0) {
+            value = own;
+        } else if (errno != ENOENT) {
+            explain(why, "%.300s: %s; make it readable for this user", path, strerror(errno));
+            return ERR_USAGE;
+        }
+    }
+    value = value != NULL ? value : "";
+    n = strcspn(value, "\r\n");
+    quotes = n > 1 && strchr("\"'", value[0]) != NULL && value[n - 1] == value[0];
+    if (!s3_copy_printable(s->text[i], S3_SETTING_MAX, value + quotes, n - 2 * quotes)) {
+        explain(why, "%s must be printable ASCII, and shorter than %d bytes", name, S3_SETTING_MAX);
+        return ERR_USAGE;
+    }
+    return OK;
+}
+
+/* S3_SETTINGS: none is missing. Keys take precedence over a web identity, as in Amazon's tools. */
+static enum s3_setting find_missing(const struct s3_settings *s)
+{
+    const bool has_key = s->text[S3_ACCESS_KEY][0] != '\0';
+    const bool has_identity = s->text[S3_IDENTITY_FILE][0] != '\0' || s->text[S3_ROLE][0] != '\0';
+    const bool assumes_role = !has_key && has_identity;
+    const enum s3_setting needed[] = {S3_ENDPOINT, assumes_role ? S3_ROLE : S3_ACCESS_KEY,
+                                      assumes_role ? S3_IDENTITY_FILE : S3_SECRET_KEY};
+
+    for (size_t i = 0; i < sizeof(needed) / sizeof(needed[0]); i++) {
+        if (s->text[needed[i]][0] == '\0') {
+            return needed[i];
+        }
+    }
+    return S3_SETTINGS;
+}
+
+static enum err check_endpoint(struct s3_settings *s, enum s3_setting i, struct explain *why)
+{
+    char *url = s->text[i];
+    const size_t scheme = strncmp(url, "https://", 8) == 0  ? 8
+                          : strncmp(url, "http://", 7) == 0 ? 7
+                                                            : 0;
+    const size_t end = scheme + strcspn(url + scheme, "/?#@ ");
+
+    if (scheme == 0 || end == scheme || (url[end] != '\0' && strcmp(url + end, "/") != 0)) {
+        explain(why, "%s must be https://HOST[:PORT] or http://HOST[:PORT], without bucket or path",
+                s3_setting_name(i));
+        return ERR_USAGE;
+    }
+    url[end] = '\0';
+    return OK;
+}
+
+static void set_default(struct s3_settings *s, enum s3_setting i, const char *text)
+{
+    if (s->text[i][0] == '\0') {
+        memcpy(s->text[i], text, strlen(text) + 1);
+    }
+}
+
+/* Amazon has STS at a host of its own. Other servers offer it beside S3, and their tokens must not
+ * go to Amazon. */
+static enum err complete_sts(struct s3_settings *s, struct explain *why)
+{
+    const char *s3 = s->text[S3_ENDPOINT], *region = s->text[S3_REGION];
+    const bool is_in_china = fnmatch("*.amazonaws.com.cn", s3, 0) == 0;
+    char amazon[128];
+
+    (void)snprintf(amazon, sizeof(amazon), "https://sts.%.64s.amazonaws.com%s", region,
+                   is_in_china ? ".cn" : "");
+    set_default(s, S3_STS_ENDPOINT,
+                is_in_china || fnmatch("*.amazonaws.com", s3, 0) == 0 ? amazon : s3);
+    set_default(s, S3_SESSION_NAME, "avocado");
+    return check_endpoint(s, S3_STS_ENDPOINT, why);
+}
+
+RESULT s3_settings_read(const char *path, struct s3_settings *ret, struct explain *why)
+{
+    const char *dir = ret->text[S3_CREDENTIALS_DIR];
+    char file[FILE_MAX];
+    const bool has_file = slurp_into(AT_FDCWD, path, file, sizeof(file)) >= 0;
+
+    if (!has_file && errno != ENOENT) {
+        explain(why, "%s: %s", path, strerror(errno));
+        return ERR_USAGE;
+    }
+    for (enum s3_setting i = 0; i < S3_SETTINGS; i++) {
+        TRY(read_one(ret, i, has_file ? file : NULL, why));
+    }
+    if (find_missing(ret) != S3_SETTINGS) {
+        explain(why, "S3 needs a valid %s; set it in %s%s%s%.200s",
+                s3_setting_name(find_missing(ret)), path,
+                has_file ? "" : ", or in the environment of this command",
+                dir[0] == '\0' ? "" : ", or as a file in ", dir);
+        return ERR_USAGE;
+    }
+    set_default(ret, S3_REGION, "us-east-1");
+    if (strpbrk(ret->text[S3_REGION], "/?#@:, ") != NULL) {
+        explain(why, "AWS_REGION must be the name of a region, such as eu-west-1");
+        return ERR_USAGE;
+    }
+    set_default(ret, S3_ENCRYPTION, ret->text[S3_KMS_KEY][0] == '\0' ? "" : "aws:kms");
+    TRY(check_endpoint(ret, S3_ENDPOINT, why));
+    return ret->text[S3_ACCESS_KEY][0] == '\0' ? complete_sts(ret, why) : OK;
+}
