@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* CLI-19, ABD-22: what a replica shows a client of what it holds. */
 #include "tests/replica/one_client.h"
+#include "trusted/store/store_seal.h"
 
 /* The body of a look at keys of one letter. */
 static struct bytes body_of(const char *keys, bool values)
@@ -112,6 +113,41 @@ static void test_what_does_not_fit_is_not_shown(void **state)
     assert_int_equal(x->items[2].state, LOOK_LIVE);
     assert_int_equal(look(x, 1, "abc", false), OK); /* tags are always told */
     assert_int_equal(x->items[1].state, LOOK_LIVE);
+}
+
+/* TXN-3. The lengths put the intent's end before, across and behind the border of two chunks. */
+static void test_the_ticket_of_a_long_intent_is_shown(void **state)
+{
+    static uint8_t value[3 * STORE_CHUNK], step[sizeof(value) + TXN_PLACE_LEN];
+    struct ctx *x = *state;
+
+    for (size_t i = 0; i < 8; i++) {
+        const char key[] = {(char)('a' + i), '\0'};
+        const struct txn_step place = {
+            .kind = TXN_PLACE,
+            .notice = {.record = 1, .ticket = 77 + 2 * i, .number = 1, .patience_ms = 20},
+            .value = {value, sizeof(value) - VALUE_HEAD_LEN - i * TXN_PLACE_LEN / 6}};
+        uint8_t body[3 + 3 + LOOK_PROOF_LEN] = {0, 0, 0, 1, 0, (uint8_t)key[0]};
+        struct client_request m = {.op = CLIENT_RMW,
+                                   .rmw = CLIENT_RMW_TXN,
+                                   .key = text(key),
+                                   .value = txn_step_encode(&place, step),
+                                   .knows_intents = true};
+        struct bytes shown;
+
+        assert_int_equal(ask(x, 0, m), OK);
+        /* A word that passes the intent needs all of it, so that changes nothing here. */
+        look_ask_encode_head(LOOK_FLAG_PROOFS, 1, body);
+        put_u64(&(struct writer){.to = {body + 6, LOOK_PROOF_LEN}}, i % 2 * txn_pass_word(1));
+        m = (struct client_request){
+            .op = CLIENT_LOOK, .value = {body, sizeof(body)}, .knows_intents = true};
+        assert_int_equal(ask(x, 0, m), OK);
+        shown = (struct bytes){x->body, x->body_n};
+        assert_int_equal(look_witness_decode(&shown, &x->witness), OK);
+        assert_int_equal(look_items_decode(shown, false, 1, x->items), OK);
+        assert_int_equal(x->items[0].state, LOOK_INTENT);
+        assert_int_equal(x->items[0].tag.ts, place.notice.ticket);
+    }
 }
 
 static void test_sixty_four_keys(void **state)
@@ -286,6 +322,7 @@ int main(void)
         CASE(test_members_know_each_other),
         CASE(test_another_session_is_another_bond),
         CASE(test_what_does_not_fit_is_not_shown),
+        CASE(test_the_ticket_of_a_long_intent_is_shown),
         CASE(test_sixty_four_keys),
         CASE(test_damaged_values_are_not_shown),
         CASE(test_rights_are_judged_key_by_key),

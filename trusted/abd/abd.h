@@ -320,9 +320,9 @@ const struct abd_counters *abd_counters(const struct abd *a);
  * when it is longer than that. Nothing of the operation is kept. */
 void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes room,
               struct look_item *ret, uint32_t *ret_len);
-/* abd_show has just shown an intent, and left it in `room`. The proof of its commit changes the
- * item and its time to what SETTLE will leave (TXN-28), and a word of TXN-29 to what it
- * stands on. Returns the length of that value, which is then in `room`. */
+/* abd_show has just shown an intent, and left it in `room` if it fits. The proof of its commit
+ * then changes the item and its time to what SETTLE will leave (TXN-28), and a word of TXN-29 to
+ * what it stands on. Returns the length of that value, which is then in `room`. */
 uint32_t abd_show_intent(struct abd *a, struct bytes key, uint64_t proof, struct mbytes room,
                          struct look_item *item, uint64_t *left_ms);
 /* EXP-10: what this replica's timer has left, also under an intent, and at least 1. Returns 0 if

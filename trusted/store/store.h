@@ -141,6 +141,8 @@ RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
 /* The head of a key's value, which opens its first chunk only. NOT_FOUND: it has none. INTEGRITY
  * and LOST as with store_read. */
 RESULT store_head(struct store *s, struct bytes key, struct tag *ret_tag, struct value_head *ret);
+/* The same for the last bytes of such a value, which must have at least to.n. */
+RESULT store_tail(struct store *s, struct bytes key, struct mbytes to);
 /* Seals the value anew with another head, under the same tag. Needs no memory; fails likewise. */
 RESULT store_set_head(struct store *s, struct bytes key, const struct value_head *head);
 

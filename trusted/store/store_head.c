@@ -16,9 +16,12 @@ static RESULT open_head(struct store *s, const struct store_record *r, struct by
                         struct value_head *ret)
 {
     struct store_binding binding = store_binding_of(r, key);
+    uint8_t head[VALUE_HEAD_LEN];
 
-    return store_seal_get_head(s->sealer, &binding, store_padded(binding.value_len),
-                               store_locate(s, r, &binding), ret);
+    TRY(store_seal_get_part(s->sealer, &binding, store_locate(s, r, &binding), 0,
+                            (struct mbytes){head, sizeof(head)}));
+    *ret = value_head_decode(head);
+    return OK;
 }
 
 static RESULT note_damage(struct store *s, struct bytes key, const struct store_record *r)
@@ -42,6 +45,23 @@ RESULT store_head(struct store *s, struct bytes key, struct tag *ret_tag, struct
     TRY(check_headed(&r));
     *ret_tag = store_tag_of(&r);
     return open_head(s, &r, key, ret) == OK ? OK : note_damage(s, key, &r);
+}
+
+RESULT store_tail(struct store *s, struct bytes key, struct mbytes to)
+{
+    struct store_binding binding;
+    struct store_record r;
+
+    if (!store_index_find(s->index, store_in_index(s, key), &r)) {
+        return store_missing(s);
+    }
+    TRY(check_headed(&r));
+    binding = store_binding_of(&r, key);
+    if (store_seal_get_part(s->sealer, &binding, store_locate(s, &r, &binding),
+                            binding.value_len - (uint32_t)to.n, to) != OK) {
+        return note_damage(s, key, &r);
+    }
+    return OK;
 }
 
 RESULT store_walk_head(struct store *s, struct store_walk *w, struct value_head *ret)

@@ -90,15 +90,19 @@ static void read_in(void *to, struct store_cursor *from, size_t n)
     }
 }
 
+static void skip(struct store_cursor *at, size_t n)
+{
+    for (size_t len; (len = n) > 0; n -= len) {
+        (void)store_cursor_next(at, &len);
+    }
+}
+
 /* The counter that a value was sealed with stands behind its chunks. */
 static uint64_t read_counter(struct store_cursor value, uint32_t padded)
 {
     uint64_t counter;
 
-    for (size_t left = store_seal_block(padded) - sizeof(counter), len; (len = left) > 0;
-         left -= len) {
-        (void)store_cursor_next(&value, &len);
-    }
+    skip(&value, store_seal_block(padded) - sizeof(counter));
     read_in(&counter, &value, sizeof(counter));
     return counter;
 }
@@ -235,16 +239,27 @@ FLATTEN RESULT store_seal_get(struct store_sealer *s, const struct store_binding
     return open_chunk(s, encode_aad(s, b), padded, to.p);
 }
 
-RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
-                           const uint8_t *from, struct value_head *ret)
+RESULT store_seal_get_part(struct store_sealer *s, const struct store_binding *b,
+                           const uint8_t *from, uint32_t offset, struct mbytes to)
 {
+    const uint32_t padded = store_padded(b->value_len);
     struct store_cursor value = cursor_of(b, from);
-    const uint32_t n = padded < STORE_CHUNK ? padded : STORE_CHUNK;
+    const uint64_t counter = read_counter(value, padded);
 
-    encode_nonce(read_counter(value, padded), 0, s->nonce);
-    read_in(s->chunk, &value, n + AEAD_TAG_LEN);
-    TRY(open_chunk(s, encode_aad(s, b), n, s->chunk));
-    *ret = value_head_decode(s->chunk);
+    CHECK(to.n <= b->value_len && offset <= b->value_len - to.n);
+    skip(&value, (size_t)(offset / STORE_CHUNK) * (STORE_CHUNK + AEAD_TAG_LEN));
+    for (size_t done = 0, len; done < to.n; done += len) {
+        const uint32_t chunk = (uint32_t)((offset + done) / STORE_CHUNK);
+        const uint32_t left = padded - chunk * STORE_CHUNK;
+        const uint32_t n = left < STORE_CHUNK ? left : STORE_CHUNK;
+        const size_t at = (offset + done) % STORE_CHUNK;
+
+        encode_nonce(counter, chunk, s->nonce);
+        read_in(s->chunk, &value, n + AEAD_TAG_LEN);
+        TRY(open_chunk(s, encode_aad(s, b), n, s->chunk));
+        len = n - at < to.n - done ? n - at : to.n - done;
+        memcpy(to.p + done, s->chunk + at, len);
+    }
     return OK;
 }
 

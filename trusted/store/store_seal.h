@@ -70,9 +70,9 @@ void store_seal_write(struct store_sealer *s, const struct store_write *w, uint8
 RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
                       const uint8_t *from, struct mbytes to);
 
-/* Opens the first chunk of a value that has a head. INTEGRITY. */
-RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
-                           const uint8_t *from, struct value_head *ret);
+/* Fills `to` with the value's bytes from `offset` on, and opens only their chunks. INTEGRITY. */
+RESULT store_seal_get_part(struct store_sealer *s, const struct store_binding *b,
+                           const uint8_t *from, uint32_t offset, struct mbytes to);
 /* Seals the value at `at` anew, with b->head. INTEGRITY: it does not open, before or after. */
 RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
                         uint8_t *at);

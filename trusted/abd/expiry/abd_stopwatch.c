@@ -263,8 +263,26 @@ void abd_shorten_timer(struct abd *a, struct bytes key, struct tag tag,
     }
 }
 
-/* EXP-4, TXN-1, TXN-7. The ticket stands at the end of an intent, so a short value is read even if
- * only its tag is wanted, and a long intent is left to a coordinator. */
+/* The ticket stands at the end of an intent. Of one that does not fit into `room`, only that end is
+ * read, so that a commit validates a long value as cheaply as a short one (TXN-3). */
+static void show_ticket(struct abd *a, struct bytes key, bool is_read, struct mbytes room,
+                        struct store_entry e, struct look_item *ret)
+{
+    uint8_t step[TXN_PLACE_LEN];
+    const bool fits = e.value_len <= room.n;
+    const struct mbytes to =
+        fits ? (struct mbytes){room.p, e.value_len} : (struct mbytes){step, sizeof(step)};
+    struct txn_notice notice;
+
+    if (is_read || store_tail(a->store, key, to) == OK) {
+        txn_notice_get(&(struct reader){.rest = txn_intent_notice((struct bytes){to.p, to.n})},
+                       &notice);
+        *ret = (struct look_item){.state = LOOK_INTENT, .tag.ts = notice.ticket};
+    }
+}
+
+/* EXP-4, TXN-1, TXN-7. A short value may be an intent, so it is read even if only its tag is
+ * wanted. */
 uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mbytes room,
                          struct store_entry e, struct look_item *ret)
 {
@@ -276,16 +294,11 @@ uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mb
     *ret = (struct look_item){.state = LOOK_ASK};
     if (is_read) {
         h = value_head_decode(value.p);
-    } else if (store_head(a->store, key, &e.tag, &h) != OK ||
-               (h.is_intent &&
-                (e.value_len > room.n || store_read(a->store, key, room, &e) != OK))) {
+    } else if (store_head(a->store, key, &e.tag, &h) != OK) {
         return 0;
     }
     if (h.is_intent) {
-        struct txn_notice notice;
-
-        txn_notice_get(&(struct reader){.rest = txn_intent_notice(value)}, &notice);
-        *ret = (struct look_item){.state = LOOK_INTENT, .tag.ts = notice.ticket};
+        show_ticket(a, key, is_read, room, e, ret);
         return 0;
     }
     if (abd_time_left(a, &h) == 0 && (values || !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD))) {

@@ -176,7 +176,7 @@ uint32_t abd_show_intent(struct abd *a, struct bytes key, uint64_t proof, struct
     struct txn_step intent;
     struct store_entry e;
 
-    if (store_find(a->store, key, &e) != OK) {
+    if (store_find(a->store, key, &e) != OK || e.value_len > room.n) {
         return 0;
     }
     value.n = e.value_len;
