@@ -83,6 +83,9 @@ static enum err start_core(struct avo_client *c, const struct control_message *w
         c->memory = NULL;
         return err;
     }
+    if (c->env.tenant != NULL) {
+        core_avoid_silent_replicas(c->core);
+    }
     c->heap = k.heap;
     c->datagram_bytes = k.datagram_bytes;
     return OK;
@@ -399,6 +402,8 @@ void client_wait(struct avo_client *c, uint64_t now_ns, uint64_t until_ns)
     }
 }
 
+/* The timer is relative, because tools that shift a process's time of day, such as libfaketime,
+ * shift absolute timers too, even those of the monotonic clock. */
 static void set_timer(struct avo_client *c, uint64_t at_ns)
 {
     struct itimerspec t = {0};
@@ -407,11 +412,13 @@ static void set_timer(struct avo_client *c, uint64_t at_ns)
         return;
     }
     if (at_ns != UINT64_MAX) {
-        t.it_value.tv_sec = (time_t)(at_ns / SECOND);
-        t.it_value.tv_nsec = (long)(at_ns % SECOND);
+        const uint64_t now_ns = clock_now_ns(), in_ns = at_ns > now_ns ? at_ns - now_ns : 1;
+
+        t.it_value.tv_sec = (time_t)(in_ns / SECOND);
+        t.it_value.tv_nsec = (long)(in_ns % SECOND);
     }
     if (c->watch->relay == NULL) {
-        (void)timerfd_settime(c->timer, TFD_TIMER_ABSTIME, &t, NULL);
+        (void)timerfd_settime(c->timer, 0, &t, NULL);
     }
     c->timer_at_ns = at_ns;
 }

@@ -20,6 +20,7 @@ client_core_sources = files(
     'core/core_settle.c',
     'core/core_cache.c',
     'core/core_shared.c',
+    'core/core_silence.c',
     'core/core_speed.c',
     'core/core_submit.c',
     'core/core_take.c',

@@ -57,6 +57,13 @@ static void cancel(struct user *u, struct relay_call *owner)
     w.calls[i] = w.calls[--w.calls_n];
 }
 
+static void release_commit(struct user *u, struct receipt *r, bool may_commit)
+{
+    (void)u;
+    (void)r;
+    (void)may_commit;
+}
+
 static void close_receipt(struct receipt *r, bool is_settled)
 {
     (void)r;
@@ -70,7 +77,8 @@ static void note_commit(struct user *u, struct bytes receipt, struct bytes key)
     (void)key;
 }
 
-static const struct relay_driver driver = {view, call, cancel, close_receipt, note_commit};
+static const struct relay_driver driver = {view,           call,          cancel,
+                                           release_commit, close_receipt, note_commit};
 
 static void push(const struct tunnel_request *m)
 {

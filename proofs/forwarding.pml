@@ -2,23 +2,21 @@
  *
  * Forwarding between gateways: FWD-4 to FWD-9 and FWD-11 of docs/internals/protocol/forwarding.md.
  * A sender has forwarded two steps of one connection. The executor runs them in up to two batches.
- * Its messages reach the relay out of order, or never. It may drop or forget the tunnel at any time,
- * and every timeout may fire at any time. A pause or a death is a schedule in which a process does
- * not run. Reading a message changes nothing for others, so the sender reads them all in one step.
+ * The relay is only a channel, which may lose any message and may die together with the executor.
+ * Every timeout may fire at any time. A pause or a death is a schedule in which a process does not
+ * run. The tunnel numbers its bytes, so the sender reads in order and acknowledges a prefix.
  *
  * Lanes (ONCE-1) and records (TXN-11) are atomic registers here, which once.pml and txn.pml show.
  * Both are called slots, and both remember only their last commit.
  *
  * To hold: a step takes effect at most once, and after the one before it. Its client gets the reply
- * of the evaluation that took effect. Either the relay or the executor alone can drain the tunnel,
- * and then no step ends INDETERMINATE.
+ * of the evaluation that took effect. The sender needs nobody but the store for that, and no step
+ * ends INDETERMINATE.
  */
 #define STEPS 2
 #define BATCHES 2
 #define MESSAGES 6
 #define AT_SENDER 9 /* in place of a receipt's number: the sender has run the step itself */
-#define BIT(i) (1 << (i))
-#define ARE_ACCEPTED(n) ((accepted & (BIT(n) - 1)) == BIT(n) - 1) /* the first n messages */
 
 mtype = { ALIVE, CLAIM, COMMITTED, ABORTED, RETURN, UNKNOWN };
 
@@ -88,47 +86,32 @@ inline inquire(receipt, answer)
 mtype kind[MESSAGES];
 byte receipt_in[MESSAGES], up_to[MESSAGES];
 byte written;
-byte accepted; /* a bit for each message */
+byte has_read;     /* by the sender */
+byte acknowledged; /* as the executor has heard */
 
-bool is_closed;    /* at the relay */
-bool is_dropped;   /* The executor runs none of its steps any more, but still has its messages. */
-bool is_forgotten; /* The executor has nothing of it. */
-bool was_late;     /* The executor has forgotten it after the time for draining. */
+bool is_closed;    /* The sender reads no further message. */
+bool is_silent;    /* The executor has given up waiting for the sender. */
+bool is_forgotten; /* The executor has nothing of the tunnel. */
 
-inline accept(i)
-{
-#ifndef ACCEPTS_AFTER_CLOSE
-    !is_closed &&
-#endif
-    i < written && (accepted & BIT(i)) == 0 -> accepted = accepted | BIT(i)
-}
-
-/* The two oldest messages that are missing may overtake each other. */
+/* An acknowledgement may still be on its way when the sender closes the tunnel. */
 active proctype relay()
 {
-    byte first;
 end:
     do
-    :: d_step {
-           accept(first);
-           do
-           :: accepted & BIT(first) -> first++
-           :: else -> break
-           od
-       }
-    :: d_step { accept(first + 1) }
+    :: d_step { acknowledged < has_read -> acknowledged++ }
+#ifdef TRUSTS_RELAY
+    :: d_step { acknowledged < written -> acknowledged++ }
+#endif
+#ifdef ACKNOWLEDGES_AFTER_CLOSE
+    :: d_step { is_closed && acknowledged < written -> acknowledged++ }
+#endif
     od
 }
 
 active proctype executor_timers()
 {
-    d_step { /* FWD-8 */
-        is_dropped = true;
-#ifdef DROP_FORGETS
-        is_forgotten = true
-#endif
-    }
-    d_step { is_dropped = true; is_forgotten = true; was_late = true } /* FWD-5 */
+    is_silent = true;    /* FWD-8 */
+    is_forgotten = true  /* FWD-5 */
 }
 
 /* ---- the executor ---- */
@@ -141,18 +124,14 @@ inline write(what, receipt, steps)
 
 #ifdef COMMITS_EARLY
 #define MAY_COMMIT true
-#elif defined(CLAIM_BEHIND_GAP)
-#define MAY_COMMIT (accepted & BIT(written - 1))
 #else
-#define MAY_COMMIT ARE_ACCEPTED(written)
+#define MAY_COMMIT (acknowledged >= written)
 #endif
 
 #ifdef REUSES_EARLY
 #define MAY_REUSE true
-#elif defined(OUTCOME_BEHIND_GAP)
-#define MAY_REUSE (accepted & BIT(outcome_at - 1))
 #else
-#define MAY_REUSE ARE_ACCEPTED(outcome_at)
+#define MAY_REUSE (acknowledged >= outcome_at)
 #endif
 
 active proctype executor()
@@ -160,12 +139,12 @@ active proctype executor()
     byte n;          /* the last receipt */
     byte next, to;   /* The batch has the steps from `next` up to `to`. */
     byte outcome_at; /* how many messages were written with the last OUTCOME; 0: it has none */
-    bool has_said_alive;
+    bool has_said_alive, is_returning;
 
 end_idle:
     if
     :: atomic { /* FWD-8 */
-           !is_dropped && next < STEPS && n < BATCHES;
+           !is_silent && !is_returning && next < STEPS && n < BATCHES;
            n++;
            if
            :: outcome_at != 0 && MAY_REUSE -> slot_of[n] = slot_of[n - 1]
@@ -181,27 +160,29 @@ end_idle:
            goto end_idle
        }
     :: atomic { /* FWD-11 */
-           !is_dropped && next < STEPS;
-           write(RETURN, 0, 0); next = STEPS;
+           !is_forgotten && !is_returning && next < STEPS;
+           write(RETURN, 0, 0); is_returning = true;
            goto end_idle
        }
 #ifdef REVIVES_TUNNEL
     :: atomic { /* The relay delivers the steps again, for they were not acknowledged. */
            is_forgotten && n == 1;
-           is_forgotten = false; is_dropped = false; next = 0;
+           is_forgotten = false; is_silent = false; is_returning = false; next = 0;
            goto end_idle
        }
 #endif
     fi;
 end_claimed:
     if
-    :: d_step { !is_dropped && MAY_COMMIT -> commit = n; commit_from = next; commit_to = to }
+    :: d_step { MAY_COMMIT -> commit = n; commit_from = next; commit_to = to }
     :: atomic { /* The batch is evaluated without the steps, and under a new receipt. */
-           is_dropped;
+           is_silent;
 #ifdef KEEPS_RECEIPT
-           commit = n;
-#endif
+           commit = n; /* It is reported as aborted, but an inquiry may come first. */
            goto end_idle
+#else
+           commit_result = ABORTED
+#endif
        }
     fi;
 end_committing:
@@ -209,7 +190,7 @@ end_committing:
         commit == 0;
         next = (commit_result == COMMITTED -> to : next);
         if
-        :: !is_dropped ->
+        :: !is_forgotten ->
            if
            :: !has_said_alive -> write(ALIVE, 0, 0); has_said_alive = true
            :: skip
@@ -224,10 +205,8 @@ end_committing:
 
 /* ---- the sender ---- */
 
-byte has_read;        /* messages */
 byte answered;        /* steps */
 byte claim, claim_to; /* the CLAIM that has no OUTCOME yet */
-bool is_returned;
 
 inline answer_claim()
 {
@@ -243,50 +222,19 @@ inline read_message()
     :: kind[has_read] == CLAIM -> claim = receipt_in[has_read]; claim_to = up_to[has_read]
     :: kind[has_read] == COMMITTED -> answer_claim(); claim = 0; claim_to = 0
     :: kind[has_read] == ABORTED -> claim = 0; claim_to = 0
-    :: kind[has_read] == RETURN -> is_returned = true
     :: else
     fi;
     has_read++
 }
 
-inline read_while(condition)
-{
-    do
-    :: condition -> read_message()
-    :: else -> break
-    od
-}
-
-#define CAN_READ ((accepted & BIT(has_read)) != 0)
-
 active proctype sender()
 {
-    bool is_drained;
     mtype outcome;
 
-    if /* FWD-9: its request to close the tunnel may be lost, and so may the answer. */
-    :: is_closed = true
-    :: skip
-    fi;
-    atomic {
-        if
-        :: is_closed -> read_while(CAN_READ); is_drained = true /* FWD-6 */
-        :: !is_forgotten -> /* FWD-9: the executor answers through another relay. */
-#ifndef ANSWERS_WITHOUT_DROP
-           is_dropped = true;
-#endif
-           read_while(has_read < written); is_drained = true
-        :: is_forgotten -> /* It could not answer, which it may only if the sender is late. */
-#ifdef UNKNOWN_IS_EMPTY
-           is_drained = true;
-#endif
-           assert(was_late)
-        :: do /* Nobody answers in time. */
-           :: CAN_READ -> read_message()
-           :: break
-           od
-        fi
-    }
+    do
+    :: d_step { has_read < written -> read_message() }
+    :: is_closed = true; break /* FWD-9 */
+    od;
     atomic {
         if
 #ifdef NO_INQUIRY
@@ -300,26 +248,14 @@ active proctype sender()
         :: outcome == COMMITTED -> answer_claim()
         :: else
         fi;
-        assert(outcome != UNKNOWN || !is_drained);
+        assert(outcome != UNKNOWN);
 #ifdef WITNESS
         /* An inquiry finds the second commit of a slot. */
-        assert(!(outcome == COMMITTED && is_drained && claim == 2 && slot_of[claim] == 1));
+        assert(!(outcome == COMMITTED && claim == 2 && slot_of[claim] == 1));
 #endif
-        if
-#ifdef RUNS_UNDRAINED
-        :: claim == 0
-#endif
-#ifdef ABORTED_UNDRAINED
-        :: outcome == ABORTED
-#endif
-        :: is_drained || is_returned
-        :: else -> goto done /* The remaining steps end INDETERMINATE. */
-        fi
     }
     do
     :: d_step { answered < STEPS -> take_effect(answered, AT_SENDER); answered++ }
     :: else -> break
-    od;
-done:
-    skip
+    od
 }

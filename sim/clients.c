@@ -104,7 +104,8 @@ void replicas_open_client(struct run *r, struct replicas *c, uint8_t end)
         .probes = prefer == 0 && r->swarm.looks,
         .patch_gain = r->swarm.limits.patch_gain,
         .always_relays = r->swarm.relays,
-        .day_offset_ns = do_clocks_agree ? 0 : 1000 * ms * (end % 3U),
+        .day_offset_ns = r->swarm.day_offset_ns[end - FIRST_CLIENT] +
+                         (do_clocks_agree ? 0 : 1000 * ms * (end % 3U)),
         .inner_max = has_txns ? r->swarm.txn.inner_max : 0,
         .seed = r->seed + end + r->world.now_ns};
 

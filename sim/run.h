@@ -94,8 +94,9 @@ struct swarm {
     struct redis_swarm redis;
     struct zones zones;
     struct paths paths;
-    size_t client_heap_bytes; /* 0: CLIENT_HEAP */
-    uint32_t in_flight_max;   /* of a client; 0: a default */
+    size_t client_heap_bytes;                  /* 0: CLIENT_HEAP */
+    uint32_t in_flight_max;                    /* of a client; 0: a default */
+    uint64_t day_offset_ns[ZONES_CLIENTS_MAX]; /* The wall clock of a client is so far ahead. */
     uint32_t users_n; /* Clients take turns among so many sets of rules (replicas_rights). */
 
     /* Only aims (aims.h) draw what follows. */

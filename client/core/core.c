@@ -75,7 +75,7 @@ RESULT core_init(const struct core_config *k, struct core **ret)
     CHECK(k->in_flight_max > 0 && k->in_flight_max <= CORE_IN_FLIGHT_MAX);
     CHECK(k->prefer <= k->nodes_n && k->value_max <= VALUE_MAX);
     c->config = *k;
-    c->watches_due_ns = UINT64_MAX;
+    c->watches_due_ns = c->silence.due_ns = UINT64_MAX;
     c->prng = (struct prng){.state = k->seed};
     c->spill = k->prefer == 0;
     first_n = k->first_n == 0 ? k->nodes_n : k->first_n;
@@ -166,8 +166,14 @@ static void scatter(struct core *c, struct session *s)
 }
 
 /* CLI-9: operations that wait for an answer of a silent node ask another one at once. */
-static void hedge_all(struct core *c, uint32_t index)
+void core_move_operations(struct core *c, struct session *s)
 {
+    const uint32_t index = s->index;
+
+    if (!s->open) {
+        return;
+    }
+    scatter(c, s);
     core_look_down(c, index);
     core_probe_down(c, index);
     for (uint32_t i = 0; i < c->ops_n; i++) {
@@ -233,8 +239,7 @@ static NOINLINE void on_session_event(struct core *c, const struct rpc_event *e)
     case RPC_EVENT_DOWN:
         s->up = false;
         watch_wake(c);
-        scatter(c, s);
-        hedge_all(c, s->index);
+        core_move_operations(c, s);
         return;
     case RPC_EVENT_CLOSED:
         c->lost |= UINT32_C(1) << (e->session & ((1U << 20) - 1)) / SHARDS_MAX;
@@ -294,6 +299,8 @@ RESULT core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t
     s->open = true;
     s->up = true;
     s->leaving = false;
+    s->silence = (struct silence){0};
+    c->silence.avoided &= ~(UINT32_C(1) << place);
     core_speed_forget(c, place);
     core_cache_clear(c); /* After a loss of data, a version may stand for other bytes. */
     c->lost &= ~(UINT32_C(1) << place);
@@ -425,6 +432,9 @@ void core_tick(struct core *c, uint64_t now_ns)
     if (rpc_deadline(c->rpc) <= c->now_ns) {
         rpc_tick(c->rpc, c->now_ns);
         drain(c);
+    }
+    if (c->silence.is_enabled) {
+        core_silence_check(c);
     }
     core_look_tick(c);
     for (;;) {

@@ -155,6 +155,8 @@ void core_set_level(struct core *c, uint32_t level);
 bool core_has_kinds(const struct core *c);
 /* KND-3: it no longer tells the replicas that it knows kinds, and is answered like release 0.2. */
 void core_disown_kinds(struct core *c);
+/* CLI-43: operations leave a silent replica after a few round trips instead of a second. */
+void core_avoid_silent_replicas(struct core *c);
 uint32_t core_groups(const struct core *c);
 /* The places (bits) that the map names for a group. */
 uint32_t core_voters(const struct core *c, uint32_t group);
@@ -237,6 +239,7 @@ enum core_plant {
     CORE_PLANT_LOOK_ONE_TIMER,
     CORE_PLANT_TXN_PASSES_FIRST,
     CORE_PLANT_CACHE_ANY_VERSION,
+    CORE_PLANT_WAITS_FOR_SILENT,
 };
 void core_plant(struct core *c, unsigned plants);
 

@@ -384,6 +384,8 @@ static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
 {
     enum { BUSY_PAUSES = 12 }; /* about a third of a second (CLI-8) */
     const bool is_briefly_busy = o->cause == ERR_BUSY && o->attempts < BUSY_PAUSES;
+    const bool is_bound = core_op_has_place(o->op) || (o->inner != NULL && o->inner->only_at != 0);
+    const uint32_t silent = is_bound ? 0 : c->silence.avoided; /* CLI-43 */
     uint32_t place;
 
     /* A coordinator that has only said "not yet" is still better than a slow or far one. But one
@@ -392,9 +394,9 @@ static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
         (c->speed.near[o->group].majority & ~(o->tried | c->speed.outliers.ejected)) == 0) {
         o->tried = 0;
     }
-    if (!choose(c, o, o->shard, o->tried, &place)) {
+    if (!choose(c, o, o->shard, o->tried | silent, &place)) {
         o->tried = 0; /* everybody was asked: a new round */
-        if (!choose(c, o, o->shard, 0, &place)) {
+        if (!choose(c, o, o->shard, silent, &place) && !choose(c, o, o->shard, 0, &place)) {
             wait_in(c, o, &c->parked, OP_PARKED);
             return;
         }

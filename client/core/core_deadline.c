@@ -11,6 +11,7 @@ uint64_t core_deadline(const struct core *c)
         return c->now_ns;
     }
     at = looks < at ? looks : at;
+    at = c->silence.due_ns < at ? c->silence.due_ns : at;
     at = c->watches_due_ns < at ? c->watches_due_ns : at;
     return first != NULL && first->at_ns < at ? first->at_ns : at;
 }

@@ -235,15 +235,23 @@ void core_helps_fini(struct core *c)
 
 /* ---- waiting ---- */
 
-/* TXN-25. An intent was placed at an age of less than half its patience. So either that has run
- * out, or our clock is ahead. Then we would be the youngest for good, unless others meet an intent
- * of ours. */
-static bool seems_stale(const struct core *c, const struct txn_notice *n)
+/* TXN-13: whether the waiter began before the intent's transaction, judged by durations alone.
+ * Otherwise a client whose births are ahead would stay the youngest until others meet an intent of
+ * its own, and it might never get to place one.
+ *
+ * The patience tells the transaction's greatest age when it placed the intent. That was after the
+ * waiter last met another intent there, and within the patience unless the owner has stalled. */
+static bool has_outlived(const struct core *c, const struct op *o, const struct txn_notice *n)
 {
-    const uint64_t day_ns = c->now_ns + c->config.day_offset_ns;
+    const struct core_rank *rank = o->inner == NULL ? NULL : o->inner->rank;
+    const uint64_t began_ns = rank != NULL ? rank->began_ns : o->blocked_at_ns;
+    uint64_t older_from_ns;
 
-    return n->patience_ms < TXN_PATIENCE_MS_LARGE && day_ns > n->birth &&
-           day_ns - n->birth > 2 * MS * n->patience_ms;
+    if (n->patience_ms < TXN_PATIENCE_MS_MIN || n->patience_ms >= TXN_PATIENCE_MS_LARGE) {
+        return false;
+    }
+    older_from_ns = began_ns + (n->patience_ms - TXN_PATIENCE_MS_MIN) * MS / 2;
+    return o->met_other_ns > older_from_ns || c->now_ns > older_from_ns + n->patience_ms * MS;
 }
 
 /* TXN-13 */
@@ -255,8 +263,7 @@ static bool goes_first(const struct core *c, const struct op *o, const struct tx
                        c->now_ns - o->blocked_at_ns >= TXN_PATIENCE_MS_MIN * MS;
     bool wins_tie = birth == n->birth && rank != NULL && rank->ticket < n->ticket;
 
-    return (is_pressing && (birth < n->birth || wins_tie)) ||
-           (rank != NULL && rank->is_of_proxy && rank->ticket != 0 && seems_stale(c, n));
+    return is_pressing && (birth < n->birth || wins_tie || has_outlived(c, o, n));
 }
 
 /* How long this client has waited for an attempt. An operation with a short timeout goes on where
@@ -304,11 +311,13 @@ static bool has_waited(const struct core *c, const struct op *o, const struct tx
 
 /* Transactions go by age, so the distance between two births tells how long the queue is. One that
  * asks too early only takes a key from an older one, which then has to abort it. There is no
- * queue behind an intent that this client is settling. */
+ * queue behind an intent that this client is settling, and a distance beyond the patience only
+ * shows that clocks differ. */
 static void poll_later(struct core *c, struct op *o, const struct txn_notice *n, bool is_own)
 {
     uint64_t birth = o->inner != NULL && o->inner->rank != NULL ? o->inner->rank->birth : 0;
-    uint64_t behind_ns = birth > n->birth && !is_own ? birth - n->birth : 0;
+    bool is_queued = birth > n->birth && birth - n->birth <= MS * n->patience_ms && !is_own;
+    uint64_t behind_ns = is_queued ? birth - n->birth : 0;
     uint64_t pause_ns = POLL_NS_MIN + (c->now_ns - o->met_at_ns) / 2 + behind_ns / 2;
     uint64_t at_ns =
         c->now_ns + (pause_ns < POLL_NS_MAX && o->met_stamp == 0 ? pause_ns : POLL_NS_MAX);
@@ -392,6 +401,7 @@ static void note_meeting(struct core *c, struct op *o, const struct txn_notice *
 {
     if (o->met_ticket != n->ticket) {
         o->blocked_at_ns = o->met_ticket == 0 ? c->now_ns : o->blocked_at_ns;
+        o->met_other_ns = o->met_ticket == 0 ? 0 : o->met_last_ns;
         o->met_ticket = n->ticket;
         o->met_stamp = 0;
         o->met_at_ns = c->now_ns;

@@ -10,6 +10,7 @@
 /* How the operations of one transaction deal with intents (TXN-13). */
 struct core_rank {
     uint64_t birth;
+    uint64_t began_ns;       /* of its first life, on this client's clock */
     uint64_t ticket;         /* of its own intents; 0: it has none, and so aborts nobody at once */
     uint64_t deadline_at_ns; /* Its operations may last until then, whatever their timeouts. */
     bool is_of_proxy;        /* TXN-25 */

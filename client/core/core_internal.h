@@ -15,6 +15,14 @@
 enum { CORE_DEEP = 64 }; /* operations in flight */
 enum { CORE_TIMED_BYTES = 64 << 10 };
 
+/* What core_silence.c knows of one session. */
+struct silence {
+    uint64_t packets, retransmits; /* The session's counters when it was last seen to answer. */
+    uint64_t ns;                   /* It has not answered for so long. */
+    uint64_t tolerated_ns, tolerated_until_ns;
+    bool is_suspected;
+};
+
 struct session {
     uint32_t index; /* ours */
     uint32_t in_rpc;
@@ -25,6 +33,7 @@ struct session {
     bool up;      /* open and not silent */
     bool leaving; /* it said so (CLI-7), or we (CLI-17): asked only where nobody else can be */
     struct op_list waiting;
+    struct silence silence;
 };
 
 /* Memory of a value that was handed out and is freed by core_release. */
@@ -92,6 +101,11 @@ struct core {
     struct core_channels *channels; /* NULL: not used */
     struct core_tunnels *tunnels;   /* likewise */
     struct speed speed;
+    struct {
+        bool is_enabled;
+        uint32_t avoided; /* places */
+        uint64_t checked_ns, due_ns;
+    } silence;
     struct part_names names[PARTS_MAX];
     uint32_t in_flight, inner_n, helps_n;
     uint64_t last_birth;
@@ -209,6 +223,12 @@ bool core_route_near(struct core *c, struct op *o);
 /* Learns from the answer to a read-modify-write. Returns true if it has evidently met a rival, so
  * that its time says nothing of its coordinator. */
 bool core_has_met_rival(struct core *c, const struct op *o, const struct client_response *m);
+
+/* core_silence.c */
+
+void core_silence_check(struct core *c);
+/* In core.c: the operations that wait for this session, or for its answers, go elsewhere. */
+void core_move_operations(struct core *c, struct session *s);
 
 /* core_speed.c */
 

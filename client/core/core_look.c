@@ -542,7 +542,8 @@ static bool waits_for_transfer(struct core *c, struct look *l)
     uint64_t at_ns =
         l->keys_n == 1 && l->calls[0].live ? rpc_call_progress_ns(c->rpc, &l->calls[0].call) : 0;
 
-    if (at_ns == 0) {
+    /* The progress may be that of other calls, while a relay waits for a dead partner. */
+    if (at_ns == 0 || l->is_relayed) {
         return false;
     }
     (void)core_progress_alarm(c, o);

@@ -138,7 +138,8 @@ struct op {
     uint32_t index; /* for core_op_at */
     /* These hold something only if met_ticket does. */
     uint64_t met_last_ns;
-    uint64_t met_stamp; /* of the record of that intent, or 0 (TXN-22) */
+    uint64_t met_other_ns; /* when it last met another intent than that of `met_ticket`, or 0 */
+    uint64_t met_stamp;    /* of the record of that intent, or 0 (TXN-22) */
     struct core_wait wait;
 };
 

@@ -42,6 +42,10 @@ void core_speed_judge(struct core *c, const struct timed *what, uint64_t took_ns
 
 uint32_t core_speed_prefer(struct core *c, uint32_t places, uint32_t need)
 {
+    if (c->silence.avoided != 0 &&
+        (uint32_t)__builtin_popcount(places & ~c->silence.avoided) >= need) {
+        places &= ~c->silence.avoided; /* CLI-43: even an ejected replica is better. */
+    }
     outliers_advance(&c->speed.outliers, c->speed.peers, c->now_ns);
     return outliers_prefer(&c->speed.outliers, c->speed.peers, places, need);
 }

@@ -124,6 +124,12 @@ enum avo_status receipt_start_write(struct receipt *r, const struct avo_request 
     return client_start_named(r->client, write, &r->write.name, user);
 }
 
+void receipt_release_commit(struct receipt *r, bool may_commit)
+{
+    CHECK(r->bytes[0] == RECEIPT_OF_TXN);
+    txn_release_commit(&r->txn, may_commit);
+}
+
 void receipt_close(struct receipt *r, bool is_settled)
 {
     if (r->bytes[0] == RECEIPT_OF_WRITE) {

@@ -30,6 +30,8 @@ struct bytes receipt_bytes(const struct receipt *r);
  */
 enum avo_status receipt_start_write(struct receipt *r, const struct avo_request *write,
                                     uint64_t user);
+/* For the receipt of a transaction, as txn_release_commit. */
+void receipt_release_commit(struct receipt *r, bool may_commit);
 /* Frees it, after its commit has ended or in its place. With `is_settled` the caller promises that
  * nobody needs to make an inquiry any more. Only then are its lane or its record used again. */
 void receipt_close(struct receipt *r, bool is_settled);

@@ -22,7 +22,7 @@ RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, s
         .rank.birth = after != NULL && !txns_have_plant(x, CORE_PLANT_TXN_AGELESS)
                           ? after->rank.birth
                           : core_birth(x->config.core, now_ns),
-        .born_at_ns = after != NULL ? after->born_at_ns : now_ns,
+        .rank.began_ns = after != NULL ? after->rank.began_ns : now_ns,
         .keys_end = &t->keys,
         .room = {(uint8_t *)(t + 1), FIRST_BYTES - sizeof(*t)},
         .timeout_ms = o->timeout_ms,

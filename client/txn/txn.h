@@ -122,11 +122,15 @@ struct txn_receipt {
     uint64_t commit_proof;
     struct record *record; /* It serves no other attempt until the receipt is closed; or NULL. */
     bool is_record_idle;
+    struct txn *txn; /* It is valid while it uses the record. */
 };
 
 /* Call this directly before the commit, which then makes a single attempt. The receipt is borrowed
  * until it is closed. BUSY: a record is being opened, so call again. */
 RESULT txn_issue_receipt(struct txn *t, struct txn_receipt *r);
+/* FWD-8: the commit places and validates, but is not decided before this call. Without `may_commit`
+ * it ends CONFLICT. The call does nothing if the attempt has already failed. */
+void txn_release_commit(struct txn_receipt *r, bool may_commit);
 /* Pass `may_reuse` only if no other client will ask about the attempt any more. */
 void txn_close_receipt(struct txns *x, struct txn_receipt *r, bool may_reuse);
 /* Drops its events, now and later. Its commit has ended when it has an outcome: txn_failure. */

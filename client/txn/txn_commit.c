@@ -197,7 +197,7 @@ bool txn_need_record(struct txn *t)
 void txn_name_intent(const struct txn *t, struct txn_step *step)
 {
     /* TXN-13. Each key adds a little, for the time that it takes to place. */
-    const uint64_t ns = 2 * (t->txns->now_ns - t->born_at_ns) +
+    const uint64_t ns = 2 * (t->txns->now_ns - t->rank.began_ns) +
                         COMMIT_TRIPS * core_round_trip_ns(t->txns->config.core);
     const uint64_t ms = TXN_PATIENCE_MS_MIN + ns / MS + t->keys_n / 8;
 
@@ -484,6 +484,9 @@ void txn_advance(struct txn *t)
                  : txn_validate)(t);
             break;
         case TXN_VALIDATING:
+            if (t->is_held_back) {
+                return;
+            }
             conclude_validation(t);
             break;
         case TXN_SETTLING:

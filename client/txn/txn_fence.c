@@ -128,7 +128,7 @@ static struct fence *new_fence(struct txns *x, uint32_t part, uint32_t ms)
  * fences of all other voters. */
 static uint32_t length_ms(const struct txn *former, uint64_t now_ns)
 {
-    const uint64_t age_ns = now_ns > former->born_at_ns ? now_ns - former->born_at_ns : 0;
+    const uint64_t age_ns = now_ns > former->rank.began_ns ? now_ns - former->rank.began_ns : 0;
     const uint64_t ns = FENCE_TRIPS * core_round_trip_ns(former->txns->config.core) +
                         (uint64_t)former->keys_n * KEY_US * US + age_ns / 4;
 

@@ -104,7 +104,7 @@ struct txn {
     struct chunk *chunks;
     struct mbytes room;
     struct event end;
-    uint64_t born_at_ns, deadline_at_ns, heartbeat_at_ns;
+    uint64_t deadline_at_ns, heartbeat_at_ns;
     size_t written_bytes, flying_bytes, memory_bytes;
     uint32_t flying_n, attempts_n;
     uint32_t timeout_ms, keys_n, writes_n, jobs_n, gets_n, events_n, validations_n, side_jobs_n;
@@ -116,6 +116,7 @@ struct txn {
     bool only_removes;
     bool reads_near;   /* TXN-27 */
     bool has_receipt;  /* FWD-7 */
+    bool is_held_back; /* It stays VALIDATING until txn_release_commit. */
     bool has_written;  /* in a former life */
     bool lacks_proofs; /* A life has run out of validations. Only holds help then (TXN-8). */
     bool holds_values; /* A former life has needed a value that it had held without. */

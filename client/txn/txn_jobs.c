@@ -331,10 +331,22 @@ RESULT txn_issue_receipt(struct txn *t, struct txn_receipt *r)
     if (!txn_need_record(t)) {
         return ERR_BUSY;
     }
-    *r = (struct txn_receipt){t->notice, t->commit_proof, t->record, false};
+    *r = (struct txn_receipt){t->notice, t->commit_proof, t->record, false, t};
     t->record->receipt = r;
-    t->has_receipt = true;
+    t->has_receipt = t->is_held_back = true;
     return OK;
+}
+
+void txn_release_commit(struct txn_receipt *r, bool may_commit)
+{
+    if (r->record == NULL || r->is_record_idle) {
+        return;
+    }
+    r->txn->is_held_back = false;
+    if (!may_commit) {
+        txn_fail(r->txn, ERR_CONFLICT, 0);
+    }
+    txn_advance(r->txn);
 }
 
 void txn_close_receipt(struct txns *x, struct txn_receipt *r, bool may_reuse)

@@ -32,7 +32,14 @@ static void note_commit(struct user *u, struct bytes receipt, struct bytes key)
     receipt_note_commit(((struct driver_user *)u)->client, receipt, key_in_store(key));
 }
 
-const struct relay_driver driver_relays = {view, call, cancel, receipt_close, note_commit};
+static void release_commit(struct user *u, struct receipt *r, bool may_commit)
+{
+    ((struct driver_user *)u)->is_due = true;
+    receipt_release_commit(r, may_commit);
+}
+
+const struct relay_driver driver_relays = {view,           call,          cancel,
+                                           release_commit, receipt_close, note_commit};
 
 static void on_ended(void *owner, enum err status, struct bytes answer)
 {

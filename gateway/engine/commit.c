@@ -34,7 +34,7 @@ static void send_commit(struct batch *b)
     batch_await(b, BATCH_COMMITTING);
 }
 
-/* The batch goes on waiting, now for the claim. */
+/* A conditional write goes on waiting, now for the claim. A transaction begins its commit. */
 static void on_receipt(struct ask *a, const struct avo_result *result)
 {
     struct batch *b = (struct batch *)a;
@@ -43,10 +43,12 @@ static void on_receipt(struct ask *a, const struct avo_result *result)
         batch_note_answer(b, result->status);
         return;
     }
-    b->attempt.claim = b->engine->commands->forwarder->claim(b->user->forwarding, b, a->receipt,
-                                                             result_value(result));
+    b->attempt.claim = b->engine->commands->forwarder->claim(
+        b->user->forwarding, b, a->receipt, result_value(result), b->plan.is_transaction);
     if (b->attempt.claim == NULL) {
         batch_note_answer(b, AVO_NO_MEMORY);
+    } else if (b->plan.is_transaction) {
+        batch_note_answer(b, AVO_OK);
     }
 }
 

@@ -8,7 +8,6 @@ enum { SLOTS = 8192, WAYS = 2 };
 enum { SHARED_MS = 2000, WRITER_MS = 1000 };                     /* FWD-1 */
 enum { QUIET_COMMITS = 3, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 }; /* GW-38 */
 enum { GATHER_TRIPS_MAX = 4, GATHER_SKIPS = 16 };                /* GW-39 */
-enum { SENDERS_SKIPS = 4 };                                      /* FWD-13 */
 enum { SCRIPT_BYTES_HASHED = 256 };
 
 struct key_state {
@@ -29,10 +28,8 @@ struct key_state {
     uint64_t gather_until_us;
     uint32_t gather_n, useful_n; /* With fewer than `useful_n` the wait was in vain. */
     uint8_t gather_skips;
-
-    /* The same for the forwarded steps that answer those of the last commit but one. */
-    uint64_t senders_until_us, committed_us;
-    uint32_t senders_n, committed_remote_n, senders_skips;
+    uint8_t near_skips; /* So many more batches wait for far clients too. */
+    bool gathers_near;  /* This one waits only for those of its zone. */
 };
 
 /* NULL: nothing is known of it. */
@@ -289,45 +286,65 @@ void contention_forget_rivals(struct engine *e)
 
 /* ---- gathering, GW-39 ---- */
 
+static uint32_t count_far_steps(const struct batch *b)
+{
+    const struct call *c = b->user->forwarding == NULL ? NULL : TAILQ_FIRST(&b->steps);
+    uint32_t n = 0;
+
+    for (; c != NULL; c = TAILQ_NEXT(c, step_link)) {
+        n += c->session->is_far;
+    }
+    return n;
+}
+
+/* Whether the clients of this zone can have a quick commit to themselves while the replies and next
+ * commands of the others travel. That fails if it serves far waiters, as a push to a queue does. */
+static bool has_time_for_near_batch(const struct batch *b, struct key_state *k,
+                                    const struct copy *next)
+{
+    if (k->gathers_near && count_far_steps(b) > 0) {
+        k->near_skips = GATHER_SKIPS;
+    } else if (k->near_skips > 0) {
+        k->near_skips--;
+    }
+    if (b->plan.is_transaction || (next != NULL && count_far_steps(next->batch) > 0)) {
+        return false;
+    }
+    return k->near_skips == 0 || b->attempt.claim == NULL;
+}
+
 /* The clients that were just answered would miss the next batch, and have to sit it out. Waiting
- * for them pays if it takes less time than a transaction. */
+ * for them pays if that batch takes several round trips. A transaction does, and so does a single
+ * write that waits for a gateway in another zone (FWD-8). */
 static void await_clients(const struct batch *b, struct key_state *k, const struct lock *l)
 {
     const struct copy *next = TAILQ_FIRST(&l->waiters);
     const uint32_t waiting_n = next == NULL ? 0 : (uint32_t)next->batch->steps_n;
+    const bool is_near = has_time_for_near_batch(b, k, next);
+    const uint32_t expected_n = (uint32_t)b->steps_n - (is_near ? count_far_steps(b) : 0);
     const uint64_t now_us = b->engine->now_us, took_us = now_us - b->attempt.began_us;
-    const uint64_t most_us = GATHER_TRIPS_MAX * b->user->round_trip_us;
+    const uint64_t trip_us = b->user->round_trip_us;
+    uint64_t most_us = GATHER_TRIPS_MAX * trip_us;
 
+    if (!b->plan.is_transaction) { /* Far clients are back after a good round trip. */
+        most_us = trip_us / 4 + (is_near ? 0 : trip_us);
+    }
     if (k->gather_n != 0 && b->steps_n < k->useful_n) {
         k->gather_skips = GATHER_SKIPS;
     }
     k->gather_n = 0;
     if (k->gather_skips > 0) {
         k->gather_skips--;
-    } else if (b->plan.is_transaction) {
-        k->gather_n = waiting_n + (uint32_t)b->steps_n;
-        k->useful_n = k->gather_n - (uint32_t)b->steps_n / 4;
+    } else if (!is_near || b->attempt.claim != NULL) {
+        k->gather_n = waiting_n + expected_n;
+        k->useful_n = k->gather_n - expected_n / 4;
         k->gather_until_us = now_us + (took_us < most_us ? took_us : most_us);
     }
-}
-
-/* FWD-13. A client of another gateway needs a little more than one short commit to come back.
- * Without this wait it would just miss every second batch. */
-static void await_senders(const struct batch *b, struct key_state *k, uint32_t remote_n)
-{
-    const bool was_in_vain = remote_n < k->senders_n && k->committed_us < k->senders_until_us;
-
-    k->senders_skips = was_in_vain ? SENDERS_SKIPS : k->senders_skips - (k->senders_skips > 0);
-    k->senders_n = k->senders_skips > 0 ? 0 : k->committed_remote_n;
-    k->senders_until_us = k->committed_us + b->user->round_trip_us * 3 / 2;
-    k->committed_remote_n = remote_n;
-    k->committed_us = b->engine->now_us;
+    k->gathers_near = is_near && k->gather_n != 0;
 }
 
 void contention_note_commit(const struct batch *b)
 {
-    const uint32_t remote_n = batch_count_remote_steps(b);
-
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
         const bool is_awaited = b->plan.is_transaction && !TAILQ_EMPTY(&copy->lock->waiters);
         struct key_state *k = !copy->cell.has_new_value ? NULL
@@ -339,7 +356,6 @@ void contention_note_commit(const struct batch *b)
         }
         if (k != NULL) {
             await_clients(b, k, copy->lock);
-            await_senders(b, k, remote_n);
         }
     }
 }
@@ -373,9 +389,6 @@ static uint64_t resume_us_at_key(const struct batch *b, struct key_state *k)
             k->gather_until_us = soon_us; /* The last few may never come. */
         }
         resume_us = later(resume_us, k->gather_until_us);
-    }
-    if (k->senders_until_us > now_us && batch_count_remote_steps(b) < k->senders_n) {
-        resume_us = later(resume_us, k->senders_until_us);
     }
     return resume_us;
 }

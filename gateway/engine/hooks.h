@@ -113,9 +113,10 @@ struct forwarder {
     void (*woken)(struct session *s);
     /* Before and after each evaluation of a step. False: it is skipped, or must not count. */
     bool (*may_evaluate)(struct call *c);
-    /* FWD-8: takes the receipt over, and calls batch_note_answer later. NULL: out of memory. */
+    /* FWD-8: takes the receipt over. Later it releases the transaction's commit, or calls
+     * batch_note_answer for a single write. NULL: out of memory. */
     struct claim *(*claim)(struct forwarding *f, struct batch *b, struct receipt *receipt,
-                           struct bytes bytes);
+                           struct bytes bytes, bool is_transaction);
     /* An attempt has ended that may have had such steps. Its effects have not run yet.
      * `claim` is NULL if it has made none. */
     void (*concluded)(struct forwarding *f, const struct batch *b, struct claim *claim,

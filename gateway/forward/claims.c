@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * FWD-8: before a batch commits steps of other gateways, it leaves their replies and its receipt
- * with the relays. A sender that loses the executor can then learn what has happened by itself.
+ * FWD-8: before a batch commits steps of other gateways, it sends them their replies and its
+ * receipt, and waits until they have acknowledged that. A sender that loses the executor can then
+ * learn what has happened by itself. A transaction places and validates meanwhile, and only its
+ * decision waits.
  */
 #include "gateway/engine/blocking/blocking.h"
 #include "gateway/forward/internal.h"
@@ -10,10 +12,10 @@
 enum { READ_REPLY_MAX = 256 << 10 };
 
 enum claim_state {
-    CLAIM_SENT,     /* Its batch waits until the relays have accepted it. */
+    CLAIM_SENT,     /* Its batch waits until the senders have acknowledged it. */
     CLAIM_ACCEPTED, /* Its batch commits. */
     CLAIM_REFUSED,  /* Its batch is about to begin again. */
-    CLAIM_REPORTED, /* Its receipt is kept until the relays have accepted the outcome (FWD-7). */
+    CLAIM_REPORTED, /* Its receipt is kept until the senders have the outcome (FWD-7). */
 };
 
 struct claim {
@@ -22,6 +24,7 @@ struct claim {
     struct receipt *receipt;
     uint64_t number;
     enum claim_state state;
+    bool is_of_transaction;
     size_t parts_n;
     struct claim_part {
         struct incoming *tunnel;
@@ -109,7 +112,7 @@ static size_t size_of_claim(size_t parts_n)
 }
 
 struct claim *claims_make(struct forwarding *f, struct batch *b, struct receipt *receipt,
-                          struct bytes bytes)
+                          struct bytes bytes, bool is_transaction)
 {
     struct incoming *in;
     const size_t n = list_tunnels(b, &in);
@@ -119,7 +122,10 @@ struct claim *claims_make(struct forwarding *f, struct batch *b, struct receipt 
         f->engine->relay_driver->close_receipt(receipt, true);
         return NULL;
     }
-    *claim = (struct claim){.batch = b, .receipt = receipt, .number = ++f->claims_made};
+    *claim = (struct claim){.batch = b,
+                            .receipt = receipt,
+                            .number = ++f->claims_made,
+                            .is_of_transaction = is_transaction};
     write_claims(b, in, claim->number, bytes);
     for (; in != NULL; in = in->next_listed) {
         claim->parts[claim->parts_n++] = (struct claim_part){in, tunnel_written(&in->tunnel)};
@@ -190,20 +196,40 @@ void claims_conclude(struct forwarding *f, const struct batch *b, struct claim *
     }
 }
 
-/* OK: the relays have accepted all its records. BUSY: not yet. CLOSED: one never will. */
-static enum err judge(const struct claim *claim)
+/* OK: the senders have acknowledged all its records. BUSY: not yet. CLOSED: one is given up. */
+static enum err judge(const struct forwarding *f, const struct claim *claim)
 {
+    const bool trusts_relay = planted(f->engine->plants, GATEWAY_PLANT_TRUSTS_RELAY);
     enum err verdict = OK;
 
     for (const struct claim_part *p = claim->parts; p < claim->parts + claim->parts_n; p++) {
         const struct tunnel *t = &p->tunnel->tunnel;
 
-        if (t->is_stopped || t->memory.failed) {
+        if (t->memory.failed) {
             return ERR_CLOSED;
         }
-        verdict = tunnel_accepted(t) < p->end ? ERR_BUSY : verdict;
+        if ((trusts_relay ? tunnel_accepted(t) : t->acknowledged) < p->end) {
+            if (t->is_stopped || p->tunnel->is_silent) {
+                return ERR_CLOSED;
+            }
+            verdict = ERR_BUSY;
+        }
     }
     return verdict;
+}
+
+/* Lets the batch commit, or makes it begin again. */
+static void decide(struct forwarding *f, struct claim *claim, bool may_commit)
+{
+    claim->state = may_commit ? CLAIM_ACCEPTED : CLAIM_REFUSED;
+    if (!may_commit) {
+        batch_interrupt(claim->batch);
+    }
+    if (claim->is_of_transaction) {
+        f->engine->relay_driver->release_commit(f->user, claim->receipt, may_commit);
+    } else {
+        batch_note_answer(claim->batch, AVO_OK);
+    }
 }
 
 static void free_claim(struct forwarding *f, struct claim *claim, bool is_settled)
@@ -221,20 +247,18 @@ static void free_claim(struct forwarding *f, struct claim *claim, bool is_settle
 void claims_advance(struct forwarding *f)
 {
     for (struct claim *claim = TAILQ_FIRST(&f->claims), *next; claim != NULL; claim = next) {
-        const enum err verdict =
-            claim->state == CLAIM_SENT || claim->state == CLAIM_REPORTED ? judge(claim) : ERR_BUSY;
+        const enum err verdict = claim->state == CLAIM_SENT || claim->state == CLAIM_REPORTED
+                                     ? judge(f, claim)
+                                     : ERR_BUSY;
 
         next = TAILQ_NEXT(claim, link);
         if (claim->state == CLAIM_REPORTED && verdict != ERR_BUSY) {
             free_claim(f, claim, verdict == OK);
         } else if (claim->state == CLAIM_SENT &&
                    (verdict == OK || planted(f->engine->plants, GATEWAY_PLANT_COMMITS_UNCLAIMED))) {
-            claim->state = CLAIM_ACCEPTED;
-            batch_note_answer(claim->batch, AVO_OK);
+            decide(f, claim, true);
         } else if (verdict == ERR_CLOSED) {
-            claim->state = CLAIM_REFUSED;
-            batch_interrupt(claim->batch);
-            batch_note_answer(claim->batch, AVO_OK);
+            decide(f, claim, false);
         }
     }
 }

@@ -4,9 +4,10 @@
  * connection. The engine batches its steps like all others. FWD-11 says when it returns them.
  */
 #include "gateway/engine/contention.h"
+#include "gateway/engine/dates.h"
 #include "gateway/forward/internal.h"
 
-enum { INCOMING_MAX = 1024, FORGET_MS = 70000, SKEW_MAX_US = 2000000 };
+enum { INCOMING_MAX = 1024, STALLED_MS = 2000, FORGET_MS = 70000, TRAVEL_MS_MAX = 2000 };
 
 /* ---- remote sessions ---- */
 
@@ -49,6 +50,8 @@ static struct remote *new_remote(struct incoming *in, uint32_t id, bool continue
         return NULL;
     }
     session_init_remote(&rs->session, f->engine, f->user, in->tunnel.id);
+    rs->session.is_far = in->is_far;
+    rs->session.clock_offset_ms = in->clock_offset_ms;
     rs->tunnel = in;
     rs->id = id;
     rs->left = 0;
@@ -157,7 +160,7 @@ static bool take_steps(struct incoming *in, struct reader *r)
         return false;
     }
     /* FWD-11: they would be refused for reasons that do not hold at their own gateway. */
-    rs->returns_steps |= !is_welcome(in) || f->user->busy_n > 0 || in->has_other_time;
+    rs->returns_steps |= !is_welcome(in) || f->user->busy_n > 0;
     left_before = rs->left;
     is_well_formed = steps_dispatch(rs, r, first);
     rs->session.is_leaving |= !is_well_formed;
@@ -172,12 +175,19 @@ static bool take_steps(struct incoming *in, struct reader *r)
     return is_well_formed;
 }
 
-/* Steps run by our clock, so a wrong one would end the keys of other gateways' clients early. */
-static bool take_clock(struct incoming *in, struct reader *r)
+/* FWD-10: the dates in a step are by its own gateway's clock. Both ends say how far their clocks are
+ * from the cluster's date, so the time that the record has travelled does not matter, and two right
+ * clocks have no offset. Nodes before release 0.5 tell no date, which leaves the clocks themselves. */
+static bool take_sender(struct incoming *in, struct reader *r)
 {
-    const uint64_t theirs = get_u64(r), ours = (uint64_t)in->tunnel.forwarding->engine->unix_us;
+    const struct forwarding *f = in->tunnel.forwarding;
+    const uint64_t clocks_ms = get_u64(r) - (uint64_t)dates_now_ms(f->engine);
+    const uint64_t dates_ms = get_u64(r) - (uint64_t)dates_cluster_ms(f->engine, f->user);
+    const bool have_one_date =
+        (int64_t)dates_ms >= -TRAVEL_MS_MAX && (int64_t)dates_ms <= TRAVEL_MS_MAX;
 
-    in->has_other_time = (theirs > ours ? theirs - ours : ours - theirs) > SKEW_MAX_US;
+    in->clock_offset_ms = (int64_t)(have_one_date ? clocks_ms - dates_ms : clocks_ms);
+    in->is_far = get_u8(r) != 0;
     return reader_done(r);
 }
 
@@ -192,45 +202,17 @@ static bool take_recall(struct incoming *in, struct reader *r)
     return reader_done(r);
 }
 
-/* FWD-9. From now on the log of that tunnel has every claim that can ever commit. */
-static bool take_recover(struct incoming *in, struct reader *r)
-{
-    const uint64_t id = get_u64(r), offset = get_u64(r);
-    struct tunnel *t = &in->tunnel, *old;
-    bool is_known;
-    size_t at;
-
-    LIST_FOREACH (old, &t->forwarding->tunnels, link) {
-        if (old->is_incoming && old->id == id) {
-            break;
-        }
-    }
-    if (!reader_done(r) || old == t) {
-        return false;
-    }
-    if (old != NULL) {
-        executor_drop((struct incoming *)old);
-    }
-    is_known = old != NULL && !old->memory.failed && offset <= tunnel_written(old);
-    at = tunnel_begin_record(t, RECORD_RECOVERED);
-    append_u64(&t->log, id);
-    append_u8(&t->log, is_known);
-    append_u64(&t->log, is_known ? old->acknowledged : 0);
-    if (is_known) {
-        buffer_append(&t->log, buffer_bytes(&old->log));
-    }
-    tunnel_end_record(t, at);
-    return true;
-}
-
 static bool take_record(struct tunnel *t, enum record_kind kind, struct reader *body)
 {
     struct incoming *in = (struct incoming *)t;
 
-    return kind == RECORD_STEPS    ? take_steps(in, body)
-           : kind == RECORD_CLOCK  ? take_clock(in, body)
-           : kind == RECORD_RECALL ? take_recall(in, body)
-                                   : kind == RECORD_RECOVER && take_recover(in, body);
+    if (kind == RECORD_STEPS) {
+        return take_steps(in, body);
+    }
+    if (kind == RECORD_SENDER) {
+        return take_sender(in, body);
+    }
+    return kind == RECORD_RECALL && take_recall(in, body);
 }
 
 /* ---- tunnels ---- */
@@ -272,12 +254,6 @@ static void dismiss_all(struct incoming *in)
     }
 }
 
-void executor_drop(struct incoming *in)
-{
-    tunnel_stop(&in->tunnel);
-    dismiss_all(in);
-}
-
 bool executor_serve(struct incoming *in)
 {
     struct tunnel *t = &in->tunnel;
@@ -287,11 +263,14 @@ bool executor_serve(struct incoming *in)
         in->used_ms = f->engine->now_ms;
         tunnel_read(t, take_record);
     }
+    /* FWD-8. A silent sender may only be paused. It keeps its tunnel for a while, so that it finds
+     * its steps returned and does not report this executor. */
+    in->is_silent = f->clock_ms - t->heard_ms > forwarding_patience_ms(f);
     if (t->is_refused || t->memory.failed ||
-        (tunnel_accepted(t) < tunnel_written(t) &&
-         f->clock_ms - t->progress_ms > forwarding_patience_ms(f))) { /* FWD-8 */
-        executor_drop(in);
-    } else if (!is_welcome(in)) {
+        (t->acknowledged < tunnel_written(t) && f->clock_ms - t->progress_ms > STALLED_MS)) {
+        tunnel_stop(t);
+    }
+    if (t->is_stopped || in->is_silent || !is_welcome(in)) {
         dismiss_all(in);
     }
     if (t->is_stopped) {

@@ -188,10 +188,11 @@ static bool has_steps(const struct tunnel *t)
 
 static bool needs_ticks(const struct tunnel *t)
 {
-    const struct outgoing *o = (const struct outgoing *)t;
-
-    return tunnel_has_work(t) || has_steps(t) ||
-           (!t->is_incoming && (o->state != OUTGOING_OPEN || o->recovers != 0));
+    if (tunnel_has_work(t) || has_steps(t)) {
+        return true;
+    }
+    return t->is_incoming ? ((const struct incoming *)t)->claims_n > 0
+                          : ((const struct outgoing *)t)->state != OUTGOING_OPEN;
 }
 
 static void flush_user(struct forwarding *f)

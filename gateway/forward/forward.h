@@ -39,6 +39,8 @@ struct relay_driver {
     /* The request is borrowed until relay_call_end or `cancel`. ERR_BUSY: try again shortly. */
     enum err (*call)(struct user *u, uint32_t place, struct bytes request, struct relay_call *call);
     void (*cancel)(struct user *u, struct relay_call *call);
+    /* A transaction that has a receipt is not decided before this. It then commits or aborts. */
+    void (*release_commit)(struct user *u, struct receipt *r, bool may_commit);
     void (*close_receipt)(struct receipt *r, bool is_settled);
     /* The commit of this receipt has succeeded, and may have written the key. */
     void (*note_commit)(struct user *u, struct bytes receipt, struct bytes key);

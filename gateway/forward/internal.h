@@ -20,7 +20,8 @@ struct pool_voter {
     struct pool_member oldest;
     uint64_t asked_us, answered_ms;
     uint64_t asked_joined; /* what the last question said of this user */
-    bool is_mute;          /* It has refused the last question. */
+    uint32_t node;
+    bool is_mute; /* It has refused the last question, or could not be asked. */
 };
 
 struct pool {
@@ -29,10 +30,12 @@ struct pool {
     struct access access;
     uint8_t secret[SIPHASH_KEY_LEN];
     struct pool_label label;
-    struct pool_member self; /* `joined` is 0 while the user is no member. */
+    struct pool_member self; /* `joined` is its rank, or 0 while the user is no member. */
+    uint64_t last_rank;      /* It rises with each join, so that no rank is used twice. */
     struct pool_member executor, silent;
     uint64_t member_until_ms, asked_ms, ask_at_ms;
     uint64_t search_began_us;         /* when it has joined, or has reported the executor */
+    uint32_t near;                    /* the places of the voters in its zone */
     const struct pool_voter *nearest; /* or NULL */
     struct pool_voter voters[CLUSTER_MAX];
 };
@@ -124,7 +127,7 @@ struct open_claim {
 enum outgoing_state {
     OUTGOING_OPENING,
     OUTGOING_OPEN,
-    OUTGOING_DRAINING,  /* It is closed, and what the executor has sent may be incomplete. */
+    OUTGOING_CLOSED,    /* It acknowledges nothing more, but may have records left to read. */
     OUTGOING_INQUIRING, /* Its open claims are being resolved. */
 };
 
@@ -139,15 +142,11 @@ struct outgoing {
     LIST_HEAD(, forwarded) buckets[SEQUENCE_BUCKETS];
     LIST_HEAD(, open_claim) claims;
 
-    uint64_t recovers; /* It is only opened to drain the tunnel with this id; or 0. */
-    uint64_t closed_ms, recover_at_ms;
-    uint64_t accepted_n; /* as the relay has answered to CLOSE; UINT64_MAX: unknown */
-    uint32_t recovery_place;
-    bool must_close, is_drained;
+    uint64_t closed_ms;
+    bool must_close;  /* The relay has yet to be told. */
+    bool is_in_doubt; /* It may lack a claim that it has acknowledged. */
 };
 
-/* NULL: out of memory. */
-struct outgoing *sender_open(struct forwarding *f, struct pool_member executor, uint32_t place);
 void sender_free(struct outgoing *o);
 /* Opens a tunnel to the executor if none leads there. */
 void sender_follow_pool(struct forwarding *f);
@@ -170,9 +169,6 @@ void sender_recall(struct call *c);
 
 /* Sends no more steps through it, and finds out what became of those that it has. */
 void recovery_close(struct outgoing *o);
-/* For a tunnel that `recovers` another, when it has opened, and when it has the answer. */
-void recovery_ask(struct outgoing *o);
-bool recovery_take_answer(struct outgoing *o, struct reader *body);
 /* For a tunnel that is closed. False: it is to be freed. */
 bool recovery_advance(struct outgoing *o);
 
@@ -191,7 +187,9 @@ struct incoming {
     struct incoming *next_listed;
     bool is_listed;
     size_t record_at;
-    bool has_other_time; /* The sender's clock and ours differ (FWD-11). */
+    bool is_silent;          /* The sender has not been heard for the patience (FWD-8). */
+    bool is_far;             /* The sender is in another zone. */
+    int64_t clock_offset_ms; /* The sender's wall clock less ours (FWD-10). */
 };
 
 /* A session for one sequence of a sender's steps. */
@@ -212,8 +210,6 @@ static inline struct remote *remote_of(const struct call *c)
 void executor_accept(struct forwarding *f, uint64_t id, uint32_t place);
 /* As sender_serve. */
 bool executor_serve(struct incoming *in);
-/* Sends nothing more on it. Its steps that have not run never will. */
-void executor_drop(struct incoming *in);
 void executor_free(struct incoming *in);
 void executor_advance_remotes(struct forwarding *f);
 /* These are members of `forwarder`. */
@@ -221,10 +217,10 @@ bool executor_may_evaluate(struct call *c);
 void executor_wake(struct session *s);
 void executor_finish_step(struct call *c);
 struct claim *claims_make(struct forwarding *f, struct batch *b, struct receipt *receipt,
-                          struct bytes bytes);
+                          struct bytes bytes, bool is_transaction);
 void claims_conclude(struct forwarding *f, const struct batch *b, struct claim *claim,
                      const struct failure *failure);
-/* Goes on with the claims for which the relays have answered. */
+/* Goes on with the claims that their senders have acknowledged, or never will. */
 void claims_advance(struct forwarding *f);
 
 /* ---- steps.c ---- */

@@ -1,8 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-/* FWD-2 and FWD-3: a user registers with the voters, which name the oldest member of its pool. */
+/*
+ * FWD-2 and FWD-3: a user registers with the voters, which name the member of its pool that has the
+ * lowest rank. Ranks are counters and not times, so that no gateway's clock can make it the
+ * executor. A member joins as a candidate, behind everybody, and then takes a rank just above that
+ * of the executor that it finds.
+ */
 #include "gateway/forward/internal.h"
 
 enum { ASK_MS = 500, ANSWER_LASTS_MS = 1200, MEMBER_MS = 10000 };
+
+/* It is part of the label, because gateways of two versions would misread each other's records. */
+enum { TUNNEL_VERSION = 2 };
+
+/* Candidates have this and more as their `joined`. */
+static const uint64_t CANDIDATE = UINT64_C(1) << 63;
 
 /* ---- the label ---- */
 
@@ -19,6 +30,7 @@ static uint64_t label_word(const struct forwarding *f, uint64_t hash)
     const struct command_table *table = &f->engine->table;
     const struct pool *p = &f->pool;
 
+    hash = mix(p->secret, hash, (struct bytes){(const uint8_t[]){TUNNEL_VERSION}, 1});
     hash = mix(p->secret, hash, (struct bytes){(const uint8_t *)&p->access, sizeof(p->access)});
     hash = mix(p->secret, hash, (struct bytes){p->denied.bits, sizeof(p->denied.bits)});
     for (size_t i = 0; i < table->n; i++) {
@@ -83,16 +95,28 @@ bool pool_is_searching(const struct forwarding *f)
     return is_asking;
 }
 
-static uint64_t next_joined(const struct forwarding *f)
+/* While the executor is another candidate, this one waits until that has taken its rank. */
+static void take_rank(struct forwarding *f)
 {
-    const uint64_t now_us = (uint64_t)f->engine->unix_us;
+    struct pool *p = &f->pool;
 
-    return now_us > f->pool.self.joined ? now_us : f->pool.self.joined + 1;
+    if (p->self.joined < CANDIDATE || p->executor.id == 0 || pool_is_searching(f) ||
+        (!pool_has_other_executor(p) && !pool_member_is_same(p->executor, p->self)) ||
+        (pool_has_other_executor(p) && p->executor.joined >= CANDIDATE / 2)) {
+        return;
+    }
+    if (pool_has_other_executor(p) && p->executor.joined > p->last_rank) {
+        p->last_rank = p->executor.joined;
+    }
+    p->self.joined = ++p->last_rank;
+    if (!pool_has_other_executor(p)) {
+        p->ask_at_ms = f->engine->now_ms; /* Until the voters know, a candidate can displace it. */
+    }
 }
 
 static void join(struct forwarding *f)
 {
-    f->pool.self.joined = next_joined(f);
+    f->pool.self.joined = CANDIDATE + ++f->pool.last_rank;
     for (size_t i = 0; i < CLUSTER_MAX; i++) {
         f->pool.voters[i].oldest = (struct pool_member){0};
     }
@@ -168,15 +192,20 @@ static void ask_voters(struct forwarding *f)
 
     f->engine->relay_driver->view(f->user, &view);
     nearest = choose_place(f, &view, view.near, p->self.node);
+    p->near = view.near;
     p->nearest = nearest < CLUSTER_MAX ? &p->voters[nearest] : NULL;
-    /* One that has lost the replica of its zone is a slow executor, so the others go first. */
+    /* A gateway without a local replica commits slowly. It joins again, so that another becomes the
+     * executor. */
     if (nearest < CLUSTER_MAX && view.nodes[nearest] != p->self.node) {
-        p->self.joined = p->self.joined == 0 ? 0 : next_joined(f);
+        if (p->self.node != 0 && p->self.joined != 0) {
+            join(f);
+        }
         p->self.node = view.nodes[nearest];
     }
     for (uint32_t place = 0; place < CLUSTER_MAX; place++) {
         struct pool_voter *v = &p->voters[place];
 
+        v->node = view.nodes[place];
         if ((view.able >> place & 1) != 0) {
             v->asked_us = v->find.call.is_pending ? v->asked_us : f->engine->now_us;
             v->asked_joined = p->self.joined;
@@ -189,6 +218,7 @@ static void ask_voters(struct forwarding *f)
                 &v->find);
         } else {
             v->oldest = (struct pool_member){0};
+            v->is_mute = true;
         }
     }
     p->asked_ms = now_ms;
@@ -251,6 +281,24 @@ static bool has_lost_its_node(const struct forwarding *f)
     return v != NULL && is_mute(f, v);
 }
 
+/* Whether the executor is beside the one that was reported, and their voter is silent too. Their
+ * zone is then probably lost, and waiting for each of its gateways in turn would add up. */
+static bool is_executor_in_lost_zone(const struct forwarding *f)
+{
+    const struct pool *p = &f->pool;
+
+    if (!pool_has_other_executor(p) || p->silent.id == 0 || p->executor.node != p->silent.node ||
+        pool_is_searching(f)) {
+        return false;
+    }
+    for (const struct pool_voter *v = p->voters; v < p->voters + CLUSTER_MAX; v++) {
+        if (v->node == p->executor.node) {
+            return is_mute(f, v);
+        }
+    }
+    return false;
+}
+
 void pool_tick(struct forwarding *f)
 {
     struct pool *p = &f->pool;
@@ -261,6 +309,10 @@ void pool_tick(struct forwarding *f)
     if (p->self.joined == 0) {
         return;
     }
+    if (is_executor_in_lost_zone(f)) {
+        pool_report_silent(f, p->executor);
+    }
+    take_rank(f);
     if (f->engine->now_ms >= p->ask_at_ms || has_lost_its_node(f)) {
         ask_voters(f);
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A forwarded step from its departure to its reply, while the executor answers. */
 #include "gateway/engine/contention.h"
+#include "gateway/engine/dates.h"
 #include "gateway/forward/internal.h"
 
 /* ---- tunnels ---- */
@@ -14,7 +15,9 @@ static void on_opened(struct relay_call *call, enum err status, struct bytes ans
     tunnel_wake(&o->tunnel);
 }
 
-struct outgoing *sender_open(struct forwarding *f, struct pool_member executor, uint32_t place)
+/* NULL: out of memory. */
+static struct outgoing *open_tunnel(struct forwarding *f, struct pool_member executor,
+                                    uint32_t place)
 {
     struct outgoing *o = memory_take(&f->engine->memory, sizeof(*o));
 
@@ -67,7 +70,7 @@ void sender_follow_pool(struct forwarding *f)
     }
     if (pool_has_other_executor(&f->pool) && f->engine->now_ms >= f->open_at_ms &&
         !pool_is_searching(f) && (place = pool_choose_relay(f)) < CLUSTER_MAX) {
-        f->current = sender_open(f, executor, place);
+        f->current = open_tunnel(f, executor, place);
         f->opened_us = f->engine->now_us;
     }
 }
@@ -179,8 +182,10 @@ bool sender_forward(struct session *s, size_t n)
         q->steps[q->n] = TAILQ_FIRST(&s->ready);
         pipeline_take(q->steps[q->n], CALL_FORWARDED);
     }
-    at = tunnel_begin_record(&o->tunnel, RECORD_CLOCK);
-    append_u64(&o->tunnel.log, (uint64_t)f->engine->unix_us);
+    at = tunnel_begin_record(&o->tunnel, RECORD_SENDER);
+    append_u64(&o->tunnel.log, (uint64_t)dates_now_ms(f->engine));
+    append_u64(&o->tunnel.log, (uint64_t)dates_cluster_ms(f->engine, f->user));
+    append_u8(&o->tunnel.log, (f->pool.near >> o->tunnel.place & 1) == 0);
     tunnel_end_record(&o->tunnel, at);
     at = tunnel_begin_record(&o->tunnel, RECORD_STEPS);
     append_u32(&o->tunnel.log, q->id);
@@ -192,9 +197,8 @@ bool sender_forward(struct session *s, size_t n)
     return true;
 }
 
-void sender_recall(struct call *c)
+static void recall(struct forwarded *q)
 {
-    struct forwarded *q = c->session->forwarded;
     struct tunnel *t = &q->tunnel->tunnel;
 
     if (!q->is_recalled) {
@@ -203,6 +207,23 @@ void sender_recall(struct call *c)
         append_u32(&t->log, q->id);
         tunnel_end_record(t, at);
         q->is_recalled = true;
+    }
+}
+
+void sender_recall(struct call *c)
+{
+    recall(c->session->forwarded);
+}
+
+/* FWD-11: at a former executor they would see none of the elements that the new one hands out. */
+static void recall_waiters(const struct outgoing *o)
+{
+    struct forwarded *q;
+
+    TAILQ_FOREACH (q, &o->sequences, link) {
+        if (q->n == 1 && call_may_block(q->steps[0])) {
+            recall(q);
+        }
     }
 }
 
@@ -271,6 +292,7 @@ static bool take_claim(struct outgoing *o, struct reader *r)
     claim->receipt.p = bytes;
     claim->entries.p = bytes + head.receipt.n;
     LIST_INSERT_HEAD(&o->claims, claim, link);
+    o->tunnel.owes_heartbeat |= head.receipt.n > 0; /* The commit waits for this (FWD-8). */
     return true;
 }
 
@@ -325,15 +347,12 @@ static bool take_record(struct tunnel *t, enum record_kind kind, struct reader *
         return take_outcome(o, body);
     case RECORD_RETURN:
         return take_return(o, body);
-    case RECORD_RECOVERED:
-        return recovery_take_answer(o, body);
     case RECORD_MOVED:
         pool_refresh(t->forwarding);
         return true;
-    case RECORD_CLOCK:
+    case RECORD_SENDER:
     case RECORD_STEPS:
     case RECORD_RECALL:
-    case RECORD_RECOVER:
         break;
     }
     return false;
@@ -344,8 +363,7 @@ static void check_executor(struct outgoing *o)
 {
     struct tunnel *t = &o->tunnel;
     struct forwarding *f = t->forwarding;
-    const bool is_waiting =
-        o->state == OUTGOING_OPENING || o->recovers != 0 || !TAILQ_EMPTY(&o->sequences);
+    const bool is_waiting = o->state == OUTGOING_OPENING || !TAILQ_EMPTY(&o->sequences);
     const bool is_silent = is_waiting && f->clock_ms - t->heard_ms > forwarding_patience_ms(f);
 
     if (is_silent || t->is_refused || t->memory.failed) {
@@ -357,18 +375,17 @@ static void check_executor(struct outgoing *o)
             pool_refresh(f);
         }
         recovery_close(o);
-    } else if (o != f->current && o->recovers == 0 && TAILQ_EMPTY(&o->sequences)) {
+    } else if (o != f->current && TAILQ_EMPTY(&o->sequences)) {
         recovery_close(o);
+    } else if (o != f->current) {
+        recall_waiters(o);
     }
 }
 
 bool sender_serve(struct outgoing *o)
 {
-    if (o->state == OUTGOING_OPENING && o->tunnel.messages_n > 0) { /* FWD-5 */
+    if (o->state == OUTGOING_OPENING && o->tunnel.was_heard) { /* FWD-5 */
         o->state = OUTGOING_OPEN;
-        if (o->recovers != 0) {
-            recovery_ask(o);
-        }
     }
     if (o->state != OUTGOING_INQUIRING) {
         tunnel_read(&o->tunnel, take_record);

@@ -6,8 +6,7 @@ enum {
     PAYLOAD_MAX = TUNNEL_MESSAGE_MAX - MESSAGE_HEAD_LEN,
     RECORD_HEAD_LEN = 1 + 4,
     FLYING_MAX = 16,
-    HEARTBEAT_MS = 8,          /* FWD-9 */
-    SENDER_HEARTBEAT_MS = 250, /* FWD-6 */
+    HEARTBEAT_MS = 8, /* FWD-9 */
     MEMORY_MAX = 4 * STEP_BYTES_MAX,
 };
 
@@ -78,7 +77,7 @@ void tunnel_wake(struct tunnel *t)
 
 size_t tunnel_begin_record(struct tunnel *t, enum record_kind kind)
 {
-    if (tunnel_accepted(t) == tunnel_written(t)) {
+    if (t->acknowledged == tunnel_written(t)) {
         t->progress_ms = t->forwarding->clock_ms;
     }
     append_u8(&t->log, (uint8_t)kind);
@@ -121,7 +120,6 @@ static void on_answer(struct relay_call *call, enum err status, struct bytes ans
 {
     struct tunnel_message *m = (struct tunnel_message *)call;
     struct tunnel *t = m->tunnel;
-    const uint64_t accepted = tunnel_accepted(t);
 
     (void)answer;
     if (status != OK) {
@@ -130,9 +128,6 @@ static void on_answer(struct relay_call *call, enum err status, struct bytes ans
     }
     t->flying_n--;
     free_message(m);
-    if (tunnel_accepted(t) > accepted) {
-        t->progress_ms = t->forwarding->clock_ms;
-    }
     tunnel_wake(t);
 }
 
@@ -203,9 +198,7 @@ void tunnel_tick(struct tunnel *t, bool has_steps)
 {
     const uint64_t quiet_ms = t->forwarding->clock_ms - t->sent_ms;
 
-    t->owes_heartbeat |=
-        (t->received_told < t->received && quiet_ms >= HEARTBEAT_MS) ||
-        (has_steps && quiet_ms >= (t->is_incoming ? HEARTBEAT_MS : SENDER_HEARTBEAT_MS));
+    t->owes_heartbeat |= (has_steps || t->received_told < t->received) && quiet_ms >= HEARTBEAT_MS;
     tunnel_wake(t);
 }
 
@@ -221,7 +214,8 @@ static void append_new_part(struct tunnel *t, uint64_t offset, struct bytes byte
     }
 }
 
-void tunnel_take(struct tunnel *t, uint64_t offset, struct bytes bytes)
+/* Takes bytes of the other end's stream, which may have arrived before. */
+static void take_bytes(struct tunnel *t, uint64_t offset, struct bytes bytes)
 {
     struct tunnel_message *m;
 
@@ -252,7 +246,7 @@ void tunnel_receive(struct tunnel *t, struct bytes message)
     struct reader r = {.rest = message};
     const uint64_t offset = get_u64(&r), acknowledged = get_u64(&r);
 
-    t->messages_n++;
+    t->was_heard = true;
     t->heard_ms = t->forwarding->clock_ms;
     t->memory.failed |= r.failed || acknowledged > tunnel_written(t);
     if (t->memory.failed) {
@@ -262,9 +256,10 @@ void tunnel_receive(struct tunnel *t, struct bytes message)
     if (acknowledged > t->acknowledged) {
         buffer_drop(&t->log, acknowledged - t->acknowledged);
         t->acknowledged = acknowledged;
+        t->progress_ms = t->forwarding->clock_ms;
         t->sent = t->sent < acknowledged ? acknowledged : t->sent;
     }
-    tunnel_take(t, offset, r.rest);
+    take_bytes(t, offset, r.rest);
 }
 
 void tunnel_read(struct tunnel *t,
@@ -279,7 +274,8 @@ void tunnel_read(struct tunnel *t,
         if (r.failed) {
             return;
         }
-        if (kind < RECORD_STEPS || kind > RECORD_CLOCK || !take(t, (enum record_kind)kind, &body)) {
+        if (kind < RECORD_STEPS || kind > RECORD_SENDER ||
+            !take(t, (enum record_kind)kind, &body)) {
             t->memory.failed = true;
         }
         buffer_drop(&t->input, n);

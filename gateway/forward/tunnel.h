@@ -19,16 +19,14 @@ enum record_kind {
     /* From the sender. */
     RECORD_STEPS = 1, /* sequence u32 | the position of the first u32 | steps (steps.c) */
     RECORD_RECALL,    /* sequence u32 */
-    RECORD_RECOVER,   /* tunnel u64 | the bytes of it that were received u64 */
     /* From the executor. */
-    RECORD_RESULTS,   /* entries (results.c), which are final */
-    RECORD_CLAIM,     /* number u64 | receipt, a field | entries, which count if it commits */
-    RECORD_OUTCOME,   /* number u64 | enum outcome u8 */
-    RECORD_RETURN,    /* sequence u32 | where they run next, an enum step_route u8 */
-    RECORD_RECOVERED, /* tunnel u64 | is known u8 | offset u64 | its stream from there on */
-    RECORD_MOVED,     /* Empty. The executor believes that another gateway is the executor. */
+    RECORD_RESULTS, /* entries (results.c), which are final */
+    RECORD_CLAIM,   /* number u64 | receipt, a field | entries, which count if it commits */
+    RECORD_OUTCOME, /* number u64 | enum outcome u8 */
+    RECORD_RETURN,  /* sequence u32 | where they run next, an enum step_route u8 */
+    RECORD_MOVED,   /* Empty. The executor believes that another gateway is the executor. */
     /* From the sender, before its steps. */
-    RECORD_CLOCK, /* its Unix time in microseconds u64 */
+    RECORD_SENDER, /* its Unix time u64 | the cluster's date u64, both in ms | is far u8 */
 };
 
 enum outcome { OUTCOME_ABORTED, OUTCOME_COMMITTED, OUTCOME_UNKNOWN };
@@ -57,10 +55,11 @@ struct tunnel {
     struct buffer input;
     LIST_HEAD(, tunnel_message) early; /* These have overtaken another. */
     uint64_t received, received_told;
-    uint64_t messages_n;
+    bool was_heard;
 
     /* On the clock of `struct forwarding`. */
-    uint64_t heard_ms, sent_ms, progress_ms, retry_ms;
+    uint64_t heard_ms, sent_ms, retry_ms;
+    uint64_t progress_ms; /* The other end has acknowledged more, or had nothing left to. */
 };
 
 void tunnel_init(struct tunnel *t, struct forwarding *f, uint64_t id, uint32_t place);
@@ -89,8 +88,6 @@ static inline uint64_t tunnel_written(const struct tunnel *t)
 /* ---- reading ---- */
 
 void tunnel_receive(struct tunnel *t, struct bytes message);
-/* Takes bytes of the other end's stream, which may have arrived before. */
-void tunnel_take(struct tunnel *t, uint64_t offset, struct bytes bytes);
 /* Passes each whole record to `take`, which returns false if it is malformed. That fails the
  * tunnel's memory, because nothing after it can be trusted. */
 void tunnel_read(struct tunnel *t,

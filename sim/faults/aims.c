@@ -498,6 +498,7 @@ const struct aim aims[] = {
      aim_slow_scripts},
     {"forwarding", "gateways forward commands while executors and relays fail", true,
      aim_forwarding},
+    {"machines", "machines with a replica and a gateway die or are cut off", true, aim_machines},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -218,3 +218,31 @@ void aim_forwarding(struct swarm *s, struct prng *p, enum level level)
         d->rights_chance = lot == 3 ? 0 : d->rights_chance;
     }
 }
+
+/* Three machines each have a replica and a gateway, as the manual advises. One at a time is lost,
+ * and no request on another one may fail (FWD-9). */
+void aim_machines(struct swarm *s, struct prng *p, enum level level)
+{
+    enum { MACHINES = 3 };
+    struct redis_swarm *d = &s->redis;
+
+    (void)level;
+    draw_calm_cluster(s, p);
+    s->nodes_n = s->hosts_n = MACHINES;
+    s->groups_n = (uint8_t)PICK(p, 1, 2);
+    s->loss = (uint32_t)PICK(p, 0, 0, 20);
+    s->think_ns = PICK(p, 2 * ms, 20 * ms);
+    s->dynamic = s->looks = true;
+    s->scattered = false;
+    zones_init(&s->zones, MACHINES, PICK(p, 0, 1 * ms));
+    draw_clients(s, p);
+    share_keys(d, p);
+    forbid_failures(s);
+    d->gateways_n = MACHINES;
+    d->failure_chance = (uint32_t)PICK(p, 100, 300);
+    d->failures = FAILURE_OF_MACHINE;
+    d->skew_us = PICK(p, 5 * ms, 5000 * ms, 7200000 * ms) / us;
+    for (size_t i = 0; i < ZONES_CLIENTS_MAX; i++) {
+        s->day_offset_ns[i] = prng_below(p, d->skew_us * us);
+    }
+}

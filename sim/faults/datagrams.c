@@ -104,10 +104,11 @@ static void remember(struct datagrams *s, uint64_t id)
 void datagrams_send(struct run *r, struct datagrams *s, uint8_t from, uint8_t to,
                     struct bytes bytes)
 {
-    uint64_t at_ns[RUN_COPIES_MAX], queued_ns;
-    uint32_t copies = paths_carry(r, s, from, to, bytes.n, &queued_ns)
-                          ? run_send(r, s->host_of[from], s->host_of[to], at_ns)
-                          : 0;
+    uint64_t at_ns[RUN_COPIES_MAX], queued_ns = 0;
+    uint32_t copies =
+        !zones_separate(r, from, to) && paths_carry(r, s, from, to, bytes.n, &queued_ns)
+            ? run_send(r, s->host_of[from], s->host_of[to], at_ns)
+            : 0;
     struct datagram *d = malloc(sizeof(*d) + bytes.n);
     struct traffic *traffic = zones_delay_ns(r, from, to) == 0 ? &s->near : &s->far;
 

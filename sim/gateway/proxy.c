@@ -301,6 +301,7 @@ struct proxy *proxy_open(struct run *r, const struct proxy_config *config)
     p->user.user.habits = config->habits;
     driver_add_user(&p->engine, &p->user, &hooks);
     driver_set_client(&p->user, sim_client_open(r, config->end, config->habits.timeout_ms));
+    core_avoid_silent_replicas(replicas_of(r)->ends[config->end].core);
     p->user.readiness = AVO_OK;
     p->user.keeps_commands = config->never_forwards;
     replicas_of(r)->ends[config->end].proxy = p;

@@ -142,8 +142,9 @@ static void conclude(struct redis_load *l, struct redis_connection *c, struct by
         run_fault(l->run, VERDICT_WRONG, "R%zu %s: %.*s", c->next, fault, REPORTED_REPLY_MAX,
                   resp_describe(reply, SIZE_MAX, line));
     }
-    if (l->swarm->is_calm && (q->outcome == OUTCOME_FAILED || q->outcome == OUTCOME_UNKNOWN)) {
-        run_fault(l->run, VERDICT_NOT_LIVE, "R%zu failed without any fault: %.*s", c->next,
+    if (l->swarm->is_calm && q->sent_ns >= l->cut_until_ns[c->gateway] &&
+        (q->outcome == OUTCOME_FAILED || q->outcome == OUTCOME_UNKNOWN)) {
+        run_fault(l->run, VERDICT_NOT_LIVE, "R%zu failed on a healthy machine: %.*s", c->next,
                   REPORTED_REPLY_MAX, resp_describe(reply, SIZE_MAX, line));
     }
     remember(c, q);

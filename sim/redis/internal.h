@@ -35,8 +35,9 @@ struct redis_load {
     struct naming naming;
     struct redis_history history;
     struct proxy *gateways[REDIS_GATEWAYS_MAX];
-    uint64_t executed_n[REDIS_GATEWAYS_MAX]; /* The commands of others that each has run. */
-    uint8_t executor;                        /* The last one that has run any. */
+    uint64_t executed_n[REDIS_GATEWAYS_MAX];   /* The commands of others that each has run. */
+    uint8_t executor;                          /* The last one that has run any. */
+    uint64_t cut_until_ns[REDIS_GATEWAYS_MAX]; /* Its machine was cut off until then. */
     /* The connection behind those of the swarm sends only in the liveness phase. */
     struct redis_connection connections[REDIS_CONNECTIONS_MAX + 1];
     uint32_t pipelines_n;

@@ -133,6 +133,9 @@ static void start_gateway(struct redis_load *l, uint8_t gateway)
                    d->pause_ns, d->skew_us},
         .after_turn = after_turn};
 
+    if ((d->failures & FAILURE_OF_MACHINE) != 0) {
+        l->run->swarm.zones.of_client[config.end - FIRST_CLIENT] = gateway;
+    }
     l->gateways[gateway] = proxy_open(l->run, &config);
     load_apply_rights(l, gateway);
 }
@@ -143,9 +146,9 @@ static void print_counters(const struct redis_load *l, uint8_t gateway)
 
     if (l->run->trace.verbose) {
         (void)printf("Gateway %u has counted: forwarded %" PRIu64 ", returned %" PRIu64
-                     ", lost %" PRIu64 ", recovered %" PRIu64 ", inquired %" PRIu64 "\n",
+                     ", lost %" PRIu64 ", inquired %" PRIu64 "\n",
                      gateway, n->commands_forwarded, n->commands_returned, n->executors_lost,
-                     n->tunnels_recovered, n->commits_inquired);
+                     n->commits_inquired);
     }
 }
 
@@ -227,6 +230,33 @@ static void cut_gateway(struct redis_load *l, uint8_t gateway, uint8_t host)
     proxy_cut(l->gateways[gateway], hosts, until_ns);
 }
 
+/* The CAS, which the simulator has as one keeper, may be on that machine too. */
+static void lose_machine(struct redis_load *l, uint8_t machine)
+{
+    struct run *r = l->run;
+    struct replicas *c = replicas_of(r);
+    const uint64_t until_ns =
+        r->world.now_ns + prng_below(&l->prng, PICK(&l->prng, 100, 1500) * MS);
+
+    if (r->world.now_ns < r->swarm.zones.cut_until_ns || members_want(r) != NULL ||
+        !members_has_room_for_ghost(c, c->runs[machine])) {
+        return;
+    }
+    if (prng_chance(&l->prng, 1, 2)) {
+        trace_event(&r->trace, r->world.now_ns, "machine is cut", machine, until_ns / MS, 0);
+        r->swarm.zones.cut_zone = machine;
+        r->swarm.zones.cut_until_ns = l->cut_until_ns[machine] = until_ns;
+    } else {
+        trace_event(&r->trace, r->world.now_ns, "machine dies", machine, until_ns / MS, 0);
+        members_end(r, c->runs[machine], false);
+        c->host_down_until_ns[machine] = until_ns;
+        restart_gateway(l, machine);
+    }
+    if (prng_chance(&l->prng, 1, 3)) {
+        r->ops->keeper_away(r);
+    }
+}
+
 /* Each kind of failure has its own lot, so that several can happen at once. */
 static void draw_failures(struct redis_load *l)
 {
@@ -246,6 +276,9 @@ static void draw_failures(struct redis_load *l)
     }
     if ((d->failures & FAILURE_OF_RELAY) != 0 && l->run->swarm.dynamic && prng_chance(p, 1, 2)) {
         members_restart(l->run, host);
+    }
+    if ((d->failures & FAILURE_OF_MACHINE) != 0) {
+        lose_machine(l, prng_chance(p, 2, 3) ? l->executor : other);
     }
 }
 

@@ -20,6 +20,9 @@ enum redis_failure {
     FAILURE_OF_SENDER = 1 << 1,   /* Likewise. */
     FAILURE_OF_RELAY = 1 << 2,    /* A replica restarts. */
     FAILURE_OF_LINK = 1 << 3,     /* What a gateway sends to one host, or to all, is lost. */
+    /* A gateway and the replica beside it lose power, or are cut off together. Gateway i is on host
+     * i, and each host is a zone. Only one machine is out at a time. */
+    FAILURE_OF_MACHINE = 1 << 4,
 };
 
 /* Chances are in 1/1000. */

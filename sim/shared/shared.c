@@ -18,6 +18,7 @@ enum {
     TIMEOUT_MS = 900,
     AUDIT_TIMEOUT_MS = 20000,
     SWEEP_MS = 1000,
+    TRUE_TIME_MS = 86400000, /* It leaves room for clocks that are behind. */
     IN_FLIGHT_MAX = 2048,
     NO_GATEWAY = SHARED_INSTANCES,
 };
@@ -380,6 +381,33 @@ void shared_kill_replica_beside(struct shared *s, uint32_t gateway)
     process_end(s->run, replicas_of(s->run)->runs[gateway % ZONES], true);
 }
 
+void shared_kill_machine(struct shared *s, uint32_t gateway)
+{
+    shared_kill_gateway(s, gateway);
+    process_end(s->run, replicas_of(s->run)->runs[gateway % ZONES], false);
+}
+
+void shared_kill_zone(struct shared *s, uint32_t gateway)
+{
+    for (uint32_t other = gateway % ZONES; other < s->setup.gateways_n; other += ZONES) {
+        if (other != gateway) {
+            shared_kill_gateway(s, other);
+        }
+    }
+    shared_kill_machine(s, gateway);
+}
+
+void shared_cut_zone(struct shared *s, uint32_t gateway, uint32_t trips)
+{
+    struct zones *z = &s->run->swarm.zones;
+
+    z->cut_zone = (uint8_t)(gateway % ZONES);
+    z->cut_until_ns = now_ns(s) + (uint64_t)trips * SHARED_RTT_NS;
+    for (uint32_t other = z->cut_zone; other < s->setup.gateways_n; other += ZONES) {
+        s->gateways[other].is_disturbed = true;
+    }
+}
+
 void shared_leave_alone(struct shared *s, uint32_t gateway)
 {
     s->only_gateway = gateway;
@@ -425,7 +453,7 @@ static void warm_up(struct workload_writer *w)
 
 static void open_cluster(struct shared *s)
 {
-    struct swarm swarm = trips_swarm(ZONES, ZONE_DISTANCE_NS);
+    struct swarm swarm = trips_swarm(ZONES, s->setup.is_one_zone ? 0 : ZONE_DISTANCE_NS);
 
     swarm.clients_n = s->setup.gateways_n;
     swarm.users_n = s->setup.users_n;
@@ -439,8 +467,9 @@ static void open_cluster(struct shared *s)
     swarm.txn.inner_max = 2 * TXN_STEPS_MAX;
     for (uint32_t i = 0; i < s->setup.gateways_n; i++) {
         swarm.zones.of_client[i] = (uint8_t)(i % ZONES);
+        swarm.day_offset_ns[i] = (uint64_t)(TRUE_TIME_MS + s->setup.skew_ms[i]) * MS;
     }
-    s->trips = trips_open(&swarm, s->setup.seed);
+    s->trips = trips_open_planted(&swarm, s->setup.seed, s->setup.replica_plants);
     s->run = trips_run(s->trips);
 }
 
@@ -455,8 +484,10 @@ static void open_gateway(struct shared *s, uint32_t number)
                                         .never_forwards =
                                             number >= s->setup.gateways_n - s->setup.old_n};
 
+    core_plant(replicas_of(s->run)->ends[FIRST_CLIENT + number].core, s->setup.plants);
     s->gateways[number].proxy = trips_gateway(s->trips, number, config);
     proxy_set_rights(s->gateways[number].proxy, &rights);
+    proxy_set_skew(s->gateways[number].proxy, s->setup.skew_ms[number] * 1000);
     (void)call(s, s->gateways[number].proxy, warm_up);
     trips_pass(s->trips, 10 * MS); /* The next one meets no conflict. */
 }

@@ -26,7 +26,10 @@ struct shared_setup {
     uint32_t old_n;     /* So many gateways, the last ones, never forward. */
     uint32_t native_n;  /* So many of them are native clients instead; for WORKLOAD_COUNTER. */
     bool reorders;      /* The delay of a hop varies, so that datagrams overtake each other. */
-    unsigned plants;
+    bool is_one_zone;   /* The three machines are as near to each other as their own processes. */
+    int64_t skew_ms[SHARED_INSTANCES]; /* The wall clock of each gateway is ahead by so much. */
+    unsigned plants;                   /* of gateways and their clients */
+    uint64_t replica_plants;
     uint64_t seed;
 };
 
@@ -62,6 +65,12 @@ void shared_cut_gateway(struct shared *s, uint32_t gateway, uint32_t trips);
 void shared_revoke_gateway(struct shared *s, uint32_t gateway);
 /* Kills the replica in the zone of a gateway. Nothing replaces it. */
 void shared_kill_replica_beside(struct shared *s, uint32_t gateway);
+/* A gateway and the replica of its zone lose power together, so they tell nobody. */
+void shared_kill_machine(struct shared *s, uint32_t gateway);
+/* The same happens to all gateways of that zone. */
+void shared_kill_zone(struct shared *s, uint32_t gateway);
+/* The zone of a gateway keeps running, but is cut off from the others for so long. */
+void shared_cut_zone(struct shared *s, uint32_t gateway, uint32_t trips);
 /* From now on only the clients of this gateway begin requests. */
 void shared_leave_alone(struct shared *s, uint32_t gateway);
 

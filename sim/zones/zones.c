@@ -63,3 +63,11 @@ uint64_t zones_delay_ns(const struct run *r, uint8_t from, uint8_t to)
     return z->one_way_ns[zone_of(r, from)][zone_of(r, to)] +
            (is_process(from) ? z->late_ns[replicas_of(r)->host_of[from]] : 0);
 }
+
+bool zones_separate(const struct run *r, uint8_t from, uint8_t to)
+{
+    const struct zones *z = &r->swarm.zones;
+
+    return r->world.now_ns < z->cut_until_ns &&
+           (zone_of(r, from) == z->cut_zone) != (zone_of(r, to) == z->cut_zone);
+}

@@ -15,6 +15,8 @@ struct zones {
     uint64_t late_ns[NODES_MAX]; /* All that a slow host sends leaves so much later. */
     uint8_t of_host[NODES_MAX];
     uint8_t of_client[ZONES_CLIENTS_MAX]; /* by endpoint, from FIRST_CLIENT on */
+    uint8_t cut_zone; /* No datagram enters or leaves it until `cut_until_ns`. */
+    uint64_t cut_until_ns;
 };
 
 struct run;
@@ -29,5 +31,7 @@ void zones_set_far(struct zones *z, uint8_t zone, uint64_t rtt_ns);
 void zones_draw(struct swarm *s, struct prng *p);
 /* Between two endpoints. */
 uint64_t zones_delay_ns(const struct run *r, uint8_t from, uint8_t to);
+/* Whether exactly one of two endpoints is in a zone that is cut off at present. */
+bool zones_separate(const struct run *r, uint8_t from, uint8_t to);
 
 #endif

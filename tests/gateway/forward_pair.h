@@ -55,6 +55,13 @@ static void relay_note_commit(struct user *u, struct bytes receipt, struct bytes
     (void)key;
 }
 
+static void relay_release_commit(struct user *u, struct receipt *r, bool may_commit)
+{
+    (void)u;
+    (void)r;
+    (void)may_commit;
+}
+
 static void relay_close_receipt(struct receipt *r, bool is_settled)
 {
     (void)r;
@@ -107,7 +114,8 @@ static void share(const char *key)
 
 static int set_up_pair(void **state)
 {
-    static const struct relay_driver driver = {relay_view, relay_take, relay_cancel,
+    static const struct relay_driver driver = {relay_view,          relay_take,
+                                               relay_cancel,        relay_release_commit,
                                                relay_close_receipt, relay_note_commit};
 
     (void)set_up(state);

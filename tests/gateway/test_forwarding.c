@@ -43,6 +43,21 @@ TEST(a_wrong_clock_at_the_executor_ends_no_key_early)
     FORWARD(me, "expireat a 1800000600;get a", ":1 $1 5");
 }
 
+/* The value shows that the commands have run at the executor, and were not returned. */
+TEST(a_forwarded_command_has_the_clock_of_its_own_gateway)
+{
+    const long long date_ms = rig->engine.unix_us / 1000 + 600000;
+    char commands[128], replies[128];
+
+    rig_put(executor, "a", "there");
+    executor->engine.unix_us -= INT64_C(3600000000);
+    (void)snprintf(commands, sizeof(commands),
+                   "multi;pexpireat a %lld;ttl a;pexpiretime a;get a;exec", date_ms);
+    (void)snprintf(replies, sizeof(replies),
+                   "+OK +QUEUED +QUEUED +QUEUED +QUEUED *4 :1 :600 :%lld $5 there", date_ms);
+    FORWARD(me, commands, replies);
+}
+
 TEST(a_change_of_the_executors_rights_refuses_no_forwarded_command)
 {
     rig_put(rig, "a", "5");
@@ -133,6 +148,7 @@ int main(void)
         PAIR_TEST(a_step_keeps_its_database_and_protocol),
         PAIR_TEST(a_busy_script_at_the_executor_refuses_no_forwarded_command),
         PAIR_TEST(a_wrong_clock_at_the_executor_ends_no_key_early),
+        PAIR_TEST(a_forwarded_command_has_the_clock_of_its_own_gateway),
         PAIR_TEST(a_change_of_the_executors_rights_refuses_no_forwarded_command),
         PAIR_TEST(a_read_of_several_keys_stays_atomic_at_an_executor_that_divides_its_own),
         PAIR_TEST(a_forwarded_write_invalidates_the_caches_of_its_gateway_with_its_reply),

@@ -121,7 +121,7 @@ first_seeds = {'validates-unheld': '994', 'return-from-majority': '641',
     'split-drops-state': '210', 'snapshot-strangers': '122', 'snapshot-misses-drops': '225',
     'copy-loses-name': '1093', 'disk-forgets': '239', 'rejoin-round': '8479',
     'plan-unchecked': '1221', 'own-vote-unflushed': '357', 'answers-late': '453',
-    'reruns-undrained': '47', 'reruns-unasked': '47', 'accepts-late': '13', 'gateway-sweep-unflushed': '25'}
+    'reruns-unclosed': '206', 'reruns-unasked': '26', 'trusts-relay': '20', 'seen-late': '777', 'gateway-sweep-unflushed': '25'}
 foreach aimed : [
     ['votes', 'copy-loses-name', 'replica', '5000'],
     ['offers', 'doubt-stands', 'protocol', '30000'],
@@ -242,6 +242,7 @@ foreach aimed : [
     ['revocations', '2', []],
     ['slow-scripts', '2', []],
     ['forwarding', '10', []],
+    ['machines', '6', []],
     ['large', '15', ['stamp-aborts']],
     ['watches', '30', []],
     ['channels', '30', []],
@@ -264,7 +265,7 @@ foreach plant : ['overtakes', 'reads-unchecked', 'writes-blind', 'split-reorders
     'watch-stale', 'seen-late']
     test('sim-aim-gateways-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'gateways', '--plant', 'gateway-' + plant,
-            '--seeds', '1000', '--twice', '1000'])
+            '--seed', first_seeds.get(plant, '1'), '--seeds', '1000', '--twice', '1000'])
 endforeach
 test('sim-aim-gateways-finds-look-one-group', python, suite: 'plants', timeout: 600,
     args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'gateways', '--plant', 'look-one-group',
@@ -290,11 +291,14 @@ foreach aimed : [['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revoc
             '--seeds', '1000', '--twice', '1000'])
 endforeach
 # The other bugs of forwarding take hundreds of seeds, so test_shared_keys.c finds them.
-foreach plant : ['reruns-undrained', 'reruns-unasked', 'accepts-late']
+foreach plant : ['reruns-unclosed', 'reruns-unasked']
     test('sim-aim-forwarding-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'forwarding', '--plant', 'forwarding-' + plant,
             '--seed', first_seeds.get(plant, '1'), '--seeds', '2000', '--twice', '1000'])
 endforeach
+test('sim-aim-machines-finds-trusts-relay', python, suite: 'plants', timeout: 600,
+    args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'machines', '--plant', 'forwarding-trusts-relay',
+        '--seed', first_seeds['trusts-relay'], '--seeds', '2000', '--twice', '1000'])
 foreach plant : ['loses-wake-up', 'no-probe', 'hides-gap']
     test('sim-aim-watches-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'watches', '--plant', 'watch-' + plant,

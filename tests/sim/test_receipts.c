@@ -375,7 +375,7 @@ static void test_an_unsettled_receipt_outlives_later_commits(void **state)
     close_world(&w);
 }
 
-/* A sender that could not drain its tunnel still believes "committed" (FWD-9). */
+/* A sender whose inquiry comes late still believes "committed" (FWD-9). */
 static void test_a_slot_that_is_used_again_does_not_say_committed_of_an_unsent_commit(void **state)
 {
     struct rig w;

@@ -281,6 +281,7 @@ enum abd_plant {
     ABD_PLANT_TXN_ANY_PROOF,
     ABD_PLANT_PATCH_ANY_BASE,
     ABD_PLANT_PREPARE_BLOCKS_BARRIER,
+    ABD_PLANT_WAITS_FOR_SILENT,
 };
 
 RESULT abd_init(const struct abd_config *c, struct abd **ret); /* ENCLAVE_MEMORY */

@@ -164,7 +164,6 @@ enum replica_plant {
     REPLICA_PLANT_SPLIT_SHARES_KEYS,
     REPLICA_PLANT_SPLIT_REPLAYS_BY_NUMBER,
     REPLICA_PLANT_WATCH_LOSES_WAKE_UP,
-    REPLICA_PLANT_TUNNEL_ACCEPTS_LATE,
 };
 void replica_plant(struct replica *r, uint64_t plants);
 /* The whole store. For its host memory: store_trim, store_may_grow. */

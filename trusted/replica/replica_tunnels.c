@@ -36,11 +36,6 @@ void replica_on_tunnel(struct replica *r, const struct rpc_event *e, const struc
                   ? ERR_BUSY
                   : tunnels_serve(r->tunnels, r->now_ns, e->session, m->value, &answer);
     }
-#ifdef AVOCADO_PLANTS
-    if (r->tunnels != NULL && planted(r->plants, REPLICA_PLANT_TUNNEL_ACCEPTS_LATE)) {
-        tunnels_plant_accepts_late(r->tunnels);
-    }
-#endif
     replica_respond(r, e->request,
                     &(struct client_response){.status = err, .value = {room, answer.len}});
 }

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/tunnel/tunnels.h"
 
-#include "common/plant.h"
-
 enum {
     BUCKETS = 64,
     QUEUE_BYTES_MAX = 256 << 10, /* FWD-4 */
@@ -54,7 +52,6 @@ struct tunnels {
     struct tunnels_port port;
     size_t used, budget;
     uint64_t now_ns, pushes_n;
-    bool accepts_late;
     struct member *members;
     struct tunnel *buckets[BUCKETS];
 };
@@ -281,7 +278,7 @@ enum err tunnels_serve(struct tunnels *all, uint64_t now_ns, uint32_t session, s
         put_u64(answer, t->ends[SENDER].accepted_n);
         return OK;
     }
-    if (m.op == TUNNEL_CLOSE || t == NULL || (t->is_closed && !planted(all->accepts_late, true)) ||
+    if (m.op == TUNNEL_CLOSE || t == NULL || t->is_closed ||
         (!is_sender && t->ends[EXECUTOR].session != session) ||
         !have_same_rules(all, t->ends[SENDER].session, t->ends[EXECUTOR].session)) {
         return ERR_NOT_FOUND;
@@ -335,10 +332,3 @@ void tunnels_free(struct tunnels *all)
     }
     heap_free(all->heap, all, sizeof(*all));
 }
-
-#ifdef AVOCADO_PLANTS
-void tunnels_plant_accepts_late(struct tunnels *all)
-{
-    all->accepts_late = true;
-}
-#endif

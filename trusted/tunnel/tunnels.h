@@ -39,7 +39,4 @@ enum err tunnels_serve(struct tunnels *all, uint64_t now_ns, uint32_t session, s
 /* A push has been acknowledged, or its session has ended. */
 void tunnels_pushed(struct tunnels *all, uint64_t cookie);
 
-/* Tests only. FWD-6: a closed tunnel still accepts messages. */
-void tunnels_plant_accepts_late(struct tunnels *all);
-
 #endif

@@ -39,7 +39,7 @@ struct pool_label {
 /* One user at one gateway. An id of 0 stands for nobody. */
 struct pool_member {
     uint64_t id;
-    uint64_t joined; /* The lower is the older. An asker that says 0 leaves the pool. */
+    uint64_t joined; /* Its rank: the lower is the older. An asker that says 0 leaves the pool. */
     uint32_t node;   /* its nearest voter */
 };
 

@@ -2,6 +2,7 @@
 #include "gateway/commands/cluster/gateways.h"
 
 #include "gateway/engine/call.h"
+#include "gateway/engine/dates.h"
 #include "gateway/pubsub/outbox.h"
 
 /* An announcement is rank u64 | port u16 | id | host. */
@@ -42,7 +43,6 @@ bool gateways_start(struct engine *e, const struct cluster_options *options)
     k->is_cluster = options->is_cluster;
     k->is_always_primary = options->is_always_primary;
     copy_text(k->primary_name, word_of(options->primary_name));
-    k->self.rank = (uint64_t)e->unix_us / 1000;
     k->self.port = options->port;
     copy_text(k->self.id, word_of(e->run_id));
     copy_text(k->self.host, word_of(options->host));
@@ -242,6 +242,9 @@ void gateways_refresh(struct engine *e, struct user *u)
 
     if (k == NULL || !k->announces) {
         return;
+    }
+    if (!k->has_rank) { /* This orders the gateways that start before they see each other. */
+        k->self.rank = (uint64_t)dates_cluster_ms(e, u);
     }
     if (k->has_rank &&
         access_lacks_key(&u->access, ACCESS_READ | ACCESS_WRITE, (struct bytes){0}) == 0) {

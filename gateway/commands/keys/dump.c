@@ -247,6 +247,10 @@ static void cmd_restore(struct call *c)
     if (!read_range(c, c->argv[2], INT64_MAX, "TTL value, must be >= 0", &ms) || !judge(&r)) {
         return;
     }
+    if (ms > 0 && o.is_date) {
+        ms = expiry_date_from_client(c, ms);
+        ms = ms > 0 ? ms : 1;
+    }
     cell_delete(cell);
     if (ms > 0 && o.is_date && ms <= call_date_ms(c)) {
         if (existed) {

@@ -33,12 +33,27 @@ bool expiry_to_date(struct call *c, int64_t given, unsigned unit, int64_t now_ms
            expiry_refuse_time(c);
 }
 
+static int64_t shift_date(int64_t date_ms, int64_t by_ms)
+{
+    int64_t sum;
+
+    return __builtin_add_overflow(date_ms, by_ms, &sum) ? date_ms : sum;
+}
+
+int64_t expiry_date_from_client(const struct call *c, int64_t date_ms)
+{
+    return shift_date(date_ms, -c->session->clock_offset_ms);
+}
+
 static bool to_duration(struct call *c, int64_t given, unsigned unit, int64_t *ret_ms)
 {
     int64_t now_ms = call_date_ms(c), date_ms;
 
     if (!expiry_to_date(c, given, unit, now_ms, &date_ms)) {
         return false;
+    }
+    if ((unit & COMMAND_UNIX_TIME) != 0) {
+        date_ms = expiry_date_from_client(c, date_ms);
     }
     *ret_ms = date_ms > now_ms ? date_ms - now_ms : 0;
     c->date_ms = date_ms;
@@ -154,7 +169,11 @@ static void cmd_ttl(struct call *c)
         reply_integer(&c->reply, ms);
         return;
     }
-    ms = (unit & COMMAND_UNIX_TIME) != 0 ? call_key_date_ms(c, cell) : call_key_left_ms(c, cell);
+    if ((unit & COMMAND_UNIX_TIME) != 0) {
+        ms = shift_date(call_key_date_ms(c, cell), c->session->clock_offset_ms);
+    } else {
+        ms = call_key_left_ms(c, cell);
+    }
     reply_integer(&c->reply, (unit & COMMAND_SECONDS) != 0 ? ms / 1000 + (ms % 1000 >= 500) : ms);
 }
 

@@ -42,4 +42,8 @@ bool comparison_is_named(struct bytes word);
 bool comparison_evaluate(struct call *c, struct bytes name, struct bytes operand,
                          enum avo_condition *ret);
 
+/* FWD-10: a forwarded command names the date of a key by its own gateway's clock. This converts it
+ * to the clock of this gateway. */
+int64_t expiry_date_from_client(const struct call *c, int64_t date_ms);
+
 #endif

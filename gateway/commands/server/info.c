@@ -275,11 +275,14 @@ static void cmd_info(struct call *c)
 
 static void cmd_time(struct call *c)
 {
+    const struct session *s = c->session;
+    const int64_t us =
+        (int64_t)((uint64_t)s->engine->unix_us + (uint64_t)s->clock_offset_ms * 1000);
     uint8_t room[WORD_INTEGER_MAX];
 
     reply_array(&c->reply, 2);
-    reply_bulk(&c->reply, word_from_integer(c->session->engine->unix_us / 1000000, room));
-    reply_bulk(&c->reply, word_from_integer(c->session->engine->unix_us % 1000000, room));
+    reply_bulk(&c->reply, word_from_integer(us / 1000000, room));
+    reply_bulk(&c->reply, word_from_integer(us % 1000000, room));
 }
 
 /* Every write that was acknowledged stands at a majority, so there is nothing to wait for. */

@@ -16,6 +16,7 @@ enum abd_alarm {
     ABD_ALARM_RETRY,     /* A call failed though the peer is up; it is made again. */
     ABD_ALARM_TAIL,      /* The client has its answer; the calls that are left are given up. */
     ABD_ALARM_PAUSE,     /* A read-modify-write starts, or starts again; a long offer is hedged. */
+    ABD_ALARM_STUCK,     /* Only a peer that may be dead can resolve its doubt (ONCE-21). */
     ABD_ALARMS_N,
     ABD_ALARM_NONE = ABD_ALARMS_N,
 };

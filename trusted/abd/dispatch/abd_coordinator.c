@@ -149,7 +149,7 @@ void abd_on_call_ended(struct abd *a, const struct abd_in *in, struct abd_out *o
         op->doubt = true; /* The peer may have done what it was asked. */
         abd_no_vote(a, op, abd_bit(in->peer), out);
     }
-    if ((a->up | a->self_bit) != a->all && !out->have_reply) {
+    if ((op->round.wide || (a->up | a->self_bit) != a->all) && !out->have_reply) {
         abd_attempt_leave_if_stuck(a, op, out);
     }
 }
@@ -172,6 +172,10 @@ void abd_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     uint8_t alarm = op->round.alarm;
 
+    if (alarm == ABD_ALARM_STUCK) {
+        abd_attempt_on_stuck_alarm(a, op, out);
+        return;
+    }
     if ((op->phase == ABD_PHASE_LEASE && abd_expiry_nudge(a, op, out)) ||
         (op->phase == ABD_PHASE_PREPARE && abd_rmw_nudge(a, op, out))) {
         return;

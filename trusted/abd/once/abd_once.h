@@ -24,6 +24,7 @@ RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_r
                          struct abd_out *out);
 /* Ends a named attempt that waits for a member that is down: a claim can do without it. */
 void abd_attempt_leave_if_stuck(struct abd *a, struct abd_op *op, struct abd_out *out);
+void abd_attempt_on_stuck_alarm(struct abd *a, struct abd_op *op, struct abd_out *out);
 
 /* ---- abd_repeat.c: repetitions and settlements ---- */
 

@@ -198,12 +198,19 @@ void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
     }
 }
 
-static bool is_stuck(const struct abd *a, const struct abd_op *op)
+/* Steps of transactions without a request id may be sent any number of times (TXN-20). */
+static bool is_repeatable(const struct abd_op *op)
 {
-    uint8_t silent = a->quorum.voters & (uint8_t) ~(a->up | a->self_bit);
+    return is_named(&op->name) || (op->rmw != NULL && op->rmw->request.rmw == CLIENT_RMW_TXN);
+}
 
-    if (silent == 0 || (op->round.outstanding & a->up) != 0 ||
-        !abd_is_quorum(a->quorum, a->up | a->self_bit)) {
+/* Whether the attempt cannot end while only the peers in `up` answer, although a repetition can. */
+static bool is_stuck(const struct abd *a, const struct abd_op *op, uint8_t up)
+{
+    uint8_t silent = a->quorum.voters & (uint8_t) ~(up | a->self_bit);
+
+    if (op->phase == ABD_PHASE_FREE || abd_is_last_round(op) || !is_repeatable(op) || silent == 0 ||
+        (op->round.outstanding & up) != 0 || !abd_is_quorum(a->quorum, up | a->self_bit)) {
         return false;
     }
     if (op->phase == ABD_PHASE_OFFER) {
@@ -213,10 +220,29 @@ static bool is_stuck(const struct abd *a, const struct abd_op *op)
            (op->phase == ABD_PHASE_PREPARE || op->rmw->clean != 0);
 }
 
+static bool depends_on_late_peers(const struct abd *a, const struct abd_op *op)
+{
+    return op->name.claim == 0 && is_stuck(a, op, a->up & (uint8_t)~op->round.outstanding);
+}
+
 void abd_attempt_leave_if_stuck(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    if (op->phase != ABD_PHASE_FREE && !abd_is_last_round(op) && is_named(&op->name) &&
-        is_stuck(a, op)) {
+    enum { WAIT_NS = 20000000, WAIT_TRIPS = 8 };
+
+    if (is_stuck(a, op, a->up)) {
+        abd_finish(a, op, ERR_INDETERMINATE, out);
+    } else if (op->round.alarm == ABD_ALARM_NONE && depends_on_late_peers(a, op) &&
+               !abd_has_plant(a, ABD_PLANT_WAITS_FOR_SILENT)) {
+        abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK,
+                            WAIT_NS + WAIT_TRIPS * a->pace.round_trip_ns);
+    }
+}
+
+/* ONCE-21: a dead peer is reported only after a second, and all writes of the key wait in line. */
+void abd_attempt_on_stuck_alarm(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    abd_round_clear_alarm(a, &op->round);
+    if (depends_on_late_peers(a, op)) {
         abd_finish(a, op, ERR_INDETERMINATE, out);
     }
 }
