@@ -1,5 +1,5 @@
 /*
- * Channels (PUB-2, PUB-11) on three replicas, with one message and one listener. The listener has
+ * Channels (PUB-2, PUB-11, PUB-12) on three replicas, with one message and one listener. The listener has
  * subscribed in term 1. Either client may move to a later term at any time, or stop. Each request
  * reaches any replicas in any order. The broker of term t is replica t - 1, and may drop the listener
  * once. An epoch is twice the term, plus the drops. If the listener is sure in some epoch to have
@@ -12,6 +12,7 @@
  *   OWES_NOTHING   the listener does not wait for messages of earlier terms
  *   FORGETS_PAST   a request does not tell the publisher's epoch of an earlier term
  *   HIDES_DROP     dropping a listener begins no epoch
+ *   CARRIES_LATE   a listener counts as carried over, but gets no message until it is back
  *   WITNESS        fails if the message can reach the listener through the next broker
  */
 
@@ -20,7 +21,7 @@
 #define EPOCH(i) (2 * term[i] + drops[i])
 
 byte term[3] = 1, latest[3], past[3], missed_at[3];
-bit drops[3], issued[3], settled[3], owed[3], listens[3], in_log[3];
+bit drops[3], issued[3], settled[3], owed[3], listens[3], in_log[3], is_carried[3];
 
 byte published_in, released_in, sure_in, got_in;
 
@@ -29,7 +30,15 @@ inline take_term(i, t)
     if
     :: t > term[i] ->
            term[i] = t; past[i] = latest[i]; owed[i] = issued[i];
-           drops[i] = 0; listens[i] = 0; in_log[i] = 0; missed_at[i] = 0
+           drops[i] = 0; in_log[i] = 0;
+           if
+           :: i == 1 && t == 2 -> /* PUB-12: the second broker carries the listener over. */
+                  listens[i] = 1; missed_at[i] = latest[i]
+#ifdef CARRIES_LATE
+           :: i == 1 && t == 2 -> listens[i] = 0; missed_at[i] = latest[i]; is_carried[i] = 1
+#endif
+           :: listens[i] = 0; missed_at[i] = 0
+           fi
     :: else
     fi
 }
@@ -130,7 +139,7 @@ end:
                   agreed = agreed | 1 << i;
                   if
                   :: i == t - 1 ->
-                         missed_at[i] = (listens[i] -> missed_at[i] : latest[i]);
+                         missed_at[i] = (listens[i] || is_carried[i] -> missed_at[i] : latest[i]);
                          listens[i] = 1; epoch = EPOCH(i); RAISE(missed, missed_at[i])
                   :: else
                   fi;

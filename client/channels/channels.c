@@ -87,6 +87,7 @@ void channels_plant(struct channels *c, unsigned plants)
 static void take_term(struct channels *c, struct channel_term term)
 {
     c->term = term;
+    c->term_began_ns = c->now_ns;
     c->is_term_checked = false;
     c->absent_ns = 0;
     c->refusing = NOWHERE;
@@ -202,6 +203,9 @@ static void end_exchange(struct channels *c, enum channels_event_kind kind)
     } else {
         pause_exchanges(c);
     }
+    if (x->is_owners && kind == CHANNELS_DONE) {
+        c->retained.promised = c->retained.held;
+    }
     if (x->is_owners) {
         c->end = (struct channels_event){
             .kind = kind,
@@ -215,12 +219,18 @@ void channels_confess(struct channels *c)
     c->retained.held = c->retained.forgotten = ++c->retained.issued;
 }
 
+void channels_give_up_doubts(struct channels *c)
+{
+    retained_give_up_doubts(&c->retained);
+}
+
 static void judge_exchange(struct channels *c)
 {
     const struct exchange *x = &c->exchange;
     const uint32_t hoped = c->called & c->view.able;
 
     if (x->broker != NOWHERE && x->outcome == BROKER_SILENT && (hoped & bit(x->broker)) != 0 &&
+        channel_term_compare(c->term, x->request.term) == 0 && !c->is_term_in_doubt &&
         c->now_ns - x->began_ns < EXCHANGE_MS * MS) {
         return;
     }
@@ -305,6 +315,7 @@ static void begin_exchange(struct channels *c, struct exchange x)
 
     cancel_calls(c, UINT32_MAX);
     drop(c, &c->results);
+    c->is_term_in_doubt = false;
     x.is_open = true;
     x.has_items = c->list.n > 0;
     x.began_ns = c->now_ns;
@@ -355,15 +366,30 @@ static bool may_begin(const struct channels *c)
            channels_has_majority(c);
 }
 
+/* PUB-1: whether a broker that this client does not reach may still come back. */
+static bool awaits_broker(const struct channels *c)
+{
+    const uint32_t place = broker_place(c);
+
+    if (place == NOWHERE || (c->view.silent & bit(place)) != 0) {
+        return false;
+    }
+    return c->now_ns - c->absent_ns < GRACE_MS * MS ||
+           (c->refusing != place && c->now_ns < c->rejoins_until_ns);
+}
+
 /* The majority is asked first, so that a client that has slept does not depose a good broker. */
 static void find_broker(struct channels *c)
 {
     c->absent_ns = c->absent_ns == 0 ? c->now_ns : c->absent_ns;
-    if (!may_begin(c) || (broker_place(c) != NOWHERE && !has_broker(c) &&
-                          c->now_ns - c->absent_ns < GRACE_MS * MS)) {
+    if (!may_begin(c)) {
         return;
     }
-    if (c->is_term_checked) {
+    if (awaits_broker(c)) { /* Another client may give up sooner. */
+        if (c->is_term_in_doubt || c->now_ns - c->exchange.began_ns >= GRACE_MS * MS) {
+            begin_exchange(c, (struct exchange){.broker = NOWHERE});
+        }
+    } else if (c->is_term_checked) {
         depose(c);
         begin_exchange(
             c, (struct exchange){.broker = broker_place(c), .request.flags = CHANNEL_FOUNDS});
@@ -376,7 +402,7 @@ static bool is_heartbeat_due(const struct channels *c)
 {
     const bool is_entire = c->listening == LISTENS_ENTIRELY;
 
-    return (is_entire && c->now_ns - c->answered_ns >= HEARTBEAT_MS * MS) ||
+    return c->is_term_in_doubt || (is_entire && c->now_ns - c->answered_ns >= HEARTBEAT_MS * MS) ||
            ((c->told < c->retained.issued || (is_entire && c->returned_ns != 0)) &&
             c->now_ns - c->exchange.began_ns >= SETTLE_MS * MS);
 }
@@ -388,11 +414,28 @@ static bool is_repeat_due(const struct channels *c)
            (c->listening == LISTENS_NOT || c->listening == LISTENS_ENTIRELY);
 }
 
+/* PUB-1. A suspicion may be wrong. So it does not count in a young term, which keeps an overloaded
+ * cluster from changing its broker all the time. Nor does it count for a client that was itself
+ * cut off, and reaches one voter after the other again. */
+static void take_view(struct channels *c, const struct channels_view *view)
+{
+    c->view = *view;
+    c->view.able &= view->voters;
+    if (!channels_has_majority(c) && c->term.node != 0) {
+        c->rejoins_until_ns = c->now_ns + REJOIN_MS * MS;
+    }
+    if (c->now_ns < c->rejoins_until_ns ||
+        (c->term.round > 1 && c->now_ns - c->term_began_ns < YOUNG_TERM_MS * MS) ||
+        !is_majority(c->view.able & ~view->silent, view->voters)) {
+        c->view.silent = 0;
+    }
+    c->view.able &= ~c->view.silent;
+}
+
 void channels_update(struct channels *c, uint64_t now_ns, const struct channels_view *view)
 {
     c->now_ns = now_ns;
-    c->view = *view;
-    c->view.able &= view->voters;
+    take_view(c, view);
     if (c->exchange.is_open) {
         judge_exchange(c);
     }

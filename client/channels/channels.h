@@ -29,6 +29,7 @@ struct channels_port {
 /* The replicas of group 0. */
 struct channels_view {
     uint32_t voters, able; /* places, as bits */
+    uint32_t silent; /* These are suspected to be lost, although their sessions stand (CLI-43). */
     uint32_t nodes[CLUSTER_MAX];
 };
 
@@ -80,6 +81,9 @@ void channels_send(struct channels *c, struct bytes items, unsigned about);
 void channels_start_over(struct channels *c);
 /* The owner has left out a message, and its publisher will not know. The listeners are told. */
 void channels_confess(struct channels *c);
+/* The owner has told the publishers of all messages in doubt that they have failed. They are not
+ * sent again, and no listener is told of their loss. */
+void channels_give_up_doubts(struct channels *c);
 
 /* ---- for the port ---- */
 

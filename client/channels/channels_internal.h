@@ -19,6 +19,8 @@ enum {
     SETTLE_MS = 100, /* instead, while the client holds messages or waits for those of others */
     /* A client that renews its session with the broker is back within this time. */
     GRACE_MS = 250,
+    REJOIN_MS = 2000, /* One that was cut off has all its sessions again within this time. */
+    YOUNG_TERM_MS = 5000,
     EXCHANGE_MS = 5000, /* the longest that a message is on its way to the broker */
     SILENCE_MS = 5000,
     OWED_MS = 6000, /* A publisher that lives has sent its messages to a new broker by then. */
@@ -55,9 +57,11 @@ struct channels {
     uint64_t gateway, id, now_ns;
 
     struct channel_term term;
-    bool is_term_checked; /* A majority has confirmed it since its broker went away. */
-    uint32_t refusing;    /* the place of a broker that has refused since `absent_ns` */
-    uint64_t absent_ns;   /* since when the broker has not served; 0: it does */
+    uint64_t term_began_ns, rejoins_until_ns;
+    bool is_term_in_doubt; /* A replica has said that it has begun a term (PUB-12). */
+    bool is_term_checked;  /* A majority has confirmed it since its broker went away. */
+    uint32_t refusing;     /* the place of a broker that has refused since `absent_ns` */
+    uint64_t absent_ns;    /* since when the broker has not served; 0: it does */
     uint64_t pause_ends_ns, pause_ms;
 
     struct exchange exchange;

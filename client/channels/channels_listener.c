@@ -79,6 +79,10 @@ bool channels_pushed(struct channels *c, struct bytes body)
     if (channel_push_decode(body, &messages) != OK || c->listening == LISTENS_NOT) {
         return false;
     }
+    if (messages.n == 0) { /* PUB-12 */
+        c->is_term_in_doubt = c->listening == LISTENS_ENTIRELY;
+        return false;
+    }
     channels_free_taken(c);
     was_empty = c->inbox.n == 0;
     if (was_empty && planted(c->plants, CHANNELS_PLANT_TAKES_REPEATED)) {

@@ -86,7 +86,8 @@ void client_channels_update(struct client_channels *k, uint64_t now_ns)
 {
     const struct avo_client *c = k->client;
     struct channels_view view = {.voters = core_voters(c->core, 0),
-                                 .able = core_channels_able(c->core)};
+                                 .able = core_channels_able(c->core),
+                                 .silent = core_channels_silent(c->core)};
 
     for (uint32_t place = 0; place < c->profile.members_n; place++) {
         view.nodes[place] = c->profile.members[place].node;

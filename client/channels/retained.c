@@ -133,6 +133,21 @@ void retained_begin_term(struct retained *r)
     r->past = r->latest;
 }
 
+void retained_give_up_doubts(struct retained *r)
+{
+    struct retained_list **at = &r->first, *l;
+
+    for (; *at != NULL && (*at)->first <= r->promised; at = &(*at)->next) {
+        r->last = *at;
+    }
+    while ((l = *at) != NULL) {
+        *at = l->next;
+        r->bytes -= sizeof(*l) + l->n;
+        heap_free(r->heap, l, sizeof(*l) + l->n);
+    }
+    r->held = higher(r->promised, r->forgotten);
+}
+
 void retained_forget(struct retained *r)
 {
     while (r->first != NULL) {

@@ -15,6 +15,7 @@ struct retained {
     size_t bytes;
     uint64_t issued;    /* the last serial that was used; not all are of a message that is held */
     uint64_t held;      /* that of the last message that is held, or was */
+    uint64_t promised;  /* The owner counts the messages up to here as published. */
     uint64_t accepted;  /* The present broker has the messages up to here. */
     uint64_t settled;   /* None up to here is held. */
     uint64_t forgotten; /* the last that is unsettled and cannot be sent again, or 0 */
@@ -35,6 +36,8 @@ struct bytes retained_next(const struct retained *r, uint64_t *ret_serial);
 /* Lets go of the messages that the broker has accepted, below the serial `unsettled`. */
 void retained_settle(struct retained *r, uint64_t unsettled, struct channel_epoch epoch);
 void retained_begin_term(struct retained *r);
+/* Frees the messages above `promised`. */
+void retained_give_up_doubts(struct retained *r);
 /* Frees all messages, which then count as forgotten. */
 void retained_forget(struct retained *r);
 

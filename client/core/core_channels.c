@@ -15,6 +15,11 @@ uint32_t core_channels_able(const struct core *c)
     return core_places_able(c, 0, 0);
 }
 
+uint32_t core_channels_silent(const struct core *c)
+{
+    return c->silence.avoided;
+}
+
 bool core_channels_call(struct core *c, uint64_t now_ns, uint32_t place, struct bytes request)
 {
     const struct client_request m = {.op = CLIENT_CHANNEL, .timeout_ms = 1, .value = request};

@@ -23,6 +23,8 @@ struct core_channels {
 void core_channels_attach(struct core *c, struct core_channels *k);
 /* The voters of group 0 that can be asked. */
 uint32_t core_channels_able(const struct core *c);
+/* The places that the client avoids for their silence (CLI-43). */
+uint32_t core_channels_silent(const struct core *c);
 bool core_channels_call(struct core *c, uint64_t now_ns, uint32_t place, struct bytes request);
 void core_channels_cancel(struct core *c, uint32_t place);
 void core_channels_acknowledge(struct core *c);

@@ -89,6 +89,9 @@ void driver_serve_channels(struct driver_user *d)
     if ((dropped & OUTBOX_DROPPED_LISTEN) != 0) {
         channels_start_over(machine);
     }
+    if ((dropped & OUTBOX_DROPPED_DOUBTS) != 0) {
+        channels_give_up_doubts(machine);
+    }
     if ((dropped & OUTBOX_DROPPED_PUBLISH) != 0) {
         channels_confess(machine);
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/pubsub/state.h"
 
-/* A silent broker is given up after 1.3 s, and the next may wait 2 s for listeners (PUB-12). */
+/* At worst a broker is given up after 2 s, and the next waits 2 s for listeners (PUB-12). */
 enum { CHECK_EVERY_MS = 50, CHANGE_OF_BROKER_MS = 4000 };
 
 struct outbox_entry {
@@ -100,6 +100,14 @@ bool outbox_is_due(const struct user *u)
     return u->pubsub != NULL && u->pubsub->sent_n == 0 && !TAILQ_EMPTY(&u->pubsub->outbox);
 }
 
+static bool has_doubts_after(const struct outbox_entry *entry)
+{
+    do {
+        entry = TAILQ_NEXT(entry, link);
+    } while (entry != NULL && !entry->is_in_doubt);
+    return entry != NULL;
+}
+
 unsigned outbox_expire(struct user *u, bool has_majority)
 {
     const uint64_t patience_ms = u->habits.timeout_ms + (has_majority ? CHANGE_OF_BROKER_MS : 0U);
@@ -121,6 +129,9 @@ unsigned outbox_expire(struct user *u, bool has_majority)
                 break;
             }
             p->dropped |= drop_of(entry->op, entry->done);
+            if (entry->is_in_doubt && !has_doubts_after(entry)) {
+                p->dropped |= OUTBOX_DROPPED_DOUBTS;
+            }
             end_entry(p, entry, AVO_UNAVAILABLE, (struct bytes){0});
         }
     }

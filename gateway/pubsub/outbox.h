@@ -36,8 +36,12 @@ struct outbox_list {
     bool listens, publishes, replays;
 };
 
-/* What was given up without anybody being told, as bits. */
-enum outbox_drop { OUTBOX_DROPPED_LISTEN = 1, OUTBOX_DROPPED_PUBLISH = 2 };
+/* What was given up, as bits. */
+enum outbox_drop {
+    OUTBOX_DROPPED_LISTEN = 1,  /* Nobody was told. */
+    OUTBOX_DROPPED_PUBLISH = 2, /* Nobody was told. */
+    OUTBOX_DROPPED_DOUBTS = 4,  /* No message in doubt is left. */
+};
 
 /* The user has reached a cluster that has channels, and could follow notify-keyspace-events for
  * the gateway. Call it again and again. */

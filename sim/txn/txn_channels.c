@@ -149,7 +149,8 @@ bool txn_channels_serve(struct run *r, const struct txn_client *client)
         return false;
     }
     view = (struct channels_view){.voters = core_voters(s->core, 0),
-                                  .able = core_channels_able(s->core)};
+                                  .able = core_channels_able(s->core),
+                                  .silent = core_channels_silent(s->core)};
     for (uint8_t host = 0; host < r->swarm.hosts_n; host++) {
         view.nodes[host] = registrar_node(host);
     }

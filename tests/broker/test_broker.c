@@ -13,7 +13,9 @@
 
 enum { NODES = 3, CLIENTS = 2, PUBLISHER = 0, LISTENER = 1, BODY_MAX = 8192, MESSAGE_LEN = 500 };
 enum { FAULTS_MS = 20000, CALM_MS = 14000, SEEDS = 20, HEAP_BYTES = 4 << 20, LATE_MS = 12000 };
-enum { NUMBERS = 1 << 15, BURST = 3 };
+enum { NUMBERS = 1 << 15, BURST = 3, SUSPICION_MS = 40, SESSION_END_MS = 1000, LOSS_MS = 8000 };
+
+enum { SMALL_LOG_BYTES = 4096, LOG_BYTES_OF_A_SECOND = 256 << 10 };
 
 struct packet {
     enum { NONE, OUT, BACK } way;
@@ -32,6 +34,7 @@ static struct world {
     struct link {
         uint32_t client, node, session; /* 0: cut */
         uint64_t returns_ms;
+        uint64_t silent_from_ms; /* From then on it carries nothing, but is not cut yet; 0: never */
         struct packet call, push;
         uint32_t listener;
     } links[CLIENTS][NODES], *pushing;
@@ -48,7 +51,12 @@ static struct world {
     uint32_t owed;            /* The listener has to get this number, */
     uint64_t overdue_from_ms; /* and it has been published at this time; 0: not yet. */
     uint32_t losses;
+    struct channel_term term;                /* of the last request that has arrived */
+    uint64_t published_ms, longest_pause_ms; /* of the publisher */
+    uint32_t gone_session;                   /* of a listener that has died; 0: none has */
 } w;
+
+static size_t log_bytes = SMALL_LOG_BYTES;
 
 static uint64_t now_ns(void)
 {
@@ -96,6 +104,9 @@ static const struct access *rules(void *arg, uint32_t session)
 {
     static const struct access all;
 
+    if (session == w.gone_session) {
+        return &all;
+    }
     return w.links[session % CLIENTS][((struct link *)arg)->node].session == session ? &all : NULL;
 }
 
@@ -122,7 +133,7 @@ static void start_node(uint32_t node)
     broker_free(w.brokers[node]);
     w.brokers[node] = broker_new(
         &(struct broker_config){.heap = w.heap,
-                                .budget = 4096,
+                                .budget = log_bytes,
                                 .port = {&w.links[LISTENER][node], rules, push, cancel_push}});
     broker_plant(w.brokers[node], w.broker_plants);
 }
@@ -147,6 +158,13 @@ static void move_packets(struct link *l)
     struct channel_request m;
     static uint8_t answer[BODY_MAX];
 
+    if (l->silent_from_ms != 0) {
+        if (w.now_ms == l->silent_from_ms + SESSION_END_MS) {
+            l->silent_from_ms = 0;
+            cut(l, FAULTS_MS);
+        }
+        return;
+    }
     if (l->session == 0 && w.now_ms >= l->returns_ms) {
         l->session = ++w.sessions_n * CLIENTS + l->client;
     }
@@ -155,6 +173,7 @@ static void move_packets(struct link *l)
         channels_ended(w.clients[l->client], l->node, OK, (struct bytes){l->call.body, l->call.n});
     } else if (l->call.way == OUT && w.now_ms >= l->call.at_ms) {
         assert_int_equal(channel_request_decode((struct bytes){l->call.body, l->call.n}, &m), OK);
+        w.term = m.term;
         launch(&l->call,
                (struct bytes){answer, broker_serve(b, now_ns(), l->session, &m,
                                                    (struct mbytes){answer, sizeof(answer)})},
@@ -206,6 +225,18 @@ static void judge_delay(void)
     w.is_wrong |= w.overdue_from_ms != 0 && w.now_ms - w.overdue_from_ms > LATE_MS;
 }
 
+static void note_progress(bool has_published)
+{
+    const uint64_t pause_ms = w.now_ms - w.published_ms;
+
+    if (w.now_ms > LOSS_MS && pause_ms > w.longest_pause_ms) {
+        w.longest_pause_ms = pause_ms;
+    }
+    if (has_published) {
+        w.published_ms = w.now_ms;
+    }
+}
+
 static void take_events(uint32_t client)
 {
     struct channels_event e;
@@ -214,6 +245,7 @@ static void take_events(uint32_t client)
         if (client == PUBLISHER && e.kind == CHANNELS_DONE) {
             w.next += w.is_in_doubt ? BURST : (uint32_t)e.bytes.n / CHANNEL_RESULT_LEN;
             w.is_in_doubt = false;
+            note_progress(e.bytes.n > 0);
         } else if (client == PUBLISHER) {
             w.is_in_doubt |= e.kind == CHANNELS_IN_DOUBT;
         } else if (e.kind == CHANNELS_DONE && e.is_listening) {
@@ -242,7 +274,12 @@ static void run_client(uint32_t client)
     struct writer list = {.to = {room, sizeof(room)}};
 
     for (uint32_t node = 0; node < NODES; node++) {
-        view.able |= (uint32_t)(w.links[client][node].session != 0) << node;
+        const struct link *l = &w.links[client][node];
+
+        view.able |= (uint32_t)(l->session != 0) << node;
+        if (l->silent_from_ms != 0 && w.now_ms > l->silent_from_ms + SUSPICION_MS) {
+            view.silent |= UINT32_C(1) << node;
+        }
     }
     channels_update(w.clients[client], now_ns(), &view);
     take_events(client);
@@ -355,6 +392,41 @@ static void restart_two_brokers(void)
     }
 }
 
+/* A third gateway listens, and loses power together with the broker. */
+static void lose_brokers_machine(void)
+{
+    const struct channel_request heartbeat = {
+        .term = w.term, .gateway = 9, .client = 9, .flags = CHANNEL_IS_LISTENER};
+    uint8_t answer[CHANNEL_ANSWER_HEAD_LEN];
+
+    if (w.now_ms != LOSS_MS) {
+        return;
+    }
+    w.gone_session = UINT32_MAX;
+    for (uint32_t node = 1; node < NODES; node++) {
+        (void)broker_serve(w.brokers[node], now_ns(), w.gone_session, &heartbeat,
+                           (struct mbytes){answer, sizeof(answer)});
+    }
+    w.links[PUBLISHER][0].silent_from_ms = w.links[LISTENER][0].silent_from_ms = w.now_ms;
+}
+
+/* The publisher is cut off with a list in doubt, which its owner gives up. It then reaches the
+ * broker a second later than the other voters. */
+static void cut_publisher_off(void)
+{
+    if (w.now_ms == LOSS_MS) {
+        for (uint32_t node = 0; node < NODES; node++) {
+            cut(&w.links[PUBLISHER][node], node == 0 ? 8000 : 7000);
+        }
+    } else if (w.now_ms == LOSS_MS + 1000 && w.is_in_doubt) {
+        channels_give_up_doubts(w.clients[PUBLISHER]);
+        for (uint32_t i = 0; i < BURST; i++) {
+            w.numbers[w.next++].is_unanswered = true;
+        }
+        w.is_in_doubt = false;
+    }
+}
+
 static bool is_correct(uint64_t seed, void (*harm)(void), unsigned broker_plants,
                        unsigned client_plants)
 {
@@ -436,6 +508,29 @@ static void a_restarted_broker_waits_for_listeners_that_it_has_not_heard(void **
     }
 }
 
+static void a_lost_machine_holds_up_no_publisher(void **state)
+{
+    (void)state;
+    log_bytes = LOG_BYTES_OF_A_SECOND; /* A full log would wait for the dead listener (PUB-5). */
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        assert_true(is_correct(seed, lose_brokers_machine, 0, 0));
+        assert_int_equal(w.term.node, 2);
+        assert_int_equal(w.losses, 0);
+        assert_in_range(w.longest_pause_ms, SUSPICION_MS, 200);
+    }
+    log_bytes = SMALL_LOG_BYTES;
+}
+
+static void a_gateway_that_returns_disturbs_no_listener(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        assert_true(is_correct(seed, cut_publisher_off, 0, 0));
+        assert_int_equal(w.term.node, 1);
+        assert_int_equal(w.losses, 0);
+    }
+}
+
 static void injected_bugs_are_found(void **state)
 {
     static const unsigned plants[][2] = {
@@ -443,7 +538,8 @@ static void injected_bugs_are_found(void **state)
         {BROKER_PLANT_UNFOUNDED, 0},        {BROKER_PLANT_SETTLES_EARLY, 0},
         {BROKER_PLANT_OWES_NOTHING, 0},     {BROKER_PLANT_HIDES_MISSED, 0},
         {0, CHANNELS_PLANT_DOUBT_STAYS},    {0, CHANNELS_PLANT_NO_REPEAT},
-        {0, CHANNELS_PLANT_TAKES_REPEATED}, {0, CHANNELS_PLANT_HIDES_LOSS}};
+        {0, CHANNELS_PLANT_TAKES_REPEATED}, {0, CHANNELS_PLANT_HIDES_LOSS},
+        {BROKER_PLANT_CARRIES_NOTHING, 0}};
 
     (void)state;
     for (size_t i = 0; i < sizeof(plants) / sizeof(plants[0]); i++) {
@@ -463,6 +559,8 @@ int main(void)
         cmocka_unit_test(a_listener_misses_nothing_unless_it_is_told),
         cmocka_unit_test(the_death_of_a_broker_costs_no_message),
         cmocka_unit_test(a_restarted_broker_waits_for_listeners_that_it_has_not_heard),
+        cmocka_unit_test(a_lost_machine_holds_up_no_publisher),
+        cmocka_unit_test(a_gateway_that_returns_disturbs_no_listener),
         cmocka_unit_test(injected_bugs_are_found)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

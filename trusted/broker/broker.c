@@ -6,7 +6,8 @@ static const uint64_t MS = UINT64_C(1000000);
 static const uint64_t ROUND_JUMP_MAX = UINT64_C(1) << 20;
 
 enum {
-    AWAIT_MS = 2000, /* A listener hears of a new term with its next heartbeat. */
+    AWAIT_MS = 2000, /* A listener hears of a new term with its next heartbeat at the latest. */
+    COUNT_MS = 30,   /* One that is alive is back by then, so that PUBLISH counts its clients. */
     SWEEP_MS = 100,
     REQUEST_STEPS_MAX = 1 << 20, /* of matching; the items behind that come again */
 };
@@ -94,14 +95,16 @@ void broker_tick(struct broker *b, uint64_t now_ns)
     b->swept_ns = now_ns;
     peers_sweep(b);
     for (uint32_t i = 0; i < b->slots_n; i++) {
-        if (b->listeners[i] != NULL &&
-            now_ns - b->listeners[i]->heard_ns > BROKER_SILENCE_MS * MS) {
-            broker_drop(b, b->listeners[i]);
+        struct listener *l = b->listeners[i];
+
+        if (l != NULL &&
+            now_ns - l->heard_ns > (l->is_expected ? AWAIT_MS : BROKER_SILENCE_MS) * MS) {
+            broker_drop(b, l);
         }
     }
 }
 
-static struct listener *add_listener(struct broker *b, const struct channel_request *m)
+static struct listener *add_listener(struct broker *b, const struct peer *p)
 {
     struct listener *l;
     uint32_t slot = 0;
@@ -111,9 +114,9 @@ static struct listener *add_listener(struct broker *b, const struct channel_requ
     }
     l = slot == BROKER_LISTENERS_MAX ? NULL : heap_zalloc(b->config.heap, sizeof(*l));
     if (l != NULL) {
-        l->id = m->client;
-        l->gateway = m->gateway;
-        l->generation = m->generation;
+        l->id = p->id;
+        l->gateway = p->gateway;
+        l->is_expected = true;
         l->slot = slot;
         b->listeners[slot] = l;
         b->slots_n = slot < b->slots_n ? b->slots_n : slot + 1;
@@ -121,9 +124,28 @@ static struct listener *add_listener(struct broker *b, const struct channel_requ
     return l;
 }
 
+/* PUB-12: a new broker gives the listeners of the last term all messages that they may read, until
+ * they have sent their subscriptions. So publishers need not wait for a listener that is dead. An
+ * empty push tells each of them to ask for the term. */
+static void carry_listeners_over(struct broker *b)
+{
+    for (struct peer *p = b->peers; p < b->peers + b->peers_n; p++) {
+        const struct access *rules = peer_is_awaited(b, p) ? rules_of(b, p->session) : NULL;
+        struct listener *l = rules == NULL ? NULL : add_listener(b, p);
+
+        if (l != NULL) {
+            l->session = p->session;
+            l->rules = *rules;
+            l->heard_ns = b->now_ns;
+            l->missed = peers_tell(b, p->gateway, &(struct channel_answer){0});
+            l->is_carried = p->is_carried = b->owes_pushes = true;
+        }
+    }
+}
+
 /* PUB-3: a listener outlives its session. One that was dropped does not return unnoticed, because
  * only a new generation begins. */
-static struct listener *find_listener(struct broker *b, uint32_t session,
+static struct listener *find_listener(struct broker *b, const struct peer *from,
                                       const struct channel_request *m)
 {
     struct listener *l = NULL;
@@ -131,26 +153,30 @@ static struct listener *find_listener(struct broker *b, uint32_t session,
     for (uint32_t i = 0; i < b->slots_n && l == NULL; i++) {
         l = b->listeners[i] != NULL && b->listeners[i]->id == m->client ? b->listeners[i] : NULL;
     }
-    if (l != NULL && l->generation < m->generation) {
+    if (l != NULL && !l->is_expected && l->generation < m->generation) {
         broker_drop(b, l);
         l = NULL;
     }
     if (l == NULL && (m->flags & CHANNEL_BEGINS) != 0) {
-        l = add_listener(b, m);
+        l = add_listener(b, from);
     }
-    if (l == NULL || l->generation != m->generation) {
+    if (l != NULL && l->is_expected && (m->flags & CHANNEL_BEGINS) != 0) {
+        l->generation = m->generation;
+        l->is_expected = false;
+    }
+    if (l == NULL || l->is_expected || l->generation != m->generation) {
         return NULL;
     }
-    if (l->session != session) {
+    if (l->session != from->session) {
         log_recall(b, l);
-        l->session = session;
+        l->session = from->session;
     }
-    l->rules = *rules_of(b, session);
+    l->rules = *rules_of(b, l->session);
     l->heard_ns = b->now_ns;
-    if (!l->is_entire) {
-        l->is_entire = (m->flags & CHANNEL_IS_ENTIRE) != 0;
+    if (!l->is_entire && !l->is_carried) {
         l->missed = peers_tell(b, m->gateway, &(struct channel_answer){0});
     }
+    l->is_entire |= (m->flags & CHANNEL_IS_ENTIRE) != 0;
     return l;
 }
 
@@ -175,8 +201,10 @@ static bool knows_listeners(const struct broker *b)
 /* PUB-12 */
 static bool is_open(struct broker *b)
 {
-    b->is_open = b->is_open || b->now_ns - b->term_began_ns > AWAIT_MS * MS ||
-                 (knows_listeners(b) && !peers_are_awaited(b)) ||
+    const uint64_t age_ns = b->now_ns - b->term_began_ns;
+
+    b->is_open = b->is_open || age_ns > AWAIT_MS * MS ||
+                 (knows_listeners(b) && !peers_are_awaited(b, age_ns <= COUNT_MS * MS)) ||
                  planted(b->plants, BROKER_PLANT_OPENS_AT_ONCE);
     return b->is_open;
 }
@@ -204,7 +232,8 @@ static bool publish(struct broker *b, struct peer *from, const struct channel_me
         if (access_lacks_key(rules != NULL ? rules : &l->rules, ACCESS_READ, subject) == 0) {
             has_readers = true;
             listener_set_add(&readers, i);
-            if (l->takes_all) {
+            if (l->takes_all || (l->is_carried && !l->is_entire &&
+                                 !planted(b->plants, BROKER_PLANT_CARRIES_NOTHING))) {
                 listener_set_add(&to, i);
             }
         }
@@ -287,9 +316,14 @@ static bool take_term(struct broker *b, const struct channel_request *m)
         return false;
     }
     /* PUB-1: the founding request is sent once, so a replica that has restarted does not get it. */
-    b->serves |=
-        b->epoch.drops == 0 && ((m->flags & CHANNEL_FOUNDS) != 0 ||
-                                (m->items_n > 0 && planted(b->plants, BROKER_PLANT_UNFOUNDED)));
+    if (!b->serves && b->epoch.drops == 0 &&
+        ((m->flags & CHANNEL_FOUNDS) != 0 ||
+         (m->items_n > 0 && planted(b->plants, BROKER_PLANT_UNFOUNDED)))) {
+        b->serves = true;
+        if (!planted(b->plants, BROKER_PLANT_OPENS_AT_ONCE)) {
+            carry_listeners_over(b);
+        }
+    }
     return true;
 }
 
@@ -304,18 +338,17 @@ static void take_confession(struct broker *b, struct peer *from)
     from->latest = b->epoch;
 }
 
-static void serve_as_broker(struct broker *b, uint32_t session, const struct channel_request *m,
-                            struct peer *from, struct writer *results,
-                            struct channel_answer *answer)
+static void serve_as_broker(struct broker *b, const struct channel_request *m, struct peer *from,
+                            struct writer *results, struct channel_answer *answer)
 {
     const struct listener *l =
-        (m->flags & CHANNEL_IS_LISTENER) != 0 ? find_listener(b, session, m) : NULL;
+        (m->flags & CHANNEL_IS_LISTENER) != 0 ? find_listener(b, from, m) : NULL;
     const uint32_t slot = l == NULL ? BROKER_LISTENERS_MAX : l->slot;
 
     if ((m->flags & CHANNEL_CONFESSES) != 0) {
         take_confession(b, from);
     }
-    do_items(b, rules_of(b, session), m, from, slot, results);
+    do_items(b, rules_of(b, from->session), m, from, slot, results);
     answer->flags = CHANNEL_SERVES;
     answer->unsettled = log_first_serial(b, origin_of(m->client));
     l = l == NULL ? NULL : b->listeners[slot];
@@ -345,10 +378,10 @@ size_t broker_serve(struct broker *b, uint64_t now_ns, uint32_t session,
     }
     b->heard_ns = now_ns;
     if (take_term(b, m) || planted(b->plants, BROKER_PLANT_ANY_TERM)) {
-        struct peer *from = peers_note(b, m);
+        struct peer *from = peers_note(b, session, m);
 
         if (b->serves) {
-            serve_as_broker(b, session, m, from, &results, &answer);
+            serve_as_broker(b, m, from, &results, &answer);
         }
     }
     answer.epoch = b->epoch;

@@ -26,7 +26,9 @@ struct listener {
     uint64_t heard_ns;
     bool takes_all; /* Some of its subscriptions had no room (PUB-6). */
     bool is_entire;
-    struct channel_epoch missed; /* as of when it became entire */
+    bool is_carried;  /* It takes all messages from the start of the term until it is entire. */
+    bool is_expected; /* It has not begun a generation yet. */
+    struct channel_epoch missed; /* as of when it became entire, or was carried over */
 
     uint32_t backlog;  /* messages in the log that are for it */
     uint64_t moved_ns; /* when the backlog began, or last became shorter */
@@ -43,7 +45,8 @@ struct peer {
     uint64_t issued, issued_ns, settled;
     uint64_t owed, owed_ns; /* `issued` and its time, when the term began */
     struct channel_epoch latest, past;
-    bool listens, is_awaited;
+    uint32_t session;
+    bool listens, is_awaited, is_carried;
 };
 
 struct broker {
@@ -69,6 +72,7 @@ struct broker {
     struct message *log, **log_end;
     size_t log_n, log_bytes;
     uint64_t messages_n;
+    bool owes_pushes; /* The expected listeners have yet to get the empty push of PUB-12. */
     unsigned plants;
 };
 
@@ -104,11 +108,12 @@ void names_list(const struct broker *b, uint64_t gateway, const struct access *r
 /* ---- broker_peers.c ---- */
 
 /* Only for requests of the present term. The entry is valid until the next of these two calls. */
-struct peer *peers_note(struct broker *b, const struct channel_request *m);
+struct peer *peers_note(struct broker *b, uint32_t session, const struct channel_request *m);
 void peers_sweep(struct broker *b);
 void peers_begin_term(struct broker *b);
 /* Whether a listener of an earlier term has yet to send its subscriptions. */
-bool peers_are_awaited(const struct broker *b);
+bool peer_is_awaited(const struct broker *b, const struct peer *p);
+bool peers_are_awaited(const struct broker *b, bool counts_carried);
 /* Sets `missed` and `owed_ms` by what other gateways did in earlier terms. Returns the last epoch
  * with a message of theirs, which may be of this term. */
 struct channel_epoch peers_tell(const struct broker *b, uint64_t gateway,

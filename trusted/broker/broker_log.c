@@ -160,8 +160,24 @@ static void prepare_push(struct broker *b, struct listener *l)
     l->push_items = (struct bytes){w.to.p, w.len};
 }
 
+static void announce_term(struct broker *b)
+{
+    b->owes_pushes = false;
+    for (uint32_t i = 0; i < b->slots_n; i++) {
+        struct listener *l = b->listeners[i];
+
+        if (l != NULL && l->is_expected && !l->is_pushing) {
+            l->is_pushing =
+                b->config.port.push(b->config.port.arg, i, l->session, (struct bytes){0});
+        }
+    }
+}
+
 void broker_send(struct broker *b)
 {
+    if (b->owes_pushes) {
+        announce_term(b);
+    }
     for (uint32_t i = 0; b->log_n > 0 && i < b->slots_n; i++) {
         struct listener *l = b->listeners[i];
 

@@ -48,10 +48,11 @@ static struct peer *find_or_add(struct broker *b, const struct channel_request *
 }
 
 /* Serials and epochs only rise, so a request that was overtaken changes none of them. */
-struct peer *peers_note(struct broker *b, const struct channel_request *m)
+struct peer *peers_note(struct broker *b, uint32_t session, const struct channel_request *m)
 {
     struct peer *p = find_or_add(b, m);
 
+    p->session = session;
     p->heard_ns = b->now_ns;
     p->listens = (m->flags & CHANNEL_IS_LISTENER) != 0;
     p->is_awaited = p->listens && (!b->serves || (m->flags & CHANNEL_IS_ENTIRE) == 0);
@@ -80,6 +81,7 @@ static void begin_term(struct peer *p)
     p->owed = p->issued;
     p->owed_ns = p->issued_ns;
     p->is_awaited = p->listens;
+    p->is_carried = false;
 }
 
 void peers_begin_term(struct broker *b)
@@ -90,10 +92,15 @@ void peers_begin_term(struct broker *b)
     }
 }
 
-bool peers_are_awaited(const struct broker *b)
+bool peer_is_awaited(const struct broker *b, const struct peer *p)
+{
+    return p->is_awaited && b->now_ns - p->heard_ns <= BROKER_SILENCE_MS * MS;
+}
+
+bool peers_are_awaited(const struct broker *b, bool counts_carried)
 {
     for (const struct peer *p = b->peers; p < b->peers + b->peers_n; p++) {
-        if (p->is_awaited && b->now_ns - p->heard_ns <= BROKER_SILENCE_MS * MS) {
+        if (peer_is_awaited(b, p) && (counts_carried || !p->is_carried)) {
             return true;
         }
     }

@@ -16,6 +16,7 @@
  *            LIST stands alone. Its u32 is the next cursor or 0, and LISTEN items follow it.
  *   message  origin u64 | serial u64 | a PUBLISH item
  *   push     CHANNEL_PUSH u8 | messages
+ *            Without messages it says that a term has begun. Older clients ignore that.
  */
 
 #include "common/codec.h"

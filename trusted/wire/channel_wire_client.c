@@ -53,7 +53,7 @@ RESULT channel_push_decode(struct bytes from, struct bytes *ret_messages)
 
     while (channel_message_next(&r, &m)) {
     }
-    if (!is_push || !reader_done(&r) || messages.n == 0) {
+    if (!is_push || !reader_done(&r)) {
         return ERR_MALFORMED;
     }
     *ret_messages = messages;
