@@ -240,6 +240,7 @@ enum core_plant {
     CORE_PLANT_TXN_PASSES_FIRST,
     CORE_PLANT_CACHE_ANY_VERSION,
     CORE_PLANT_WAITS_FOR_SILENT,
+    CORE_PLANT_TXN_BIRTHS_ONLY,
 };
 void core_plant(struct core *c, unsigned plants);
 

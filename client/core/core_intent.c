@@ -247,7 +247,8 @@ static bool has_outlived(const struct core *c, const struct op *o, const struct 
     const uint64_t began_ns = rank != NULL ? rank->began_ns : o->blocked_at_ns;
     uint64_t older_from_ns;
 
-    if (n->patience_ms < TXN_PATIENCE_MS_MIN || n->patience_ms >= TXN_PATIENCE_MS_LARGE) {
+    if (n->patience_ms < TXN_PATIENCE_MS_MIN || n->patience_ms >= TXN_PATIENCE_MS_LARGE ||
+        planted(c->plants, CORE_PLANT_TXN_BIRTHS_ONLY)) {
         return false;
     }
     older_from_ns = began_ns + (n->patience_ms - TXN_PATIENCE_MS_MIN) * MS / 2;

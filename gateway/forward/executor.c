@@ -51,7 +51,9 @@ static struct remote *new_remote(struct incoming *in, uint32_t id, bool continue
     }
     session_init_remote(&rs->session, f->engine, f->user, in->tunnel.id);
     rs->session.is_far = in->is_far;
-    rs->session.clock_offset_ms = in->clock_offset_ms;
+    if (!planted(f->engine->plants, GATEWAY_PLANT_CLOCK_OF_EXECUTOR)) {
+        rs->session.clock_offset_ms = in->clock_offset_ms;
+    }
     rs->tunnel = in;
     rs->id = id;
     rs->left = 0;

@@ -117,6 +117,9 @@ static void take_rank(struct forwarding *f)
 static void join(struct forwarding *f)
 {
     f->pool.self.joined = CANDIDATE + ++f->pool.last_rank;
+    if (planted(f->engine->plants, GATEWAY_PLANT_RANKS_BY_CLOCK)) {
+        f->pool.self.joined = (uint64_t)f->engine->unix_us;
+    }
     for (size_t i = 0; i < CLUSTER_MAX; i++) {
         f->pool.voters[i].oldest = (struct pool_member){0};
     }

@@ -5,9 +5,11 @@
 #include "sim/replicas.h"
 #include "sim/zones/trips.h"
 
+#include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -241,6 +243,71 @@ static void a_minority_of_nodes_cannot_move_a_correct_gateway(void **state)
     trips_close(trips);
 }
 
+/* ---- wrong clocks at a shared key (FWD-3, FWD-10) ---- */
+
+static const int64_t SHARED_SKEWS_MS[GATEWAYS] = {0, HOUR_MS, INT64_C(-2) * HOUR_MS};
+
+/* The client of each of the first n gateways gives one key a minute to live, again and again, as a
+ * date of its gateway's clock. Returns the greatest error of the times that they read back. */
+static int64_t set_dates_together(size_t n)
+{
+    enum { ROUNDS = 40, MINUTE_MS = 60000 };
+    int64_t worst_ms = 0;
+
+    for (int round = 0; round < ROUNDS; round++) {
+        const int64_t now_ms =
+            PROXY_START_DATE * INT64_C(1000) + (int64_t)(trips_run(trips)->world.now_ns / MS);
+        struct resp_token reply;
+        char text[300];
+
+        for (size_t g = 0; g < n; g++) {
+            (void)snprintf(text, sizeof(text),
+                           "eval local\tr=redis.call;r('incr','a')r('pexpireat','a',ARGV[1])"
+                           "return(r('pttl','a')) 1 a %" PRId64,
+                           now_ms + SHARED_SKEWS_MS[g] + MINUTE_MS);
+            send_text(g, 0, text);
+        }
+        for (size_t g = 0; g < n; g++) {
+            while (!has_reply(g, 0, &reply)) {
+                trips_step(trips);
+            }
+            if (llabs(reply.number - MINUTE_MS) > worst_ms) {
+                worst_ms = llabs(reply.number - MINUTE_MS);
+            }
+        }
+    }
+    return worst_ms;
+}
+
+/* Two gateways share a key. A third, whose clock is behind, comes later. Returns whether a date was
+ * misread, or the third has displaced the executor. */
+static bool clocks_disturb_a_shared_key(size_t dates_n, unsigned plant)
+{
+    const int64_t nodes_ms[] = {0, 0, 0};
+    bool is_disturbed;
+
+    open_cluster(1, 0, (struct proxy_config){.plants = plant});
+    for (size_t g = 0; g < GATEWAYS; g++) {
+        proxy_tell_node_dates(gateways[g], nodes_ms, dates_n);
+        proxy_set_skew(gateways[g], SHARED_SKEWS_MS[g] * 1000);
+    }
+    is_disturbed = set_dates_together(2) > 100;
+    is_disturbed |= set_dates_together(GATEWAYS) > 100;
+    is_disturbed |= proxy_counters(gateways[2])->commands_executed_for_others > 0;
+    assert_true(is_disturbed || proxy_counters(gateways[2])->commands_forwarded > 0);
+    trips_close(trips);
+    return is_disturbed;
+}
+
+static void a_wrong_clock_neither_elects_the_executor_nor_moves_dates(void **state)
+{
+    (void)state;
+    assert_false(clocks_disturb_a_shared_key(3, 0));
+    assert_false(clocks_disturb_a_shared_key(0, 0)); /* Nodes of release 0.4 tell no date. */
+    assert_true(clocks_disturb_a_shared_key(3, GATEWAY_PLANT_CLOCK_OF_EXECUTOR));
+    assert_true(clocks_disturb_a_shared_key(3, GATEWAY_PLANT_RANKS_BY_CLOCK));
+}
+
 /* ---- time stands still in a step (GW-47) ---- */
 
 /* Runs a script without a pause for two seconds, and returns how often it has answered 1. */
@@ -350,6 +417,7 @@ int main(void)
         cmocka_unit_test(an_expired_field_never_returns),
         cmocka_unit_test(a_gateway_that_cannot_write_hides_nothing),
         cmocka_unit_test(a_wrong_clock_moves_no_deadline_and_no_stream_id),
+        cmocka_unit_test(a_wrong_clock_neither_elects_the_executor_nor_moves_dates),
         cmocka_unit_test(a_minority_of_nodes_cannot_move_a_correct_gateway),
         cmocka_unit_test(a_rate_limiter_that_writes_pttl_back_begins_new_windows),
         cmocka_unit_test(a_script_sees_one_instant),

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Counts what pipelines and shared keys cost through gateways outside of three zones, in round
  * trips of virtual time. It prints its figures. */
+#include "client/core/core.h"
 #include "gateway/resp/word.h"
+#include "sim/replicas.h"
 #include "sim/zones/trips.h"
 
 #include <inttypes.h>
@@ -47,6 +49,7 @@ static void open_gateways_at(struct swarm s, uint8_t n, unsigned plants)
                                       (struct proxy_config){.habits.timeout_ms = 900,
                                                             .sessions_n = CONNECTIONS_MAX,
                                                             .plants = plants});
+        core_plant(replicas_of(trips_run(w.trips))->ends[FIRST_CLIENT + i].core, plants);
     }
 }
 
@@ -365,11 +368,11 @@ static void enqueue(struct connection *c)
 }
 
 static struct sum transactions_through(uint8_t gateways_n, const char *prefix,
-                                       bool are_clocks_apart)
+                                       bool are_clocks_apart, unsigned plants)
 {
     struct sum s;
 
-    open_gateways(gateways_n, 0, are_clocks_apart);
+    open_gateways(gateways_n, plants, are_clocks_apart);
     w.prefix = prefix;
     for (uint32_t i = 0; i < CONNECTIONS_MAX; i++) {
         (void)add_connection(i % gateways_n, enqueue);
@@ -393,13 +396,16 @@ static struct sum transactions_through(uint8_t gateways_n, const char *prefix,
 
 static void shared_keys_commit_together(void **state)
 {
-    const struct sum first = transactions_through(1, "job", false),
-                     last = transactions_through(1, "work", false);
+    const struct sum first = transactions_through(1, "job", false, 0),
+                     last = transactions_through(1, "work", false, 0);
 
     (void)state;
     assert_true(first.done_n >= 3000 && last.done_n >= 3000);
-    assert_true(transactions_through(GATEWAYS_MAX, "job", false).least_n >= 3);
-    assert_true(transactions_through(GATEWAYS_MAX, "job", true).least_n >= 3);
+    assert_true(transactions_through(GATEWAYS_MAX, "job", false, 0).least_n >= 3);
+    assert_true(transactions_through(GATEWAYS_MAX, "job", true, 0).least_n >= 3);
+    /* TXN-13 */
+    assert_true(
+        transactions_through(GATEWAYS_MAX, "job", true, CORE_PLANT_TXN_BIRTHS_ONLY).least_n < 3);
 }
 
 /* ---- single commands ---- */
