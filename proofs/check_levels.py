@@ -37,6 +37,8 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
                            "WITNESS"],
              "markers.pml": ["UNFLUSHED", "PLAIN_PAGES", "IGNORES_LEASE", "LEASE_LAST", "COMMITS_LATE", "NO_REMARK",
                              "NO_RECHECK", "WITNESS"],
+             "readers.pml": ["ROOT_FIRST", "ROOTED_EARLY", "RETAINS_ALL", "LEASE_FIRST", "READER_STAYS", "OOM_AT_ONCE",
+                             "LEASE_OUTRANKS_KEYS", "WITNESS"],
              "reap.pml": ["UNJUDGED", "OVERRULES", "WITHDRAWS_ANY", "WITNESS"],
              "shares.pml": ["NO_RESERVE", "ONE_ACCOUNT", "IDS_SHARE_POOL", "DROPS_NAME", "WITNESS"],
              "snapshot.pml": ["CONFIRMS_CHANGED", "CONFIRMS_EARLY", "LAST_ENTRY", "LIVE_RECORDS", "READS_ONE",
@@ -51,7 +53,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 # These take longer to compile than to search.
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
-                "patches", "fences")
+                "patches", "fences", "readers")
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"
 
 

@@ -20,6 +20,7 @@ if not sanitized
     test('model-orphans', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'orphans.pml'])
     test('model-pages', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'pages.pml'])
     test('model-markers', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'markers.pml'])
+    test('model-readers', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'readers.pml'])
     test('model-shares', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'shares.pml'])
     test('model-reap', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'reap.pml'])
     test('model-rmw', python, suite: 'proof', timeout: 300, args: [files('check_rmw.py')])

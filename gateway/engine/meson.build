@@ -27,6 +27,7 @@ gateway_sources += files(
     'pages/lease.c',
     'pages/object_write.c',
     'pages/page_io.c',
+    'pages/readers.c',
     'pages/reply_stream.c',
     'pages/staging.c',
     'pages/stored.c',

@@ -498,6 +498,13 @@ struct buffer *proxy_replies(struct proxy *p, size_t session)
     return &p->sessions[session].output;
 }
 
+void proxy_drop_replies(struct proxy *p, size_t session)
+{
+    buffer_clear(&p->sessions[session].output);
+    session_wake(&p->sessions[session]);
+    wake_at(p, 0);
+}
+
 uint64_t proxy_client_id(const struct proxy *p, size_t session)
 {
     return p->sessions[session].id;

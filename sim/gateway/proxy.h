@@ -88,6 +88,8 @@ void proxy_command(struct proxy *p, const struct bytes *words, size_t n);
 void proxy_send(struct proxy *p, size_t session);
 /* The replies that the caller has not dropped. */
 struct buffer *proxy_replies(struct proxy *p, size_t session);
+/* The client has read them all, so a streamed reply goes on. */
+void proxy_drop_replies(struct proxy *p, size_t session);
 uint64_t proxy_client_id(const struct proxy *p, size_t session);
 /* The client closes its sending side, and can still read replies. */
 void proxy_hang_up(struct proxy *p, size_t session);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What freeing pages costs, and how full a cache of paged objects stays (OBJ-8, EVI-7 to EVI-9).
- * Dead pages cause neither an eviction nor a refusal (OBJ-16). */
+ * Dead pages cause neither an eviction nor a refusal (OBJ-16 to OBJ-18). */
+#include "gateway/resp/word.h"
 #include "sim/redis/resp.h"
 #include "sim/replicas.h"
 #include "sim/zones/trips.h"
@@ -8,6 +9,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -18,6 +20,8 @@ enum { GATEWAYS = 3, SWEEP_MS = 1000, MEMORY = 8 << 20, SMALL = 12000, LARGE = 2
 static struct trips *trips;
 static struct proxy *gateways[GATEWAYS];
 static size_t large_bytes; /* of the gateways; 0: the default */
+static unsigned gateway_plant;
+static uint64_t seed = 1;
 
 static void open_cluster(enum eviction_mode mode, uint8_t groups_n, uint64_t plant)
 {
@@ -36,12 +40,13 @@ static void open_cluster(enum eviction_mode mode, uint8_t groups_n, uint64_t pla
     for (int i = 0; i < GATEWAYS; i++) {
         s.zones.of_client[i] = (uint8_t)i;
     }
-    trips = trips_open_planted(&s, 1, plant);
+    trips = trips_open_planted(&s, seed, plant);
     for (uint32_t i = 0; i < GATEWAYS; i++) {
         gateways[i] = trips_gateway(trips, i,
                                     (struct proxy_config){.habits.timeout_ms = 900,
-                                                          .sessions_n = 1,
-                                                          .seed = i,
+                                                          .sessions_n = 2,
+                                                          .plants = gateway_plant,
+                                                          .seed = i + GATEWAYS * (seed - 1),
                                                           .sweep_ms = SWEEP_MS,
                                                           .large_bytes = large_bytes});
     }
@@ -317,7 +322,131 @@ static void a_second_attempt_does_not_stage_beside_the_first(void **state)
     }
 }
 
-int main(void)
+/* ---- a slow reader beside writers ---- */
+
+enum { FIELDS = 640, FIELD_BYTES = 3200, HASH_BYTES = FIELDS * FIELD_BYTES, READER = 1 };
+
+struct reading {
+    unsigned most_percent,
+        last_percent; /* dead memory, of the hash's size: at most, and at the end */
+    unsigned refused_n, evicted_n;
+    bool is_whole; /* The reader has got its whole reply. */
+};
+
+static uint64_t live_bytes(void)
+{
+    struct store_stats stats;
+
+    store_stats(trips_run(trips)->ops->store(trips_run(trips), 0, 0), &stats);
+    return stats.arena_live;
+}
+
+static unsigned dead_percent(uint64_t at_first)
+{
+    return live_bytes() > at_first ? (unsigned)((live_bytes() - at_first) * 100 / HASH_BYTES) : 0;
+}
+
+/* Returns false if the reply is an error. */
+static bool change_field(struct proxy *gateway, uint64_t field)
+{
+    struct bytes rest, reply;
+    static size_t changes_n;
+    char text[40];
+
+    (void)snprintf(text, sizeof(text), "hset hash %u", (unsigned)field);
+    send_text(gateway, FIELD_BYTES + changes_n++ % 64, text); /* The length makes it differ. */
+    do {
+        step();
+        rest = buffer_bytes(proxy_replies(gateway, 0));
+    } while (!resp_take_value(&rest, &reply));
+    return reply.p[0] != '-';
+}
+
+/* Reads until the reply is whole, or nothing has come for a second. */
+static bool take_stream(struct proxy *gateway)
+{
+    size_t bytes = 0;
+
+    for (unsigned idle_ms = 0; bytes < HASH_BYTES && idle_ms < 1000; idle_ms += 10) {
+        trips_pass(trips, 10 * MS);
+        idle_ms = buffer_length(proxy_replies(gateway, READER)) > 0 ? 0 : idle_ms;
+        bytes += buffer_length(proxy_replies(gateway, READER));
+        proxy_drop_replies(gateway, READER);
+    }
+    return bytes >= HASH_BYTES;
+}
+
+/* A client asks for a hash of a quarter of the store, and does not read the reply while all
+ * gateways in turn overwrite each field twice on average. */
+static struct reading read_beside_writers(enum eviction_mode mode, unsigned percent, unsigned plant)
+{
+    struct reading result = {0};
+    struct prng fields = {seed};
+    uint64_t at_first;
+    int64_t keys;
+
+    gateway_plant = plant;
+    open_scaled_cluster(mode, 0);
+    gateway_plant = 0;
+    for (unsigned i = 0; i < FIELDS; i++) {
+        assert_true(change_field(gateways[0], i));
+    }
+    keys = fill_to(percent);
+    at_first = live_bytes();
+    proxy_command(gateways[1], (struct bytes[]){word_of("hvals"), word_of("hash")}, 2);
+    proxy_send(gateways[1], READER);
+    for (unsigned i = 0; i < 2 * FIELDS; i++) {
+        result.refused_n += !change_field(gateways[i / 8 % GATEWAYS], prng_below(&fields, FIELDS));
+        if (dead_percent(at_first) > result.most_percent) {
+            result.most_percent = dead_percent(at_first);
+        }
+    }
+    result.is_whole = take_stream(gateways[1]);
+    trips_pass(trips, 2000 * MS);
+    result.last_percent = dead_percent(at_first);
+    result.evicted_n = (unsigned)(keys - call(0, "dbsize").number);
+    trips_close(trips);
+    print_message("seed %u, plant %u: dead %u %%, then %u %%; %u refused, %u evicted, whole %d\n",
+                  (unsigned)seed, plant, result.most_percent, result.last_percent, result.refused_n,
+                  result.evicted_n, result.is_whole);
+    return result;
+}
+
+/* Removed entries may take half as much as the live ones (OBJ-10), and a reader one more copy. */
+enum { HIDDEN_PERCENT = 50, PINNED_PERCENT = 100 };
+
+static void a_reader_pins_one_copy_until_it_has_finished(void **state)
+{
+    const struct reading r = read_beside_writers(EVICTION_NONE, 0, 0);
+
+    (void)state;
+    assert_true(r.is_whole);
+    assert_in_range(r.most_percent, 0, HIDDEN_PERCENT + PINNED_PERCENT);
+    assert_in_range(r.last_percent, 0, HIDDEN_PERCENT);
+    assert_int_equal(r.refused_n + r.evicted_n, 0);
+
+    assert_true(read_beside_writers(EVICTION_NONE, 0, GATEWAY_PLANT_RETAINS_ALL).most_percent >
+                HIDDEN_PERCENT + PINNED_PERCENT);
+    assert_true(read_beside_writers(EVICTION_NONE, 0, GATEWAY_PLANT_READER_STAYS).last_percent >
+                HIDDEN_PERCENT);
+    assert_false(read_beside_writers(EVICTION_NONE, 0, GATEWAY_PLANT_RETAINS_TOO_FEW).is_whole);
+}
+
+static void a_reader_gives_way_to_live_keys(void **state)
+{
+    struct reading r;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(MODES) / sizeof(MODES[0]); i++) {
+        r = read_beside_writers(MODES[i], 80, 0);
+        assert_int_equal(r.refused_n + r.evicted_n, 0);
+    }
+    r = read_beside_writers(EVICTION_ALLKEYS_LRU, 80, GATEWAY_PLANT_LEASE_OUTRANKS_KEYS);
+    assert_int_not_equal(r.refused_n + r.evicted_n, 0);
+}
+
+/* An argument is another seed. */
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(garbage_is_found_without_a_walk_over_live_objects),
@@ -327,7 +456,13 @@ int main(void)
         cmocka_unit_test(eviction_spares_objects_while_nobody_frees_pages),
         cmocka_unit_test(a_write_waits_for_the_pages_of_a_deleted_key),
         cmocka_unit_test(a_second_attempt_does_not_stage_beside_the_first),
+        cmocka_unit_test(a_reader_pins_one_copy_until_it_has_finished),
+        cmocka_unit_test(a_reader_gives_way_to_live_keys),
     };
 
+    if (argc > 1) {
+        seed = strtoull(argv[1], NULL, 10);
+        cmocka_set_test_filter("a_reader_*");
+    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

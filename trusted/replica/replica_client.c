@@ -2,7 +2,9 @@
 /* Requests of clients: decodes them, checks their rights, and hands them to their group. */
 #include "common/check.h"
 #include "trusted/replica/replica_internal.h"
+#include "trusted/store/store_sample.h"
 #include "trusted/wire/batch_wire.h"
+#include "trusted/wire/page_keys.h"
 
 /* ---- requests of clients that wait for an ABD machine ---- */
 
@@ -248,6 +250,21 @@ static NOINLINE void note_refused_step(struct replica *r, const struct client_re
     }
 }
 
+/* OBJ-18: a sweep asks whether readers may keep the pages of this marker. They give way well before
+ * eviction begins (EVI-5), unless all garbage takes only half of the memory that it keeps free. */
+static NOINLINE bool refuses_garbage(const struct replica_group *g, struct bytes key)
+{
+    enum { FREE_SHARE = 8, GARBAGE_SHARE = 64 };
+    struct store_stats s;
+
+    if (g->replica->members.level < LEVEL_0_5 || marker_bytes(key) == 0) {
+        return false;
+    }
+    store_stats(g->store, &s);
+    return s.garbage_bytes > s.arena_limit / GARBAGE_SHARE &&
+           store_shortfall(g->store, FREE_SHARE) != 0;
+}
+
 void replica_on_client_request(struct replica *r, const struct rpc_event *e)
 {
     struct client_request m;
@@ -299,6 +316,8 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
         replica_respond(r, e->request, &(struct client_response){.status = ERR_BUSY});
     } else if (r->now_ns < r->fence.until_ns && replica_fence_stops(g, e, &m)) {
         return;
+    } else if (m.rmw == CLIENT_RMW_EXPIRE && refuses_garbage(g, m.key)) {
+        replica_respond(r, e->request, &(struct client_response){.status = ERR_HOST_MEMORY});
     } else if (m.is_patch) {
         coordinate_patch(g, e, &m);
     } else {

@@ -213,7 +213,7 @@ static NOINLINE void count_reserved(struct store *s, struct bytes key, uint32_t 
         s->txn_records += by;
     } else if (key_space_of(key) >= KEY_SPACE_DATABASES) {
         s->internal_keys += by;
-        s->core->garbage_bytes += len == 0 ? by * marker_bytes(key) : 0;
+        s->core->garbage_bytes += by * marker_bytes(key);
     }
 }
 

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/pages/lease.h"
 
+#include "common/level.h"
+#include "gateway/engine/pages/readers.h"
 #include "gateway/engine/pages/sweep.h"
 #include "trusted/wire/page_keys.h"
 
-enum { RENEWALS_PER_TTL = 5 };
+enum { RENEWALS_PER_TTL = 5, LIST_ATTEMPTS = 2 * READERS_MAX };
 
 enum lease_state {
     LEASE_CREATING,
@@ -13,6 +15,7 @@ enum lease_state {
     LEASE_FROZEN,
     LEASE_ABANDONED, /* Its key will be deleted next. */
     LEASE_DELETING,
+    LEASE_LEAVING, /* Its reader will be taken off the list next. */
     LEASE_RELEASED,
 };
 
@@ -29,6 +32,13 @@ struct lease {
     bool is_in_flight;
     uint64_t renewal_ms;
     struct bytes key, marker; /* Their bytes follow. */
+
+    /* From level 4 on a reader is listed in the lease's value, which it reads and replaces. */
+    bool is_listed, has_root;
+    bool writes_leave; /* The write in flight takes it off the list. */
+    unsigned attempts;
+    uint64_t joined;
+    uint8_t list[READERS_BYTES_MAX];
 };
 
 static void on_answer(struct ask *a, const struct avo_result *result);
@@ -49,7 +59,9 @@ static void write_lease(struct lease *l)
     struct avo_request request = {
         .op = AVO_PUT, .kind = (enum avo_kind)PAGE_KIND_GUARDED, .ttl_ms = l->engine->lease_ms};
 
-    if (l->purpose == LEASE_FOR_STAGING && l->state == LEASE_CREATING) {
+    if (l->is_listed) {
+        request = (struct avo_request){.op = AVO_GET, .flags = AVO_ANY_KIND | AVO_RETURN_TTL};
+    } else if (l->purpose == LEASE_FOR_STAGING && l->state == LEASE_CREATING) {
         request.when = AVO_IF_ABSENT;
     } else if (l->purpose == LEASE_FOR_STAGING) {
         request = (struct avo_request){.op = AVO_EXPIRE, .ttl_ms = l->engine->lease_ms};
@@ -71,7 +83,8 @@ static void advance(struct lease *l)
     if (l->is_in_flight) {
         return;
     }
-    if (l->state == LEASE_HELD && l->engine->now_ms >= l->renewal_ms) {
+    if (l->state == LEASE_LEAVING ||
+        (l->state == LEASE_HELD && l->engine->now_ms >= l->renewal_ms)) {
         write_lease(l);
     } else if (l->state == LEASE_HELD) {
         engine_wake_at(l->engine, l->renewal_ms);
@@ -87,13 +100,97 @@ static void advance(struct lease *l)
     }
 }
 
+/* ---- the list of readers (OBJ-17) ---- */
+
+/* Adds, renews or removes this reader. False: it is no longer listed. */
+static bool edit_list(struct lease *l, struct readers *list)
+{
+    struct listed_reader *own = l->state == LEASE_CREATING
+                                    ? readers_join(list, prng_u64(&l->engine->prng))
+                                    : readers_find(list, l->joined);
+
+    /* A reader of release 0.4 may have replaced the list, and this one is then anonymous too. */
+    own = own != NULL ? own : readers_find(list, READER_ANONYMOUS);
+    if (own == NULL || (l->state == LEASE_LEAVING && own->joined == READER_ANONYMOUS)) {
+        return false;
+    }
+    l->joined = own->joined;
+    l->writes_leave = l->state == LEASE_LEAVING;
+    own->left_ms = (uint32_t)l->engine->lease_ms;
+    if (l->writes_leave) {
+        readers_remove(list, own);
+    } else if (l->has_root && own->joined != READER_ANONYMOUS && own->rooted == UINT64_MAX) {
+        own->rooted = ++list->clock;
+    }
+    return true;
+}
+
+/* Replaces the list that was read. The last reader deletes the lease. False: as for edit_list. */
+static bool write_list(struct lease *l, const struct avo_result *read)
+{
+    struct avo_request request = {.op = AVO_DELETE, .flags = AVO_ANY_KIND, .when = AVO_IF_ABSENT};
+    struct readers list = {0};
+
+    if (read->status == AVO_OK) {
+        readers_decode(result_value(read), &list);
+        readers_age(&list, read->ttl_ms);
+        request.when = AVO_IF_VERSION;
+        request.version = read->version;
+    }
+    if (!edit_list(l, &list)) {
+        return false;
+    }
+    if (list.n > 0) {
+        request.op = AVO_PUT;
+        request.flags = 0;
+        request.kind = (enum avo_kind)PAGE_KIND_GUARDED;
+        request.ttl_ms = readers_ttl_ms(&list);
+        request.value = l->list;
+        request.value_len = readers_encode(&list, l->list).n;
+    }
+    send_request(l, l->key, &request);
+    return true;
+}
+
+/* Takes an answer about the list. Returns true if another request has followed it, and otherwise
+ * sets the outcome. A reader that cannot leave the list ages out of it. */
+static bool continue_listing(struct lease *l, const struct avo_result *result, enum avo_status *ret)
+{
+    const bool is_read = l->ask.request.op == AVO_GET;
+
+    *ret = result->status;
+    if (is_read && (*ret == AVO_OK || *ret == AVO_NOT_FOUND)) {
+        if (write_list(l, result)) {
+            return true;
+        }
+        *ret = AVO_NOT_FOUND;
+    } else if (!is_read && (*ret == AVO_MISMATCH || *ret == AVO_NOT_FOUND)) {
+        if (++l->attempts < LIST_ATTEMPTS) {
+            write_lease(l);
+            return true;
+        }
+        *ret = AVO_BUSY;
+    }
+    l->attempts = 0;
+    if (l->state == LEASE_LEAVING && (is_read || l->writes_leave)) {
+        l->state = LEASE_RELEASED;
+    }
+    return false;
+}
+
+/* ---- answers ---- */
+
 static void on_answer(struct ask *a, const struct avo_result *result)
 {
     struct lease *l = (struct lease *)a;
     struct batch *waiter = l->waiter;
+    enum avo_status status = result->status;
 
     l->is_in_flight = false;
-    if (l->state == LEASE_CREATING && l->purpose == LEASE_FOR_STAGING && result->status == AVO_OK) {
+    if (l->is_listed && l->state != LEASE_RELEASED && continue_listing(l, result, &status)) {
+        return;
+    }
+    if (l->state == LEASE_CREATING && l->purpose == LEASE_FOR_STAGING && status == AVO_OK) {
         l->state = LEASE_MARKING;
         send_request(l, l->marker, &(struct avo_request){.op = AVO_PUT, .when = AVO_IF_ABSENT});
         return;
@@ -106,9 +203,9 @@ static void on_answer(struct ask *a, const struct avo_result *result)
         (void)sweep_await(waiter);
     }
     if (l->state == LEASE_CREATING || l->state == LEASE_MARKING ||
-        (l->state == LEASE_HELD && result->status == AVO_NOT_FOUND)) {
-        l->status = result->status;
-        l->state = result->status == AVO_OK ? LEASE_HELD : LEASE_FROZEN;
+        (l->state == LEASE_HELD && status == AVO_NOT_FOUND)) {
+        l->status = status;
+        l->state = status == AVO_OK ? LEASE_HELD : LEASE_FROZEN;
     }
     l->waiter = NULL;
     advance(l);
@@ -130,6 +227,7 @@ struct lease *lease_acquire(struct batch *b, struct user *user, enum lease_purpo
     *l = (struct lease){.engine = e, .user = user, .waiter = b, .purpose = purpose};
     l->key = owned_key(KEY_SPACE_PAGES, owner, id, PAGE_SERIAL_LEASE, (uint8_t *)(l + 1));
     l->marker = owned_key(KEY_SPACE_MARKERS, owner, id, 0, (uint8_t *)(l + 1) + key_len);
+    l->is_listed = purpose == LEASE_FOR_READING && user->level >= LEVEL_0_5;
     user->references++;
     LIST_INSERT_HEAD(&e->leases, l, link);
     write_lease(l);
@@ -152,10 +250,22 @@ void lease_freeze(struct lease *l, struct batch *b)
     }
 }
 
+void lease_note_root(struct lease *l)
+{
+    if (l->is_listed) {
+        l->has_root = true;
+        l->renewal_ms = 0;
+        advance(l);
+    }
+}
+
 void lease_release(struct lease *l)
 {
     if (l != NULL) {
-        l->state = LEASE_RELEASED;
+        const bool leaves = l->is_listed && l->state == LEASE_HELD &&
+                            !planted(l->engine->plants, GATEWAY_PLANT_READER_STAYS);
+
+        l->state = leaves ? LEASE_LEAVING : LEASE_RELEASED;
         advance(l);
     }
 }

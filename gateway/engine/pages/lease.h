@@ -22,7 +22,10 @@ struct lease *lease_acquire(struct batch *b, struct user *user, enum lease_purpo
 enum avo_status lease_status(const struct lease *l);
 /* Stops the renewals. The batch awaits one that is in flight. */
 void lease_freeze(struct lease *l, struct batch *b);
-/* Frees the lease, and leaves its key as it is. NULL is allowed. */
+/* OBJ-17: the reader will not read its root again, so it needs no page that is written later. */
+void lease_note_root(struct lease *l);
+/* Frees the lease. A listed reader leaves its list; otherwise the key stays as it is. NULL is
+ * allowed. */
 void lease_release(struct lease *l);
 /* Deletes its key, so that the sweep frees the staged pages, and then frees the lease. Unless
  * `waiter` is NULL, that batch awaits an answer, which comes when the pages are gone. */

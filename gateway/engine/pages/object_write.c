@@ -4,7 +4,10 @@
  * transaction puts and deletes the pages that differ. A copy, and an object whose changes are too
  * many for that, is written whole under a new id: in the transaction if it is small, else staged.
  */
+#include "common/codec.h"
+#include "common/level.h"
 #include "gateway/engine/pages/pages.h"
+#include "gateway/engine/pages/readers.h"
 #include "gateway/engine/pages/staging.h"
 #include "gateway/objects/builder.h"
 #include "gateway/objects/copy.h"
@@ -21,6 +24,7 @@ enum { RETAINED_LEASE_TIMES = 12 };
 struct page_writer {
     struct page_owner owner;
     struct buffer dropped; /* of struct page_name */
+    uint64_t first_serial; /* No page that it puts has a lower one. */
 };
 
 static size_t page_bytes_of(const struct engine *e)
@@ -85,33 +89,129 @@ static void drop_page(void *context, const struct page_name *name)
                   (struct bytes){name->bytes, sizeof(name->bytes)});
 }
 
-/* OBJ-15. The read is part of the transaction, so a lease that comes meanwhile is a conflict. */
-static bool is_being_read(const struct page_owner *owner, uint64_t id)
+/* ---- pages that readers may need (OBJ-15, OBJ-17) ---- */
+
+/* The retained pages that one marker will name. */
+struct retained {
+    const struct page_owner *owner;
+    uint64_t id, oldest_reader, newest_reader, bytes;
+    size_t n;
+    uint64_t serials[RETAINED_PAGES_MAX];
+};
+
+static uint64_t serial_of(const struct page_name *name)
+{
+    return owned_key_number((struct bytes){name->bytes, sizeof(name->bytes)});
+}
+
+/* NULL: the object has no reader. The read is part of the transaction, so a reader that comes
+ * meanwhile is a conflict. */
+static struct cell *read_lease(const struct page_owner *owner, uint64_t id)
 {
     struct batch *b = owner->batch;
-    const struct cell *lease;
+    struct cell *lease;
     uint8_t room[KEY_MAX];
 
     if (!staging_is_available(b) || b->objects->space == SPACE_LACKING || staging_has_id(b, id)) {
-        return false;
+        return NULL;
     }
     lease = evaluation_read_scratch(
-        b, owned_key(KEY_SPACE_PAGES, owner->key, id, PAGE_SERIAL_LEASE, room), NEED_VERSION);
-    return evaluation_wait(b) && lease->exists;
+        b, owned_key(KEY_SPACE_PAGES, owner->key, id, PAGE_SERIAL_LEASE, room), NEED_VALUE);
+    return evaluation_wait(b) && lease->exists ? lease : NULL;
 }
 
-static void retain_pages(const struct page_owner *owner, const struct page_name *names, size_t n)
+/* The marker states their size, so that replicas evict no key for them (EVI-7). */
+static void mark_retained(struct retained *r)
 {
-    struct batch *b = owner->batch;
+    struct batch *b = r->owner->batch;
+    uint8_t room[KEY_MAX], value[RETAINED_HEAD_LEN + sizeof(r->serials)];
+    struct writer w = {.to = {value, sizeof(value)}};
+    struct cell *marker;
+    uint64_t number;
+
+    if (r->n > 0 && b->user->level >= LEVEL_0_5) {
+        number =
+            r->bytes << MARKER_NONCE_BITS | prng_below(&b->engine->prng, 1 << MARKER_NONCE_BITS);
+        marker = evaluation_overwrite(
+            b, owned_key(KEY_SPACE_MARKERS, r->owner->key, r->id, number, room));
+        put_u64(&w, r->oldest_reader);
+        put_u64(&w, r->newest_reader);
+        for (size_t i = 0; i < r->n; i++) {
+            put_u64(&w, r->serials[i]);
+        }
+        if (marker != NULL) {
+            cell_delete(marker);
+            cell_set(marker, (struct bytes){value, w.len});
+        }
+    }
+    r->n = r->bytes = 0;
+}
+
+static const struct listed_reader *reader_of(const struct batch *b, const struct readers *readers,
+                                             const struct page_name *name)
+{
+    if (batch_has_plant(b, GATEWAY_PLANT_RETAINS_ALL)) {
+        return &readers->at[0];
+    }
+    return readers_reaching(readers, serial_of(name));
+}
+
+/* Lets the pages expire whose oldest reader is this one. They have been read. */
+static void retain_for(struct page_writer *w, struct retained *r, const struct readers *readers,
+                       const struct listed_reader *reader)
+{
+    struct batch *b = w->owner.batch;
+    const struct page_name *names = (const void *)w->dropped.p;
     uint8_t room[KEY_MAX];
 
-    b->objects->space = SPACE_SPENT;
-    for (size_t i = 0; i < n; i++) {
-        (void)evaluation_read_scratch(b, page_key(owner->key, &names[i], room), NEED_VALUE);
+    r->oldest_reader = reader->joined;
+    for (size_t i = 0; i < buffer_length(&w->dropped) / sizeof(*names) && !batch_has_failed(b);
+         i++) {
+        struct cell *page;
+
+        if (reader_of(b, readers, &names[i]) != reader) {
+            continue;
+        }
+        page = &batch_find_copy(b, page_key(w->owner.key, &names[i], room))->cell;
+        cell_expire(page, (int64_t)(RETAINED_LEASE_TIMES * b->engine->lease_ms));
+        r->bytes += buffer_length(&page->value);
+        r->serials[r->n++] = serial_of(&names[i]);
+        if (r->n == RETAINED_PAGES_MAX ||
+            RETAINED_HEAD_LEN + (r->n + 1) * sizeof(uint64_t) > b->user->value_max) {
+            mark_retained(r);
+        }
     }
-    for (size_t i = 0; i < n && evaluation_wait(b); i++) {
-        cell_expire(&batch_find_copy(b, page_key(owner->key, &names[i], room))->cell,
-                    (int64_t)(RETAINED_LEASE_TIMES * b->engine->lease_ms));
+    mark_retained(r);
+}
+
+/* Deletes the dropped pages that no reader can reach, and retains the others. */
+static void drop_beside_readers(struct page_writer *w, uint64_t id, struct cell *lease)
+{
+    struct batch *b = w->owner.batch;
+    const struct page_name *names = (const void *)w->dropped.p;
+    struct retained retained = {.owner = &w->owner, .id = id};
+    uint8_t room[KEY_MAX], value[READERS_BYTES_MAX];
+    struct readers readers;
+
+    b->objects->space = SPACE_SPENT;
+    readers_decode(buffer_bytes(&lease->value), &readers);
+    if (readers_note_birth(&readers, batch_has_plant(b, GATEWAY_PLANT_RETAINS_TOO_FEW)
+                                         ? w->first_serial - 1000000
+                                         : w->first_serial)) {
+        cell_set(lease, readers_encode(&readers, value));
+        lease->kind = (enum avo_kind)PAGE_KIND_GUARDED;
+    }
+    for (size_t i = 0; i < buffer_length(&w->dropped) / sizeof(*names) && !batch_has_failed(b);
+         i++) {
+        if (reader_of(b, &readers, &names[i]) == NULL) {
+            (void)overwrite(&w->owner, &names[i]);
+        } else {
+            (void)evaluation_read_scratch(b, page_key(w->owner.key, &names[i], room), NEED_VALUE);
+        }
+    }
+    retained.newest_reader = readers.clock;
+    for (size_t i = 0; i < readers.n && evaluation_wait(b); i++) {
+        retain_for(w, &retained, &readers, &readers.at[i]);
     }
 }
 
@@ -122,7 +222,8 @@ static void drop_pages(struct page_writer *w, uint64_t id, uint64_t before, uint
     const struct page_name *names = (const void *)w->dropped.p;
     const size_t n = buffer_length(&w->dropped) / sizeof(*names);
     const size_t large = b->engine->large_bytes, many = large / page_bytes_of(b->engine);
-    const bool is_read = before > large && is_being_read(&w->owner, id);
+    struct cell *lease = before > large ? read_lease(&w->owner, id) : NULL;
+    const bool is_read = lease != NULL;
     const uint64_t dropped_bytes = before + b->objects->page_bytes_put - after;
 
     if (n > many && b->copies_n + n > TXN_PAGES_UNITS * many) {
@@ -133,7 +234,7 @@ static void drop_pages(struct page_writer *w, uint64_t id, uint64_t before, uint
         object_write_overflow(b);
     }
     if (is_read) {
-        retain_pages(&w->owner, names, n);
+        drop_beside_readers(w, id, lease);
     }
     for (size_t i = 0; !is_read && i < n && !batch_has_failed(b); i++) {
         (void)overwrite(&w->owner, &names[i]);
@@ -238,7 +339,8 @@ static bool has_large_changes(const struct batch *b, const struct cell *cell, st
 
 enum object_failure object_write(struct batch *b, struct cell *cell, struct object *o, bool is_copy)
 {
-    struct page_writer w = {{.batch = b, .key = copy_of(cell)->lock->key}, {.memory = &b->memory}};
+    struct page_writer w = {
+        {.batch = b, .key = copy_of(cell)->lock->key}, {.memory = &b->memory}, 0};
     struct object_sink sink = pages_sink(&w.owner);
     enum object_failure failure;
 
@@ -246,6 +348,7 @@ enum object_failure object_write(struct batch *b, struct cell *cell, struct obje
         sink.put = put_page;
         sink.drop = drop_page;
         sink.context = &w;
+        w.first_serial = *sink.next_serial;
     }
     if (is_copy || copy_of(cell)->is_rewritten) {
         failure = write_whole(b, cell, o, &sink, false);

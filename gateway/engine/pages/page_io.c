@@ -271,7 +271,8 @@ void pages_conclude(struct batch *b, struct page_pins *pins, bool has_committed)
     pages_unpin(b, pins);
     for (const struct copy *k = b->copies; k != NULL && has_committed; k = k->next) {
         if (k->origin == COPY_SCRATCH && k->cell.has_new_value &&
-            key_space_of(k->lock->key) >= KEY_SPACE_PAGES) {
+            key_space_has_pages(key_space_of(k->lock->key)) &&
+            (!k->cell.exists || owned_key_number(k->lock->key) != PAGE_SERIAL_LEASE)) {
             note_written(b->engine, k);
         }
     }

@@ -28,7 +28,7 @@ static uint64_t object_id(const struct call *c)
 
 static bool may_write(const struct user *u, struct bytes key)
 {
-    return u->replicas != 0 && access_lacks_key(&u->access, ACCESS_WRITE, key) == 0;
+    return u->replicas != 0 && access_lacks_key(&u->access, ACCESS_READ | ACCESS_WRITE, key) == 0;
 }
 
 /* Like the sweep, a lease is housekeeping that any user of the gateway may do for the others. */
@@ -90,6 +90,9 @@ static void start(struct call *c)
     b->engine->streams_n++;
     b->stream->has_started = true;
     b->attempt.is_validated = true;
+    if (b->stream->lease != NULL) {
+        lease_note_root(b->stream->lease);
+    }
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_END);
     }
@@ -199,7 +202,8 @@ void reply_stream_conclude(struct batch *b)
     if (!c->session->is_stopped) {
         b->engine->counters.connections_dropped++;
         c->session->complaint = "a large reply could not be completed: its key was changed while "
-                                "it was sent, or the cluster did not answer";
+                                "it was sent and the old pages could not be kept, as in a nearly "
+                                "full cluster, or the cluster did not answer";
     }
     c->session->is_killed = true;
     session_stop(c->session);

@@ -245,6 +245,9 @@ static void end_round(struct sweep_round *r)
         p->has_freed = true;
         hurry(r->engine, r->user->sweep);
     }
+    if (r->has_spared) {
+        hurry(r->engine, r->user->sweep);
+    }
     if (r->freed_n + r->lost_n > 0) {
         r->user->sweep->freed_ms = r->engine->now_ms;
     }
@@ -289,7 +292,7 @@ static void on_listed(struct scan *scan, const struct scan_entry *entry)
     p->last_len = key.n;
     if (is_of_object) {
         memset(p->last + key.n - number_len, UINT8_MAX, number_len);
-        p->round.has_failed |= !sweep_round_add(&p->round, key);
+        p->round.has_failed |= !sweep_round_add(&p->round, key, entry->value.n > 0);
         p->is_cut = ++p->objects_n == SCRUB_OBJECTS_MAX && p->spaces == KEY_SPACE_PAGES;
     }
 }
@@ -310,15 +313,19 @@ static void on_all_listed(struct scan *scan, enum avo_status status)
 
 static void begin_round(struct pass *p)
 {
+    const bool is_first = p->range == 0 && p->start_len == 0;
+
     p->scan = (struct scan){.options.limit = ROUND_KEYS, .found = on_listed, .done = on_all_listed};
     p->round.freed_n = p->round.lost_n = p->listed_n = p->objects_n = p->last_len = 0;
-    p->round.has_failed = p->is_cut = false;
-    if (p->range == 0 && p->start_len == 0) {
-        p->has_left_work = false;
-        for (struct sweep_waiter *w = first_waiter(p); w != NULL;
-             w = next_waiter(p, LIST_NEXT(w, link))) {
-            w->has_pass_begun = true;
-        }
+    p->round.has_failed = p->round.has_spared = p->round.is_urgent = p->is_cut = false;
+    if (p->spaces == KEY_SPACE_MARKERS && p->round.user->level >= LEVEL_0_5) {
+        p->scan.options.flags = AVO_SCAN_VALUES;
+    }
+    p->has_left_work &= !is_first;
+    for (struct sweep_waiter *w = first_waiter(p); w != NULL;
+         w = next_waiter(p, LIST_NEXT(w, link))) {
+        w->has_pass_begun |= is_first;
+        p->round.is_urgent |= status_is_full_store(w->batch->failure.status);
     }
     if (!find_range(p, &p->scan.options)) {
         end_pass(p);

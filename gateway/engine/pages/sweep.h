@@ -16,11 +16,14 @@ struct sweep_round {
     size_t freed_n; /* pages and markers */
     size_t lost_n;  /* those that another gateway has freed first */
     bool has_failed;
+    bool is_urgent;  /* A full store has refused a batch, so readers lose their leases (OBJ-18). */
+    bool has_spared; /* A job has left pages to a reader. */
     void (*ended)(struct sweep_round *r); /* Is called when the last job has ended. */
 };
 
-/* Adds a job for the object that this page or marker belongs to. False: out of memory. */
-bool sweep_round_add(struct sweep_round *r, struct bytes key);
+/* Adds a job for the object that this page or marker belongs to. A marker has a value if it names
+ * pages that were retained for readers. False: out of memory. */
+bool sweep_round_add(struct sweep_round *r, struct bytes key, bool has_value);
 void sweep_round_start(struct sweep_round *r);
 /* Frees the jobs. None of their requests may be answered afterwards. */
 void sweep_round_cancel(struct sweep_round *r);
