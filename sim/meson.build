@@ -34,6 +34,8 @@ sim_lib = static_library('sim', files(
     'faults/evictions.c',
     'faults/faults.c',
     'faults/greed.c',
+    'gateway/dead_pages.c',
+    'gateway/dead_pages_judge.c',
     'gateway/objects.c', 'gateway/pipelines.c',
     'gateway/proxy.c',
     'gateway/transient.c',

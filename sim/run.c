@@ -563,6 +563,10 @@ void run_once(const struct run_spec *spec, struct run_result *ret)
     struct run *r;
 
     swarm_draw(&swarm, spec);
+    if (swarm.play != NULL) {
+        swarm.play(spec, ret);
+        return;
+    }
     r = run_begin(spec, &swarm);
     entropy_sow(r);
     ballast_sow(r);

@@ -46,6 +46,9 @@ enum verdict {
     VERDICT_UNEQUAL = 4, /* two runs of one seed differ */
 };
 
+struct run_result;
+struct run_spec;
+
 /* Options of a run, drawn from the seed. Chances are in 1/1000. */
 struct swarm {
     uint64_t think_ns, hedge_ns;
@@ -131,6 +134,8 @@ struct swarm {
     bool two_shards;       /* If the number of groups is even (shards.h). */
     uint64_t late_ns;      /* Disks may be old, and return so late (returns.h). */
     uint64_t flush_ns;     /* The flush interval of a durable run; 0: it is synchronous. */
+    /* The aim draws and runs a cluster of its own, and the other options do not count. */
+    void (*play)(const struct run_spec *spec, struct run_result *ret);
 };
 
 /* What decides a run: everything that is not named here follows from the seed. */

@@ -428,7 +428,11 @@ static void copy_tree(struct walk *w, struct tree *t)
 {
     struct copied top = {.table = live_table_new(w->object)};
 
-    renumber_runs(w->object, t->pieces, &top.table);
+    if (planted(w->flush.sink->plants, OBJECT_PLANT_COPIES_HIDDEN)) {
+        add_range(w->object, &top.table, (struct range){0, t->base.count});
+    } else {
+        renumber_runs(w->object, t->pieces, &top.table);
+    }
     if (top.table.in_runs > 0) {
         copy_subtree(w, &t->base, &top);
     }

@@ -276,6 +276,7 @@ static void limit_hidden(const struct flush *f, struct draft *drafts, size_t n)
     }
     measurement_finish(&m);
     for (struct draft *d = drafts; d < drafts + n; d++) {
+        d->hides_more &= !planted(f->sink->plants, OBJECT_PLANT_HIDES_ALL);
         d->is_opened |= d->hides_more && d->hidden_bytes > hidden_limit(&d->base, f->page_bytes);
         d->hides_more = false;
     }

@@ -304,6 +304,9 @@ static bool hides_too_much(const struct flush *f, const struct sizes *sum)
 {
     const uint64_t hidden = f->object->hidden_bytes;
 
+    if (planted(f->sink->plants, OBJECT_PLANT_HIDES_ALL)) {
+        return false;
+    }
     return hidden > HIDDEN_PAGES_MAX * f->page_bytes ||
            (hidden > f->page_bytes && hidden > sum->base / 4);
 }

@@ -7,6 +7,7 @@
  * any program can use it. docs/internals/protocol/objects.md
  */
 
+#include "common/plant.h"
 #include "gateway/objects/object.h"
 #include "gateway/resp/buffer.h"
 #include "trusted/wire/key_space.h"
@@ -71,6 +72,9 @@ static inline uint64_t page_serial_start(uint64_t random)
     return UINT64_C(1) << 63 | random >> 3;
 }
 
+/* Simulator only. */
+enum object_plant { OBJECT_PLANT_HIDES_ALL = 1, OBJECT_PLANT_COPIES_HIDDEN };
+
 /* Where an object goes. The root, the puts and the drops have to take effect together (OBJ-4). */
 struct object_sink {
     size_t value_max;
@@ -81,6 +85,7 @@ struct object_sink {
     uint64_t *next_serial;
     /* An entry may be longer than a value. Release 0.3 cannot open such an object (OBJ-12). */
     bool allows_large;
+    uint8_t plants;
     /* The bytes are valid only during the call. NULL: everything goes into the root. */
     void (*put)(void *context, const struct page_name *name, struct bytes page);
     /* The new root does not reach this page of the old one. May be NULL. */

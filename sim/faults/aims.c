@@ -480,6 +480,8 @@ const struct aim aims[] = {
     {"pages", "paged lists meet eviction, expiry, splits and power cuts with a flush interval",
      true, aim_pages},
     {"staging", "gateways make staged writes, and pause or die", true, aim_staging},
+    {"dead-pages", "slow readers and removed entries take memory, also of a full store", true,
+     aim_dead_pages},
     {"large", "transactions of two or three keys count as large", true, aim_large},
     {"watches", "clients watch keys and prefixes under the faults of other aims", true,
      aim_watches},

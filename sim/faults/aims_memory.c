@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The aims about memory that is full, paged, or refused. */
 #include "sim/faults/aims_internal.h"
+#include "sim/gateway/dead_pages.h"
 #include "sim/pick.h"
 
 static const uint64_t ms = UINT64_C(1000000);
@@ -75,6 +76,13 @@ void aim_paged(struct swarm *s, struct prng *p, enum level level)
     s->hosts_n = 5;
     s->heap_bytes = (size_t)4 << 20;
     s->arena_bytes = (size_t)4 << 20;
+}
+
+void aim_dead_pages(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)p;
+    (void)level;
+    s->play = dead_pages_play;
 }
 
 void aim_allocations(struct swarm *s, struct prng *p, enum level level)

@@ -232,6 +232,7 @@ foreach aimed : [
     ['objects', '10', []],
     ['pages', '8', []],
     ['staging', '6', []],
+    ['dead-pages', '6', []],
     ['redis', '6', []],
     ['large-values', '6', []],
     ['scans', '2', []],
@@ -282,6 +283,12 @@ foreach plant : ['gateway-lease-ignored', 'gateway-sweep-ignores-lease']
     test('sim-aim-staging-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'staging', '--plant', plant,
             '--seed', first_seeds.get(plant, '1'), '--seeds', '1000', '--twice', '1000'])
+endforeach
+foreach plant : ['hides-all', 'copies-hidden', 'oom-at-once', 'retains-all', 'retains-too-few', 'reader-stays',
+    'lease-outranks-keys']
+    test('sim-aim-dead-pages-finds-' + plant, python, suite: 'plants', timeout: 600,
+        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'dead-pages', '--plant', 'gateway-' + plant,
+            '--seed', first_seeds.get(plant, '1'), '--seeds', '300', '--twice', '1000'])
 endforeach
 foreach aimed : [['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale'],
         ['slow-scripts', 'snapshot-grows'], ['watched-streams', 'watch-ignores-stream'],

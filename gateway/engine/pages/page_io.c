@@ -226,6 +226,11 @@ struct object_sink pages_sink(const struct page_owner *owner)
                                .page_bytes = e->page_bytes,
                                .allows_large = owner->batch->user->level >= LEVEL_0_4};
 
+    if (planted(e->plants, GATEWAY_PLANT_HIDES_ALL)) {
+        sink.plants = OBJECT_PLANT_HIDES_ALL;
+    } else if (planted(e->plants, GATEWAY_PLANT_COPIES_HIDDEN)) {
+        sink.plants = OBJECT_PLANT_COPIES_HIDDEN;
+    }
     if (pages_are_possible(owner->batch, owner->key) && state_of(e) != NULL) {
         const uint64_t seed[] = {++e->objects->ids, e->objects->next_serial};
 

@@ -394,6 +394,7 @@ static void retry_in_full_store(struct batch *b)
 static bool await_room(struct batch *b)
 {
     if (b->attempt.has_awaited_room || needs_reserve(b) ||
+        batch_has_plant(b, GATEWAY_PLANT_OOM_AT_ONCE) ||
         (b->objects != NULL && b->objects->space == SPACE_SPENT) ||
         b->evaluations_n > b->history.conflicts + ATTEMPTS_FOR_ROOM) {
         return false;
