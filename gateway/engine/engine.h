@@ -315,6 +315,8 @@ struct engine {
     struct engine_cluster *cluster;
     struct engine_stats *stats;
     struct audit_log *audit;
+    uint64_t slow_entries_n; /* that were ever made, for all users */
+    uint32_t idle_timeout_s; /* 0: idle connections stay */
     struct key_cache *dates;
     struct key_state *contention;
     struct key_cache *versions;

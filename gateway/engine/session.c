@@ -123,6 +123,19 @@ bool session_may_see_status(const struct session *s)
            (s->user != s->peer_user || access_lacks(&s->peer_access, ACCESS_STATUS) == 0);
 }
 
+static bool is_administrator(const struct access *rules)
+{
+    return access_lacks(rules, ACCESS_STATUS) == 0 &&
+           access_lacks_range(rules, ACCESS_READ | ACCESS_WRITE, (struct bytes){0},
+                              (struct bytes){0}) == 0;
+}
+
+bool session_is_administrator(const struct session *s)
+{
+    return is_administrator(&s->user->access) &&
+           (s->user != s->peer_user || is_administrator(&s->peer_access));
+}
+
 void session_wake(struct session *s)
 {
     if (s->is_woken) {
@@ -209,6 +222,7 @@ size_t session_room(const struct session *s)
 
 void session_receive(struct session *s, struct bytes input)
 {
+    s->pipelines_n += session_is_quiet(s);
     if (s->read_ahead.length == 0 && (has_room_for_call(s) || s->user == NULL)) {
         buffer_append(&s->input, input);
     } else {

@@ -78,6 +78,7 @@ struct session {
     struct resp_parser parser;
     bool has_input_ended, is_stopped, is_woken, is_pipelining;
     uint64_t received;      /* bytes, ever */
+    uint64_t pipelines_n;   /* how often input has come while the connection was quiet */
     uint64_t doomed_up_to;  /* GW-7: commands within so many bytes do not reach the store */
     const char *last_words; /* GW-9: no command reaches the store any more, and this is why */
 
@@ -159,6 +160,9 @@ void session_reset(struct session *s);
 void session_set_user(struct session *s, struct user *user);
 bool session_may(const struct session *s, unsigned rights, struct bytes key);
 bool session_may_see_status(const struct session *s);
+/* An administrator has the right `status`, and may read and write every key. It could harm all other
+ * users anyway, so it may also close their connections. */
+bool session_is_administrator(const struct session *s);
 /* GW-8: whether it is too far behind to get another message, with so much memory free. */
 bool session_is_behind(const struct session *s, size_t free_memory);
 /* In RESP2 messages cannot be told from replies, so a subscriber may send few commands. */

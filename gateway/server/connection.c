@@ -3,6 +3,7 @@
 
 #include "gateway/commands/server/audit.h"
 #include "gateway/engine/session.h"
+#include "gateway/resp/word.h"
 #include "gateway/server/directory.h"
 #include "gateway/server/peer_uid.h"
 #include "os/address.h"
@@ -43,6 +44,7 @@ struct connection {
     enum state state;
     LIST_ENTRY(connection) holding_link;
     bool is_holding, is_reading, awaits_users, is_last_reply_corked;
+    bool is_surplus; /* It is beyond the limit, and only told so once its handshake has ended. */
     /* What the socket has reported, for `serve` to act on. */
     bool is_refused, is_drained, has_peer_ended, is_broken, is_closed;
     uint64_t held_ms;    /* since when it is holding */
@@ -171,7 +173,13 @@ static void take_handshake(struct connection *c, const struct io_report *r)
     }
     if (r->is_established) {
         c->state = SERVING;
-        vouch_by_certificate(c);
+        if (c->is_surplus) {
+            buffer_append(&c->session.output, word_of(CONNECTION_LIMIT_REPLY));
+            c->session.is_output_due = true;
+            session_stop(&c->session);
+        } else {
+            vouch_by_certificate(c);
+        }
     } else {
         c->gateway->engine.counters.logins_failed += r->refusal != NULL;
         c->session.complaint = r->refusal;
@@ -232,7 +240,7 @@ static void describe_socket(const struct gateway *g, struct session *s, const st
 void connection_open(struct gateway *g, struct stream stream, const char *peer,
                      enum connection_kind kind)
 {
-    const bool is_tls = kind == CONNECTION_TLS;
+    const bool is_tls = kind == CONNECTION_TLS || kind == CONNECTION_SURPLUS_TLS;
     struct connection *c = calloc(1, sizeof(*c));
 
     if (c == NULL || (is_tls && !stream_begin_tls(&stream, g->tls))) {
@@ -245,6 +253,8 @@ void connection_open(struct gateway *g, struct stream stream, const char *peer,
     session_init(&c->session, &g->engine);
     describe_socket(g, &c->session, &stream, peer);
     c->gateway = g;
+    c->is_surplus = kind == CONNECTION_SURPLUS_TLS;
+    g->surplus_n += c->is_surplus;
     c->state = is_tls ? HANDSHAKING : SERVING;
     c->moved_ms = g->engine.now_ms;
     c->certificate_until_s = UINT64_MAX;
@@ -339,6 +349,7 @@ static void bury(struct connection *c)
         if (s->complaint != NULL) {
             gateway_complain(c->gateway, s->peer, s->complaint);
         }
+        c->gateway->surplus_n -= c->is_surplus;
         session_fini(s);
         X509_free(c->certificate);
         free(c);
@@ -469,6 +480,17 @@ static void check_leaving(struct connection *c, uint64_t now_ms)
     session_wake(s);
 }
 
+/* As in Redis, clients that wait for messages or for a reply are not idle. */
+static bool has_been_idle_too_long(const struct session *s)
+{
+    const uint64_t last_ms = s->heard_ms > s->replied_ms ? s->heard_ms : s->replied_ms;
+
+    return s->engine->idle_timeout_s != 0 &&
+           s->engine->now_ms - last_ms > s->engine->idle_timeout_s * UINT64_C(1000) &&
+           s->calls_n == 0 && session_unsent(s) == 0 && LIST_EMPTY(&s->subscriptions) &&
+           !s->is_monitor;
+}
+
 static void check(struct connection *c, uint64_t now_ms)
 {
     struct session *s = &c->session;
@@ -503,6 +525,10 @@ static void check(struct connection *c, uint64_t now_ms)
     } else if (now_ms - c->moved_ms > JAM_MS && session_is_jammed(s)) {
         c->gateway->engine.counters.connections_dropped++;
         session_refuse_rest(s);
+    } else if (c->state == SERVING && has_been_idle_too_long(s)) {
+        c->gateway->engine.counters.connections_timed_out++;
+        linger(c);
+        session_wake(s);
     }
 }
 

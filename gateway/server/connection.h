@@ -13,7 +13,10 @@ enum connection_kind {
     CONNECTION_TLS,   /* by its certificate */
     CONNECTION_PLAIN, /* in no other way: the local peer may be a proxy that forwards a port */
     CONNECTION_OPEN,  /* Everybody counts as the gateway's own Unix user. */
+    CONNECTION_SURPLUS_TLS, /* not at all: it gets CONNECTION_LIMIT_REPLY after its handshake */
 };
+
+#define CONNECTION_LIMIT_REPLY "-ERR max number of clients reached\r\n"
 
 /* Takes the stream over. */
 void connection_open(struct gateway *g, struct stream stream, const char *peer,

@@ -108,6 +108,7 @@ struct gateway *gateway_new(const struct gateway_options *options)
     g->engine.cpu_clock_us = cpu_clock_us;
     g->engine.pid = (uint32_t)getpid();
     g->engine.options = &g->options;
+    g->engine.idle_timeout_s = g->options.idle_timeout_s;
     g->engine.memory_max = options->memory_max;
     entropy_fill(g->engine.secret, sizeof(g->engine.secret));
     /* Gateways count from random points, so that an id names no connection of another. Ids stay

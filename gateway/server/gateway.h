@@ -19,6 +19,7 @@ struct gateway {
     SSL_CTX *tls; /* for new connections */
     TAILQ_HEAD(, account) accounts;
     LIST_HEAD(, listener) listeners;
+    uint32_t surplus_n;              /* connections beyond the limit, which are being refused */
     LIST_HEAD(, connection) holding; /* those whose replies wait for more of them */
     struct io *io;
     struct rings *rings;     /* NULL: the gateway has its own sockets */

@@ -284,6 +284,7 @@ TEST(a_user_kills_only_its_own_connections)
 {
     struct session *anonymous = other + 1, *listener = other + 2;
 
+    assert_int_equal(access_add_typed(&rig->user.access, "read,write:"), OK);
     (void)snprintf(other->peer, sizeof(other->peer), "127.0.0.1:7");
     TALK(other, "auth secret", "+OK");
     TALK(listener, "auth secret;subscribe c", "+OK *3 $9 subscribe $1 c :1");

@@ -74,7 +74,7 @@ TEST(config_set_never_pretends)
 {
     TALK(me, "config set maxmemory 1;config set appendonly yes;config set appendonly no",
          "-ERR -ERR +OK");
-    TALK(me, "config set hz 5 timeout 9;config get hz", "-ERR *2 $2 hz $2 10");
+    TALK(me, "config set hz 5 databases 9;config get hz", "-ERR *2 $2 hz $2 10");
     TALK(me, "config set list-max-ziplist-size 7;config get list-max-listpack-size",
          "+OK *2 $22 list-max-listpack-size $1 7");
 }
@@ -95,6 +95,16 @@ TEST(the_slow_log_has_no_values)
     HEARS(me, "+OK");
     TALK(me, "slowlog get", "*1 *6 :0 :1800000000 :50000 *3 $3 SET $4 slow $22 ... $0  $0 ");
     TALK(me, "slowlog reset;slowlog len", "+OK :0");
+}
+
+TEST(a_pipeline_makes_one_slow_entry_for_each_name)
+{
+    for (int i = 0; i < 2; i++) {
+        say(me, "set a 1;set b 1;incr n;set c 1");
+        rig_pass_time(rig, 50);
+        assert_true(has_heard(me, "+OK"));
+    }
+    TALK(me, "slowlog len", ":4");
 }
 
 TEST(a_monitor_sees_commands_and_no_password)
@@ -176,6 +186,7 @@ int main(void)
         CASE(config_set_never_pretends),
         CASE(dump_refuses_a_value_of_no_data_type),
         CASE(the_slow_log_has_no_values),
+        CASE(a_pipeline_makes_one_slow_entry_for_each_name),
         CASE(a_monitor_sees_commands_and_no_password),
         CASE(replies_can_be_switched_off),
         CASE(error_codes_may_have_digits_and_underscores),

@@ -250,6 +250,7 @@ struct victims {
     struct bytes address, local_address, user, type;
     int64_t id, age_s;
     bool includes_me;
+    bool includes_others; /* Connections of other users, and those that have not logged in. */
 };
 
 /* False: it has replied. */
@@ -290,9 +291,12 @@ static bool read_victims(struct call *c, struct victims *ret)
         call_fail_syntax(c);
         return false;
     }
-    if (ret->user.p != NULL && !bytes_equal(ret->user, word_of(c->session->user->name))) {
-        reply_error(&c->reply, "NOPERM User %s may kill only its own connections",
-                    c->session->user->name);
+    if (ret->user.p != NULL && !bytes_equal(ret->user, word_of(c->session->user->name)) &&
+        !session_is_administrator(c->session)) {
+        reply_error(
+            &c->reply,
+            "NOPERM User %s may kill only its own connections, because it lacks the right 'status' or access to all keys",
+            c->session->user->name);
         return false;
     }
     return ret->type.p == NULL || type_is_good(c, ret->type);
@@ -300,7 +304,10 @@ static bool read_victims(struct call *c, struct victims *ret)
 
 static bool is_victim(const struct victims *v, const struct session *me, const struct session *s)
 {
-    return s->user == me->user && !s->is_killed && (s != me || v->includes_me) &&
+    return (s->user == me->user || v->includes_others) && !s->is_killed &&
+           (s != me || v->includes_me) &&
+           (v->user.p == NULL ||
+            (s->user != NULL && bytes_equal(v->user, word_of(s->user->name)))) &&
            (v->id == 0 || (uint64_t)v->id == s->id) &&
            (s->engine->now_ms - s->began_ms) / 1000 >= (uint64_t)v->age_s &&
            (v->address.p == NULL || bytes_equal(v->address, word_of(s->peer))) &&
@@ -320,6 +327,7 @@ static void cmd_client_kill(struct call *c)
     } else if (!read_victims(c, &v)) {
         return;
     }
+    v.includes_others = session_is_administrator(c->session);
     LIST_FOREACH (s, &c->session->engine->sessions, link) {
         if (is_victim(&v, c->session, s)) {
             s->is_killed = s != c->session; /* The caller gets its reply first. */
@@ -349,7 +357,7 @@ static const struct command rows[] = {
      "Describes this connection."},
     {"client|kill", -3, KEYS_NONE, COMMAND_NO_MULTI, CAT_CONNECTION | CAT_ADMIN, cmd_client_kill,
      "address | [ID id] [ADDR|LADDR address] [USER name] [TYPE type] [MAXAGE s] [SKIPME NO]",
-     "Closes connections of the same user."},
+     "Closes connections of the same user, or of any for an administrator."},
     {"client|list", -2, KEYS_NONE, 0, CAT_CONNECTION | CAT_ADMIN, cmd_client_list,
      "[TYPE normal|pubsub | ID id...]",
      "Describes the user's connections, or all with the right status."},

@@ -20,6 +20,8 @@ struct setting {
     /* For a value that is kept elsewhere. `set` returns false if it has replied. */
     void (*get)(const struct session *s, struct buffer *to);
     bool (*set)(struct call *c, struct bytes value);
+    /* Returns why `set` must not be called with this value, or NULL. It is optional. */
+    const char *(*check)(const struct session *s, struct bytes value);
 };
 
 const char *eviction_of(const struct user *u)
@@ -42,6 +44,33 @@ static void get_value_max(const struct session *s, struct buffer *to)
     buffer_format(to, "%zu", string_length_max(s->user));
 }
 
+static void get_timeout(const struct session *s, struct buffer *to)
+{
+    buffer_format(to, "%u", s->engine->idle_timeout_s);
+}
+
+static const char *check_timeout(const struct session *s, struct bytes value)
+{
+    int64_t seconds;
+
+    if (!word_to_integer(value, &seconds) || seconds < 0 || seconds > INT32_MAX) {
+        return "argument must be between 0 and 2147483647 inclusive";
+    }
+    if (seconds != s->engine->idle_timeout_s && !session_is_administrator(s)) {
+        return "it applies to all users, so it needs the right 'status' and access to all keys";
+    }
+    return NULL;
+}
+
+static bool set_timeout(struct call *c, struct bytes value)
+{
+    int64_t seconds = 0;
+
+    (void)word_to_integer(value, &seconds);
+    c->session->engine->idle_timeout_s = (uint32_t)seconds;
+    return true;
+}
+
 static const struct setting settings[] = {
 #define NUMBER_SETTING(flag, value, member, initial, min, max, config_name, ...)                   \
     {.name = (config_name), .kind = OPTION, .offset = offsetof(struct gateway_options, member)},
@@ -53,13 +82,13 @@ static const struct setting settings[] = {
     {.name = "maxmemory-policy", .get = get_eviction},
     {.name = "notify-keyspace-events", .get = notify_get_setting, .set = notify_set_setting},
     {.name = "proto-max-bulk-len", .get = get_value_max},
+    {.name = "timeout", .get = get_timeout, .set = set_timeout, .check = check_timeout},
     {"appendonly", "no", .kind = FIXED},
     {"databases", "16", .kind = FIXED},
     {"min-replicas-to-write", "0", .kind = FIXED},
     {"replica-read-only", "yes", .kind = FIXED},
     {"save", "", .kind = FIXED},
     {"slave-read-only", "yes", .kind = FIXED},
-    {"timeout", "0", .kind = FIXED},
     {"active-expire-effort", "1", .kind = IGNORED},
     {"activedefrag", "no", .kind = IGNORED},
     {"activerehashing", "yes", .kind = IGNORED},
@@ -185,7 +214,7 @@ static const char *objection(const struct session *s, const struct setting *sett
     bool is_same;
 
     if (setting->set != NULL) {
-        return NULL;
+        return setting->check == NULL ? NULL : setting->check(s, value);
     }
     if (setting->kind == NUMBER) {
         return word_to_integer(value, &number) ? NULL

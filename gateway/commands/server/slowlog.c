@@ -1,12 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 /* SLOWLOG and LATENCY: the slow commands of one user at this gateway. An entry has the command's
- * name and first key, and no value. Its time runs from arrival to reply. */
+ * name and first key, and no value. Its time runs from arrival to reply. Each user has a log of its
+ * own, so that no user displaces the entries of another. The right `status` shows them all. */
 #include "gateway/commands/server/admin.h"
 
 enum { ENTRIES_MAX = 128, SPIKES_MAX = 160, SLOW_US = 10000, ENTRIES_SHOWN = 10 };
+/* A connection that is never quiet counts as a new pipeline after this time. */
+enum { PIPELINE_MS = 10000 };
+enum { ENTRIES_SHOWN_MAX = 1024 }; /* Merging the logs of many users takes time. */
 
 struct slow_entry {
     const struct command *command;
+    uint64_t id;
+    uint64_t session_id, pipeline, made_ms;
     int64_t unix_s;
     uint64_t us;
     size_t argc, key_n;
@@ -39,20 +45,61 @@ void slowlog_configure(struct engine *e, struct user *u)
     }
 }
 
-static void add_entry(struct user_log *log, const struct call *c, uint64_t us)
+/* The newest entry is number 0. */
+static struct slow_entry *entry_at(struct user_log *log, uint64_t number)
 {
+    return &log->entries[(log->entries_made - 1 - number) % ENTRIES_MAX];
+}
+
+/* NULL: the log has no such command of the same pipeline. */
+static struct slow_entry *find_in_pipeline(struct user_log *log, const struct call *c)
+{
+    const struct session *s = c->session;
+
+    for (uint64_t i = 0; i < log->entries_n; i++) {
+        struct slow_entry *entry = entry_at(log, i);
+
+        if (entry->session_id == s->id && entry->pipeline == s->pipelines_n &&
+            entry->command == c->command && s->engine->now_ms - entry->made_ms < PIPELINE_MS) {
+            return entry;
+        }
+    }
+    return NULL;
+}
+
+static struct slow_entry *new_entry(struct user_log *log, const struct call *c)
+{
+    struct engine *e = c->session->engine;
     struct slow_entry *entry = &log->entries[log->entries_made++ % ENTRIES_MAX];
-    const struct bytes key = c->keys.n > 0 ? call_key(c, 0) : (struct bytes){0};
 
     *entry = (struct slow_entry){.command = c->command,
-                                 .unix_s = c->session->engine->unix_us / 1000000,
-                                 .us = us,
-                                 .argc = c->argc - command_is_subcommand(c->command),
-                                 .key_n = key.n < WORD_QUOTED_MAX ? key.n : WORD_QUOTED_MAX};
-    bytes_copy(entry->key, (struct bytes){key.p, entry->key_n});
+                                 .id = e->slow_entries_n++,
+                                 .session_id = c->session->id,
+                                 .pipeline = c->session->pipelines_n,
+                                 .made_ms = e->now_ms,
+                                 .unix_s = e->unix_us / 1000000};
     memcpy(entry->peer, c->session->peer, sizeof(entry->peer));
     log->entries_n = log->entries_n < (uint64_t)log->entries_max ? log->entries_n + 1
                                                                  : (uint64_t)log->entries_max;
+    return entry;
+}
+
+/* The commands of a pipeline wait for each other, so all are slow if one is. They share one entry
+ * for each name, which shows the slowest. */
+static void add_entry(struct user_log *log, const struct call *c, uint64_t us)
+{
+    const struct bytes key = c->keys.n > 0 ? call_key(c, 0) : (struct bytes){0};
+    struct slow_entry *entry = find_in_pipeline(log, c);
+
+    if (entry == NULL) {
+        entry = new_entry(log, c);
+    } else if (us <= entry->us) {
+        return;
+    }
+    entry->us = us;
+    entry->argc = c->argc - command_is_subcommand(c->command);
+    entry->key_n = key.n < WORD_QUOTED_MAX ? key.n : WORD_QUOTED_MAX;
+    bytes_copy(entry->key, (struct bytes){key.p, entry->key_n});
 }
 
 static void add_spike(struct user_log *log, int64_t unix_s, uint64_t ms)
@@ -87,7 +134,7 @@ void slowlog_note(const struct call *c, uint64_t us)
 
 /* ---- SLOWLOG ---- */
 
-static void reply_entry(struct call *c, const struct slow_entry *entry, uint64_t id)
+static void reply_entry(struct call *c, const struct slow_entry *entry)
 {
     const struct bytes key = {entry->key, entry->key_n};
     const bool has_key = key.n > 0 && session_may(c->session, ACCESS_READ, key);
@@ -97,7 +144,7 @@ static void reply_entry(struct call *c, const struct slow_entry *entry, uint64_t
     struct reply *r = &c->reply;
 
     reply_array(r, 6);
-    reply_integer(r, (int64_t)id);
+    reply_integer(r, (int64_t)entry->id);
     reply_integer(r, entry->unix_s);
     reply_integer(r, (int64_t)entry->us);
     reply_array(r, 1 + (size_t)has_key + (hidden > 0));
@@ -114,10 +161,49 @@ static void reply_entry(struct call *c, const struct slow_entry *entry, uint64_t
     reply_text(r, "");
 }
 
+/* The log of a user, if it has one and the caller may see it; otherwise NULL. */
+static struct user_log *visible_log(const struct call *c, const struct user *u)
+{
+    return u == c->session->user || session_may_see_status(c->session) ? u->log : NULL;
+}
+
+static uint64_t count_entries(const struct call *c)
+{
+    const struct user *u;
+    uint64_t n = 0;
+
+    LIST_FOREACH (u, &c->session->engine->users, link) {
+        const struct user_log *log = visible_log(c, u);
+
+        n += log == NULL ? 0 : log->entries_n;
+    }
+    return n;
+}
+
+/* The newest visible entry with a lower id than `below`, or NULL. */
+static const struct slow_entry *find_before(const struct call *c, uint64_t below)
+{
+    const struct slow_entry *newest = NULL;
+    const struct user *u;
+
+    LIST_FOREACH (u, &c->session->engine->users, link) {
+        struct user_log *log = visible_log(c, u);
+        uint64_t i = 0;
+
+        while (log != NULL && i < log->entries_n && entry_at(log, i)->id >= below) {
+            i++;
+        }
+        if (log != NULL && i < log->entries_n &&
+            (newest == NULL || entry_at(log, i)->id > newest->id)) {
+            newest = entry_at(log, i);
+        }
+    }
+    return newest;
+}
+
 static void cmd_slowlog_get(struct call *c)
 {
-    const struct user_log *log = c->session->user->log;
-    uint64_t n = log == NULL ? 0 : log->entries_n;
+    uint64_t n = count_entries(c), below = UINT64_MAX;
     int64_t wanted = ENTRIES_SHOWN;
 
     if (c->argc > 3 || (c->argc == 3 && (!word_to_integer(c->argv[2], &wanted) || wanted < -1))) {
@@ -125,23 +211,32 @@ static void cmd_slowlog_get(struct call *c)
         return;
     }
     n = (uint64_t)wanted < n ? (uint64_t)wanted : n;
+    n = n < ENTRIES_SHOWN_MAX ? n : ENTRIES_SHOWN_MAX;
     reply_array(&c->reply, n);
-    for (uint64_t i = 1; log != NULL && i <= n; i++) {
-        reply_entry(c, &log->entries[(log->entries_made - i) % ENTRIES_MAX], log->entries_made - i);
+    for (uint64_t i = 0; i < n; i++) {
+        const struct slow_entry *entry = find_before(c, below);
+
+        CHECK(entry != NULL);
+        reply_entry(c, entry);
+        below = entry->id;
     }
 }
 
 static void cmd_slowlog_len(struct call *c)
 {
-    const struct user_log *log = c->session->user->log;
-
-    reply_integer(&c->reply, log == NULL ? 0 : (int64_t)log->entries_n);
+    reply_integer(&c->reply, (int64_t)count_entries(c));
 }
 
 static void cmd_slowlog_reset(struct call *c)
 {
-    if (c->session->user->log != NULL) {
-        c->session->user->log->entries_n = 0;
+    const struct user *u;
+
+    LIST_FOREACH (u, &c->session->engine->users, link) {
+        struct user_log *log = visible_log(c, u);
+
+        if (log != NULL) {
+            log->entries_n = 0;
+        }
     }
     reply_ok(&c->reply);
 }
@@ -217,7 +312,7 @@ static const struct command rows[] = {
     {"slowlog", -2, KEYS_NONE, COMMAND_CONTAINER, CAT_ADMIN, NULL, "",
      "Commands about slow commands."},
     {"slowlog|get", -2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_ADMIN, cmd_slowlog_get, "[count]",
-     "Lists the user's slow commands at this gateway, without their values."},
+     "Lists the user's slow commands without their values, or all with the right status."},
     {"slowlog|help", 2, KEYS_NONE, 0, CAT_SLOW, cmd_help, "", "Lists the subcommands."},
     {"slowlog|len", 2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_ADMIN, cmd_slowlog_len, "",
      "Counts them."},

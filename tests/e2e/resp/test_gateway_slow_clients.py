@@ -81,6 +81,9 @@ class Threads(Pipelines):
         context = tls_context(g.cert, self.cluster.yaml)
         first, *others = (self.connect(g, context if i % 2 else None) for i in range(9))
         self.assertEqual(self.connect(g).rest(), ["ERR max number of clients reached"])
+        for _ in range(20):
+            with g.connect(context) as surplus:
+                self.assertEqual(surplus.rest(), ["ERR max number of clients reached"])
         self.assertEqual((thread_names(g.process.pid).count("io"), first.info("avocado_threads")), (3, 4))
 
         def work(r):

@@ -54,6 +54,46 @@ class Access(ClientsCase):
         self.ordered("grant", "web", "--deny", "none")
         self.eventually("nothing is denied", lambda: redis("DEL", "kept") == 1)
 
+    def test_only_an_administrator_closes_the_connections_of_others(self):
+        leaky = self.add_user("leaky", "--prefix", "leak:")
+        leaked = [self.connect("leaky", leaky) for _ in range(3)]
+        watcher = self.connect("reports", self.add_user("reports", "read,scan:", "status:"))
+        self.assertEqual(watcher("CLIENT", "KILL", "USER", "leaky").code, "NOPERM")
+        self.assertEqual(watcher("CLIENT", "KILL", "ID", leaked[0]("CLIENT", "ID")), 0)
+        self.assertEqual(self.admin("CLIENT", "KILL", "ID", leaked[0]("CLIENT", "ID")), 1)
+        self.assertEqual(self.admin("CLIENT", "KILL", "USER", "leaky"), 2)
+        self.assertEqual([redis.rest() for redis in leaked], [[], [], []])
+        self.assertEqual(watcher("PING"), "PONG")
+
+    def test_idle_connections_are_closed_but_not_those_that_wait(self):
+        password = self.add_user("idler", "--prefix", "idle:")
+        listener, worker, idle = (self.connect("idler", password) for _ in range(3))
+        listener("SUBSCRIBE", "idle:news")
+        worker.send(b"BLPOP idle:jobs 0\r\n")
+        self.assertIn("all users", idle("CONFIG", "SET", "timeout", 1))
+        self.assertIn("between", self.admin("CONFIG", "SET", "timeout", -1))
+        self.assertEqual(self.admin("CONFIG", "SET", "timeout", 1), "OK")
+        self.assertEqual(idle.rest(), [])
+        with self.gateway.connect() as redis:
+            self.assertEqual(redis.pipeline("PUBLISH idle:news a", "RPUSH idle:jobs b"), [1, 1])
+        self.assertEqual([listener.reply()[2], worker.reply()[1]], [b"a", b"b"])
+        with Gateway(self.cluster, "--idle-timeout", 1) as other, other.connect() as redis:
+            self.assertEqual([redis("CONFIG", "GET", "timeout"), redis.rest()], [[b"timeout", b"1"], []])
+
+    def test_the_right_status_shows_the_slow_commands_of_all_users_but_not_their_keys(self):
+        shop, other = (self.connect(name, self.add_user(name, "--prefix", name)) for name in ("store", "diary"))
+        monitoring = self.connect("monitoring", self.add_user("monitoring", "status:"))
+        self.assertEqual(shop("CONFIG", "SET", "slowlog-log-slower-than", 0), "OK")
+        self.assertEqual(shop("INCR", "store:visits"), 1)
+
+        def increments(redis):
+            return [entry[3] for entry in redis("SLOWLOG", "GET", -1) if entry[3][0] == b"INCR"]
+
+        self.assertEqual(increments(self.admin), [[b"INCR", b"store:visits"]])
+        self.assertEqual(increments(monitoring), [[b"INCR", b"... (1 more arguments)"]])
+        self.assertEqual([increments(other), other("SLOWLOG", "RESET"), len(increments(shop))], [[], "OK", 1])
+        self.assertEqual([self.admin("SLOWLOG", "RESET"), increments(shop)], ["OK", []])
+
     def test_a_list_that_would_not_work_is_refused(self):
         for wrong in ("flushal", "@dangerus", "config|nothing", "auth", "+get", "", "get,,set", "get set", "get," * 70):
             self.expect(self.client("add", "typo", "--all", "--deny", wrong), USAGE, "--deny")
