@@ -364,7 +364,8 @@ static RESULT reconcile(struct controller *c, struct explain *why)
     if (err != OK) {
         return act_without_cas(c, err, why);
     }
-    return c->in_enclaves ? reconcile_as_operator(c, why) : reconcile_as_owner(c, why);
+    TRY(c->in_enclaves ? reconcile_as_operator(c, why) : reconcile_as_owner(c, why));
+    return rollout_check_backups(&c->seen, why);
 }
 
 /* ---- the status ---- */

@@ -292,6 +292,35 @@ bool rollout_serves(const struct rollout *r)
     return false;
 }
 
+RESULT rollout_check_backups(const struct rollout *r, struct explain *why)
+{
+    const json_t *failure;
+    const char *step;
+
+    if (field_number(r->health, "backup_every_s") == 0 || field_flag(r->health, "paused")) {
+        return OK;
+    }
+    json_object_foreach(json_object_get(r->health, "backup_failures"), step, failure)
+    {
+        explain(why, "backups fail (%s), and are tried again: %s", step,
+                field_text(failure, "error"));
+        return ERR_POLICY;
+    }
+    if (!field_is(r->health, "backup_obstacle", "")) {
+        explain(why, "no backups are taken: %s", field_text(r->health, "backup_obstacle"));
+        return ERR_POLICY;
+    }
+    if (field_number(r->health, "backup_at") == 0 && !field_flag(r->health, "backup_missing")) {
+        explain(why, "waiting for the first backup");
+        return ERR_UNAVAILABLE;
+    }
+    if (field_flag(r->health, "backup_overdue")) {
+        explain(why, "the last backup is missing or too old; see 'kubectl logs' of the CAS");
+        return ERR_POLICY;
+    }
+    return OK;
+}
+
 /* ---- replacing pods ---- */
 
 static bool has_former_template(const struct rollout *r, int set, const json_t *pod)

@@ -29,6 +29,8 @@ bool rollout_cas_runs(const struct rollout *r);
 RESULT rollout_check_spare(const struct rollout *r, struct explain *why);
 /* Whether the Service leads to a gateway that takes commands. */
 bool rollout_serves(const struct rollout *r);
+/* OK if no backups are scheduled, or if the last one has reached all its destinations. */
+RESULT rollout_check_backups(const struct rollout *r, struct explain *why);
 
 /* The next pod with a former template or too little memory, or NULL. */
 const json_t *rollout_next_outdated(const struct rollout *r);

@@ -227,6 +227,27 @@ static void test_pods_that_are_deleted_together_stop_in_turn(void **state)
     }
 }
 
+static void assert_backups(const char *change, enum err err, const char *text)
+{
+    patch(r.health, change);
+    assert_int_equal(rollout_check_backups(&r, &why), err);
+    assert_true(err == OK || strstr(why.text, text) != NULL);
+}
+
+static void test_the_status_is_ready_only_while_backups_succeed(void **state)
+{
+    (void)state;
+    assert_backups("{}", OK, "");
+    assert_backups("{\"backup_every_s\": 60, \"backup_overdue\": true}", ERR_UNAVAILABLE,
+                   "first backup");
+    assert_backups("{\"backup_at\": 1, \"backup_overdue\": false, \"backup_failures\": {}}", OK,
+                   "");
+    assert_backups("{\"backup_overdue\": true}", ERR_POLICY, "too old");
+    assert_backups("{\"backup_obstacle\": \"no key\"}", ERR_POLICY, "no key");
+    assert_backups("{\"backup_failures\": {\"s3\": {\"error\": \"Denied\"}}}", ERR_POLICY,
+                   "(s3), and are tried again: Denied");
+}
+
 static void assert_surplus(enum err err, int64_t expected)
 {
     int64_t node;
@@ -256,6 +277,8 @@ static void test_a_node_is_removed_only_if_the_others_can_hold_its_keys(void **s
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_the_status_is_ready_only_while_backups_succeed, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_a_silent_host_is_still_named_when_its_pods_are_deleted,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_an_injected_container_is_not_taken_for_ours, set_up,

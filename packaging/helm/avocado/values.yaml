@@ -67,7 +67,7 @@ backup:
     url: ""                # s3://BUCKET/PREFIX
     endpoint: ""           # https://HOST
     region: us-east-1
-    credentialsSecret: ""  # With AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    credentialsSecret: ""  # With AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. None for a web identity.
     caSecret: ""           # With ca.crt, for a server with a private CA.
 
 # Fills a new cluster before applications can write. Uses the endpoint and credentials above.

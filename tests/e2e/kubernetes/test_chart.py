@@ -49,7 +49,8 @@ class Chart(Case):
         for value, word in {"memroy=2Gi": "memroy", "memory=2GB": "memory", "nodes=2": "nodes", "eviction=lru": "eviction",
                             "users.web.prefixes={web:*}": "prefixes", "users.default.prefixes={web:}": "all: false",
                             "users.owner.all=true": "choose another", "backup.s3.url=s3://b": "backup.every",
-                            "restore.from=s3://b/": "endpoint", "image.tag=0.3.0": "0.4 or later",
+                            "restore.from=s3://b/": "endpoint", f"{BACKUPS},backup.s3.credentialsSecret=": "web identity",
+                            "image.tag=0.3.0": "0.4 or later",
                             "nodePods.resources.limits.memory=1Gi": "at least 1630Mi"}.items():
             done = helm("template", "avocado", CHART, "--set", value)
             self.assertNotEqual(done.returncode, OK, value)
@@ -156,6 +157,19 @@ class Platforms(Rendered):
             main, labels = pod["spec"]["containers"][0], pod["metadata"]["labels"]
             self.assertEqual((labels["team"], labels["tier"], pod["metadata"]["annotations"]["a"]), ("1a", "db", "b"))
             self.assertEqual([items[-1]["name"] for items in (pod["spec"]["volumes"], main["volumeMounts"], main["env"])], list("vvE"))
+
+    def test_the_keys_of_s3_are_files_or_come_from_a_web_identity(self):
+        for pod in self.templates(BACKUPS, "backup.s3.caSecret=ca"):
+            main = pod["spec"]["containers"][0]
+            folder = {e["name"]: e.get("value") for e in main["env"]}.get("AVOCADO_S3_CREDENTIALS_DIR")
+            secrets = {v["name"]: v["secret"]["secretName"] for v in pod["spec"]["volumes"] if "secret" in v}
+            self.assertEqual([secrets[m["name"]] for m in main["volumeMounts"] if m["mountPath"] == folder],
+                             [] if main["name"] == "node" else ["s3"])
+            self.assertNotIn("envFrom", main)
+        self.assertIn("envFrom", self.render(BACKUPS, "image.tag=0.4.0")[0]["containers"][0])
+        cas = self.render(BACKUPS, "backup.s3.credentialsSecret=,serviceAccount.annotations.role=r")[0]
+        self.assertIn("AWS_ENDPOINT_URL", str(cas))
+        self.assertNotRegex(str(cas), "CREDENTIALS|credentials|envFrom")
 
     def test_the_network_policy_admits_clients_to_their_ports_only(self):
         self.render("networkPolicy.enabled=true,workers=2,networkPolicy.metrics[0].ipBlock.cidr=10.0.0.0/8")

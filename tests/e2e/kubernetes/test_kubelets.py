@@ -256,8 +256,13 @@ class Kubelets(Lab):
         self.assertIn("WRONGPASS", self.redis("get counter", former))
         self.assertEqual(self.redis("get counter"), "41")
 
+        self.kubectl("patch", "secret", "s3", "-p", '{"stringData": {"AWS_SECRET_ACCESS_KEY": "wrong"}}')
         self.helm("upgrade", {}, "-f", "values.yaml")
+        self.await_status("^stopped: backups fail .*SignatureDoesNotMatch")
+        ids = self.pod_ids()
+        self.kubectl("patch", "secret", "s3", "-p", '{"stringData": {"AWS_SECRET_ACCESS_KEY": "secret"}}')
         self.settle()
+        self.assertEqual(self.pod_ids(), ids)
         self.until("a backup is in the bucket", lambda: ".backup" in self.lab(
             "run", "curl", "-s", "http://10.77.0.1:8888/buckets/vault/avocado/"))
         self.check("scheduling backups")

@@ -144,15 +144,42 @@ env:
 - {name: AVOCADO_METRICS_TLS, value: none}
 {{- end }}
 
-{{/* Takes backup.s3, and continues `env`. */}}
+{{/* Takes the root, and ends `env`. */}}
 {{- define "avocado.s3Env" }}
+{{- with .Values.backup.s3 }}
   - {name: AWS_ENDPOINT_URL, value: {{ quote .endpoint }}}
   - {name: AWS_REGION, value: {{ quote .region }}}
   {{- if .caSecret }}
   - {name: AWS_CA_BUNDLE, value: /etc/s3/ca.crt}
   {{- end }}
-envFrom:
+{{- if and .credentialsSecret (include "avocado.hasImageOf0.4" $) }}
+envFrom:  # That release reads no folder.
   - secretRef: {name: {{ quote .credentialsSecret }}}
+{{- else if .credentialsSecret }}
+  - {name: AVOCADO_S3_CREDENTIALS_DIR, value: /etc/s3-credentials}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The next two take backup.s3, and continue their lists. The kubelet keeps mounted Secrets current. */}}
+{{- define "avocado.s3Mounts" }}
+{{- range $name, $secret := dict "s3" .caSecret "s3-credentials" .credentialsSecret }}
+{{- if $secret }}
+- {name: {{ $name }}, mountPath: /etc/{{ $name }}, readOnly: true}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "avocado.s3Volumes" }}
+{{- range $name, $secret := dict "s3" .caSecret "s3-credentials" .credentialsSecret }}
+{{- if $secret }}
+- {name: {{ $name }}, secret: {secretName: {{ quote $secret }}}}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "avocado.hasImageOf0.4" -}}
+{{ if regexMatch "^v?0\\.4($|[^0-9])" (toString .Values.image.tag) }}true{{ end }}
 {{- end }}
 
 {{/* Takes the folder. */}}

@@ -1,7 +1,7 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- $name := include "avocado.name" . }}
 {{- $group := printf "app.kubernetes.io/component: %s-cas" $name }}
-{{- $s3 := .Values.backup.s3 }}
+{{- $s3 := empty .Values.backup.s3.url | ternary dict .Values.backup.s3 }}
 {{- $service := .Values.casService | default dict }}
 {{- $collateral := .Values.attestation.collateral | default dict }}
 {{- $platform := dict }}
@@ -136,7 +136,7 @@ spec:
             {{- include "avocado.serverEnv" . | nindent 12 }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- if $s3.url }}
-          {{- include "avocado.s3Env" $s3 | indent 10 }}
+          {{- include "avocado.s3Env" . | indent 10 }}
           {{- end }}
           ports:
             - {name: https, containerPort: 7000}
@@ -161,9 +161,7 @@ spec:
             {{- else }}
             - {name: {{ $first | ternary "invite" "fetched" }}, mountPath: /etc/avocado, readOnly: true}
             {{- end }}
-            {{- if $s3.caSecret }}
-            - {name: s3, mountPath: /etc/s3, readOnly: true}
-            {{- end }}
+            {{- with include "avocado.s3Mounts" $s3 | trim }}{{ nindent 12 . }}{{ end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
         - name: keys
           args: [kubernetes, {{ if $platform }}operator-key{{ else }}keys{{ end }}, --name={{ $name }}, --dir=/data/cas]
@@ -185,10 +183,7 @@ spec:
         - name: fetched
           emptyDir: {medium: Memory}
         {{- end }}
-        {{- with $s3.caSecret }}
-        - name: s3
-          secret: {secretName: {{ quote . }}}
-        {{- end }}
+        {{- with include "avocado.s3Volumes" $s3 | trim }}{{ nindent 8 . }}{{ end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   {{- include "avocado.claim" (list . .Values.storage.cas) | nindent 2 }}
 {{- end }}

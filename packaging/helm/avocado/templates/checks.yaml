@@ -12,7 +12,7 @@
 {{- else if or .attestation.owner (dig "emulation" "platformSecret" "" .attestation) (dig "aesmd" "image" "" .attestation) (dig "aesmd" "hostPath" "" .attestation) }}
 {{- fail "attestation has no effect without attestation.evidence, so the cluster would not be protected; set it to sgx" }}
 {{- end }}
-{{- if and .attestation.evidence (regexMatch "^v?0\\.4($|[^0-9])" (toString .image.tag)) }}
+{{- if and .attestation.evidence (include "avocado.hasImageOf0.4" $) }}
 {{- fail "image.tag: attestation needs an image of release 0.5 or later; 'avocado-enclave image' builds it" }}
 {{- end }}
 {{- if regexMatch "^v?0\\.[0-3]($|[^0-9])" (toString .image.tag) }}
@@ -45,8 +45,10 @@
 {{- if and .backup.s3.url (not .backup.every) }}
 {{- fail "backup.s3.url has no effect without backup.every, such as 1h" }}
 {{- end }}
-{{- if and (or .backup.s3.url .restore.from) (not (and .backup.s3.endpoint .backup.s3.credentialsSecret)) }}
-{{- fail "S3 needs backup.s3.endpoint and backup.s3.credentialsSecret" }}
+{{- $accounts := .serviceAccount | default dict }}
+{{- $hasKeys := or .backup.s3.credentialsSecret $accounts.annotations (dig "names" "cas" "" $accounts) .extraEnv }}
+{{- if and (or .backup.s3.url .restore.from) (not (and .backup.s3.endpoint $hasKeys)) }}
+{{- fail "S3 needs backup.s3.endpoint, and either backup.s3.credentialsSecret or a web identity from serviceAccount.annotations, serviceAccount.names or extraEnv" }}
 {{- end }}
 {{- if and .restore.from (has .restore.keySecret (list "" (print $name "-recovery"))) }}
 {{- fail (printf "restore.keySecret must name a Secret with the former recovery.key, other than %s-recovery, which gets the new one" $name) }}

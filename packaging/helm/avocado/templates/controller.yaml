@@ -1,7 +1,10 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- $name := include "avocado.name" . }}
 {{- /* Only a restore needs the bucket, and in enclaves the controller restores nothing. */}}
-{{- $s3 := empty (include "avocado.inEnclaves" .) | ternary .Values.backup.s3 dict }}
+{{- $s3 := dict }}
+{{- if and (or .Values.backup.s3.url .Values.restore.from) (not (include "avocado.inEnclaves" .)) }}
+{{- $s3 = .Values.backup.s3 }}
+{{- end }}
 
 {{- /* What admin/kubernetes reads. The kubelet fills in the namespace. */}}
 {{- define "avocado.settings" }}
@@ -96,8 +99,8 @@ spec:
           {{- include "avocado.container" . | nindent 10 }}
             - {name: TMPDIR, value: /scratch}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
-          {{- if or $s3.url .Values.restore.from }}
-          {{- include "avocado.s3Env" $s3 | indent 10 }}
+          {{- if $s3 }}
+          {{- include "avocado.s3Env" . | indent 10 }}
           {{- end }}
           resources: {{ toJson .Values.controllerPod.resources }}
           readinessProbe:
@@ -109,17 +112,12 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: scratch, mountPath: /scratch}
-            {{- if $s3.caSecret }}
-            - {name: s3, mountPath: /etc/s3, readOnly: true}
-            {{- end }}
+            {{- with include "avocado.s3Mounts" $s3 | trim }}{{ nindent 12 . }}{{ end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: data
           emptyDir: {medium: Memory}
         - name: scratch
           emptyDir: {}
-        {{- with $s3.caSecret }}
-        - name: s3
-          secret: {secretName: {{ quote . }}}
-        {{- end }}
+        {{- with include "avocado.s3Volumes" $s3 | trim }}{{ nindent 8 . }}{{ end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
