@@ -19,7 +19,7 @@ static const char *widen(const char *at, char room[static ADDRESS_TEXT])
 {
     static const char any[] = "0.0.0.0:";
 
-    if (at == NULL || strncmp(at, any, strlen(any)) != 0) {
+    if (strncmp(at, any, strlen(any)) != 0) {
         return at;
     }
     (void)snprintf(room, ADDRESS_TEXT, "[::]:%s", at + strlen(any));
@@ -29,11 +29,13 @@ static const char *widen(const char *at, char room[static ADDRESS_TEXT])
 const char *machine_pod_listen(const char *listen, const char *address,
                                char room[static ADDRESS_TEXT])
 {
+    const char *metrics = getenv("AVOCADO_METRICS");
+
     if (listen == NULL || !machine_pod_has_ipv6()) {
         return listen;
     }
-    if (widen(getenv("AVOCADO_METRICS"), room) == room) {
-        (void)setenv("AVOCADO_METRICS", room, 1);
+    if (metrics != NULL) {
+        (void)setenv("AVOCADO_METRICS", widen(metrics, room), 1);
     }
     /* A replica uses only the family of the address at which the others know it. */
     if (strcmp(listen, "0.0.0.0") == 0 && address != NULL && strchr(address, ':') != NULL) {
