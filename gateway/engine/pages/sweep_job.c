@@ -131,6 +131,9 @@ static void on_answer(struct ask *a, const struct avo_result *result)
     ask->version = result->version;
     if (ask == &j->lease && a->request.op == AVO_GET) {
         readers_decode(result_value(result), &j->readers);
+        if (result->ttl_ms != 0) { /* No reader may be left to drop the dead ones from the list. */
+            readers_age(&j->readers, result->ttl_ms);
+        }
     }
     if (a->request.op == AVO_EXPIRE && status_is_full_store(result->status)) {
         j->is_short_of_memory = true;
@@ -199,7 +202,7 @@ static void send_lease_read(struct sweep_job *j)
 {
     send(j, &j->lease,
          &(struct avo_request){.op = AVO_GET,
-                               .flags = AVO_ANY_KIND | CLIENT_READ_FLUSHED,
+                               .flags = AVO_ANY_KIND | AVO_RETURN_TTL | CLIENT_READ_FLUSHED,
                                .key = j->lease_key,
                                .key_len = j->key_len});
 }
