@@ -22,6 +22,7 @@ struct own_fence {
     struct txn *txn;
     struct txn_key **unfenced; /* The keys from here on have not been sent. */
     uint64_t id, renewed_at_ns;
+    uint32_t renewals_n; /* under way */
     bool has_part[PARTS_MAX];
     size_t prefixes_len;
     uint8_t prefixes[PREFIXES_BYTES]; /* as on the wire */
@@ -31,6 +32,7 @@ struct own_fence {
 struct fence {
     struct fence *next, **at;
     uint32_t part, ms, keys_n, calls_n;
+    uint64_t renewed_id; /* of the own fence that it only renews, or 0 */
     size_t len;
     struct fence_call {
         struct job job;
@@ -40,8 +42,16 @@ struct fence {
     uint8_t body[LOOK_ASK_HEAD_LEN + 2 + KEY_MAX + OWN_HEAD_LEN];
 };
 
+/* Renewals go ahead of the transaction's steps. So the pause between two counts from the end of the
+ * first, or they could take nearly all room for requests. */
 static void free_fence(struct txns *x, struct fence *f)
 {
+    for (struct own_fence *own = x->own_fences; own != NULL; own = own->next) {
+        if (own->id == f->renewed_id) {
+            own->renewals_n--;
+            own->renewed_at_ns = x->now_ns;
+        }
+    }
     *f->at = f->next;
     if (f->next != NULL) {
         f->next->at = f->at;
@@ -144,6 +154,10 @@ static void send_own(struct own_fence *own, struct fence *f, bool lifts, struct 
     put_bytes(&w, prefixes);
     f->len = w.len;
     f->ms += DELIVERY_MS;
+    if (f->keys_n == 0 && prefixes.n == 0) {
+        f->renewed_id = own->id;
+        own->renewals_n++;
+    }
     own->has_part[f->part] = true;
     send_fence(own->txn->txns, f, LOOK_FLAGS_OWN_FENCE);
 }
@@ -287,7 +301,8 @@ void txns_fences_extend(struct txns *x)
 
 void txn_fence_renew(struct txn *t)
 {
-    if (t->fence != NULL && t->txns->now_ns - t->fence->renewed_at_ns >= RENEWAL_MS * MS) {
+    if (t->fence != NULL && t->fence->renewals_n == 0 &&
+        t->txns->now_ns - t->fence->renewed_at_ns >= RENEWAL_MS * MS) {
         send_to_parts(t->fence, false, (struct bytes){0}, RENEWAL_MS);
     }
 }

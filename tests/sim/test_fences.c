@@ -28,6 +28,7 @@ static const char SLOW_COPY[] =
     "redis.call('keys', 'none*') end redis.call('set', KEYS[2], v) return 1";
 
 static struct trips *trips;
+static bool is_narrow; /* The zones are far apart, and a gateway has one step in flight. */
 static struct proxy *gateways[GATEWAYS];
 static struct {
     const char *prefix; /* of the keys, which are numbered; NULL: nobody writes */
@@ -107,12 +108,13 @@ static uint8_t receive(struct proxy *gateway)
 
 static void open_cluster(const char *written, unsigned keys_n, unsigned plant)
 {
-    struct swarm s = trips_swarm(3, MS);
+    struct swarm s = trips_swarm(3, is_narrow ? 20 * MS : MS);
     struct replicas *r;
     char key[32];
 
     s.clients_n = GATEWAYS;
-    s.groups_n = 2;
+    s.groups_n = is_narrow ? 4 : 2;
+    s.txn.inner_max = is_narrow ? 1 : s.txn.inner_max;
     s.heap_bytes = s.client_heap_bytes = 32 << 20;
     s.datagram_bytes = DATAGRAM_MAX;
     s.in_flight_max = 1024;
@@ -225,6 +227,24 @@ static void a_short_script_commits_beside_writes_of_its_key(void **state)
     close_cluster();
 }
 
+/* Renewing the fence at all voters takes longer here than the time between two renewals. */
+static void renewals_leave_room_for_the_steps(void **state)
+{
+    uint64_t began_ns;
+
+    (void)state;
+    is_narrow = true;
+    open_cluster("cache:", 2 * KEYS, 0);
+    is_narrow = false;
+    writers.keys_n = 20;
+    proxy_set_timeout(gateways[0], 20000);
+    began_ns = trips_run(trips)->world.now_ns;
+    assert_int_equal(CALL("eval", DELETE_BY_PATTERN, "0", "cache:1?"), ':');
+    /* These are round trips. A renewal after each step would make them 2,500. */
+    assert_in_range((trips_run(trips)->world.now_ns - began_ns) / (20 * MS), 0, 1400);
+    close_cluster();
+}
+
 /* A gateway whose machine has failed closes no session. */
 static void the_fence_of_a_dead_gateway_ends(void **state)
 {
@@ -294,6 +314,7 @@ int main(void)
         cmocka_unit_test(a_flush_in_multi_commits),
         cmocka_unit_test(a_slow_script_commits_beside_writes_of_its_key),
         cmocka_unit_test(a_short_script_commits_beside_writes_of_its_key),
+        cmocka_unit_test(renewals_leave_room_for_the_steps),
         cmocka_unit_test(the_fence_of_a_dead_gateway_ends),
         cmocka_unit_test(a_sweep_waits_for_a_slow_commit),
     };
