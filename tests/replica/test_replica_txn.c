@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Transactions beside everything else that the store does. The simulator judges their histories. */
 #include "tests/replica/txn_world.h"
+#include "trusted/wire/view_wire.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -155,6 +156,44 @@ static void a_time_to_live_runs_although_its_owner_has_died(void **state)
     assert_in_range(user_run(other, ttl).ttl_ms, 150, 200);
     assert_text(get(other, "x").value, "2");
     assert_int_equal(get(other, "z").status, ERR_NOT_FOUND);
+}
+
+static struct bytes view_step(struct view_request q)
+{
+    uint8_t body[VIEW_REQUEST_MAX];
+    const struct core_completion done =
+        user_run(other, (struct core_request){.op = CLIENT_VIEW,
+                                              .value = {body, view_request_encode(&q, body)}});
+
+    assert_true(done.status == OK && done.value.n > 0 && done.value.p[0] == OK);
+    return (struct bytes){done.value.p + 1, done.value.n - 1};
+}
+
+/* SNAP-7 */
+static void a_view_shows_what_is_left_of_an_intents_time_to_live(void **state)
+{
+    const struct txn_write write = {.key = text("x"), .value = text("2"), .ttl_ms = 500};
+    struct txn *t = user_begin(owner, NULL);
+    struct view_batch page;
+    struct view_item item;
+
+    (void)state;
+    assert_int_equal(txn_write(t, &write), OK);
+    write_key(t, "z", text("2"));
+    die_in(t, TXN_DECIDING);
+    world_pass(w, 300);
+    (void)view_step((struct view_request){.step = VIEW_OPEN, .flags = VIEW_VALUES, .id = 1});
+    (void)view_step((struct view_request){.step = VIEW_CONFIRM, .id = 1});
+    world_pass(w, 100);
+    assert_int_equal(
+        view_batch_decode(
+            view_step((struct view_request){
+                .step = VIEW_READ, .id = 1, .page_bytes = 1, .after.stage = VIEW_KEYS}),
+            &page),
+        OK);
+    assert_int_equal(view_item_decode(&page.items, &item), OK);
+    assert_text(item.committed.value, "2");
+    assert_in_range(item.committed.life_ms, 150, 200);
 }
 
 static void increments_and_multi_gets_finish_a_commit(void **state)
@@ -540,6 +579,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(an_abort_keeps_version_and_lease),
         TEST(a_time_to_live_runs_although_its_owner_has_died),
+        TEST(a_view_shows_what_is_left_of_an_intents_time_to_live),
         TEST(increments_and_multi_gets_finish_a_commit),
         TEST(a_reader_finishes_but_cannot_choose),
         TEST(only_a_reader_that_is_blocked_calls_the_caretaker),

@@ -56,13 +56,13 @@ static uint64_t committed_ticket(struct bytes record)
 static void take_head(const struct view *v, struct view_item *m)
 {
     const struct value_head h = value_head_decode(m->held.value.p);
-    const uint64_t opened_ms = v->opened_ns / 1000000 + 1;
+    const struct abd *a = v->group->abd;
     struct txn_step intent;
 
     m->held.value = value_body(true, m->held.value);
     m->held.kind = h.kind;
     if (h.ttl_ms != 0) {
-        m->held.life_ms = h.watch.ends_ms > opened_ms ? h.watch.ends_ms - opened_ms : 0;
+        m->held.life_ms = abd_time_left_at(a, &h, v->opened_ns);
     }
     if (!h.is_intent) {
         return;
@@ -70,8 +70,9 @@ static void take_head(const struct view *v, struct view_item *m)
     txn_step_decode(m->held.value, &intent);
     m->held.value = intent.before;
     m->committed.life_ms = (intent.flags & TXN_KEEPS_TTL) != 0 ? m->held.life_ms
-                           : intent.ttl_ms != 0                ? intent.ttl_ms
-                                                               : VIEW_FOREVER;
+                           : intent.ttl_ms != 0
+                               ? abd_commit_time_left_at(a, &h, intent.ttl_ms, v->opened_ns)
+                               : VIEW_FOREVER;
     m->committed.life_ms = (intent.flags & TXN_DELETES) != 0 ? 0 : m->committed.life_ms;
     m->committed.value = intent.value;
     m->committed.kind = intent.flags >> TXN_KIND_SHIFT;

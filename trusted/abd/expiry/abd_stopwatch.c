@@ -76,6 +76,23 @@ uint64_t abd_time_left(const struct abd *a, const struct value_head *h)
     return h->watch.ends_ms > now_ms ? h->watch.ends_ms - now_ms : 0;
 }
 
+/* Timers are ahead of the replica's clock after a replay (DUR-21). */
+static uint64_t timer_after(const struct abd *a, uint64_t at_ns)
+{
+    return at_ns / ABD_MS + 1 + a->expiry.replayed_ms;
+}
+
+uint64_t abd_time_left_at(const struct abd *a, const struct value_head *h, uint64_t at_ns)
+{
+    return excess(h->watch.ends_ms, timer_after(a, at_ns));
+}
+
+uint64_t abd_commit_time_left_at(const struct abd *a, const struct value_head *intent,
+                                 uint64_t ttl_ms, uint64_t at_ns)
+{
+    return lesser(ttl_ms, excess(end_after_commit(a, intent, ttl_ms), timer_after(a, at_ns)));
+}
+
 bool abd_is_due(struct abd *a, struct bytes key)
 {
     struct value_head h;
