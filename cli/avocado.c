@@ -151,8 +151,11 @@ static const struct cli_command cli_commands[] = {
      "Saves all keys, encrypted, while the cluster serves. The recovery keys open the file; '-' "
      "is standard output.",
      cmd_backup},
-    {CLI_BACKUP, "restore", "FILE [--key KEY] [--prefix P] [--existing refuse|keep|replace]",
-     "Verifies a backup and restores it into the cluster. '-' is standard input.", cmd_restore},
+    {CLI_BACKUP, "restore",
+     "FILE [--key KEY] [--prefix P] [--existing refuse|keep|replace] [--rehearse]",
+     "Verifies a backup and restores it into the cluster. '-' is standard input. Of a folder or "
+     "s3://BUCKET/PREFIX it takes the newest backup that the key opens.",
+     cmd_restore},
     {CLI_BACKUP, "export", "[START [END]] [--prefix P] [--snapshot] [--rdb]",
      "Prints keys and values in a lossless format for 'import'.", cmd_export},
     {CLI_BACKUP, "import", "[--format F] [--header] [OPTION...] FILE|redis://HOST",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado backup: takes a backup, or checks one. */
+#include "admin/backup/backup_choice.h"
 #include "admin/backup/backup_scan.h"
 #include "admin/backup/backup_take.h"
 #include "admin/backup/s3_backups.h"
@@ -42,15 +43,17 @@ static enum avo_status outcome_of(const struct broken_list *broken)
     return broken->n == 0 ? AVO_OK : AVO_INTEGRITY;
 }
 
-static int verify(const struct cli *c, const struct backup_line *l, struct backup_chain *chain)
+static int verify(const struct cli *c, const struct backup_line *l, struct backup_choice *choice)
 {
+    struct backup_chain *chain = &choice->chain;
     struct broken_list broken = {0};
     struct object_check objects = object_check_for(&broken);
     bool is_proven = false;
     struct explain why;
     json_t *object = NULL;
     uint64_t n = 0;
-    enum err err = backup_chain_open(c, l->file, l->key, chain, &why);
+    enum err err = backup_choose(c, &(struct backup_source){l->file, l->key, l->ca}, choice, &why);
+    enum avo_status outcome;
 
     err = err == OK ? count_records(chain, &objects, &n, &why) : err;
     err = err == OK ? backup_chain_origin(c, chain, l->ca, &is_proven, &why) : err;
@@ -60,9 +63,10 @@ static int verify(const struct cli *c, const struct backup_line *l, struct backu
         broken_list_clear(&broken);
         return backup_fail(c, err, &why, "");
     }
+    outcome = broken.n == 0 ? backup_choice_judge(choice) : AVO_INTEGRITY;
     if (c->json) {
-        object = json_pack("{s:s,s:I}", "status", avo_status_name(outcome_of(&broken)), "records",
-                           (json_int_t)n);
+        object =
+            json_pack("{s:s,s:I}", "status", avo_status_name(outcome), "records", (json_int_t)n);
         broken_list_to_json(&broken, object);
     } else if (broken.n != 0) {
         cli_print("%s: %" PRIu64 " BROKEN OBJECTS, which it cannot restore; %" PRIu64 " records\n",
@@ -70,12 +74,15 @@ static int verify(const struct cli *c, const struct backup_line *l, struct backu
     } else {
         cli_print("%s: intact, %" PRIu64 " records\n", chain->link[0].path, n);
     }
-    backup_chain_describe(c, chain, is_proven, object);
+    backup_choice_describe(c, choice, is_proven, object);
+    if (broken.n == 0) {
+        backup_choice_retain(c, choice, object);
+    }
     if (c->json) {
         cli_json_print(object);
     }
     broken_list_clear(&broken);
-    return objects.broken_n == 0 ? CLI_OK : CLI_INTEGRITY;
+    return cli_exit_of(outcome);
 }
 
 static enum err open_base(const struct backup_line *l, struct backup_job *j, struct explain *why)
@@ -241,7 +248,9 @@ int cmd_backup(struct cli *c, int argc, char **argv)
         {"rate", "N", "read at most N records a second (default 250000; 0: no limit)",
          OPTION_NUMBER, &l.rate, 0, UINT32_MAX, NULL},
         FLAG_OPTION("force", &l.forces, "replace FILE, once the new backup is complete"),
-        FLAG_OPTION("verify", &l.verifies, "open FILE and check every record; needs no cluster"),
+        FLAG_OPTION("verify", &l.verifies,
+                    "check every record of FILE, or of the newest backup in a folder or bucket; "
+                    "needs no cluster"),
         TEXT_OPTION("key", "FILE", &l.key,
                     "private key for --verify and --since (default: recovery.key beside "
                     "client.yaml)"),
@@ -253,7 +262,7 @@ int cmd_backup(struct cli *c, int argc, char **argv)
                     "with --scheduled: only see whether the last one still exists"),
         {0},
     };
-    struct backup_chain chain = {0};
+    struct backup_choice choice = {0};
     int rest, code;
 
     if (!cli_parse(c, &(struct cli_line){"backup", specs, 1, 1}, argc, argv, &rest, &code)) {
@@ -269,9 +278,9 @@ int cmd_backup(struct cli *c, int argc, char **argv)
         return l.finds_last ? backup_find_last(c, l.file)
                             : backup_scheduled(c, l.file, l.rate, l.if_due);
     }
-    code = l.verifies                 ? verify(c, &l, &chain)
-           : strcmp(l.file, "-") == 0 ? take_to_stdout(c, &l, &chain)
-                                      : take(c, &l, &chain, NULL);
-    backup_chain_close(&chain);
+    code = l.verifies                 ? verify(c, &l, &choice)
+           : strcmp(l.file, "-") == 0 ? take_to_stdout(c, &l, &choice.chain)
+                                      : take(c, &l, &choice.chain, NULL);
+    backup_choice_close(&choice);
     return code;
 }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado restore: checks all of a backup, and what it would meet, and only then writes (BAK-6). */
-#include "admin/backup/backup_chain.h"
+#include "admin/backup/backup_choice.h"
 #include "admin/backup/backup_scan.h"
+#include "admin/backup/interrupt.h"
 #include "admin/backup/scratch.h"
 #include "admin/objects/object_fetch.h"
+#include "admin/supervisor/temporary_cluster.h"
 #include "cli/commands.h"
 #include "cli/data/transfer.h"
 #include "os/clock.h"
@@ -15,12 +17,14 @@
 
 enum existing { REFUSE, KEEP, REPLACE, RULES };
 
+enum { EXPIRY_SLACK_MS = 1000 }; /* The node has a clock of its own. */
+
 struct restore {
     const struct cli *cli;
-    const char *key, *ca;
+    struct backup_source source;
     enum existing existing;
     struct backup_head wanted; /* its prefix */
-    struct backup_chain chain;
+    struct backup_choice choice;
     struct avo_client *client;
     bool is_proven, has_kinds;
     uint64_t records, expired, number;
@@ -29,6 +33,10 @@ struct restore {
     uint64_t conflicts;
     struct key_label first_conflict;
     struct record_spool undecided; /* Records that need pages to be compared, and all pages. */
+    /* With --rehearse: */
+    bool rehearses, expects_all; /* Then a key that the cluster lacks is a conflict too. */
+    struct temporary_cluster temporary;
+    uint64_t read_ms, restore_ms, check_ms, objects;
 };
 
 /* The next record of the prefix that has not expired. */
@@ -38,7 +46,11 @@ static enum err next_wanted(struct restore *r, struct backup_record *ret, uint64
     for (;;) {
         uint64_t now_ms;
 
-        TRY(backup_chain_next(&r->chain, ret, why));
+        if (interrupt_is_pending()) {
+            explain(why, "stopped by a signal");
+            return ERR_UNAVAILABLE;
+        }
+        TRY(backup_chain_next(&r->choice.chain, ret, why));
         if (ret->key.n == 0) {
             return ERR_NOT_FOUND;
         }
@@ -72,7 +84,9 @@ static void compare_record(struct restore *r, const struct backup_record *held,
     if (stored_is_page(&ours) ||
         (exists && (stored_needs_spool(&ours) || stored_needs_spool(&theirs)))) {
         record_spool_add(&r->undecided, &ours);
-    } else if (exists && (held->kind != b->kind || !bytes_equal(held->value, b->value))) {
+    } else if (exists ? held->kind != b->kind || !bytes_equal(held->value, b->value)
+                      : r->expects_all && (b->expires_ms == 0 ||
+                                           b->expires_ms > clock_wall_ms() + EXPIRY_SLACK_MS)) {
         note_conflict(r, &ours);
     }
 }
@@ -85,7 +99,7 @@ static enum err refuse_conflicts(struct restore *r, struct explain *why)
     struct backup_progress progress = {.what = "comparing"};
     enum avo_status status = AVO_OK;
 
-    for (uint32_t i = 0; i < r->undecided.n && status == AVO_OK; i++) {
+    for (uint32_t i = 0; i < r->undecided.n && status == AVO_OK && !interrupt_is_pending(); i++) {
         enum object_comparison found;
         struct stored_object o;
 
@@ -103,6 +117,13 @@ static enum err refuse_conflicts(struct restore *r, struct explain *why)
         *why = tool.why;
         return ERR_UNAVAILABLE;
     }
+    if (r->expects_all && r->conflicts != 0) {
+        explain(why,
+                "%" PRIu64 " keys differ from the backup after the restore, first %.150s; keep the "
+                "backup, and report this as a bug",
+                r->conflicts, r->first_conflict.text);
+        return ERR_INTEGRITY;
+    }
     explain(why,
             "the cluster holds other values for %" PRIu64 " of the backup's keys, first %.150s; "
             "choose with --existing keep or --existing replace",
@@ -115,7 +136,7 @@ static enum err survey(struct restore *r, struct backup_scan *held, struct expla
 {
     struct backup_progress progress = {.what = "checking"};
     struct backup_record b;
-    const bool may_conflict = held->record.key.n != 0;
+    const bool may_conflict = held->record.key.n != 0 || r->expects_all;
     size_t longest = 0;
     enum err err;
 
@@ -131,7 +152,7 @@ static enum err survey(struct restore *r, struct backup_scan *held, struct expla
         backup_progress_show(&progress, ++r->records);
     }
     TRY(err == ERR_NOT_FOUND ? OK : err);
-    TRY(backup_chain_origin(r->cli, &r->chain, r->ca, &r->is_proven, why));
+    TRY(backup_chain_origin(r->cli, &r->choice.chain, r->source.ca, &r->is_proven, why));
     if (longest > avo_value_max(r->client)) {
         explain(why, "a value has %zu bytes, and this cluster takes at most %zu (value_max)",
                 longest, avo_value_max(r->client));
@@ -142,7 +163,7 @@ static enum err survey(struct restore *r, struct backup_scan *held, struct expla
 
 static enum err check(struct restore *r, struct explain *why)
 {
-    const struct backup_head *taken = &r->chain.link[0].reader.head;
+    const struct backup_head *taken = &r->choice.chain.link[0].reader.head;
     const struct backup_head *h = taken->prefix_len > r->wanted.prefix_len ? taken : &r->wanted;
     struct backup_scan held = {0};
     enum err err = OK;
@@ -179,34 +200,43 @@ static enum err next_to_write(void *restore, struct record *ret, struct explain 
     return OK;
 }
 
-static int report(const struct restore *r, double seconds)
+static bool is_incomplete(const struct transfer_result *t)
+{
+    return t->is_bad_file || t->first_failure != AVO_OK;
+}
+
+static void describe_rehearsal(const struct restore *r, json_t *object)
+{
+    const uint64_t at_ms = r->choice.chain.link[0].reader.head.at_ms, now_ms = clock_wall_ms();
+    const uint64_t age_s = now_ms > at_ms ? (now_ms - at_ms) / 1000 : 0;
+    const double read_s = (double)r->read_ms / 1000, restore_s = (double)r->restore_ms / 1000,
+                 check_s = (double)r->check_ms / 1000;
+
+    if (r->cli->json) {
+        (void)json_object_set_new(object, "rehearsal",
+                                  json_pack("{s:I,s:I,s:f,s:f,s:f}", "age_s", (json_int_t)age_s,
+                                            "objects", (json_int_t)r->objects, "read_seconds",
+                                            read_s, "restore_seconds", restore_s, "check_seconds",
+                                            check_s));
+    } else {
+        cli_print("age: %" PRIu64 " h %" PRIu64 " min %" PRIu64 " s\n"
+                  "time: %.2f s to fetch and read, %.2f s to restore, %.2f s to compare\n",
+                  age_s / 3600, age_s / 60 % 60, age_s % 60, read_s, restore_s, check_s);
+    }
+    if (r->result.broken.n == 0 && r->wanted.prefix_len == 0) {
+        backup_choice_retain(r->cli, &r->choice, object);
+    }
+}
+
+static void print_summary(const struct restore *r, uint64_t written, double seconds)
 {
     const struct transfer_result *t = &r->result;
-    uint64_t done = t->done_n - t->failed_n, written = done - t->kept_n;
-    const enum avo_status outcome = t->broken.n == 0 ? AVO_OK : AVO_INTEGRITY;
 
-    if (t->is_bad_file || t->first_failure != AVO_OK) {
-        enum avo_status status = t->is_bad_file ? AVO_INTEGRITY : t->first_failure;
-
-        return cli_fail(r->cli, cli_exit_of(status), avo_status_name(status),
-                        "the restore is INCOMPLETE, with %" PRIu64 " of %" PRIu64
-                        " records done; the same command completes it once this is fixed: %s%s",
-                        done, r->records, t->why,
-                        status == AVO_REFUSED ? "; during a pause, log in with a token from "
-                                                "'avocado invite --client owner'"
-                                              : "");
-    }
-    if (r->cli->json) {
-        json_t *object =
-            json_pack("{s:s,s:I,s:I,s:I,s:I,s:f}", "status", avo_status_name(outcome), "records",
-                      (json_int_t)done, "written", (json_int_t)written, "existing",
-                      (json_int_t)t->kept_n, "expired", (json_int_t)r->expired, "seconds", seconds);
-
-        backup_chain_describe(r->cli, &r->chain, r->is_proven, object);
-        field_set_unsigned(object, "repaired", t->repaired_n);
-        broken_list_to_json(&t->broken, object);
-        cli_json_print(object);
-        return cli_exit_of(outcome);
+    if (r->rehearses) {
+        cli_print("rehearsal: %" PRIu64 " records restored into a temporary cluster%s in %.2f s; "
+                  "%" PRIu64 " had expired\n",
+                  written, r->expects_all ? " and found equal" : "", seconds, r->expired);
+        return;
     }
     cli_print("restore: %" PRIu64 " records written in %.2f s; %" PRIu64
               " existed and were left, %" PRIu64 " had expired\n",
@@ -214,8 +244,46 @@ static int report(const struct restore *r, double seconds)
     if (t->repaired_n != 0) {
         cli_print("%" PRIu64 " broken objects were replaced from the backup\n", t->repaired_n);
     }
-    backup_chain_describe(r->cli, &r->chain, r->is_proven, NULL);
-    if (outcome != AVO_OK) {
+}
+
+static int report(const struct restore *r, double seconds)
+{
+    const struct transfer_result *t = &r->result;
+    uint64_t done = t->done_n - t->failed_n, written = done - t->kept_n;
+    enum avo_status outcome = t->broken.n == 0 ? AVO_OK : AVO_INTEGRITY;
+    json_t *object = NULL;
+
+    if (is_incomplete(t)) {
+        enum avo_status status = t->is_bad_file ? AVO_INTEGRITY : t->first_failure;
+
+        return cli_fail(r->cli, cli_exit_of(status), avo_status_name(status),
+                        "the %s is INCOMPLETE, with %" PRIu64 " of %" PRIu64
+                        " records done; the same command completes it once this is fixed: %s%s",
+                        r->rehearses ? "rehearsal" : "restore", done, r->records, t->why,
+                        status == AVO_REFUSED ? "; during a pause, log in with a token from "
+                                                "'avocado invite --client owner'"
+                                              : "");
+    }
+    if (r->rehearses && outcome == AVO_OK) {
+        outcome = backup_choice_judge(&r->choice);
+    }
+    if (r->cli->json) {
+        object =
+            json_pack("{s:s,s:I,s:I,s:I,s:I,s:f}", "status", avo_status_name(outcome), "records",
+                      (json_int_t)done, "written", (json_int_t)written, "existing",
+                      (json_int_t)t->kept_n, "expired", (json_int_t)r->expired, "seconds", seconds);
+        field_set_unsigned(object, "repaired", t->repaired_n);
+        broken_list_to_json(&t->broken, object);
+    } else {
+        print_summary(r, written, seconds);
+    }
+    backup_choice_describe(r->cli, &r->choice, r->is_proven, object);
+    if (r->rehearses) {
+        describe_rehearsal(r, object);
+    }
+    if (r->cli->json) {
+        cli_json_print(object);
+    } else if (t->broken.n != 0) {
         cli_error("%" PRIu64 " objects are broken in this backup, and were NOT restored; restore "
                   "them from an older one, with --prefix and --existing keep",
                   t->broken.n);
@@ -237,32 +305,102 @@ static void write_all(struct restore *r)
         .arg = &progress,
     };
 
-    backup_chain_rewind(&r->chain);
+    backup_chain_rewind(&r->choice.chain);
     r->expired = 0;
     transfer_run(&order, &r->result);
     backup_progress_end();
 }
 
-static int run(struct restore *r, const char *path)
+/* ---- a rehearsal (BAK-16) ---- */
+
+static enum err measure(struct restore *r, struct temporary_load *ret, struct explain *why)
 {
-    uint64_t began_ms = clock_now_ms();
+    struct backup_progress progress = {.what = "measuring"};
+    struct backup_record b;
+    enum err err;
+
+    while ((err = next_wanted(r, &b, &(uint64_t){0}, why)) == OK) {
+        ret->key_bytes += b.key.n;
+        ret->value_bytes += b.value.n;
+        ret->longest_value = b.value.n > ret->longest_value ? b.value.n : ret->longest_value;
+        backup_progress_show(&progress, ++ret->records);
+    }
+    backup_progress_end();
+    TRY(err == ERR_NOT_FOUND ? OK : err);
+    TRY(backup_chain_origin(r->cli, &r->choice.chain, r->source.ca, &r->is_proven, why));
+    backup_chain_rewind(&r->choice.chain);
+    return OK;
+}
+
+/* Compares each key with the backup, and checks the pages of each object as `avocado check` does.
+ */
+static enum err compare_all(struct restore *r, struct explain *why)
+{
+    struct tool_client tool = tool_client_of(r->client, r->cli->timeout_ms);
+    struct object_check objects = object_check_for(&r->result.broken);
+    const uint64_t began_ms = clock_now_ms(), expired = r->expired;
+    enum avo_status status;
+
+    backup_chain_rewind(&r->choice.chain);
+    r->expects_all = true;
+    r->records = 0;
+    TRY(check(r, why));
+    r->expired = expired;
+    status = object_check_cluster(&objects, &tool, (struct bytes){0});
+    backup_progress_end();
+    record_spool_clear(&objects.spool);
+    r->objects = objects.objects_n;
+    r->check_ms = clock_now_ms() - began_ms;
+    *why = tool.why;
+    return status == AVO_OK ? OK : ERR_UNAVAILABLE;
+}
+
+/* ---- the command ---- */
+
+static enum err open_backup(struct restore *r, struct explain *why)
+{
+    const uint64_t began_ms = clock_now_ms();
+    struct temporary_load load = {0};
+
+    TRY(backup_choose(r->cli, &r->source, &r->choice, why));
+    if (!r->rehearses) {
+        return OK;
+    }
+    TRY(measure(r, &load, why));
+    r->read_ms = clock_now_ms() - began_ms;
+    return temporary_cluster_start(&load, &r->temporary, why);
+}
+
+static int run(struct restore *r)
+{
+    const uint64_t began_ms = clock_now_ms();
+    struct cli target = *r->cli;
     struct explain why;
-    enum err err = backup_chain_open(r->cli, path, r->key, &r->chain, &why);
+    enum err err = open_backup(r, &why);
     int code;
 
     if (err == OK) {
+        target.cluster = r->rehearses ? r->temporary.client_yaml : target.cluster;
         r->client =
-            cli_open(r->cli, &(struct avo_options){.in_flight_max = TRANSFER_WINDOW}, &code);
+            cli_open(&target, &(struct avo_options){.in_flight_max = TRANSFER_WINDOW}, &code);
         if (r->client == NULL) {
             return code;
         }
         err = check(r, &why);
     }
     if (err != OK) {
-        return backup_fail(r->cli, err, &why, "; nothing was written");
+        return backup_fail(r->cli, err, &why, r->rehearses ? "" : "; nothing was written");
     }
     write_all(r);
-    return report(r, (double)(clock_now_ms() - began_ms) / 1000);
+    r->restore_ms = clock_now_ms() - began_ms - r->read_ms;
+    if (r->rehearses && !is_incomplete(&r->result) && r->result.broken.n == 0) {
+        err = compare_all(r, &why);
+    }
+    if (interrupt_is_pending()) {
+        return CLI_UNAVAILABLE;
+    }
+    return err == OK ? report(r, (double)(clock_now_ms() - began_ms) / 1000)
+                     : backup_fail(r->cli, err, &why, "");
 }
 
 int cmd_restore(struct cli *c, int argc, char **argv)
@@ -272,14 +410,17 @@ int cmd_restore(struct cli *c, int argc, char **argv)
     struct restore r = {.cli = c, .undecided.create_file = scratch_open};
     bool key_hex = false;
     const struct option_spec specs[] = {
-        TEXT_OPTION("key", "FILE", &r.key,
+        TEXT_OPTION("key", "FILE", &r.source.key,
                     "the private key that opens it (default: recovery.key beside client.yaml)"),
         TEXT_OPTION("existing", "RULE", &rule,
                     "if keys exist with other values: refuse to begin (default), keep "
                     "them, or replace them"),
         TEXT_OPTION("prefix", "P", &prefix, "only keys that begin with P"),
         FLAG_OPTION("key-hex", &key_hex, "P is hexadecimal"),
-        TEXT_OPTION("ca", "FILE", &r.ca, "refuse a backup that no client of this CA has signed"),
+        TEXT_OPTION("ca", "FILE", &r.source.ca,
+                    "refuse a backup that no client of this CA has signed"),
+        FLAG_OPTION("rehearse", &r.rehearses,
+                    "restore into a temporary cluster on this machine instead, and check it"),
         {0},
     };
     struct explain why;
@@ -295,12 +436,18 @@ int cmd_restore(struct cli *c, int argc, char **argv)
         return cli_fail(c, CLI_USAGE, "USAGE", "--existing %s: must be refuse, keep or replace",
                         rule);
     }
+    if (r.rehearses && r.existing != REFUSE) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "--existing has no effect with --rehearse, whose cluster is empty");
+    }
     if (backup_read_prefix(prefix, key_hex, &r.wanted, &why) != OK) {
         return cli_fail_err(c, ERR_USAGE, why.text);
     }
-    code = run(&r, argv[rest]);
+    r.source.path = argv[rest];
+    code = run(&r);
     broken_list_clear(&r.result.broken);
     avo_close(r.client);
-    backup_chain_close(&r.chain);
+    backup_choice_close(&r.choice);
+    temporary_cluster_stop(&r.temporary);
     return code;
 }

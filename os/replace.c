@@ -5,7 +5,9 @@
 
 #include <errno.h>
 #include <libgen.h>
+#include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -124,26 +126,83 @@ static bool name_temporary(struct replacement *r, unsigned how)
            snprintf(r->temporary, PATH_MAX, "%s%s", r->path, suffix) < PATH_MAX;
 }
 
-bool replace_begin(struct replacement *r, int dir, const char *path, unsigned how)
+static const char *path_of_fd(int fd, char to[static 32])
+{
+    (void)snprintf(to, 32, "/proc/self/fd/%d", fd);
+    return to;
+}
+
+/* Writers of unnamed files see each other by a lock on one byte of the folder. */
+static bool claim_name(int folder, const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    struct flock range = {.l_type = F_RDLCK, .l_len = 1};
+    uint32_t hash = 0;
+
+    for (const char *c = slash == NULL ? path : slash + 1; *c != '\0'; c++) {
+        hash = (hash ^ (uint8_t)*c) * 16777619;
+    }
+    range.l_start = hash;
+    (void)fcntl(folder, F_OFD_SETLK, &range);
+    range.l_type = F_WRLCK;
+    return fcntl(folder, F_OFD_GETLK, &range) != 0 || range.l_type == F_UNLCK;
+}
+
+/* False: another writer is at work. r->fd stays -1 if the system has no such files. */
+static bool open_unnamed(struct replacement *r, mode_t mode)
+{
+    char text[PATH_MAX];
+    bool is_free;
+
+    (void)snprintf(text, sizeof(text), "%s", r->path);
+    r->folder = openat(r->dir, dirname(text), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (r->folder < 0) {
+        return true;
+    }
+    errno = EWOULDBLOCK;
+    is_free = claim_name(r->folder, r->path) && remove_leftover(r);
+    r->fd = is_free ? openat(r->folder, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, mode) : -1;
+    r->is_unnamed = r->fd >= 0 && access(path_of_fd(r->fd, text), F_OK) == 0;
+    if (!r->is_unnamed) {
+        close_quietly(r->fd);
+        close_quietly(r->folder);
+        r->fd = -1;
+    }
+    return is_free;
+}
+
+static bool open_named(struct replacement *r, mode_t mode)
 {
     const int flags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC;
+
+    r->fd = openat(r->dir, r->temporary, flags, mode);
+    if (r->fd < 0 && errno == EEXIST && (r->how & REPLACE_NEVER) == 0 && remove_leftover(r)) {
+        r->fd = openat(r->dir, r->temporary, flags, mode);
+        errno = errno == EEXIST ? EWOULDBLOCK : errno;
+    }
+    /* Another writer may have taken the file for a leftover, and then removes it. */
+    if (r->fd >= 0 && !lock(r, r->fd)) {
+        close_quietly(r->fd);
+        r->fd = -1;
+    }
+    return r->fd >= 0;
+}
+
+static bool give_name(const struct replacement *r)
+{
+    char path[32];
+
+    return !r->is_unnamed ||
+           linkat(AT_FDCWD, path_of_fd(r->fd, path), r->dir, r->temporary, AT_SYMLINK_FOLLOW) == 0;
+}
+
+bool replace_begin(struct replacement *r, int dir, const char *path, unsigned how)
+{
     const mode_t mode = how & ACCESSPERMS;
 
     *r = (struct replacement){.fd = -1, .dir = dir, .how = how, .path = path};
-    if (!name_temporary(r, how)) {
-        return false;
-    }
-    r->fd = openat(dir, r->temporary, flags, mode);
-    if (r->fd < 0 && errno == EEXIST && (how & REPLACE_NEVER) == 0 && remove_leftover(r)) {
-        r->fd = openat(dir, r->temporary, flags, mode);
-        errno = errno == EEXIST ? EWOULDBLOCK : errno;
-    }
-    if (r->fd < 0) {
-        return false;
-    }
-    if (!lock(r, r->fd)) { /* Another writer took the file for a leftover, and removes it. */
-        close_quietly(r->fd);
-        r->fd = -1;
+    if (!name_temporary(r, how) || ((how & REPLACE_UNNAMED) != 0 && !open_unnamed(r, mode)) ||
+        (!r->is_unnamed && !open_named(r, mode))) {
         return false;
     }
     if (acts_for != 0 && !give_to_folders_owner(r)) {
@@ -160,7 +219,8 @@ bool replace_commit(struct replacement *r)
 {
     bool is_in_place = (r->how & REPLACE_NEVER) != 0, flushes = (r->how & REPLACE_NO_FLUSH) == 0;
 
-    r->is_committed = (!flushes || TEMP_FAILURE_RETRY(fsync(r->fd)) == 0) && is_named(r, r->fd) &&
+    r->is_committed = (!flushes || TEMP_FAILURE_RETRY(fsync(r->fd)) == 0) && give_name(r) &&
+                      is_named(r, r->fd) &&
                       (is_in_place || renameat(r->dir, r->temporary, r->dir, r->path) == 0);
     return r->is_committed && (!flushes || flush_folder_of(r->dir, r->path));
 }
@@ -173,7 +233,9 @@ void replace_end(struct replacement *r)
         (void)unlinkat(r->dir, r->temporary, 0);
     }
     close_quietly(r->fd);
+    close_quietly(r->is_unnamed ? r->folder : -1);
     r->fd = -1;
+    r->is_unnamed = false;
     errno = saved;
 }
 

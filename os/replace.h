@@ -29,6 +29,9 @@ enum {
     REPLACE_NEVER = 1 << 19,
     /* Nothing is flushed: for a file that a power cut may lose or leave empty. */
     REPLACE_NO_FLUSH = 1 << 20,
+    /* Where the file system can, the file has no name before the commit, so that even a process
+     * that is killed leaves nothing behind. */
+    REPLACE_UNNAMED = 1 << 21,
 };
 
 bool replace_file(int dir, const char *path, unsigned how, const void *p, size_t n);
@@ -39,7 +42,8 @@ struct replacement {
     int dir;
     unsigned how;
     const char *path; /* borrowed */
-    bool is_committed;
+    bool is_committed, is_unnamed;
+    int folder; /* open while the file is unnamed */
     char temporary[PATH_MAX];
 };
 

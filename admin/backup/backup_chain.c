@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/backup_chain.h"
 
-#include "admin/backup/s3_backups.h"
 #include "admin/backup/scratch.h"
 #include "admin/nearest.h"
 #include "client/profile.h"
@@ -50,13 +49,16 @@ int backup_fail(const struct cli *c, enum err err, const struct explain *why, co
                                 : cli_fail_err(c, err, text);
 }
 
-/* Free *ret after a failure too. */
-static enum err read_keys(const char *path, struct mbytes *ret, struct explain *why)
+RESULT backup_keys_read(const struct cli *c, const char *path, struct mbytes *ret,
+                        struct explain *why)
 {
-    enum slurp_result got = slurp_at(AT_FDCWD, path, WRAP_FILE_MAX, &ret->p, &ret->n);
+    char usual[PATH_MAX];
+    enum slurp_result got;
     struct explain what;
     EVP_PKEY *first;
 
+    path = path != NULL ? path : backup_beside_profile(c, "recovery.key", usual);
+    got = slurp_at(AT_FDCWD, path, WRAP_FILE_MAX, &ret->p, &ret->n);
     if (got != SLURP_OK) {
         explain(why, "%s: %s; give the recovery key with --key", path,
                 strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
@@ -68,6 +70,14 @@ static enum err read_keys(const char *path, struct mbytes *ret, struct explain *
     }
     EVP_PKEY_free(first);
     return OK;
+}
+
+void backup_keys_free(struct mbytes keys)
+{
+    if (keys.p != NULL) {
+        wipe(keys.p, keys.n);
+    }
+    free(keys.p);
 }
 
 /* With the first of the keys that the file was sealed for. NULL: out of memory. */
@@ -86,6 +96,15 @@ static struct sealed_file *open_sealed(FILE *file, struct bytes keys)
         }
     }
     return s;
+}
+
+bool backup_is_sealed_for(FILE *file, struct bytes keys)
+{
+    struct sealed_file *s = open_sealed(file, keys);
+    const bool is = s != NULL && s->err == OK;
+
+    sealed_free(s);
+    return is;
 }
 
 /* A backup is read more than once, so a pipe is copied to a file first, sealed as it is. */
@@ -184,13 +203,15 @@ static enum err find_base(const struct backup_link *l, char ret[static PATH_MAX]
     return longest == 0 ? ERR_USAGE : OK;
 }
 
-static enum err open_links(struct backup_chain *b, const char *path, struct bytes keys,
-                           struct explain *why)
+RESULT backup_chain_open_with(struct bytes keys, const char *path, FILE *file,
+                              struct backup_chain *ret, struct explain *why)
 {
     char base[PATH_MAX];
 
-    while (b->n < BACKUP_CHAIN_MAX) {
-        struct backup_link *l = &b->link[b->n++];
+    memset(ret, 0, sizeof(*ret));
+    ret->link[0].file = file;
+    while (ret->n < BACKUP_CHAIN_MAX) {
+        struct backup_link *l = &ret->link[ret->n++];
 
         TRY(open_link(l, path, keys, why));
         if (backup_is_full(&l->reader.head)) {
@@ -206,23 +227,14 @@ static enum err open_links(struct backup_chain *b, const char *path, struct byte
 RESULT backup_chain_open(const struct cli *c, const char *path, const char *key_path,
                          struct backup_chain *ret, struct explain *why)
 {
-    char usual[PATH_MAX];
     struct mbytes keys = {0};
-    enum err err;
+    enum err err = backup_keys_read(c, key_path, &keys, why);
 
-    memset(ret, 0, sizeof(*ret));
-    err = read_keys(key_path != NULL ? key_path : backup_beside_profile(c, "recovery.key", usual),
-                    &keys, why);
-    if (err == OK && s3_is_location(path)) {
-        err = s3_download(path, backup_beside_profile(c, S3_SETTINGS_FILE, usual),
-                          &ret->link[0].file, why);
-        ret->n = err != OK; /* so that the file is closed */
+    ret->n = 0;
+    if (err == OK) {
+        err = backup_chain_open_with((struct bytes){keys.p, keys.n}, path, NULL, ret, why);
     }
-    err = err == OK ? open_links(ret, path, (struct bytes){keys.p, keys.n}, why) : err;
-    if (keys.p != NULL) {
-        wipe(keys.p, keys.n);
-    }
-    free(keys.p);
+    backup_keys_free(keys);
     return err;
 }
 

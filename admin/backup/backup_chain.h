@@ -21,11 +21,22 @@ struct backup_chain {
     size_t n;
 };
 
-/* `path` may be "-", a pipe or s3://. Without `key_path` the key is recovery.key beside
- * client.yaml.
- * Errors are those of sealed_file.h. Close the chain after a failure too. */
+/* Reads private keys; without `path` from recovery.key beside client.yaml. USAGE. Free them after
+ * a failure too. */
+RESULT backup_keys_read(const struct cli *c, const char *path, struct mbytes *ret,
+                        struct explain *why);
+void backup_keys_free(struct mbytes keys);
+/* Reads only the header. */
+bool backup_is_sealed_for(FILE *file, struct bytes keys);
+
+/* `path` may be "-" or a pipe. Errors are those of sealed_file.h. Close the chain after a failure
+ * too. */
 RESULT backup_chain_open(const struct cli *c, const char *path, const char *key_path,
                          struct backup_chain *ret, struct explain *why);
+/* The same with keys that were read. `file` is taken over, and stands for `path` unless it is NULL.
+ */
+RESULT backup_chain_open_with(struct bytes keys, const char *path, FILE *file,
+                              struct backup_chain *ret, struct explain *why);
 void backup_chain_close(struct backup_chain *b);
 /* The record is good until the next call; its key is empty at the end. */
 RESULT backup_chain_next(struct backup_chain *b, struct backup_record *ret, struct explain *why);

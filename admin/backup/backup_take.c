@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/backup_take.h"
 
+#include "admin/backup/interrupt.h"
 #include "admin/owner_files.h"
 #include "client/profile.h"
 #include "os/clock.h"
@@ -15,7 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { RECIPIENTS_FILE_MAX = 256 << 10, ANSWER_MS = 5000 };
+enum { RECIPIENTS_FILE_MAX = 256 << 10, ANSWER_MS = 5000, COPY_BYTES = 64 << 10 };
 
 /* False: no CAS is known, or it does not tell. */
 static bool ask_for_recipients(const struct cli *c, struct wrap_keys *ret)
@@ -162,6 +163,36 @@ static enum err fail_file(const char *path, struct explain *why)
     return ERR_IO;
 }
 
+/* On file systems such as NFS the unfinished file has a name, which a signal must remove. */
+static bool begin_file(struct replacement *r, const char *path)
+{
+    const bool good = replace_begin(r, AT_FDCWD, path, 0600 | REPLACE_PARTIAL | REPLACE_UNNAMED);
+
+    interrupt_removes(good && !r->is_unnamed ? r->temporary : NULL);
+    return good;
+}
+
+static void end_file(struct replacement *r)
+{
+    replace_end(r);
+    interrupt_removes(NULL);
+}
+
+bool backup_copy(int from, const char *path)
+{
+    struct replacement r = {.fd = -1};
+    char bytes[COPY_BYTES];
+    bool good = begin_file(&r, path);
+    ssize_t n = 0;
+
+    while (good && (n = read(from, bytes, sizeof(bytes))) > 0) {
+        good = write_fully(r.fd, bytes, (size_t)n);
+    }
+    good = good && n == 0 && replace_commit(&r);
+    end_file(&r);
+    return good;
+}
+
 static bool is_base(const struct backup_job *j, const struct stat *file)
 {
     for (size_t i = 0; j->base != NULL && i < j->base->n; i++) {
@@ -213,7 +244,7 @@ RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace, 
     }
     if (is_stream) {
         file = fopen(path, "we");
-    } else if (replace_begin(&r, AT_FDCWD, path, 0600 | REPLACE_PARTIAL)) {
+    } else if (begin_file(&r, path)) {
         file = fdopen(fcntl(r.fd, F_DUPFD_CLOEXEC, 0), "w");
     }
     err = file == NULL ? fail_file(path, why)
@@ -232,6 +263,6 @@ RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace, 
     if (file != NULL) {
         (void)fclose(file);
     }
-    replace_end(&r);
+    end_file(&r);
     return err;
 }

@@ -34,5 +34,7 @@ RESULT backup_to_stream(struct backup_job *j, FILE *to, const char *name, struct
  * backup, BACKUP_DAMAGED is added to its name (BAK-9). */
 RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace,
                       struct explain *why);
+/* Copies the rest of `from`, and the new file appears in the same way. False: see errno. */
+bool backup_copy(int from, const char *path);
 
 #endif

@@ -42,7 +42,9 @@ static void catch_signals(void)
 void interrupt_removes(const char *path)
 {
     doomed = path;
-    catch_signals();
+    if (path != NULL) {
+        catch_signals();
+    }
 }
 
 void interrupt_defer(void)

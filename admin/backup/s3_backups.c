@@ -2,24 +2,20 @@
 #include "admin/backup/s3_backups.h"
 
 #include "admin/backup/backup_scan.h"
-#include "admin/backup/scratch.h"
+#include "admin/backup/interrupt.h"
 #include "admin/cli.h"
+#include "common/decimal.h"
+#include "os/replace.h"
+#include "os/slurp.h"
 #include "trusted/cas/policy/cas_policy.h"
 
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
-enum {
-    PART_BYTES = 16 << 20,
-    UPLOAD_PARTS_MAX = 10000,
-    PAGES_MAX = 200,
-    LISTED_MAX = 1000 * PAGES_MAX
-};
-
-/* Scheduled backups are named avocado-SERIES-TIME.backup. */
-#define SCHEDULED_PATTERN "avocado-*-????????T??????Z.backup"
+enum { PART_BYTES = 16 << 20, UPLOAD_PARTS_MAX = 10000, PAGES_MAX = 200, STOPPING_MS = 2000 };
 
 RESULT s3_folder_open(const char *location, const char *settings_file, struct s3_folder *ret,
                       struct explain *why)
@@ -40,9 +36,12 @@ RESULT s3_folder_open(const char *location, const char *settings_file, struct s3
     return s3_connect((struct bytes){(const uint8_t *)bucket, n}, settings_file, &ret->s3, why);
 }
 
+/* A location is much shorter than a key may be. */
 static const char *key_of(const struct s3_folder *f, const char *name, char to[static S3_KEY_MAX])
 {
-    (void)snprintf(to, S3_KEY_MAX, "%s%.*s", f->prefix, S3_NAME_MAX, name);
+    if (snprintf(to, S3_KEY_MAX, "%s%s", f->prefix, name) < 0) {
+        to[0] = '\0';
+    }
     return to;
 }
 
@@ -64,7 +63,7 @@ struct upload {
     struct s3 *s3;
     char key[S3_KEY_MAX], id[S3_ENCODED_MAX + 16]; /* the id as a query */
     FILE *file;
-    uint64_t left;
+    uint64_t left, total;
     struct mbytes part;
 };
 
@@ -86,11 +85,13 @@ static enum err put_part(struct upload *u, const char *query, struct s3_request 
 static enum err put_parts(struct upload *u, FILE *manifest, struct explain *why)
 {
     char query[sizeof(u->id) + 32];
+    struct backup_progress progress = {.what = "uploading"};
     struct s3_request r;
 
     (void)fputs("<CompleteMultipartUpload>", manifest);
     for (unsigned number = 1; u->left > 0; number++) {
         (void)snprintf(query, sizeof(query), "partNumber=%u&%s", number, u->id);
+        backup_progress_show_bytes(&progress, u->total - u->left, u->total);
         TRY(put_part(u, query, &r, why));
         (void)fprintf(manifest, "<Part><PartNumber>%u</PartNumber><ETag>%s</ETag></Part>", number,
                       r.etag);
@@ -99,10 +100,35 @@ static enum err put_parts(struct upload *u, FILE *manifest, struct explain *why)
     return fflush(manifest) == 0 && !ferror(manifest) ? OK : fail_errno("cannot upload", why);
 }
 
-static enum err upload_in_parts(struct upload *u, struct explain *why)
+/* The note has the key and the query of an upload, on two lines. */
+static void abort_noted(struct s3 *s3, const char *note)
+{
+    char text[S3_KEY_MAX + S3_ENCODED_MAX + 32];
+    char *query = slurp_into(AT_FDCWD, note, text, sizeof(text)) > 0 ? strchr(text, '\n') : NULL;
+    struct explain why;
+    enum err err;
+
+    if (query == NULL || strncmp(query, "\nuploadId=", strlen("\nuploadId=")) != 0) {
+        return;
+    }
+    *query++ = '\0';
+    if (interrupt_is_pending()) {
+        s3_limit_time(s3, STOPPING_MS);
+    }
+    err = s3_send(s3, &(struct s3_request){"DELETE", text, query, .cleans_up = true}, &why);
+    if (err != OK && err != ERR_NOT_FOUND) {
+        cli_error("the parts of a failed upload may remain in the bucket: %s", why.text);
+    }
+    if (err != ERR_UNAVAILABLE) {
+        (void)unlink(note);
+    }
+}
+
+static enum err upload_in_parts(struct upload *u, const char *note, struct explain *why)
 {
     struct s3_request r = {"POST", u->key, .query = "uploads=", .creates_object = true};
-    char id[S3_KEY_MAX], encoded[S3_ENCODED_MAX], *text = NULL;
+    char id[S3_KEY_MAX], encoded[S3_ENCODED_MAX], noted[sizeof(u->key) + sizeof(u->id)];
+    char *text = NULL;
     size_t n = 0;
     FILE *manifest;
     enum err err;
@@ -112,10 +138,13 @@ static enum err upload_in_parts(struct upload *u, struct explain *why)
         return fail_response(why);
     }
     (void)snprintf(u->id, sizeof(u->id), "uploadId=%s", s3_encode(id, false, encoded));
+    (void)snprintf(noted, sizeof(noted), "%s\n%s", u->key, u->id);
+    (void)replace_file(AT_FDCWD, note, 0600, noted, strlen(noted));
     if ((manifest = open_memstream(&text, &n)) == NULL) {
         return fail_errno("cannot upload", why);
     }
     err = put_parts(u, manifest, why);
+    backup_progress_end();
     r = (struct s3_request){"POST", u->key, u->id, .body = {(const uint8_t *)text, n}};
     err = err == OK ? s3_send(u->s3, &r, why) : err;
     if (err == OK && strstr(r.text, "CompleteMultipartUploadResult") == NULL) {
@@ -123,14 +152,14 @@ static enum err upload_in_parts(struct upload *u, struct explain *why)
     }
     (void)fclose(manifest);
     free(text);
-    r = (struct s3_request){"DELETE", u->key, .query = u->id};
-    if (err != OK && s3_send(u->s3, &r, &(struct explain){{0}}) != OK) {
-        cli_error("the parts of the failed upload may remain in the bucket");
+    if (err == OK) {
+        (void)unlink(note);
     }
     return err;
 }
 
-RESULT s3_upload(const struct s3_folder *f, const char *name, FILE *file, struct explain *why)
+RESULT s3_upload(const struct s3_folder *f, const char *name, FILE *file, const char *note,
+                 struct explain *why)
 {
     struct upload u = {.s3 = f->s3, .file = file};
     struct s3_request r;
@@ -141,12 +170,21 @@ RESULT s3_upload(const struct s3_folder *f, const char *name, FILE *file, struct
         return fail_errno("cannot read the backup", why);
     }
     (void)key_of(f, name, u.key);
-    u.left = (uint64_t)st.st_size;
+    u.left = u.total = (uint64_t)st.st_size;
     u.part.n = PART_BYTES * (1 + u.left / UPLOAD_PARTS_MAX / PART_BYTES);
     if ((u.part.p = malloc(u.part.n)) == NULL) {
         return fail_errno("cannot upload", why);
     }
-    err = u.left <= u.part.n ? put_part(&u, "", &r, why) : upload_in_parts(&u, why);
+    abort_noted(f->s3, note);
+    if (u.left <= u.part.n) {
+        err = put_part(&u, "", &r, why);
+    } else {
+        interrupt_defer();
+        if ((err = upload_in_parts(&u, note, why)) != OK) {
+            abort_noted(f->s3, note);
+        }
+        interrupt_resume();
+    }
     free(u.part.p);
     return err;
 }
@@ -154,147 +192,122 @@ RESULT s3_upload(const struct s3_folder *f, const char *name, FILE *file, struct
 /* ---- listings ---- */
 
 struct listing {
-    char (*names)[S3_NAME_MAX]; /* heap; the newest first */
-    size_t n;
+    const struct s3_folder *folder;
+    const char *pattern;
+    bool hidden;
+    struct backup_list *to;
+    char prefix[S3_ENCODED_MAX], query[4 * S3_ENCODED_MAX];
 };
 
-static int compare_times(const void *a, const void *b)
+static enum err add_item(const struct listing *l, const char *xml, struct explain *why)
 {
-    return strcmp(strrchr(b, '-'), strrchr(a, '-'));
+    const size_t skipped = strlen(l->folder->prefix);
+    char key[S3_KEY_MAX], version[S3_KEY_MAX] = "", size[24];
+    uint64_t bytes = 0;
+
+    (void)s3_xml_next(xml, "Key", key, sizeof(key));
+    (void)s3_xml_next(xml, "Size", size, sizeof(size));
+    (void)decimal_parse(size, INT64_MAX, &bytes);
+    if (l->hidden) {
+        (void)s3_xml_next(xml, "VersionId", version, sizeof(version));
+    }
+    if (strncmp(key, l->folder->prefix, skipped) != 0 ||
+        fnmatch(l->pattern, key + skipped, FNM_PATHNAME) != 0 ||
+        (l->hidden && (version[0] == '\0' || strstr(xml, "<IsLatest>true<") != NULL))) {
+        return OK;
+    }
+    return backup_list_add(l->to, key + skipped, version, bytes, why);
 }
 
-static void add_page(struct listing *l, const struct s3_folder *f, const char *pattern,
-                     const char *xml)
+/* Servers differ in the order of an item's elements. */
+static enum err add_page(const struct listing *l, const char *xml, struct explain *why)
 {
-    char key[S3_KEY_MAX + 1];
-    const char *name = key + strlen(f->prefix);
+    const char *begin = l->hidden ? "<Version>" : "<Contents>", *end;
+    char item[8 * S3_KEY_MAX];
 
-    while (l->n < LISTED_MAX && (xml = s3_xml_next(xml, "Key", key, sizeof(key))) != NULL) {
-        if (strncmp(key, f->prefix, strlen(f->prefix)) == 0 && strlen(name) < S3_NAME_MAX &&
-            fnmatch(SCHEDULED_PATTERN, name, FNM_PATHNAME) == 0 && fnmatch(pattern, name, 0) == 0) {
-            memcpy(l->names[l->n++], name, strlen(name) + 1);
-        }
+    while ((xml = strstr(xml, begin)) != NULL &&
+           (end = strstr(xml, l->hidden ? "</Version>" : "</Contents>")) != NULL) {
+        (void)snprintf(item, sizeof(item), "%.*s", (int)(end - xml), xml);
+        TRY(add_item(l, item, why));
+        xml = end;
     }
+    return OK;
 }
 
-/* Free the names after a failure too. */
-static enum err list(const struct s3_folder *f, const char *pattern, struct listing *ret,
-                     struct explain *why)
+/* Adds NAME=VALUE& to the query if the former page has that element. */
+static bool add_marker(struct listing *l, const char *name, const char *page, const char *element)
 {
-    char key[S3_KEY_MAX], prefix[S3_ENCODED_MAX], token[S3_KEY_MAX] = "", encoded[S3_ENCODED_MAX];
-    char query[2 * S3_ENCODED_MAX + 64];
-    struct s3_request r = {"GET", "", .query = query};
+    char text[S3_KEY_MAX], encoded[S3_ENCODED_MAX];
+    const size_t n = strlen(l->query);
 
-    *ret = (struct listing){.names = calloc(LISTED_MAX, S3_NAME_MAX)};
-    if (ret->names == NULL) {
-        return fail_errno("cannot list the bucket", why);
+    return s3_xml_next(page, element, text, sizeof(text)) != NULL && text[0] != '\0' &&
+           snprintf(l->query + n, sizeof(l->query) - n, "%s=%s&", name,
+                    s3_encode(text, false, encoded)) > 0;
+}
+
+/* False: the former page does not say where to go on. */
+static bool write_query(struct listing *l, const char *page)
+{
+    bool continues;
+    size_t n;
+
+    l->query[0] = '\0';
+    continues = l->hidden ? add_marker(l, "key-marker", page, "NextKeyMarker")
+                          : add_marker(l, "continuation-token", page, "NextContinuationToken");
+    n = strlen(l->query);
+    (void)snprintf(l->query + n, sizeof(l->query) - n, "%sprefix=%s%s",
+                   l->hidden ? "" : "list-type=2&", l->prefix, l->hidden ? "&" : "");
+    if (l->hidden) {
+        (void)add_marker(l, "version-id-marker", page, "NextVersionIdMarker");
+        n = strlen(l->query);
+        (void)snprintf(l->query + n, sizeof(l->query) - n, "versions=");
     }
-    (void)s3_encode(key_of(f, "avocado-", key), false, prefix);
+    return continues;
+}
+
+RESULT s3_list(const struct s3_folder *f, const char *pattern, bool hidden, struct backup_list *to,
+               struct explain *why)
+{
+    struct listing l = {.folder = f, .pattern = pattern, .hidden = hidden, .to = to};
+    struct s3_request r = {"GET", "", .query = l.query};
+    char key[S3_KEY_MAX];
+
+    (void)key_of(f, pattern, key);
+    key[strcspn(key, "*?")] = '\0';
+    (void)s3_encode(key, false, l.prefix);
+    (void)write_query(&l, "");
     for (unsigned page = 0; page < PAGES_MAX; page++) {
-        (void)snprintf(query, sizeof(query), "%s%s%slist-type=2&prefix=%s",
-                       page == 0 ? "" : "continuation-token=", s3_encode(token, false, encoded),
-                       page == 0 ? "" : "&", prefix);
         TRY(s3_send(f->s3, &r, why));
-        add_page(ret, f, pattern, r.text);
+        TRY(add_page(&l, r.text, why));
         if (strstr(r.text, "<IsTruncated>false<") != NULL) {
-            qsort(ret->names, ret->n, S3_NAME_MAX, compare_times);
+            backup_list_sort(to);
             return OK;
         }
-        if (s3_xml_next(r.text, "NextContinuationToken", token, sizeof(token)) == NULL) {
-            return fail_response(why);
+        if (!write_query(&l, r.text)) {
+            return hidden ? ERR_NOT_FOUND : fail_response(why);
         }
     }
-    explain(why, "this prefix has over %d objects; give the backups one of their own", LISTED_MAX);
+    explain(why, "this prefix has over %d pages of objects; give the backups one of their own",
+            PAGES_MAX);
     return ERR_USAGE;
 }
 
-RESULT s3_prune(const struct s3_folder *f, const char *pattern, int64_t keep, const char *spared,
+/* ---- single objects ---- */
+
+RESULT s3_fetch(const struct s3_folder *f, const struct backup_entry *e, struct s3_download *d,
                 struct explain *why)
 {
-    char key[S3_KEY_MAX];
-    struct listing l;
-    enum err err = list(f, pattern, &l, why);
+    char key[S3_KEY_MAX], encoded[S3_ENCODED_MAX], query[S3_ENCODED_MAX + 16];
 
-    for (size_t i = 0; err == OK && i < l.n; i++) {
-        if (strcmp(l.names[i], spared) != 0 && keep-- <= 0) {
-            err = s3_send(f->s3,
-                          &(struct s3_request){"DELETE", key_of(f, l.names[i], key), .query = ""},
-                          why);
-        }
-    }
-    free(l.names);
-    return err;
+    (void)snprintf(query, sizeof(query), "%s%s", e->version[0] == '\0' ? "" : "versionId=",
+                   s3_encode(e->version, false, encoded));
+    return s3_send(f->s3,
+                   &(struct s3_request){"GET", key_of(f, e->name, key), query, .download = d}, why);
 }
 
-RESULT s3_find(const struct s3_folder *f, const char *name, const char *pattern,
-               struct explain *why)
+RESULT s3_call(const struct s3_folder *f, const char *method, const char *name, struct explain *why)
 {
     char key[S3_KEY_MAX];
-    struct listing l;
-    enum err err =
-        s3_send(f->s3, &(struct s3_request){"HEAD", key_of(f, name, key), .query = ""}, why);
 
-    if (err != ERR_NOT_FOUND && err != ERR_AUTH) {
-        return err;
-    }
-    err = list(f, pattern, &l, why);
-    free(l.names);
-    return err == OK && l.n == 0 ? ERR_NOT_FOUND : err;
-}
-
-/* ---- downloads ---- */
-
-/* The newest backup may be that of an empty cluster, taken after the loss. */
-static void mention_earlier_series(const struct listing *l)
-{
-    const size_t series_len = (size_t)(strrchr(l->names[0], '-') + 1 - l->names[0]);
-
-    for (size_t i = 1; i < l->n; i++) {
-        if (strncmp(l->names[i], l->names[0], series_len) != 0) {
-            cli_error("the last one from before a loss, or of another cluster, is %s", l->names[i]);
-            return;
-        }
-    }
-}
-
-static enum err find_newest(const struct s3_folder *f, char key[static S3_KEY_MAX],
-                            struct explain *why)
-{
-    struct listing l;
-    enum err err = list(f, "*", &l, why);
-
-    if (err == OK && l.n == 0) {
-        explain(why, "the bucket has no scheduled backup below '/%.200s'; check the location",
-                f->prefix);
-        err = ERR_NOT_FOUND;
-    } else if (err == OK) {
-        cli_error("the newest of %zu backups is %s", l.n, l.names[0]);
-        mention_earlier_series(&l);
-        (void)key_of(f, l.names[0], key);
-    }
-    free(l.names);
-    return err;
-}
-
-RESULT s3_download(const char *location, const char *settings_file, FILE **ret, struct explain *why)
-{
-    char key[S3_KEY_MAX];
-    struct s3_download d = {0};
-    struct s3_request r = {"GET", key, .query = "", .download = &d};
-    struct s3_folder f;
-    enum err err = OK;
-
-    TRY(s3_folder_open(location, settings_file, &f, why));
-    if (fnmatch("s3://*/*.backup", location, 0) == 0) {
-        (void)snprintf(key, sizeof(key), "%.*s", (int)strlen(f.prefix) - 1, f.prefix);
-    } else {
-        err = find_newest(&f, key, why);
-    }
-    if (err == OK) {
-        *ret = d.file = scratch_open();
-        err = d.file == NULL ? fail_errno(scratch_folder(), why) : s3_send(f.s3, &r, why);
-        backup_progress_end();
-    }
-    s3_close(f.s3);
-    return err != OK || fseeko(d.file, 0, SEEK_SET) == 0 ? err : fail_errno(scratch_folder(), why);
+    return s3_send(f->s3, &(struct s3_request){method, key_of(f, name, key), .query = ""}, why);
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/backup_attested.h"
 
+#include "admin/backup/interrupt.h"
 #include "admin/supervisor/enclave.h"
 #include "os/json_field.h"
 #include "os/replace.h"
@@ -11,8 +12,6 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-enum { COPY_BYTES = 64 << 10 };
 
 /* An enclave sees only the folder of the CAS, so it cannot write to the policy's folder itself. */
 static const char sealed_path[] = BACKUP_WORK "/sealed", report_path[] = BACKUP_WORK "/report.json";
@@ -116,21 +115,6 @@ static enum err run_program(const char *cas, uint64_t rate, struct explain *why)
     return err;
 }
 
-static bool copy(int from, const char *path)
-{
-    struct replacement r = {.fd = -1};
-    char bytes[COPY_BYTES];
-    bool good = replace_begin(&r, AT_FDCWD, path, 0600 | REPLACE_PARTIAL);
-    ssize_t n = 0;
-
-    while (good && (n = read(from, bytes, sizeof(bytes))) > 0) {
-        good = write_fully(r.fd, bytes, (size_t)n);
-    }
-    good = good && n == 0 && replace_commit(&r);
-    replace_end(&r);
-    return good;
-}
-
 /* The file appears under its name only when it is complete and on disk. */
 static enum err move_into_place(const char *path, uint64_t *ret_bytes, struct explain *why)
 {
@@ -144,7 +128,7 @@ static enum err move_into_place(const char *path, uint64_t *ret_bytes, struct ex
     if (fstat(fd, &st) != 0 || fsync(fd) != 0) {
         err = fail_file(sealed_path, why);
     } else if (!rename_flushed(AT_FDCWD, sealed_path, path) &&
-               (errno != EXDEV || !copy(fd, path))) {
+               (errno != EXDEV || !backup_copy(fd, path))) {
         err = fail_file(path, why);
     } else {
         *ret_bytes = (uint64_t)st.st_size;
@@ -158,6 +142,7 @@ RESULT backup_attested_to_file(struct backup_job *j, const char *cas, const char
 {
     json_t *report;
 
+    interrupt_removes(sealed_path);
     TRY(run_program(cas, j->rate, why));
     report = json_load_file(report_path, 0, NULL);
     if (report == NULL) {

@@ -4,6 +4,7 @@
 #include "admin/backup/s3_backups.h"
 #include "admin/cas_link.h"
 #include "admin/supervisor/backup_attested.h"
+#include "admin/supervisor/backup_outbox.h"
 #include "admin/verify_files.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -14,21 +15,18 @@
 #include "trusted/cas/policy/cas_policy.h"
 #include "trusted/config/explain.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
-enum { LOOK_MS = 5000, LOOK_TIMEOUT_MS = 500, ANSWER_MS = 10000, COMMAND_LEAST_S = 3600 };
-enum { YIELD_MS = LOOK_MS, FIND_S = 15, PASS_MAX = 128 };
+enum { LOOK_MS = 5000, LOOK_TIMEOUT_MS = 500, ANSWER_MS = 10000 };
+enum { YIELD_MS = LOOK_MS, FIND_S = 15, FIND_IN_BUCKET_MS = 10000, PASS_MAX = 128 };
 
 static const char pass_file[] = "cas/cas.db.pass";
 
@@ -179,54 +177,6 @@ static enum err fail_file(const char *path, struct explain *why)
     return ERR_IO;
 }
 
-/* Removes the files that match, but for `spared` and the last `keep` by name. */
-static void prune(const char *folder, const char *pattern, int64_t keep, const char *spared)
-{
-    struct dirent **entries = NULL;
-
-    for (int i = scandir(folder, &entries, NULL, alphasort); i-- > 0;) {
-        const char *name = entries[i]->d_name;
-        char path[PATH_MAX];
-
-        (void)snprintf(path, sizeof(path), "%s/%s", folder, name);
-        if (fnmatch(pattern, name, FNM_PERIOD) == 0 && strcmp(name, spared) != 0 && keep-- <= 0 &&
-            unlink(path) != 0) {
-            node_log("warning", "cannot remove %s: %s", path, strerror(errno));
-        }
-        free(entries[i]);
-    }
-    free(entries);
-}
-
-/* timeout(1) ends a command that hangs, with its children, so that later backups get their turn. */
-static enum err run_command(const json_t *order, const char *path, const char *name,
-                            struct explain *why)
-{
-    int64_t every_s = field_number(order, "every_s");
-    char limit[24];
-    const char *const argv[] = {
-        "timeout", "-k", "10", limit, "/bin/sh", "-c", field_text(order, "command"), NULL};
-    const int input = open(path, O_RDONLY | O_CLOEXEC);
-    int status = 0;
-    pid_t pid;
-
-    (void)snprintf(limit, sizeof(limit), "%" PRId64,
-                   every_s < COMMAND_LEAST_S ? COMMAND_LEAST_S : every_s);
-    if (input < 0) {
-        return fail_file(path, why);
-    }
-    pid = setenv("AVOCADO_BACKUP", name, 1) == 0
-              ? spawn(&(struct spawn){.argv = argv, .input = input})
-              : -1;
-    (void)close(input);
-    if (pid < 0 || waitpid(pid, &status, 0) != pid) {
-        return fail_file("the policy's backup command", why);
-    }
-    explain(why, "the policy's backup command ended with status %d",
-            WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status));
-    return status == 0 ? OK : ERR_IO;
-}
-
 /* A new identity each time has the rights of the present policy and cannot have run out. */
 static enum err log_in(const struct cas_link *cas, struct backup_job *j, struct explain *why)
 {
@@ -244,66 +194,29 @@ static enum err log_in(const struct cas_link *cas, struct backup_job *j, struct 
                : ERR_UNAVAILABLE;
 }
 
-/* `series` may be a pattern. */
-static void name_backup(const char *series, time_t at, char to[static S3_NAME_MAX])
+static enum err take_into(const struct cas_link *cas, struct backup_job *j, const json_t *order,
+                          const char *folder, struct explain *why)
 {
-    char when[32] = "";
-    struct tm tm = {0};
-
-    (void)gmtime_r(&at, &tm);
-    (void)strftime(when, sizeof(when), "%Y%m%dT%H%M%SZ", &tm);
-    (void)snprintf(to, S3_NAME_MAX, "avocado-%s-%s.backup", series, when);
-}
-
-/* ret->s3 stays NULL if the policy names no bucket. */
-static enum err open_bucket(const json_t *order, struct s3_folder *ret, struct explain *why)
-{
-    return field_is(order, "s3", "")
-               ? OK
-               : s3_folder_open(field_text(order, "s3"), S3_SETTINGS_FILE, ret, why);
-}
-
-static enum err upload(const struct s3_folder *bucket, const char *path, struct explain *why)
-{
-    FILE *file = fopen(path, "re");
-    enum err err;
-
-    if (file == NULL) {
-        return fail_file(path, why);
-    }
-    err = s3_upload(bucket, strrchr(path, '/') + 1, file, why);
-    (void)fclose(file);
-    return err;
-}
-
-static enum err take(const struct cas_link *cas, struct backup_job *j, const json_t *order,
-                     const char *path, struct explain *why)
-{
-    if (field_flag(order, "attested")) {
-        return backup_attested_to_file(j, cas->address, path, why);
-    }
-    TRY(log_in(cas, j, why));
-    return backup_to_file(j, path, true, why);
-}
-
-static enum err deliver(const struct cas_link *cas, struct backup_job *j, const json_t *order,
-                        const struct s3_folder *bucket, struct explain *why)
-{
-    const char *folder = field_is(order, "folder", "") ? BACKUP_WORK : field_text(order, "folder");
     const char *series = field_text(order, "series");
-    char name[S3_NAME_MAX], pattern[S3_NAME_MAX], path[PATH_MAX];
+    char name[BACKUP_NAME_MAX], pattern[BACKUP_NAME_MAX], path[PATH_MAX];
 
-    name_backup(series, field_number(order, "at"), name);
-    (void)snprintf(path, sizeof(path), "%s/%s", folder, name);
+    (void)snprintf(path, sizeof(path), "%s/%s", folder,
+                   backup_name(series, field_number(order, "at"), name));
     if (!mkdir_flushed(AT_FDCWD, folder, 0700) && errno != EEXIST) {
         return fail_file(folder, why);
     }
     (void)snprintf(pattern, sizeof(pattern), "avocado-%s-*Z.backup.partial", series);
-    prune(folder, pattern, 0, "");
-    TRY(take(cas, j, order, path, why));
+    backup_remove_files(folder, pattern, "");
+    broken_list_clear(&j->broken);
+    if (field_flag(order, "attested")) {
+        TRY(backup_attested_to_file(j, cas->address, path, why));
+    } else {
+        TRY(j->client == NULL ? log_in(cas, j, why) : OK);
+        TRY(backup_to_file(j, path, true, why));
+    }
     if (j->broken.n != 0) { /* BAK-9. The command might overwrite the last good backup. */
         (void)snprintf(pattern, sizeof(pattern), "avocado-%s-*Z.backup" BACKUP_DAMAGED, series);
-        prune(folder, pattern, 0, strrchr(j->damaged_path, '/') + 1);
+        backup_remove_files(folder, pattern, strrchr(j->damaged_path, '/') + 1);
         explain(why,
                 "%" PRIu64 " objects are broken in the cluster, so this backup does not count and "
                 "replaces no older one; see 'avocado check'",
@@ -312,55 +225,112 @@ static enum err deliver(const struct cas_link *cas, struct backup_job *j, const 
     }
     node_log("info", "%s: %" PRIu64 " records, %" PRIu64 " bytes, %s", path, j->records, j->bytes,
              j->is_one_instant ? "taken at one point in time" : BACKUP_MAY_SPLIT);
-    if ((!field_is(order, "command", "") && run_command(order, path, name, why) != OK) ||
-        (bucket->s3 != NULL && upload(bucket, path, why) != OK)) {
-        /* Attempts that follow each other quickly must neither fill the folder nor push the
-         * older backups out of it. */
-        (void)unlink(path);
-        return ERR_IO;
-    }
-    (void)snprintf(pattern, sizeof(pattern), "avocado-%s-*Z.backup", series);
-    prune(folder, pattern, field_number(order, "keep") - 1, name);
-    if (bucket->s3 != NULL &&
-        s3_prune(bucket, pattern, field_number(order, "keep") - 1, name, why) != OK) {
-        node_log("warning", "the backup is stored, but older ones were not removed: %s", why->text);
-    }
     return OK;
+}
+
+/* A folder that is full or gone must not keep the backup from the other destinations. */
+static enum err take(const struct cas_link *cas, struct backup_job *j, struct backup_outbox *outbox,
+                     struct explain *why)
+{
+    const char *folder = field_text(outbox->order, "folder");
+    enum err err = folder[0] == '\0' ? ERR_IO : take_into(cas, j, outbox->order, folder, why);
+
+    if (err == ERR_IO) {
+        if (folder[0] != '\0') {
+            node_log("warning", "%s; the backup is taken into " BACKUP_OUTBOX, why->text);
+        }
+        folder = BACKUP_OUTBOX;
+        err = take_into(cas, j, outbox->order, folder, why);
+        backup_remove_files(folder, "*" BACKUP_DAMAGED, "");
+    }
+    if (err == OK) {
+        backup_outbox_add(outbox, folder, j->bytes);
+    }
+    return err;
+}
+
+/* Takes `body` over. `ret` may be NULL. */
+static enum err tell_cas(const struct cas_link *cas, json_t *body, json_t **ret,
+                         struct explain *why)
+{
+    const struct cas_link_ask ask = {"POST", "/v1/backup", with_pass(AT_FDCWD, body), ANSWER_MS};
+    json_t *answer = NULL;
+    const enum err err = cas_link_call(cas, &ask, ret != NULL ? ret : &answer, why);
+
+    json_decref(answer);
+    return err;
+}
+
+static void explain_failures(json_t *failures, struct explain *why)
+{
+    struct explain all = {""};
+    const char *key;
+    json_t *reason;
+
+    json_object_foreach(failures, key, reason)
+    {
+        explain(why, "%s%s%s: %s", all.text, all.text[0] == '\0' ? "" : "; nor for ", key,
+                json_string_value(reason));
+        all = *why;
+    }
+    explain(why, "the backup is taken and will be sent again, but could not be stored for %s",
+            all.text);
+}
+
+/* Even without a new backup, the destinations get what they have missed. With "found", a CAS of
+ * release 0.4 ignores the report of failures. */
+static enum err follow_order(const struct cas_link *cas, struct backup_job *j, json_t *order,
+                             bool if_due, struct explain *why)
+{
+    json_t *failures = json_object();
+    struct backup_outbox outbox;
+    struct explain reason;
+    enum err err = OK;
+    int64_t at;
+
+    backup_outbox_open(order, &outbox);
+    if (!(if_due && backup_outbox_suffices(&outbox)) && (err = take(cas, j, &outbox, why)) != OK) {
+        (void)json_object_set_new(failures, "backup", json_string(why->text));
+    }
+    avo_close(j->client);
+    at = backup_outbox_deliver(&outbox, failures);
+    backup_outbox_close(&outbox);
+    if (json_object_size(failures) == 0) {
+        json_decref(failures);
+        return tell_cas(
+            cas, json_pack("{s:I,s:s}", "taken", (json_int_t)at, "s3", field_text(order, "s3")),
+            NULL, why);
+    }
+    if (err == OK) {
+        explain_failures(failures, why);
+        err = ERR_IO;
+    } else if (err == ERR_INTEGRITY && j->broken.n != 0) { /* This has an alarm of its own. */
+        (void)json_object_del(failures, "backup");
+        json_decref(ask_briefly(AT_FDCWD, "/v1/backup",
+                                json_pack("{s:I}", "broken", (json_int_t)j->broken.n)));
+    }
+    if (tell_cas(cas, json_pack("{s:i,s:o}", "found", 0, "failed", failures), NULL, &reason) !=
+        OK) {
+        node_log("warning", "status cannot show this failure: %s", reason.text);
+    }
+    return err;
 }
 
 static enum err take_ordered(struct backup_job *j, bool if_due, bool *ret_is_taken,
                              struct explain *why)
 {
-    struct cas_link_ask ask = {"POST", "/v1/backup", NULL, ANSWER_MS};
-    json_t *order = NULL, *answer = NULL;
-    struct s3_folder bucket = {0};
+    json_t *order = NULL;
     struct cas_link cas;
     enum err err;
 
     TRY(open_cas(AT_FDCWD, &cas, why));
-    ask.body = with_pass(AT_FDCWD, json_pack("{s:b}", "if_due", if_due));
-    err = cas_link_call(&cas, &ask, &order, why);
+    err = tell_cas(&cas, json_pack("{s:b}", "if_due", if_due), &order, why);
     *ret_is_taken = json_object_get(order, "at") != NULL;
     if (err == OK && *ret_is_taken) {
-        err = open_bucket(order, &bucket, why);
-        if (err == OK) {
-            err = deliver(&cas, j, order, &bucket, why);
-        }
-        s3_close(bucket.s3);
-    }
-    if (err == OK && *ret_is_taken) {
-        ask.body = with_pass(AT_FDCWD, json_pack("{s:O,s:s}", "taken", json_object_get(order, "at"),
-                                                 "s3", field_text(order, "s3")));
-        err = cas_link_call(&cas, &ask, &answer, why);
-    }
-    if (j->broken.n != 0) {
-        json_decref(ask_briefly(AT_FDCWD, "/v1/backup",
-                                json_pack("{s:I}", "broken", (json_int_t)j->broken.n)));
+        err = follow_order(&cas, j, order, if_due, why);
     }
     broken_list_clear(&j->broken);
-    avo_close(j->client);
     json_decref(order);
-    json_decref(answer);
     cas_link_close(&cas);
     return err;
 }
@@ -387,9 +357,9 @@ int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate, bool i
         return cli_fail_err(c, fail_file(BACKUP_WORK, &why), why.text);
     }
     if (flock(lock, LOCK_EX | LOCK_NB) == 0) {
-        prune(BACKUP_WORK, "*", 0, "");
+        backup_remove_files(BACKUP_WORK, "*", "");
         err = take_ordered(&j, if_due, &is_taken, &why);
-        prune(BACKUP_WORK, "*", 0, "");
+        backup_remove_files(BACKUP_WORK, "*", "");
     }
     (void)close(lock);
     if (err == OK && c->json) {
@@ -403,27 +373,32 @@ int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate, bool i
 
 /* ---- finding the last backup ---- */
 
-static bool folder_has(const char *folder, const char *pattern)
+/* The name is cheaper to try, but the answer to HEAD says nothing about a refusal. */
+static enum err find_in_bucket(const char *location, const char *name, const char *pattern,
+                               struct explain *why)
 {
-    DIR *dir = opendir(folder);
-    const struct dirent *entry;
-    bool has = false;
+    struct backup_list found = {0};
+    struct s3_folder bucket;
+    enum err err;
 
-    if (dir == NULL) {
-        return false;
+    TRY(s3_folder_open(location, S3_SETTINGS_FILE, &bucket, why));
+    s3_limit_time(bucket.s3, FIND_IN_BUCKET_MS);
+    err = s3_call(&bucket, "HEAD", name, why);
+    if (err != OK && err != ERR_UNAVAILABLE) {
+        err = s3_list(&bucket, pattern, false, &found, why);
+        err = err == OK && found.n == 0 ? ERR_NOT_FOUND : err;
     }
-    while (!has && (entry = readdir(dir)) != NULL) {
-        has = fnmatch(pattern, entry->d_name, 0) == 0;
-    }
-    (void)closedir(dir);
-    return has;
+    backup_list_clear(&found);
+    s3_close(bucket.s3);
+    return err;
 }
 
-/* The series may have changed since the backup was taken. */
+/* The series may have changed since the backup was taken. NOT_FOUND only if it is known to be in
+ * neither place. */
 static enum err find_last(const json_t *order, struct explain *why)
 {
-    char name[S3_NAME_MAX], pattern[S3_NAME_MAX], any_series[16];
-    struct s3_folder bucket = {0};
+    char name[BACKUP_NAME_MAX], pattern[BACKUP_NAME_MAX], any_series[16];
+    struct backup_list found = {0};
     enum err err;
 
     if (field_number(order, "last") == 0) {
@@ -431,39 +406,46 @@ static enum err find_last(const json_t *order, struct explain *why)
         return ERR_NOT_FOUND;
     }
     (void)snprintf(any_series, sizeof(any_series), "%.8s-*", field_text(order, "series"));
-    name_backup(field_text(order, "series"), field_number(order, "last"), name);
-    name_backup(any_series, field_number(order, "last"), pattern);
-    if (folder_has(field_text(order, "folder"), pattern)) {
-        return OK;
+    (void)backup_name(field_text(order, "series"), field_number(order, "last"), name);
+    (void)backup_name(any_series, field_number(order, "last"), pattern);
+    err = backup_list_folder(field_text(order, "folder"), pattern, &found, why);
+    err = err == OK && found.n == 0 ? ERR_NOT_FOUND : err;
+    backup_list_clear(&found);
+    if (err != OK && !field_is(order, "s3", "")) {
+        err = find_in_bucket(field_text(order, "s3"), name, pattern, why);
     }
-    TRY(open_bucket(order, &bucket, why));
-    err = bucket.s3 == NULL ? ERR_NOT_FOUND : s3_find(&bucket, name, pattern, why);
-    s3_close(bucket.s3);
     if (err == ERR_NOT_FOUND) {
         explain(why, "%s is not in the policy's folder or bucket; take a new backup", pattern);
     }
     return err;
 }
 
+static enum err find_and_report(const struct cas_link *cas, const json_t *order,
+                                struct explain *why)
+{
+    const enum err err = find_last(order, why);
+
+    if (err == OK) {
+        return tell_cas(cas, json_pack("{s:O}", "found", json_object_get(order, "last")), NULL,
+                        why);
+    }
+    if (err != ERR_NOT_FOUND) {
+        json_decref(ask_briefly(AT_FDCWD, "/v1/backup",
+                                json_pack("{s:i,s:s}", "found", 0, "unchecked", why->text)));
+    }
+    return err;
+}
+
 int backup_find_last(const struct cli *c, const char *dir)
 {
-    struct cas_link_ask ask = {"POST", "/v1/backup", NULL, ANSWER_MS};
-    json_t *order = NULL, *answer = NULL;
     struct cas_link cas = {0};
+    json_t *order = NULL;
     struct explain why;
     enum err err = chdir(dir) == 0 ? open_cas(AT_FDCWD, &cas, &why) : fail_file(dir, &why);
 
-    if (err == OK) {
-        ask.body = with_pass(AT_FDCWD, json_pack("{s:i}", "found", 0));
-        err = cas_link_call(&cas, &ask, &order, &why);
-    }
-    err = err == OK ? find_last(order, &why) : err;
-    if (err == OK) {
-        ask.body = with_pass(AT_FDCWD, json_pack("{s:O}", "found", json_object_get(order, "last")));
-        err = cas_link_call(&cas, &ask, &answer, &why);
-    }
+    err = err == OK ? tell_cas(&cas, json_pack("{s:i}", "found", 0), &order, &why) : err;
+    err = err == OK ? find_and_report(&cas, order, &why) : err;
     json_decref(order);
-    json_decref(answer);
     cas_link_close(&cas);
     if (err == OK && c->json) {
         cli_json_print(json_pack("{s:s}", "status", "OK"));

@@ -387,6 +387,37 @@ static void add_gateway_clocks(json_t *list, const struct view *v)
     }
 }
 
+static void add_backups(json_t *list, const json_t *health)
+{
+    static const char *const steps[][2] = {{"backup", "the last one could not be taken"},
+                                           {"folder", "the folder lacks the newest one"},
+                                           {"s3", "the bucket lacks the newest one"},
+                                           {"command", "the command has not taken the newest one"},
+                                           {"check", "no machine can look for the last one"}};
+
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        const json_t *f = json_object_get(json_object_get(health, "backup_failures"), steps[i][0]);
+
+        if (f != NULL) {
+            add(list, "BACKUP FAILED", warning, NULL, "%s: %s.", steps[i][1],
+                field_is(f, "error", "")
+                    ? "the CAS's machine logs why, and status with the owner's key says it"
+                    : field_text(f, "error"));
+        }
+    }
+    if (!field_is(health, "backup_obstacle", "")) {
+        add(list, "NO BACKUPS", warning, NULL, "%s.", field_text(health, "backup_obstacle"));
+    } else if (field_flag(health, "backup_missing")) {
+        add(list, "BACKUP MISSING", warning, NULL,
+            "no machine finds the last backup; 'avocado backup --scheduled D --find-last' says "
+            "why, and without --find-last takes a new one.");
+    } else if (field_flag(health, "backup_overdue")) {
+        add(list, "BACKUP OVERDUE", warning, NULL,
+            "the last good backup is missing or too old; the CAS's machine logs why "
+            "(log/supervisor.log and backup.log, journalctl or kubectl logs).");
+    }
+}
+
 static void add_storage(json_t *list, const struct survey *s)
 {
     const json_t *health = s->health;
@@ -418,17 +449,7 @@ static void add_storage(json_t *list, const struct survey *s)
             "applications and scheduled backups wait; after the restore, run 'avocado client "
             "resume'.");
     }
-    if (!field_is(health, "backup_obstacle", "")) {
-        add(list, "NO BACKUPS", warning, NULL, "%s.", field_text(health, "backup_obstacle"));
-    } else if (field_flag(health, "backup_missing")) {
-        add(list, "BACKUP MISSING", warning, NULL,
-            "no machine finds the last backup; 'avocado backup --scheduled D --find-last' says "
-            "why, and without --find-last takes a new one.");
-    } else if (field_flag(health, "backup_overdue")) {
-        add(list, "BACKUP OVERDUE", warning, NULL,
-            "the last good backup is missing or too old; the CAS's machine logs why "
-            "(log/supervisor.log and backup.log, journalctl or kubectl logs).");
-    }
+    add_backups(list, health);
     if (s->is_folder_full) {
         add(list, "DISK FULL", critical, NULL,
             "the disk of %s is full; without space there no process starts, the CAS changes "

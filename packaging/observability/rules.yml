@@ -234,6 +234,13 @@ groups:
         annotations:
           summary: The last good backup is too old.
 
+      - alert: AvocadoBackupFailing
+        expr: avocado_cas_backup_failing == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A scheduled backup cannot be taken, stored or checked.
+
       - alert: AvocadoCasDegraded
         expr: avocado_cas_voters_live < avocado_cas_voters or avocado_cas_has_quorum == 0
         for: 5m

@@ -167,12 +167,73 @@ static void the_pass_opens_the_schedule_and_nothing_else(void **state)
     world_end(&w);
 }
 
+static const json_t *failures_for(struct cas_world *w, bool is_owner)
+{
+    const struct process owner = {.key = w->owner, .cert = w->owner_cert};
+
+    world_ask(w, is_owner ? &owner : NULL, "GET", "/v1/health", NULL);
+    return json_object_get(w->answer, "backup_failures");
+}
+
+/* BAK-14 */
+static void only_the_owner_learns_why_a_destination_fails(void **state)
+{
+    struct cas_world w;
+
+    (void)state;
+    world_start(&w);
+    set_policy(&w, 2, "");
+    ask_as_owner(&w, "/v1/backup",
+                 json_pack("{s:i,s:{s:s,s:s}}", "found", 0, "failed", "s3", "no\033way", "x", "y"));
+    assert_int_equal(json_object_size(failures_for(&w, true)), 1);
+    assert_string_equal(field_text(json_object_get(failures_for(&w, true), "s3"), "error"),
+                        "no?way");
+    assert_int_equal(json_object_size(json_object_get(failures_for(&w, false), "s3")), 1);
+    assert_true(field_flag(w.answer, "backup_failing"));
+    ask_as_owner(&w, "/v1/backup", json_pack("{s:i}", "taken", 1));
+    assert_int_equal(json_object_size(failures_for(&w, true)), 0);
+    world_end(&w);
+}
+
+static bool is_retained(struct cas_world *w, const char *series, int day)
+{
+    char name[96];
+
+    (void)snprintf(name, sizeof(name), "avocado-%s-2030010%dT000000Z.backup", series, day);
+    ask_as_owner(w, "/v1/backup", json_pack("{s:i,s:s}", "found", 0, "verified", name));
+    return field_is(w->answer, "verified", name);
+}
+
+/* BAK-15 */
+static void the_newest_verified_backup_of_the_series_is_remembered(void **state)
+{
+    (void)state;
+    for (uint32_t level = LEVEL_0_4; level <= LEVEL_0_5; level++) {
+        struct cas_world w;
+        char series[32];
+
+        world_start_at(&w, level);
+        set_policy(&w, 2, "");
+        ask_as_owner(&w, "/v1/backup", json_pack("{s:i}", "found", 0));
+        (void)snprintf(series, sizeof(series), "%s", field_text(w.answer, "series"));
+        assert_int_equal(is_retained(&w, series, 2), level == LEVEL_0_5);
+        assert_false(is_retained(&w, "another-0", 3));
+        ask_as_owner(&w, "/v1/backup", json_pack("{s:i}", "taken", 1));
+        world_restart(&w);
+        assert_false(is_retained(&w, series, 1));
+        assert_int_equal(is_retained(&w, series, 3), level == LEVEL_0_5);
+        world_end(&w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_the_attested_program_gets_certificate_and_recipients),
         cmocka_unit_test(without_the_role_only_the_owner_takes_backups),
         cmocka_unit_test(the_pass_opens_the_schedule_and_nothing_else),
+        cmocka_unit_test(only_the_owner_learns_why_a_destination_fails),
+        cmocka_unit_test(the_newest_verified_backup_of_the_series_is_remembered),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

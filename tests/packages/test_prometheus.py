@@ -41,6 +41,7 @@ TROUBLES = {
     "NodeRestarts": {"avocado_node_incarnation": "1+1"},
     "CertificateEnds": {"avocado_node_certificate_issued": "0", "avocado_node_certificate_until": "6000"},
     "CollateralEnds": {"avocado_cas_collateral_until": "200000"},
+    "BackupFailing": {"avocado_cas_backup_failing": "1"},
     "BackupOverdue": {"avocado_cas_backup_overdue": "1"},
     "CasDegraded": {"avocado_cas_voters": "3", "avocado_cas_voters_live": "2"},
     "DiskRefused": {"avocado_cas_disks_refused": "1"},

@@ -8,8 +8,41 @@
 #include "trusted/cas/cas_internal.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 enum { RETRY_S = 60, CHECK_S = 15, MISSING_S = 45 };
+
+/* BAK-14: taking a backup, its three destinations, and looking for the last one. */
+static const char *const steps[CAS_BACKUP_STEPS] = {"backup", "folder", "s3", "command", "check"};
+
+enum { CHECKING = CAS_BACKUP_STEPS - 1 };
+
+static bool has_failed(const struct cas *c)
+{
+    for (size_t i = 0; i < CHECKING; i++) {
+        if (c->backup_failures[i].why.text[0] != '\0') {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void note_failure(struct cas *c, size_t step, const char *text)
+{
+    struct cas_backup_failure *f = &c->backup_failures[step];
+
+    f->at_s = c->clock.time_s;
+    f->steady_s = c->clock.steady_s;
+    explain(&f->why, "%s", text);
+}
+
+/* The outcome of an attempt; NULL if it has succeeded. */
+static void note_failures(struct cas *c, const json_t *failed)
+{
+    for (size_t i = 0; i < CHECKING; i++) {
+        note_failure(c, i, field_text(failed, steps[i]));
+    }
+}
 
 static uint64_t age_of_last(const struct cas *c)
 {
@@ -36,7 +69,8 @@ static bool is_due(const struct cas *c)
 {
     const uint64_t every_s = c->policy->backup.every_s;
 
-    return !c->clients.is_paused && obstacle(c) == NULL && age_of_last(c) >= every_s &&
+    return !c->clients.is_paused && obstacle(c) == NULL &&
+           (age_of_last(c) >= every_s || has_failed(c)) &&
            c->clock.time_s - c->backup_tried_s >= (every_s < RETRY_S ? every_s : RETRY_S);
 }
 
@@ -51,19 +85,74 @@ static uint64_t time_unseen(const struct cas *c)
                : c->clock.steady_s - seen_s;
 }
 
+static const char *series_of(const struct cas *c, char to[static 32])
+{
+    char id[9];
+
+    (void)hex_encode(c->cluster.id, 4, id);
+    (void)snprintf(to, 32, "%s-%" PRIu64, id, c->cluster.data_since);
+    return to;
+}
+
 static void answer_order(struct cas_turn *t)
 {
     const struct cas_backup_rules *b = &t->c->policy->backup;
-    char id[9];
+    char series[32];
 
-    (void)hex_encode(t->c->cluster.id, 4, id);
     cas_answer(t, 200,
-               json_pack("{s:I,s:s,s:s,s:s,s:I,s:I,s:I,s:o,s:b}", "last",
+               json_pack("{s:I,s:s,s:s,s:s,s:I,s:I,s:I,s:s,s:b,s:s}", "last",
                          (json_int_t)t->c->backup_at_s, "s3", b->s3, "folder", b->folder, "command",
                          b->command, "every_s", (json_int_t)b->every_s, "keep", (json_int_t)b->keep,
-                         "at", (json_int_t)t->c->clock.time_s, "series",
-                         json_sprintf("%s-%" PRIu64, id, t->c->cluster.data_since), "attested",
-                         cas_backup_needs_attestation(t->c)));
+                         "at", (json_int_t)t->c->clock.time_s, "series", series_of(t->c, series),
+                         "attested", cas_backup_needs_attestation(t->c), "verified",
+                         t->c->backup_verified));
+}
+
+/* False: the answer is given. */
+static bool store_last(struct cas_turn *t, uint64_t at_s, const char *verified)
+{
+    struct cas_batch b;
+
+    cas_batch_start(t->c, &b);
+    cas_batch_put(&b, "backup", "last",
+                  json_pack("{s:I,s:s*}", "at", (json_int_t)at_s, "verified",
+                            verified[0] == '\0' ? NULL : verified));
+    return cas_commit(t, &b);
+}
+
+/* BAK-15. The names of a series sort by their times. */
+static bool is_newest_verified(const struct cas *c, const char *name)
+{
+    char series[32], begin[48];
+    const size_t n = (size_t)snprintf(begin, sizeof(begin), "avocado-%s-", series_of(c, series));
+
+    return c->cluster.level >= LEVEL_0_5 && strlen(name) < CAS_BACKUP_NAME_MAX &&
+           strncmp(name, begin, n) == 0 &&
+           (strncmp(c->backup_verified, begin, n) != 0 || strcmp(name, c->backup_verified) > 0);
+}
+
+/* A request with "found" is no attempt, and a CAS of release 0.4 ignores its other members. */
+static void take_report(struct cas_turn *t)
+{
+    const char *verified = field_text(t->body, "verified");
+    struct cas *c = t->c;
+
+    if (field_unsigned(t->body, "found") == c->backup_at_s) {
+        c->backup_seen_s = c->clock.steady_s;
+    }
+    if (json_object_get(t->body, "failed") != NULL) {
+        note_failures(c, json_object_get(t->body, "failed"));
+    }
+    if (json_object_get(t->body, "unchecked") != NULL) {
+        note_failure(c, CHECKING, field_text(t->body, "unchecked"));
+    }
+    if (is_newest_verified(c, verified)) {
+        if (!store_last(t, c->backup_at_s, verified)) {
+            return;
+        }
+        memcpy(c->backup_verified, verified, strlen(verified) + 1);
+    }
+    answer_order(t);
 }
 
 /* False: the answer is given. */
@@ -115,7 +204,6 @@ void cas_on_backup(struct cas_turn *t)
 {
     json_int_t at = json_integer_value(json_object_get(t->body, "taken"));
     struct cas *c = t->c;
-    struct cas_batch b;
 
     if (!(cas_backup_needs_attestation(c) && cas_programs_address_of_pass(t) != NULL) &&
         !cas_is_owner(t)) {
@@ -125,10 +213,7 @@ void cas_on_backup(struct cas_turn *t)
         return;
     }
     if (json_object_get(t->body, "found") != NULL) {
-        if (field_unsigned(t->body, "found") == c->backup_at_s) {
-            c->backup_seen_s = c->clock.steady_s;
-        }
-        answer_order(t);
+        take_report(t);
         return;
     }
     if (field_flag(t->body, "if_due") && !is_due(c)) {
@@ -154,19 +239,44 @@ void cas_on_backup(struct cas_turn *t)
         return;
     }
     at = (uint64_t)at > c->clock.time_s ? (json_int_t)c->clock.time_s : at;
-    cas_batch_start(c, &b);
-    cas_batch_put(&b, "backup", "last", json_pack("{s:I}", "at", at));
-    if (cas_commit(t, &b)) {
+    if (store_last(t, (uint64_t)at, c->backup_verified)) {
         c->backup_at_s = (uint64_t)at;
         c->backup_seen_s = c->clock.steady_s;
+        note_failures(c, NULL);
         cas_answer(t, 200, json_object());
     }
 }
 
-void cas_backup_describe(const struct cas *c, json_t *to)
+/* The reasons quote paths, roles and servers, and anybody may ask for the health. */
+static void describe_failures(const struct cas_turn *t, bool is_owner, bool is_unchecked,
+                              json_t *to)
 {
+    json_t *failures = json_object();
+
+    for (size_t i = 0; i < CAS_BACKUP_STEPS; i++) {
+        const struct cas_backup_failure *f = &t->c->backup_failures[i];
+
+        if (f->why.text[0] != '\0' && (i != CHECKING || is_unchecked)) {
+            const bool may_know = is_owner || cas_shows_operator_key(t);
+
+            (void)json_object_set_new(failures, steps[i],
+                                      json_pack("{s:I,s:s*}", "at", (json_int_t)f->at_s, "error",
+                                                may_know ? f->why.text : NULL));
+        }
+    }
+    (void)json_object_set_new(to, "backup_failing", json_boolean(json_object_size(failures) != 0));
+    (void)json_object_set_new(to, "backup_failures", failures);
+}
+
+void cas_backup_describe(const struct cas_turn *t, bool is_owner, json_t *to)
+{
+    const struct cas *c = t->c;
+    const struct cas_backup_failure *check = &c->backup_failures[CHECKING];
     uint64_t every_s = c->policy->backup.every_s, age_s = age_of_last(c);
-    const bool is_missing = time_unseen(c) > MISSING_S;
+    const bool is_unseen = time_unseen(c) > MISSING_S;
+    const bool is_unchecked =
+        is_unseen && check->why.text[0] != '\0' && c->clock.steady_s <= check->steady_s + MISSING_S;
+    const bool is_missing = is_unseen && !is_unchecked;
 
     if (c->clients.is_paused) {
         (void)json_object_set_new(to, "paused", json_true());
@@ -179,6 +289,7 @@ void cas_backup_describe(const struct cas *c, json_t *to)
                       is_due(c), "backup_overdue", is_missing || age_s > 2 * every_s,
                       "backup_missing", is_missing, "backup_check_due", time_unseen(c) >= CHECK_S));
     (void)json_object_set_new(to, "backup_attested", json_boolean(cas_backup_needs_attestation(c)));
+    describe_failures(t, is_owner, is_unchecked, to);
     if (obstacle(c) != NULL) {
         (void)json_object_set_new(to, "backup_obstacle", json_string(obstacle(c)));
     }

@@ -287,7 +287,7 @@ void cas_on_health(struct cas_turn *t)
                   (int)c->cluster.members_n, "joined", (int)c->claims_n, "las", (int)c->las_n,
                   "shards", (int)c->cluster.shards, "nodes", nodes);
     cas_describe_state(c, &r, o);
-    cas_backup_describe(c, o);
+    cas_backup_describe(t, is_owner, o);
     cas_disks_describe(c, o);
     cas_troubles_describe(c, &r, o);
     cas_level_describe(c, o);

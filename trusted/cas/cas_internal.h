@@ -81,6 +81,13 @@ struct cas_watch {
     uint64_t since_s;
 };
 
+enum { CAS_BACKUP_NAME_MAX = 96, CAS_BACKUP_STEPS = 5 };
+
+struct cas_backup_failure {
+    uint64_t at_s, steady_s; /* of the clock, at the last report */
+    struct explain why;      /* empty: the step has not failed */
+};
+
 struct cas {
     struct cas_store *store;
     struct cas_policy *policy;
@@ -112,6 +119,8 @@ struct cas {
     uint64_t backup_at_s, backup_tried_s; /* clock.time_s; only the first is stored */
     uint64_t backup_seen_s; /* clock.steady_s when the last one was found in place; not stored */
     uint64_t backup_broken; /* objects that the last attempt has found broken; not stored */
+    char backup_verified[CAS_BACKUP_NAME_MAX]; /* BAK-15; stored with backup_at_s */
+    struct cas_backup_failure backup_failures[CAS_BACKUP_STEPS]; /* not stored */
     uint8_t owner_hash[EVIDENCE_KEY_HASH_LEN];
     uint32_t las_n;
     struct cas_las las[CAS_LAS_MAX];
@@ -174,6 +183,7 @@ const char *cas_who(const struct cas_turn *t, char to[static 96]);
 bool cas_is_owner(struct cas_turn *t);
 /* cas_operator.c. The first gives no answer; the second names the caller for the audit log. */
 bool cas_operator_may(struct cas_turn *t);
+bool cas_shows_operator_key(const struct cas_turn *t);
 const char *cas_actor(const struct cas_turn *t);
 /* A member of the request; NULL and an answer when it is missing or no string. */
 const char *cas_text(struct cas_turn *t, const char *key);
@@ -429,7 +439,7 @@ void cas_gateways_describe_node(const struct cas *c, const struct cluster_member
 bool cas_backup_needs_attestation(const struct cas *c);
 void cas_on_backup(struct cas_turn *t);
 void cas_on_backup_reader(struct cas_turn *t);
-void cas_backup_describe(const struct cas *c, json_t *to);
+void cas_backup_describe(const struct cas_turn *t, bool is_owner, json_t *to);
 
 /* cas_emergency.c: CAS-13. POLICY: the emergency of `next` would last too long. */
 RESULT cas_emergency_check(const struct cas *c, const struct cas_policy *next, struct explain *why);

@@ -38,7 +38,7 @@ EVP_PKEY *cas_operator_key(const struct cas *c)
     return key;
 }
 
-static bool shows_operator_key(const struct cas_turn *t)
+bool cas_shows_operator_key(const struct cas_turn *t)
 {
     uint8_t hash[EVIDENCE_KEY_HASH_LEN];
     EVP_PKEY *key = t->has_key ? cas_operator_key(t->c) : NULL;
@@ -68,7 +68,7 @@ static bool is_operator_request(const struct cas_turn *t)
 
 bool cas_operator_may(struct cas_turn *t)
 {
-    t->is_operator = is_operator_request(t) && shows_operator_key(t);
+    t->is_operator = is_operator_request(t) && cas_shows_operator_key(t);
     return t->is_operator;
 }
 

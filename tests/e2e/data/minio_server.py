@@ -3,6 +3,7 @@
 
 import base64
 import contextlib
+import copy
 import hashlib
 import hmac
 import http.client
@@ -60,7 +61,7 @@ class Request(http.server.BaseHTTPRequestHandler):
         if self.path.startswith("/openid/"):
             self.reply(200, json.dumps(self.server.provider()).encode())
             return
-        self.server.requests.append(self)
+        self.server.requests.append(copy.copy(self))
         if not self.server.rule(self):
             self.reply(*self.forward())
 

@@ -5,6 +5,7 @@ import json
 import os
 import re
 import resource
+import signal
 import subprocess
 import tempfile
 from pathlib import Path
@@ -29,6 +30,11 @@ def content(c):
     done = c.avocado("scan", "--values", "--json")
     done.check_returncode()
     return {field(r, "key"): field(r, "value") for r in map(json.loads, done.stdout.splitlines()[:-1])}
+
+
+def has_open(pid, folder, *suffixes):
+    paths = map(os.path.realpath, Path(f"/proc/{pid}/fd").iterdir())
+    return any(path.startswith(f"{folder.resolve()}/") and path.endswith(suffixes) for path in paths)
 
 
 def amend_policy(c, lines):
@@ -127,6 +133,22 @@ class Backups(ClusterCase):
         self.expect(done, UNAVAILABLE, "no backup was made")
         self.assertEqual((os.listdir(self.folder), self.file.read_bytes()), (["full"], former))
 
+    def test_a_backup_that_is_stopped_leaves_nothing(self):
+        load(self.cluster, {b"k%d" % i: b"v" for i in range(30000)})
+        for number in signal.SIGTERM, signal.SIGKILL:
+            with self.cluster.start("backup", self.file, "--rate", 1000) as job:
+                self.eventually("it writes", lambda: has_open(job.pid, self.folder, ".partial", " (deleted)"))
+                self.expect(self.cluster.avocado("backup", self.file), UNAVAILABLE, "another backup is writing it")
+                job.send_signal(number)
+            self.assertEqual((job.returncode, os.listdir(self.folder)), (-number, []))
+
+    def test_a_rehearsal_leaves_the_cluster_alone(self):
+        load(self.cluster, HARD)
+        self.ok("backup", self.folder / "avocado-0-0-20300101T000000Z.backup")
+        self.clear()
+        self.expect(self.cluster.avocado("restore", "--rehearse", self.folder), OK, "258 records restored", "found equal", "age: ")
+        self.assertEqual(content(self.cluster), {})
+
     def test_a_restore_may_be_started_twice(self):
         records = {b"k%d" % i: b"%d" % i for i in range(5000)}
         load(self.cluster, records)
@@ -158,6 +180,22 @@ class Backups(ClusterCase):
         for key in (rsa, self.key):
             self.ok("backup", "--verify", self.file, "--key", key)
         self.expect(self.cluster.avocado("backup", "-", "--to", rsa), USAGE, "public")
+
+
+class Durable(Case):
+    def test_a_restart_from_disk_lengthens_no_time_to_live(self):
+        """SNAP-7. The timers of such a node are ahead of its clock (DUR-21)."""
+        with Cluster("--durable", nodes=1) as c:
+            def left_ms():
+                return json.loads(self.expect(c.avocado("scan", "--values", "--json"), OK).stdout.splitlines()[0])["ttl_ms"]
+
+            self.expect(c.avocado("import", "-", stdin=b"#avocado export 1\nk\tv\tttl_ms=900000\n#end 1\n"), OK)
+            self.eventually("time passes", lambda: left_ms() < 897_000)
+            c.down()
+            self.expect(c.up(), OK)
+            before = left_ms()
+            self.expect(c.avocado("restore", "-", "--existing", "replace", stdin=c.avocado("backup", "-").stdout), OK)
+            self.assertLess(left_ms(), before + 1000)
 
 
 class Schedule(Case):

@@ -1,12 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Backups in buckets as companies have them, against MinIO on loopback. BAK-10"""
+"""Backups in buckets as companies have them, against MinIO on loopback. BAK-10, BAK-13, BAK-14, BAK-15, BAK-16"""
 
 import json
 import os
+import signal
+import subprocess
+import time
 
-from cluster import OK, REFUSED, USAGE, Case, Cluster, run
+from cluster import BUILD, HANG_S, INTEGRITY, NOT_FOUND, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
+from gateway import Gateway
 from minio_server import KMS_KEY, ROLE, SECRET, USER, Minio
-from test_backup import load
+from test_backup import content, load
+from test_backup_s3 import long
 
 
 class BucketCase(Case):
@@ -39,6 +44,15 @@ class BucketCase(Case):
             return b"under way" not in done.stdout and done
 
         return self.eventually("its turn", attempt)
+
+    def take_newer(self, code=OK):
+        """Names have a resolution of one second."""
+        second = int(time.time())
+        self.eventually("the next second of the CAS", lambda: time.time() > second + 1.2)
+        return self.expect(self.take(), code)
+
+    def failures(self):
+        return self.c.status()[1]["cas"]["health"]["backup_failures"]
 
     def verify(self, *options):
         return self.c.avocado("backup", "--verify", self.url, *options)
@@ -135,3 +149,182 @@ class Buckets(BucketCase):
         self.assertEqual(sum(sent), len(self.s3.call("GET", f"{self.bucket}/{name}")[1]))
         replaced_at = len(sent) + 3
         self.expect(self.verify(), OK, "3 records")
+
+
+class Destinations(BucketCase):
+    def setUp(self):
+        super().setUp()
+        self.folder = self.c.base / self.bucket
+
+    def test_an_outage_of_the_bucket_stops_neither_folder_nor_command(self):
+        sent = self.c.base / "sent"
+        self.s3.rule = lambda r: r.refuse(403, "AccountProblem", "Pay the bill.")
+        self.schedule(folder=str(self.folder), command=f"echo $AVOCADO_BACKUP >>{sent}")
+        self.expect(self.take(), UNAVAILABLE, "Pay the bill.")
+        self.take_newer(UNAVAILABLE)
+        missed = sorted(os.listdir(self.folder))
+        self.assertGreater(len(missed), 1)
+        self.assertEqual(sorted(set(sent.read_text().split())), missed)
+        self.assertEqual({name: "Pay the bill." in failure["error"] for name, failure in self.failures().items()}, {"s3": True})
+        self.expect(run("avocado", "status", "--dir", self.c.dir), OK, "BACKUP FAILED", "Pay the bill.")
+        self.s3.rule = lambda _: None
+        self.expect(self.take(), OK)
+        self.assertEqual((self.s3.names(self.bucket), self.failures()), (sorted(os.listdir(self.folder)), {}))
+        self.assertLessEqual(set(missed), set(self.s3.names(self.bucket)))
+
+    def test_a_broken_folder_does_not_stop_the_bucket(self):
+        self.folder.touch()
+        self.schedule(folder=str(self.folder))
+        self.expect(self.take(), UNAVAILABLE, "Not a directory")
+        self.expect(self.verify(), OK)
+        self.assertEqual(list(self.failures()), ["folder"])
+        self.folder.unlink()
+        self.expect(self.take(), OK)
+        self.expect(self.c.avocado("backup", "--verify", self.folder), OK, max(self.s3.names(self.bucket)))
+        self.assertEqual(list(self.c.dir.glob("run/outbox/*.backup")), [])
+
+    def test_retention_spares_the_last_verified_backup(self):
+        self.schedule(folder=str(self.folder), keep=1)
+        self.take_newer()
+        self.take_newer()
+        verified, = os.listdir(self.folder)
+        self.expect(self.verify(), OK, "the schedule keeps this backup")
+        self.take_newer()
+        self.assertEqual((len(os.listdir(self.folder)), self.s3.names(self.bucket)[0]), (2, verified))
+        self.expect(self.c.avocado("backup", "--verify", self.folder), OK)
+        self.expect(self.take(), OK)
+        self.assertNotIn(verified, os.listdir(self.folder) + self.s3.names(self.bucket))
+
+    def test_an_upload_that_gets_lost_removes_no_older_backup(self):
+        self.schedule(keep=1)
+        self.expect(self.take(), OK)
+        self.s3.rule = lambda r: r.command == "PUT" and r.reply(200, b"", {"ETag": '"lost"'})
+        self.take_newer()
+        self.expect(self.verify(), OK)
+
+    def test_a_stopped_upload_leaves_no_parts(self):
+        self.schedule()
+        self.expect(self.take(), OK)
+        self.fill(17)
+        for number in signal.SIGTERM, signal.SIGKILL:
+            job = None
+
+            def stop(r):
+                if "partNumber=2" in r.path and job is not None:
+                    job.send_signal(number)
+                    return job.wait(HANG_S)
+
+            self.s3.rule = stop
+            while job is None or job.wait(HANG_S) > 0:  # It is refused while the supervisor takes a backup.
+                job = subprocess.Popen([BUILD / "avocado", "backup", "--scheduled", self.c.dir], stderr=subprocess.DEVNULL)
+            self.assertEqual((job.returncode, bool(self.s3.names(self.bucket, "uploads="))), (-number, number == signal.SIGKILL))
+        self.s3.rule = lambda _: None
+        self.expect(self.take(), OK)
+        self.assertEqual(self.s3.names(self.bucket, "uploads="), [])
+
+    @long
+    def test_the_supervisor_sends_the_same_backup_again(self):
+        self.s3.rule = lambda r: r.refuse(503, "SlowDown", "Later.")
+        self.schedule(folder=str(self.folder))
+        self.take_newer(UNAVAILABLE)
+        taken = sorted(os.listdir(self.folder))
+        self.s3.rule = lambda _: None
+        self.eventually("the bucket catches up", lambda: not self.failures(), 120)
+        self.assertEqual((self.s3.names(self.bucket), sorted(os.listdir(self.folder))), (taken, taken))
+
+    @long
+    def test_a_bucket_that_does_not_answer_has_not_lost_the_backup(self):
+        self.schedule()
+        self.expect(self.take(), OK)
+        self.s3.rule = lambda r: r.refuse(503, "SlowDown", "Later.")
+        self.eventually("status says so", lambda: "check" in self.failures(), 120)
+        self.assertNotIn(b"BACKUP MISSING", self.expect(run("avocado", "status", "--dir", self.c.dir), OK, "HTTP 503").stdout)
+        self.s3.rule = lambda _: None
+        self.eventually("it is found again", lambda: not self.failures(), 60)
+
+
+class Restores(BucketCase):
+    def put(self, day, backup, series="00000000-0"):
+        name = f"avocado-{series}-203001{day:02}T000000Z.backup"
+        self.assertEqual(self.s3.call("PUT", f"{self.bucket}/{name}", backup)[0], 200)
+        return name
+
+    def backup_of(self, value):
+        self.expect(self.c.avocado("put", "k", value), OK)
+        sealed = self.expect(self.c.avocado("backup", "-"), OK).stdout
+        self.expect(self.c.avocado("del", "k"), OK)
+        return sealed
+
+    def test_it_takes_the_newest_backup_that_is_ours(self):
+        self.s3.create(self.bucket)
+        with Cluster(nodes=1) as other:
+            load(other, {b"k": os.urandom(200_000)})
+            drill = other.avocado("backup", "-").stdout
+            forged = other.avocado("backup", "-", "--to", self.c.dir / "recovery.pub").stdout
+        ca = ("--ca", self.c.dir / "ca/ca.crt")
+        self.put(5, drill, "11111111-0")
+        self.put(4, forged, "22222222-0")
+        self.expect(self.c.avocado("restore", self.url, *ca), REFUSED, "none of the 2 backups", "not signed", "nothing was written")
+        self.put(3, self.backup_of("damaged")[:-1])
+        ours = self.put(2, self.backup_of("ours"))
+        self.put(1, self.backup_of("older"))
+        self.expect(self.verify(*ca, "--json"), INTEGRITY, ours)
+
+        self.s3.rule = lambda r: "0103T" in r.path and r.refuse(403, "AccessDenied", "Not now.")
+        self.expect(self.c.avocado("restore", self.url, *ca), REFUSED, "Not now.")
+        self.s3.rule = lambda _: None
+        self.s3.requests.clear()
+        report = json.loads(self.expect(self.c.avocado("restore", self.url, *ca, "--json"), OK).stdout)
+        self.assertEqual((report["backup"], report["origin_proven"], content(self.c)), (ours, True, {b"k": b"ours"}))
+        self.assertRegex(" | ".join(p["reason"] for p in report["passed_over"]), r"^not sealed for this key \| was not signed.* \| damaged")
+        self.assertEqual([r.headers["Range"] for r in self.s3.requests if "11111111" in r.path], ["bytes=0-32767"])
+        self.expect(self.c.avocado("restore", self.url, *ca), OK, "passed over avocado-11111111-0-20300105T000000Z.backup: not sealed")
+        self.s3.call("DELETE", f"{self.bucket}/{self.put(3, b'')}")
+        self.expect(self.verify(*ca), OK, ours)
+        self.put(3, drill)
+        self.expect(self.verify(*ca), REFUSED, "this cluster's newer backup")
+
+    def test_a_locked_bucket_gives_back_what_was_deleted_or_overwritten(self):
+        self.s3.create(self.bucket, is_locked=True)
+        deleted, overwritten = self.put(1, self.backup_of("deleted")), self.put(2, self.backup_of("overwritten"))
+        self.s3.call("DELETE", f"{self.bucket}/{deleted}")
+        self.put(2, b"")
+
+        def in_pages(r):
+            if "versions" in r.path:
+                query = r.path.partition("?")[2].replace("prefix=", "max-keys=1&prefix=")
+                return r.forward()[0] == 200 and r.reply(*self.s3.call("GET", f"{self.bucket}?{query}"))
+
+        self.s3.rule = in_pages
+        for url, value in (self.url, b"overwritten"), (f"{self.url}/{deleted}", b"deleted"):
+            self.expect(self.c.avocado("restore", url, "--existing", "replace"), OK, "DELETED OR OVERWRITTEN")
+            self.assertEqual(content(self.c), {b"k": value})
+        self.expect(self.c.avocado("restore", f"{self.url}/{overwritten[1:]}"), NOT_FOUND)
+        self.expect(self.c.avocado("backup", "--verify", f"{self.url}/{deleted}"), NOT_FOUND, "only as a former version")
+
+    def rehearse(self):
+        self.scratch = self.c.base / self.bucket[:8]
+        self.scratch.mkdir(exist_ok=True)
+        return self.enterContext(subprocess.Popen(
+            [BUILD / "avocado", "restore", "--rehearse", self.url, "--key", self.c.dir / "recovery.key", "--json"], cwd=self.scratch, stdout=subprocess.PIPE,
+            env=os.environ | dict(line.split("=", 1) for line in (self.c.dir / "s3.env").read_text().split()) | {"TMPDIR": str(self.scratch)}))
+
+    def test_one_command_rehearses_it_without_a_cluster(self):
+        self.s3.create(self.bucket)
+        with Cluster("--value-max", "2M", nodes=1) as lost, Gateway(lost) as gateway, gateway.connect() as redis:
+            load(lost, {b"long": os.urandom(1_500_000)})
+            replies = [redis("HSET", "hash", *range(4000)), redis("HEXPIRE", "hash", 900, "FIELDS", 1, 0), redis("SET", "lease", 1, "EX", 900),
+                       redis("SELECT", 3), redis("RPUSH", "list", *range(4000)), redis("SADD", "set", 1)]
+            self.assertEqual(replies, [2000, [1], "OK", "OK", 4000, 1])
+            name = self.put(1, lost.avocado("backup", "-", "--to", self.c.dir / "recovery.pub").stdout)
+        self.s3.requests.clear()
+        job = self.rehearse()
+        report = json.loads(job.communicate(timeout=HANG_S)[0])
+        self.assertEqual((job.returncode, report.get("backup")), (OK, name), report)
+        self.assertEqual((report["rehearsal"]["objects"], report["rehearsal"]["age_s"] < 10 * HANG_S), (3, True))
+        self.assertEqual(({r.command for r in self.s3.requests}, os.listdir(self.scratch)), ({"GET"}, []))
+
+        job = self.rehearse()
+        self.eventually("its cluster starts", lambda: os.listdir(self.scratch))
+        job.terminate()
+        self.assertEqual((job.wait(HANG_S), os.listdir(self.scratch)), (-signal.SIGTERM, []))

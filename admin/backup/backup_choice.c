@@ -1,0 +1,365 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/backup/backup_choice.h"
+
+#include "admin/backup/backup_scan.h"
+#include "admin/backup/s3_backups.h"
+#include "admin/backup/scratch.h"
+#include "admin/owner_files.h"
+#include "os/json_field.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+enum {
+    HEADER_MAX = 32 << 10,
+    READ_IN_VAIN_MAX = 3, /* of one series; a wrong --ca must not download all of them */
+    PASSED_SHOWN = 10,
+    ANSWER_MS = 2000,
+};
+
+_Static_assert(HEADER_MAX > 32 + WRAP_KEYS_MAX * (SHA256_LEN + 2 + WRAPPED_MAX), "BAK-1");
+
+struct search {
+    const struct cli *cli;
+    const struct backup_source *source;
+    struct bytes keys;
+    char place[PATH_MAX], pattern[PATH_MAX];
+    bool is_one_name;
+    struct s3_folder bucket; /* s3 is NULL for a folder */
+    struct backup_choice *choice;
+    json_t *passed_over, *read_in_vain;
+    /* Why the newest backup that the key opens is of no use, or else the newest of all. */
+    enum err failure;
+    struct explain reason;
+};
+
+/* Only a backup that is sealed for the key is fetched beyond its header. */
+static enum err fetch(const struct search *s, const struct backup_entry *e, FILE **ret,
+                      struct explain *why)
+{
+    struct s3_download d = {.file = scratch_open(), .until = HEADER_MAX};
+    enum err err;
+
+    if (d.file == NULL) {
+        explain(why, "%s: %s; set TMPDIR to another folder", scratch_folder(), strerror(errno));
+        return ERR_IO;
+    }
+    err = s3_fetch(&s->bucket, e, &d, why);
+    if (err == OK && backup_is_sealed_for(d.file, s->keys)) {
+        d.until = 0;
+        err = s3_fetch(&s->bucket, e, &d, why);
+    }
+    backup_progress_end();
+    if (err != OK) {
+        (void)fclose(d.file);
+        return err;
+    }
+    (void)fseeko(d.file, 0, SEEK_SET);
+    *ret = d.file;
+    return OK;
+}
+
+/* Damage and the signature show only at the end. */
+static enum err read_through(const struct search *s, struct explain *why)
+{
+    struct backup_progress progress = {.what = "reading"};
+    struct backup_chain *chain = &s->choice->chain;
+    struct backup_record r;
+    uint64_t n = 0;
+    enum err err;
+
+    while ((err = backup_chain_next(chain, &r, why)) == OK && r.key.n != 0) {
+        backup_progress_show(&progress, ++n);
+    }
+    backup_progress_end();
+    TRY(err);
+    TRY(backup_chain_origin(s->cli, chain, s->source->ca, &(bool){false}, why));
+    backup_chain_rewind(chain);
+    return OK;
+}
+
+static bool is_hopeless(const struct search *s, const char *name)
+{
+    const json_t *other;
+    size_t i, n = 0;
+
+    json_array_foreach(s->read_in_vain, i, other)
+    {
+        n += backup_names_share_series(json_string_value(other), name);
+    }
+    return n >= READ_IN_VAIN_MAX && !s->is_one_name;
+}
+
+static void pass_over(struct search *s, const char *name, const char *path, enum err err,
+                      const char *reason)
+{
+    json_t *item = json_object();
+
+    if (strncmp(reason, path, strlen(path)) == 0) {
+        reason += strlen(path) + strspn(reason + strlen(path), ": ");
+    }
+    cli_json_bytes(item, "backup", name, strlen(name));
+    (void)json_object_set_new(item, "reason", json_stringn(reason, strcspn(reason, ";")));
+    (void)json_object_set_new(
+        item, "status",
+        json_string(avo_status_name(err == ERR_AUTH ? AVO_REFUSED : AVO_INTEGRITY)));
+    (void)json_array_append_new(s->passed_over, item);
+}
+
+/* NOT_FOUND: the backup is passed over. Other errors say nothing about the backup, so an older
+ * one is not taken in its place. */
+static enum err try_entry(struct search *s, const struct backup_entry *e, struct explain *why)
+{
+    struct backup_chain *chain = &s->choice->chain;
+    char path[2 * PATH_MAX];
+    FILE *file = NULL;
+    bool opens;
+    enum err err;
+
+    (void)snprintf(path, sizeof(path), "%s/%s", s->place, e->name);
+    if (is_hopeless(s, e->name)) {
+        pass_over(s, e->name, path, s->failure,
+                  "not read, because newer ones of its series have failed");
+        return ERR_NOT_FOUND;
+    }
+    err = s->bucket.s3 == NULL ? OK : fetch(s, e, &file, why);
+    if (err == ERR_NOT_FOUND && s->failure == OK) { /* What is gone is not passed over. */
+        s->failure = err;
+        s->reason = *why;
+    }
+    TRY(err);
+    err = backup_chain_open_with(s->keys, path, file, chain, why);
+    opens = err == OK || err == ERR_INTEGRITY;
+    err = err == OK ? read_through(s, why) : err;
+    if (err == OK) {
+        return OK;
+    }
+    backup_chain_close(chain);
+    if (s->failure == OK || (opens && json_array_size(s->read_in_vain) == 0)) {
+        s->failure = err;
+        s->reason = *why;
+    }
+    if (opens) {
+        (void)json_array_append_new(s->read_in_vain, json_string_nocheck(e->name));
+    }
+    pass_over(s, e->name, path, err, why->text);
+    return ERR_NOT_FOUND;
+}
+
+/* The newest backup may be that of an empty cluster, taken after the loss. */
+static void note_choice(const struct search *s, const struct backup_list *l, size_t chosen)
+{
+    const struct backup_entry *e = &l->entry[chosen];
+    json_t *report = json_pack("{s:O}", "passed_over", s->passed_over);
+
+    cli_json_bytes(report, "backup", e->name, strlen(e->name));
+    if (e->version[0] != '\0') {
+        (void)json_object_set_new(report, "hidden_version", json_string(e->version));
+    }
+    for (const struct backup_entry *older = e; older < l->entry + l->n; older++) {
+        if (!backup_names_share_series(older->name, e->name)) {
+            cli_json_bytes(report, "earlier_series", older->name, strlen(older->name));
+            break;
+        }
+    }
+    s->choice->report = report;
+}
+
+static enum err try_listed(struct search *s, bool hidden, struct explain *why)
+{
+    struct backup_list l = {0};
+    enum err err;
+
+    if (s->bucket.s3 == NULL) {
+        err = backup_list_folder(s->place, s->pattern, &l, why);
+    } else if (s->is_one_name && !hidden) { /* This needs no right to list. */
+        err = backup_list_add(&l, s->pattern, "", 0, why);
+    } else {
+        err = s3_list(&s->bucket, s->pattern, hidden, &l, why);
+    }
+    /* Not every server has versions, and not every user may list them. */
+    err = err == OK || (hidden && err != ERR_UNAVAILABLE) ? ERR_NOT_FOUND : err;
+    for (size_t i = 0; err == ERR_NOT_FOUND && i < l.n; i++) {
+        if ((err = try_entry(s, &l.entry[i], why)) == OK) {
+            note_choice(s, &l, i);
+        }
+    }
+    backup_list_clear(&l);
+    return err;
+}
+
+static enum err search(struct search *s, struct explain *why)
+{
+    enum err err = try_listed(s, false, why);
+    const size_t passed_n = json_array_size(s->passed_over);
+
+    if (err == ERR_NOT_FOUND && s->bucket.s3 != NULL) {
+        err = try_listed(s, true, why);
+    }
+    if (err != ERR_NOT_FOUND) {
+        return err;
+    }
+    if (s->failure == OK) {
+        explain(why, "%.300s has no scheduled backup; check the location, or name a file",
+                s->source->path);
+        return ERR_NOT_FOUND;
+    }
+    if (passed_n > 1) {
+        explain(why, "none of the %zu backups can be used: %s", passed_n, s->reason.text);
+    } else {
+        *why = s->reason;
+    }
+    return s->failure;
+}
+
+static enum err open_place(struct search *s, struct explain *why)
+{
+    const char *path = s->source->path;
+    char settings[PATH_MAX];
+    size_t n = strlen(path);
+
+    s->is_one_name = fnmatch("s3://*/*.backup", path, 0) == 0;
+    (void)backup_name("*", 0, s->pattern);
+    if (s->is_one_name) {
+        n = (size_t)(strrchr(path, '/') - path);
+        (void)snprintf(s->pattern, sizeof(s->pattern), "%s", path + n + 1);
+    } else if (n > 1 && path[n - 1] == '/') {
+        n--;
+    }
+    (void)snprintf(s->place, sizeof(s->place), "%.*s", (int)n, path);
+    if (!s3_is_location(path)) {
+        return OK;
+    }
+    TRY(s3_folder_open(path, backup_beside_profile(s->cli, S3_SETTINGS_FILE, settings), &s->bucket,
+                       why));
+    if (s->is_one_name) {
+        s->bucket.prefix[strlen(s->bucket.prefix) - strlen(s->pattern) - 1] = '\0';
+    }
+    return OK;
+}
+
+RESULT backup_choose(const struct cli *c, const struct backup_source *source,
+                     struct backup_choice *ret, struct explain *why)
+{
+    struct search s = {.cli = c, .source = source, .choice = ret};
+    struct mbytes keys = {0};
+    struct stat st;
+    enum err err;
+
+    memset(ret, 0, sizeof(*ret));
+    if (!s3_is_location(source->path) && (stat(source->path, &st) != 0 || !S_ISDIR(st.st_mode))) {
+        return backup_chain_open(c, source->path, source->key, &ret->chain, why);
+    }
+    s.passed_over = json_array();
+    s.read_in_vain = json_array();
+    err = backup_keys_read(c, source->key, &keys, why);
+    s.keys = (struct bytes){keys.p, keys.n};
+    /* An empty chain tests only whether the CA's file can be read. */
+    err = err == OK ? backup_chain_origin(c, &ret->chain, source->ca, &(bool){false}, why) : err;
+    err = err == OK ? open_place(&s, why) : err;
+    err = err == OK ? search(&s, why) : err;
+    s3_close(s.bucket.s3);
+    backup_keys_free(keys);
+    json_decref(s.passed_over);
+    json_decref(s.read_in_vain);
+    return err;
+}
+
+void backup_choice_close(struct backup_choice *b)
+{
+    backup_chain_close(&b->chain);
+    json_decref(b->report);
+    b->report = NULL;
+}
+
+void backup_choice_describe(const struct cli *c, const struct backup_choice *b, bool is_proven,
+                            json_t *object)
+{
+    const json_t *passed = json_object_get(b->report, "passed_over");
+
+    backup_chain_describe(c, &b->chain, is_proven, object);
+    if (c->json) {
+        (void)json_object_update(object, b->report);
+        return;
+    }
+    if (b->report != NULL) {
+        cli_print("the backup is %s\n", field_text(b->report, "backup"));
+    }
+    if (!field_is(b->report, "hidden_version", "")) {
+        cli_print("IT HAS BEEN DELETED OR OVERWRITTEN; the bucket has kept it as version %s\n",
+                  field_text(b->report, "hidden_version"));
+    }
+    for (size_t i = 0; i < json_array_size(passed) && i < PASSED_SHOWN; i++) {
+        cli_print("passed over %s: %s\n", field_text(json_array_get(passed, i), "backup"),
+                  field_text(json_array_get(passed, i), "reason"));
+    }
+    if (json_array_size(passed) > PASSED_SHOWN) {
+        cli_print("passed over %zu more, which --json lists\n",
+                  json_array_size(passed) - PASSED_SHOWN);
+    }
+    if (!field_is(b->report, "earlier_series", "")) {
+        cli_print("the last one from before a loss, or of another cluster, is %s\n",
+                  field_text(b->report, "earlier_series"));
+    }
+}
+
+enum avo_status backup_choice_judge(const struct backup_choice *b)
+{
+    const char *chosen = field_text(b->report, "backup");
+    const json_t *item;
+    size_t i;
+
+    json_array_foreach(json_object_get(b->report, "passed_over"), i, item)
+    {
+        if (strncmp(field_text(item, "backup"), chosen, strlen("avocado-12345678-")) == 0) {
+            cli_error("this cluster's newer backup %s cannot be used (%s); check --key, --ca and "
+                      "the storage, and take a new one",
+                      field_text(item, "backup"), field_text(item, "reason"));
+            return field_is(item, "status", avo_status_name(AVO_REFUSED)) ? AVO_REFUSED
+                                                                          : AVO_INTEGRITY;
+        }
+    }
+    if (!field_is(b->report, "hidden_version", "")) {
+        cli_error("the bucket has this backup only as a former version; take a new one");
+        return AVO_NOT_FOUND;
+    }
+    return AVO_OK;
+}
+
+void backup_choice_retain(const struct cli *c, const struct backup_choice *b, json_t *object)
+{
+    const char *name = basename(b->chain.link[0].path);
+    char pattern[BACKUP_NAME_MAX], key[PATH_MAX], dir[PATH_MAX];
+    struct cas_link cas = {0};
+    struct owner_files found;
+    json_t *answer = NULL;
+    struct explain unused;
+
+    (void)backup_beside_profile(c, "owner.key", key);
+    if (fnmatch(backup_name("*", 0, pattern), name, 0) != 0 ||
+        !(owner_find_files(c, &(struct owner){0}, &found) ||
+          owner_files_in(backup_beside_profile(c, ".", dir), &found)) ||
+        !backup_is_signed_under(&b->chain.link[0].reader, found.ca)) {
+        return;
+    }
+    if (cas_link_open_files(AT_FDCWD, &(struct cas_link_files){found.address, found.ca, key}, &cas,
+                            &unused) == OK) {
+        /* Without "found", a CAS of release 0.4 would count this as an attempt. */
+        const struct cas_link_ask ask = {
+            "POST", "/v1/backup", json_pack("{s:i,s:s}", "found", 0, "verified", name), ANSWER_MS};
+
+        if (cas_link_call(&cas, &ask, &answer, &unused) == OK &&
+            field_is(answer, "verified", name)) {
+            if (c->json) {
+                (void)json_object_set_new(object, "retained", json_true());
+            } else {
+                cli_print("the schedule keeps this backup until a newer one is verified\n");
+            }
+        }
+    }
+    json_decref(answer);
+    cas_link_close(&cas);
+}

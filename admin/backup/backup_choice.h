@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_BACKUP_BACKUP_CHOICE_H
+#define ADMIN_BACKUP_BACKUP_CHOICE_H
+
+/* Finds the backup that a user means by a file, a folder or a place in a bucket (BAK-13). */
+
+#include "admin/backup/backup_chain.h"
+
+struct backup_source {
+    const char *path;     /* as for backup_chain_open, or a folder, or s3:// */
+    const char *key, *ca; /* may be NULL */
+};
+
+/* All zero is empty. */
+struct backup_choice {
+    struct backup_chain chain;
+    json_t *report; /* NULL if the user has named a file */
+};
+
+/* Takes the newest backup that the key opens, that is intact, and that the CA's client has signed.
+ * Errors are those of backup_chain_open and s3_request.h. Close it after a failure too. */
+RESULT backup_choose(const struct cli *c, const struct backup_source *s, struct backup_choice *ret,
+                     struct explain *why);
+void backup_choice_close(struct backup_choice *b);
+/* As backup_chain_describe, and says which backups were passed over. */
+void backup_choice_describe(const struct cli *c, const struct backup_choice *b, bool is_proven,
+                            json_t *object);
+/* For commands that test backups: not AVO_OK, and a line on standard error, if the cluster of the
+ * chosen one has a newer one that cannot be used, or if the chosen one has been deleted. */
+enum avo_status backup_choice_judge(const struct backup_choice *b);
+/* After a check has succeeded: asks the CAS, as its owner, to spare this backup from retention
+ * (BAK-15). It says so if that was granted; any other outcome is normal and silent. */
+void backup_choice_retain(const struct cli *c, const struct backup_choice *b, json_t *object);
+
+#endif
