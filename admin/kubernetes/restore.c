@@ -5,11 +5,14 @@
  * value that is set later, or stays in the values, never touches a cluster with data.
  */
 #include "admin/kubernetes/controller.h"
-#include "admin/supervisor/capture.h"
 #include "admin/verify_files.h"
+#include "os/log.h"
 #include "os/replace.h"
+#include "os/spawn.h"
 
 #include <errno.h>
+#include <stdlib.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 static RESULT order(struct controller *c, const char *what, struct explain *why)
@@ -28,11 +31,84 @@ RESULT restore_prepare(struct controller *c, struct explain *why)
     return order(c, "pause", why);
 }
 
+static RESULT take_file(const struct kube_secret *secret, const char *source, const char *key,
+                        const char *path, struct explain *why)
+{
+    const char *text = field_text(secret->data, key);
+
+    if (text[0] == '\0' || !replace_file(AT_FDCWD, path, 0600, text, strlen(text))) {
+        explain(why, "cannot take %s from the Secret %s: %s", key, source,
+                text[0] == '\0' ? "it has no such key" : strerror(errno));
+        return ERR_USAGE;
+    }
+    return OK;
+}
+
+/* Returns the command's JSON report, or NULL. Its other lines go to the log. */
+static json_t *run_restore(const char *from, bool has_ca)
+{
+    const char *const argv[] = {"avocado",
+                                "restore",
+                                from,
+                                "--cluster=client.yaml",
+                                "--json",
+                                "--key=recovery.key",
+                                has_ca ? "--ca=former-ca.crt" : NULL,
+                                NULL};
+    json_t *report = NULL;
+    char *line = NULL;
+    size_t room = 0;
+    FILE *output;
+    int ends[2];
+    pid_t pid;
+
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return NULL;
+    }
+    pid = spawn(&(struct spawn){.argv = argv, .input = SPAWN_NULL, .output = ends[1]});
+    (void)close(ends[1]);
+    output = fdopen(ends[0], "r");
+    while (output != NULL && getline(&line, &room, output) > 0) {
+        if (report != NULL || (report = json_loads(line, 0, NULL)) == NULL) {
+            node_log("warning", "%.*s", (int)strcspn(line, "\n"), line);
+        }
+    }
+    free(line);
+    (void)(output == NULL ? close(ends[0]) : fclose(output));
+    if (pid > 0) {
+        (void)TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
+    }
+    return report;
+}
+
+/* The status has room for one backup that was passed over, and the log for all. */
+static void summarize(const json_t *report, struct explain *ret)
+{
+    const json_t *passed = json_object_get(report, "passed_over"), *item;
+    struct explain others = {""};
+    size_t i;
+
+    json_array_foreach(passed, i, item)
+    {
+        node_log("warning", "passed over %s: %s", field_text(item, "backup"),
+                 field_text(item, "reason"));
+        if (i == 0) {
+            explain(&others, "; passed over %zu, first %s: %.80s", json_array_size(passed),
+                    field_text(item, "backup"), field_text(item, "reason"));
+        }
+    }
+    explain(ret, "restored %s%s, %s%s%s%s", field_text(report, "backup"),
+            field_is(report, "hidden_version", "") ? "" : " (a deleted or overwritten version)",
+            field_flag(report, "origin_proven") ? "whose origin is proven" : "of UNPROVEN origin",
+            others.text,
+            field_is(report, "earlier_series", "") ? "" : "; an earlier series ends with ",
+            field_text(report, "earlier_series"));
+    node_log("info", "%s", ret->text);
+}
+
 static RESULT restore(struct controller *c, const char *from, struct explain *why)
 {
-    const char *const argv[] = {
-        "avocado", "restore", from, "--cluster=client.yaml", "--key=recovery.key", NULL};
-    const char *key, *source = kube_text(c->settings, "restore.keySecret");
+    const char *source = kube_text(c->settings, "restore.keySecret");
     const struct cas_link *cas = &c->upgrade.roll.cas;
     const struct verify_wishes login = {.out = "client.yaml",
                                         .client = "owner",
@@ -40,30 +116,51 @@ static RESULT restore(struct controller *c, const char *from, struct explain *wh
                                         .ca_pem = cas->ca_pem,
                                         .peer = &cas->at,
                                         .timeout_ms = CONTROLLER_ANSWER_MS};
-    char last[CAPTURE_LINE_MAX];
     struct kube_secret secret;
-    bool has_succeeded;
-    int here;
+    struct explain summary;
+    const json_t *report;
+    bool has_ca;
 
     TRY(kube_read_secret(c->kube, source, "", &secret, why));
-    key = field_text(secret.data, "recovery.key");
-    if (key[0] == '\0' || !replace_file(AT_FDCWD, "recovery.key", 0600, key, strlen(key))) {
-        explain(why, "cannot take recovery.key from the Secret %s: %s", source,
-                key[0] == '\0' ? "it has no such key" : strerror(errno));
+    has_ca = json_object_get(secret.data, "ca.crt") != NULL;
+    if (!has_ca && !field_is(secret.data, "unverified", "yes")) {
+        explain(why,
+                "the Secret %s has no ca.crt, so anyone who can write to the bucket could forge "
+                "the backup; add the former cluster's ca.crt to it, or if that is lost the key "
+                "`unverified` with the value `yes`",
+                source);
         return ERR_USAGE;
     }
+    TRY(has_ca ? take_file(&secret, source, "ca.crt", "former-ca.crt", why) : OK);
     if (access(login.out, F_OK) != 0) { /* Later attempts leave the first one's error in view. */
         TRY(verify_files_write(&login, &(struct verify_written){0}, why));
         controller_publish(c, "working", "restoring the backup");
     }
-    here = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    has_succeeded = capture_last_line(here, argv, "", last);
-    (void)close(here);
+    TRY(take_file(&secret, source, "recovery.key", "recovery.key", why));
+    report = kube_hold(c->kube, run_restore(from, has_ca));
     (void)unlink("recovery.key");
-    explain(why,
-            "the restore has failed, and clients wait until `restore` is corrected or removed: %s",
-            last);
-    return has_succeeded ? OK : ERR_POLICY;
+    if (!field_is(report, "status", "OK")) {
+        explain(why,
+                "the restore has failed, and clients wait until `restore` is corrected or removed: "
+                "%s",
+                json_array_size(json_object_get(report, "broken")) != 0
+                    ? "the backup lacks objects that were broken; the log names them"
+                : report == NULL ? "it has ended without a report; see the log"
+                                 : field_text(report, "error"));
+        return ERR_POLICY;
+    }
+    summarize(report, &summary);
+    return kube_update_secret(c->kube, &c->keys, json_pack("{s:s}", "restored", summary.text), why);
+}
+
+/* For as long as the values ask for the restore, the status says what it has brought. */
+static void mention(struct controller *c, const char *from)
+{
+    const struct explain before = c->warning;
+
+    if (from[0] != '\0' && !field_is(c->keys.data, "restored", "")) {
+        explain(&c->warning, "%s; %s", before.text, field_text(c->keys.data, "restored"));
+    }
 }
 
 RESULT restore_finish(struct controller *c, struct explain *why)
@@ -71,6 +168,7 @@ RESULT restore_finish(struct controller *c, struct explain *why)
     const char *from = kube_text(c->settings, "restore.from");
 
     if (!field_is(c->keys.data, "restore", "pending")) {
+        mention(c, from);
         explain(why, "`restore` fills only a new cluster, and this one exists; remove the value");
         return from[0] != '\0' && !field_is(c->keys.data, "restore", "done") ? ERR_POLICY : OK;
     }
@@ -83,5 +181,6 @@ RESULT restore_finish(struct controller *c, struct explain *why)
         TRY(from[0] != '\0' ? restore(c, from, why) : OK);
         TRY(order(c, "resume", why));
     }
+    mention(c, from);
     return kube_update_secret(c->kube, &c->keys, json_pack("{s:s}", "restore", "done"), why);
 }
