@@ -177,9 +177,10 @@ static bool take_steps(struct incoming *in, struct reader *r)
     return is_well_formed;
 }
 
-/* FWD-10: the dates in a step are by its own gateway's clock. Both ends say how far their clocks are
- * from the cluster's date, so the time that the record has travelled does not matter, and two right
- * clocks have no offset. Nodes before release 0.5 tell no date, which leaves the clocks themselves. */
+/* FWD-10: the dates in a step are by its own gateway's clock. Each end measures its clock against
+ * the cluster's date. So the time that the record has travelled does not matter, and two right
+ * clocks have no offset. Nodes before release 0.5 tell no date, and the clocks are then compared
+ * directly. */
 static bool take_sender(struct incoming *in, struct reader *r)
 {
     const struct forwarding *f = in->tunnel.forwarding;

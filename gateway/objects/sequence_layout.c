@@ -91,6 +91,12 @@ void stream_note_counters_set(struct stream *s)
     stream_save(s);
 }
 
+void stream_note_copied(struct stream *s, uint32_t random)
+{
+    s->numbers += (uint64_t)(random | 1) << 32;
+    stream_save(s);
+}
+
 uint64_t stream_fingerprint(struct object *o, const uint8_t key[static SIPHASH_KEY_LEN])
 {
     const struct stream s = stream_open(o, NULL);

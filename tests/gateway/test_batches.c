@@ -268,6 +268,10 @@ static void check_watch_of_stream(void)
         "xgroup delconsumer s g c", "xgroup destroy s g",
     };
     static const char *const changes[] = {
+        "rename s t;rename t s",
+        "copy s t;copy t s replace",
+        "copy t s replace;del t",
+        "swapdb 0 1;swapdb 0 1",
         "xadd s 1000 f v",
         "xdel s 2-0",
         "xtrim s minid 2",

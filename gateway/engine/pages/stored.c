@@ -7,6 +7,7 @@
 #include "gateway/engine/pages/staging.h"
 #include "gateway/engine/pages/string_value.h"
 #include "gateway/engine/pages/sweep.h"
+#include "gateway/objects/sequence_layout.h"
 #include "gateway/objects/types.h"
 
 /* Other clients may keep making garbage in a store that will never have room for the batch. */
@@ -234,6 +235,18 @@ static struct cell_object *copy_holder(struct batch *b, struct cell *to, struct 
     return h;
 }
 
+/* GW-33: WATCH must notice a stream that has left its key and come back. */
+static void mark_copied_stream(struct call *c, struct cell *cell)
+{
+    struct object *o;
+
+    if (call_object(c, cell, AVO_STREAM, false, &o) && o != NULL) {
+        struct stream s = stream_open(o, &c->session->memory);
+
+        stream_note_copied(&s, (uint32_t)prng_u64(&c->session->engine->prng));
+    }
+}
+
 /* The value is that of the holder, if there is one. */
 static void assign(struct call *c, struct cell *to, enum avo_kind kind, struct bytes value,
                    struct cell_object *h)
@@ -247,6 +260,9 @@ static void assign(struct call *c, struct cell *to, enum avo_kind kind, struct b
     cell_set(to, h == NULL ? value : (struct bytes){0});
     to->object = h;
     to->kind = kind;
+    if (kind == AVO_STREAM) {
+        mark_copied_stream(c, to);
+    }
 }
 
 void call_copy_value(struct call *c, struct cell *to, struct cell *from)
