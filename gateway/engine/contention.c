@@ -5,9 +5,9 @@
 #include "gateway/engine/hooks.h"
 
 enum { SLOTS = 8192, WAYS = 2 };
-enum { SHARED_MS = 2000, WRITER_MS = 1000 };                     /* FWD-1 */
-enum { QUIET_COMMITS = 3, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 }; /* GW-38 */
-enum { GATHER_TRIPS_MAX = 4, GATHER_SKIPS = 16 };                /* GW-39 */
+enum { SHARED_MS = 2000, WRITER_MS = 1000 };                                 /* FWD-1 */
+enum { QUIET_COMMITS = 3, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };             /* GW-38 */
+enum { GATHER_TRIPS_MAX = 4, GATHER_SKIPS = 16, GATHER_BYTES_PER_US = 256 }; /* GW-39 */
 enum { SCRIPT_BYTES_HASHED = 256 };
 
 struct key_state {
@@ -324,7 +324,8 @@ static void await_clients(const struct batch *b, struct key_state *k, const stru
     const uint32_t expected_n = (uint32_t)b->steps_n - (is_near ? count_far_steps(b) : 0);
     const uint64_t now_us = b->engine->now_us, took_us = now_us - b->attempt.began_us;
     const uint64_t trip_us = b->user->round_trip_us;
-    uint64_t most_us = GATHER_TRIPS_MAX * trip_us;
+    /* A commit of large values takes its time for their bytes, however near the replicas are. */
+    uint64_t most_us = GATHER_TRIPS_MAX * trip_us + b->attempt.bytes_read / GATHER_BYTES_PER_US;
 
     if (!b->plan.is_transaction) { /* Far clients are back after a good round trip. */
         most_us = trip_us / 4 + (is_near ? 0 : trip_us);
