@@ -160,8 +160,8 @@ void session_reset(struct session *s);
 void session_set_user(struct session *s, struct user *user);
 bool session_may(const struct session *s, unsigned rights, struct bytes key);
 bool session_may_see_status(const struct session *s);
-/* An administrator has the right `status`, and may read and write every key. It could harm all other
- * users anyway, so it may also close their connections. */
+/* An administrator has the right `status`, and may read and write every key. It could harm all
+ * other users anyway, so it may also close their connections. */
 bool session_is_administrator(const struct session *s);
 /* GW-8: whether it is too far behind to get another message, with so much memory free. */
 bool session_is_behind(const struct session *s, size_t free_memory);

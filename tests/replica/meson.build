@@ -22,6 +22,8 @@ test('replica-collect', executable('test_replica_collect', 'test_replica_collect
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-txn', executable('test_replica_txn', 'test_replica_txn.c', include_directories: root,
     dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
+test('replica-priority', executable('test_replica_priority', 'test_replica_priority.c', include_directories: root,
+    dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-fence', executable('test_replica_fence', 'test_replica_fence.c', include_directories: root,
     dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-kinds', executable('test_replica_kinds', 'test_replica_kinds.c', include_directories: root,

@@ -475,66 +475,6 @@ static void a_full_replica_does_not_block_a_settlement(void **state)
 }
 
 /* TXN-13, TXN-14 */
-static void the_older_goes_first(void **state)
-{
-    struct txn *first = user_begin(owner, NULL), *older = user_begin(owner, first), *younger;
-    uint64_t began_ns;
-
-    (void)state;
-    world_pass(w, 1);
-    younger = user_begin(other, user_begin(other, NULL));
-    assert_int_equal(txn_get(younger, text("x"), false, 0), OK);
-    assert_text(user_await(other).value, "1");
-    began_ns = w->c.now_ns;
-    assert_int_equal(txn_get(older, text("x"), false, 0), OK);
-    assert_text(user_await(owner).value, "1");
-    assert_in_range((w->c.now_ns - began_ns) / 1000000, 0, TXN_PATIENCE_MS_MIN / 2);
-    write_key(younger, "x", text("young"));
-    assert_int_equal(txn_commit(younger, w->c.now_ns, 0), OK);
-    world_pass(w, TXN_PATIENCE_MS_MIN / 2);
-    write_key(older, "x", text("old"));
-    assert_int_equal(commit(owner, older), OK);
-    assert_int_equal(user_await(other).status, ERR_CONFLICT);
-}
-
-/* TXN-13. The first has run for long, but its birth makes it the younger one. */
-static void a_clock_that_is_ahead_loses_no_turn(void **state)
-{
-    struct txn *older = user_begin(owner, user_begin(owner, NULL)), *younger;
-    uint64_t began_ns;
-
-    (void)state;
-    older->rank.birth += UINT64_C(3600000000000);
-    world_pass(w, 100);
-    younger = user_begin(other, user_begin(other, NULL));
-    assert_int_equal(txn_get(younger, text("x"), false, 0), OK);
-    assert_text(user_await(other).value, "1");
-    began_ns = w->c.now_ns;
-    assert_int_equal(txn_get(older, text("x"), false, 0), OK);
-    assert_text(user_await(owner).value, "1");
-    assert_in_range((w->c.now_ns - began_ns) / 1000000, 0, TXN_PATIENCE_MS_MIN / 2);
-}
-
-/* TXN-13. A gateway must not take a fresh intent for a stale one, and abort it. */
-static void a_clock_that_is_behind_loses_no_turn(void **state)
-{
-    struct txn *older, *younger;
-
-    (void)state;
-    world_pass(w, 100);
-    older = user_begin(owner, user_begin(owner, NULL));
-    older->rank.birth = 1;
-    assert_int_equal(txn_get(older, text("x"), false, 0), OK);
-    assert_text(user_await(owner).value, "1");
-    younger = change(other);
-    txn_serve_proxy(younger);
-    assert_int_equal(txn_commit(younger, w->c.now_ns, 0), OK);
-    world_pass(w, TXN_PATIENCE_MS_MIN / 2);
-    write_key(older, "x", text("old"));
-    assert_int_equal(commit(owner, older), OK);
-    assert_int_equal(user_await(other).status, OK);
-}
-
 static void wear_x(uint32_t laps)
 {
     struct tag worn = get(other, "x").tag;
@@ -593,9 +533,6 @@ int main(void)
         TEST(a_deadline_in_the_middle_is_typed),
         TEST(a_lost_record_leaves_doubt_only_after_a_commit),
         TEST(a_full_replica_does_not_block_a_settlement),
-        TEST(the_older_goes_first),
-        TEST(a_clock_that_is_ahead_loses_no_turn),
-        TEST(a_clock_that_is_behind_loses_no_turn),
         TEST(transactions_go_on_in_the_next_lap),
         TEST(the_last_tags_leave_no_intent_behind),
     };

@@ -34,8 +34,8 @@ const char *machine_pod_listen(const char *listen, const char *address,
     if (listen == NULL || !machine_pod_has_ipv6()) {
         return listen;
     }
-    if (metrics != NULL) {
-        (void)setenv("AVOCADO_METRICS", widen(metrics, room), 1);
+    if (metrics != NULL && widen(metrics, room) == room) {
+        (void)setenv("AVOCADO_METRICS", room, 1);
     }
     /* A replica uses only the family of the address at which the others know it. */
     if (strcmp(listen, "0.0.0.0") == 0 && address != NULL && strchr(address, ':') != NULL) {

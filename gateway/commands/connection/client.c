@@ -293,10 +293,10 @@ static bool read_victims(struct call *c, struct victims *ret)
     }
     if (ret->user.p != NULL && !bytes_equal(ret->user, word_of(c->session->user->name)) &&
         !session_is_administrator(c->session)) {
-        reply_error(
-            &c->reply,
-            "NOPERM User %s may kill only its own connections, because it lacks the right 'status' or access to all keys",
-            c->session->user->name);
+        reply_error(&c->reply,
+                    "NOPERM User %s may kill only its own connections, "
+                    "because it lacks the right 'status' or access to all keys",
+                    c->session->user->name);
         return false;
     }
     return ret->type.p == NULL || type_is_good(c, ret->type);
