@@ -99,7 +99,8 @@ static void summarize(const json_t *report, struct explain *ret)
     }
     explain(ret, "restored %s%s, %s%s%s%s", field_text(report, "backup"),
             field_is(report, "hidden_version", "") ? "" : " (a deleted or overwritten version)",
-            field_flag(report, "origin_proven") ? "whose origin is proven" : "of UNPROVEN origin",
+            field_flag(report, "origin_proven") ? "whose origin is proven"
+                                                : "of UNPROVEN origin, as the Secret has no ca.crt",
             others.text,
             field_is(report, "earlier_series", "") ? "" : "; an earlier series ends with ",
             field_text(report, "earlier_series"));
@@ -122,15 +123,8 @@ static RESULT restore(struct controller *c, const char *from, struct explain *wh
     bool has_ca;
 
     TRY(kube_read_secret(c->kube, source, "", &secret, why));
+    /* Release 0.4 told its users to save only the key. The status then says what that means. */
     has_ca = json_object_get(secret.data, "ca.crt") != NULL;
-    if (!has_ca && !field_is(secret.data, "unverified", "yes")) {
-        explain(why,
-                "the Secret %s has no ca.crt, so anyone who can write to the bucket could forge "
-                "the backup; add the former cluster's ca.crt to it, or if that is lost the key "
-                "`unverified` with the value `yes`",
-                source);
-        return ERR_USAGE;
-    }
     TRY(has_ca ? take_file(&secret, source, "ca.crt", "former-ca.crt", why) : OK);
     if (access(login.out, F_OK) != 0) { /* Later attempts leave the first one's error in view. */
         TRY(verify_files_write(&login, &(struct verify_written){0}, why));

@@ -31,7 +31,8 @@ class Restore(Case):
         finally:
             self.assertIn(text, self.api.data("avocado-status").get("status", ""))
 
-    def test_a_forged_backup_is_passed_over(self):
+    def start_restore(self, has_ca):
+        """The folder has a backup of the former cluster, and a newer one of another. Returns their names."""
         m = self.enterContext(Machines("--workers", 1))
         self.api = self.enterContext(Api(m.base))
         self.addCleanup(self.api.shutdown)
@@ -42,6 +43,8 @@ class Restore(Case):
         with Cluster(nodes=1) as other:
             self.expect(other.avocado("backup", folder / forged, "--to", former.dir / "recovery.pub"), OK)
         self.give("recovery.key", former.dir / "recovery.key")
+        if has_ca:
+            self.give("ca.crt", former.dir / "ca/ca.crt")
 
         manifest = (ROOT / "packaging/kubernetes/base/controller.yaml").read_text().replace("$(NAMESPACE)", "test")
         settings = json.JSONDecoder().raw_decode(re.search(r"(?s)--settings\s+- \|\s+(.*)", manifest)[1])[0]
@@ -54,6 +57,12 @@ class Restore(Case):
             path.write_text(self.eventually(name, lambda: self.api.secret(name, "invite")))
         for node in range(1, 6):  # The last two are members of the CAS.
             self.expect(m.join(node), OK)
-        self.await_status("has no ca.crt")
-        self.give("ca.crt", former.dir / "ca/ca.crt")
+        return ours, forged
+
+    def test_a_secret_of_release_0_4_restores_with_a_warning(self):
+        _, forged = self.start_restore(has_ca=False)
+        self.await_status(f"restored {forged}, of UNPROVEN origin, as the Secret has no ca.crt")
+
+    def test_a_forged_backup_is_passed_over(self):
+        ours, forged = self.start_restore(has_ca=True)
         self.await_status(f"restored {ours}, whose origin is proven; passed over 1, first {forged}: was not signed")
