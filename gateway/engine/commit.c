@@ -71,6 +71,10 @@ void commit_begin(struct batch *b)
 void commit_claimed(struct batch *b)
 {
     if (!batch_has_failed(b) && !b->plan.is_transaction) {
+        if ((b->copies->ask.request.flags & CLIENT_CHECK_TIME_LEFT) != 0) {
+            /* EXP-11: the wait for the senders has used up some of that time. */
+            b->copies->ask.request.ttl_ms = reads_time_left(b->copies);
+        }
         b->copies->ask.receipt = b->ask.receipt;
         b->copies->ask.done = on_written;
         batch_send(b, &b->copies->ask, ASK_CLAIMED_WRITE, NULL);

@@ -13,16 +13,17 @@
 
 #include <cmocka.h>
 
-static const uint64_t MS = 1000000;
+#define MS UINT64_C(1000000)
 
 enum { GATEWAYS = 3, SESSIONS = 2, SWEEP_MS = 1000, WORDS_MAX = 12, HOUR_MS = 3600000 };
 
+static uint64_t round_trip_ns = MS;
 static struct trips *trips;
 static struct proxy *gateways[GATEWAYS];
 
 static void open_cluster(uint64_t seed, uint64_t replica_plant, struct proxy_config config)
 {
-    struct swarm s = trips_swarm(3, MS);
+    struct swarm s = trips_swarm(3, round_trip_ns);
 
     s.clients_n = GATEWAYS;
     s.groups_n = 4;
@@ -308,6 +309,41 @@ static void a_wrong_clock_neither_elects_the_executor_nor_moves_dates(void **sta
     assert_true(clocks_disturb_a_shared_key(3, GATEWAY_PLANT_RANKS_BY_CLOCK));
 }
 
+/* EXP-11, FWD-8. The write names the time that the script has seen, and leaves a round trip later. */
+static void a_forwarded_script_that_reads_a_time_to_live_commits_at_once(void **state)
+{
+    enum { ROUNDS = 20 };
+    uint64_t conflicts_n[2] = {0};
+    struct resp_token reply;
+
+    (void)state;
+    round_trip_ns = 60 * MS;
+    open_cluster(1, 0, (struct proxy_config){0});
+    round_trip_ns = MS;
+    trips_pass(trips, 2000 * MS);
+    assert_int_equal(call(0, "incr a"), 1);
+    assert_int_equal(call(0, "expire a 600"), 1);
+    for (int round = 0; round < 2 * ROUNDS; round++) {
+        for (size_t g = 0; g < GATEWAYS; g++) {
+            char text[] = "eval redis.call('incr','a')return(redis.call('pttl','a')) 1 a";
+
+            conflicts_n[round / ROUNDS] -= proxy_counters(gateways[g])->updates_repeated;
+            send_text(g, 0, text);
+        }
+        for (size_t g = 0; g < GATEWAYS; g++) {
+            while (!has_reply(g, 0, &reply)) {
+                trips_step(trips);
+            }
+        }
+        for (size_t g = 0; g < GATEWAYS; g++) {
+            conflicts_n[round / ROUNDS] += proxy_counters(gateways[g])->updates_repeated;
+        }
+    }
+    assert_true(conflicts_n[0] > 0); /* These make the gateways forward. */
+    assert_int_equal(conflicts_n[1], 0);
+    trips_close(trips);
+}
+
 /* ---- time stands still in a step (GW-47) ---- */
 
 /* Runs a script without a pause for two seconds, and returns how often it has answered 1. */
@@ -418,6 +454,7 @@ int main(void)
         cmocka_unit_test(a_gateway_that_cannot_write_hides_nothing),
         cmocka_unit_test(a_wrong_clock_moves_no_deadline_and_no_stream_id),
         cmocka_unit_test(a_wrong_clock_neither_elects_the_executor_nor_moves_dates),
+        cmocka_unit_test(a_forwarded_script_that_reads_a_time_to_live_commits_at_once),
         cmocka_unit_test(a_minority_of_nodes_cannot_move_a_correct_gateway),
         cmocka_unit_test(a_rate_limiter_that_writes_pttl_back_begins_new_windows),
         cmocka_unit_test(a_script_sees_one_instant),
