@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/contention.h"
 
+#include "gateway/engine/blocking/blocking.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 
@@ -297,6 +298,18 @@ static uint32_t count_far_steps(const struct batch *b)
     return n;
 }
 
+/* The clients that this batch answers. One whose command goes on waiting sends no other. */
+static uint32_t count_answered(const struct batch *b, bool only_near)
+{
+    const struct call *c;
+    uint32_t n = 0;
+
+    TAILQ_FOREACH (c, &b->steps, step_link) {
+        n += !call_is_blocked(c) && !(only_near && c->session->is_far);
+    }
+    return n;
+}
+
 /* Whether the clients of this zone can have a quick commit to themselves while the replies and next
  * commands of the others travel. That fails if it serves far waiters, as a push to a queue does. */
 static bool has_time_for_near_batch(const struct batch *b, struct key_state *k,
@@ -321,14 +334,14 @@ static void await_clients(const struct batch *b, struct key_state *k, const stru
     const struct copy *next = TAILQ_FIRST(&l->waiters);
     const uint32_t waiting_n = next == NULL ? 0 : (uint32_t)next->batch->steps_n;
     const bool is_near = has_time_for_near_batch(b, k, next);
-    const uint32_t expected_n = (uint32_t)b->steps_n - (is_near ? count_far_steps(b) : 0);
+    const uint32_t expected_n = count_answered(b, is_near);
     const uint64_t now_us = b->engine->now_us, took_us = now_us - b->attempt.began_us;
     const uint64_t trip_us = b->user->round_trip_us;
     /* A commit of large values takes its time for their bytes, however near the replicas are. */
     uint64_t most_us = GATHER_TRIPS_MAX * trip_us + b->attempt.bytes_read / GATHER_BYTES_PER_US;
 
-    if (!b->plan.is_transaction) { /* Far clients are back after a good round trip. */
-        most_us = trip_us / 4 + (is_near ? 0 : trip_us);
+    if (is_near) {
+        most_us = trip_us / 4;
     }
     if (k->gather_n != 0 && b->steps_n < k->useful_n) {
         k->gather_skips = GATHER_SKIPS;

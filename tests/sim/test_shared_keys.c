@@ -26,7 +26,7 @@ enum { LONGEST_WAIT_TRIPS = 100, MACHINE_WAIT_TRIPS = 120, CUTS = 12, ZONE_CUT_T
 static const double FAIR_SHARE = 0.4;
 /* FWD-8, FWD-12. A push from another zone takes over three round trips: to the executor and back,
  * the claim, and the commit. So 16 pushers and their pops make fewer than 10 requests in one. */
-static const double HANDOFF_RATE = 7;
+static const double HANDOFF_RATE = 9;
 
 enum shape_name {
     ONE,
