@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/contention.h"
 
-#include "gateway/engine/blocking/blocking.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 
@@ -305,7 +304,7 @@ static uint32_t count_answered(const struct batch *b, bool only_near)
     uint32_t n = 0;
 
     TAILQ_FOREACH (c, &b->steps, step_link) {
-        n += !call_is_blocked(c) && !(only_near && c->session->is_far);
+        n += !blocker_of(c)->is_blocked(c) && !(only_near && c->session->is_far);
     }
     return n;
 }

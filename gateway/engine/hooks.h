@@ -53,6 +53,8 @@ struct blocker {
     /* After each evaluation of a step. If the batch `has_room`, this may return a command that is
      * to run next: a parked one that may join, or a step that the evaluation has passed. */
     struct call *(*next_step)(struct call *c, bool has_room);
+    /* Whether the last evaluation of a step has found nothing, so that it goes on waiting. */
+    bool (*is_blocked)(const struct call *c);
     /* When a batch ends, for each step that may block. True: the step is parked. */
     bool (*attempt_ended)(struct call *c, const struct attempt_result *a);
     /* For each key of a batch that has committed, after its steps. */

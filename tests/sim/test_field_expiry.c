@@ -309,7 +309,7 @@ static void a_wrong_clock_neither_elects_the_executor_nor_moves_dates(void **sta
     assert_true(clocks_disturb_a_shared_key(3, GATEWAY_PLANT_RANKS_BY_CLOCK));
 }
 
-/* EXP-11, FWD-8. The write names the time that the script has seen, and leaves a round trip later. */
+/* EXP-11, FWD-8. The write names the time that the script saw, and leaves a round trip later. */
 static void a_forwarded_script_that_reads_a_time_to_live_commits_at_once(void **state)
 {
     enum { ROUNDS = 20 };

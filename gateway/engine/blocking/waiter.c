@@ -345,6 +345,7 @@ static void end_engine(struct engine *e)
 const struct blocker wait_queues = {.submitted = blocking_choose_keys,
                                     .may_evaluate = blocking_may_evaluate,
                                     .next_step = blocking_invite,
+                                    .is_blocked = call_is_blocked,
                                     .attempt_ended = blocking_end_attempt,
                                     .key_committed = blocking_note_key,
                                     .session_woken = blocking_advance,
