@@ -187,6 +187,9 @@ static void start_commit(struct commit *m)
     assert_int_equal(m->form == IS_TXN ? avo_txn_start_commit(m->txn, 0)
                                        : receipt_start_write(m->receipt, &m->write, 0),
                      AVO_OK);
+    if (m->form == IS_TXN) { /* FWD-8: its senders have acknowledged the claim. */
+        receipt_release_commit(m->receipt, true);
+    }
 }
 
 /* Returns whether it has committed. Without faults the issuer must learn that. */
