@@ -13,6 +13,7 @@
 #include <sys/pidfd.h>
 
 enum { STOP_MS = 10000, LEAVE_MS = 90000 /* above avocadod's --leave */ };
+enum { RELEASE_MS = 5000, RELEASE_POLL_MS = 20 };
 
 /* Such a process holds nothing, whatever role the CAS keeps for its node. */
 static bool waits_to_join(const struct machine *m)
@@ -77,6 +78,16 @@ RESULT machine_check_return(const struct machine *m, const char *programs, struc
     return err;
 }
 
+/* A supervisor that has just been killed is no longer found, but holds its lock until the kernel has
+ * closed its files. So does a child that it has forked and that has not started its program yet. */
+static bool stays_supervised(const struct machine *m)
+{
+    for (unsigned ms = 0; ms < RELEASE_MS && machine_is_supervised(m); ms += RELEASE_POLL_MS) {
+        (void)poll(NULL, 0, RELEASE_POLL_MS);
+    }
+    return machine_is_supervised(m);
+}
+
 static enum err stop(const struct machine *m, bool at_once, struct explain *why)
 {
     struct node_process p = node_process_find(m->fd, NODE_SUPERVISOR);
@@ -86,7 +97,7 @@ static enum err stop(const struct machine *m, bool at_once, struct explain *why)
         (void)poll(&(struct pollfd){p.pidfd, POLLIN, 0}, 1, LEAVE_MS);
         node_process_close(&p);
     }
-    if (machine_is_supervised(m)) {
+    if (stays_supervised(m)) {
         explain(why, "the supervisor of %s does not end; if it runs in a container, stop that",
                 m->path);
         return ERR_BUSY;
