@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What tools and operators see: INFO, CONFIG, SLOWLOG, MONITOR, and inline commands. */
 #include "gateway/commands/server/categories.h"
+#include "gateway/commands/server/stats.h"
 #include "tests/gateway/talk.h"
 
 static void type(struct session *s, const char *text)
@@ -68,6 +69,21 @@ TEST(info_counts_hits_calls_and_errors)
     assert_true(has_heard(me, "cmdstat_get:calls=2,usec=0,usec_per_call=0.00,rejected_calls=1,"));
     say(me, "info errorstats");
     assert_true(has_heard(me, "errorstat_ERR:count=2\r\n"));
+}
+
+TEST(resetstat_clears_info_but_not_the_metrics)
+{
+    const struct bytes name = word_of("get");
+    const struct engine *e = &rig->engine;
+    const size_t row = (size_t)(command_find(&e->table, &name, 1) - e->table.rows);
+
+    TALK(me, "get a;get a;get;config resetstat;get a", "$-1 $-1 -ERR +OK $-1");
+    say(me, "info commandstats");
+    assert_true(has_heard(me, "cmdstat_get:calls=1,usec=0,usec_per_call=0.00,rejected_calls=0,"));
+    say(me, "info latencystats");
+    assert_true(has_heard(me, "latency_percentiles_usec_get:p50=1.500,p99=1.990,p99.9=1.999\r\n"));
+    assert_int_equal(stats_of_command(e, row)->duration.buckets[0], 3);
+    assert_int_equal(stats_of_command(e, row)->rejected, 1);
 }
 
 TEST(config_set_never_pretends)
@@ -183,6 +199,7 @@ int main(void)
         CASE(info_counts_the_keys_that_its_user_may_scan),
         CASE(info_counts_few_keys_anew_although_the_store_is_far),
         CASE(info_counts_hits_calls_and_errors),
+        CASE(resetstat_clears_info_but_not_the_metrics),
         CASE(config_set_never_pretends),
         CASE(dump_refuses_a_value_of_no_data_type),
         CASE(the_slow_log_has_no_values),

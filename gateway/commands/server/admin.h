@@ -33,6 +33,7 @@ command_handler cmd_refuse;
 /* For a call whose reply is about to be sent. */
 void stats_note(const struct call *c);
 void stats_put_commands(struct buffer *to, const struct session *s);
+void stats_put_latencies(struct buffer *to, const struct session *s);
 void stats_put_rates(struct buffer *to, struct engine *e);
 void stats_put_errors(struct buffer *to, const struct session *s);
 uint64_t stats_errors(const struct engine *e);

@@ -312,7 +312,7 @@ static const struct command rows[] = {
     {"config|get", -3, KEYS_NONE, 0, CAT_ADMIN, cmd_config_get, "pattern...", "Returns settings."},
     {"config|help", 2, KEYS_NONE, 0, CAT_SLOW, cmd_help, "", "Lists the subcommands."},
     {"config|resetstat", 2, KEYS_NONE, 0, CAT_ADMIN, cmd_config_resetstat, "",
-     "Clears the sections Commandstats and Errorstats of INFO."},
+     "Clears the sections Commandstats, Latencystats and Errorstats of INFO."},
     {"config|set", -4, KEYS_NONE, 0, CAT_ADMIN, cmd_config_set, "name value [name value...]",
      "Changes the settings that a client may change, and refuses the others."},
 };

@@ -231,13 +231,15 @@ static const struct section {
     {"modules", "# Modules\r\n", NULL},
     {"commandstats", "# Commandstats\r\n", stats_put_commands},
     {"errorstats", "# Errorstats\r\n", stats_put_errors},
+    {"latencystats", "# Latencystats\r\n", stats_put_latencies},
     {"cluster", "# Cluster\r\n", put_cluster},
     {"keyspace", "# Keyspace\r\n", put_keyspace},
 };
 
 static bool wants_section(const struct call *c, const char *name)
 {
-    const bool is_default = !word_is(word_of(name), "commandstats");
+    const bool is_default =
+        !word_is(word_of(name), "commandstats") && !word_is(word_of(name), "latencystats");
 
     for (size_t i = 1; i < c->argc; i++) {
         if (word_is(c->argv[i], name) || word_is(c->argv[i], "all") ||

@@ -3,6 +3,7 @@
  * name and first key, and no value. Its time runs from arrival to reply. Each user has a log of its
  * own, so that no user displaces the entries of another. The right `status` shows them all. */
 #include "gateway/commands/server/admin.h"
+#include "gateway/commands/server/stats.h"
 
 enum { ENTRIES_MAX = 128, SPIKES_MAX = 160, SLOW_US = 10000, ENTRIES_SHOWN = 10 };
 /* A connection that is never quiet counts as a new pipeline after this time. */
@@ -11,6 +12,7 @@ enum { ENTRIES_SHOWN_MAX = 1024 }; /* Merging the logs of many users takes time.
 
 struct slow_entry {
     const struct command *command;
+    const struct user *user; /* whose log has it */
     uint64_t id;
     uint64_t session_id, pipeline, made_ms;
     int64_t unix_s;
@@ -73,6 +75,7 @@ static struct slow_entry *new_entry(struct user_log *log, const struct call *c)
     struct slow_entry *entry = &log->entries[log->entries_made++ % ENTRIES_MAX];
 
     *entry = (struct slow_entry){.command = c->command,
+                                 .user = c->session->user,
                                  .id = e->slow_entries_n++,
                                  .session_id = c->session->id,
                                  .pipeline = c->session->pipelines_n,
@@ -180,14 +183,15 @@ static uint64_t count_entries(const struct call *c)
     return n;
 }
 
-/* The newest visible entry with a lower id than `below`, or NULL. */
-static const struct slow_entry *find_before(const struct call *c, uint64_t below)
+/* The newest entry with a lower id than `below`, or NULL. Without a caller all logs count. */
+static const struct slow_entry *find_before(const struct engine *e, const struct call *caller,
+                                            uint64_t below)
 {
     const struct slow_entry *newest = NULL;
     const struct user *u;
 
-    LIST_FOREACH (u, &c->session->engine->users, link) {
-        struct user_log *log = visible_log(c, u);
+    LIST_FOREACH (u, &e->users, link) {
+        struct user_log *log = caller == NULL ? u->log : visible_log(caller, u);
         uint64_t i = 0;
 
         while (log != NULL && i < log->entries_n && entry_at(log, i)->id >= below) {
@@ -199,6 +203,22 @@ static const struct slow_entry *find_before(const struct call *c, uint64_t below
         }
     }
     return newest;
+}
+
+bool slowlog_find_before(const struct engine *e, uint64_t id, struct slow_command *ret)
+{
+    const struct slow_entry *entry = find_before(e, NULL, id);
+
+    if (entry != NULL) {
+        *ret = (struct slow_command){.id = entry->id,
+                                     .user = entry->user->name,
+                                     .command = entry->command->name,
+                                     .peer = entry->peer,
+                                     .key = {entry->key, entry->key_n},
+                                     .unix_s = entry->unix_s,
+                                     .us = entry->us};
+    }
+    return entry != NULL;
 }
 
 static void cmd_slowlog_get(struct call *c)
@@ -214,7 +234,7 @@ static void cmd_slowlog_get(struct call *c)
     n = n < ENTRIES_SHOWN_MAX ? n : ENTRIES_SHOWN_MAX;
     reply_array(&c->reply, n);
     for (uint64_t i = 0; i < n; i++) {
-        const struct slow_entry *entry = find_before(c, below);
+        const struct slow_entry *entry = find_before(c->session->engine, c, below);
 
         CHECK(entry != NULL);
         reply_entry(c, entry);

@@ -1,14 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Calls by command, and errors by their first word. */
+#include "gateway/commands/server/stats.h"
+
+#include "common/quantile.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/commands/server/audit.h"
 
 enum { ERRORS_MAX = 32, ERROR_CODE_MAX = 24, SAMPLE_MS = 1000 };
 
+/* INFO shows the difference, so that CONFIG RESETSTAT does not disturb the metrics. */
+struct command_record {
+    struct command_stats total, at_reset;
+};
+
 struct engine_stats {
-    struct command_stats {
-        uint64_t calls, us, rejected, failed;
-    } commands[COMMANDS_MAX];
+    struct command_record *commands[COMMANDS_MAX]; /* NULL until a client sends that command */
     struct error_stats {
         char code[ERROR_CODE_MAX];
         uint64_t n;
@@ -80,6 +86,20 @@ void stats_put_rates(struct buffer *to, struct engine *e)
                   per_second(old.bytes_sent, n->bytes_sent, e->now_ms - old.ms) / 1024);
 }
 
+/* NULL: out of memory. */
+static struct command_stats *open_command(struct engine *e, const struct table_row *row)
+{
+    struct command_record **record = &e->stats->commands[row - e->table.rows];
+
+    if (*record == NULL) {
+        if ((*record = memory_take(&e->memory, sizeof(**record))) == NULL) {
+            return NULL;
+        }
+        memset(*record, 0, sizeof(**record));
+    }
+    return &(*record)->total;
+}
+
 void stats_note(const struct call *c)
 {
     struct engine *e = c->session->engine;
@@ -96,17 +116,16 @@ void stats_note(const struct call *c)
         audit_note_error(c);
     }
     /* A command of a MULTI was counted when it was queued. */
-    if (e->stats == NULL || c->row == NULL || c->is_spliced) {
+    if (e->stats == NULL || c->row == NULL || c->is_spliced ||
+        (n = open_command(e, c->row)) == NULL) {
         return;
     }
-    n = &e->stats->commands[c->row - e->table.rows];
     if (c->is_refused || c->session->user == NULL) {
         n->rejected += c->is_refused;
         return;
     }
     take_sample(e);
-    n->calls++;
-    n->us += us;
+    latency_add(&n->duration, us);
     n->failed += has_failed;
     slowlog_note(c, us);
     if (e->monitors_n > 0) {
@@ -114,23 +133,76 @@ void stats_note(const struct call *c)
     }
 }
 
-void stats_put_commands(struct buffer *to, const struct session *s)
+const struct command_stats *stats_of_command(const struct engine *e, size_t row)
+{
+    return e->stats == NULL || e->stats->commands[row] == NULL ? NULL
+                                                               : &e->stats->commands[row]->total;
+}
+
+/* Returns the number of calls since CONFIG RESETSTAT, and their histogram. */
+static uint64_t calls_since_reset(const struct command_record *r,
+                                  double ret[static LATENCY_BUCKETS])
+{
+    uint64_t calls = 0;
+
+    for (size_t i = 0; i < LATENCY_BUCKETS; i++) {
+        const uint64_t n = r->total.duration.buckets[i] - r->at_reset.duration.buckets[i];
+
+        ret[i] = (double)n;
+        calls += n;
+    }
+    return calls;
+}
+
+static void put_calls(struct buffer *to, const char *name, const struct command_record *r)
+{
+    double buckets[LATENCY_BUCKETS];
+    const unsigned long long calls = calls_since_reset(r, buckets);
+    const unsigned long long us = r->total.duration.sum_us - r->at_reset.duration.sum_us;
+    const unsigned long long rejected = r->total.rejected - r->at_reset.rejected;
+    const unsigned long long failed = r->total.failed - r->at_reset.failed;
+
+    if (calls + rejected > 0) {
+        buffer_format(to,
+                      "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,"
+                      "failed_calls=%llu\r\n",
+                      name, calls, us, calls == 0 ? 0.0 : (double)us / (double)calls, rejected,
+                      failed);
+    }
+}
+
+static void put_percentiles(struct buffer *to, const char *name, const struct command_record *r)
+{
+    double buckets[LATENCY_BUCKETS];
+
+    if (calls_since_reset(r, buckets) > 0) {
+        buffer_format(to, "latency_percentiles_usec_%s:p50=%.3f,p99=%.3f,p99.9=%.3f\r\n", name,
+                      quantile_us(buckets, 0.5), quantile_us(buckets, 0.99),
+                      quantile_us(buckets, 0.999));
+    }
+}
+
+static void put_each_command(struct buffer *to, const struct session *s,
+                             void (*put)(struct buffer *to, const char *name,
+                                         const struct command_record *r))
 {
     const struct engine *e = s->engine;
 
     for (size_t i = 0; e->stats != NULL && session_may_see_status(s) && i < e->table.n; i++) {
-        const struct command_stats *n = &e->stats->commands[i];
-
-        if (n->calls + n->rejected > 0) {
-            buffer_format(to,
-                          "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,"
-                          "failed_calls=%llu\r\n",
-                          e->table.rows[i].command->name, (unsigned long long)n->calls,
-                          (unsigned long long)n->us,
-                          n->calls == 0 ? 0.0 : (double)n->us / (double)n->calls,
-                          (unsigned long long)n->rejected, (unsigned long long)n->failed);
+        if (e->stats->commands[i] != NULL) {
+            put(to, e->table.rows[i].command->name, e->stats->commands[i]);
         }
     }
+}
+
+void stats_put_commands(struct buffer *to, const struct session *s)
+{
+    put_each_command(to, s, put_calls);
+}
+
+void stats_put_latencies(struct buffer *to, const struct session *s)
+{
+    put_each_command(to, s, put_percentiles);
 }
 
 void stats_put_errors(struct buffer *to, const struct session *s)
@@ -158,13 +230,23 @@ uint64_t stats_errors(const struct engine *e)
 void stats_reset(struct engine *e)
 {
     e->counters.fields_expired = 0;
-    if (e->stats != NULL) {
-        memset(e->stats, 0, sizeof(*e->stats));
+    if (e->stats == NULL) {
+        return;
+    }
+    memset(e->stats->errors, 0, sizeof(e->stats->errors));
+    memset(e->stats->samples, 0, sizeof(e->stats->samples));
+    for (size_t i = 0; i < COMMANDS_MAX; i++) {
+        if (e->stats->commands[i] != NULL) {
+            e->stats->commands[i]->at_reset = e->stats->commands[i]->total;
+        }
     }
 }
 
 static void end_engine(struct engine *e)
 {
+    for (size_t i = 0; e->stats != NULL && i < COMMANDS_MAX; i++) {
+        memory_give(&e->memory, e->stats->commands[i], sizeof(struct command_record));
+    }
     memory_give(&e->memory, e->stats, sizeof(*e->stats));
 }
 
