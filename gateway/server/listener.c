@@ -320,6 +320,17 @@ void listeners_close(struct gateway *g)
     LIST_INIT(&g->listeners);
 }
 
+uint16_t listeners_first_port(const struct gateway *g)
+{
+    const struct listener *l;
+    uint16_t port = 0;
+
+    LIST_FOREACH (l, &g->listeners, link) { /* the last one first */
+        port = l->address.any.sa_family == AF_UNIX ? port : address_port(&l->address);
+    }
+    return port;
+}
+
 /* Without --announce the gateway names only itself, by its first listener that has one address. */
 RESULT listeners_name_gateway(struct gateway *g, struct explain *why)
 {

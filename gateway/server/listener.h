@@ -14,6 +14,8 @@ RESULT listeners_announce(struct gateway *g, struct explain *why);
 /* Accepts again after descriptors had run out. */
 void listeners_resume(struct gateway *g);
 void listeners_close(struct gateway *g);
+/* The port of the first TCP listener; 0: there is none. */
+uint16_t listeners_first_port(const struct gateway *g);
 /* Tells the engine the address that clients of Redis Cluster and Sentinel get. */
 RESULT listeners_name_gateway(struct gateway *g, struct explain *why);
 
