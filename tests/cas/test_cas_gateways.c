@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The CAS counts a gateway for as long as its certificates are valid (CAS-81). */
+/* The CAS counts a gateway for as long as its certificates are valid (CAS-81), and
+ * passes the reports of gateways on (CAS-91). */
 #include "os/json_field.h"
 #include "tests/cas/cas_world.h"
 
@@ -146,6 +147,112 @@ static void a_client_with_the_right_counts_until_it_is_revoked(void **state)
                         "software");
 }
 
+/* ---- reports ---- */
+
+/* Takes the list of rules over. */
+static struct process new_client(struct cas_world *w, const char *name, json_t *may)
+{
+    struct process p = process_new();
+
+    ask_as_owner(w, "/v1/clients",
+                 json_pack("{s:s,s:s,s:o}", "order", "add", "name", name, "may", may));
+    ask_as_owner(w, "/v1/client", process_key_json(&p, name));
+    process_use_certificate(&p, w);
+    return p;
+}
+
+static void report(struct cas_world *w, const struct process *p, int id, const char *text)
+{
+    world_ask(
+        w, p, "POST", "/v1/gateway-reports",
+        json_pack("{s:o,s:s,s:s}", "id", json_sprintf("%d", id), "report", text, "keys", "secret"));
+}
+
+/* NULL stands for the owner's key. */
+static const json_t *reports(struct cas_world *w, const struct process *p, const char *query)
+{
+    w->query = query;
+    world_ask(w, p != NULL ? p : &(struct process){.key = w->owner, .cert = w->owner_cert}, "GET",
+              "/v1/gateway-reports", NULL);
+    w->query = NULL;
+    return json_object_get(w->answer, "reports");
+}
+
+static const char *demand(struct cas_world *w)
+{
+    world_ask(w, NULL, "GET", "/v1/gateway", NULL);
+    return field_text(w->answer, "report");
+}
+
+static void reports_and_keys_reach_only_those_with_the_right(void **state)
+{
+    struct cas_world *w = *state;
+    struct process gateway = process_new(), stranger = process_new();
+    struct process app = new_client(w, "app", json_pack("[s]", "read,write:app/"));
+    struct process viewer = new_client(w, "viewer", json_pack("[s]", "status:"));
+    const json_t *row;
+
+    world_attest_gateway(w, &gateway, "a.test");
+    report(w, &stranger, 1, "forged");
+    world_expect(w, "ROLE", "");
+    report(w, &gateway, 1, "figures");
+    world_expect(w, "OK", "");
+    assert_null(reports(w, &stranger, NULL));
+    assert_null(reports(w, &gateway, NULL));
+    assert_null(reports(w, &app, NULL));
+    assert_null(reports(w, &viewer, "keys=1"));
+    assert_string_equal(demand(w), "");
+
+    row = json_array_get(reports(w, &viewer, NULL), 0);
+    assert_string_equal(field_text(row, "report"), "figures");
+    assert_string_equal(field_text(row, "reporter"), "host a.test");
+    assert_null(json_object_get(row, "keys"));
+    assert_string_equal(demand(w), "figures");
+    assert_string_equal(field_text(json_array_get(reports(w, NULL, "keys=1"), 0), "keys"),
+                        "secret");
+    assert_string_equal(demand(w), "keys");
+
+    ask_as_owner(w, "/v1/clients",
+                 json_pack("{s:s,s:s,s:[s]}", "order", "grant", "name", "viewer", "may", "read:x"));
+    assert_null(reports(w, &viewer, NULL));
+    ask_as_owner(w, "/v1/clients", json_pack("{s:s,s:s}", "order", "revoke", "name", "app"));
+    report(w, &app, 1, "late");
+    world_expect(w, "REVOKED", "");
+
+    w->now_s += 120;
+    assert_string_equal(demand(w), "");
+    assert_int_equal(json_array_size(reports(w, NULL, NULL)), 0);
+    process_end(&gateway);
+    process_end(&stranger);
+    process_end(&app);
+    process_end(&viewer);
+}
+
+static void a_client_neither_replaces_nor_displaces_the_reports_of_others(void **state)
+{
+    static char large[300 << 10];
+    struct cas_world *w = *state;
+    struct process gateway = process_new();
+    struct process app = new_client(w, "app", json_pack("[s]", "read:app/"));
+    const json_t *all;
+
+    world_attest_gateway(w, &gateway, "a.test");
+    report(w, &gateway, 1, "earlier");
+    report(w, &gateway, 1, "genuine");
+    memset(large, 'x', sizeof(large) - 1);
+    report(w, &app, 1, large);
+    world_expect(w, "TOO_BIG", "");
+    for (int id = 0; id < CAS_GATEWAYS_MAX + 10; id++) {
+        report(w, &app, id, "many");
+    }
+    all = reports(w, NULL, NULL);
+    assert_int_equal(json_array_size(all), CAS_GATEWAYS_MAX);
+    assert_string_equal(field_text(json_array_get(all, 0), "report"), "genuine");
+    assert_true(field_flag(w->answer, "more"));
+    process_end(&gateway);
+    process_end(&app);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, end)
 
 int main(void)
@@ -156,6 +263,8 @@ int main(void)
         TEST(one_process_and_its_restarts_are_one_gateway),
         TEST(the_state_is_bounded),
         TEST(a_client_with_the_right_counts_until_it_is_revoked),
+        TEST(reports_and_keys_reach_only_those_with_the_right),
+        TEST(a_client_neither_replaces_nor_displaces_the_reports_of_others),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -154,6 +154,7 @@ static void release(struct cas *c)
     json_decref(c->keys);
     json_decref(c->issued);
     json_decref(c->gateways);
+    json_decref(c->reports.rows);
     json_decref(c->platform);
     json_decref(c->seat_zones);
     free(c->cluster_text);
@@ -325,6 +326,8 @@ static const struct route {
     {"POST", "/v1/journal", cas_on_journal},
     {"GET", "/v1/gateway", cas_on_edition},
     {"POST", "/v1/gateway", cas_on_gateway},
+    {"GET", "/v1/gateway-reports", cas_on_gateway_reports},
+    {"POST", "/v1/gateway-reports", cas_on_gateway_report},
     {"POST", "/v1/zone", cas_on_zone},
     {"GET", "/v1/acl", cas_on_acl},
     {"GET", "/v1/clients", cas_on_clients},

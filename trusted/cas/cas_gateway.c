@@ -38,9 +38,9 @@ static json_t *edition(const struct cas *c)
 void cas_on_edition(struct cas_turn *t)
 {
     cas_gateways_hear(t);
-    cas_answer(
-        t, 200,
-        json_pack("{s:o,s:I}", "edition", edition(t->c), "acl", (json_int_t)t->c->clients.version));
+    cas_answer(t, 200,
+               json_pack("{s:o,s:I,s:s*}", "edition", edition(t->c), "acl",
+                         (json_int_t)t->c->clients.version, "report", cas_reports_demand(t->c)));
 }
 
 static bool names_host(struct cas_turn *t, const char *host)

@@ -160,14 +160,19 @@ void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous, 
     json_decref(row);
 }
 
-void cas_gateways_hear(struct cas_turn *t)
+json_t *cas_gateways_find(const struct cas_turn *t)
 {
     char id[ID_SIZE];
+    json_t *row;
 
-    if (t->has_key) {
-        (void)hex_encode(t->key_hash, ID_BYTES, id);
-        field_set_unsigned(json_object_get(t->c->gateways, id), "heard", t->c->clock.steady_s);
-    }
+    (void)hex_encode(t->key_hash, ID_BYTES, id);
+    row = json_object_get(t->c->gateways, id);
+    return t->has_key && counts(t->c, row) ? row : NULL;
+}
+
+void cas_gateways_hear(struct cas_turn *t)
+{
+    field_set_unsigned(cas_gateways_find(t), "heard", t->c->clock.steady_s);
 }
 
 static uint64_t count_unattested(const struct cas *c)

@@ -88,6 +88,13 @@ struct cas_backup_failure {
     struct explain why;      /* empty: the step has not failed */
 };
 
+/* cas_gateway_reports.c. Times are clock.steady_s. */
+struct cas_reports {
+    json_t *rows;                   /* may be NULL */
+    uint64_t until_s, keys_until_s; /* Gateways are asked for reports, and for keys in them. */
+    uint64_t full_until_s;          /* A report that was evicted would still count. */
+};
+
 struct cas {
     struct cas_store *store;
     struct cas_policy *policy;
@@ -96,9 +103,10 @@ struct cas {
     struct pki_pair ca;       /* issues */
     struct pki_pair ca_other; /* is trusted, too: the next one, or without a key the former one */
     struct cas_ca_step ca_step;
-    char *ca_bundle;       /* certificates of both, and the links from former ones */
-    json_t *keys, *issued; /* cas_keys.h; may be NULL */
-    json_t *gateways;      /* cas_gateway_list.c; may be NULL */
+    char *ca_bundle;            /* certificates of both, and the links from former ones */
+    json_t *keys, *issued;      /* cas_keys.h; may be NULL */
+    json_t *gateways;           /* cas_gateway_list.c; may be NULL */
+    struct cas_reports reports; /* not stored */
     struct config_register reg;
     struct cluster cluster;                 /* what it hands out: register_latest */
     char *cluster_text, *cluster_signature; /* base64 */
@@ -429,10 +437,17 @@ void cas_clock_take(struct cas_clock *c, const json_t *row);
 void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous,
                       struct cas_batch *b);
 void cas_gateways_hear(struct cas_turn *t);
+/* The row of the attested gateway that asks, or NULL. */
+json_t *cas_gateways_find(const struct cas_turn *t);
 bool cas_gateways_read(struct cas *c, const char *id, json_t *row);
 void cas_gateways_describe(const struct cas *c, json_t *to);
 /* QRM-36: the key "gateway" of a node whose supervisor has no key, and so does not report. */
 void cas_gateways_describe_node(const struct cas *c, const struct cluster_member *m, json_t *to);
+
+/* cas_gateway_reports.c: CAS-91. What gateways are to report: "figures", "keys" or NULL. */
+const char *cas_reports_demand(struct cas *c);
+void cas_on_gateway_report(struct cas_turn *t);
+void cas_on_gateway_reports(struct cas_turn *t);
 
 /* cas_backup.c */
 /* BAK-12: whether the client `backup` is reserved for an attested program. */

@@ -19,6 +19,7 @@ cas_lib = static_library('cas', files(
     'cas_former.c',
     'cas_gateway.c',
     'cas_gateway_list.c',
+    'cas_gateway_reports.c',
     'cas_health.c',
     'cas_health_keys.c',
     'cas_invite.c',
