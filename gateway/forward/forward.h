@@ -56,4 +56,15 @@ void forwarding_receive(struct user *u, uint32_t place, struct bytes push);
 /* Whether other gateways wait for this one, so that it should not end yet. */
 bool forwarding_has_work(const struct engine *e);
 
+/* ---- for the console ---- */
+
+struct pool_status {
+    uint64_t member, executor; /* They are equal at the executor. */
+    uint64_t forwarded;        /* commands, ever */
+    struct bytes last_key;     /* the start of the first key of one of the latest */
+};
+
+/* False: the user has no shared keys at present, or has not found the executor. */
+bool forwarding_status(const struct user *u, struct pool_status *ret);
+
 #endif

@@ -53,6 +53,9 @@ struct forwarding {
     struct outgoing *current; /* to the executor, or NULL */
     uint64_t opened_us;       /* when that was */
     uint64_t open_at_ms;      /* After a failure, no tunnel is opened before this. */
+    uint64_t forwarded_n;     /* These three are only for struct pool_status. */
+    size_t last_key_n;
+    uint8_t last_key[WORD_QUOTED_MAX];
 
     size_t incoming_n;
     uint64_t claims_made;

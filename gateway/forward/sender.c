@@ -163,6 +163,31 @@ static bool make_room(struct forwarded *q, size_t more)
     return true;
 }
 
+static void note_departure(struct forwarding *f, const struct call *first, size_t n)
+{
+    f->forwarded_n += n;
+    if (first->uses_n > 0) {
+        const struct bytes key = key_name(first->uses[0].key);
+
+        f->last_key_n = key.n < sizeof(f->last_key) ? key.n : sizeof(f->last_key);
+        bytes_copy(f->last_key, (struct bytes){key.p, f->last_key_n});
+    }
+}
+
+bool forwarding_status(const struct user *u, struct pool_status *ret)
+{
+    const struct forwarding *f = u->forwarding;
+
+    if (f == NULL || f->pool.executor.id == 0) {
+        return false;
+    }
+    *ret = (struct pool_status){.member = f->pool.self.id,
+                                .executor = f->pool.executor.id,
+                                .forwarded = f->forwarded_n,
+                                .last_key = {f->last_key, f->last_key_n}};
+    return true;
+}
+
 bool sender_forward(struct session *s, size_t n)
 {
     struct forwarding *f = s->user->forwarding;
@@ -178,6 +203,7 @@ bool sender_forward(struct session *s, size_t n)
         }
         return false;
     }
+    note_departure(f, TAILQ_FIRST(&s->ready), n);
     for (; q->n < first + n; q->n++, q->left++) {
         q->steps[q->n] = TAILQ_FIRST(&s->ready);
         pipeline_take(q->steps[q->n], CALL_FORWARDED);

@@ -3,6 +3,7 @@
 
 #include "client/profile.h"
 #include "gateway/server/directory.h"
+#include "gateway/server/report.h"
 #include "gateway/server/worker.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -48,6 +49,7 @@ struct acl_poll {
     uint64_t fresh_ms;   /* when the last question that was answered was asked */
     uint64_t refetch_ms; /* 0: the list is complete */
     bool askers_are_new;
+    bool is_watched; /* The CAS has asked for a report last time. */
     /* The job. */
     struct askers asking;
     struct https_line *line;
@@ -59,15 +61,21 @@ struct acl_poll {
     json_t *news, *list; /* list NULL: nothing has changed */
     const struct asker *served;
     bool is_partial, is_paused;
+    enum report_demand demand; /* of the last poll */
+    json_t *report;            /* NULL: there is none to send */
+    size_t reporter;           /* chooses the asker that sends it */
 };
 
 /* ---- on the worker's thread ---- */
 
+/* Asks with the certificate of the client at `path`. `body` is borrowed, and makes it a POST. */
 static enum err ask_as(struct acl_poll *p, const struct https_peer *cas, const char *path,
-                       json_t **ret)
+                       const char *route, json_t *body, json_t **ret)
 {
-    struct cas_ask ask = {
-        .method = "GET", .path = "/v1/acl?deny=1", .timeout_ms = TIMEOUT_MS, .refused = ""};
+    struct cas_ask ask = {.method = body == NULL ? "GET" : "POST",
+                          .path = route,
+                          .timeout_ms = TIMEOUT_MS,
+                          .refused = ""};
     const struct profile *f = &p->profile;
     struct identity *id = NULL;
     enum err err;
@@ -77,6 +85,7 @@ static enum err ask_as(struct acl_poll *p, const struct https_peer *cas, const c
                             &id, &p->why));
     ask.cert = identity_certificate(id);
     ask.key = SSL_CTX_get0_privatekey(identity_ssl_ctx(id));
+    ask.body = json_incref(body);
     err = cas_call(cas, &ask, ret, &p->why);
     identity_free(id);
     return err;
@@ -92,7 +101,7 @@ static enum err fetch_list(struct acl_poll *p, const struct https_peer *cas)
     for (size_t i = 0; i < p->asking.n && p->list == NULL && err != ERR_UNAVAILABLE; i++) {
         json_t *answer = NULL;
 
-        err = ask_as(p, cas, p->asking.asker[i].path, &answer);
+        err = ask_as(p, cas, p->asking.asker[i].path, "/v1/acl?deny=1", NULL, &answer);
         if (err != OK && p->has_users && strcmp(p->asking.asker[i].path, p->own.path) == 0) {
             return err;
         }
@@ -116,6 +125,17 @@ static enum err fetch_list(struct acl_poll *p, const struct https_peer *cas)
     return p->list == NULL ? ERR_UNAVAILABLE : OK;
 }
 
+/* A failure only leaves a gap in the console. The next client then tries, since this one may have
+ * been revoked. */
+static void send_report(struct acl_poll *p, const struct https_peer *cas)
+{
+    const char *path = p->asking.asker[p->reporter % p->asking.n].path;
+    json_t *answer = NULL;
+
+    p->reporter += ask_as(p, cas, path, REPORT_PATH, p->report, &answer) != OK;
+    json_decref(answer);
+}
+
 static enum err ask_with(struct acl_poll *p, const char *ca_pem)
 {
     const struct cas_ask ask = {
@@ -132,6 +152,11 @@ static enum err ask_with(struct acl_poll *p, const char *ca_pem)
     cas.ca_pem = ca_pem;
     cas.line = &p->line;
     TRY(cas_call(&cas, &ask, &p->news, &p->why));
+    cas.line = NULL;
+    p->demand = report_take_demand(p->news);
+    if (p->report != NULL && p->asking.n > 0) {
+        send_report(p, &cas);
+    }
     if (json_equal(p->news, p->edition)) {
         return OK;
     }
@@ -139,7 +164,6 @@ static enum err ask_with(struct acl_poll *p, const char *ca_pem)
         p->list = json_pack("{s:{}}", "clients");
         return OK;
     }
-    cas.line = NULL;
     return fetch_list(p, &cas);
 }
 
@@ -198,13 +222,15 @@ static void on_asked(void *job)
         node_log("warning", "%s; changes of users and rules wait", p->why.text);
     }
     p->is_heard = p->err == OK;
+    p->is_watched = p->is_heard && p->demand != REPORT_NONE;
     p->fresh_ms = p->began_ms;
     if (p->list != NULL) {
         take_list(p);
     }
     json_decref(p->news);
     json_decref(p->list);
-    p->news = p->list = NULL;
+    json_decref(p->report);
+    p->news = p->list = p->report = NULL;
 }
 
 static void add_asker(struct acl_poll *p, const struct account *a)
@@ -263,17 +289,23 @@ static bool prepare(struct acl_poll *p)
 static void start(struct acl_poll *p)
 {
     if (!p->worker.is_busy && !p->gateway->is_ending && prepare(p)) {
+        json_decref(p->report);
+        p->report = p->is_watched ? report_request(p->gateway, p->demand) : NULL;
         (void)worker_start(&p->worker);
     }
+}
+
+static uint64_t interval_ms(const struct acl_poll *p)
+{
+    return p->has_users || !p->has_told || p->is_watched || p->gateway->engine.is_paused
+               ? POLL_WITH_USERS_MS
+               : POLL_MS;
 }
 
 void acl_poll_tick(struct acl_poll *p)
 {
     if (p != NULL &&
-        (p->askers_are_new ||
-         p->gateway->engine.now_ms - p->began_ms >=
-             (p->has_users || !p->has_told || p->gateway->engine.is_paused ? POLL_WITH_USERS_MS
-                                                                           : POLL_MS))) {
+        (p->askers_are_new || p->gateway->engine.now_ms - p->began_ms >= interval_ms(p))) {
         start(p);
     }
 }
@@ -334,6 +366,7 @@ void acl_poll_free(struct acl_poll *p)
         json_decref(p->entries);
         json_decref(p->news);
         json_decref(p->list);
+        json_decref(p->report);
         free(p);
     }
 }

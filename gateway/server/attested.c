@@ -7,6 +7,7 @@
 #include "common/hex.h"
 #include "daemons/enroll/prove.h"
 #include "gateway/server/directory.h"
+#include "gateway/server/report.h"
 #include "gateway/server/sources.h"
 #include "gateway/server/stream.h"
 #include "gateway/server/worker.h"
@@ -46,6 +47,8 @@ struct attested {
     struct explain why;
     json_t *answer;
     char *key_pem;
+    enum report_demand demand; /* of the last poll */
+    json_t *report;            /* NULL: there is none to send */
     /* Of the last answer. */
     struct gateway_users users;
     struct cluster cluster;
@@ -82,6 +85,18 @@ static enum err prove_self(struct attested *a)
     return err == OK && a->key_pem == NULL ? pki_refuse(&a->why, "no key can be made") : err;
 }
 
+/* A failure only leaves a gap in the console. */
+static void send_report(const struct attested *a)
+{
+    const struct prove_ask ask = {"POST", REPORT_PATH, json_incref(a->report), a->key, a->cert};
+    json_t *answer = NULL;
+    struct explain why;
+
+    if (prove_call(&a->prove, &ask, &answer, &why) == OK) {
+        json_decref(answer);
+    }
+}
+
 static void ask_cas(void *job)
 {
     struct attested *a = job;
@@ -93,6 +108,10 @@ static void ask_cas(void *job)
     a->err = a->must_prove ? OK : prove_call(&a->prove, &look, &news, &a->why);
     if (a->err == OK && !json_equal(json_object_get(news, "edition"), a->edition)) {
         a->err = prove_self(a);
+    }
+    a->demand = a->must_prove ? a->demand : report_take_demand(news);
+    if (a->err == OK && a->report != NULL) {
+        send_report(a);
     }
     json_decref(news);
 }
@@ -267,6 +286,8 @@ void attested_tick(struct attested *a)
 
     if (!a->worker.is_busy && !a->gateway->is_ending && now_ms >= a->look_at_ms) {
         a->must_prove = renewal_is_due(&a->renewal, now_ms / 1000, 0);
+        json_decref(a->report);
+        a->report = report_request(a->gateway, a->demand);
         (void)worker_start(&a->worker);
     }
 }
@@ -337,6 +358,7 @@ void attested_stop(struct attested *a)
         forget_own(a);
         json_decref(a->edition);
         json_decref(a->previous);
+        json_decref(a->report);
         X509_free(a->cert);
         EVP_PKEY_free(a->key);
         free(a->ca_pem);

@@ -11,6 +11,7 @@
 #include "gateway/server/connection.h"
 #include "gateway/server/listener.h"
 #include "gateway/server/passwords.h"
+#include "gateway/server/report.h"
 #include "gateway/server/sources.h"
 #include "os/courtesy.h"
 #include "os/log.h"
@@ -214,18 +215,8 @@ static void on_signal(evutil_socket_t number, short what, void *arg)
 static bool on_metrics(void *arg, const struct metrics *m)
 {
     struct gateway *g = arg;
-    struct engine_counters *n = &g->engine.counters;
-    json_t *all = json_object();
 
-    n->buffer_bytes = g->engine.allocator.used;
-#define JSON_SUM(value) json_integer((json_int_t)(value))
-#define JSON_NOW JSON_SUM
-#define JSON_TIMES(l) metrics_latency_json((l).buckets, LATENCY_BUCKETS, (l).sum_us)
-#define GATEWAY_COUNTER(name, info, kind, ...)                                                     \
-    (void)json_object_set_new(all, #name, JSON_##kind(n->name));
-#include "common/counters.def"
-    metrics_section(m, "gateway", all);
-    json_decref(all);
+    report_write_metrics(g, m);
     return !g->is_ending && accounts_any_ready(g);
 }
 

@@ -103,6 +103,29 @@ void metrics_section(const struct metrics *m, const char *section, const json_t 
     }
 }
 
+void metrics_labelled(const struct metrics *m, const char *section, const char *label, json_t *rows)
+{
+    for (const struct counter *c = counters; c->name != NULL; c++) {
+        struct family f;
+        const char *name;
+        const json_t *row;
+
+        if (strcmp(c->section, section) != 0) {
+            continue;
+        }
+        f = family_of(m, c);
+        json_object_foreach(rows, name, row)
+        {
+            char labels[2 * LABELS_MAX];
+            const int n = snprintf(labels, sizeof(labels), "%s=\"%s\"", label, name);
+
+            if ((size_t)n < sizeof(labels) && strpbrk(name, "\"\\\n") == NULL) {
+                print_sample(&f, labels, json_object_get(row, c->name));
+            }
+        }
+    }
+}
+
 /* The counters of section `own` lie in `report` itself, the others under their section's name. */
 static const json_t *value_of(const struct counter *c, const json_t *report, const char *own)
 {

@@ -25,6 +25,9 @@ struct metrics_node {
 
 /* Writes the counters of a section, such as "cas", that `values` has. True counts as 1. */
 void metrics_section(const struct metrics *m, const char *section, const json_t *values);
+/* The same for each member of the object `rows`, whose name becomes the value of the label. */
+void metrics_labelled(const struct metrics *m, const char *section, const char *label,
+                      json_t *rows);
 /* Writes all counters and histograms of the reports of nodes. */
 void metrics_nodes(const struct metrics *m, const struct metrics_node *nodes, size_t n);
 /* Writes from the health of the CAS whether the cluster is protected, and each member's TEE. */

@@ -4,6 +4,7 @@
 import contextlib
 import json
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -55,6 +56,35 @@ class Ports(Case):
                 self.assertGreater(metric(port + GATEWAY, f"avocado_gateway_{kind}_seconds_sum"), 0)
             self.assertEqual(metric(port + GATEWAY, "avocado_gateway_keyspace_hits_total"), redis.info("keyspace_hits"))
             self.assertIn("\navocado_gateway_commands_returned_total 0\n", get(port + GATEWAY, "/metrics")[1])
+
+    def test_the_labels_of_the_gateway_are_bounded_and_hold_no_data(self):
+        port = free_ports(4)
+        with Cluster("--redis", "any", nodes=1, env={"AVOCADO_METRICS": str(port)}) as c, contextlib.ExitStack() as stack:
+            def connect():
+                address = "127.0.0.1", int((c.dir / "gateway.port").read_text())
+                return stack.enter_context(Connection(socket.create_connection(address, HANG_S)))
+
+            def labels(name):
+                found = re.findall(rf'^avocado_gateway_{name}\{{\w+="(.*)"\}} (\d+)$', get(port + GATEWAY, "/metrics")[1], re.M)
+                return {label: int(value) for label, value in found if value != "0"}
+
+            redis = connect()
+            redis.pipeline("SET private-key private-value", "GET private-key", "GET private-key", "INCR private-key", "GET",
+                           "private-command", "CLIENT private-subcommand", "CLIENT SETNAME private-name", "CONFIG RESETSTAT")
+            self.assertEqual(labels("command_duration_seconds_count"),
+                             {"set": 1, "get": 2, "incr": 1, "client|setname": 1, "config|resetstat": 1})
+            self.assertEqual(labels("command_failed_total"), {"incr": 1})
+            self.assertEqual(labels("command_rejected_total"), {"get": 1, "client": 1})
+            self.assertNotIn("private", get(port + GATEWAY, "/metrics")[1])
+            connect()("PING")
+            self.assertEqual(labels("user_connections"), {"default": 2})
+
+            for n in range(33):
+                self.expect(run("avocado", "client", "add", f"u{n}", "--all", "--password-file=-", "--dir", c.dir, stdin=b"a-test-password"), OK)
+            for n in range(33):
+                self.assertEqual(connect()("AUTH", f"u{n}", "a-test-password"), "OK")
+            users = labels("user_connections")
+            self.assertEqual((len(users), users["default"], users["(other)"], sum(users.values())), (33, 2, 2, 35))
 
     def test_in_split_mode_the_host_serves_and_names_the_address(self):
         port = free_ports(6)

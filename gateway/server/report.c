@@ -1,0 +1,279 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/server/report.h"
+
+#include "common/hex.h"
+#include "gateway/commands/server/stats.h"
+#include "gateway/forward/forward.h"
+#include "gateway/resp/word.h"
+#include "gateway/server/listener.h"
+#include "os/json_field.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { USERS_NAMED = 32, SLOW_ENTRIES = 32, ID_TEXT = 17 };
+
+static json_t *number(uint64_t value)
+{
+    return json_integer((json_int_t)value);
+}
+
+static json_t *histogram(const struct latency *l)
+{
+    return metrics_latency_json(l->buckets, LATENCY_BUCKETS, l->sum_us);
+}
+
+/* ---- what the metrics and the report share ---- */
+
+static json_t *counters_json(struct gateway *g)
+{
+    struct engine_counters *n = &g->engine.counters;
+    json_t *all = json_object();
+
+    n->buffer_bytes = g->engine.allocator.used;
+    n->buffer_limit = g->engine.memory_max;
+    n->connections_limit = g->options.connections_max;
+    n->slowlog_entries = g->engine.slow_entries_n;
+#define JSON_SUM number
+#define JSON_NOW number
+#define JSON_TIMES(l) histogram(&(l))
+#define GATEWAY_COUNTER(name, info, kind, ...)                                                     \
+    (void)json_object_set_new(all, #name, JSON_##kind(n->name));
+#include "common/counters.def"
+    return all;
+}
+
+/* The names come from the table of commands, so clients cannot add any. */
+static json_t *commands_json(const struct engine *e)
+{
+    json_t *all = json_object();
+
+    for (size_t i = 0; i < e->table.n; i++) {
+        const struct command_stats *n = stats_of_command(e, i);
+
+        if (n != NULL) {
+            (void)json_object_set_new(
+                all, e->table.rows[i].command->name,
+                json_pack("{s:o,s:o,s:o}", "duration", histogram(&n->duration), "failed",
+                          number(n->failed), "rejected", number(n->rejected)));
+        }
+    }
+    return all;
+}
+
+struct user_totals {
+    const struct user *user; /* NULL stands for the connections that have not logged in. */
+    uint64_t connections, buffer_bytes;
+};
+
+static int compare_connections(const void *left, const void *right)
+{
+    const struct user_totals *a = left, *b = right;
+
+    return (a->connections < b->connections) - (a->connections > b->connections);
+}
+
+/* Returns the users with the most connections first, or NULL without memory. */
+static struct user_totals *count_users(const struct engine *e, size_t *ret_n)
+{
+    struct user_totals *all;
+    const struct session *s;
+    const struct user *u;
+    size_t n = 1;
+
+    LIST_FOREACH (u, &e->users, link) {
+        n++;
+    }
+    if ((all = calloc(n, sizeof(*all))) == NULL) {
+        return NULL;
+    }
+    n = 0;
+    LIST_FOREACH (u, &e->users, link) {
+        all[n++].user = u;
+    }
+    LIST_FOREACH (s, &e->sessions, link) {
+        size_t i = 0;
+
+        while (i < n && all[i].user != s->user) {
+            i++;
+        }
+        all[i].connections++;
+        all[i].buffer_bytes += s->memory.used;
+    }
+    *ret_n = n + 1;
+    qsort(all, *ret_n, sizeof(*all), compare_connections);
+    return all;
+}
+
+static void add_to_field(json_t *object, const char *name, uint64_t n)
+{
+    field_set_unsigned(object, name, field_unsigned(object, name) + n);
+}
+
+/* A user that was changed has two accounts for a while, so rows are summed up by name. */
+static json_t *users_json(const struct engine *e)
+{
+    size_t n = 0, named_n = 0;
+    struct user_totals *users = count_users(e, &n);
+    json_t *all = json_object();
+
+    for (size_t i = 0; i < n; i++) {
+        const struct user *u = users[i].user;
+        const char *name = "(none)";
+        json_t *row;
+
+        if (u != NULL) {
+            name = named_n++ < USERS_NAMED ? u->name : "(other)";
+        }
+        if (json_object_get(all, name) == NULL) {
+            (void)json_object_set_new(all, name, json_object());
+        }
+        row = json_object_get(all, name);
+        add_to_field(row, "connections", users[i].connections);
+        add_to_field(row, "buffer_bytes", users[i].buffer_bytes);
+    }
+    free(users);
+    return all;
+}
+
+void report_write_metrics(struct gateway *g, const struct metrics *m)
+{
+    json_t *counters = counters_json(g), *commands = commands_json(&g->engine);
+    json_t *users = users_json(&g->engine);
+
+    metrics_section(m, "gateway", counters);
+    metrics_labelled(m, "gateway_command", "command", commands);
+    metrics_labelled(m, "gateway_user", "user", users);
+    json_decref(counters);
+    json_decref(commands);
+    json_decref(users);
+}
+
+/* ---- the report ---- */
+
+/* Keys travel in an object of their own, which the CAS gives only to the owner. The report refers
+ * to them by an id. `keys` may be NULL. */
+static void add_key(json_t *keys, const char *id, struct bytes key)
+{
+    char hex[2 * WORD_QUOTED_MAX + 1];
+
+    if (keys != NULL && key.n > 0) {
+        (void)hex_encode(key.p, key.n < WORD_QUOTED_MAX ? key.n : WORD_QUOTED_MAX, hex);
+        (void)json_object_set_new(keys, id, json_string(hex));
+    }
+}
+
+static json_t *slowlog_json(const struct engine *e, json_t *keys)
+{
+    struct slow_command c = {.id = UINT64_MAX};
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < SLOW_ENTRIES && slowlog_find_before(e, c.id, &c); i++) {
+        char id[24];
+
+        (void)snprintf(id, sizeof(id), "%" PRIu64, c.id);
+        (void)json_array_append_new(
+            list, json_pack("{s:s,s:I,s:o,s:s,s:s,s:s}", "id", id, "at", (json_int_t)c.unix_s, "us",
+                            number(c.us), "command", c.command, "user", c.user, "peer", c.peer));
+        add_key(keys, id, c.key);
+    }
+    return list;
+}
+
+/* Whoever knows a member's id can act as that member, so reports have only a hash of it. */
+static const char *member_text(uint64_t id, char to[static ID_TEXT])
+{
+    uint8_t key[SIPHASH_KEY_LEN] = {0};
+
+    memcpy(key, &id, sizeof(id));
+    (void)snprintf(to, ID_TEXT, "%016" PRIx64, siphash(key, (struct bytes){0}));
+    return to;
+}
+
+static json_t *pools_json(const struct engine *e, json_t *keys)
+{
+    json_t *list = json_array();
+    const struct user *u;
+
+    LIST_FOREACH (u, &e->users, link) {
+        struct pool_status pool;
+        char id[ID_TEXT], executor[ID_TEXT];
+
+        if (forwarding_status(u, &pool)) {
+            (void)json_array_append_new(
+                list, json_pack("{s:s,s:s,s:s,s:o}", "id", member_text(pool.member, id), "executor",
+                                member_text(pool.executor, executor), "user", u->name, "forwarded",
+                                number(pool.forwarded)));
+            add_key(keys, id, pool.last_key);
+        }
+    }
+    return list;
+}
+
+/* HOST:PORT. It tells the gateways apart, and need not be an address that clients can use. */
+static json_t *name_json(const struct gateway *g)
+{
+    const struct gateway_options *o = &g->options;
+    const uint16_t port = listeners_first_port(g);
+    char own[GATEWAY_HOST_MAX + 1] = "";
+    const char *host = o->host;
+
+    if (o->announced_port != 0) {
+        return json_sprintf("%s:%u", o->announced_host, o->announced_port);
+    }
+    if (host == NULL) {
+        (void)gethostname(own, sizeof(own) - 1);
+        host = own;
+    }
+    return port == 0 ? json_sprintf("%s, %s", host, o->listen[0])
+                     : json_sprintf("%s:%u", host, port);
+}
+
+static json_t *report_json(struct gateway *g, json_t *keys)
+{
+    const struct engine *e = &g->engine;
+
+    return json_pack("{s:o*,s:s,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "name", name_json(g), "version",
+                     AVOCADO_VERSION, "uptime_ms", number(e->now_ms - e->began_ms), "cpu_us",
+                     number(e->cpu_clock_us()), "counters", counters_json(g), "commands",
+                     commands_json(e), "users", users_json(e), "slowlog", slowlog_json(e, keys),
+                     "pools", pools_json(e, keys));
+}
+
+/* The CAS passes the text on without parsing it. This takes `value` over, which may be NULL. */
+static json_t *as_text(json_t *value)
+{
+    char *text = json_dumps(value, JSON_COMPACT);
+    json_t *string = json_string(text);
+
+    free(text);
+    json_decref(value);
+    return string;
+}
+
+json_t *report_request(struct gateway *g, enum report_demand demand)
+{
+    json_t *keys, *report;
+
+    if (demand == REPORT_NONE) {
+        return NULL;
+    }
+    keys = demand == REPORT_WITH_KEYS ? json_object() : NULL;
+    report = as_text(report_json(g, keys));
+    return json_pack("{s:s,s:o,s:o*}", "id", g->engine.run_id, "report", report, "keys",
+                     as_text(keys));
+}
+
+enum report_demand report_take_demand(json_t *answer)
+{
+    enum report_demand demand = REPORT_NONE;
+
+    if (field_is(answer, "report", "keys")) {
+        demand = REPORT_WITH_KEYS;
+    } else if (field_is(answer, "report", "figures")) {
+        demand = REPORT_FIGURES;
+    }
+    (void)json_object_del(answer, "report");
+    return demand;
+}

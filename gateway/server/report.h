@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_SERVER_REPORT_H
+#define GATEWAY_SERVER_REPORT_H
+
+/*
+ * What the gateway tells about itself: its metrics, and the same figures with the slow log as a
+ * report for the console. The report goes to the CAS, and only while somebody watches (CAS-91).
+ */
+
+#include "gateway/server/gateway.h"
+#include "os/net/metrics.h"
+
+#define REPORT_PATH "/v1/gateway-reports"
+
+/* The host can read these, so they contain no key and no argument. */
+void report_write_metrics(struct gateway *g, const struct metrics *m);
+
+enum report_demand { REPORT_NONE, REPORT_FIGURES, REPORT_WITH_KEYS };
+
+/* Reads the answer to GET /v1/gateway, and removes the demand from it. Any thread. */
+enum report_demand report_take_demand(json_t *answer);
+/* The body of a POST to REPORT_PATH. NULL: there is no demand, or no memory. */
+json_t *report_request(struct gateway *g, enum report_demand demand);
+
+#endif
