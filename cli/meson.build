@@ -1,6 +1,7 @@
 console_files = custom_target(output: 'console_files.c', capture: true,
     input: files('status/console/index.html', 'status/console/console.css', 'status/console/console.js',
-        'status/console/dom.js', 'status/console/plot.js', 'status/console/icon.svg'),
+        'status/console/dom.js', 'status/console/format.js', 'status/console/plot.js',
+        'status/console/redis.js', 'status/console/icon.svg'),
     command: [python, files('status/console/embed.py'), '@INPUT@'])
 
 # All but main(), so that tests and fuzzers can reach it.
@@ -106,6 +107,8 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/cmd_console.c',
     'status/cmd_status.c',
     'status/cmd_top.c',
+    'status/gateway_reports.c',
+    'status/gateway_view.c',
     'status/screen.c',
     'status/source.c',
     'status/status_connections.c',

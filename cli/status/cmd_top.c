@@ -72,6 +72,18 @@ static void print_node(struct screen *s, const json_t *n)
                 duration(n, "answers_us").text, field_flag(n, "slow") ? " SLOW" : "");
 }
 
+static void print_gateway(struct screen *s, const json_t *g)
+{
+    if (field_flag(g, "silent")) {
+        screen_line(s, SCREEN_BAD, "%-26s silent", field_text(g, "name"));
+        return;
+    }
+    screen_line(s, SCREEN_PLAIN, "%-26s %7s %10s %8s %8s %9s %6s", field_text(g, "name"),
+                amount(g, "connections").text, amount(g, "commands_per_s").text,
+                amount(g, "errors_per_s").text, duration(g, "read_p99_us").text,
+                duration(g, "write_p99_us").text, share(g, "buffer_bytes", "buffer_limit").text);
+}
+
 static void print_alarm(struct screen *s, const json_t *a)
 {
     char line[2048];
@@ -116,6 +128,7 @@ static void print_list(struct screen *s, const char *head, const json_t *list,
 static void print_view(struct screen *s, const json_t *v)
 {
     const json_t *load = json_object_get(v, "load");
+    const json_t *gateways = json_object_get(json_object_get(v, "redis"), "gateways");
     time_t at = field_number(v, "time_ms") / 1000;
     char clock[16], line[1024];
 
@@ -133,6 +146,9 @@ static void print_view(struct screen *s, const json_t *v)
                "NODE ADDRESS               STATE         KEYS READS/s WRITES/s    P99 HOST "
                "ENCLAVE    P50 ANSWERS",
                json_object_get(v, "nodes"), print_node);
+    print_list(s,
+               "GATEWAY                    CLIENTS COMMANDS/s ERRORS/s READ P99 WRITE P99 MEMORY",
+               json_array_size(gateways) == 0 ? NULL : gateways, print_gateway);
     print_list(s, "  OPS/s HOT KEY", json_object_get(v, "hot_keys"), print_hot_key);
     screen_line(s, SCREEN_PLAIN, "%s", "");
     print_list(s, NULL, json_object_get(v, "facts"), print_fact);

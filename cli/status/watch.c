@@ -15,7 +15,7 @@ void watch_options(struct watch *w, struct option_spec to[static WATCH_OPTIONS])
         {"interval", "TIME", "time between updates (default 1s)", OPTION_MS, &w->interval_ms, 100,
          60000, NULL},
         FLAG_OPTION("keys", &w->with_keys,
-                    "show the keys that are used most; for the client named owner"),
+                    "show hot keys, and those of slow commands; for the client named owner"),
     };
 
     w->interval_ms = 1000;
@@ -30,6 +30,11 @@ void watch_look(struct watch *w)
     survey_free(&w->before);
     w->before = w->now;
     source_survey(&w->source, &options, &w->now);
+    if (w->now.health != NULL) {
+        gateway_reports_refresh(&w->gateways, &w->source, w->with_keys);
+    } else {
+        gateway_reports_clear(&w->gateways);
+    }
 }
 
 /* Nodes tell the rights of a client only by what they answer. */
@@ -77,5 +82,6 @@ void watch_close(struct watch *w)
 {
     survey_free(&w->now);
     survey_free(&w->before);
+    gateway_reports_clear(&w->gateways);
     source_close(&w->source);
 }

@@ -5,7 +5,7 @@
 /* The live state of a cluster, for `avocado top` and `avocado console`: the view of `avocado
  * status`, with rates from the difference between two surveys. avocado-top(1) describes it. */
 
-#include "cli/status/source.h"
+#include "cli/status/gateway_reports.h"
 
 struct watch {
     const char *dir;
@@ -14,6 +14,7 @@ struct watch {
 
     struct source source;
     struct survey now, before;
+    struct gateway_reports gateways;
 };
 
 /* --dir, --interval, --keys */

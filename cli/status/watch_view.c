@@ -3,7 +3,7 @@
 
 #include "admin/protection.h"
 #include "cli/status/view.h"
-#include "common/latency.h"
+#include "common/quantile.h"
 #include "common/slots.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -96,23 +96,6 @@ static void add_load(struct load *to, const struct watch *w, const struct survey
     for (size_t i = 0; i < LATENCY_BUCKETS; i++) {
         to->write_times[i] += writes_in_bucket(n, i) - writes_in_bucket(before, i);
     }
-}
-
-/* Interpolates within a bucket, as Prometheus does. */
-static double quantile_us(const double buckets[static LATENCY_BUCKETS], double q)
-{
-    double rank = 0;
-
-    for (int i = 0; i < LATENCY_BUCKETS; i++) {
-        rank += buckets[i] * q;
-    }
-    for (int i = 0; i < LATENCY_BUCKETS; i++) {
-        if (buckets[i] > 0 && rank <= buckets[i]) {
-            return ldexp(1 + rank / buckets[i], i);
-        }
-        rank -= buckets[i];
-    }
-    return nan("");
 }
 
 /* Without a majority writes are refused at once, and their times would look like good news. */
@@ -292,5 +275,6 @@ json_t *watch_view(const struct watch *w)
     if (w->with_keys) {
         (void)json_object_set_new(o, "hot_keys", hot_keys_json(&w->now));
     }
+    gateway_view_add(&w->gateways, o);
     return o;
 }

@@ -73,6 +73,58 @@ static void test_rates_the_slow_node_and_a_copy(void **state)
     json_decref(view);
 }
 
+/* All of its GETs took from 8 to 16 microseconds, and every tenth was refused as overload. */
+static json_t *gateway_report(const char *name, int uptime_ms, int gets)
+{
+    return json_pack("{s:s,s:i,s:{s:i,s:i},s:{s:{s:{s:[i,i,i,i]},s:i}},s:{s:{s:i}}}", "name", name,
+                     "uptime_ms", uptime_ms, "counters", "commands", gets, "commands_overloaded",
+                     gets / 10, "commands", "get", "duration", "buckets", 0, 0, 0, gets, "failed",
+                     gets / 10, "users", "web", "connections", 7);
+}
+
+static void add_gateway(struct watch *w, const char *name, int age_s, json_t *before)
+{
+    (void)json_object_set_new(w->gateways.all, name,
+                              json_pack("{s:i,s:o,s:o}", "age_s", age_s, "before", before, "report",
+                                        gateway_report(name, 3000, 5200)));
+}
+
+static void test_rates_of_gateways_and_their_sums(void **state)
+{
+    static struct watch w;
+    const json_t *redis, *get, *alarm;
+    size_t i, warnings = 0;
+    json_t *view;
+
+    (void)state;
+    w.gateways.all = json_object();
+    add_gateway(&w, "a", 0, gateway_report("a", 1000, 5000));
+    add_gateway(&w, "b", 2, gateway_report("b", 2000, 5000));
+    add_gateway(&w, "new", 0, json_null());
+    add_gateway(&w, "silent", 9, gateway_report("silent", 1000, 0));
+    (void)json_object_set_new(w.gateways.all, "odd",
+                              json_pack("{s:{s:i,s:[i],s:{s:s},s:[s],s:[n]}}", "report", "name", 1,
+                                        "commands", 2, "users", "x", "y", "slowlog", "z", "pools"));
+    view = watch_view(&w);
+    redis = json_object_get(view, "redis");
+    get = json_array_get(json_object_get(redis, "commands"), 0);
+    assert_int_equal(json_array_size(json_object_get(redis, "gateways")), 5);
+    assert_int_equal(field_number(json_object_get(view, "load"), "redis_commands_per_s"), 300);
+    assert_int_equal(field_number(get, "per_s"), 300);
+    assert_int_equal(field_number(get, "errors_per_s"), 30);
+    assert_int_equal(field_number(get, "p50_us"), 12);
+    assert_int_equal(
+        field_number(json_array_get(json_object_get(redis, "users"), 0), "connections"), 21);
+    json_array_foreach(json_object_get(view, "alarms"), i, alarm)
+    {
+        warnings += field_is(alarm, "name", "GATEWAY OVERLOADED") &&
+                    strstr(field_text(alarm, "text"), "at a and other gateways") != NULL;
+    }
+    assert_int_equal(warnings, 1);
+    gateway_reports_clear(&w.gateways);
+    json_decref(view);
+}
+
 /* ACL-6 */
 static void test_a_hot_key_is_found_among_many_and_forgotten(void **state)
 {
@@ -122,6 +174,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rates_the_slow_node_and_a_copy),
+        cmocka_unit_test(test_rates_of_gateways_and_their_sums),
         cmocka_unit_test(test_a_hot_key_is_found_among_many_and_forgotten),
         cmocka_unit_test(test_a_flood_of_one_event_leaves_room_for_others),
     };

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows what /state says; avocado-top(1) describes its fields.
-import { html, rows, show } from "./dom.js";
+import { card, html, rows, show } from "./dom.js";
+import { amount, badge, duration, memory, quiet } from "./format.js";
 import { clock, plot } from "./plot.js";
+import { renderRedis } from "./redis.js";
 
 const POLL_MS = 1000, PATIENCE_MS = 10000, SLOTS = 1024;
 const NODE_STYLES = {
@@ -15,25 +17,6 @@ const VERDICTS = {
   lost: ["DATA LOST: keys are not served", "critical"],
   unknown: ["STATE UNKNOWN", "critical"],
 };
-
-const scaled = (base, units) => (value) => {
-  if (value === null || value === undefined) return "–";
-  let unit = 0;
-  for (; value >= base && unit < units.length - 1; unit++) value /= base;
-  return `${Number(value.toPrecision(3))}${units[unit]}`;
-};
-const amount = scaled(1000, ["", "k", "M", "G"]);
-const duration = scaled(1000, [" µs", " ms", " s"]);
-const size = scaled(1024, [" B", " KiB", " MiB", " GiB", " TiB"]);
-
-const badge = (text, style) => html("span", { class: `badge ${style}` }, text);
-const quiet = (text) => html("div", { class: "quiet" }, text);
-
-function memory(value, max) {
-  if (!max) return "–";
-  const meter = html("meter", { value, max, high: 0.8 * max });
-  return html("label", {}, `${Math.floor(100 * value / max)}% of ${size(max)}`, meter);
-}
 
 function nodeState(n) {
   if (n.copied_percent === undefined) return badge(n.state, NODE_STYLES[n.state] ?? "critical");
@@ -112,12 +95,6 @@ const facts = (s) => s.facts.flatMap((f) => [
   html("dd", { class: f.good ? "" : "warning" }, f.text, ...(f.name === "CAS" ? casMembers(s) : [])),
 ]);
 
-// A card with nothing to say takes no room.
-function card(id, isShown, fill) {
-  document.getElementById(id).closest("section").hidden = !isShown;
-  if (isShown) fill(id);
-}
-
 function groups(s) {
   const up = new Set(s.nodes.filter((n) => n.live).map((n) => n.node));
   const replica = (note, style) => (n) =>
@@ -164,6 +141,7 @@ function render(s) {
   show("nodes", ...rows(NODE_COLUMNS.filter(([, , , needs]) => !needs || s.nodes.some(needs)), s.nodes));
   show("facts", ...facts(s));
   show("not-shown", ...notShown.map((text) => html("li", {}, `Not shown: ${text}`)));
+  renderRedis(s);
   card("groups", s.groups?.length > 1, (id) => show(id, ...groups(s)));
   card("keys", s.hot_keys, (id) => show(id, hotKeys(s.hot_keys)));
   card("audit", s.audit?.log, (id) => show(id, auditLog(s.audit)));

@@ -20,6 +20,12 @@ export function show(id, ...children) {
   if (!next.isEqualNode(element)) element.replaceChildren(...next.childNodes);
 }
 
+// A card with nothing to say takes no room.
+export function card(id, isShown, render) {
+  document.getElementById(id).closest("section").hidden = !isShown;
+  if (isShown) render(id);
+}
+
 // The head and body of a table. A column is [title, item => content, class].
 export function rows(columns, items) {
   const head = ([title, , kind = ""]) => html("th", { scope: "col", class: kind }, title);

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+// Numbers with their units, and the small elements that several tables use.
+import { html } from "./dom.js";
+
+const scaled = (base, units) => (value) => {
+  if (value === null || value === undefined) return "–";
+  let unit = 0;
+  for (; value >= base && unit < units.length - 1; unit++) value /= base;
+  return `${Number(value.toPrecision(3))}${units[unit]}`;
+};
+export const amount = scaled(1000, ["", "k", "M", "G"]);
+export const duration = scaled(1000, [" µs", " ms", " s"]);
+export const size = scaled(1024, [" B", " KiB", " MiB", " GiB", " TiB"]);
+
+export const badge = (text, style) => html("span", { class: `badge ${style}` }, text);
+export const quiet = (text) => html("div", { class: "quiet" }, text);
+
+export const gauge = (text, value, max) =>
+  max ? html("label", {}, text, html("meter", { value, max, high: 0.8 * max })) : "–";
+
+export const memory = (value, max) =>
+  gauge(`${Math.floor(100 * value / max)}% of ${size(max)}`, value, max);

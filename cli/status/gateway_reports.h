@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_STATUS_GATEWAY_REPORTS_H
+#define CLI_STATUS_GATEWAY_REPORTS_H
+
+/*
+ * The reports of the gateways, which the CAS passes on (CAS-91). Any client can send one, so their
+ * contents may be anything. gateway/server/report.c writes the genuine ones.
+ */
+
+#include "cli/status/source.h"
+
+struct gateway_reports {
+    /* One member for each process: "reporter", "tee" and "age_s" from the CAS, and the parsed
+     * "report", its "keys", and the report "before" it. NULL: the CAS has given none. */
+    json_t *all;
+    bool has_more;      /* The CAS had no memory for all of them. */
+    struct explain why; /* It is empty unless the last request has failed. */
+    uint64_t retry_ms;
+};
+
+/* Asks the CAS, with the owner's key or else as the client. */
+void gateway_reports_refresh(struct gateway_reports *r, const struct source *s, bool with_keys);
+void gateway_reports_clear(struct gateway_reports *r);
+
+/* gateway_view.c: adds "redis" to a view, and extends its "load", "alarms" and "not_shown". */
+void gateway_view_add(const struct gateway_reports *r, json_t *view);
+
+#endif

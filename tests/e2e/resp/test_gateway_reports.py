@@ -1,0 +1,82 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The reports of gateways reach avocado top and the console through the CAS. CAS-91"""
+
+import contextlib
+import json
+import subprocess
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from cluster import BUILD, HANG_S, Case, Cluster, run
+from gateway import PATIENT_MS, Connection, Gateway, tls_context
+from shared_keys import Load
+from test_gateway_users import ATTESTED, CLIENTS, UsersCase, hashed
+from watching import running
+from world import digest
+
+KEY, VALUE = "a/private-key\x1b", "private-value"
+SHOWN_KEY = r"a/private-key\x1b"
+# On a busy machine the CAS may answer too late for one update.
+NOTHING: dict[str, list[Any]] = {name: [] for name in ("gateways", "commands", "users", "slowlog", "forwarding")}
+
+
+@contextlib.contextmanager
+def top(*options: object) -> Iterator[Callable[[], Any]]:
+    """Yields a function that returns the Redis side of the next update."""
+    with running(BUILD / "avocado", "top", "--json", "--count", 0, "--interval", "200ms", *options,
+                 stdout=subprocess.PIPE) as process:
+        yield lambda: json.loads(process.stdout.readline()).get("redis", NOTHING)
+
+
+def log_one_command(redis: Connection) -> None:
+    redis("CONFIG", "SET", "slowlog-log-slower-than", 0)
+    redis("HSET", KEY, "field", VALUE)
+    redis("CONFIG", "SET", "slowlog-log-slower-than", -1)
+
+
+def logged(view: Any) -> list[Any]:
+    return [entry for entry in view["slowlog"] if entry["command"] == "hset"]
+
+
+class FromFiles(Case):
+    def test_top_shows_gateways_commands_users_and_the_executor(self) -> None:
+        def is_complete() -> Any:
+            view = update()
+            rates = {row["command"]: row["per_s"] and row["p99_us"] for row in view["commands"]}
+            return rates.get("lpush") and any(row["per_s"] and row["executor"] for row in view["forwarding"]) and view
+
+        with Cluster() as c, Gateway(c) as one, Gateway(c) as two, top("--dir", c.dir, "--keys") as update:
+            with Load(self, [one.connect, two.connect], lambda redis, name: (redis("LPUSH", KEY, name), redis("RPOP", KEY))) as load:
+                view = load.until("one gateway forwards to the other", is_complete)
+                names = {row["name"] for row in view["gateways"]}
+                self.assertEqual({int(name.split(":")[-1]) for name in names}, {one.port, two.port})
+                row = next(row for row in view["forwarding"] if row["per_s"] and row["executor"])
+                self.assertEqual(({row["gateway"], row["executor"]}, row["user"], row["key"]), (names, "default", SHOWN_KEY))
+                load.until("all connections count", lambda: [(u["user"], u["connections"]) for u in update()["users"]] == [("default", 6)])
+            self.eventually("the table names both", lambda: all(name.encode() in c.avocado("top").stdout for name in names))
+
+
+class Attested(UsersCase):
+    def test_keys_reach_the_owner_who_asks_and_no_file(self) -> None:
+        w = self.world
+        self.serve(ATTESTED.format(measurement=digest(BUILD / "avocado-gateway"), ms=PATIENT_MS, hash=hashed("pw")),
+                   CLIENTS + "  - client: owner\n")
+        g = self.start("--cas", w.cas_address, "--cas-ca", w.dir / "ca.pem", "--evidence", f"software:{w.dir}/sw/platform",
+                       "--host", "127.0.0.1", attested=True)
+        log_one_command(self.enterContext(g.connect(tls_context(w.dir / "ca.pem", self.web))))
+        pair = "owner-client.crt", "owner-client.key"
+        (w.dir / pair[0]).write_text(w.owner("/v1/client", {"name": "owner", "key": w.new_key(pair[1])})["certificate"])
+        owner_yaml = w.client_yaml(pair).rename(w.dir / "owner.yaml")
+
+        with top("--cluster", owner_yaml, "--keys") as owner, top("--cluster", self.place.yaml) as admin:
+            self.eventually("the owner sees the key", lambda: [e.get("key") for e in logged(owner())] == [SHOWN_KEY], HANG_S)
+            self.assertNotIn(VALUE, json.dumps(owner()))
+            view = self.eventually("another client sees the entry", lambda: logged(view := admin()) and view, HANG_S)
+        self.assertEqual([(row["name"], row["reporter"], row["tee"]) for row in view["gateways"]],
+                         [(f"127.0.0.1:{g.tls_port}", "host 127.0.0.1", "software")])
+        self.assertEqual(logged(view)[0]["user"], "web")
+        self.assertNotIn("private", json.dumps(view))
+        self.assertNotIn(b"hset", run("avocado", "top", "--json", "--cluster", self.web).stdout)
+        for file in filter(lambda path: path.is_file(), w.dir.rglob("*")):
+            with contextlib.suppress(FileNotFoundError):
+                self.assertFalse(any(secret in file.read_bytes() for secret in (b"private-key", KEY.encode().hex().encode())), file)
