@@ -198,6 +198,34 @@ groups:
         annotations:
           summary: The gateway {{ $labels.instance }} refuses connections beyond its limit.
 
+      - alert: AvocadoGatewayOverloaded
+        expr: rate(avocado_gateway_commands_overloaded_total[1m]) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The gateway {{ $labels.instance }} refuses commands that have waited too long. Start
+            another gateway, or raise --memory if connections wait for memory.
+
+      # The rate of the queue time is the average number of connections that wait.
+      - alert: AvocadoGatewayQueueing
+        expr: rate(avocado_gateway_queue_time_ms_total[5m]) / 1000 > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Connections keep waiting at the gateway {{ $labels.instance }}. Raise --memory if they
+            wait for memory; otherwise give the gateway or the nodes more processor time.
+
+      - alert: AvocadoGatewayMemoryShort
+        expr: avocado_gateway_buffer_bytes / avocado_gateway_buffer_limit > 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The gateway {{ $labels.instance }} uses more than 90 % of its memory. Find the user in
+            avocado console and its connections with CLIENT LIST, or raise --memory.
+
       - alert: AvocadoGatewayClockWrong
         expr: avocado_gateway_clock_error_ms > 0
         for: 1m

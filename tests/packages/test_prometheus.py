@@ -24,6 +24,10 @@ TROUBLES = {
     "NoGateway": {"avocado_cas_gateways": "3", "avocado_cas_gateways_serving": "0"},
     "GatewayDown": {"avocado_cas_gateways": "3", "avocado_cas_gateways_serving": "2"},
     "GatewayFull": {"avocado_gateway_connections_refused_total": "0+1"},
+    "GatewayClockWrong": {"avocado_gateway_clock_error_ms": "2000"},
+    "GatewayOverloaded": {"avocado_gateway_commands_overloaded_total": "0+9"},
+    "GatewayQueueing": {"avocado_gateway_queue_time_ms_total": "0+120000"},
+    "GatewayMemoryShort": {"avocado_gateway_buffer_bytes": "91", "avocado_gateway_buffer_limit": "100"},
     "Degraded": {"avocado_cas_condition": "1"},
     "ZoneAtRisk": {"avocado_zone_slots_at_risk": "64"},
     "NoMajority": {"avocado_node_slots_unserved": "64"},
@@ -72,7 +76,7 @@ class Prometheus(ReleaseCase):
             self.assertNotIn(status, (400, 422), text)
             return json.loads(text)["data"]["result"] if status == 200 else []
 
-        need("prometheus")
+        need("prometheus", "redis-cli")
         port = free_ports(7)
         web = port + 6
         config = re.sub(r"947(\d)", lambda m: str(port + int(m[1])), (SHIPPED / "prometheus.yml").read_text())
@@ -83,6 +87,7 @@ class Prometheus(ReleaseCase):
                 "prometheus", f"--config.file={self.dir}/prometheus.yml", f"--storage.tsdb.path={self.dir}/data",
                 f"--web.listen-address=127.0.0.1:{web}", "--log.level=error"):
             self.expect(c.avocado("put", "k", "v"), OK)
+            must("redis-cli", "-p", (c.dir / "gateway.port").read_text().strip(), "get", "k")
             self.eventually("six daemons are scraped", lambda: len(query("up == 1")) == 6)
             panels = [target["expr"] for panel in json.loads(dashboard)["panels"] for target in panel["targets"]]
             for expression in *panels, *set(re.findall(r"avocado_\w+", RULES)), "avocado:certificate:days_left > 1":
