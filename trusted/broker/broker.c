@@ -97,6 +97,9 @@ void broker_tick(struct broker *b, uint64_t now_ns)
     for (uint32_t i = 0; i < b->slots_n; i++) {
         struct listener *l = b->listeners[i];
 
+        if (l != NULL && !l->is_expected && broker_is_connected(b, l)) {
+            l->connected_ns = now_ns;
+        }
         if (l != NULL &&
             now_ns - l->heard_ns > (l->is_expected ? AWAIT_MS : BROKER_SILENCE_MS) * MS) {
             broker_drop(b, l);
@@ -136,7 +139,7 @@ static void carry_listeners_over(struct broker *b)
         if (l != NULL) {
             l->session = p->session;
             l->rules = *rules;
-            l->heard_ns = b->now_ns;
+            l->heard_ns = l->connected_ns = b->now_ns;
             l->missed = peers_tell(b, p->gateway, &(struct channel_answer){0});
             l->is_carried = p->is_carried = b->owes_pushes = true;
         }
@@ -172,7 +175,7 @@ static struct listener *find_listener(struct broker *b, const struct peer *from,
         l->session = from->session;
     }
     l->rules = *rules_of(b, l->session);
-    l->heard_ns = b->now_ns;
+    l->heard_ns = l->connected_ns = b->now_ns;
     if (!l->is_entire && !l->is_carried) {
         l->missed = peers_tell(b, m->gateway, &(struct channel_answer){0});
     }

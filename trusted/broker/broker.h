@@ -62,6 +62,7 @@ enum broker_plant {
     BROKER_PLANT_HIDES_MISSED,    /* PUB-11: a late listener is not told of earlier messages */
     BROKER_PLANT_OPENS_AT_ONCE,   /* PUB-12: listeners are neither awaited nor carried over */
     BROKER_PLANT_CARRIES_NOTHING, /* PUB-12: one that was carried over gets no message */
+    BROKER_PLANT_DROPS_SLOW,      /* PUB-5: a full log drops listeners that are alive */
 };
 void broker_plant(struct broker *b, unsigned plants);
 

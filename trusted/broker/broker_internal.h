@@ -23,15 +23,15 @@ struct listener {
     uint64_t id, gateway;
     uint32_t slot, generation, session;
     struct access rules; /* as last seen, for the time between two sessions */
-    uint64_t heard_ns;
-    bool takes_all; /* Some of its subscriptions had no room (PUB-6). */
+    uint64_t heard_ns,
+        connected_ns; /* when it was last heard, and last had a session in the term */
+    bool takes_all;   /* Some of its subscriptions had no room (PUB-6). */
     bool is_entire;
     bool is_carried;  /* It takes all messages from the start of the term until it is entire. */
     bool is_expected; /* It has not begun a generation yet. */
     struct channel_epoch missed; /* as of when it became entire, or was carried over */
 
-    uint32_t backlog;  /* messages in the log that are for it */
-    uint64_t moved_ns; /* when the backlog began, or last became shorter */
+    uint32_t backlog; /* messages in the log that are for it */
     /* The push that it has to acknowledge next. It stays the same when it is repeated. */
     uint64_t push_number; /* of its last message; 0: there is none */
     struct bytes push_items;

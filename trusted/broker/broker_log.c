@@ -3,7 +3,7 @@
 #include "common/check.h"
 #include "trusted/broker/broker_internal.h"
 
-enum { LOG_MAX = 4096, STALL_NS = 1000000000 };
+enum { LOG_MAX = 4096, RECONNECT_NS = 1000000000 };
 
 struct message {
     struct message *next;
@@ -31,7 +31,6 @@ static void release(struct broker *b, struct listener *l, uint64_t number)
     heap_free(b->config.heap, l->push_block, l->push_items.n);
     l->push_block = NULL;
     l->push_number = 0;
-    l->moved_ns = b->now_ns;
     while (l->backlog > 0 && (m = *at) != NULL && m->number <= number) {
         l->backlog -= listener_set_has(&m->to, l->slot);
         remove_from(&m->to, l->slot);
@@ -69,14 +68,16 @@ static struct message *new_message(struct broker *b, size_t n)
     return fits ? heap_alloc(b->config.heap, sizeof(struct message) + n) : NULL;
 }
 
-/* Publishers wait for listeners that make progress, and for no others. */
-static void drop_stalled(struct broker *b, struct listener_set *to)
+/* Publishers wait for every listener that has a session, or may be renewing it. One that is silent
+ * is dropped by broker_tick. */
+static void drop_disconnected(struct broker *b, struct listener_set *to)
 {
     for (uint32_t i = 0; i < b->slots_n; i++) {
         struct listener *l = b->listeners[i];
 
         if (l != NULL && l->backlog > 0 &&
-            (b->now_ns - l->moved_ns > STALL_NS || !broker_is_connected(b, l))) {
+            (b->now_ns - l->connected_ns > RECONNECT_NS ||
+             planted(b->plants, BROKER_PLANT_DROPS_SLOW))) {
             remove_from(to, i);
             if (planted(b->plants, BROKER_PLANT_DROPS_QUIETLY)) {
                 log_drop(b, l);
@@ -93,7 +94,7 @@ bool log_append(struct broker *b, const struct channel_message *message, struct 
     struct message *m = is_empty(&to) ? NULL : new_message(b, n);
 
     if (m == NULL && !is_empty(&to)) {
-        drop_stalled(b, &to);
+        drop_disconnected(b, &to);
         m = is_empty(&to) ? NULL : new_message(b, n);
     }
     if (m == NULL) {
@@ -110,8 +111,8 @@ bool log_append(struct broker *b, const struct channel_message *message, struct 
     b->log_n++;
     b->log_bytes += n;
     for (uint32_t i = 0; i < b->slots_n; i++) {
-        if (listener_set_has(&to, i) && b->listeners[i]->backlog++ == 0) {
-            b->listeners[i]->moved_ns = b->now_ns;
+        if (listener_set_has(&to, i)) {
+            b->listeners[i]->backlog++;
         }
     }
     return true;
