@@ -360,10 +360,12 @@ static void repeat(struct channels *c)
     begin_exchange(c, x);
 }
 
+/* Messages in the inbox delay no heartbeat, since a busy listener always has some. */
 static bool may_begin(const struct channels *c)
 {
-    return !c->exchange.is_open && !channels_has_events(c) && c->now_ns >= c->pause_ends_ns &&
-           channels_has_majority(c);
+    return !c->exchange.is_open &&
+           !channels_has_events(c, planted(c->plants, CHANNELS_PLANT_BUSY_IS_SILENT)) &&
+           c->now_ns >= c->pause_ends_ns && channels_has_majority(c);
 }
 
 /* PUB-1: whether a broker that this client does not reach may still come back. */
@@ -495,22 +497,22 @@ void channels_send(struct channels *c, struct bytes items, unsigned about)
 /* ---- events ---- */
 
 /* CHANNELS_FORGOTTEN waits for the end of a list, whose items stay the first until then. */
-bool channels_has_events(const struct channels *c)
+bool channels_has_events(const struct channels *c, bool wants_messages)
 {
-    return c->has_lost || (c->inbox.n > 0 && !c->is_inbox_taken) || c->end.kind != 0 ||
-           (c->has_forgotten && !c->exchange.is_open);
+    return c->has_lost || (wants_messages && c->inbox.n > 0 && !c->is_inbox_taken) ||
+           c->end.kind != 0 || (c->has_forgotten && !c->exchange.is_open);
 }
 
-bool channels_take(struct channels *c, struct channels_event *ret)
+bool channels_take(struct channels *c, bool wants_messages, struct channels_event *ret)
 {
     channels_free_taken(c);
-    if (!channels_has_events(c)) {
+    if (!channels_has_events(c, wants_messages)) {
         return false;
     }
     if (c->has_lost) {
         c->has_lost = false;
         *ret = (struct channels_event){.kind = CHANNELS_LOST};
-    } else if (c->inbox.n > 0) {
+    } else if (wants_messages && c->inbox.n > 0) {
         c->is_inbox_taken = true;
         c->port.acknowledge(c->port.arg);
         *ret = (struct channels_event){.kind = CHANNELS_MESSAGES,

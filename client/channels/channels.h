@@ -69,8 +69,9 @@ void channels_free(struct channels *c);
 
 /* Call it a few times a second, and within milliseconds while channels_is_waiting. */
 void channels_update(struct channels *c, uint64_t now_ns, const struct channels_view *view);
-bool channels_take(struct channels *c, struct channels_event *ret);
-bool channels_has_events(const struct channels *c);
+/* Messages that are not wanted yet stay unacknowledged, so the broker sends no more (PUB-16). */
+bool channels_take(struct channels *c, bool wants_messages, struct channels_event *ret);
+bool channels_has_events(const struct channels *c, bool wants_messages);
 bool channels_has_majority(const struct channels *c);
 bool channels_is_ready(const struct channels *c);
 /* It waits for time to pass, and not only for an answer. */
@@ -98,6 +99,7 @@ enum channels_plant {
     CHANNELS_PLANT_NO_REPEAT,       /* PUB-2: a new broker does not get the unsettled messages */
     CHANNELS_PLANT_TAKES_REPEATED,  /* PUB-3 */
     CHANNELS_PLANT_HIDES_LOSS,      /* PUB-4 */
+    CHANNELS_PLANT_BUSY_IS_SILENT,  /* PUB-16: messages in the inbox hold up the heartbeat */
 };
 void channels_plant(struct channels *c, unsigned plants);
 

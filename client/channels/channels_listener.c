@@ -91,5 +91,8 @@ bool channels_pushed(struct channels *c, struct bytes body)
     if (!inbox_add(&c->inbox, messages)) {
         channels_report_loss(c);
     }
-    return was_empty && c->inbox.n > 0;
+    if (!was_empty) { /* The earlier push came in another session, or from another broker. */
+        c->port.acknowledge(c->port.arg);
+    }
+    return c->inbox.n > 0;
 }

@@ -5,6 +5,9 @@
 #include "common/check.h"
 #include "trusted/wire/channel_wire.h"
 
+/* Waiting operations would take each slot that becomes free, and so hold up the heartbeat. */
+enum { RESERVED_SLOTS = 2 };
+
 void core_channels_attach(struct core *c, struct core_channels *k)
 {
     c->channels = k;
@@ -28,6 +31,7 @@ bool core_channels_call(struct core *c, uint64_t now_ns, uint32_t place, struct 
     struct core_channels *k = c->channels;
 
     CHECK((k->called >> place & 1) == 0);
+    s->reserved = s->reserved > RESERVED_SLOTS ? s->reserved : RESERVED_SLOTS;
     q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
     c->now_ns = now_ns > c->now_ns ? now_ns : c->now_ns;
     if (!s->up || rpc_call(c->rpc, c->now_ns, s->index, &q, &k->calls[place]) != OK) {

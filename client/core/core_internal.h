@@ -28,7 +28,7 @@ struct session {
     uint32_t in_rpc;
     uint64_t called_at; /* core.sent + 1 while a call to it has not left */
     uint32_t crowd;     /* as the replica said last (ABD-26) */
-    uint8_t reserved;   /* slots that operations leave to tunnels */
+    uint8_t reserved;   /* slots that operations leave to tunnels and channels */
     bool open;
     bool up;      /* open and not silent */
     bool leaving; /* it said so (CLI-7), or we (CLI-17): asked only where nobody else can be */

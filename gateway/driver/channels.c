@@ -10,7 +10,7 @@ static void take_events(struct user *u, struct channels *machine)
 {
     struct channels_event event;
 
-    while (channels_take(machine, &event)) {
+    while (channels_take(machine, outbox_wants_messages(u), &event)) {
         switch (event.kind) {
         case CHANNELS_DONE:
             outbox_list_done(u, event.bytes, event.is_listening);
@@ -110,7 +110,8 @@ enum backlog driver_channels_backlog(const struct driver_user *d)
     if (machine == NULL) {
         return !is_due ? BACKLOG_NONE : client_has_channels(d->client) ? BACKLOG_NOW : BACKLOG_SOON;
     }
-    if (channels_has_events(machine) || (is_due && channels_is_ready(machine))) {
+    if (channels_has_events(machine, outbox_wants_messages(&d->user)) ||
+        (is_due && channels_is_ready(machine))) {
         return BACKLOG_NOW;
     }
     return channels_is_waiting(machine) ? BACKLOG_SOON : BACKLOG_NONE;

@@ -88,6 +88,12 @@ enum gateway_plant {
     GATEWAY_PLANT_LEASE_IGNORED,      /* OBJ-9 */
     GATEWAY_PLANT_FIELDS_ONLY_HIDDEN, /* HFE-2 */
     GATEWAY_PLANT_EARLY_READ_TRUSTED, /* GW-42 */
+    GATEWAY_PLANT_COPIES_MESSAGES,    /* PUB-14 */
+    GATEWAY_PLANT_OUTRUNS_READERS,    /* PUB-15, like the next */
+    GATEWAY_PLANT_WAITS_FOR_EVER,
+    GATEWAY_PLANT_TAKES_ALL_PUSHES, /* PUB-16, like the next two */
+    GATEWAY_PLANT_WRITES_GO_ON,
+    GATEWAY_PLANT_EXPIRES_WAITING,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
@@ -197,6 +203,7 @@ struct user {
     uint64_t epoch;                  /* of its configuration; likewise */
     const struct eviction *eviction; /* NULL until then */
     bool shares_channels;            /* with other gateways; the driver serves its outbox */
+    bool has_message_backlog;        /* Its writes wait until messages have left (PUB-16). */
     bool may_forward;                /* The level has tunnels, and the program allows it. */
     bool has_no_watches;             /* The cluster is below level 2. */
     bool is_leaving;       /* It is being closed, and starts no further work in the background. */

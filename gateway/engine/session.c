@@ -9,10 +9,8 @@ enum {
     CALLS_BYTES_MAX = 4 << 20,
     READ_MAX = 64 << 10,
     MEMORY_MAX = 6 * STEP_BYTES_MAX,
-    /* GW-8: a connection may have so many bytes unsent whatever memory is free, */
+    /* GW-8: a connection may have so many bytes unsent whatever memory is free. */
     UNSENT_MIN = 1 << 20,
-    /* and a subscriber never more than this. */
-    MESSAGES_MAX = 64 << 20,
     /* GW-12: before login. */
     ANONYMOUS_ARGUMENTS = 10,
     ANONYMOUS_ARGUMENT_BYTES = 4 << 10,
@@ -29,8 +27,8 @@ static void init_empty(struct session *s, struct engine *e)
     s->memory = (struct memory){.allocator = &e->allocator,
                                 .limit = e->memory_max > MEMORY_MAX ? e->memory_max : MEMORY_MAX};
     s->began_ms = s->heard_ms = s->anonymous_since_ms = e->now_ms;
-    s->input = s->sending = s->output = s->held = empty;
-    s->read_ahead.memory = s->backlog.memory = &s->memory;
+    s->input = s->sending = s->output = empty;
+    s->read_ahead.memory = s->backlog.memory = s->held.memory = &s->memory;
     s->name = s->library_name = s->library_version = empty;
     STAILQ_INIT(&s->calls);
     TAILQ_INIT(&s->ready);
@@ -64,7 +62,7 @@ void session_reset(struct session *s)
 
 void session_fini(struct session *s)
 {
-    struct buffer *buffers[] = {&s->input, &s->sending,      &s->output,         &s->held,
+    struct buffer *buffers[] = {&s->input, &s->sending,      &s->output,
                                 &s->name,  &s->library_name, &s->library_version};
 
     CHECK(s->calls_n == 0);
@@ -74,6 +72,7 @@ void session_fini(struct session *s)
     }
     blocks_clear(&s->read_ahead);
     blocks_clear(&s->backlog);
+    blocks_clear(&s->held);
     session_set_user(s, NULL);
     if (s->peer_user != NULL) {
         s->peer_user->references--;
@@ -193,12 +192,6 @@ bool session_is_jammed(const struct session *s)
     return s->user != NULL && !s->has_input_ended && session_room(s) == 0 && is_output_full(s);
 }
 
-bool session_is_behind(const struct session *s, size_t free_memory)
-{
-    return session_unsent(s) + buffer_length(&s->held) > MESSAGES_MAX ||
-           (s->backlog.length > UNSENT_MIN && s->backlog.length > free_memory / 8);
-}
-
 /* ---- from bytes to calls ---- */
 
 /* Before login each command is read only after the one before it, which may lift the limits. */
@@ -309,6 +302,15 @@ static bool is_publish(const struct call *c)
     return c->command != NULL && (c->command->flags & PUBLISH) == PUBLISH;
 }
 
+/* PUB-16: a write may cause further messages. */
+static bool awaits_delivery(const struct call *c)
+{
+    const struct session *s = c->session;
+
+    return s->user != NULL && s->user->has_message_backlog && !s->is_internal &&
+           c->command != NULL && (c->command->flags & COMMAND_WRITE) != 0;
+}
+
 static bool dispatch_next(struct session *s)
 {
     struct call *c = s->waiting;
@@ -317,7 +319,7 @@ static bool dispatch_next(struct session *s)
         return false;
     }
     /* Messages wait for replies that are due, and an endless pipeline must not delay them. */
-    if (buffer_length(&s->held) > 0 && !c->is_spliced) {
+    if (!c->is_spliced && (s->held.length > 0 || awaits_delivery(c))) {
         return false;
     }
     if (s->barrier != NULL) { /* Messages keep their order on the way, and so can leave together. */
@@ -393,7 +395,7 @@ static void retire_calls(struct session *s)
             buffer_move(&s->output, &c->reply.buffer);
         }
         if (c->holds_messages && --s->awaited_n == 0) {
-            buffer_move(&s->output, &s->held);
+            blocks_transfer(&s->held, &s->backlog, &s->output);
         }
         call_release(c);
     }

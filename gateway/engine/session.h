@@ -99,7 +99,9 @@ struct session {
 
     struct transaction transaction;
     size_t awaited_n; /* calls for whose replies the messages in `held` wait */
-    struct buffer held;
+    struct blocks held;
+    LIST_ENTRY(session) full_link; /* while messages wait for it to read (PUB-15) */
+    size_t full_bytes;             /* unsent when that was last checked; 0: none wait */
     LIST_HEAD(, subscription) subscriptions;
     size_t channels_n, patterns_n, shard_channels_n;
     struct tracking *tracking; /* or NULL */
@@ -163,8 +165,6 @@ bool session_may_see_status(const struct session *s);
 /* An administrator has the right `status`, and may read and write every key. It could harm all
  * other users anyway, so it may also close their connections. */
 bool session_is_administrator(const struct session *s);
-/* GW-8: whether it is too far behind to get another message, with so much memory free. */
-bool session_is_behind(const struct session *s, size_t free_memory);
 /* In RESP2 messages cannot be told from replies, so a subscriber may send few commands. */
 static inline bool pubsub_is_exclusive(const struct session *s)
 {

@@ -12,7 +12,8 @@
  * the caller's own. */
 typedef void outbox_done(void *arg, size_t note, enum avo_status status, struct bytes result);
 
-/* Copies the item. `done` may be NULL. It runs at once if the user's channels are local. */
+/* Copies the item, but borrows its message until `done`, if there is one. That runs at once if the
+ * user's channels are local. */
 void outbox_add(struct engine *e, struct user *u, const struct channel_item *item,
                 outbox_done *done, void *arg, size_t note);
 
@@ -57,6 +58,8 @@ void outbox_list_done(struct user *u, struct bytes results, bool is_listening);
 void outbox_list_failed(struct user *u, bool is_in_doubt);
 void outbox_replay(struct user *u);
 void outbox_take_messages(struct user *u, struct bytes items);
+/* False: those that it has taken still wait for their delivery. */
+bool outbox_wants_messages(const struct user *u);
 void outbox_lose_messages(struct user *u);
 /* The cluster has no channels at its level. Ends everything as done. */
 void outbox_stay_local(struct user *u);

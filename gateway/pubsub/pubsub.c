@@ -167,6 +167,11 @@ static void on_published(void *arg, size_t reached_here, enum avo_status status,
     call_settle(c);
 }
 
+void pubsub_pass_on(struct call *c, const struct channel_item *message, uint32_t reached)
+{
+    outbox_add(c->session->engine, c->session->user, message, on_published, c, reached);
+}
+
 void pubsub_publish_after_commit(struct call *step, struct bytes data)
 {
     struct channel_item message;
@@ -193,7 +198,8 @@ static void publish_from_script(struct call *c, const struct channel_item *messa
         call_defer(c, pubsub_publish_after_commit, &(struct bytes){to, n}, 1);
     }
     buffer_clear(&item);
-    reply_integer(&c->reply, topics_deliver(c->session->engine, NULL, message, false));
+    reply_integer(&c->reply, topics_deliver(c->session->engine,
+                                            &(struct delivery){.message = *message}, false));
 }
 
 static void cmd_publish(struct call *c)
@@ -209,8 +215,7 @@ static void cmd_publish(struct call *c)
         push_await(c);
     }
     c->pending += 2;
-    outbox_add(s->engine, s->user, &message, on_published, c,
-               topics_deliver(s->engine, NULL, &message, true));
+    fanout_add(s->engine, &(struct delivery){.message = message, .call = c});
     c->pending--;
 }
 
@@ -404,7 +409,8 @@ static void cmd_channels(struct call *c)
 static void end_engine(struct engine *e)
 {
     if (e->pubsub != NULL) {
-        CHECK(e->pubsub->memory.used == 0);
+        fanout_end_user(e, NULL);
+        CHECK(e->pubsub->memory.used + e->pubsub->messages.used == 0);
         memory_give(&e->memory, e->pubsub, sizeof(*e->pubsub));
         e->pubsub = NULL;
     }
@@ -452,6 +458,7 @@ static const struct command rows[] = {
 
 const struct family pubsub_family = {.group = "pubsub",
                                      FAMILY_COMMANDS(rows),
+                                     .tick = fanout_tick,
                                      .reset_session = topics_leave_all,
                                      .end_user = topics_end_user,
                                      .end_engine = end_engine,

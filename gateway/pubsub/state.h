@@ -6,6 +6,8 @@
  * What the files of this folder share.
  *
  *   topics.c       who listens to what at this gateway, and delivery to them
+ *   fanout.c       the messages that wait for their delivery
+ *   pushes.c       puts messages into the output of connections, and finds those that read slowly
  *   outbox.c       what a user has to tell the broker, in order
  *   pubsub.c       the commands
  *   notify.c       keyspace events, and their setting
@@ -17,6 +19,7 @@
 #include "gateway/engine/call.h"
 #include "gateway/pubsub/name_map.h"
 #include "gateway/pubsub/outbox.h"
+#include "gateway/pubsub/pushes.h"
 
 #define TRACKING_CHANNEL "__redis__:invalidate"
 
@@ -28,6 +31,7 @@ struct topic {
     struct user *user;
     enum channel_kind kind;
     uint32_t connections;
+    struct chunk *series[2]; /* of its messages in RESP2 and in RESP3 */
     uint8_t name[];
 };
 
@@ -42,9 +46,14 @@ struct user_pubsub {
     LIST_HEAD(, topic) topics;
 
     TAILQ_HEAD(outbox_entries, outbox_entry) outbox;
-    size_t sent_n; /* The first so many are in the list that is under way. */
-    uint64_t checked_ms;
-    unsigned dropped; /* enum outbox_drop */
+    size_t sent_n;                  /* The first so many are in the list that is under way. */
+    uint64_t called_ms, checked_ms; /* by outbox_expire */
+    uint64_t moved_ms;              /* when the broker has last done the first entry */
+    uint64_t delayed_ms;            /* when it has last said that a message has to wait */
+    unsigned dropped;               /* enum outbox_drop */
+
+    size_t queued_bytes; /* of its messages that no command waits for */
+    size_t received_n;   /* messages of the broker that wait for their delivery */
 
     TAILQ_HEAD(, tracked_key) tracked; /* the oldest first */
     size_t tracked_n, tracked_max;
@@ -54,6 +63,19 @@ struct user_pubsub {
 struct engine_pubsub {
     struct memory memory; /* of all that is here and belongs to no session */
     struct name_map topics[CHANNEL_KINDS];
+    struct memory messages; /* of those that wait; only backpressure limits it */
+
+    TAILQ_HEAD(, queued_message) queue;
+    uint64_t turn_us; /* the engine's time in the turn that has done `work` */
+    size_t work;
+
+    struct chunk_pool chunks;
+    struct chunk *series; /* of pushes that belong to no topic */
+    LIST_HEAD(, session) full;
+    /* Messages have waited for full connections so long, and those have read so much meanwhile. */
+    uint64_t waited_ms, checked_ms;
+    size_t read_bytes;
+
     /* Each is the state of one file, or NULL. */
     struct notifier *notifier;
     struct expiries *expiries;
@@ -78,21 +100,50 @@ void topics_join(struct call *waiter, enum channel_kind kind, struct bytes name)
 void topics_leave(struct subscription *sub, struct call *waiter);
 void topics_leave_all(struct session *s);
 size_t *topics_count_of(struct session *s, enum channel_kind kind);
-/* Returns how many connections of the user, or of any for NULL, get the message. Without `sends` it
- * only counts. */
-uint32_t topics_deliver(struct engine *e, const struct user *u, const struct channel_item *message,
-                        bool sends);
-/* Delivers here and passes it on, without waiting. */
+
+/* A message, and who may get it. */
+struct delivery {
+    struct channel_item message;
+    struct user *user; /* who has received it, or has published it without a call; or NULL */
+    struct call *call; /* the PUBLISH that waits for it and owns its bytes, or NULL */
+    bool is_received;  /* It comes from the broker, and is only for the connections of its user. */
+    bool is_public;    /* It needs no right. */
+};
+
+/* Returns how many connections get the message. Without `sends` it only counts. */
+uint32_t topics_deliver(struct engine *e, const struct delivery *d, bool sends);
+/* Delivers here and passes it on. No command waits for it. */
 void topics_publish(struct engine *e, struct user *u, const struct channel_item *message);
 /* Ends the connections that listen as this user. */
 void topics_lose(struct user *u);
 void topics_end_user(struct engine *e, struct user *u);
 
-/* Starts a message that no command has asked for. False: the session is to get none. */
-bool push_begin(struct session *s, struct reply *ret, size_t *free_memory);
-void push_end(struct session *s, struct reply *r);
-/* No such message comes before the reply to this call. */
+/* ---- fanout.c ---- */
+
+/* Delivers the message at once, or queues it. Then it calls pubsub_pass_on for its call. */
+void fanout_add(struct engine *e, const struct delivery *d);
+void fanout_tick(struct engine *e);
+/* With NULL, at the end of the engine, it frees all messages. */
+void fanout_end_user(struct engine *e, const struct user *u);
+/* PUB-16: sets the user's `queued_bytes`, and stops or resumes its writes. */
+void fanout_set_queued(struct user *u, size_t bytes);
+
+/* ---- pubsub.c ---- */
+
+/* The message of a PUBLISH has reached so many connections here, and now goes to the broker. */
+void pubsub_pass_on(struct call *c, const struct channel_item *message, uint32_t reached);
+
+/* ---- pushes.c ---- */
+
+bool push_is_taken(const struct session *s);
+/* Gives a subscriber a message, which consists of these parts. */
+void push_message(struct session *s, struct shared_bytes *const *parts, size_t n);
+/* No push comes before the reply to this call. */
 void push_await(struct call *c);
+/* For a message that waits: forgets the connections that are full no longer, and closes those that
+ * read too slowly. */
+void pushes_check_full(struct engine *e);
+void pushes_forget(struct session *s);
 
 /* ---- outbox.c ---- */
 

@@ -2,7 +2,12 @@
 /* The subscriptions at this gateway. A user's rules apply to a channel as to a key (GW-14). */
 #include "gateway/pubsub/state.h"
 
-enum { MEMORY_SHARE = 4 };
+enum {
+    MEMORY_SHARE = 4,
+    SLICES_SHARE = 8,
+    LONG_TEXT = 1 << 10,
+    BYTES_PER_WORK = 512, /* Copying so many takes as long as a delivery. */
+};
 
 /* ---- state ---- */
 
@@ -15,7 +20,11 @@ struct engine_pubsub *pubsub_of_engine(struct engine *e)
 {
     if (e->pubsub == NULL && (e->pubsub = memory_take(&e->memory, sizeof(*e->pubsub))) != NULL) {
         *e->pubsub = (struct engine_pubsub){
-            .memory = {.allocator = &e->allocator, .limit = e->memory_max / MEMORY_SHARE}};
+            .memory = {.allocator = &e->allocator, .limit = e->memory_max / MEMORY_SHARE},
+            .messages = {.allocator = &e->allocator, .limit = SIZE_MAX},
+            .chunks = {.memory = {.allocator = &e->allocator, .limit = SIZE_MAX},
+                       .slices_max = e->memory_max / SLICES_SHARE}};
+        TAILQ_INIT(&e->pubsub->queue);
         for (size_t kind = 0; kind < CHANNEL_KINDS; kind++) {
             e->pubsub->topics[kind] = pubsub_new_map(e);
         }
@@ -83,6 +92,8 @@ static struct topic *open_topic(struct engine *e, struct user *u, enum channel_k
 
 static void free_topic(struct engine *e, struct topic *t)
 {
+    chunk_end_series(&t->series[0]);
+    chunk_end_series(&t->series[1]);
     LIST_REMOVE(t, of_user);
     name_map_remove(&e->pubsub->topics[t->kind], &t->entry);
     pubsub_give(e, t, sizeof(*t) + t->entry.name.n);
@@ -199,6 +210,7 @@ void topics_leave_all(struct session *s)
     while (!LIST_EMPTY(&s->subscriptions)) {
         topics_leave(LIST_FIRST(&s->subscriptions), NULL);
     }
+    pushes_forget(s);
 }
 
 /* PUB-4. What they have been sent so far still reaches them. */
@@ -232,6 +244,7 @@ void topics_end_user(struct engine *e, struct user *u)
     }
     topics_lose(u);
     outbox_end_user(u);
+    fanout_end_user(e, u);
     while ((t = LIST_FIRST(&u->pubsub->topics)) != NULL) {
         free_topic(e, t);
     }
@@ -241,116 +254,132 @@ void topics_end_user(struct engine *e, struct user *u)
 
 /* ---- delivery ---- */
 
-static bool takes_pushes(const struct session *s)
-{
-    return s->user != NULL && !s->has_input_ended && !s->memory.failed && s->last_words == NULL;
-}
-
-/* A publisher cannot be made to wait, so a listener that falls too far behind is given up. Its
- * memory then counts as free, or one message would end all that are equally slow. */
-bool push_begin(struct session *s, struct reply *ret, size_t *free_memory)
-{
-    if (!takes_pushes(s)) {
-        return false;
-    }
-    session_wake(s);
-    if (session_is_behind(s, *free_memory)) {
-        *free_memory += s->memory.used;
-        s->memory.failed = true;
-        return false;
-    }
-    *ret = (struct reply){.buffer.memory = &s->memory, .resp3 = s->resp3};
-    return true;
-}
-
-void push_end(struct session *s, struct reply *r)
-{
-    buffer_move(s->awaited_n > 0 ? &s->held : &s->output, &r->buffer);
-    s->is_output_due = true;
-}
-
-void push_await(struct call *c)
-{
-    if (!c->holds_messages && c->state != CALL_QUEUED) {
-        c->holds_messages = true;
-        c->session->awaited_n++;
-    }
-}
-
-struct delivery {
-    const struct channel_item *message;
-    const struct user *user;
+/* One message on its way to the topics that match. */
+struct fanout {
+    struct engine *engine;
+    const struct delivery *delivery;
     struct bytes subject;
-    size_t free_memory;
+    /* A long text is stored once for all topics and protocols. Else it is part of each head. */
+    struct shared_bytes text;
     uint32_t reached;
-    bool is_public; /* It needs no right. */
     bool sends;
 };
 
-static bool send_message(struct delivery *d, const struct subscription *sub)
-{
-    const enum channel_kind kind = sub->topic->kind;
-    struct reply r;
+/* The message as the subscribers of one topic get it in one protocol. */
+struct encoding {
+    struct reply reply;
+    struct shared_bytes head, end;
+};
 
-    if (!push_begin(sub->session, &r, &d->free_memory)) {
-        return false;
+static void encode(struct fanout *f, struct topic *t, bool resp3, struct encoding *ret)
+{
+    static const char *const types[CHANNEL_KINDS] = {
+        [CHANNEL_PLAIN] = "message", [CHANNEL_PATTERN] = "pmessage", [CHANNEL_SHARD] = "smessage"};
+    const struct channel_item *message = &f->delivery->message;
+    struct engine_pubsub *p = f->engine->pubsub;
+    struct reply *r = &ret->reply;
+    size_t head_n;
+
+    p->messages.failed = false;
+    *r = (struct reply){.buffer.memory = &p->messages, .resp3 = resp3};
+    reply_push(r, t->kind == CHANNEL_PATTERN ? 4 : 3);
+    reply_text(r, types[t->kind]);
+    if (t->kind == CHANNEL_PATTERN) {
+        reply_bulk(r, t->entry.name);
     }
-    reply_push(&r, kind == CHANNEL_PATTERN ? 4 : 3);
-    reply_text(&r, kind == CHANNEL_PATTERN ? "pmessage"
-                   : kind == CHANNEL_SHARD ? "smessage"
-                                           : "message");
-    if (kind == CHANNEL_PATTERN) {
-        reply_bulk(&r, sub->topic->entry.name);
+    reply_bulk(r, message->name);
+    if (f->text.bytes.n == 0) {
+        reply_bulk(r, message->message);
+        head_n = buffer_length(&r->buffer);
+    } else {
+        reply_bulk_begin(r, f->text.bytes.n);
+        head_n = buffer_length(&r->buffer);
+        reply_bulk_end(r);
     }
-    reply_bulk(&r, d->message->name);
-    reply_bulk(&r, d->message->message);
-    push_end(sub->session, &r);
-    return true;
+    if (p->messages.failed) {
+        buffer_clear(&r->buffer);
+        return;
+    }
+    ret->head =
+        (struct shared_bytes){buffer_bytes(&r->buffer), &p->chunks, .series = &t->series[resp3]};
+    ret->end = ret->head;
+    ret->head.bytes.n = head_n;
+    ret->end.bytes = (struct bytes){ret->end.bytes.p + head_n, ret->end.bytes.n - head_n};
 }
 
-static void deliver_to(struct delivery *d, const struct topic *t)
+static void send_message(struct fanout *f, const struct subscription *sub, struct encoding *to)
 {
+    struct session *s = sub->session;
+
+    if (buffer_length(&to->reply.buffer) == 0) {
+        encode(f, sub->topic, s->resp3, to);
+    }
+    if (buffer_length(&to->reply.buffer) == 0) {
+        s->memory.failed = true;
+        session_wake(s);
+        return;
+    }
+    push_message(s, (struct shared_bytes *[]){&to->head, &f->text, &to->end},
+                 f->text.bytes.n == 0 ? 1 : 3);
+}
+
+static void deliver_to(struct fanout *f, const struct topic *t)
+{
+    const struct delivery *d = f->delivery;
+    struct encoding encodings[2] = {0};
     const struct subscription *sub;
 
-    if (d->user != NULL && t->user != d->user) {
+    if (d->is_received && t->user != d->user) {
         return;
     }
     LIST_FOREACH (sub, &t->subscriptions, of_topic) {
-        d->reached += takes_pushes(sub->session) &&
-                      (d->is_public || session_may(sub->session, ACCESS_READ, d->subject)) &&
-                      (!d->sends || send_message(d, sub));
-    }
-}
+        const struct session *s = sub->session;
 
-static uint32_t deliver(struct engine *e, struct delivery d)
-{
-    const struct channel_item *message = d.message;
-    const struct name_entry *pattern = NULL;
-
-    d.subject = channel_subject(message->name, message->message);
-    d.free_memory = engine_free_memory(e);
-    for (const struct topic *t = first_topic(e, message->kind, message->name); t != NULL;
-         t = next_topic(t)) {
-        deliver_to(&d, t);
-    }
-    while (e->pubsub != NULL && message->kind == CHANNEL_PLAIN &&
-           (pattern = name_map_walk(&e->pubsub->topics[CHANNEL_PATTERN], pattern)) != NULL) {
-        if (word_matches(pattern->name, message->name)) {
-            deliver_to(&d, (const struct topic *)pattern);
+        if (push_is_taken(s) && (d->is_public || session_may(s, ACCESS_READ, f->subject))) {
+            if (f->sends) {
+                send_message(f, sub, &encodings[s->resp3]);
+            }
+            f->reached += !s->memory.failed;
         }
     }
-    return d.reached;
+    for (size_t i = 0; i < 2; i++) {
+        if (buffer_length(&encodings[i].reply.buffer) > 0) {
+            buffer_clear(&encodings[i].reply.buffer);
+        }
+    }
 }
 
-uint32_t topics_deliver(struct engine *e, const struct user *u, const struct channel_item *message,
-                        bool sends)
+uint32_t topics_deliver(struct engine *e, const struct delivery *d, bool sends)
 {
-    return deliver(e, (struct delivery){.message = message, .user = u, .sends = sends});
+    const struct channel_item *message = &d->message;
+    struct fanout f = {e, d, channel_subject(message->name, message->message), .sends = sends};
+    struct engine_pubsub *p = e->pubsub;
+    const struct name_entry *pattern = NULL;
+
+    if (p == NULL) {
+        return 0;
+    }
+    if (message->message.n >= LONG_TEXT) {
+        f.text = (struct shared_bytes){.bytes = message->message, .pool = &p->chunks};
+    }
+    for (const struct topic *t = first_topic(e, message->kind, message->name); t != NULL;
+         t = next_topic(t)) {
+        deliver_to(&f, t);
+    }
+    while (message->kind == CHANNEL_PLAIN &&
+           (pattern = name_map_walk(&p->topics[CHANNEL_PATTERN], pattern)) != NULL) {
+        p->work++;
+        if (word_matches(pattern->name, message->name)) {
+            deliver_to(&f, (const struct topic *)pattern);
+        }
+    }
+    p->work += f.reached + (f.reached > 0 ? message->message.n / BYTES_PER_WORK : 0);
+    return f.reached;
 }
 
 void topics_publish(struct engine *e, struct user *u, const struct channel_item *message)
 {
-    (void)topics_deliver(e, NULL, message, true);
+    fanout_add(e, &(struct delivery){.message = *message, .user = u});
     outbox_add(e, u, message, NULL, NULL, 0);
 }
 
@@ -358,12 +387,12 @@ void pubsub_tell_locally(struct engine *e, struct bytes channel, struct bytes me
 {
     const struct channel_item item = {CHANNEL_PUBLISH, CHANNEL_PLAIN, 0, channel, message};
 
-    (void)topics_deliver(e, NULL, &item, true);
+    fanout_add(e, &(struct delivery){.message = item});
 }
 
 void pubsub_tell_of_gateways(struct engine *e, struct bytes channel, struct bytes message)
 {
     const struct channel_item item = {CHANNEL_PUBLISH, CHANNEL_PLAIN, 0, channel, message};
 
-    (void)deliver(e, (struct delivery){.message = &item, .is_public = true, .sends = true});
+    fanout_add(e, &(struct delivery){.message = item, .is_public = true});
 }

@@ -39,12 +39,12 @@ static void await_replies(struct session *s)
     }
 }
 
-static void tell_of_broken_redirect(struct tracking *t, size_t *free_memory)
+static void tell_of_broken_redirect(struct tracking *t)
 {
     struct reply r;
 
     t->is_broken = true;
-    if (t->session->resp3 && push_begin(t->session, &r, free_memory)) {
+    if (t->session->resp3 && push_begin(t->session, &r)) {
         reply_push(&r, 2);
         reply_text(&r, "tracking-redir-broken");
         reply_integer(&r, (int64_t)t->redirect);
@@ -55,17 +55,15 @@ static void tell_of_broken_redirect(struct tracking *t, size_t *free_memory)
 
 void tracking_invalidate(struct tracking *t, struct bytes keys, size_t n)
 {
-    size_t free_memory = engine_free_memory(t->session->engine);
     struct session *s = t->target;
     struct reply r;
 
     if (s == NULL || s->has_input_ended || s->user != t->user) {
-        tell_of_broken_redirect(t, &free_memory);
+        tell_of_broken_redirect(t);
         return;
     }
     /* In RESP2 only a subscriber can tell a message from a reply. */
-    if ((!s->resp3 && (t->redirect == 0 || !pubsub_is_exclusive(s))) ||
-        !push_begin(s, &r, &free_memory)) {
+    if ((!s->resp3 && (t->redirect == 0 || !pubsub_is_exclusive(s))) || !push_begin(s, &r)) {
         return;
     }
     reply_push(&r, s->resp3 ? 2 : 3);

@@ -156,7 +156,7 @@ bool txn_channels_serve(struct run *r, const struct txn_client *client)
     }
     s->has_sent = false;
     channels_update(s->machine, r->world.now_ns, &view);
-    if (!channels_take(s->machine, &e)) {
+    if (!channels_take(s->machine, true, &e)) {
         if (channels_is_ready(s->machine) && (!s->is_listening || s->bursts_due != 0)) {
             send_list(s);
         }

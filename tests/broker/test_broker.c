@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Three replicas' brokers and two gateways' clients in a simulated network that delays, loses and
  * partitions. One client publishes rising numbers; the other listens.
- * PUB-1 to PUB-5, PUB-11, PUB-12 */
+ * PUB-1 to PUB-5, PUB-11, PUB-12, PUB-16 */
 #include "client/channels/channels.h"
 #include "trusted/broker/broker.h"
 
@@ -51,6 +51,7 @@ static struct world {
     uint32_t owed;            /* The listener has to get this number, */
     uint64_t overdue_from_ms; /* and it has been published at this time; 0: not yet. */
     uint32_t losses;
+    uint64_t busy_ends_ms;                   /* Until then the listener takes no messages. */
     struct channel_term term;                /* of the last request that has arrived */
     uint64_t published_ms, longest_pause_ms; /* of the publisher */
     uint32_t gone_session;                   /* of a listener that has died; 0: none has */
@@ -241,7 +242,7 @@ static void take_events(uint32_t client)
 {
     struct channels_event e;
 
-    while (channels_take(w.clients[client], &e)) {
+    while (channels_take(w.clients[client], w.now_ms >= w.busy_ends_ms, &e)) {
         if (client == PUBLISHER && e.kind == CHANNELS_DONE) {
             w.next += w.is_in_doubt ? BURST : (uint32_t)e.bytes.n / CHANNEL_RESULT_LEN;
             w.is_in_doubt = false;
@@ -427,6 +428,16 @@ static void cut_publisher_off(void)
     }
 }
 
+/* For 7 s the listener takes no push, although it runs, and it renews its session meanwhile. */
+static void keep_listener_busy(void)
+{
+    if (w.now_ms == 3000) {
+        w.busy_ends_ms = w.now_ms + 7000;
+    } else if (w.now_ms == 6000) {
+        cut(&w.links[LISTENER][0], 100);
+    }
+}
+
 static bool is_correct(uint64_t seed, void (*harm)(void), unsigned broker_plants,
                        unsigned client_plants)
 {
@@ -531,6 +542,19 @@ static void a_gateway_that_returns_disturbs_no_listener(void **state)
     }
 }
 
+static void a_full_log_waits_for_a_listener_that_is_busy(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        assert_true(is_correct(seed, keep_listener_busy, 0, 0));
+        assert_int_equal(w.term.round, 1);
+        assert_int_equal(w.losses, 0);
+    }
+    assert_true(is_correct(1, keep_listener_busy, BROKER_PLANT_DROPS_SLOW, 0) && w.losses > 0);
+    assert_true(is_correct(1, keep_listener_busy, 0, CHANNELS_PLANT_BUSY_IS_SILENT) &&
+                w.losses > 0);
+}
+
 static void injected_bugs_are_found(void **state)
 {
     static const unsigned plants[][2] = {
@@ -561,6 +585,7 @@ int main(void)
         cmocka_unit_test(a_restarted_broker_waits_for_listeners_that_it_has_not_heard),
         cmocka_unit_test(a_lost_machine_holds_up_no_publisher),
         cmocka_unit_test(a_gateway_that_returns_disturbs_no_listener),
+        cmocka_unit_test(a_full_log_waits_for_a_listener_that_is_busy),
         cmocka_unit_test(injected_bugs_are_found)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -91,31 +91,118 @@ TEST(past_the_memory_a_client_learns_which_commands_ran)
     buffer_clear(&rest);
 }
 
-TEST(stuck_subscribers_go_one_by_one_before_the_memory_is_used_up)
+/* ---- slow subscribers, PUB-14 to PUB-16 ---- */
+
+static void subscribe(struct session *s)
 {
-    struct session *stuck[] = {other, other + 1};
-    char text[4100], before = '2';
+    TALK(s, "auth secret;subscribe news", "+OK *3 $9 subscribe $4 news :1");
+}
+
+/* Returns how many bytes the client has read. */
+static size_t read_all(struct session *s)
+{
+    const size_t n = session_unsent(s);
+
+    blocks_clear(&s->backlog);
+    buffer_clear(&s->output);
+    return n;
+}
+
+static void pass_ms(uint64_t ms)
+{
+    for (; ms > 0; ms--) {
+        rig->engine.now_ms++;
+        rig->engine.now_us += 1000;
+        rig_advance(rig);
+    }
+}
+
+/* Returns false if the reply has to wait. */
+static bool publish_4000_bytes(const char *reply)
+{
+    char text[4100];
+    const char *got;
+
+    (void)snprintf(text, sizeof(text), "publish news %04000d", 0);
+    say(me, text);
+    got = heard(me);
+    assert_true(got[0] == '\0' || strcmp(got, reply) == 0);
+    return got[0] != '\0';
+}
+
+TEST(a_publisher_waits_for_subscribers_that_read_and_not_for_long_for_those_that_do_not)
+{
+    struct session *stuck = other, *late = other + 1;
+    size_t n = 0;
 
     rig->engine.memory_max = 32 * MIB;
-    for (size_t i = 0; i < 2; i++) {
-        TALK(stuck[i], "auth secret;subscribe news", "+OK *3 $9 subscribe $4 news :1");
+    subscribe(stuck);
+    subscribe(late);
+    while (publish_4000_bytes(":2")) {
+        assert_true(++n < 5000);
     }
-    (void)snprintf(text, sizeof(text), "publish news %04000d", 0);
-    while (before != '0') {
-        char reached;
+    assert_true(n * 4000 > 14 * MIB); /* They share the bytes. */
+    assert_true(engine_free_memory(&rig->engine) > 15 * MIB);
+    pass_ms(1000);
+    HEARS(me, "");
+    assert_true(read_all(late) > n * 4000);
+    pass_ms(10);
+    HEARS(me, ":2");
+    do { /* The blocks that it has freed make room for a few more. */
+        assert_true(++n < 5000);
+        (void)read_all(late);
+    } while (publish_4000_bytes(":2"));
+    pass_ms(2100);
+    HEARS(me, ":1");
+    assert_true(stuck->memory.failed && !late->memory.failed);
+    assert_in_range(read_all(late), 4000, 4100);
+}
 
-        say(me, text);
-        reached = heard(me)[1];
-        assert_in_range(before - reached, 0, 1);
-        assert_true(engine_free_memory(&rig->engine) > 16 * MIB);
-        before = reached;
-        for (size_t i = 0; i < 2; i++) {
-            hold_back(stuck[i]);
-            if (stuck[i]->memory.failed) {
-                blocks_clear(&stuck[i]->backlog);
-            }
-        }
+TEST(shared_messages_keep_their_place_among_replies)
+{
+    struct buffer all = {.memory = &other->memory};
+    struct bytes got;
+
+    rig->engine.memory_max = 2048; /* No connection may have copies. */
+    say(other, "auth secret;hello 3;subscribe news");
+    (void)heard(other);
+    say(other, "echo 1");
+    say(me, "publish news 2");
+    say(other, "publish news 3;echo 4");
+    say(me, "publish news 5");
+    while (other->backlog.length > 0) {
+        blocks_pop(&other->backlog, &all);
     }
+    buffer_move(&all, &other->output);
+    got = buffer_bytes(&all);
+#define MESSAGE(n) ">3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$1\r\n" #n "\r\n"
+    assert_true(bytes_equal(
+        got, word_of("$1\r\n1\r\n" MESSAGE(2) ":1\r\n" MESSAGE(3) "$1\r\n4\r\n" MESSAGE(5))));
+    buffer_clear(&all);
+}
+
+TEST(a_burst_is_delivered_over_several_turns)
+{
+    struct reply burst = {.buffer.memory = &rig->store_memory};
+    char text[32];
+
+    TALK(other, "auth secret", "+OK");
+    for (int i = 0; i < 500; i++) {
+        (void)snprintf(text, sizeof(text), "psubscribe [n%d]", i);
+        say(other, text);
+        (void)heard(other);
+    }
+    for (int i = 0; i < 1000; i++) {
+        buffer_append(&burst.buffer, word_of("*3\r\n$7\r\npublish\r\n$1\r\nn\r\n$1\r\nm\r\n"));
+    }
+    session_receive(me, buffer_bytes(&burst.buffer));
+    buffer_clear(&burst.buffer);
+    session_advance(me);
+    engine_start_batches(&rig->engine);
+    session_advance(me);
+    assert_in_range(buffer_length(&me->output) / strlen(":500\r\n"), 1, 500);
+    rig_advance(rig);
+    assert_int_equal(read_all(me), 1000 * strlen(":500\r\n"));
 }
 
 /* ---- cursors, GW-10 ---- */
@@ -305,7 +392,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(a_pipeline_that_is_not_read_gets_most_of_the_memory_and_leaves_some),
         CASE(past_the_memory_a_client_learns_which_commands_ran),
-        CASE(stuck_subscribers_go_one_by_one_before_the_memory_is_used_up),
+        CASE(a_publisher_waits_for_subscribers_that_read_and_not_for_long_for_those_that_do_not),
+        CASE(shared_messages_keep_their_place_among_replies),
+        CASE(a_burst_is_delivered_over_several_turns),
         CASE(every_cursor_works_at_a_gateway_that_has_never_seen_it),
         CASE(a_cursor_outlasts_its_keys_and_never_skips),
         CASE(a_long_search_answers_in_time_and_goes_on_where_it_was),

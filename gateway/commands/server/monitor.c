@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* MONITOR: the commands of one user at this gateway, as they are answered. */
 #include "gateway/commands/server/admin.h"
+#include "gateway/pubsub/pushes.h"
 
 static void put_quoted(struct buffer *to, struct bytes word)
 {
@@ -21,8 +22,7 @@ static void put_quoted(struct buffer *to, struct bytes word)
 /* A user may be able to write what it cannot read. */
 static bool may_see(const struct session *s, const struct call *c)
 {
-    if (s->user != c->session->user || s == c->session || !session_is_whole_user(s) ||
-        s->last_words != NULL || s->has_input_ended) {
+    if (s->user != c->session->user || s == c->session || !session_is_whole_user(s)) {
         return false;
     }
     for (size_t i = 0; i < c->keys.n; i++) {
@@ -37,11 +37,10 @@ static bool may_see(const struct session *s, const struct call *c)
 static void show(struct session *s, const struct call *c)
 {
     const size_t argc = (c->command->flags & COMMAND_NO_AUTH) != 0 ? 1 : c->argc; /* passwords */
-    struct buffer *to = s->awaited_n > 0 ? &s->held : &s->output;
+    struct reply line;
+    struct buffer *to = &line.buffer;
 
-    session_wake(s);
-    if (session_is_behind(s, engine_free_memory(s->engine))) {
-        s->memory.failed = true;
+    if (!push_begin(s, &line)) {
         return;
     }
     buffer_format(to, "+%lld.%06lld [%u %s]", (long long)(s->engine->unix_us / 1000000),
@@ -50,7 +49,7 @@ static void show(struct session *s, const struct call *c)
         put_quoted(to, c->argv[i]);
     }
     buffer_append(to, word_of("\r\n"));
-    s->is_output_due = true;
+    push_end(s, &line);
 }
 
 void monitor_note(const struct call *c)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Channels, keyspace events and CLIENT TRACKING through two gateways. PUB-1 to PUB-13"""
+"""Channels, keyspace events and CLIENT TRACKING through two gateways. PUB-1 to PUB-16"""
 
 import signal
 import threading
@@ -93,7 +93,7 @@ class Channels(TwoGateways, ClusterCase):
         self.assertEqual(self.here.pipeline("MULTI", "INCR once", "PUBLISH once last", "EXEC")[-1], [1, 1])
         self.assertEqual(listener.reply()[2], b"last")
 
-    def test_a_dead_gateway_is_not_counted_and_a_frozen_one_stops_nobody(self):
+    def test_a_dead_gateway_is_not_counted_and_a_frozen_one_is_given_up(self):
         listener = self.listen(self.two, "SUBSCRIBE", "slow")
         self.two.process.send_signal(signal.SIGSTOP)
         try:
@@ -149,6 +149,33 @@ class Channels(TwoGateways, ClusterCase):
             self.expect_invalidation(everything, b"c:k")
             if self.there("PTTL", "c:k") >= 0:
                 self.eventually("it has expired", lambda: self.there("EXISTS", "c:k") == 0)
+
+
+class Bursts(TwoGateways, ClusterCase):
+    def setUp(self):
+        self.one, self.two = (self.enterContext(Gateway(self.cluster, "--memory", 16)) for _ in range(2))
+        self.here = self.connect(self.one)
+
+    def test_subscribers_share_a_message_that_they_could_not_each_have_a_copy_of(self):
+        message, listeners = bytes(range(256)) * 4000, []
+        for i in range(60):
+            listener = self.connect(self.two)
+            listener("HELLO", 2 + i % 2)
+            listener(*[("SUBSCRIBE", "c"), ("PSUBSCRIBE", f"[c{i}]"), ("SSUBSCRIBE", "c")][i % 3])
+            listeners.append(listener)
+        self.assertEqual([self.here(verb, "c", message) for verb in ("PUBLISH", "SPUBLISH")], [40, 20])
+        self.assertTrue(all(listener.reply()[-1] == message for listener in listeners))
+
+    def test_publishers_wait_for_a_gateway_that_is_stopped(self):
+        listener, bystander = self.listen(self.two, "SUBSCRIBE", "n"), self.listen(self.two, "SUBSCRIBE", "quiet")
+        resume = threading.Timer(1.5, self.two.process.send_signal, [signal.SIGCONT])
+        self.two.process.send_signal(signal.SIGSTOP)
+        resume.start()
+        self.addCleanup(resume.join)
+        for first in range(0, 5000, 500):  # The broker's log holds 4,096.
+            self.assertEqual(set(self.here.pipeline(*(f"PUBLISH n {first + i}" for i in range(500)))), {1})
+        self.assertEqual([int(listener.reply()[2]) for _ in range(5000)], list(range(5000)))
+        self.assertEqual(bystander("PING"), [b"pong", b""])
 
 
 class Rights(TwoGateways, ClusterCase):
