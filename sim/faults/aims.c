@@ -501,6 +501,8 @@ const struct aim aims[] = {
     {"forwarding", "gateways forward commands while executors and relays fail", true,
      aim_forwarding},
     {"machines", "machines with a replica and a gateway die or are cut off", true, aim_machines},
+    {"subscribers", "bursts of messages meet slow gateways and slow subscribers", true,
+     aim_subscribers},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -41,6 +41,7 @@ void aim_patches(struct swarm *s, struct prng *p, enum level level);
 void aim_near_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_forwarding(struct swarm *s, struct prng *p, enum level level);
 void aim_machines(struct swarm *s, struct prng *p, enum level level);
+void aim_subscribers(struct swarm *s, struct prng *p, enum level level);
 void aim_revocations(struct swarm *s, struct prng *p, enum level level);
 
 void aim_answers(struct swarm *s, struct prng *p, enum level level);

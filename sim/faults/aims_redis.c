@@ -246,3 +246,22 @@ void aim_machines(struct swarm *s, struct prng *p, enum level level)
         s->day_offset_ns[i] = prng_below(p, d->skew_us * us);
     }
 }
+
+/* PUB-14 to PUB-16. The subscribers draw their own load, and the pauses of the gateways. */
+void aim_subscribers(struct swarm *s, struct prng *p, enum level level)
+{
+    enum { TIMEOUT_MS = 900, HEAP_BYTES = 32 << 20 };
+
+    (void)level;
+    draw_calm_cluster(s, p);
+    s->groups_n = 1;
+    s->heap_bytes = s->client_heap_bytes = HEAP_BYTES;
+    draw_clients(s, p);
+    forbid_failures(s);
+    s->timeout_ms_min = s->timeout_ms_max = TIMEOUT_MS;
+    s->value_limit = 2 * VALUE_LIMIT;
+    s->redis.gateways_n = (uint32_t)PICK(p, 1, 2, 2, 3);
+    s->redis.pipelines_n = 0;
+    s->redis.shares_database = false;
+    s->redis.has_subscribers = true;
+}

@@ -10,6 +10,7 @@
 #include "gateway/engine/evaluate.h"
 #include "gateway/resp/word.h"
 #include "sim/gateway/sim_client.h"
+#include "sim/gateway/socket.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
 #include "trusted/crypto/kdf.h"
@@ -376,6 +377,11 @@ const struct engine_counters *proxy_counters(const struct proxy *p)
     return &p->engine.counters;
 }
 
+size_t proxy_memory_used(const struct proxy *p)
+{
+    return p->engine.allocator.used;
+}
+
 bool proxy_has_suspended_remote(const struct proxy *p)
 {
     const struct batch *b;
@@ -505,6 +511,22 @@ void proxy_drop_replies(struct proxy *p, size_t session)
     wake_at(p, 0);
 }
 
+size_t proxy_read(struct proxy *p, size_t session, struct buffer *to, size_t most)
+{
+    const bool is_running = p->paused_until_ns <= p->run->world.now_ns;
+    const size_t n = is_running ? socket_read(&p->sessions[session], to, most) : 0;
+
+    if (p->sessions[session].is_woken) {
+        wake_at(p, 0);
+    }
+    return n;
+}
+
+bool proxy_has_closed(const struct proxy *p, size_t session)
+{
+    return p->sessions[session].has_input_ended;
+}
+
 uint64_t proxy_client_id(const struct proxy *p, size_t session)
 {
     return p->sessions[session].id;
@@ -527,39 +549,5 @@ bool proxy_reconnect(struct proxy *p, size_t session)
     session_fini(s);
     connect_session(p, s);
     wake_at(p, 0);
-    return true;
-}
-
-bool proxy_parse(struct bytes output, struct proxy_reply *ret)
-{
-    *ret = (struct proxy_reply){0};
-    for (int64_t owed = 1, n = 0; owed > 0; owed--) {
-        const uint8_t *line = output.p + ret->length;
-        const uint8_t *end =
-            ret->length < output.n ? memchr(line, '\r', output.n - ret->length) : NULL;
-        struct bytes text, leaf = {0};
-
-        if (end == NULL) {
-            return false;
-        }
-        text = (struct bytes){line + 1, (size_t)(end - line) - 1};
-        CHECK((line[0] != '*' && line[0] != '$') || word_to_integer(text, &n));
-        if (ret->length == 0) {
-            ret->error = line[0] == '-' ? text : leaf;
-            ret->is_null_array = line[0] == '*' && n < 0;
-        }
-        ret->length += text.n + 3;
-        if (line[0] == '*') {
-            owed += n < 0 ? 0 : n;
-            continue;
-        }
-        if (line[0] == '$' && n >= 0) {
-            leaf = (struct bytes){end + 2, (size_t)n};
-            ret->length += leaf.n + 2;
-        }
-        if (ret->leaves_n < PROXY_LEAVES_MAX) {
-            ret->leaves[ret->leaves_n++] = leaf;
-        }
-    }
     return true;
 }

@@ -66,6 +66,7 @@ void proxy_pause(struct proxy *p, uint64_t until_ns);
 uint64_t proxy_paused_until(const struct proxy *p);
 
 const struct engine_counters *proxy_counters(const struct proxy *p);
+size_t proxy_memory_used(const struct proxy *p);
 /* Whether a step of another gateway waits for a key in the middle of its evaluation. */
 bool proxy_has_suspended_remote(const struct proxy *p);
 /* Whether none of its transactions has anything left to do. */
@@ -90,6 +91,10 @@ void proxy_send(struct proxy *p, size_t session);
 struct buffer *proxy_replies(struct proxy *p, size_t session);
 /* The client has read them all, so a streamed reply goes on. */
 void proxy_drop_replies(struct proxy *p, size_t session);
+/* In place of those two, for a client that reads as from a socket: appends up to `most` bytes to
+ * `to`, and returns their number. It also ends a session that the engine has given up. */
+size_t proxy_read(struct proxy *p, size_t session, struct buffer *to, size_t most);
+bool proxy_has_closed(const struct proxy *p, size_t session);
 uint64_t proxy_client_id(const struct proxy *p, size_t session);
 /* The client closes its sending side, and can still read replies. */
 void proxy_hang_up(struct proxy *p, size_t session);

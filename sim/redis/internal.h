@@ -6,6 +6,7 @@
 
 #include "sim/gateway/proxy.h"
 #include "sim/redis/history.h"
+#include "sim/redis/subscribers.h"
 
 /* Drawn requests leave so many elements to the liveness phase. */
 enum { ELEMENTS_RESERVED = 50 };
@@ -47,6 +48,7 @@ struct redis_load {
     size_t last_pipeline; /* The first request that the liveness phase has sent last. */
     uint32_t failures_n;  /* So many of its pipelines have failed in a row. */
     const char *wanted;
+    struct subscribers *subscribers; /* NULL: there are none, or they have all their messages. */
 };
 
 static inline bool connection_is_busy(const struct redis_connection *c)

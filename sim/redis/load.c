@@ -15,7 +15,7 @@ enum { OLD_GATEWAY = 0, OTHER_USER_GATEWAY = 1 };
 static const uint64_t MS = UINT64_C(1000000);
 
 /* The field `a` of EVENT_REDIS; `b` is a connection or a gateway. */
-enum { NEXT_PIPELINE, SEND_EXEC, HANG_UP, DEATH, CHANGE_RIGHTS, FAILURE };
+enum { NEXT_PIPELINE, SEND_EXEC, HANG_UP, DEATH, CHANGE_RIGHTS, FAILURE, SUBSCRIBERS };
 
 static void schedule(struct redis_load *l, uint64_t within_ns, uint32_t what, size_t whom)
 {
@@ -70,6 +70,9 @@ static void after_turn(struct run *r, struct proxy *gateway)
     struct redis_load *l = r->redis;
 
     watch_forwarding(l, gateway);
+    if (l->subscribers != NULL) {
+        subscribers_check_memory(r, gateway);
+    }
     if (r->healed) { /* Frequent passes would only cost time now. */
         proxy_set_sweep(gateway, HEALED_SWEEP_MS);
     }
@@ -112,6 +115,11 @@ void load_apply_rights(struct redis_load *l, uint8_t gateway)
     proxy_set_rights(l->gateways[gateway], &rights);
 }
 
+static size_t sessions_for_commands(const struct redis_swarm *d)
+{
+    return d->connections_n / d->gateways_n + 1;
+}
+
 static void start_gateway(struct redis_load *l, uint8_t gateway)
 {
     const struct swarm *s = &l->run->swarm;
@@ -120,7 +128,8 @@ static void start_gateway(struct redis_load *l, uint8_t gateway)
         .end = (uint8_t)(replicas_gateways_first(l->run) + gateway),
         .habits.timeout_ms = gateway % 2 == 0 ? s->timeout_ms_max : s->timeout_ms_min,
         .habits.pipeline = gateway == 2 ? PIPELINE_SERIAL : PIPELINE_ORDERED,
-        .sessions_n = d->connections_n / d->gateways_n + 1,
+        .sessions_n = sessions_for_commands(d) + (d->has_subscribers ? SUBSCRIBERS_SESSIONS : 0),
+        .memory_max = d->has_subscribers ? SUBSCRIBERS_MEMORY : 0,
         .plants = l->run->client_plants,
         .seed = prng_u64(&l->prng),
         .page_bytes = d->page_bytes,
@@ -311,16 +320,31 @@ static void send_next_pipeline(struct redis_load *l, size_t index)
     }
 }
 
+static void step_subscribers(struct redis_load *l)
+{
+    if (subscribers_step(l->subscribers)) {
+        world_push(&l->run->world, l->run->world.now_ns + MS, EVENT_REDIS, SUBSCRIBERS, 0, NULL);
+    } else {
+        subscribers_close(l->subscribers);
+        l->subscribers = NULL;
+    }
+}
+
+static bool has_pipelines(const struct redis_load *l)
+{
+    return l->pipelines_n < l->swarm->pipelines_n;
+}
+
 bool redis_load_has_jobs(const struct run *r)
 {
-    return r->redis != NULL && r->redis->pipelines_n < r->swarm.redis.pipelines_n;
+    return r->redis != NULL && (has_pipelines(r->redis) || r->redis->subscribers != NULL);
 }
 
 void redis_load_event(struct run *r, const struct event *e)
 {
     struct redis_load *l = r->redis;
 
-    if (e->a == NEXT_PIPELINE && redis_load_has_jobs(r)) {
+    if (e->a == NEXT_PIPELINE && has_pipelines(l)) {
         send_next_pipeline(l, e->b);
     } else if (e->a == SEND_EXEC) {
         connection_send_exec(l, &l->connections[e->b]);
@@ -332,6 +356,8 @@ void redis_load_event(struct run *r, const struct event *e)
         change_rights(l, (uint8_t)e->b);
     } else if (e->a == FAILURE && !r->healed) {
         draw_failures(l);
+    } else if (e->a == SUBSCRIBERS) {
+        step_subscribers(l);
     }
 }
 
@@ -355,6 +381,10 @@ void redis_load_open(struct run *r)
     for (uint32_t i = 0; i < d->gateways_n; i++) {
         start_gateway(l, (uint8_t)i);
     }
+    if (d->has_subscribers) {
+        l->subscribers = subscribers_open(r, l->gateways, d->gateways_n, sessions_for_commands(d));
+        step_subscribers(l);
+    }
     for (uint32_t i = 0; i <= d->connections_n; i++) {
         struct redis_connection *c = &l->connections[i];
 
@@ -376,6 +406,7 @@ void redis_load_close(struct run *r)
         return;
     }
     redis_history_judge(r, &l->history);
+    subscribers_close(l->subscribers);
     for (uint32_t i = 0; i < l->swarm->gateways_n; i++) {
         if (l->gateways[i] != NULL) {
             proxy_close(l->gateways[i]);

@@ -36,6 +36,8 @@ struct redis_swarm {
     uint64_t think_ns;
     bool sends_together; /* Connections send at the same moments, and so conflict more often. */
 
+    bool has_subscribers; /* as in subscribers.h; no gateway may die then */
+
     /* What a request is. */
     uint32_t multi_chance, script_chance, probe_chance;
     uint32_t second_database_chance;

@@ -115,7 +115,7 @@ endforeach
 test('sim-clean-aim-caches', avocado_sim, suite: ['sim', 'aims'], timeout: 600,
     args: ['--aim', 'caches', '--seeds', '10', '--twice', '15'])
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
-first_seeds = {'validates-unheld': '994', 'return-from-majority': '641',
+first_seeds = {'validates-unheld': '994', 'expire-waiting': '25', 'return-from-majority': '641',
     'short-pauses': '100', 'gateway-lease-ignored': '40',
     'split-drops-notes': '80', 'split-shares-keys': '35', 'split-replays-by-number': '32',
     'split-drops-state': '210', 'snapshot-strangers': '122', 'snapshot-misses-drops': '225',
@@ -247,6 +247,7 @@ foreach aimed : [
     ['large', '15', ['stamp-aborts']],
     ['watches', '30', []],
     ['channels', '30', []],
+    ['subscribers', '12', []],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aimed[0], '--seeds', aimed[1], '--twice', '15'])
@@ -314,6 +315,12 @@ endforeach
 test('sim-aim-channels-finds-repeated', python, suite: 'plants', timeout: 600,
     args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'channels', '--plant', 'channels-take-repeated',
         '--seeds', '1000', '--twice', '1000'])
+foreach plant : ['copy-messages', 'outrun-readers', 'wait-for-ever', 'take-all-pushes', 'writes-go-on',
+    'expire-waiting']
+    test('sim-aim-subscribers-finds-' + plant, python, suite: 'plants', timeout: 600,
+        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'subscribers', '--plant', 'channels-' + plant,
+            '--seed', first_seeds.get(plant, '1'), '--seeds', '1000', '--twice', '1000'])
+endforeach
 test('sim-aim-needs-its-level', python, suite: 'sim', args: [expect, '64', 'needs --level replica',
     avocado_sim, '--aim', 'votes', '--level', 'protocol'])
 # Rounds that break off, which other seeds have too seldom.
