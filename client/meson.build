@@ -56,6 +56,7 @@ client_call_sources = files(
     'refuse.c',
     'request.c',
     'rmw.c',
+    'scan/count.c',
     'scan/cursor.c',
     'scan/scan.c',
     'scan/scan_entry.c',

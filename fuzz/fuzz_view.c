@@ -3,7 +3,7 @@
  * leaks, and keys come in order. */
 #include "client/snapshot/snapshot_reader.h"
 #include "common/check.h"
-#include "trusted/wire/look_wire.h"
+#include "trusted/wire/count_wire.h"
 
 #include <stdlib.h>
 
@@ -16,6 +16,7 @@ static void decode(struct bytes in)
     uint8_t *out = malloc(VIEW_REQUEST_MAX + VIEW_EXTENDED_ITEM_LEN + in.n);
     struct view_item item, again;
     struct view_request m;
+    struct count_answer counts;
     struct bytes rest = in;
 
     CHECK(out != NULL);
@@ -27,6 +28,12 @@ static void decode(struct bytes in)
         CHECK(view_item_decode(&rest, &again) == OK && rest.n == 0);
         CHECK(bytes_equal(item.key, again.key) && bytes_equal(item.held.value, again.held.value));
         CHECK(item.held.life_ms == again.held.life_ms && item.ticket == again.ticket);
+    }
+    if (count_answer_decode(in, &counts) == OK) {
+        struct writer w = {.to = {out, COUNT_ANSWER_MAX}};
+
+        count_answer_encode(&counts, &w);
+        CHECK(!w.failed && w.len <= in.n);
     }
     free(out);
 }

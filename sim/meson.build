@@ -13,7 +13,8 @@ planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_d
 sim_client_lib = static_library('sim_client', client_call_sources, forwarding_sources,
     '../client/channels/client_channels.c', 'gateway/sim_client.c',
     include_directories: root, dependencies: planted_deps,
-    c_args: ['-Dclock_gettime=sim_client_clock_gettime', '-Dentropy_fill=sim_client_entropy_fill'])
+    c_args: ['-DAVOCADO_PLANTS', '-Dclock_gettime=sim_client_clock_gettime',
+        '-Dentropy_fill=sim_client_entropy_fill'])
 
 # The simulator's parts are a library, so that its own tests can reach them.
 sim_deps = [membership_dep, jansson]

@@ -241,6 +241,7 @@ enum core_plant {
     CORE_PLANT_CACHE_ANY_VERSION,
     CORE_PLANT_WAITS_FOR_SILENT,
     CORE_PLANT_TXN_BIRTHS_ONLY,
+    CORE_PLANT_COUNT_ONE_REPLICA,
 };
 void core_plant(struct core *c, unsigned plants);
 

@@ -89,6 +89,8 @@ const struct plant plants[] = {
      CORE_PLANT_CACHE_ANY_VERSION, false, true},
     {"look-one-timer", "a quorum read takes the time to live from one replica", 0,
      CORE_PLANT_LOOK_ONE_TIMER, false, true},
+    {"count-one-replica", "a key count comes from the counters of one replica", 0,
+     CORE_PLANT_COUNT_ONE_REPLICA, false, true},
     {"lease-restarts", "a write that keeps a lease starts its stopwatch anew",
      ABD_PLANT_LEASE_RESTARTS, 0, true, true},
     {"copy-one-witness", "a copy takes the time left from one voter", ABD_PLANT_COPY_ONE_WITNESS, 0,

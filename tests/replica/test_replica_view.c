@@ -2,6 +2,7 @@
 /* SNAP-1 to SNAP-10 at one replica: what a view shows, and what its reader can do to others. */
 #include "common/prng.h"
 #include "tests/replica/one_client.h"
+#include "trusted/wire/count_wire.h"
 #include "trusted/wire/page_keys.h"
 #include "trusted/wire/view_wire.h"
 
@@ -291,6 +292,42 @@ static void test_the_sweep_waits_for_a_reader_and_writers_do_not(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* SCAN-11 */
+static void counters_are_given_only_for_prefixes_that_may_be_scanned(void **state)
+{
+    static const uint8_t counters[] = {1, 0, 0, 0, 1, /* database */ 0, /* keys */ 2, 0, 0, 0};
+    struct view_request q = {.step = VIEW_COUNT, .flags = VIEW_PREFIX};
+    struct ctx *x = *state;
+    struct access rules = {0};
+    struct look_witness witness;
+    struct count_answer m;
+    struct bytes body;
+
+    put(x, "a", text("1"));
+    put(x, "m.1", text("1"));
+    put(x, "m.2", text("1"));
+    assert_int_equal(access_add(&rules, "scan:m."), OK);
+    assert_int_equal(access_add(&rules, "read:a"), OK);
+    cluster_renew_client(&x->c, &rules);
+    for (size_t i = 0; i < 3; i++) {
+        q.low = text((const char *[]){"", "m", "a"}[i]);
+        assert_int_equal(step(x, q), ERR_POLICY);
+    }
+    q.low = text("m.");
+    assert_int_equal(step(x, q), OK);
+    body = (struct bytes){x->body + 1, x->body_n - 1};
+    assert_int_equal(look_witness_decode(&body, &witness), OK);
+    assert_int_equal(body.n, 4 + 1 + 1 + 8 * COUNT_FIELDS);
+    assert_memory_equal(body.p, counters, sizeof(counters));
+    for (size_t n = 0; n <= body.n; n++) {
+        assert_int_equal(count_answer_decode((struct bytes){body.p, n}, &m) == OK,
+                         n == 4 + 1 || n == body.n);
+    }
+    q.flags = 0; /* The rights of a range say nothing about a prefix. */
+    q.high = text("m.1");
+    assert_int_equal(step(x, q), ERR_MALFORMED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -303,6 +340,7 @@ int main(void)
         TEST(test_a_view_shows_nothing_beyond_the_rights_of_its_reader),
         TEST(test_the_sweep_waits_for_a_reader_and_writers_do_not),
         TEST(test_any_steps_in_any_order_leave_no_memory_behind),
+        TEST(counters_are_given_only_for_prefixes_that_may_be_scanned),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

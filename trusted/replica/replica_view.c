@@ -2,6 +2,7 @@
 /* Opens, confirms and ends read views, and pauses the shard for them. Safety rests on SNAP-2 alone:
  * the pause only makes it likely that nothing changes, so it may end at any time. */
 #include "trusted/replica/replica_disk_internal.h"
+#include "trusted/store/store_count.h"
 #include "trusted/wire/key_space.h"
 #include "trusted/wire/rpc_wire.h"
 
@@ -344,6 +345,23 @@ static enum err take_step(struct view *v, struct rpc_request from, const struct 
     return err;
 }
 
+/* SCAN-11 */
+static NOINLINE void answer_count(struct replica_group *g, struct rpc_request request,
+                                  struct bytes prefix)
+{
+    uint8_t body[COUNT_ANSWER_MAX];
+    struct writer w = {.to = {body, sizeof(body)}};
+    const struct count_answer *counts = NULL;
+    const enum err err = store_count(g->store, prefix, &counts);
+
+    put_u8(&w, (uint8_t)err);
+    if (err == OK) {
+        w.len += replica_introduce(g, body + w.len);
+        count_answer_encode(counts, &w);
+    }
+    replica_respond(g->replica, request, &(struct client_response){.value = {body, w.len}});
+}
+
 void replica_on_view(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m)
 {
@@ -355,6 +373,10 @@ void replica_on_view(struct replica_group *g, const struct rpc_event *e,
 
     if (view_request_decode(m->value, &q) != OK) {
         replica_refuse_client(g->replica, e->request, ERR_MALFORMED);
+        return;
+    }
+    if (q.step == VIEW_COUNT) {
+        answer_count(g, e->request, q.low);
         return;
     }
     if (q.step == VIEW_FLUSH) { /* The answer leaves after the flush (DUR-4). */

@@ -12,6 +12,8 @@ _Static_assert(sizeof(struct store_core) >= 512 && _Alignof(struct store_core) <
                "the heap aligns it");
 _Static_assert(offsetof(struct store_record, place) == sizeof(struct tag), "a tag comes first");
 _Static_assert((int)STORE_PREFETCH_MAX == (int)STORE_HINTS_MAX, "the index takes all at once");
+_Static_assert(VALUE_PART_LEASE == 1 && VALUE_PART_INTENT * STORE_EXPIRES == STORE_INTENT,
+               "a record takes these two bits from the head");
 
 static size_t reserve_of(const struct store_config *c)
 {
@@ -28,6 +30,7 @@ static struct store *open(struct heap *heap, struct store_core *core)
         s->index = &core->index;
         s->sealer = &core->sealer;
         s->arena = &core->arena;
+        s->tally.counts.is_complete = true;
     }
     return s;
 }
@@ -81,6 +84,7 @@ void store_fini(struct store *s)
     if (s == NULL) {
         return;
     }
+    store_count_fini(s);
     if (s->sliced_slots != 0) {
         CHECK(!s->owns);
         s->is_finished = true;
@@ -222,7 +226,7 @@ static void count(struct store *s, struct bytes key, const struct store_record *
     uint64_t by = held ? 1 : (uint64_t)-1;
 
     s = store_counter(s);
-    if ((r->value & STORE_TOMBSTONE) != 0) {
+    if (r->value == STORE_TOMBSTONE) {
         s->tombstones += by;
     } else {
         s->keys += by;
@@ -241,7 +245,7 @@ static void count(struct store *s, struct bytes key, const struct store_record *
 static RESULT keep(struct store *s, struct bytes key, struct store_record *r, struct bytes value,
                    const uint8_t *head, uint8_t *payload)
 {
-    struct store_record was = {0};
+    struct store_record was = {.value = STORE_TOMBSTONE};
     struct store_binding binding = store_binding_of(r, key);
     bool kept = false;
 
@@ -273,6 +277,9 @@ static RESULT keep(struct store *s, struct bytes key, struct store_record *r, st
         count(s, key, &was, false);
     }
     count(s, key, r, true);
+    if (((was.value ^ r->value) & ~(uint32_t)STORE_VALUE_LEN_MASK) != 0) {
+        store_count_change(s, key, was.value, r->value);
+    }
     return OK;
 }
 
@@ -353,8 +360,10 @@ static NOINLINE RESULT write_record(struct store *s, struct store_write *w, cons
     if (s->changed != NULL && !store_allows(s, w)) {
         return ERR_HOST_MEMORY;
     }
-    if (head != NULL && value_may_be_paged(w->value.p)) {
-        deadline = note_roots(&r, w->value);
+    if (head != NULL) {
+        r.value |= (head[VALUE_STOPWATCH_LEN] & (VALUE_PART_LEASE | VALUE_PART_INTENT)) *
+                   (uint32_t)STORE_EXPIRES;
+        deadline = value_may_be_paged(w->value.p) ? note_roots(&r, w->value) : 0;
     }
     if (head != NULL && payload != NULL && was == r.value) {
         overwrite_headed(s, w, head, payload);
@@ -481,7 +490,7 @@ RESULT store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret
     }
     struct store_record r = store_record_load(payload);
 
-    if ((r.value & STORE_TOMBSTONE) != 0 && tag_compare(store_tag_of(&r), tag) == 0) {
+    if (r.value == STORE_TOMBSTONE && tag_compare(store_tag_of(&r), tag) == 0) {
         store_index_remove(s->index, store_in_index(s, key));
         count(s, key, &r, false);
         if (s->changed != NULL) {
@@ -525,7 +534,9 @@ bool store_forget(struct store *s, struct bytes key)
     if (store_record_is_outside(&r)) {
         store_arena_give(s->arena, store_record_place(&r), block_of(&r));
     }
-    count(s, (struct bytes){key.p + s->is_part, key.n - s->is_part}, &r, false);
+    key = (struct bytes){key.p + s->is_part, key.n - s->is_part};
+    count(s, key, &r, false);
+    store_count_change(s, key, r.value, STORE_TOMBSTONE);
     return true;
 }
 

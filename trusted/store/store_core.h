@@ -8,7 +8,7 @@
 #include "common/plant.h"
 #include "common/slot_range.h"
 #include "trusted/store/arena/store_arena.h"
-#include "trusted/store/store.h"
+#include "trusted/store/store_count.h"
 #include "trusted/store/store_index.h"
 #include "trusted/store/store_markers.h"
 #include "trusted/store/store_seal.h"
@@ -25,6 +25,17 @@ struct store_core {
     void *allows_ctx;
     struct store_partitioning partitioning; /* all zero while markers are off */
     uint64_t garbage_bytes;
+    size_t tallies_n; /* of prefixes, in all parts */
+};
+
+/* The counters of the keys that begin with a prefix (STORE-38). */
+struct store_tally {
+    struct store_tally *next;
+    struct bytes prefix;
+    struct count_answer counts;
+    uint8_t database; /* The walk has counted the databases below it, and its keys below `at`. */
+    uint16_t at_n;
+    uint8_t *at; /* KEY_MAX bytes; NULL if it has never needed a walk */
 };
 
 struct store_slice {
@@ -32,6 +43,7 @@ struct store_slice {
     struct slot_range slots;
     uint16_t shed_len;
     uint8_t shed_key[BOUND_MAX]; /* where store_shed goes on */
+    uint8_t count_key[KEY_MAX];  /* `at` of its tally */
 };
 
 struct store {
@@ -56,7 +68,12 @@ struct store {
     bool is_part;
     uint8_t part;                   /* first byte of all our keys in the index */
     uint8_t key[STORE_KEY_MAX + 1]; /* a key or bound with that byte; see store_in_index */
+    struct store_tally tally;       /* of all keys; those of prefixes follow it */
 };
+
+/* store_count.c. The arguments are `value` of a key's record, or STORE_TOMBSTONE if it has none. */
+void store_count_change(struct store *s, struct bytes key, uint32_t old_value, uint32_t new_value);
+void store_count_fini(struct store *s);
 
 /* store_slice.c: what store_fini, store_stats and store_shed do for a slice. */
 void store_slice_fini(struct store *s);
@@ -121,7 +138,7 @@ static inline struct store_entry store_entry_of(const struct store_record *r)
 {
     return (struct store_entry){
         .tag = store_tag_of(r),
-        .tombstone = (r->value & STORE_TOMBSTONE) != 0,
+        .tombstone = r->value == STORE_TOMBSTONE,
         .headed = (r->value & STORE_HEADED) != 0,
         .damaged = (r->value & STORE_DAMAGED) != 0,
         .value_len = store_record_len(r),

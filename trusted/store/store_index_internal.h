@@ -160,7 +160,7 @@ void store_index_forget_ways(struct store_index *x, const struct store_node *nod
 
 static inline bool store_is_lent(const uint8_t *payload)
 {
-    return (store_record_load(payload).value & STORE_LENT) != 0;
+    return store_record_load(payload).value == STORE_LENT;
 }
 
 /* The copy of a cold leaf lends the record that `e` has already. The caller seals the leaf. */

@@ -20,13 +20,16 @@ struct store_record {
 
 enum {
     STORE_VALUE_LEN_MASK = (1 << 25) - 1,
-    STORE_TOMBSTONE = 1 << 25,
-    STORE_DAMAGED = 1 << 26,
+    STORE_EXPIRES = 1 << 25, /* The head has a time to live. */
+    STORE_INTENT = 1 << 26,  /* The head is that of an intent. */
     STORE_HEADED = 1 << 27,
-    STORE_LENT = 1 << 28, /* The cache has the record, and its place holds the hash (STORE-31). */
+    STORE_DAMAGED = 1 << 28,
     STORE_SCATTERED = 1 << 29, /* as in struct store_place */
     STORE_PAGED = 1 << 30,     /* The value holds the root of a paged object (OBJ-8). */
     STORE_SMALL_MAX = 4,       /* bytes of a value that has its own place in the record */
+    /* These two are the whole of `value`. Their bits are otherwise set only with STORE_HEADED. */
+    STORE_TOMBSTONE = STORE_EXPIRES,
+    STORE_LENT = STORE_INTENT, /* The cache has the record; its place holds the hash (STORE-31). */
 };
 
 /* The value holds a root that states a deadline (HFE-4). */

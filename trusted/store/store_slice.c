@@ -18,6 +18,7 @@ RESULT store_open_slice(struct store *of, const struct slot_range *slots, struct
     slice->slots = *slots;
     base->sliced_slots += slots->end - slots->first;
     s->slice = slice;
+    s->tally.at = slice->count_key;
     s->core = of->core;
     s->index = of->index;
     s->sealer = of->sealer;

@@ -2,7 +2,7 @@
 #include "trusted/wire/view_wire_internal.h"
 
 #include "common/check.h"
-#include "trusted/wire/key_space.h"
+#include "trusted/wire/count_wire.h"
 
 int view_position_compare(struct view_position a, struct view_position b, bool is_down)
 {
@@ -34,7 +34,9 @@ RESULT view_request_decode(struct bytes from, struct view_request *ret)
     ret->after.key = get_key(&r);
     ret->low = get_key(&r);
     ret->high = get_key(&r);
-    return reader_done(&r) && ret->step >= VIEW_OPEN && ret->step <= VIEW_FLUSH &&
+    return reader_done(&r) && ret->step >= VIEW_OPEN && ret->step <= VIEW_COUNT &&
+                   (ret->step != VIEW_COUNT ||
+                    (ret->flags == VIEW_PREFIX && ret->low.n <= COUNT_PREFIX_MAX)) &&
                    ret->flags <= (VIEW_PREFIX | VIEW_VALUES) &&
                    (ret->flags < VIEW_PREFIX ||
                     (ret->high.n == 0 && key_space_of(ret->low) == 0)) &&
@@ -84,4 +86,20 @@ void view_batch_encode_head(const struct view_batch *m, uint8_t to[static VIEW_B
     put_u8(&w, m->page);
     put_u8(&w, m->has_more);
     put_u32(&w, m->logged_n);
+}
+
+void count_answer_encode(const struct count_answer *m, struct writer *w)
+{
+    static const uint64_t zero[COUNT_FIELDS];
+
+    put_u32(w, m->walks);
+    put_u8(w, m->is_complete);
+    for (unsigned d = 0; d < KEY_SPACE_DATABASES; d++) {
+        if (memcmp(m->of[d], zero, sizeof(zero)) != 0) {
+            put_u8(w, (uint8_t)d);
+            for (unsigned i = 0; i < COUNT_FIELDS; i++) {
+                put_u64(w, m->of[d][i]);
+            }
+        }
+    }
 }

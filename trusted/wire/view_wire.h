@@ -31,8 +31,9 @@ enum {
 
 static const uint64_t VIEW_FOREVER = UINT64_MAX;
 
-/* FLUSH exists from LEVEL_0_4 on. It names no view, and makes the shard flush (DUR-22). */
-enum view_step { VIEW_OPEN = 1, VIEW_CONFIRM, VIEW_READ, VIEW_CLOSE, VIEW_FLUSH };
+/* FLUSH exists from LEVEL_0_4 on. It names no view, and makes the shard flush (DUR-22).
+ * COUNT exists from LEVEL_0_5 on. It names no view either, but a prefix (count_wire.h). */
+enum view_step { VIEW_OPEN = 1, VIEW_CONFIRM, VIEW_READ, VIEW_CLOSE, VIEW_FLUSH, VIEW_COUNT };
 enum view_flags {
     VIEW_VALUES = 1,
     VIEW_DOWN = 2,

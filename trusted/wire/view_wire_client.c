@@ -3,7 +3,7 @@
 #include "trusted/wire/view_wire_internal.h"
 
 #include "common/check.h"
-#include "trusted/wire/key_space.h"
+#include "trusted/wire/count_wire.h"
 
 static void put_short(struct writer *w, struct bytes b)
 {
@@ -69,4 +69,26 @@ RESULT view_batch_decode(struct bytes from, struct view_batch *ret)
     return reader_done(&r) && ret->page <= VIEW_LAST_PAGE && has_more <= (ret->page == VIEW_NO_PAGE)
                ? OK
                : ERR_MALFORMED;
+}
+
+RESULT count_answer_decode(struct bytes from, struct count_answer *ret)
+{
+    struct reader r = {.rest = from};
+    uint8_t is_complete;
+
+    *ret = (struct count_answer){.walks = get_u32(&r)};
+    is_complete = get_u8(&r);
+    ret->is_complete = is_complete != 0;
+    for (unsigned next = 0; !r.failed && r.rest.n > 0; next++) {
+        const uint8_t database = get_u8(&r);
+
+        if (database < next || database >= KEY_SPACE_DATABASES) {
+            return ERR_MALFORMED;
+        }
+        next = database;
+        for (unsigned i = 0; i < COUNT_FIELDS; i++) {
+            ret->of[database][i] = get_u64(&r);
+        }
+    }
+    return reader_done(&r) && is_complete <= 1 ? OK : ERR_MALFORMED;
 }
