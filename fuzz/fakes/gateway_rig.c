@@ -184,7 +184,13 @@ static bool serve_scans(struct rig *r)
         usage_finish(&r->engine, &r->user);
     }
     while (!TAILQ_EMPTY(&r->user.scans)) {
-        serve_scan(r, TAILQ_FIRST(&r->user.scans));
+        struct scan *s = TAILQ_FIRST(&r->user.scans);
+
+        if (s->counts != NULL) {
+            scan_finish(s, AVO_USAGE); /* This store has no counters. */
+        } else {
+            serve_scan(r, s);
+        }
     }
     return has_any;
 }

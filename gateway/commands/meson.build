@@ -15,6 +15,7 @@ gateway_sources += files(
     'hash/field_ttl.c',
     'hash/hashes.c',
     'keys/comparison.c',
+    'keys/count.c',
     'keys/cursor.c',
     'keys/databases.c',
     'keys/dump.c',

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Carries the engine's requests to libavocado, and the results back. */
 #include "client/channels/client_channels.h"
+#include "client/count.h"
 #include "client/forwarding/client_tunnels.h"
 #include "client/forwarding/rivals.h"
 #include "gateway/driver/internal.h"
@@ -204,6 +205,9 @@ static enum avo_status open_scan(const struct driver_user *d, struct scan *s)
 {
     enum avo_status status;
 
+    if (s->counts != NULL) {
+        return client_count_open(d->client, s->counts, &s->count);
+    }
     s->options.flags |= AVO_SCAN_ANY_KIND;
     if (s->txn == NULL) {
         status = avo_scan_open(d->client, &s->options, &s->handle);
@@ -225,11 +229,14 @@ static enum avo_status step_scan(struct driver_user *d, struct scan *s)
     enum avo_status status = AVO_OK;
     struct avo_entry entry;
 
-    if (s->handle == NULL) {
+    if (s->handle == NULL && s->count == NULL) {
         if (is_overdue(d, s->since_ms)) {
             return AVO_UNAVAILABLE;
         }
         status = is_connected(d) ? open_scan(d, s) : AVO_BUSY;
+    }
+    if (s->count != NULL) {
+        return client_count_step(s->count);
     }
     while (status == AVO_OK && (status = avo_scan_next(s->handle, &entry, 0)) == AVO_OK) {
         scan_found(s, &(struct scan_entry){.key = {entry.key, entry.key_len},
@@ -257,6 +264,7 @@ static void step_scans(struct driver_user *d)
             busy++;
         } else {
             avo_scan_close(s->handle);
+            client_count_close(s->count);
             if (status == AVO_UNAVAILABLE) {
                 d->user.wait_text = client_wait_text(d->client);
             }
@@ -375,6 +383,7 @@ void driver_remove_user(struct driver_user *d)
 {
     for (struct scan *s = TAILQ_FIRST(&d->user.scans); s != NULL; s = TAILQ_NEXT(s, link)) {
         avo_scan_close(s->handle); /* Only scans of the background are left. */
+        client_count_close(s->count);
     }
     engine_remove_user(d->engine, &d->user);
     client_channels_close(d->channels);

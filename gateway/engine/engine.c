@@ -131,6 +131,7 @@ void scan_start(struct scan *s, const struct engine *e, struct user *u)
     s->user = u;
     s->since_ms = e->now_ms;
     s->handle = NULL;
+    s->count = NULL;
     TAILQ_INSERT_TAIL(&u->scans, s, link);
 }
 

@@ -159,7 +159,9 @@ struct scan {
     void (*found)(struct scan *s, const struct scan_entry *entry);
     bool (*may_end)(struct scan *s, struct bytes position); /* or NULL */
     void (*done)(struct scan *s, enum avo_status status);
-    struct avo_scan *handle; /* for the driver */
+    struct key_counts *counts; /* Unless NULL, the scan only fills these in (client/count.h). */
+    struct avo_scan *handle;   /* for the driver, like the next */
+    struct client_count *count;
 };
 
 /* A password that waits for its check. */
@@ -222,6 +224,7 @@ struct user {
     struct user_scripts *scripts;
     struct user_pubsub *pubsub;
     struct census *census;
+    struct shared_count *shared_count;
     struct user_settings *settings;
     struct user_log *log;
     struct forwarding *forwarding;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-22: commands that list, count, empty and exchange whole databases. */
-#include "gateway/commands/keys/cursor.h"
+#include "gateway/commands/keys/count.h"
 #include "gateway/commands/keys/keys.h"
 #include "gateway/commands/keys/keyspace.h"
 #include "gateway/engine/batch.h"
@@ -60,9 +60,14 @@ static void cmd_keys(struct call *c)
 static void cmd_dbsize(struct call *c)
 {
     struct matches m = {0};
+    uint64_t n;
 
-    if (walk_keys(c, c->database, (struct bytes){0}, add_matches, &m)) {
-        reply_integer(&c->reply, m.n);
+    if (call_is_within_step(c) || !session_is_whole_user(c->session)) {
+        if (walk_keys(c, c->database, (struct bytes){0}, add_matches, &m)) {
+            reply_integer(&c->reply, m.n);
+        }
+    } else if (count_database(c, &n)) {
+        reply_integer(&c->reply, (int64_t)n);
     }
 }
 
@@ -340,7 +345,7 @@ enum {
 
 static const struct command rows[] = {
     {"dbsize", 1, KEYS_NONE, LISTS | COMMAND_NO_VALUE, CAT_KEYSPACE | CAT_FAST, cmd_dbsize, "",
-     "Counts the keys of the database by a scan."},
+     "Counts the keys of the database."},
     {"flushall", -1, KEYS_NONE, EMPTIES | COMMAND_NO_VALUE | COMMAND_VARIANT_A,
      CAT_KEYSPACE | CAT_DANGEROUS, cmd_flush, "[SYNC|ASYNC]", "As FLUSHDB for all databases."},
     {"flushdb", -1, KEYS_NONE, EMPTIES | COMMAND_NO_VALUE, CAT_KEYSPACE | CAT_DANGEROUS, cmd_flush,
@@ -355,5 +360,8 @@ static const struct command rows[] = {
      "Exchanges the keys that the user may write, in one transaction."},
 };
 
-const struct family databases_family = {
-    .group = "generic", FAMILY_COMMANDS(rows), .end_engine = cursors_fini, .admits = admits};
+const struct family databases_family = {.group = "generic",
+                                        FAMILY_COMMANDS(rows),
+                                        .end_user = count_end_user,
+                                        .end_engine = cursors_fini,
+                                        .admits = admits};

@@ -22,6 +22,13 @@ bool next_prefix_of(const struct access *user, const struct access *peer, struct
 /* False: it has replied. */
 bool may_scan(struct call *c);
 
+/* Whether its certificate leaves it all rights of its user. */
+static inline bool session_is_whole_user(const struct session *s)
+{
+    return s->user != s->peer_user || s->peer_access.rules_n == 0 ||
+           memcmp(&s->peer_access, &s->user->access, sizeof(s->peer_access)) == 0;
+}
+
 /* ---- walk.c: only while the call runs on copies ---- */
 
 /* call_scan without its callbacks: appends the keys to a list. False: the batch has failed. */

@@ -8,13 +8,11 @@
 
 /* ---- census.c: the keys that a user may scan, counted in the background (GW-23) ---- */
 
-struct key_count {
-    uint64_t keys, expiring, with_expiring_fields;
-    uint64_t ttl_sum_ms;
-};
+struct key_count;
 
-/* Has `answer` reply to the call: at once, or after a short wait for newer figures. */
-void census_await(struct call *c, command_handler *answer);
+/* Has `answer` reply to the call: at once, or after a short wait for newer figures. With
+ * `needs_counts` it waits for the first count however long that takes, and fails with it. */
+void census_await(struct call *c, command_handler *answer, bool needs_counts);
 /* One for each database. NULL: none are known to this connection. */
 const struct key_count *census_counts(const struct session *s, uint64_t *ret_age_ms);
 void census_tick(struct engine *e);
@@ -45,12 +43,5 @@ void stats_reset(struct engine *e);
 void slowlog_configure(struct engine *e, struct user *u);
 void slowlog_note(const struct call *c, uint64_t us);
 void monitor_note(const struct call *c);
-
-/* Whether its certificate leaves it all rights of its user. */
-static inline bool session_is_whole_user(const struct session *s)
-{
-    return s->user != s->peer_user || s->peer_access.rules_n == 0 ||
-           memcmp(&s->peer_access, &s->user->access, sizeof(s->peer_access)) == 0;
-}
 
 #endif

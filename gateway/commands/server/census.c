@@ -1,18 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-/* GW-23: replicas do not count keys by database or by user, so INFO has them counted by a scan. */
-#include "common/level.h"
-#include "gateway/commands/keys/cursor.h"
+/* GW-23: keeps the last count of a user's keys for INFO, and decides when to count again. */
+#include "gateway/commands/keys/count.h"
 #include "gateway/commands/keys/keyspace.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/commands/server/usage.h"
 
 enum {
     WAIT_MS = 250, /* of an INFO, for a count that is under way */
-    /* A count stands for so many times as long as it took, which bounds the load of scans. */
+    /* A scan's count stands for so many times as long as it took, which bounds the load. */
     REST_FACTOR = 20,
-    SHORT_MS = 20,   /* A count that is quicker is made for each INFO. */
+    SHORT_MS = 20,   /* A scan that is quicker is made for each INFO. */
     IDLE_MS = 60000, /* A count is given up if nobody has asked for so long. */
-    PAGE_KEYS = 4096,
 };
 
 struct asker {
@@ -23,138 +21,63 @@ struct asker {
 };
 
 struct census {
-    struct scan scan; /* first, so that the scan leads back to the census */
-    struct engine *engine;
-    struct user *user;
-    STAILQ_HEAD(, asker) askers;
-    bool is_running, is_known;
-    uint64_t began_ms, ended_ms, took_ms, asked_ms;
-    struct key_count counts[KEY_SPACE_DATABASES], partial[KEY_SPACE_DATABASES];
-    /* Where the count stands. */
-    unsigned database; /* The index of deadlines (HFE-4) comes after the last one. */
-    size_t seen;
-    struct position prefix, last;
-    uint8_t stored_prefix[KEY_SPACE_HEAD_LEN + KEY_MAX], start[KEY_SPACE_HEAD_LEN + BOUND_MAX];
+    struct key_counter counter;                /* first, so that it leads back to the census */
+    STAILQ_HEAD(, asker) askers, first_askers; /* The latter wait for the first count. */
+    bool is_running, is_known, is_cheap;
+    uint64_t began_ms, ended_ms, scan_ms;
+    struct key_count counts[KEY_SPACE_DATABASES];
 };
+
+static void settle(struct engine *e, struct asker *a)
+{
+    struct call *c = a->call;
+
+    memory_give(&e->memory, a, sizeof(*a));
+    c->pending--;
+    call_settle(c);
+}
 
 static void answer_askers(struct census *n)
 {
+    struct engine *e = n->counter.engine;
     struct asker *a;
 
     while ((a = STAILQ_FIRST(&n->askers)) != NULL &&
-           (!(n->is_running || n->user->wants_usage) || n->engine->now_ms >= a->until_ms)) {
-        struct call *c = a->call;
-
+           (!(n->is_running || n->counter.user->wants_usage) || e->now_ms >= a->until_ms)) {
         STAILQ_REMOVE_HEAD(&n->askers, link);
-        a->answer(c);
-        memory_give(&n->engine->memory, a, sizeof(*a));
-        c->pending--;
-        call_settle(c);
+        a->answer(a->call);
+        settle(e, a);
     }
     if (a != NULL) {
-        engine_wake_at(n->engine, a->until_ms);
+        engine_wake_at(e, a->until_ms);
     }
 }
 
-static void count_key(struct key_count *count, const struct scan_entry *entry)
+static void end_count(struct key_counter *k, enum avo_status status)
 {
-    count->keys++;
-    count->expiring += entry->ttl_ms != 0;
-    if (__builtin_add_overflow(count->ttl_sum_ms, entry->ttl_ms, &count->ttl_sum_ms)) {
-        count->ttl_sum_ms = UINT64_MAX;
-    }
-}
+    struct census *n = (struct census *)k;
+    struct asker *a;
 
-static void on_found(struct scan *s, const struct scan_entry *entry)
-{
-    struct census *n = (struct census *)s;
-    struct reader r = {.rest = entry->value};
-
-    if (n->database < KEY_SPACE_DATABASES) {
-        count_key(&n->partial[n->database], entry);
-    } else if (get_u64(&r) != 0) {
-        n->partial[get_u8(&r) % KEY_SPACE_DATABASES].with_expiring_fields++;
-    }
-    if (++n->seen == PAGE_KEYS) {
-        position_set(&n->last, key_space_strip(entry->key));
-    }
-}
-
-static void on_done(struct scan *s, enum avo_status status);
-
-static void scan_page(struct census *n, bool continues)
-{
-    const bool is_index = n->database == KEY_SPACE_DATABASES;
-    const unsigned space = is_index ? KEY_SPACE_DEADLINES : n->database;
-    const struct bytes prefix = key_space_join(space, position_bytes(&n->prefix), n->stored_prefix);
-    const struct bytes last = key_space_join(space, position_bytes(&n->last), n->start);
-
-    n->start[last.n] = 0;
-    n->seen = 0;
-    n->scan = (struct scan){.found = on_found,
-                            .done = on_done,
-                            .options = {.prefix = prefix.p,
-                                        .prefix_len = prefix.n,
-                                        .start = n->start,
-                                        .start_len = continues ? last.n + 1 : 0,
-                                        .limit = PAGE_KEYS,
-                                        .flags = is_index ? AVO_SCAN_VALUES : AVO_SCAN_TTL}};
-    scan_start(&n->scan, n->engine, n->user);
-}
-
-/* False: all are counted. */
-static bool scan_next_prefix(struct census *n, bool beyond)
-{
-    struct bytes prefix = {0};
-
-    for (; n->database < KEY_SPACE_DATABASES + (unsigned)(n->user->level >= LEVEL_0_4);
-         n->database++, beyond = false) {
-        if (next_prefix_of(&n->user->access, NULL, (struct bytes){0},
-                           beyond ? position_bytes(&n->prefix) : (struct bytes){0}, beyond,
-                           &prefix)) {
-            position_set(&n->prefix, prefix);
-            scan_page(n, false);
-            return true;
-        }
-    }
-    return false;
-}
-
-static void end_count(struct census *n, bool is_complete)
-{
-    if (is_complete) {
-        memcpy(n->counts, n->partial, sizeof(n->counts));
+    if (status == AVO_OK) {
+        memcpy(n->counts, k->counts, sizeof(n->counts));
         n->is_known = true;
-        n->ended_ms = n->engine->now_ms;
-        n->took_ms = n->ended_ms - n->began_ms;
+        n->ended_ms = k->engine->now_ms;
+        n->scan_ms = k->has_scanned ? n->ended_ms - n->began_ms : 0;
+        /* Between zones even a short scan takes longer than SHORT_MS, but at hardly any cost. */
+        n->is_cheap = n->scan_ms < (k->scanned_n < COUNT_SCAN_MAX ? WAIT_MS : SHORT_MS);
     }
     n->is_running = false;
-    n->user->references--;
-    answer_askers(n);
-}
-
-static void on_done(struct scan *s, enum avo_status status)
-{
-    struct census *n = (struct census *)s;
-
-    if (status != AVO_NOT_FOUND || n->engine->now_ms - n->asked_ms > IDLE_MS) {
-        /* Below level 2 the cluster has no other databases, and refuses to scan them. */
-        end_count(n, (status == AVO_USAGE && n->database > 0) ||
-                         (status == AVO_REFUSED && n->database == KEY_SPACE_DATABASES));
-    } else if (n->seen == PAGE_KEYS) {
-        scan_page(n, true);
-    } else if (!scan_next_prefix(n, true)) {
-        end_count(n, true);
+    k->user->references--;
+    while ((a = STAILQ_FIRST(&n->first_askers)) != NULL) {
+        STAILQ_REMOVE_HEAD(&n->first_askers, link);
+        if (status == AVO_OK) {
+            a->answer(a->call);
+        } else {
+            reply_error(&a->call->reply, "UNAVAILABLE The keys could not be counted");
+        }
+        settle(k->engine, a);
     }
-}
-
-static void begin_count(struct census *n)
-{
-    memset(n->partial, 0, sizeof(n->partial));
-    n->database = 0;
-    n->began_ms = n->engine->now_ms;
-    n->is_running = scan_next_prefix(n, false);
-    n->user->references += n->is_running;
+    answer_askers(n);
 }
 
 /* NULL: out of memory. */
@@ -162,28 +85,21 @@ static struct census *census_of(struct engine *e, struct user *u)
 {
     if (u->census == NULL && (u->census = memory_take(&e->memory, sizeof(*u->census))) != NULL) {
         memset(u->census, 0, sizeof(*u->census));
-        u->census->engine = e;
-        u->census->user = u;
+        u->census->counter.engine = e;
+        u->census->counter.user = u;
+        u->census->counter.is_for_info = true;
+        u->census->counter.done = end_count;
         STAILQ_INIT(&u->census->askers);
+        STAILQ_INIT(&u->census->first_askers);
     }
     return u->census;
 }
 
-/* Between zones even an empty store takes longer than SHORT_MS, but at hardly any cost. */
-static bool is_cheap(const struct census *n)
-{
-    uint64_t keys = 0;
-
-    for (size_t i = 0; i < KEY_SPACE_DATABASES; i++) {
-        keys += n->counts[i].keys;
-    }
-    return n->took_ms < (keys < PAGE_KEYS ? WAIT_MS : SHORT_MS);
-}
-
-void census_await(struct call *c, command_handler *answer)
+void census_await(struct call *c, command_handler *answer, bool needs_counts)
 {
     struct engine *e = c->session->engine;
-    struct census *n = census_of(e, c->session->user);
+    struct user *u = c->session->user;
+    struct census *n = census_of(e, u);
     struct asker *a = n == NULL ? NULL : memory_take(&e->memory, sizeof(*a));
     bool waits;
 
@@ -192,21 +108,26 @@ void census_await(struct call *c, command_handler *answer)
         return;
     }
     /* To wait is of no use for a store that is silent, or a count that is known to take longer. */
-    waits = n->took_ms < WAIT_MS && (!n->is_running || e->now_ms - n->began_ms < WAIT_MS) &&
-            n->user->replicas != 0;
-    n->asked_ms = e->now_ms;
-    if (!n->is_running && (is_cheap(n) || e->now_ms - n->ended_ms >= REST_FACTOR * n->took_ms)) {
-        begin_count(n);
+    waits = n->scan_ms < WAIT_MS && (!n->is_running || e->now_ms - n->began_ms < WAIT_MS) &&
+            u->replicas != 0;
+    if (!n->is_running && (n->is_cheap || e->now_ms - n->ended_ms >= REST_FACTOR * n->scan_ms)) {
+        n->began_ms = e->now_ms;
+        n->is_running = key_counter_start(&n->counter, (1U << KEY_SPACE_DATABASES) - 1);
+        u->references += n->is_running;
     }
-    n->user->wants_usage |= session_may_see_status(c->session);
-    if (!waits || !(n->is_running || n->user->wants_usage)) {
+    n->counter.give_up_ms = e->now_ms + IDLE_MS;
+    u->wants_usage |= !needs_counts && session_may_see_status(c->session);
+    *a = (struct asker){.call = c, .answer = answer, .until_ms = e->now_ms + WAIT_MS};
+    if (needs_counts && n->is_running && !n->is_known) {
+        STAILQ_INSERT_TAIL(&n->first_askers, a, link);
+    } else if (waits && (n->is_running || u->wants_usage)) {
+        STAILQ_INSERT_TAIL(&n->askers, a, link);
+        engine_wake_at(e, a->until_ms);
+    } else {
         memory_give(&e->memory, a, sizeof(*a));
         answer(c);
         return;
     }
-    *a = (struct asker){.call = c, .answer = answer, .until_ms = e->now_ms + WAIT_MS};
-    STAILQ_INSERT_TAIL(&n->askers, a, link);
-    engine_wake_at(e, a->until_ms);
     c->pending++;
 }
 
@@ -245,7 +166,7 @@ void census_tick(struct engine *e)
 void census_end(struct engine *e, struct user *u)
 {
     if (u->census != NULL && u->census->is_running) {
-        TAILQ_REMOVE(&u->scans, &u->census->scan, link);
+        TAILQ_REMOVE(&u->scans, &u->census->counter.scan, link);
         u->references--;
     }
     memory_give(&e->memory, u->census, sizeof(*u->census));

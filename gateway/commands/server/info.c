@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What clients ask about the server. Several refuse to work unless they find these very fields. */
 #include "gateway/commands/cluster/gateways.h"
+#include "gateway/commands/keys/count.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/engine/blocking/blocking.h"
 #include "gateway/lua/scripts.h"
@@ -253,9 +254,11 @@ static bool wants_section(const struct call *c, const char *name)
 static void reply_info(struct call *c)
 {
     struct buffer text = {.memory = &c->session->memory};
+    const bool knows_keys = census_counts(c->session, &(uint64_t){0}) != NULL;
 
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
-        if (wants_section(c, sections[i].name)) {
+        /* An empty section Keyspace would say that there are no keys. */
+        if (wants_section(c, sections[i].name) && (knows_keys || sections[i].put != put_keyspace)) {
             buffer_format(&text, "%s%s", buffer_length(&text) > 0 ? "\r\n" : "", sections[i].fixed);
             if (sections[i].put != NULL) {
                 sections[i].put(&text, c->session);
@@ -269,7 +272,7 @@ static void reply_info(struct call *c)
 static void cmd_info(struct call *c)
 {
     if (wants_section(c, "keyspace") || wants_section(c, "memory") || wants_section(c, "stats")) {
-        census_await(c, reply_info);
+        census_await(c, reply_info, c->argc == 2 && word_is(c->argv[1], "keyspace"));
     } else {
         reply_info(c);
     }

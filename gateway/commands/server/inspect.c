@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* OBJECT and MEMORY: how a key is stored. */
+#include "gateway/commands/keys/count.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/objects/storage.h"
 #include "gateway/objects/types.h"
@@ -88,7 +89,7 @@ static void reply_memory_stats(struct call *c)
 
 static void cmd_memory_stats(struct call *c)
 {
-    census_await(c, reply_memory_stats);
+    census_await(c, reply_memory_stats, false);
 }
 
 enum { LOOKS = COMMAND_READ | COMMAND_NO_VALUE };

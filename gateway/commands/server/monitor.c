@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* MONITOR: the commands of one user at this gateway, as they are answered. */
+#include "gateway/commands/keys/keyspace.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/pubsub/pushes.h"
 

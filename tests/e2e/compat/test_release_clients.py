@@ -93,6 +93,15 @@ class Clients(ReleaseCase):
             self.assertEqual(c.members()["level"], newest_level())
             self.use(c, OLD)
 
+    @only("0.4")
+    def test_keys_are_counted_before_and_after_an_upgrade(self):
+        """SCAN-11"""
+        with OldCluster() as c, Gateway(c) as gateway, gateway.connect() as redis:
+            self.assertEqual(redis.pipeline("MSET a 1 b 2", "SET c 3 EX 3600", "DBSIZE"), ["OK", "OK", 3])
+            self.assertIn(b"db0:keys=3,expires=1,", redis("INFO", "keyspace"))
+            self.expect(c.upgrade("--to", NEW), OK)
+            self.assertEqual(redis.pipeline("DEL c", "DBSIZE"), [1, 2])
+
     @only("0.1", "0.2")
     def test_old_clients_take_no_object_for_a_string(self):
         """KND-3, KND-9"""
