@@ -49,7 +49,8 @@ struct acl_poll {
     uint64_t fresh_ms;   /* when the last question that was answered was asked */
     uint64_t refetch_ms; /* 0: the list is complete */
     bool askers_are_new;
-    bool is_watched; /* The CAS has asked for a report last time. */
+    bool is_watched;       /* The CAS has asked for a report last time. */
+    uint64_t report_at_ms; /* No further report is made before this. */
     /* The job. */
     struct askers asking;
     struct https_line *line;
@@ -286,11 +287,19 @@ static bool prepare(struct acl_poll *p)
     return p->asking.cas[0] != '\0' || p->asking.address_file[0] != '\0';
 }
 
+/* Logins can cause many polls a second, and not each of them needs a report. */
+static void prepare_report(struct acl_poll *p)
+{
+    if (p->is_watched && p->report == NULL && p->began_ms >= p->report_at_ms) {
+        p->report = report_request(p->gateway, p->demand);
+        p->report_at_ms = p->began_ms + POLL_WITH_USERS_MS;
+    }
+}
+
 static void start(struct acl_poll *p)
 {
     if (!p->worker.is_busy && !p->gateway->is_ending && prepare(p)) {
-        json_decref(p->report);
-        p->report = p->is_watched ? report_request(p->gateway, p->demand) : NULL;
+        prepare_report(p);
         (void)worker_start(&p->worker);
     }
 }
