@@ -35,7 +35,7 @@ static enum err fetch(const struct source *s, bool with_keys, json_t **ret, stru
     enum err err;
 
     if (files.key == NULL && s->yaml[0] == '\0') {
-        explain(why, "they need the owner's key, or a client with the right 'status'");
+        explain(why, "it needs the owner's key, or a client with the right 'status'");
         return ERR_USAGE;
     }
     TRY(cas_link_open_files(AT_FDCWD, &files, &cas, why));
@@ -45,6 +45,9 @@ static enum err fetch(const struct source *s, bool with_keys, json_t **ret, stru
         err = call_as_client(&cas, &s->profile, path, ret, why);
     }
     cas_link_close(&cas);
+    if (err == ERR_POLICY && strstr(why->text, "is not here") != NULL) {
+        explain(why, "the CAS is older than release 0.5; 'avocado upgrade' replaces it");
+    }
     return err;
 }
 
