@@ -19,6 +19,7 @@ MAIN_FEATURES = "@tests/e2e/quick.txt"
 FROM_NPM = ("test_node_redis", "test_node_cluster", "test_node_sentinel")
 SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
 FUZZ_SECONDS = 60
+SOAK_MINUTES = 20
 # meson gives each test a session of its own. Where the kernel schedules by session (autogroup in sched(7)), the
 # test's nice value has no effect on other programs, so the session needs one too.
 NICE_SESSION = """sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' sh"""
@@ -199,6 +200,11 @@ def fuzz(job: Job) -> None:
     job.tests(results, "scripts/fuzz", "--build", folder, "--seconds", FUZZ_SECONDS, "--results", results, env=SANITIZERS)
 
 
+def soak(job: Job) -> None:
+    """20 minutes of bursts and faults at two gateways, which must keep their clients and their memory"""
+    processes(job, DEV.make(job), "--campaign", SOAK_MINUTES, "test_soak", jobs=1)
+
+
 def release(job: Job) -> None:
     """the release of HEAD, made twice: packages, units, image, library and console in use"""
     if any(job.command("sh", "-c", probe)[0] != 0 for probe in ("git rev-parse HEAD", "dpkg-checkbuilddeps")):
@@ -274,6 +280,7 @@ STAGES = [
     Stage("arm64", Size.FULL, arm64),
     # A minute in the background would be a few seconds of a processor.
     Stage("fuzz", Size.FULL, fuzz),
+    Stage("soak", Size.FULL, soak),
     Stage("slow", Size.FULL, slow, in_background=True),
     Stage("models", Size.FULL, models, in_background=True),
 ]
