@@ -94,6 +94,25 @@ static int redis_bulk(const uint8_t *p, size_t n, size_t head, struct peer_reply
     return 1;
 }
 
+/* The errors by which the gateway says that it is overloaded or cut off are counted apart. */
+static enum avo_status redis_error(const uint8_t *p, size_t n)
+{
+    static const struct {
+        const char *word;
+        enum avo_status status;
+    } kinds[] = {{"-OVERLOADED ", AVO_BUSY},
+                 {"-CLUSTERDOWN ", AVO_UNAVAILABLE},
+                 {"-UNAVAILABLE ", AVO_UNAVAILABLE},
+                 {"-INDETERMINATE ", AVO_INDETERMINATE}};
+
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        if (n >= strlen(kinds[i].word) && memcmp(p, kinds[i].word, strlen(kinds[i].word)) == 0) {
+            return kinds[i].status;
+        }
+    }
+    return AVO_REFUSED;
+}
+
 static int redis_reply(const uint8_t *p, size_t n, struct peer_reply *ret)
 {
     ptrdiff_t head = line(p, n);
@@ -107,7 +126,7 @@ static int redis_reply(const uint8_t *p, size_t n, struct peer_reply *ret)
     case '+':
         return 1;
     case '-':
-        ret->status = AVO_REFUSED;
+        ret->status = redis_error(p, (size_t)head);
         return 1;
     case ':':
         return number(p + 1, (size_t)head - 1, &ret->number) ? 1 : -1;

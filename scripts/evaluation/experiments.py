@@ -110,6 +110,10 @@ class Experiment:
         """A sentence for the manual's page that states the result, computed from the figures."""
         return ""
 
+    def pictures(self, data):
+        """Plots for the manual's page, by name."""
+        return {}
+
     def plot(self, data):
         return ""
 

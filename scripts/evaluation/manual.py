@@ -6,7 +6,7 @@ import textwrap
 from pathlib import Path
 from typing import Any
 
-from . import enclave, gateway_zones, shared_keys
+from . import enclave, gateway_zones, plots, shared_keys
 from .experiments import ROUNDS, SECONDS, Experiment, failed_operations, median_ratio, spread
 from .gateway import Gateway
 from .gateway_types import Types
@@ -18,6 +18,9 @@ Data = dict[str, Any]
 TEMPLATE = Path(__file__).with_name("performance.md.in")
 PAGE = "docs/reference/performance.md"
 FIELD = re.compile(r"^\{\{(\w+)\}\}$", re.M)
+IMAGES = "docs/images"
+# The README quotes these, so they are only measured together with the whole page.
+QUOTED = {"gateway", Types.name, gateway_zones.GatewayZones.name, shared_keys.Jobs.name, enclave.Enclave.name}
 # These tables of the README are ours, each with the paragraph after it.
 HEADLINE = re.compile(r"^\| client \| GET/s .*?\n\n.*?(?=\n\n)", re.M | re.S)
 ZONES_HEADLINE = re.compile(r"^\| in three zones \| .*?\n\n.*?(?=\n\n)", re.M | re.S)
@@ -42,7 +45,9 @@ def section(data: Data, e: Experiment) -> str:
         return f"The experiment `{e.name}` {'failed' if e.name in data['experiments'] else 'was left out'} in this run."
     failed = failed_operations(figures)
     warnings = [*([f"{failed:,} operations failed."] if failed else []), *remarks(data, e.name)]
-    return "\n\n".join(filter(None, [wrap(f"{e.text[:-1]} (`{e.name}`)."), *(table.markdown() for table in e.tables(figures)),
+    pictures = [f"![{e.title}: {name}](../images/{e.name}-{name}.svg)" for name in e.pictures(figures)]
+    return "\n\n".join(filter(None, [wrap(f"{e.text[:-1]} (`{e.name}`)."), *pictures,
+                                     *(table.markdown() for table in e.tables(figures)),
                                      wrap(" ".join([e.summary(figures), *(f"**{text}**" for text in warnings)]).strip())]))
 
 
@@ -115,10 +120,35 @@ def headline(data: Data) -> str | None:
                  f"{rounds_text(data)} {Types().summary(types) if types else ''} {enclave_summary(data)}"))
 
 
+def write_pictures(root: Path, data: Data, known: dict[str, Experiment]) -> None:
+    for experiment in experiment_names():
+        if (figures := measured(data, experiment)) is not None:
+            for name, plot in known[experiment].pictures(figures).items():
+                (root / IMAGES).mkdir(parents=True, exist_ok=True)
+                (root / IMAGES / f"{experiment}-{name}.svg").write_text(plots.as_file(plot))
+
+
+def write_sections(root: Path, data: Data, known: dict[str, Experiment]) -> list[str]:
+    """Replaces the sections of these experiments in the page as it stands, and returns their names. The text of the
+    template, which surrounds each section, says where it is."""
+    names = [name for name in experiment_names() if measured(data, name) is not None]
+    pattern = "".join(f"(?P<{part}>.*?)" if i % 2 else re.escape(part) for i, part in enumerate(FIELD.split(TEMPLATE.read_text())))
+    found = re.fullmatch(pattern, (root / PAGE).read_text(), re.S) if (root / PAGE).exists() else None
+    if found is None or not names or QUOTED.intersection(names):
+        return []
+    origin = wrap(f"This section is from commit `{data['commit']}` on {data['date'].split()[0]} ({data['machine']}). "
+                  + rounds_text(data))
+    fields = found.groupdict() | {name: f"{section(data, known[name])}\n\n{origin}" for name in names}
+    (root / PAGE).write_text(FIELD.sub(lambda m: fields[m[1]], TEMPLATE.read_text()))
+    write_pictures(root, data, known)
+    return names
+
+
 def write(root: Path, data: Data, known: dict[str, Experiment]) -> list[str]:
     """Returns what the user should hear."""
     (root / PAGE).parent.mkdir(parents=True, exist_ok=True)
     (root / PAGE).write_text(page(data, known))
+    write_pictures(root, data, known)
     readme, text = root / "README.md", headline(data)
     if text is None:
         return [f"wrote {root / PAGE}", f"{readme} is unchanged: its figures need the experiment gateway, with Redis"]

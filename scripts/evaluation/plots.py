@@ -2,12 +2,15 @@
 """Plots as SVG text: lines over a linear or logarithmic axis, and bars with their spread."""
 
 import math
+import re
 from html import escape
 
 WIDTH, HEIGHT = 760, 320
 LEFT, RIGHT, TOP, BOTTOM = 78, 16, 14, 46
 COLOURS = ["#2e7d32", "#c62828", "#ef6c00", "#f9a825", "#1565c0", "#6a1b9a", "#00838f", "#795548"]
 MARKS = "●■▲◆▼✚✖"  # Their number is coprime to that of the colours, so that pairs repeat late.
+STYLE = ("svg text{font-size:11px;fill:#555}polyline{fill:none;stroke-width:2}"
+         ".grid{stroke:#e6e6e6}.mark{stroke:#999;stroke-dasharray:4}.spread{stroke:#333}")
 
 
 def short(v):
@@ -66,6 +69,15 @@ def mark_at(i, x, y):
 def legend(names):
     return "<p>" + " &emsp;".join(f'<b style="color:{COLOURS[i % len(COLOURS)]}">{MARKS[i % len(MARKS)]}</b>&nbsp;{escape(n)}'
                                   for i, n in enumerate(names)) + "</p>"
+
+
+def as_file(plot):
+    """A plot with its legend, as an image that needs no page around it."""
+    drawing, names = plot.split("</svg>")
+    names = re.sub(r'<b style="color:(.*?)</b>', r'<tspan style="fill:\1</tspan>', names.strip()[len("<p>"):-len("</p>")])
+    return (f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" font-family="sans-serif">'
+            f'<style>{STYLE}</style><rect width="{WIDTH}" height="{HEIGHT}" fill="#fff"/>{drawing.split(">", 1)[1]}\n'
+            f'<text x="{LEFT}" y="{HEIGHT - 10}">{names.replace("&nbsp;", " ").replace("&emsp;", "&#8195;")}</text></svg>\n')
 
 
 def lines(series, x_title, y_title, x_log=False, y_log=False, mark=()):

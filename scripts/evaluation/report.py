@@ -3,12 +3,12 @@
 
 from html import escape
 
+from . import plots
 from .systems import PEERS, Avocado
 
 STYLE = """body{font:15px/1.5 sans-serif;max-width:800px;margin:2em auto;padding:0 1em;color:#222}
 table{border-collapse:collapse;margin:1em 0}td,th{padding:3px 10px;text-align:right;border-bottom:1px solid #ddd}
-th:first-child{text-align:left}svg{width:100%}svg text{font-size:11px;fill:#555}polyline{fill:none;stroke-width:2}
-.grid{stroke:#e6e6e6}.mark{stroke:#999;stroke-dasharray:4}.spread{stroke:#333}.warn{color:#c62828}"""
+th:first-child{text-align:left}svg{width:100%}.warn{color:#c62828}""" + plots.STYLE
 
 
 def remarks(data, name):

@@ -67,6 +67,8 @@ static void test_redis(void **state)
                    "*4\r\n$4\r\nHSET\r\n$2\r\nk1\r\n$4\r\nKEYS\r\n$4\r\na\r\nb\r\n");
     assert_int_equal(assert_reply(&peer_redis, "+OK\r\n").status, AVO_OK);
     assert_int_equal(assert_reply(&peer_redis, "-ERR no\r\n").status, AVO_REFUSED);
+    assert_int_equal(assert_reply(&peer_redis, "-OVERLOADED wait\r\n").status, AVO_BUSY);
+    assert_int_equal(assert_reply(&peer_redis, "-CLUSTERDOWN no\r\n").status, AVO_UNAVAILABLE);
     assert_int_equal(assert_reply(&peer_redis, "$-1\r\n").status, AVO_NOT_FOUND);
     assert_int_equal(assert_reply(&peer_redis, ":2\r\n").number, 2);
     r = assert_reply(&peer_redis, "$4\r\na\r\nb\r\n");

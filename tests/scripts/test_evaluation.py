@@ -73,6 +73,11 @@ def made_up(name):
     if name == "gateway":
         at = run(1000) | {"gateway_us": 1, "servers_us": 2, "load_us": 3}
         return {system.name: {x: [at] for x in gateway.Speed.points} for system in gateway.Speed.systems}
+    if name == "overload":
+        timeline = [{"seconds": t / 10, "ops_per_s": 500, "p99_us": 90000 if 10 < t <= 24 else 300} for t in range(1, 31)]
+        loads = {"0.5": [run(500)], "1": [run(1000)], "2": [run(950, errors=7) | {"errors_by_status": {"busy": 7}}]}
+        return {"capacity": 1000, "loads": {"gateway": loads},
+                "steps": {"gateway": {"began_s": 1, "ended_s": 2, "timeline": timeline, "runs": []}}}
     if name == "gateway_batches":
         points = (*gateway_batches.Batches.pipelines, *gateway_batches.Batches.rates)
         return {system.name: {x: [run(1000) | {"least_share": 1}] for x in points} for system in (gateway.Gateway, gateway.RedisAlone)}
@@ -246,6 +251,26 @@ class Manual(unittest.TestCase):
         with tempfile.TemporaryDirectory() as d:
             EVALUATE["conclude"](types.SimpleNamespace(page=Path(d)), data, KNOWN)
             self.assertEqual(os.listdir(d), [], "a part has replaced the whole page")
+
+    def test_one_section_of_the_published_page_is_replaced_with_its_plots(self):
+        def parts(text):
+            return re.split(r"### Overload\n|### The native client\n", text)
+
+        published = (ROOT / manual.PAGE).read_text()
+        with tempfile.TemporaryDirectory() as d:
+            page = Path(d, manual.PAGE)
+            page.parent.mkdir(parents=True)
+            page.write_text(published)
+            for name in ("gateway", "overload", "overload"):  # The README quotes the first, so that changes nothing.
+                EVALUATE["conclude"](types.SimpleNamespace(page=Path(d)), run_of({name: made_up(name)}), KNOWN)
+            before, section, after = parts(page.read_text())
+            self.assertEqual([before, after], parts(published)[::2])
+            for text in ("| 2,000 (2×) | 950 | 0.3 |", "| gateway | 0.4 | 7 overloaded |", "0.95 of its peak", "`c0ffee`"):
+                self.assertEqual(" ".join(section.split()).count(text), 1, text)
+            pictures = re.findall(r"\]\((.*svg)\)", section)
+            self.assertEqual(len(pictures), 3)
+            for picture in pictures:
+                self.assertIn("gateway", xml.dom.minidom.parse(str(page.parent / picture)).toxml())
 
     def test_a_spread_around_zero_is_absolute(self):
         self.assertEqual(tables.with_spread([0, 2, 0]), "0 ±2")
