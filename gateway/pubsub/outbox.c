@@ -7,9 +7,8 @@ enum { CHECK_EVERY_MS = 50, CHANGE_OF_BROKER_MS = 4000 };
 /* A broker whose log is full delays messages. A gateway that is gone is dropped after 5 s, so only
  * a message for which the broker has no memory at all waits this long. */
 enum { DELAY_MAX_MS = 30000 };
-enum {
-    PAUSE_MS = 1000
-}; /* The driver calls outbox_expire more often, unless the gateway is stopped. */
+/* The driver calls outbox_expire more often than this, unless the gateway is stopped. */
+enum { PAUSE_MS = 1000 };
 
 struct outbox_entry {
     TAILQ_ENTRY(outbox_entry) link;

@@ -214,7 +214,7 @@ static void pop_slice(struct blocks *q, struct buffer *to)
     size_t left = slice_length(q);
     uint8_t *next = buffer_extend(to, left);
 
-    while (next != NULL && left > 0) {
+    while (next != NULL && left > 0 && q->first->chunk != NULL) {
         struct block *b = q->first;
         const size_t n = buffer_length(&b->buffer) < left ? buffer_length(&b->buffer) : left;
 

@@ -23,9 +23,9 @@ struct listener {
     uint64_t id, gateway;
     uint32_t slot, generation, session;
     struct access rules; /* as last seen, for the time between two sessions */
-    uint64_t heard_ns,
-        connected_ns; /* when it was last heard, and last had a session in the term */
-    bool takes_all;   /* Some of its subscriptions had no room (PUB-6). */
+    uint64_t heard_ns;
+    uint64_t connected_ns; /* when it last had a session in the term */
+    bool takes_all;        /* Some of its subscriptions had no room (PUB-6). */
     bool is_entire;
     bool is_carried;  /* It takes all messages from the start of the term until it is entire. */
     bool is_expected; /* It has not begun a generation yet. */
