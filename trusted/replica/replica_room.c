@@ -7,6 +7,7 @@
 
 enum {
     OLD_VALUE_ROOM = 110, /* an old value may have grown since it was looked at */
+    LONG_VALUE = 16 << 10,
     BLOCKING_MS = 100,
     WATCH_MS = 300,
 };
@@ -64,15 +65,18 @@ enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
     if (m->op == CLIENT_RMW && (m->terms.flags & CLIENT_RETURN_TTL) != 0) {
         return reserve(r, e, CLIENT_NUMBER_MAX + CLIENT_TTL_LEN);
     }
-    /* A long value is not read in vain. Most of the time there is room for any. */
-    if (m->op == CLIENT_GET && (m->terms.flags & CLIENT_NO_VALUE) == 0 &&
-        rpc_reply_share(r->rpc, e->session) < message_max_for(r->value_max) &&
-        store_find(g->store, m->key, &held) == OK &&
-        held.value_len <= r->value_max + VALUE_HEAD_LEN &&
-        CLIENT_RESPONSE_HEAD_LEN + held.value_len > rpc_reply_share(r->rpc, e->session)) {
+    /* A get holds its value while it asks the others, so long ones count against the session's
+     * share from the start (CLI-29). Most of the time there is room for any. */
+    if (m->op != CLIENT_GET || (m->terms.flags & CLIENT_NO_VALUE) != 0 ||
+        rpc_reply_share(r->rpc, e->session) >= (r->pending_n + 1) * message_max_for(r->value_max) ||
+        store_find(g->store, m->key, &held) != OK ||
+        held.value_len > r->value_max + VALUE_HEAD_LEN) {
+        return OK;
+    }
+    if (CLIENT_RESPONSE_HEAD_LEN + held.value_len > rpc_reply_share(r->rpc, e->session)) {
         return ERR_BUSY;
     }
-    return OK;
+    return held.value_len > LONG_VALUE ? reserve(r, e, held.value_len + CLIENT_TTL_LEN) : OK;
 }
 
 /* STORE-29: a write is admitted before it is stored, and the other coordinators may have as much
