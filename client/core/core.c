@@ -412,6 +412,9 @@ bool core_transmit(struct core *c, uint64_t now_ns, struct mbytes to, struct abi
                    size_t *ret_len)
 {
     core_hear(c, now_ns);
+    if (c->now_ns >= c->late_writes_at_ns) {
+        core_drop_late_writes(c);
+    }
     if (c->looks.gathered_n > 0) {
         core_look_flush(c);
     }
@@ -429,6 +432,13 @@ bool core_transmit(struct core *c, uint64_t now_ns, struct mbytes to, struct abi
 void core_tick(struct core *c, uint64_t now_ns)
 {
     core_hear(c, now_ns);
+    if (c->now_ns >= c->late_writes_at_ns) {
+        core_drop_late_writes(c);
+    }
+    if (c->silence.is_enabled && core_listens_after_stall(c)) {
+        core_take_helps(c);
+        return;
+    }
     if (rpc_deadline(c->rpc) <= c->now_ns) {
         rpc_tick(c->rpc, c->now_ns);
         drain(c);

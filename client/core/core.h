@@ -242,6 +242,8 @@ enum core_plant {
     CORE_PLANT_WAITS_FOR_SILENT,
     CORE_PLANT_TXN_BIRTHS_ONLY,
     CORE_PLANT_COUNT_ONE_REPLICA,
+    CORE_PLANT_SENDS_LATE,
+    CORE_PLANT_TIMERS_FIRST,
 };
 void core_plant(struct core *c, unsigned plants);
 

@@ -508,12 +508,44 @@ void core_alarm(struct core *c, struct op *o)
     }
 }
 
+/* CLI-44: a gateway can repeat a write that has done nothing, but not one that arrives late. */
+static bool is_too_late_to_send(const struct core *c, struct op *o)
+{
+    if (!c->silence.is_enabled || op_is_read(o) || o->naming == OP_REPEATS ||
+        o->deadline_at_ns >= c->now_ns + o->share_ns / 2 ||
+        planted(c->plants, CORE_PLANT_SENDS_LATE)) {
+        return false;
+    }
+    (void)core_progress_alarm(c, o); /* Long values may have moved its deadline. */
+    return o->deadline_at_ns < c->now_ns + o->share_ns / 2;
+}
+
+void core_drop_late_writes(struct core *c)
+{
+    enum { EVERY_MS = 50 };
+
+    c->late_writes_at_ns = c->now_ns + EVERY_MS * MS;
+    for (uint32_t i = 0; i < c->ops_n && c->silence.is_enabled; i++) {
+        struct op *o = core_op_at(c, i);
+
+        if (o->state == OP_CALLED && o->calls[0].live &&
+            (o->calls[0].sent_before == c->sent || rpc_call_is_unsent(c->rpc, &o->calls[0].call)) &&
+            is_too_late_to_send(c, o)) {
+            core_finish(c, o, ERR_UNAVAILABLE, ERR_TIMEOUT);
+        }
+    }
+}
+
 bool core_call(struct core *c, struct op *o, struct session *s)
 {
     enum err err;
 
     if (o->inner != NULL) {
         core_progress_follow(o);
+    }
+    if (is_too_late_to_send(c, o)) {
+        expire(c, o);
+        return true;
     }
     err = start_call(c, o, (uint32_t)(s - c->sessions) / SHARDS_MAX, s);
     if (err == ERR_FULL) {

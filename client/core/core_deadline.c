@@ -10,6 +10,9 @@ uint64_t core_deadline(const struct core *c)
     if (c->done_helps.n != 0) {
         return c->now_ns;
     }
+    if (c->silence.listens_until_ns != 0) {
+        return c->silence.listens_until_ns;
+    }
     at = looks < at ? looks : at;
     at = c->silence.due_ns < at ? c->silence.due_ns : at;
     at = c->watches_due_ns < at ? c->watches_due_ns : at;

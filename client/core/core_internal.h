@@ -105,7 +105,9 @@ struct core {
         bool is_enabled;
         uint32_t avoided; /* places */
         uint64_t checked_ns, due_ns;
+        uint64_t listens_until_ns; /* CLI-44; 0 once the timers have run again */
     } silence;
+    uint64_t late_writes_at_ns; /* when core_drop_late_writes is due */
     struct part_names names[PARTS_MAX];
     uint32_t in_flight, inner_n, helps_n;
     uint64_t last_birth;
@@ -174,6 +176,8 @@ static inline void core_drop_call(struct core *c, struct op *o, struct op_call *
     }
 }
 
+/* CLI-44: ends the writes that a stall of this process has kept from leaving in time. */
+void core_drop_late_writes(struct core *c);
 /* CLI-7: another attempt, unless one is under way. */
 void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once);
 /* Whether there is a coordinator that was not asked yet. */
@@ -227,6 +231,8 @@ bool core_has_met_rival(struct core *c, const struct op *o, const struct client_
 /* core_silence.c */
 
 void core_silence_check(struct core *c);
+/* CLI-44: whether the timers have to wait, because this process has just not run for a while. */
+bool core_listens_after_stall(struct core *c);
 /* In core.c: the operations that wait for this session, or for its answers, go elsewhere. */
 void core_move_operations(struct core *c, struct session *s);
 

@@ -17,6 +17,10 @@ enum {
     /* A longer gap between two checks means that this process has not run. */
     STEP_MS_MAX = 10,
     TOLERANCE_LASTS_MS = 30000,
+    /* CLI-44 */
+    STALL_MS = 100,
+    LISTEN_MS = 20,
+    LISTEN_TRIPS = 4,
 };
 
 void core_avoid_silent_replicas(struct core *c)
@@ -113,4 +117,21 @@ void core_silence_check(struct core *c)
     }
     /* Without a majority of others, no operation would fare better elsewhere. */
     avoid(c, suspected != 0 && core_is_majority(c, core_places_up(c) & ~suspected) ? suspected : 0);
+}
+
+/* Answers may be waiting to be read. The timers run after one such wait, however late that ends. */
+bool core_listens_after_stall(struct core *c)
+{
+    uint64_t *until_ns = &c->silence.listens_until_ns;
+
+    if (*until_ns == 0 && !planted(c->plants, CORE_PLANT_TIMERS_FIRST)) {
+        const struct alarm *first = alarms_first(&c->alarms);
+
+        if (first != NULL && first->at_ns + STALL_MS * MS < c->now_ns) {
+            *until_ns = c->now_ns + LISTEN_MS * MS + LISTEN_TRIPS * core_rtt_ns(c);
+        }
+    } else if (c->now_ns >= *until_ns) {
+        *until_ns = 0;
+    }
+    return *until_ns != 0;
 }

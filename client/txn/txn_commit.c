@@ -396,6 +396,10 @@ static void conclude_validation(struct txn *t)
     } else if (t->writes_n == 0) {
         succeed(t);
     } else {
+        /* CLI-44: the outcome is unknown if DECIDE is not answered in time. */
+        if (t->rank.is_of_proxy && txn_time_left(t) < t->timeout_ms / 2) {
+            txn_extend_deadline(t);
+        }
         t->state = TXN_DECIDING;
         txn_job_start(t->txns, t, &t->job, &decide);
     }

@@ -177,6 +177,8 @@ RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct r
 /* Ends a call without an event. A call that has ended is left alone. */
 void rpc_cancel(struct rpc *r, const struct rpc_call *call);
 
+/* Whether the call has a short request that has never left. */
+bool rpc_call_is_unsent(const struct rpc *r, const struct rpc_call *call);
 /* When the transfer of this call's long request or long answer last made progress, or a transfer
  * that it waits behind (RPC-30). 0: never, or the call has ended. */
 uint64_t rpc_call_progress_ns(const struct rpc *r, const struct rpc_call *call);

@@ -218,6 +218,15 @@ void rpc_cancel(struct rpc *r, const struct rpc_call *call)
     }
 }
 
+bool rpc_call_is_unsent(const struct rpc *r, const struct rpc_call *call)
+{
+    const struct rpc_session *s = rpc_session_find(r, call->session);
+    const struct rpc_ask *a = s != NULL && call->slot < s->asks_n ? ask_at(s, call->slot) : NULL;
+
+    return a != NULL && a->state == RPC_ASK_QUEUED && a->seq == call->seq && a->tries == 0 &&
+           (a->flags & RPC_ASK_LONG) == 0;
+}
+
 uint64_t rpc_call_progress_ns(const struct rpc *r, const struct rpc_call *call)
 {
     const struct rpc_session *s = rpc_session_find(r, call->session);
