@@ -78,8 +78,8 @@ RESULT machine_check_return(const struct machine *m, const char *programs, struc
     return err;
 }
 
-/* A supervisor that has just been killed is no longer found, but holds its lock until the kernel has
- * closed its files. So does a child that it has forked and that has not started its program yet. */
+/* A supervisor that has just been killed is no longer found, but holds its lock until the kernel
+ * has closed its files. So does a child of it that has not started its program yet. */
 static bool stays_supervised(const struct machine *m)
 {
     for (unsigned ms = 0; ms < RELEASE_MS && machine_is_supervised(m); ms += RELEASE_POLL_MS) {
