@@ -5,6 +5,7 @@
 #include "client/forwarding/client_tunnels.h"
 #include "client/forwarding/rivals.h"
 #include "gateway/driver/internal.h"
+#include "gateway/engine/admission.h"
 
 enum {
     RESULTS_MAX = 256,
@@ -16,9 +17,18 @@ static bool is_connected(const struct driver_user *d)
     return d->user.replicas != 0;
 }
 
-static bool is_overdue(const struct driver_user *d, uint64_t since_ms)
+enum avo_status driver_judge_wait(const struct driver_user *d, uint64_t since_ms)
 {
-    return d->engine->now_ms - since_ms > d->user.habits.timeout_ms;
+    const uint64_t waited_ms = d->engine->now_ms - since_ms;
+
+    if (waited_ms <= d->user.habits.timeout_ms) {
+        return AVO_OK;
+    }
+    if (d->readiness != AVO_OK || !is_connected(d) || d->user.is_store_silent ||
+        planted(d->engine->plants, GATEWAY_PLANT_NO_WINDOW)) {
+        return AVO_UNAVAILABLE;
+    }
+    return waited_ms > d->engine->options->queue_timeout_ms ? AVO_BUSY : AVO_OK;
 }
 
 static bool is_tidying(const struct ask *ask)
@@ -38,6 +48,7 @@ static void tidy(const struct ask *ask)
     if (ask->kind == ASK_RESTART && ask->txn->is_long) {
         client_txn_declare_long(ask->txn->handle);
     }
+    ask->txn->keys_n = 0;
     if (ask->kind == ASK_ABORT) {
         (void)avo_txn_abort(ask->txn->handle);
     } else if (ask->kind == ASK_END || avo_txn_restart(ask->txn->handle) != AVO_OK) {
@@ -95,6 +106,7 @@ static enum avo_status start_request(const struct driver_user *d, struct ask *as
         }
         return avo_txn_start_commit(txn, (uintptr_t)ask);
     }
+    ask->txn->keys_n++;
     return ends_at_once(ask) ? avo_txn_request(txn, request, NULL)
                              : avo_txn_start_get(txn, request, (uintptr_t)ask);
 }
@@ -118,8 +130,7 @@ static void start_asks(struct driver_user *d)
 
     d->is_blocked = false;
     while ((ask = STAILQ_FIRST(&d->user.asks)) != NULL) {
-        enum avo_status status =
-            d->readiness == AVO_OK && is_connected(d) ? AVO_BUSY : AVO_UNAVAILABLE;
+        enum avo_status status = driver_judge_wait(d, ask->since_ms);
 
         if (ask->kind == ASK_RECEIPT) {
             STAILQ_REMOVE_HEAD(&d->user.asks, link);
@@ -129,7 +140,7 @@ static void start_asks(struct driver_user *d)
         if (is_tidying(ask)) {
             tidy(ask);
             status = AVO_OK;
-        } else if (!is_overdue(d, ask->since_ms)) {
+        } else if (status == AVO_OK) {
             status = is_connected(d) ? start_ask(d, ask) : AVO_BUSY;
             d->is_blocked = status == AVO_BUSY || (status == AVO_NO_MEMORY && ask->txn == NULL &&
                                                    avo_in_flight(d->client) > 0);
@@ -140,7 +151,10 @@ static void start_asks(struct driver_user *d)
         STAILQ_REMOVE_HEAD(&d->user.asks, link);
         if (status != AVO_OK || ends_at_once(ask)) {
             ask_finish(ask, &(struct avo_result){.status = status});
-        } else if (ask->kind == ASK_MULTI_PUT) {
+            continue;
+        }
+        window_note_start(d, ask);
+        if (ask->kind == ASK_MULTI_PUT) {
             STAILQ_INSERT_TAIL(&d->multi_puts, ask, link);
         }
     }
@@ -166,6 +180,12 @@ static void collect(struct driver_user *d)
     for (size_t i = 0; i < n; i++) {
         struct ask *ask = (struct ask *)(uintptr_t)results[i].user;
 
+        if (ask->kind == ASK_REQUEST || ask->kind == ASK_COMMIT) {
+            results[i].status = window_judge_failure(d, ask->started_ms, results[i].status);
+        }
+        if (ask->kind != ASK_RECEIPT) {
+            window_note_result(d, ask, &results[i]);
+        }
         if (results[i].status == AVO_UNAVAILABLE) {
             d->user.wait_text = client_wait_text(d->client);
         }
@@ -230,7 +250,7 @@ static enum avo_status step_scan(struct driver_user *d, struct scan *s)
     struct avo_entry entry;
 
     if (s->handle == NULL && s->count == NULL) {
-        if (is_overdue(d, s->since_ms)) {
+        if (driver_judge_wait(d, s->since_ms) == AVO_UNAVAILABLE) {
             return AVO_UNAVAILABLE;
         }
         status = is_connected(d) ? open_scan(d, s) : AVO_BUSY;
@@ -268,6 +288,8 @@ static void step_scans(struct driver_user *d)
             if (status == AVO_UNAVAILABLE) {
                 d->user.wait_text = client_wait_text(d->client);
             }
+            status = window_judge_failure(d, s->since_ms, status);
+            window_note_answer(d, status);
             scan_finish(s, status);
             has_finished = true;
         }
@@ -283,6 +305,7 @@ static void step_multi_puts(struct driver_user *d)
            avo_batch_wait(put->handle, 0) == AVO_OK) {
         STAILQ_REMOVE_HEAD(&d->multi_puts, link);
         avo_batch_free(put->handle);
+        window_note_result(d, &put->ask, &(struct avo_result){.status = AVO_OK});
         ask_finish(&put->ask, &(struct avo_result){.status = AVO_OK});
     }
     d->is_due |= avo_next_ms(d->client) == 0;
@@ -296,6 +319,7 @@ void driver_serve(struct engine *e)
     LIST_FOREACH (u, &e->users, link) {
         struct driver_user *d = (struct driver_user *)u;
 
+        window_note_turn(d);
         if (driver_channels_backlog(d) != BACKLOG_NONE) {
             driver_serve_channels(d);
         }
@@ -317,6 +341,7 @@ void driver_serve(struct engine *e)
         if (d->user.wants_usage) {
             d->hooks->fetch_usage(d);
         }
+        window_update(d);
     }
     engine_start_batches(e); /* Those that have their keys now are evaluated. */
     /* Their writes start before the clock is read again, or a long evaluation would use their time
@@ -334,7 +359,7 @@ void driver_serve(struct engine *e)
 /* One scan may receive the page of another, which no event then announces. */
 enum backlog driver_backlog(const struct engine *e)
 {
-    enum backlog backlog = BACKLOG_NONE;
+    enum backlog backlog = admission_has_waiters(e) ? BACKLOG_SOON : BACKLOG_NONE;
     const struct user *u;
 
     if (e->are_batches_due) {
@@ -345,7 +370,8 @@ enum backlog driver_backlog(const struct engine *e)
         const enum backlog channels = driver_channels_backlog(d);
 
         if (d->is_due || channels == BACKLOG_NOW ||
-            (!d->is_blocked && !STAILQ_EMPTY(&d->user.asks))) {
+            (!d->is_blocked && !STAILQ_EMPTY(&d->user.asks)) ||
+            (!TAILQ_EMPTY(&u->queues[RESOURCE_SLOT].waits) && window_has_room(d))) {
             return BACKLOG_NOW;
         }
         if (channels == BACKLOG_SOON || !STAILQ_EMPTY(&d->user.asks) ||
@@ -363,6 +389,7 @@ void driver_add_user(struct engine *e, struct driver_user *d, const struct drive
     d->hooks = hooks;
     d->translated_value.memory = &e->memory;
     e->relay_driver = &driver_relays;
+    window_init(&d->window);
     STAILQ_INIT(&d->awaiting_receipts);
     STAILQ_INIT(&d->multi_puts);
     d->is_due = true;

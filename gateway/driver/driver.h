@@ -23,6 +23,18 @@ struct driver_hooks {
     bool (*is_clock_checked)(struct driver_user *d);
 };
 
+/* The limit on a user's requests under way (window.c). */
+struct window {
+    size_t size, used, peak; /* in slots; the peak is that since period_ms */
+    size_t result_bytes;     /* a moving sum */
+    uint64_t period_ms, turn_ms;
+    uint64_t moved_ms;    /* when a request last began or ended */
+    uint64_t slow_ms;     /* when one last ended late */
+    uint64_t answered_ms; /* when one last got an answer */
+    uint64_t busy_ms;     /* Overload may explain the failure of requests that began before. */
+    bool has_failed;      /* The last request has got no answer. */
+};
+
 /* A user with a client of its own at the replicas. */
 struct driver_user {
     struct user user; /* It comes first, so that the user leads back here. */
@@ -31,6 +43,7 @@ struct driver_user {
     struct avo_client *client;
     struct client_channels *channels; /* This is NULL until the user needs the broker. */
     struct client_tunnels *tunnels;   /* This is NULL until the user may forward. */
+    struct window window;
     STAILQ_HEAD(, ask) awaiting_receipts;
     STAILQ_HEAD(, ask) multi_puts; /* These have started. */
     /* The request for a long key that is being started, and its value. */

@@ -29,6 +29,23 @@ void driver_finish_with_receipt(struct driver_user *d, struct ask *ask,
 /* Hands the engine the events of watches that the client has. */
 void driver_take_events(struct driver_user *d);
 
+/* window.c */
+void window_init(struct window *w);
+void window_note_start(struct driver_user *d, struct ask *ask);
+void window_note_result(struct driver_user *d, const struct ask *ask,
+                        const struct avo_result *result);
+/* For a scan, which takes no slots. */
+void window_note_answer(struct driver_user *d, enum avo_status status);
+void window_note_turn(struct driver_user *d);
+/* Turns AVO_UNAVAILABLE into AVO_BUSY if overload explains why a request has run out of time. */
+enum avo_status window_judge_failure(const struct driver_user *d, uint64_t started_ms,
+                                     enum avo_status status);
+bool window_has_room(const struct driver_user *d);
+/* Tells the engine how many slots are free. */
+void window_update(struct driver_user *d);
+/* GW-54: AVO_OK, or the error for work that has been waiting to start since then. */
+enum avo_status driver_judge_wait(const struct driver_user *d, uint64_t since_ms);
+
 /* long_keys.c. The first fills `translated`, whose value the caller clears after it has started. */
 enum avo_status driver_translate_request(struct driver_user *d, const struct avo_request *request);
 void driver_translate_result(const struct avo_request *request, struct avo_result *result);

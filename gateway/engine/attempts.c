@@ -3,6 +3,7 @@
  * GW-5: a batch reads its keys, runs its steps on the copies, and writes the result if no key has
  * changed. This file moves it from state to state, and decides what follows a failed attempt.
  */
+#include "gateway/engine/admission.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
@@ -28,6 +29,8 @@ void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store
     a->txn = txn;
     a->kind = kind;
     a->since_ms = b->since_ms; /* Waiting and all attempts share one deadline. */
+    b->has_effects |=
+        kind == ASK_MULTI_PUT && (TAILQ_FIRST(&b->steps)->command->flags & COMMAND_SCAN) != 0;
     STAILQ_INSERT_TAIL(&b->user->asks, a, link);
     batch_expect_answer(b);
 }
@@ -83,6 +86,55 @@ static void note_heartbeats(struct batch *b)
     }
 }
 
+/* ---- memory, GW-53 ---- */
+
+void attempt_postpone(struct batch *b, enum resource resource, size_t wanted)
+{
+    if (!batch_has_failed(b)) {
+        b->attempt.is_postponed = true;
+        b->attempt.lacked = resource;
+        b->attempt.bytes_wanted = wanted;
+        batch_interrupt(b);
+    }
+}
+
+static size_t bytes_held(const struct batch *b)
+{
+    const struct evaluation *v = b->evaluation;
+    const size_t of_session = v != NULL && v->step != NULL ? v->step->session->memory.used : 0;
+    size_t bytes = b->memory.used + b->attempt.bytes_pinned;
+
+    if (v != NULL) {
+        bytes +=
+            v->reply_bytes + (of_session > v->session_bytes ? of_session - v->session_bytes : 0);
+    }
+    return bytes;
+}
+
+/* The window of requests limits how many small steps are under way. A step that is postponed asks
+ * for twice what it has needed so far, so it is repeated only a few times. */
+bool attempt_may_allocate(struct batch *b, size_t bytes)
+{
+    enum { SMALL_STEP_BYTES = 1 << 10 };
+    const size_t needed = bytes_held(b) + bytes;
+
+    if (needed > SMALL_BYTES + SMALL_STEP_BYTES * (b->steps_n + b->copies_n) && !b->is_admitted &&
+        !b->has_effects && !admission_permits(TAILQ_FIRST(&b->steps), needed, bytes)) {
+        attempt_postpone(b, RESOURCE_STEP, 2 * needed / b->steps_n);
+    }
+    return !batch_has_failed(b);
+}
+
+static void postpone_steps(struct batch *b)
+{
+    const struct call *c;
+
+    TAILQ_FOREACH (c, &b->steps, step_link) {
+        admission_postpone_step(c->session, b->attempt.lacked, b->attempt.bytes_wanted);
+    }
+    pipeline_split(&b->steps);
+}
+
 /* ---- the end of a batch ---- */
 
 static void fail_step(const struct batch *b, struct call *c)
@@ -118,6 +170,7 @@ static void answer_steps(struct batch *b)
         }
         pipeline_end(c, b->attempt.bytes_read / b->steps_n);
         if (call_may_block(c) && blocker->attempt_ended(c, &attempt)) {
+            admission_end_step(c->session);
             call_enter(c, CALL_PARKED);
             c->company = c->company == COMPANY_OWN_CONNECTION ? COMPANY_ANY : c->company;
         } else {
@@ -273,6 +326,11 @@ static void conclude(struct batch *b)
 {
     const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
 
+    if (b->failure.status == AVO_BUSY && !b->has_effects &&
+        admission_may_repeat(TAILQ_FIRST(&b->steps))) {
+        batch_clear_failure(b);
+        attempt_postpone(b, RESOURCE_SLOT, 0);
+    }
     conclude_objects(b, !batch_has_failed(b));
     if (!batch_has_failed(b)) {
         b->engine->commands->observer.committed(b);
@@ -282,6 +340,11 @@ static void conclude(struct batch *b)
                                                   &b->failure);
     }
     evaluation_conclude(b, !batch_has_failed(b));
+    if (b->attempt.is_postponed && b->failure.kind == FAILURE_INTERRUPTION) {
+        postpone_steps(b);
+        leave(b);
+        return;
+    }
     if (b->failure.kind == FAILURE_INTERRUPTION || may_be_due_to_speculation(b)) {
         b->history.avoids_read_ahead |= b->failure.kind == FAILURE_REFUSAL;
         repeat_attempt(b);
@@ -298,8 +361,6 @@ static void conclude(struct batch *b)
             try_again(b);
             return;
         }
-    } else if (b->failure.status == AVO_BUSY && b->history.conflicts > 0) {
-        batch_replace_failure(b, AVO_CONFLICT); /* Its attempts have used the time up. */
     }
     if (!batch_has_failed(b)) {
         note_commit(b);
@@ -369,6 +430,11 @@ static void end_validation(struct batch *b)
 static void advance(struct batch *b)
 {
     note_heartbeats(b);
+    /* GW-54: a busy gateway must not use up the time that the batch has for conflicts. */
+    if (b->history.conflicts == 0 && b->failure.kind != FAILURE_STORE &&
+        b->engine->now_ms - b->since_ms > b->user->habits.timeout_ms / 4) {
+        batch_note_progress(b);
+    }
     switch (b->state) {
     case BATCH_READING:
         end_reading(b);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "gateway/engine/admission.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
@@ -104,6 +105,9 @@ void call_finish(struct call *c)
 
     call_enter(c, CALL_DONE);
     s->barrier = s->barrier == c ? NULL : s->barrier;
+    if (s->step_wait.is_granted) {
+        admission_end_step(s);
+    }
     if (s->is_remote) {
         forwarder_of(c)->finished(c);
     }
@@ -158,6 +162,12 @@ static void go_on(struct ask *a, const struct avo_result *result)
         }
         return;
     }
+    if (result->value_len > SMALL_BYTES && c->state == CALL_DIRECT && !c->writes &&
+        !admission_permits(c, result->value_len, result->value_len)) { /* GW-53 */
+        admission_postpone_step(c->session, RESOURCE_STEP, result->value_len);
+        pipeline_put_back(c);
+        return;
+    }
     if (result->status == AVO_OK && a->request.ttl_ms != 0) {
         if (c->is_on_copies) {
             cell_set_date(call_cell(c, 0), c->date_ms, c->keeps_date);
@@ -188,6 +198,9 @@ void call_send(struct call *c, size_t i, struct ask *a)
         }
         a->done(a, &result);
         return;
+    }
+    if (request_returns_old_value(&a->request)) {
+        admission_take_slots(c->session->user, OLD_VALUE_SLOTS, 0);
     }
     c->pending++;
     a->txn = NULL;
@@ -243,7 +256,8 @@ static const char *const errors[] = {
     [AVO_TOO_BIG] = "ERR string exceeds maximum allowed size (proto-max-bulk-len)",
     [AVO_ENCLAVE_MEMORY] = "OOM command not allowed when used memory > 'maxmemory'.",
     [AVO_HOST_MEMORY] = "OOM command not allowed when used memory > 'maxmemory'.",
-    [AVO_BUSY] = "UNAVAILABLE The command did not get its turn in time; nothing was done",
+    [AVO_BUSY] = ("OVERLOADED The command did not get its turn in time; nothing was done. Try "
+                  "again later, or at another gateway"),
     [AVO_NO_MEMORY] = ("OOM The gateway has no memory for this command, or it reads over 96 MiB; "
                        "nothing was done"),
     [AVO_NOT_NUMBER] = "ERR value is not an integer or out of range",
@@ -263,12 +277,17 @@ void call_fail(struct call *c, enum avo_status status)
     if ((size_t)status >= sizeof(errors) / sizeof(errors[0]) || errors[status] == NULL) {
         status = AVO_INDETERMINATE;
     }
+    if (status == AVO_BUSY && c->state == CALL_DIRECT && admission_may_repeat(c)) {
+        pipeline_put_back(c);
+        return;
+    }
     if (status == AVO_UNAVAILABLE || status == AVO_BUSY || status == AVO_CONFLICT ||
         status == AVO_INDETERMINATE) {
         s->doomed_up_to = s->received; /* GW-7 */
         c->failure = (uint8_t)status;
         counters->commands_indeterminate += status == AVO_INDETERMINATE;
-        counters->commands_unavailable += status != AVO_INDETERMINATE;
+        counters->commands_overloaded += status == AVO_BUSY;
+        counters->commands_unavailable += status == AVO_UNAVAILABLE || status == AVO_CONFLICT;
     }
     buffer_clear(&c->reply.buffer);
     /* On CLUSTERDOWN go-redis sends a whole pipeline again, with the writes that succeeded. */

@@ -82,8 +82,9 @@ struct call {
     bool is_silent;              /* by CLIENT REPLY */
     bool is_audited;             /* Its denial is in the audit log. */
     bool awaits_client;          /* to read the parts of its reply (GW-40) */
-    bool is_shared;              /* The pipeline and a MULTI both have to release it. */
-    unsigned pending;            /* answers that its handler waits for */
+    bool is_overloaded; /* Its request was dropped, because no memory became free for it. */
+    bool is_shared;     /* The pipeline and a MULTI both have to release it. */
+    unsigned pending;   /* answers that its handler waits for */
     uint64_t began_us;
     uint64_t ends_at; /* in the bytes that the session has received */
     struct reply reply;
@@ -226,6 +227,9 @@ uint64_t call_paused_us(const struct call *c);
 /* Whether all that the batch has read is still as it was. If not, the batch has failed, and will
  * be evaluated again. */
 bool call_validate(struct call *c);
+/* GW-53: whether the step may allocate so many further bytes. If not, the batch has failed, and the
+ * step runs again when there is memory. */
+bool call_may_allocate(struct call *c, size_t bytes);
 size_t call_copies_n(const struct call *c);
 /* Whether its step has the batch to itself. If not, the batch is split, and then it will. */
 bool call_isolate(struct call *c);
@@ -275,6 +279,9 @@ void pipeline_take(struct call *c, enum call_state state);
 void pipeline_end(struct call *c, size_t bytes_read);
 /* Makes a step that has done nothing the first one of its connection that is ready. */
 void pipeline_put_back(struct call *c);
+
+/* Answers the first ready step of a session with the error for a status. */
+void pipeline_refuse(struct session *s, enum avo_status status);
 
 /* ---- dispatch.c ---- */
 

@@ -2,6 +2,7 @@
 /* GW-5: runs the steps of a batch on its copies, and writes what has changed. One key takes a
  * conditional write, and several keys a transaction of the store. */
 #include "client/near.h"
+#include "gateway/engine/admission.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
@@ -228,16 +229,23 @@ static void check_remote_steps(struct batch *b)
 
 static void evaluate_steps(struct batch *b)
 {
-    size_t reply_bytes = 0;
+    struct evaluation *v = b->evaluation;
 
     for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && !batch_has_failed(b);
          c = TAILQ_NEXT(c, step_link)) {
-        b->evaluation->step = c;
+        v->step = c;
+        v->session_bytes = c->session->memory.used;
         c->evaluation = b->evaluations_n;
         note_keys_seen(c);
-        reply_bytes += evaluate_step(b, c);
+        const size_t reply_bytes = evaluate_step(b, c);
+
+        v->reply_bytes += reply_bytes;
+        v->session_bytes = SIZE_MAX;
         note_keys_seen(c);
-        if ((reply_bytes > batch_read_bytes_max(b) && b->stream == NULL) ||
+        if (v->reply_bytes + b->memory.used > SMALL_BYTES) {
+            (void)attempt_may_allocate(b, 0);
+        }
+        if ((v->reply_bytes > batch_read_bytes_max(b) && b->stream == NULL) ||
             c->session->memory.failed || b->memory.failed) {
             batch_fail(b, AVO_NO_MEMORY);
         }

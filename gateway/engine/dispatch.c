@@ -63,8 +63,10 @@ bool call_is_well_formed(struct call *c)
     const size_t limit = exceeded_limit(c);
     char title[COMMAND_TITLE_MAX];
 
-    if (c->kind == RESP_MALFORMED && c->session->user != NULL &&
-        strncmp(c->session->complaint, "invalid ", strlen("invalid ")) == 0) {
+    if (c->is_overloaded) {
+        call_fail(c, AVO_BUSY);
+    } else if (c->kind == RESP_MALFORMED && c->session->user != NULL &&
+               strncmp(c->session->complaint, "invalid ", strlen("invalid ")) == 0) {
         refuse_size(c, "Protocol error: ", c->session->complaint);
     } else if (c->kind == RESP_MALFORMED) {
         reply_error(&c->reply, "ERR Protocol error: %s", c->session->complaint);

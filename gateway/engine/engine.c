@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/level.h"
+#include "gateway/engine/admission.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
@@ -56,6 +57,10 @@ void engine_add_user(struct engine *e, struct user *u)
     u->id = ++e->users_made;
 #define USER_SETTING(name, member, initial, details) u->numbers.member = (initial);
 #include "gateway/engine/settings.def"
+    for (size_t i = 0; i < RESOURCES_N; i++) {
+        TAILQ_INIT(&u->queues[i].waits);
+    }
+    u->slots_free = SIZE_MAX;
     STAILQ_INIT(&u->asks);
     TAILQ_INIT(&u->scans);
     LIST_INSERT_HEAD(&e->users, u, link);
@@ -101,7 +106,10 @@ void engine_start_batches(struct engine *e)
         e->resume_us = e->now_us >= e->resume_us ? 0 : e->resume_us;
     }
     evaluator_unpause(e);
-    while (e->are_batches_due) {
+    if (admission_has_waiters(e)) {
+        admission_serve(e);
+    }
+    for (bool has_time = true; has_time && e->are_batches_due;) {
         if (e->forwardings_n > 0) {
             e->commands->forwarder->serve(e);
         }
@@ -110,7 +118,7 @@ void engine_start_batches(struct engine *e)
         }
         e->are_batches_due = false;
         batches_start(e);
-        evaluator_run(e);
+        has_time = evaluator_run(e);
     }
     if (e->forwardings_n > 0) {
         e->commands->forwarder->flush(e);
@@ -118,7 +126,7 @@ void engine_start_batches(struct engine *e)
     if (e->resume_us != 0) {
         engine_wake_at(e, (e->resume_us + 999) / 1000);
     }
-    e->are_batches_due = evaluator_has_paused(e) || !TAILQ_EMPTY(&e->woken_internal);
+    e->are_batches_due |= evaluator_has_backlog(e) || !TAILQ_EMPTY(&e->woken_internal);
 }
 
 bool user_may_expect_room(const struct engine *e, const struct user *u)
@@ -151,9 +159,18 @@ void scan_finish(struct scan *s, enum avo_status status)
     s->done(s, status);
 }
 
+/* Pages that batches have pinned lie in the cache too, and count once they exceed its size. */
+size_t engine_used_memory(const struct engine *e)
+{
+    enum { CACHES_SHARE = 8, TABLES_BYTES = 8 << 20 };
+    const size_t exempt = e->memory_max / CACHES_SHARE + TABLES_BYTES;
+
+    return e->allocator.used - (e->memory.used < exempt ? e->memory.used : exempt);
+}
+
 size_t engine_free_memory(const struct engine *e)
 {
-    const size_t used = e->allocator.used - e->memory.used;
+    const size_t used = engine_used_memory(e);
 
     return used < e->memory_max ? e->memory_max - used : 0;
 }

@@ -94,11 +94,14 @@ enum gateway_plant {
     GATEWAY_PLANT_TAKES_ALL_PUSHES, /* PUB-16, like the next two */
     GATEWAY_PLANT_WRITES_GO_ON,
     GATEWAY_PLANT_EXPIRES_WAITING,
+    GATEWAY_PLANT_ADMITS_ALL, /* GW-53 */
+    GATEWAY_PLANT_NO_WINDOW,  /* GW-54 */
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
 struct store_txn {
     void *handle;      /* for the driver */
+    size_t keys_n;     /* for the driver: its requests so far */
     bool only_removes; /* Its puts may use the reserve of a full store (OBJ-7). */
     bool is_long;      /* It holds the keys that it reads, and gets heartbeats (TXN-26). */
     bool gives_way;    /* Its steps can go to an executor, so it does not contend (FWD-1). */
@@ -126,7 +129,10 @@ struct ask {
     STAILQ_ENTRY(ask) link;
     struct call *call; /* NULL: it is a batch's */
     void (*done)(struct ask *a, const struct avo_result *result);
-    uint64_t since_ms; /* it ends AVO_BUSY if it cannot start within the user's timeout of this */
+    uint64_t
+        since_ms; /* While the store is silent, it has the user's timeout from here to start. */
+    uint64_t started_ms; /* for the driver, like the next */
+    uint32_t slots;
     struct store_txn *txn; /* or NULL */
     enum ask_kind kind;
     struct receipt *receipt; /* only of the kinds that say so */
@@ -188,6 +194,38 @@ struct clock_range {
     int64_t least_ms, most_ms;
 };
 
+/* What a connection may have to wait for (admission.h). The queues are served in this order. */
+enum resource {
+    RESOURCE_STREAM, /* one of the replies that can be sent in parts at a time */
+    RESOURCE_STEP,   /* memory for the values that a step reads, and for its reply */
+    RESOURCE_SLOT,   /* room among the user's requests to the replicas */
+    RESOURCE_UPLOAD, /* memory for the rest of a large request */
+    RESOURCES_N,
+};
+
+/* GW-54: a request takes a further slot for so many bytes of its value. A write that returns the
+ * old value takes many, because that may be long, and the write cannot be repeated if it is late. */
+enum { SLOT_BYTES = 4 << 10, OLD_VALUE_SLOTS = 16 };
+
+/* Keys that travel together cost less than single ones, and one large command must leave slots to
+ * the others. */
+static inline size_t slots_for_keys(size_t n)
+{
+    enum { FULL_PRICE_KEYS = 16, KEYS_PER_SLOT = 32 };
+
+    return n <= FULL_PRICE_KEYS ? n : FULL_PRICE_KEYS + (n - FULL_PRICE_KEYS) / KEYS_PER_SLOT;
+}
+
+static inline bool request_returns_old_value(const struct avo_request *q)
+{
+    return (q->flags & AVO_RETURN_OLD) != 0 || q->op == AVO_GET_SET;
+}
+
+struct admission_queue {
+    TAILQ_HEAD(, admission_wait) waits;
+    bool has_overdraft; /* One of those that it has admitted may exceed the usual limit. */
+};
+
 struct user {
     const char *name;
     uint64_t id; /* never used for another */
@@ -215,6 +253,10 @@ struct user {
     uint64_t key_cost_ns, key_cost_ms; /* of transactions, and when it was measured (GW-17) */
     size_t busy_n;                     /* scripts that have passed its busy-reply-threshold */
     size_t references;                 /* by sessions and batches */
+    size_t connections_n, fibers_n, streams_n; /* that it holds */
+    struct admission_queue queues[RESOURCES_N];
+    size_t slots_free;    /* GW-54: the driver sets it in each turn, like the next */
+    bool is_store_silent; /* Requests are failing, and none has succeeded lately. */
     STAILQ_HEAD(, ask) asks;
     TAILQ_HEAD(, scan) scans;
     LIST_ENTRY(user) link;
@@ -299,7 +341,9 @@ struct engine {
     size_t background_n; /* internal calls and other work that must end before engine_fini */
     LIST_HEAD(, lease) leases;
     LIST_HEAD(, sweep_waiter) sweep_waiters;
-    size_t streams_n; /* replies that are being sent in parts */
+    size_t streams_n;                    /* replies that are being sent in parts */
+    size_t memory_reserved;              /* for steps that have waited for it */
+    uint64_t last_admitted[RESOURCES_N]; /* ids of users */
     size_t monitors_n;
     size_t pipelines_peak; /* the most of the following lately */
     uint64_t peak_ms;
@@ -344,7 +388,8 @@ void engine_set_epoch(struct engine *e, struct user *u, uint64_t epoch);
 void engine_remove_user(struct engine *e, struct user *u);
 /* The families' ticks run at that time or sooner. Each tick has to ask again. */
 void engine_wake_at(struct engine *e, uint64_t ms);
-/* What connections and their commands have left of memory_max. */
+/* What counts against memory_max: all but the engine's caches. */
+size_t engine_used_memory(const struct engine *e);
 size_t engine_free_memory(const struct engine *e);
 /* Frees the spare fibers, unless they were needed since the last call. */
 void evaluator_trim(struct engine *e);

@@ -7,15 +7,20 @@
 
 enum { FIBERS_MAX = 256, FIBERS_KEPT = 16 };
 /* GW-36 */
-enum { SLICE_US = 2000, LONG_MS = 50, LONG_TURNS = 8, HEARTBEAT_MS = 50 };
+enum { SLICE_US = 2000, PERIOD_US = 3000, LONG_MS = 50, LONG_TURNS = 8, HEARTBEAT_MS = 50 };
 enum { WORK_PER_US = 5 }; /* for an engine without a clock */
 
 TAILQ_HEAD(batch_queue, batch);
 
 struct evaluator {
     struct batch_queue fresh, resumable, paused;
+    struct batch_queue deferred; /* Their users hold their share of the fibers. */
+    uint64_t period_began_us;    /* 0: nothing has run in this period */
+    bool is_period_over, has_freed_fiber;
     struct fiber *running, *idle[FIBERS_MAX];
     size_t fibers_max, fibers_n, idle_n, paused_n;
+    size_t held_n;    /* by batches */
+    uint64_t turns_n; /* how often a batch has left its fiber to wait */
     bool needs_spares;
 };
 
@@ -31,18 +36,89 @@ static struct batch *pop(struct batch_queue *q)
     return b;
 }
 
+static void begin_period(struct evaluator *v)
+{
+    v->period_began_us = 0;
+    v->is_period_over = false;
+}
+
+/* GW-36: the sockets and the replicas are served again after a few slices. */
+static bool has_time(const struct engine *e)
+{
+    struct evaluator *v = e->evaluator;
+
+    if (e->clock_us != NULL && !v->is_period_over) {
+        const uint64_t now_us = e->clock_us();
+
+        v->period_began_us = v->period_began_us == 0 ? now_us : v->period_began_us;
+        v->is_period_over = now_us - v->period_began_us > PERIOD_US;
+    }
+    return !v->is_period_over;
+}
+
+/* GW-21: a user's share is a multiple of the fibers that nobody holds, so some are always left for
+ * the next user. Scans and scripts get less, and so leave some for their own user too. */
+static bool is_within_share(const struct evaluator *v, const struct batch *b)
+{
+    return b->user->fibers_n < (b->opens ? 1 : 4) * (v->fibers_max - v->held_n);
+}
+
+/* The oldest deferred batch that may run now, or else the next fresh one that may; or NULL. */
+static struct batch *next_batch(struct engine *e)
+{
+    struct evaluator *v = e->evaluator;
+    struct batch *b = v->has_freed_fiber ? TAILQ_FIRST(&v->deferred) : NULL;
+
+    while (b != NULL && !is_within_share(v, b)) {
+        b = TAILQ_NEXT(b, evaluation_link);
+    }
+    v->has_freed_fiber = b != NULL;
+    if (b != NULL) {
+        TAILQ_REMOVE(&v->deferred, b, evaluation_link);
+        e->counters.waiting_for_fibers--;
+        b->began_ms = b->since_ms = e->now_ms; /* This wait does not use up its timeout. */
+        return b;
+    }
+    while ((b = pop(&v->fresh)) != NULL && !is_within_share(v, b)) {
+        TAILQ_INSERT_TAIL(&v->deferred, b, evaluation_link);
+        e->counters.waiting_for_fibers++;
+    }
+    return b;
+}
+
+static bool has_batches_to_begin(const struct evaluator *v)
+{
+    return !TAILQ_EMPTY(&v->fresh) || (v->has_freed_fiber && !TAILQ_EMPTY(&v->deferred));
+}
+
+static void evaluate(struct evaluator *v, struct batch *b)
+{
+    struct user *u = b->user;
+    const uint64_t turns_n = v->turns_n;
+
+    u->fibers_n++;
+    v->held_n++;
+    commit_evaluate(b, v->running);
+    u->fibers_n--;
+    v->held_n--;
+    v->has_freed_fiber |= v->turns_n != turns_n;
+}
+
 static void work(void *arg)
 {
-    struct evaluator *v = arg;
+    struct engine *e = arg;
+    struct evaluator *v = e->evaluator;
 
     for (;;) {
-        struct batch *b;
+        struct batch *b = next_batch(e);
 
-        while ((b = pop(&v->fresh)) != NULL) {
-            commit_evaluate(b, v->running);
+        if (b != NULL) {
+            evaluate(v, b);
         }
-        v->idle[v->idle_n++] = v->running;
-        fiber_yield(v->running);
+        if (!has_batches_to_begin(v) || !has_time(e)) {
+            v->idle[v->idle_n++] = v->running;
+            fiber_yield(v->running);
+        }
     }
 }
 
@@ -70,19 +146,21 @@ void evaluation_begin(struct batch *b)
         TAILQ_INIT(&e->evaluator->fresh);
         TAILQ_INIT(&e->evaluator->resumable);
         TAILQ_INIT(&e->evaluator->paused);
+        TAILQ_INIT(&e->evaluator->deferred);
     }
     TAILQ_INSERT_TAIL(&e->evaluator->fresh, b, evaluation_link);
     e->are_batches_due = true;
 }
 
-static struct fiber *take_fiber(struct evaluator *v)
+static struct fiber *take_fiber(struct engine *e)
 {
+    struct evaluator *v = e->evaluator;
     struct fiber *f;
 
     if (v->idle_n > 0) {
         return v->idle[--v->idle_n];
     }
-    f = v->fibers_n < v->fibers_max ? fiber_new(work, v) : NULL;
+    f = v->fibers_n < v->fibers_max ? fiber_new(work, e) : NULL;
     v->fibers_n += f != NULL;
     return f;
 }
@@ -94,26 +172,32 @@ static void keep_idle_fibers(struct evaluator *v, size_t n)
     }
 }
 
-void evaluator_run(struct engine *e)
+bool evaluator_run(struct engine *e)
 {
     struct evaluator *v = e->evaluator;
     struct batch *b;
+    bool has_overrun;
 
     if (v == NULL) {
-        return;
+        return true;
     }
-    while ((b = pop(&v->resumable)) != NULL) {
+    begin_period(v);
+    while (!TAILQ_EMPTY(&v->resumable) && has_time(e)) {
+        b = pop(&v->resumable);
         batch_enter(b, BATCH_EVALUATING);
         v->running = b->evaluation->fiber;
         fiber_resume(v->running);
     }
-    while (!TAILQ_EMPTY(&v->fresh) && (v->running = take_fiber(v)) != NULL) {
+    has_overrun = v->is_period_over;
+    begin_period(v); /* Long steps do not keep new ones waiting. */
+    while (has_batches_to_begin(v) && has_time(e) && (v->running = take_fiber(e)) != NULL) {
         fiber_resume(v->running);
     }
     while (v->fibers_n == 0 && (b = pop(&v->fresh)) != NULL) {
         fail_for_memory(b);
     }
     v->needs_spares |= v->fibers_n - v->idle_n > FIBERS_KEPT;
+    return !has_overrun && !v->is_period_over;
 }
 
 void evaluator_trim(struct engine *e)
@@ -128,14 +212,20 @@ void evaluator_trim(struct engine *e)
 
 void evaluator_unpause(struct engine *e)
 {
-    while (evaluator_has_paused(e)) {
-        evaluation_resume(pop(&e->evaluator->paused));
+    struct evaluator *v = e->evaluator;
+
+    /* Paused batches take turns, so those that have got their answers need not wait for all. */
+    if (v != NULL && !TAILQ_EMPTY(&v->paused)) {
+        evaluation_resume(pop(&v->paused));
     }
 }
 
-bool evaluator_has_paused(const struct engine *e)
+bool evaluator_has_backlog(const struct engine *e)
 {
-    return e->evaluator != NULL && !TAILQ_EMPTY(&e->evaluator->paused);
+    const struct evaluator *v = e->evaluator;
+
+    return v != NULL && (!TAILQ_EMPTY(&v->paused) || !TAILQ_EMPTY(&v->resumable) ||
+                         (v->is_period_over && has_batches_to_begin(v)));
 }
 
 void evaluator_fini(struct engine *e)
@@ -187,6 +277,7 @@ static void take_turn(struct batch *b, enum batch_state state)
     const struct engine *e = b->engine;
 
     batch_enter(b, state);
+    e->evaluator->turns_n++;
     fiber_yield(b->evaluation->fiber);
     b->evaluation->slice_began_us = 0;
     b->history.is_long |=
@@ -248,6 +339,7 @@ void evaluation_check_slice(struct batch *b)
     const struct engine *e = b->engine;
     const uint64_t now_us = e->clock_us != NULL ? e->clock_us() : b->evaluation->work / WORK_PER_US;
 
+    (void)attempt_may_allocate(b, 0);
     if (b->evaluation->slice_began_us == 0) {
         b->evaluation->slice_began_us = now_us;
     } else if (now_us > b->evaluation->slice_began_us + SLICE_US) {
@@ -276,6 +368,11 @@ bool call_validate(struct call *c)
 }
 
 /* ---- steps that take long, or give up ---- */
+
+bool call_may_allocate(struct call *c, size_t bytes)
+{
+    return attempt_may_allocate(c->batch, bytes);
+}
 
 size_t call_copies_n(const struct call *c)
 {

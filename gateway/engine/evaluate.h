@@ -14,6 +14,8 @@ struct evaluation {
     uint64_t work;                 /* calls of evaluation_poll */
     uint64_t slice_began_us;       /* 0: the clock has not been read in this turn */
     uint64_t paused_us;            /* the sum of the slices that evaluation_poll has ended */
+    size_t reply_bytes;            /* of the steps that have run */
+    size_t session_bytes;          /* what the session of `step` held when that began */
     uint64_t heartbeat_ms;
     uint64_t began_ms;
     int64_t date_ms, cluster_date_ms; /* at that moment, for all its steps (dates.h) */
@@ -29,9 +31,11 @@ void evaluation_begin(struct batch *b);
 void evaluation_resume(struct batch *b);
 /* Runs the deferred effects if the batch has committed, and drops them. */
 void evaluation_conclude(struct batch *b, bool has_committed);
-void evaluator_run(struct engine *e);
+/* False: it has used up the time of this turn. */
+bool evaluator_run(struct engine *e);
 void evaluator_unpause(struct engine *e);
-bool evaluator_has_paused(const struct engine *e);
+/* Whether batches wait for the next turn. */
+bool evaluator_has_backlog(const struct engine *e);
 void evaluator_fini(struct engine *e);
 
 /* ---- on the batch's fiber ---- */

@@ -86,6 +86,10 @@ struct attempt {
     uint64_t read_at;  /* the engine's read_clock when its reads left */
     size_t locked_n;   /* the keys of all batches at that time (GW-17) */
     size_t bytes_read;
+    size_t bytes_pinned; /* of pages */
+    bool is_postponed;   /* GW-53: its steps are to wait for so much of this resource. */
+    enum resource lacked;
+    size_t bytes_wanted;
     size_t unchanged_n;    /* keys that have the version that was seen before (GW-32) */
     bool has_early_read;   /* It rests on one (GW-42). */
     bool has_news;         /* It has read something else than the attempt before. */
@@ -117,6 +121,8 @@ struct batch {
     bool writes;
     bool opens;       /* A step may use keys that it does not name. */
     bool is_closed;   /* No other connection may join. */
+    bool is_admitted; /* It is not postponed for memory any more (GW-53). */
+    bool has_effects; /* It has sent a part of a reply or deleted keys, and cannot begin again. */
     bool shares_keys; /* Its locks hold up no other batch. */
 
     uint64_t made_us;
@@ -226,6 +232,10 @@ void batch_ask_key(struct copy *k, struct store_txn *txn,
 void batch_note_progress(struct batch *b);
 /* The same if it has transferred long values or many keys. */
 void batch_note_bytes(struct batch *b, size_t n);
+/* GW-53: ends the attempt, so that its steps wait in their connections for so much of this. */
+void attempt_postpone(struct batch *b, enum resource resource, size_t wanted);
+/* Does that if the batch is large, and memory is short. False: the batch has failed. */
+bool attempt_may_allocate(struct batch *b, size_t bytes);
 /* Drops the present evaluation, and makes another within the same attempt (LUA-7). */
 void attempt_evaluate_again(struct batch *b);
 

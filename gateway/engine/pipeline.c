@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-4: the steps of a connection start when those before them have ended. This file chooses how
  * many start together (GW-17), which decides the cost and never the result. */
+#include "gateway/engine/admission.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
@@ -152,7 +153,8 @@ static struct sequence measure(const struct session *s,
                                bool (*alike)(const struct call *first, const struct call *c))
 {
     const struct call *first = TAILQ_FIRST(&s->ready), *c = first;
-    const size_t window = first->company == COMPANY_NONE ? 1 : window_of(s);
+    const bool is_alone = first->company == COMPANY_NONE || s->step_wait.is_granted;
+    const size_t window = is_alone ? 1 : window_of(s);
     struct sequence q = {0};
 
     do {
@@ -258,6 +260,25 @@ static void run_alone(struct call *c, bool may_run)
     call_settle(c);
 }
 
+void pipeline_refuse(struct session *s, enum avo_status status)
+{
+    struct call *c = TAILQ_FIRST(&s->ready);
+
+    admission_end_step(s);
+    if (c != NULL) {
+        call_fail(c, status);
+        run_alone(c, false);
+    }
+}
+
+/* A write by itself may return the old value, which could not be dropped any more (GW-53). */
+static bool may_write_alone(struct call *c)
+{
+    return !c->session->is_remote && /* FWD-8: its write needs a claim. */
+           (c->company != COMPANY_ANY ||
+            (!batch_is_ahead(c) && !memory_is_short(c->session->engine)));
+}
+
 bool step_goes_to_executor(struct call *c)
 {
     return contention_is_shared(c) && forwarder_of(c)->may_forward(c);
@@ -302,7 +323,8 @@ static NOINLINE bool follow(struct session *s, struct call *c)
     struct sequence q = {1, c->uses_n, c->writes ? c->request_bytes : 0, c->writes};
 
     if (s->user->habits.pipeline != PIPELINE_ORDERED || s->window != 0 || s->is_leaving ||
-        s->is_stopped || s->last_words != NULL || c->ends_at <= s->doomed_up_to) {
+        s->step_wait.is_granted || s->is_stopped || s->last_words != NULL ||
+        c->ends_at <= s->doomed_up_to) {
         return false;
     }
     if (s->forwarded == NULL) {
@@ -330,15 +352,19 @@ bool pipeline_start(struct session *s)
     }
     c->is_skipped = s->is_leaving;
     if (s->is_leaving || !step_is_still_allowed(c) || !call_may_take_effect(c)) {
+        admission_end_step(s);
         run_alone(c, false);
         return true;
     }
+    if (!admission_may_start(s)) {
+        return false;
+    }
     q = choose(s);
+    admission_take_slots(s->user, q.keys_n, q.bytes);
     if (s->engine->now_ms < s->engine->shared_until_ms && forward(s, &q)) {
         return true;
     }
-    if (q.n == 1 && c->is_direct && /* FWD-8: the write of a remote session needs a claim. */
-        (!c->writes || (!s->is_remote && (c->company != COMPANY_ANY || !batch_is_ahead(c))))) {
+    if (q.n == 1 && c->is_direct && (!c->writes || may_write_alone(c))) {
         run_alone(c, true);
     } else {
         batch_add(s, &q);

@@ -3,6 +3,7 @@
  * once the commit or a quorum read has confirmed it (GW-5). */
 #include "client/near.h"
 #include "common/prefetch.h"
+#include "gateway/engine/admission.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/internal.h"
 #include "gateway/objects/key_cache.h"
@@ -120,7 +121,8 @@ static void on_read(struct ask *a, const struct avo_result *result)
     } else if (status == AVO_OK && !batch_has_failed(b)) {
         b->attempt.bytes_read += result->value_len;
         batch_note_bytes(b, b->attempt.bytes_read);
-        if (b->attempt.bytes_read <= batch_read_bytes_max(b)) {
+        if (b->attempt.bytes_read <= batch_read_bytes_max(b) &&
+            (b->attempt.bytes_read <= SMALL_BYTES || attempt_may_allocate(b, result->value_len))) {
             b->attempt.has_news |= !has_version_of(&k->cell, result);
             load(k, result);
             b->attempt.unchanged_n += may_skip_validation(b) && versions_note(k, result);

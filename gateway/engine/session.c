@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "gateway/engine/admission.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/transaction.h"
@@ -9,7 +10,7 @@ enum {
     CALLS_BYTES_MAX = 4 << 20,
     READ_MAX = 64 << 10,
     MEMORY_MAX = 6 * STEP_BYTES_MAX,
-    /* GW-8: a connection may have so many bytes unsent whatever memory is free. */
+    /* GW-8: a connection may have so many bytes unsent unless memory is short. */
     UNSENT_MIN = 1 << 20,
     /* GW-12: before login. */
     ANONYMOUS_ARGUMENTS = 10,
@@ -92,12 +93,16 @@ void session_set_user(struct session *s, struct user *user)
     if (s->user != user) {
         transaction_leave_user(s);
     }
+    admission_end_request(s);
+    admission_end_step(s);
     if (s->user != NULL) {
+        s->user->connections_n -= !s->is_internal;
         s->user->references--;
         s->anonymous_since_ms = s->engine->now_ms;
     }
     s->user = user;
     if (user != NULL) {
+        user->connections_n += !s->is_internal;
         user->references++;
     }
 }
@@ -168,7 +173,9 @@ static bool has_room_for_reply(const struct session *s)
     if (s->user == NULL) {
         return unsent < ANONYMOUS_OUTPUT;
     }
-    return unsent < UNSENT_MIN || unsent < engine_free_memory(s->engine) / 2;
+    return unsent < SMALL_BYTES ||
+           (!memory_is_short(s->engine) &&
+            (unsent < UNSENT_MIN || unsent < engine_free_memory(s->engine) / 2));
 }
 
 bool session_awaits_reader(const struct session *s)
@@ -184,12 +191,29 @@ static bool is_output_full(const struct session *s)
 /* A client may be unable to read before it has written everything. */
 static bool may_read_ahead(const struct session *s)
 {
-    return is_output_full(s) && s->memory.used / 4 < engine_free_memory(s->engine);
+    const size_t free_memory = engine_free_memory(s->engine);
+
+    return is_output_full(s) && s->memory.used / 4 < free_memory &&
+           s->engine->memory_max / 6 < free_memory;
 }
 
 bool session_is_jammed(const struct session *s)
 {
-    return s->user != NULL && !s->has_input_ended && session_room(s) == 0 && is_output_full(s);
+    const bool has_long_pipeline =
+        s->read_ahead.length > 0 || s->calls_n >= CALLS_MAX || s->calls_bytes >= CALLS_BYTES_MAX;
+
+    return s->user != NULL && !s->has_input_ended && has_long_pipeline && session_room(s) == 0 &&
+           is_output_full(s);
+}
+
+uint64_t session_upload_pause_ms(const struct session *s)
+{
+    const struct admission_wait *w = &s->request_wait;
+
+    if (!w->is_granted || session_room(s) == 0) {
+        return 0;
+    }
+    return s->engine->now_ms - (s->heard_ms > w->since_ms ? s->heard_ms : w->since_ms);
 }
 
 /* ---- from bytes to calls ---- */
@@ -197,18 +221,25 @@ bool session_is_jammed(const struct session *s)
 /* Before login each command is read only after the one before it, which may lift the limits. */
 static bool has_room_for_call(const struct session *s)
 {
-    return s->calls_n < (s->user == NULL ? 1 : CALLS_MAX) && s->calls_bytes < CALLS_BYTES_MAX;
+    return s->calls_n < (s->user == NULL ? 1 : CALLS_MAX) &&
+           (s->calls_bytes < SMALL_BYTES ||
+            (s->calls_bytes < CALLS_BYTES_MAX && !memory_is_short(s->engine)));
 }
 
 size_t session_room(const struct session *s)
 {
     const size_t unread = buffer_length(&s->input) + s->read_ahead.length;
 
-    if (s->has_input_ended) {
+    if (s->has_input_ended || s->request_wait.is_queued) {
         return 0;
     }
     if (s->user == NULL) {
         return has_room_for_call(s) && unread < ANONYMOUS_INPUT ? ANONYMOUS_INPUT - unread : 0;
+    }
+    if (s->request_wait.is_granted && has_room_for_call(s)) {
+        const size_t left = s->input.size - s->input.end;
+
+        return left > 0 && left < READ_MAX ? left : READ_MAX;
     }
     return has_room_for_call(s) || may_read_ahead(s) ? READ_MAX : 0;
 }
@@ -255,11 +286,22 @@ static struct call *enqueue(struct session *s, const struct resp_event *event)
     c->ends_at = s->received - s->read_ahead.length - (input.n - event->length);
     c->is_first_of_write = s->calls_n == 0 && session_unsent(s) == 0;
     c->is_last_of_write = c->ends_at == s->received;
+    c->is_overloaded = s->is_request_refused;
+    s->is_request_refused = false;
     STAILQ_INSERT_TAIL(&s->calls, c, link);
     s->calls_n++;
     s->calls_bytes += c->size;
     s->waiting = s->waiting == NULL ? c : s->waiting;
     return c;
+}
+
+/* The beginning of the next request must not keep the buffer of a large one. */
+static void end_upload(struct session *s)
+{
+    admission_end_request(s);
+    if (buffer_length(&s->input) > 0) {
+        (void)buffer_resize(&s->input, buffer_length(&s->input));
+    }
 }
 
 static void parse_input(struct session *s)
@@ -278,6 +320,9 @@ static void parse_input(struct session *s)
             (void)enqueue(s, &event);
         }
         buffer_drop(&s->input, event.length);
+        if (event.length > 0 && (s->request_wait.is_granted || s->request_wait.is_queued)) {
+            end_upload(s);
+        }
         if (event.kind == RESP_INCOMPLETE) {
             break;
         }
@@ -290,6 +335,10 @@ static void read_calls(struct session *s)
     while (s->read_ahead.length > 0 && has_room_for_call(s) && !s->memory.failed) {
         blocks_pop(&s->read_ahead, &s->input);
         parse_input(s);
+    }
+    if (buffer_length(&s->input) >= SMALL_BYTES && s->parser.argc > 0 && s->user != NULL &&
+        has_room_for_call(s) && !s->has_input_ended && !s->memory.failed) {
+        admission_continue_request(s);
     }
 }
 
@@ -490,6 +539,7 @@ void session_refuse_rest(struct session *s)
 {
     struct call *c;
 
+    admission_end_request(s);
     buffer_clear(&s->input);
     blocks_clear(&s->read_ahead);
     c = enqueue(s, &(struct resp_event){.kind = RESP_MALFORMED});
@@ -521,6 +571,7 @@ void session_stop(struct session *s)
     s->waiting = NULL;
     s->is_stopped = true;
     s->has_input_ended = true;
+    admission_end_request(s);
     buffer_clear(&s->input);
     blocks_clear(&s->read_ahead);
 }

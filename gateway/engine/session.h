@@ -41,6 +41,16 @@ struct transaction {
 /* Why a blocking command waits no longer, as CLIENT UNBLOCK has asked. */
 enum wait_end { WAIT_GOES_ON, WAIT_TIMED_OUT, WAIT_INTERRUPTED };
 
+/* A session's place in a queue of its user, and afterwards what it was granted (admission.h). */
+struct admission_wait {
+    TAILQ_ENTRY(admission_wait) link;
+    struct session *session;
+    enum resource resource;
+    size_t wanted, reserved; /* bytes */
+    uint64_t since_ms;
+    bool is_queued, is_granted, is_overdraft;
+};
+
 struct session {
     /* For the driver. */
     char peer[SESSION_PEER_MAX], local_address[SESSION_PEER_MAX];
@@ -76,6 +86,9 @@ struct session {
     struct buffer input;
     struct blocks read_ahead; /* behind `input`, while there is no room for more calls */
     struct resp_parser parser;
+    struct admission_wait request_wait, step_wait;
+    bool is_request_refused; /* The request that is arriving is answered OVERLOADED. */
+    bool has_turn;           /* Its next step is being started from a queue. */
     bool has_input_ended, is_stopped, is_woken, is_pipelining;
     uint64_t received;      /* bytes, ever */
     uint64_t pipelines_n;   /* how often input has come while the connection was quiet */
@@ -143,6 +156,8 @@ size_t session_unsent(const struct session *s);
 bool session_awaits_reader(const struct session *s);
 /* Its commands wait until the client reads, and there is no memory for further input. */
 bool session_is_jammed(const struct session *s);
+/* For how long a large request that has memory has not got any further; else 0. */
+uint64_t session_upload_pause_ms(const struct session *s);
 /* Drops the input that is not parsed yet, and ends the input with an error that says so. */
 void session_refuse_rest(struct session *s);
 

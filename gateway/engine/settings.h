@@ -21,7 +21,8 @@ struct gateway_options {
     char announced_host[GATEWAY_HOST_MAX + 1]; /* empty: none */
     uint16_t announced_port;
     size_t memory_max;
-    size_t fibers_max; /* 0: the default */
+    size_t fibers_max;    /* 0: the default */
+    uint32_t surplus_max; /* connections beyond connections_max (GW-56) */
 };
 
 extern const struct gateway_options gateway_defaults;

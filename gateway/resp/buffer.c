@@ -81,16 +81,11 @@ void memory_give(struct memory *m, void *p, size_t n)
     }
 }
 
-/* The room left over is proportional to the bytes moved, so appending takes amortized linear time.
- */
-static bool grow(struct buffer *b, size_t more)
+bool buffer_resize(struct buffer *b, size_t size)
 {
-    size_t length = buffer_length(b);
-    size_t size = length + more + (length < SIZE_SMALL ? 3 * length : length / 2);
-    uint8_t *p;
+    const size_t length = buffer_length(b);
+    uint8_t *p = memory_take(b->memory, size);
 
-    size = size < SIZE_LEAST ? SIZE_LEAST : size;
-    p = memory_take(b->memory, size);
     if (p == NULL) {
         return false;
     }
@@ -100,6 +95,16 @@ static bool grow(struct buffer *b, size_t more)
     memory_give(b->memory, b->p, b->size);
     *b = (struct buffer){.memory = b->memory, .p = p, .end = length, .size = size};
     return true;
+}
+
+/* The room left over is proportional to the bytes moved, so appending takes amortized linear time.
+ */
+static bool grow(struct buffer *b, size_t more)
+{
+    const size_t length = buffer_length(b);
+    const size_t size = length + more + (length < SIZE_SMALL ? 3 * length : length / 2);
+
+    return buffer_resize(b, size < SIZE_LEAST ? SIZE_LEAST : size);
 }
 
 uint8_t *buffer_extend(struct buffer *b, size_t n)

@@ -50,6 +50,8 @@ static inline struct bytes buffer_bytes(const struct buffer *b)
     return b->p == NULL ? (struct bytes){0} : (struct bytes){b->p + b->start, buffer_length(b)};
 }
 
+/* Moves the bytes into a block of this size, which holds them. False: out of memory. */
+bool buffer_resize(struct buffer *b, size_t size);
 /* Appends n > 0 bytes for the caller to fill. NULL: out of memory. */
 uint8_t *buffer_extend(struct buffer *b, size_t n);
 void buffer_append(struct buffer *b, struct bytes more);

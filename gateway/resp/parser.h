@@ -3,8 +3,8 @@
 #define GATEWAY_RESP_PARSER_H
 
 /*
- * Finds the requests in the bytes of a Redis client (GW-1, GW-2). Pure, and allocates nothing: an
- * announced length costs no memory. The input may end at any byte.
+ * Finds the requests in the bytes of a Redis client (GW-1, GW-2). Pure, and allocates nothing.
+ * The input may end at any byte.
  */
 
 #include "common/bytes.h"

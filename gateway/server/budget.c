@@ -10,8 +10,8 @@
 
 enum {
     SPACE_MIN = 256 << 20,
-    /* Of the space, --memory gets a quarter, and may take twice that within a turn. Connections and
-     * the stacks of scripts get an eighth each. The rest is for the program and the users. */
+    /* Of the space, --memory gets a quarter, and its caches and margin about as much. Connections
+     * and the stacks of scripts get an eighth each. The rest is for the program and the users. */
     MEMORY_SHARE = 4,
     CONNECTIONS_SHARE = 8,
     FIBERS_SHARE = 8,

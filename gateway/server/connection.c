@@ -2,7 +2,7 @@
 #include "gateway/server/connection.h"
 
 #include "gateway/commands/server/audit.h"
-#include "gateway/engine/session.h"
+#include "gateway/engine/admission.h"
 #include "gateway/resp/word.h"
 #include "gateway/server/directory.h"
 #include "gateway/server/peer_uid.h"
@@ -20,6 +20,8 @@ enum {
     /* GW-8 */
     STALL_MS = 60000,
     JAM_MS = 3000,
+    STALL_WITH_WAITERS_MS = 10000,
+    SERVE_US = 2000, /* GW-55 */
     /* GW-9 */
     GRACE_MS = 2000,
     LEAVE_MS = 4000,
@@ -44,12 +46,13 @@ struct connection {
     enum state state;
     LIST_ENTRY(connection) holding_link;
     bool is_holding, is_reading, awaits_users, is_last_reply_corked;
-    bool is_surplus; /* It is beyond the limit, and only told so once its handshake has ended. */
+    bool is_surplus; /* It is beyond the limit, and may stay only within its user's share. */
     /* What the socket has reported, for `serve` to act on. */
     bool is_refused, is_drained, has_peer_ended, is_broken, is_closed;
-    uint64_t held_ms;    /* since when it is holding */
-    uint64_t moved_ms;   /* when bytes last came or left, or there was no output */
-    uint64_t leaving_ms; /* since when it is to end at its next pause; 0: it stays */
+    uint64_t held_ms;               /* since when it is holding */
+    uint64_t moved_ms;              /* when bytes last came or left, or there was no output */
+    uint64_t leaving_ms;            /* since when it is to end at its next pause; 0: it stays */
+    const struct user *judged_user; /* by judge_surplus */
     X509 *certificate;
     uint64_t certificate_until_s;
     uint64_t directory_changes; /* when its certificate was last judged */
@@ -173,13 +176,7 @@ static void take_handshake(struct connection *c, const struct io_report *r)
     }
     if (r->is_established) {
         c->state = SERVING;
-        if (c->is_surplus) {
-            buffer_append(&c->session.output, word_of(CONNECTION_LIMIT_REPLY));
-            c->session.is_output_due = true;
-            session_stop(&c->session);
-        } else {
-            vouch_by_certificate(c);
-        }
+        vouch_by_certificate(c);
     } else {
         c->gateway->engine.counters.logins_failed += r->refusal != NULL;
         c->session.complaint = r->refusal;
@@ -238,9 +235,9 @@ static void describe_socket(const struct gateway *g, struct session *s, const st
 }
 
 void connection_open(struct gateway *g, struct stream stream, const char *peer,
-                     enum connection_kind kind)
+                     enum connection_kind kind, bool is_surplus)
 {
-    const bool is_tls = kind == CONNECTION_TLS || kind == CONNECTION_SURPLUS_TLS;
+    const bool is_tls = kind == CONNECTION_TLS;
     struct connection *c = calloc(1, sizeof(*c));
 
     if (c == NULL || (is_tls && !stream_begin_tls(&stream, g->tls))) {
@@ -253,7 +250,7 @@ void connection_open(struct gateway *g, struct stream stream, const char *peer,
     session_init(&c->session, &g->engine);
     describe_socket(g, &c->session, &stream, peer);
     c->gateway = g;
-    c->is_surplus = kind == CONNECTION_SURPLUS_TLS;
+    c->is_surplus = is_surplus;
     g->surplus_n += c->is_surplus;
     c->state = is_tls ? HANDSHAKING : SERVING;
     c->moved_ms = g->engine.now_ms;
@@ -358,6 +355,33 @@ static void bury(struct connection *c)
     }
 }
 
+/* GW-56: a connection beyond the limit stays if its user has no more than half of the limit. */
+static void judge_surplus(struct connection *c)
+{
+    struct gateway *g = c->gateway;
+    struct session *s = &c->session;
+    struct call *call;
+
+    if (g->engine.counters.connections - g->surplus_n < g->options.connections_max) {
+        c->is_surplus = false;
+        g->surplus_n--;
+    }
+    if (!c->is_surplus || s->user == NULL || s->user == c->judged_user) {
+        return;
+    }
+    c->judged_user = s->user;
+    if (s->user->connections_n > (g->options.connections_max + 1) / 2) {
+        g->engine.counters.connections_refused++;
+        s->complaint = CONNECTION_LIMIT_COMPLAINT;
+        session_stop(s);
+        STAILQ_FOREACH (call, &s->calls, link) { /* The error answers its login. */
+            call->is_silent = true;
+        }
+        buffer_append(&s->output, word_of(CONNECTION_LIMIT_REPLY));
+        s->is_output_due = true;
+    }
+}
+
 static void serve(struct connection *c)
 {
     struct session *s = &c->session;
@@ -366,6 +390,9 @@ static void serve(struct connection *c)
         lose(c);
     } else if (c->has_peer_ended) {
         s->has_input_ended = true;
+    }
+    if (c->is_surplus && c->state == SERVING) {
+        judge_surplus(c);
     }
     session_advance(s);
     if (s->is_killed) {
@@ -385,35 +412,13 @@ static void serve(struct connection *c)
     }
 }
 
-/* GW-8. What dead connections hold is about to be freed, so it costs nobody else a connection. */
-static void shed_memory(struct gateway *g)
-{
-    struct session *s, *largest = NULL;
-    size_t living = 0;
-
-    LIST_FOREACH (s, &g->engine.sessions, link) {
-        if (((struct connection *)s)->state != DEAD) {
-            living += s->memory.used;
-            largest = largest == NULL || s->memory.used > largest->memory.used ? s : largest;
-        }
-    }
-    if (largest != NULL && living > g->options.memory_max) {
-        drop((struct connection *)largest, "--memory is used up, and it holds the most");
-    }
-}
-
-static bool is_memory_used_up(const struct gateway *g)
-{
-    return engine_free_memory(&g->engine) == 0;
-}
-
 bool connections_advance(struct gateway *g)
 {
     struct session *s;
     bool any = false;
 
     TAILQ_FOREACH (s, &g->engine.woken, woken_link) {
-        if (session_has_backlog(s) && !is_memory_used_up(g)) {
+        if (session_has_backlog(s) && !s->step_wait.is_queued) {
             session_advance(s);
             any = true;
         }
@@ -421,16 +426,22 @@ bool connections_advance(struct gateway *g)
     return any;
 }
 
+/* Those for which there is no time stay woken, in their order. */
 void connections_serve(struct gateway *g)
 {
+    enum { PER_CLOCK_READ = 8 };
+    uint64_t began_us = 0;
     struct session *s;
 
-    while ((s = engine_next_woken(&g->engine)) != NULL) {
+    for (size_t n = 1; (s = engine_next_woken(&g->engine)) != NULL; n++) {
         serve((struct connection *)s);
-        if (is_memory_used_up(g)) {
-            shed_memory(g);
+        if (n == 1 && !TAILQ_EMPTY(&g->engine.woken)) {
+            began_us = g->engine.clock_us();
+        } else if (n % PER_CLOCK_READ == 0 && g->engine.clock_us() - began_us > SERVE_US) {
+            break;
         }
     }
+    io_limit_reads(g->io, memory_is_short(&g->engine) ? SMALL_BYTES : IO_READ_MAX);
 }
 
 void connections_release_held(struct gateway *g)
@@ -487,8 +498,18 @@ static bool has_been_idle_too_long(const struct session *s)
 
     return s->engine->idle_timeout_s != 0 &&
            s->engine->now_ms - last_ms > s->engine->idle_timeout_s * UINT64_C(1000) &&
-           s->calls_n == 0 && session_unsent(s) == 0 && LIST_EMPTY(&s->subscriptions) &&
-           !s->is_monitor;
+           s->calls_n == 0 && !s->request_wait.is_queued && session_unsent(s) == 0 &&
+           LIST_EMPTY(&s->subscriptions) && !s->is_monitor;
+}
+
+/* GW-8: whether it keeps others from memory, and has not used its own for a while. */
+static bool blocks_others(const struct connection *c, uint64_t now_ms)
+{
+    const struct session *s = &c->session;
+
+    return admission_lacks_memory(s->engine) &&
+           ((session_unsent(s) > SMALL_BYTES && now_ms - c->moved_ms > STALL_WITH_WAITERS_MS) ||
+            session_upload_pause_ms(s) > STALL_WITH_WAITERS_MS);
 }
 
 static void check(struct connection *c, uint64_t now_ms)
@@ -514,6 +535,9 @@ static void check(struct connection *c, uint64_t now_ms)
     } else {
         session_wake(s); /* It may wait for memory that others have freed. */
     }
+    if (s->user == NULL && io_was_kept_waiting(&c->socket)) {
+        s->anonymous_since_ms = now_ms;
+    }
     if (c->state == HANDSHAKING && c->leaving_ms != 0) {
         lose(c);
     } else if (s->user == NULL && s->started_n == 0 && now_ms - s->anonymous_since_ms > LOGIN_MS) {
@@ -522,6 +546,8 @@ static void check(struct connection *c, uint64_t now_ms)
                (c->leaving_ms != 0 && buffer_length(&s->sending) > 0 &&
                 now_ms - c->leaving_ms > LEAVE_MS + GRACE_MS)) {
         drop(c, "it does not read its replies");
+    } else if (blocks_others(c, now_ms)) {
+        drop(c, "it has neither read nor sent for 10 s, while others wait for its memory");
     } else if (now_ms - c->moved_ms > JAM_MS && session_is_jammed(s)) {
         c->gateway->engine.counters.connections_dropped++;
         session_refuse_rest(s);

@@ -13,14 +13,14 @@ enum connection_kind {
     CONNECTION_TLS,   /* by its certificate */
     CONNECTION_PLAIN, /* in no other way: the local peer may be a proxy that forwards a port */
     CONNECTION_OPEN,  /* Everybody counts as the gateway's own Unix user. */
-    CONNECTION_SURPLUS_TLS, /* not at all: it gets CONNECTION_LIMIT_REPLY after its handshake */
 };
 
 #define CONNECTION_LIMIT_REPLY "-ERR max number of clients reached\r\n"
+#define CONNECTION_LIMIT_COMPLAINT "there are as many as --connections and ulimit -n permit"
 
-/* Takes the stream over. */
+/* Takes the stream over. `is_surplus`: it is beyond --connections. */
 void connection_open(struct gateway *g, struct stream stream, const char *peer,
-                     enum connection_kind kind);
+                     enum connection_kind kind, bool is_surplus);
 io_handler connection_report;
 /* Advances the sessions that were woken, and sends their replies. */
 void connections_serve(struct gateway *g);

@@ -23,6 +23,7 @@
 #include <openssl/sha.h>
 
 #include <errno.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/timerfd.h>
@@ -31,6 +32,8 @@
 enum {
     TICK_US = 500000,
     CACHED_SHARE = 64, /* of memory_max, in free blocks until the next tick */
+    MEMORY_MARGIN = 64 << 20,
+    TRIM_BYTES = 16 << 20,
     SOON_US = 4000,
     SWEEP_MS = 1000,
     COMPLAINT_PAUSE_MS = 60000,
@@ -98,9 +101,9 @@ struct gateway *gateway_new(const struct gateway_options *options)
     g->options = *options;
     g->watches_clients = options->io == GATEWAY_IO_RING || lacks_timerfd();
     g->engine.fibers_max = options->fibers_max;
-    /* Above memory_max the largest connections are ended. The hard limit holds within a turn. */
-    g->engine.allocator =
-        (struct allocator){.take = malloc, .give = free, .limit = 2 * options->memory_max};
+    /* Admission keeps the gateway below this limit, unless one command needs more (GW-53). */
+    g->engine.allocator = (struct allocator){
+        .take = malloc, .give = free, .limit = options->memory_max / 4 * 5 + MEMORY_MARGIN};
     /* The sanitizer has to see every free. */
     g->engine.allocator.cached_max = HAS_ASAN ? 0 : options->memory_max / CACHED_SHARE;
     g->engine.sha1 = sha1_text;
@@ -142,6 +145,18 @@ void gateway_free(struct gateway *g)
     free(g);
 }
 
+/* The C library would keep what a burst has taken. */
+static void return_memory(struct gateway *g)
+{
+    const struct allocator *a = &g->engine.allocator;
+
+    if (g->memory_peak > a->used + TRIM_BYTES &&
+        engine_used_memory(&g->engine) < g->memory_peak / 8) {
+        (void)malloc_trim(0);
+        g->memory_peak = a->used;
+    }
+}
+
 static void on_tick(evutil_socket_t fd, short what, void *arg)
 {
     struct gateway *g = arg;
@@ -161,6 +176,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     listeners_resume(g);
     evaluator_trim(&g->engine);
     allocator_trim(&g->engine.allocator);
+    return_memory(g);
 }
 
 static void on_soon(evutil_socket_t fd, short what, void *g)
@@ -266,13 +282,15 @@ static void await_rings(struct gateway *g, uint64_t due_ms, bool is_due_soon)
 static void serve(struct gateway *g, struct event *soon, struct event *due)
 {
     uint64_t armed_ms = 0;
+    bool has_sockets_waiting = false;
     struct courtesy courtesy = {.gap_ns = COURTESY_GAP_MAX_NS};
 
     while (!g->is_ending || g->engine.counters.connections > 0 || g->engine.locks.table.n > 0 ||
            g->engine.background_n > 0 || forwarding_has_work(&g->engine)) {
         const uint64_t due_ms = next_due_ms(g);
         const enum backlog backlog = driver_backlog(&g->engine);
-        const bool is_due = backlog == BACKLOG_NOW || !TAILQ_EMPTY(&g->engine.woken);
+        const bool is_due =
+            backlog == BACKLOG_NOW || !TAILQ_EMPTY(&g->engine.woken) || has_sockets_waiting;
         const bool is_due_soon = backlog == BACKLOG_SOON || !LIST_EMPTY(&g->holding);
 
         g->has_news = false;
@@ -289,6 +307,7 @@ static void serve(struct gateway *g, struct event *soon, struct event *due)
                 await_news(g, &courtesy);
             }
         }
+        has_sockets_waiting = io_end_turn(g->io);
         gateway_awake(g);
         connections_serve(g);
         io_flush(g->io);
@@ -299,6 +318,9 @@ static void serve(struct gateway *g, struct event *soon, struct event *due)
         }
         connections_serve(g);
         passwords_serve(g->passwords);
+        if (g->engine.allocator.used > g->memory_peak) {
+            g->memory_peak = g->engine.allocator.used;
+        }
         io_flush(g->io);
     }
     driver_serve(&g->engine); /* The last batches free their transactions. */

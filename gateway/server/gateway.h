@@ -19,7 +19,7 @@ struct gateway {
     SSL_CTX *tls; /* for new connections */
     TAILQ_HEAD(, account) accounts;
     LIST_HEAD(, listener) listeners;
-    uint32_t surplus_n;              /* connections beyond the limit, which are being refused */
+    uint32_t surplus_n;              /* connections beyond the limit (GW-56) */
     LIST_HEAD(, connection) holding; /* those whose replies wait for more of them */
     struct io *io;
     struct rings *rings;     /* NULL: the gateway has its own sockets */
@@ -32,7 +32,8 @@ struct gateway {
     struct acl_poll *acl_poll;   /* with files */
     struct directory *directory; /* NULL until the CAS has told it */
     uint64_t directory_changes;
-    bool has_news; /* an event has come in this turn */
+    size_t memory_peak; /* since free memory was last returned to the system */
+    bool has_news;      /* an event has come in this turn */
     bool is_ending;
     uint64_t next_complaint_ms;
 };

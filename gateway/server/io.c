@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/io.h"
 
-#include <pthread.h>
+#include "gateway/server/io_internal.h"
+
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <sys/prctl.h>
@@ -9,52 +10,15 @@
 
 enum {
     REST_US = 500000,
-    /* A write of this size lets the other sockets go first. */
-    LONG_WRITE = 256 << 10,
-};
-
-/* Sockets that one thread hands to another. */
-struct mailbox {
-    STAILQ_HEAD(, io_socket) sockets; /* under the lock */
-    struct event *signal;             /* of an eventfd, on the receiver's loop */
-    bool is_signal_due;               /* of the sender */
-};
-
-struct io_thread {
-    io_handler *handler;
-    bool is_main; /* Orders and reports then are plain calls. */
-    struct event_base *base;
-    pthread_mutex_t lock;
-    struct mailbox orders, reports;
-    bool is_stopping; /* under the lock */
-    /* Of the main thread. */
-    pthread_t thread;
-    bool is_running;
-    size_t sockets_n;
-    /* Of the thread. */
-    struct event *rest;
-    LIST_HEAD(, io_socket) sockets;
-    uint8_t input[IO_READ_MAX];
+    /* GW-55: the time that a turn has for handshakes, and for reads and writes. */
+    HANDSHAKES_NS = 1000000,
+    TRANSFERS_NS = 2000000,
 };
 
 struct io {
     unsigned threads_n;
     struct io_thread threads[];
 };
-
-static void lock(struct io_thread *t)
-{
-    if (!t->is_main) {
-        (void)pthread_mutex_lock(&t->lock);
-    }
-}
-
-static void unlock(struct io_thread *t)
-{
-    if (!t->is_main) {
-        (void)pthread_mutex_unlock(&t->lock);
-    }
-}
 
 static void signal_if_due(struct mailbox *m)
 {
@@ -64,231 +28,7 @@ static void signal_if_due(struct mailbox *m)
     }
 }
 
-/* ---- on the socket's thread ---- */
-
-static void merge_report(struct io_report *to, const struct io_report *r)
-{
-    if (r->has_handshake_ended) {
-        *to = *r; /* It is the first. */
-        return;
-    }
-    to->input = r->input.n > 0 ? r->input : to->input;
-    to->is_drained |= r->is_drained;
-    to->has_input_ended |= r->has_input_ended;
-    to->written += r->written;
-    to->is_broken |= r->is_broken;
-    to->is_closed |= r->is_closed;
-}
-
-static void report(struct io_socket *s, struct io_report r)
-{
-    struct io_thread *t = s->thread;
-
-    if (t->is_main) {
-        t->handler(s, &r);
-        return;
-    }
-    if (r.input.n > 0) {
-        uint8_t *copy = malloc(r.input.n);
-
-        r.is_broken = copy == NULL;
-        r.input = copy == NULL ? (struct bytes){0}
-                               : (struct bytes){memcpy(copy, r.input.p, r.input.n), r.input.n};
-    }
-    lock(t);
-    merge_report(&s->report, &r);
-    if (!s->is_reported) {
-        s->is_reported = true;
-        t->reports.is_signal_due |= STAILQ_EMPTY(&t->reports.sockets);
-        STAILQ_INSERT_TAIL(&t->reports.sockets, s, reported_link);
-    }
-    unlock(t);
-}
-
-/* False: the socket cannot be watched. */
-static bool set_interest(struct io_socket *s, struct io_interest *i, bool on)
-{
-    if (s->stream.ring != NULL) {
-        ring_socket_watch(s->stream.ring, i == &s->read ? EV_READ : EV_WRITE, on);
-        return true;
-    }
-    if (on != i->is_on && (on ? event_add(&i->event, NULL) : event_del(&i->event)) == 0) {
-        i->is_on = on;
-    }
-    return i->is_on || !on;
-}
-
-static void break_off(struct io_socket *s)
-{
-    (void)set_interest(s, &s->read, false);
-    (void)set_interest(s, &s->write, false);
-    s->is_broken = true;
-    report(s, (struct io_report){.is_broken = true});
-}
-
-static void watch(struct io_socket *s, struct io_interest *i, bool on)
-{
-    if (!s->is_broken && !set_interest(s, i, on)) {
-        break_off(s);
-    }
-}
-
-/* Only while no read is under way, and the main thread does not know that yet. */
-static void pause_reading(struct io_socket *s)
-{
-    lock(s->thread);
-    s->is_paused = true;
-    unlock(s->thread);
-}
-
-static void shake_hands(struct io_socket *s)
-{
-    struct io_report r = {.has_handshake_ended = true};
-    enum stream_result result = stream_handshake(&s->stream, &r.refusal);
-
-    watch(s, &s->read, result == STREAM_WANTS_READ || result == STREAM_DONE);
-    watch(s, &s->write, result == STREAM_WANTS_WRITE);
-    if (result == STREAM_WANTS_READ || result == STREAM_WANTS_WRITE || s->is_broken) {
-        return;
-    }
-    s->is_handshaking = false;
-    r.is_established = result == STREAM_DONE;
-    r.certificate = r.is_established ? SSL_get1_peer_certificate(s->stream.ssl) : NULL;
-    pause_reading(s);
-    report(s, r);
-}
-
-static bool take_room(struct io_socket *s)
-{
-    if (s->room == 0) {
-        lock(s->thread);
-        s->room = s->granted;
-        s->granted = 0;
-        s->is_paused |= s->room == 0;
-        unlock(s->thread);
-    }
-    return s->room > 0;
-}
-
-/* Reads the socket once, so that no client keeps the others waiting. */
-static void receive(struct io_socket *s, bool is_probe)
-{
-    uint8_t *input = s->thread->input;
-    enum stream_result result;
-    size_t n = 0;
-
-    if (!take_room(s)) {
-        watch(s, &s->read, false);
-        return;
-    }
-    result = stream_read(&s->stream, (struct mbytes){input, s->room}, &n);
-    if (result == STREAM_BROKEN) {
-        break_off(s);
-    } else if (result == STREAM_DONE || result == STREAM_ENDED || is_probe) {
-        s->room = 0;
-        if (result == STREAM_DONE && stream_has_pending(&s->stream)) {
-            pause_reading(s);
-        }
-        report(s, (struct io_report){.input = {input, result == STREAM_DONE ? n : 0},
-                                     .is_drained = result != STREAM_DONE,
-                                     .has_input_ended = result == STREAM_ENDED});
-    }
-}
-
-static void send_output(struct io_socket *s)
-{
-    enum stream_result result = STREAM_DONE;
-    size_t written = 0, n = 0;
-
-    while (s->output.n > 0 && (result = stream_write(&s->stream, s->output, &n)) == STREAM_DONE) {
-        s->output = (struct bytes){s->output.p + n, s->output.n - n};
-        written += n;
-    }
-    if (written > 0) {
-        report(s, (struct io_report){.written = written});
-    }
-    if (result == STREAM_DONE || result == STREAM_WANTS_WRITE) {
-        watch(s, &s->write, result == STREAM_WANTS_WRITE);
-    } else {
-        break_off(s);
-    }
-}
-
-static void on_event(evutil_socket_t fd, short what, void *arg)
-{
-    struct io_socket *s = arg;
-
-    (void)fd;
-    if (s->is_handshaking) {
-        shake_hands(s);
-    } else if ((what & EV_READ) != 0) {
-        receive(s, false);
-    } else {
-        send_output(s);
-    }
-}
-
-static void open_socket(struct io_socket *s)
-{
-    struct io_thread *t = s->thread;
-
-    LIST_INSERT_HEAD(&t->sockets, s, link);
-    s->is_handshaking = s->stream.ssl != NULL;
-    (void)event_assign(&s->read.event, t->base, s->stream.fd, EV_READ | EV_PERSIST, on_event, s);
-    (void)event_assign(&s->write.event, t->base, s->stream.fd, EV_WRITE | EV_PERSIST, on_event, s);
-    if (s->stream.ring != NULL) {
-        ring_socket_set_handler(s->stream.ring, on_event, s);
-    }
-    watch(s, &s->read, true);
-}
-
-static void close_socket(struct io_socket *s)
-{
-    (void)event_del(&s->read.event);
-    (void)event_del(&s->write.event);
-    LIST_REMOVE(s, link);
-    stream_close(&s->stream);
-    report(s, (struct io_report){.is_closed = true});
-}
-
-static void report_readable(struct io_socket *s)
-{
-    if (s->stream.ring != NULL) {
-        ring_socket_activate(s->stream.ring);
-    } else {
-        event_active(&s->read.event, EV_READ, 0);
-    }
-}
-
-static void obey(struct io_socket *s, const struct io_orders *o)
-{
-    if (o->open) {
-        open_socket(s);
-    }
-    if (o->output.n > 0 && !s->is_broken) {
-        s->output = o->output;
-        if (o->output.n < LONG_WRITE) {
-            send_output(s);
-        } else {
-            watch(s, &s->write, true);
-        }
-    }
-    if (o->finish) {
-        stream_finish(&s->stream);
-    }
-    if (o->resume) {
-        watch(s, &s->read, true);
-        if (!s->is_broken && stream_has_pending(&s->stream)) {
-            report_readable(s);
-        }
-    }
-    if (o->probe && !s->is_broken) {
-        receive(s, true);
-    }
-    if (o->close) {
-        close_socket(s);
-    }
-}
+/* ---- on an I/O thread ---- */
 
 static void on_orders(evutil_socket_t fd, short what, void *arg)
 {
@@ -311,7 +51,7 @@ static void on_orders(evutil_socket_t fd, short what, void *arg)
         orders = s->orders;
         s->orders = (struct io_orders){0};
         unlock(t);
-        obey(s, &orders);
+        io_obey(s, &orders);
     }
 }
 
@@ -332,8 +72,9 @@ static void *run(void *arg)
     struct io_thread *t = arg;
 
     (void)prctl(PR_SET_NAME, "io");
-    for (bool is_stopping = false; !is_stopping;) {
-        (void)event_base_loop(t->base, EVLOOP_ONCE);
+    for (bool is_stopping = false, has_backlog = false; !is_stopping;) {
+        (void)event_base_loop(t->base, EVLOOP_ONCE | (has_backlog ? EVLOOP_NONBLOCK : 0));
+        has_backlog = io_serve_backlogs(t);
         signal_if_due(&t->reports);
         lock(t);
         is_stopping = t->is_stopping;
@@ -375,7 +116,7 @@ static void order(struct io_socket *s, struct io_orders o)
     struct io_thread *t = s->thread;
 
     if (t->is_main) {
-        obey(s, &o);
+        io_obey(s, &o);
         return;
     }
     lock(t);
@@ -419,6 +160,17 @@ void io_read(struct io_socket *s, size_t room)
     }
 }
 
+bool io_was_kept_waiting(struct io_socket *s)
+{
+    bool was_late;
+
+    lock(s->thread);
+    was_late = s->is_handshake_late;
+    s->is_handshake_late = s->is_handshake_queued;
+    unlock(s->thread);
+    return was_late;
+}
+
 void io_probe(struct io_socket *s)
 {
     order(s, (struct io_orders){.probe = true});
@@ -438,6 +190,18 @@ void io_close(struct io_socket *s)
 {
     s->thread->sockets_n--;
     order(s, (struct io_orders){.close = true});
+}
+
+bool io_end_turn(struct io *io)
+{
+    return io->threads[0].is_main && io_serve_backlogs(&io->threads[0]);
+}
+
+void io_limit_reads(struct io *io, size_t bytes)
+{
+    for (unsigned i = 0; i < io->threads_n; i++) {
+        atomic_store_explicit(&io->threads[i].read_max, bytes, memory_order_relaxed);
+    }
 }
 
 void io_flush(struct io *io)
@@ -519,6 +283,11 @@ struct io *io_start(struct event_base *main, unsigned threads_n, io_handler *han
 
         t->handler = handler;
         t->is_main = threads_n == 0;
+        t->read_max = IO_READ_MAX;
+        t->handshakes.limit_ns = HANDSHAKES_NS;
+        t->transfers.limit_ns = TRANSFERS_NS;
+        TAILQ_INIT(&t->handshakes.sockets);
+        TAILQ_INIT(&t->transfers.sockets);
         if (!thread_start(t, main)) {
             io_stop(io);
             return NULL;

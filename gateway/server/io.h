@@ -35,7 +35,7 @@ struct io_orders {
     struct bytes output;
 };
 
-/* All of it is private to io.c. */
+/* All of it is private to io.c and io_socket.c. */
 struct io_socket {
     struct io_thread *thread;
     /* Of the thread. */
@@ -47,11 +47,14 @@ struct io_socket {
     } read, write;
     struct bytes output;
     size_t room;
-    bool is_handshaking, is_broken;
+    bool is_handshaking, is_broken, has_shaken;
+    TAILQ_ENTRY(io_socket) backlog_link;
+    short backlog_events; /* EV_READ and EV_WRITE for which its turn has not come yet */
     /* Under the thread's lock. */
     STAILQ_ENTRY(io_socket) ordered_link, reported_link;
     bool is_ordered, is_reported;
     bool is_paused; /* No event will make it read, so io_read has to. */
+    bool is_handshake_queued, is_handshake_late; /* now; since io_was_kept_waiting */
     size_t granted;
     struct io_orders orders;
     struct io_report report;
@@ -64,6 +67,11 @@ typedef void io_handler(struct io_socket *s, const struct io_report *r);
 struct io *io_start(struct event_base *main, unsigned threads_n, io_handler *handler);
 /* After all sockets are closed. NULL is allowed. */
 void io_stop(struct io *io);
+/* GW-55: ends a turn of the main loop, and serves sockets that earlier ones have had no time for.
+ * Returns whether some are still waiting. */
+bool io_end_turn(struct io *io);
+/* No read is longer than this, whatever its room. */
+void io_limit_reads(struct io *io, size_t bytes);
 /* Wakes the threads that have new orders. */
 void io_flush(struct io *io);
 
@@ -71,6 +79,8 @@ void io_flush(struct io *io);
 void io_open(struct io *io, struct io_socket *s, struct stream stream);
 /* Reads once, at most `room` bytes, when there are some. One read is under way at a time. */
 void io_read(struct io_socket *s, size_t room);
+/* Whether its handshake is waiting for its turn, or has done so since the last call. */
+bool io_was_kept_waiting(struct io_socket *s);
 /* Ends the read under way with is_drained if the socket has no bytes now. */
 void io_probe(struct io_socket *s);
 /* One write is under way at a time. The bytes must stay until they are written or it is closed. */

@@ -79,25 +79,20 @@ static void set_option(int fd, int level, int name, int value)
 
 static void admit(struct listener *l, struct stream stream, const struct address *from)
 {
-    enum {
-        SURPLUS_MAX = 16
-    }; /* A refusal over TLS takes a handshake. Further ones are only closed. */
     static const char full[] = CONNECTION_LIMIT_REPLY;
     struct gateway *g = l->gateway;
     char room[ADDRESS_TEXT];
     /* The peer of a Unix socket chooses its own name, which therefore stays out of logs. */
     const char *peer = from->any.sa_family == AF_UNIX ? "unix:0" : address_format(from, room);
+    const bool is_surplus =
+        g->engine.counters.connections - g->surplus_n >= g->options.connections_max;
 
-    if (g->engine.counters.connections - g->surplus_n < g->options.connections_max) {
-        connection_open(g, stream, peer, l->kind);
+    if (!is_surplus || g->surplus_n < g->options.surplus_max) {
+        connection_open(g, stream, peer, l->kind, is_surplus);
         return;
     }
     g->engine.counters.connections_refused++;
-    gateway_complain(g, peer, "there are as many as --connections and ulimit -n permit");
-    if (l->kind == CONNECTION_TLS && g->surplus_n < SURPLUS_MAX) {
-        connection_open(g, stream, peer, CONNECTION_SURPLUS_TLS);
-        return;
-    }
+    gateway_complain(g, peer, CONNECTION_LIMIT_COMPLAINT);
     if (l->kind != CONNECTION_TLS) {
         (void)stream_write(&stream, (struct bytes){(const uint8_t *)full, strlen(full)},
                            &(size_t){0});

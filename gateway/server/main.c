@@ -206,6 +206,16 @@ static uint32_t connections_possible(uint32_t wanted)
     return most < wanted ? (uint32_t)most : wanted;
 }
 
+/* GW-56. The least number comes out of the spare descriptors. */
+static uint32_t surplus_possible(const struct gateway_options *o)
+{
+    enum { SURPLUS_SHARE = 8, SURPLUS_MIN = 16 };
+    const uint32_t wanted = o->connections_max + o->connections_max / SURPLUS_SHARE;
+    const uint32_t all = o->io == GATEWAY_IO_SOCKETS ? connections_possible(wanted) : wanted;
+
+    return SURPLUS_MIN + all - o->connections_max;
+}
+
 static enum err take_rings(struct gateway *g, struct explain *why)
 {
     char text[HANDOVER_WHY] = "out of memory";
@@ -255,6 +265,7 @@ int main(int argc, char **argv)
     if (budget_fit(&options, &why) != OK) {
         return fail(EXIT_UNAVAILABLE, why.text);
     }
+    options.surplus_max = surplus_possible(&options);
     g = private_start() ? gateway_new(&options) : NULL;
     if (g == NULL) {
         return fail(EXIT_UNAVAILABLE, "out of memory");

@@ -133,7 +133,9 @@ void login_finish(struct login *l, struct user *user)
 
 void login_give_up(struct login *l)
 {
-    call_fail(l->call, AVO_BUSY);
+    l->call->session->engine->counters.commands_unavailable++;
+    reply_error(&l->call->reply,
+                "UNAVAILABLE The command did not get its turn in time; nothing was done");
     l->call->pending--;
     call_settle(l->call);
 }

@@ -20,7 +20,7 @@ struct span string_span(int64_t first, int64_t last, uint64_t n)
 
 static void cmd_getrange(struct call *c)
 {
-    struct buffer part = {.memory = c->reply.buffer.memory};
+    struct span span = {0};
     struct string s;
     int64_t first, last;
 
@@ -29,14 +29,9 @@ static void cmd_getrange(struct call *c)
         return;
     }
     if (first >= 0 || first <= last) {
-        const struct span span = string_span(first, last, s.length);
-
-        if (span.first < span.end && buffer_extend(&part, span.end - span.first) != NULL) {
-            (void)string_read(&s, span.first, (struct mbytes){part.p, buffer_length(&part)});
-        }
+        span = string_span(first, last, s.length);
     }
-    reply_bulk(&c->reply, buffer_bytes(&part));
-    buffer_clear(&part);
+    string_reply(&s, span.first, span.end - span.first);
 }
 
 static void cmd_setrange(struct call *c)

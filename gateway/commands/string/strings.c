@@ -130,6 +130,14 @@ static bool set_may_read(const struct call *c)
 
 static void cmd_get(struct call *c)
 {
+    struct string s;
+
+    if (c->is_on_copies && call_cell(c, 0)->exists && call_cell(c, 0)->kind == AVO_LARGE_STRING) {
+        if (string_open(c, call_cell(c, 0), &s)) {
+            string_reply(&s, 0, s.length);
+        }
+        return;
+    }
     (void)call_request(c, AVO_GET);
     call_ask(c, then_value);
 }

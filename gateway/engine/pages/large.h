@@ -32,6 +32,8 @@ bool call_may_rewrite(struct call *c);
 /* call_release_pages for a read of one key, which also declares that its reply so far is final and
  * may be sent. It blocks while the client is behind. False: the handler has to return. */
 bool call_stream_reply(struct call *c);
+/* For a read of one key that knows the length of its reply beforehand. False: as above. */
+bool call_expect_reply(struct call *c, size_t bytes);
 /* False in MULTI and in scripts, where a reply is held whole. */
 bool call_may_stream(const struct call *c);
 void call_refuse_long_reply(struct call *c);

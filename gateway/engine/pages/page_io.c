@@ -5,7 +5,7 @@
 #include "gateway/engine/pages/pages.h"
 #include "trusted/wire/page_keys.h"
 
-/* Parts of the gateway's memory_max, which they come on top of. Only pins exceed the first. */
+/* Parts of the gateway's memory_max: for the cache, and for what one batch may pin. */
 enum { CACHE_SHARE = 8, PINNED_SHARE = 2 };
 /* A flush that reads this many times the engine's large_bytes will not fit a transaction. */
 enum { FLUSH_READ_UNITS = 12 };
@@ -88,6 +88,8 @@ static bool pin(const struct page_owner *owner, struct cached_page *p)
     if (pins->bytes > FLUSH_READ_UNITS * owner->batch->engine->large_bytes) {
         object_write_overflow(owner->batch);
     }
+    owner->batch->attempt.bytes_pinned = pins->bytes;
+    (void)attempt_may_allocate(owner->batch, 0);
     return to != NULL;
 }
 
@@ -103,10 +105,18 @@ static enum avo_status on_fetched(struct side_ask *a, const struct avo_result *r
         a->ask.request.flags = AVO_ANY_KIND; /* Only a majority can say that it is missing. */
         evaluation_send(a->batch, a);
     }
+    if (result->status == AVO_BUSY && a->batch->has_effects) { /* It cannot begin again (GW-54). */
+        batch_restart_timeout(a->batch);
+        evaluation_send(a->batch, a);
+        return AVO_OK;
+    }
     if (result->status != AVO_OK) {
         return result->status == AVO_NOT_FOUND ? AVO_OK : result->status;
     }
-    if (cache->bytes > e->memory_max / PINNED_SHARE ||
+    if (batch_has_failed(a->batch)) {
+        return AVO_OK;
+    }
+    if (((struct fetch *)a)->owner->pins->bytes > e->memory_max / PINNED_SHARE ||
         (p = page_cache_copy(cache, key, result_value(result))) == NULL) {
         return AVO_NO_MEMORY;
     }
@@ -267,7 +277,7 @@ void pages_unpin(struct batch *b, struct page_pins *pins)
         page_cache_unpin(b->engine->objects->cache, p);
     }
     buffer_clear(&pins->pages);
-    pins->bytes = 0;
+    pins->bytes = b->attempt.bytes_pinned = 0;
     pins->attempt = 0;
 }
 

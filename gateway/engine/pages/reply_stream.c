@@ -6,14 +6,13 @@
  * can be read at all. A lease sees to that (OBJ-15). It has to exist before the root is read, so a
  * command that turns out to be large takes the lease and starts again.
  */
+#include "gateway/engine/admission.h"
 #include "gateway/engine/pages/large.h"
 #include "gateway/engine/pages/lease.h"
 #include "gateway/engine/pages/pages.h"
 #include "gateway/engine/pages/staging.h"
 
 enum { PART_BYTES = 64 << 10, UNSENT_MAX = 1 << 20 };
-/* Each stream occupies a fiber for as long as its client takes to read. */
-enum { STREAMS_MAX = 64 };
 
 struct reply_stream {
     struct lease *lease; /* or NULL */
@@ -63,9 +62,14 @@ static void prepare(struct call *c)
         batch_interrupt(b);
         return;
     }
-    if (!call_isolate(c) || (b->stream = memory_take(&b->memory, sizeof(*b->stream))) == NULL) {
+    if (call_isolate(c) && !admission_permits_stream(c, UNSENT_MAX)) {
+        attempt_postpone(b, RESOURCE_STREAM, UNSENT_MAX);
+    }
+    if (batch_has_failed(b) || (b->stream = memory_take(&b->memory, sizeof(*b->stream))) == NULL) {
         return;
     }
+    b->engine->streams_n++;
+    b->user->streams_n++;
     *b->stream = (struct reply_stream){.id = object_id(c)};
     b->is_closed = true;
     if (writer != NULL) {
@@ -73,6 +77,8 @@ static void prepare(struct call *c)
                                          copy_of(call_cell(c, 0))->lock->key, b->stream->id);
     }
     if (is_leased(c)) {
+        admission_note_stream(c->session);
+        b->is_admitted = true;
         batch_interrupt(b);
     }
 }
@@ -82,12 +88,7 @@ static void start(struct call *c)
 {
     struct batch *b = c->batch;
 
-    if (b->engine->streams_n == STREAMS_MAX) {
-        batch_refuse(b, "OOM The gateway is sending 64 large replies already; nothing was done. "
-                        "Try again, or read the key in ranges");
-        return;
-    }
-    b->engine->streams_n++;
+    b->has_effects = true;
     b->stream->has_started = true;
     b->attempt.is_validated = true;
     if (b->stream->lease != NULL) {
@@ -102,7 +103,6 @@ static void start(struct call *c)
         c->session->awaited_n++;
     }
 }
-_Static_assert(STREAMS_MAX == 64, "an error names it");
 
 static bool may_send(const struct call *c)
 {
@@ -155,6 +155,21 @@ void call_refuse_long_reply(struct call *c)
     call_note_limit(c);
 }
 
+bool call_expect_reply(struct call *c, size_t bytes)
+{
+    enum { FRAME_BYTES = 32 };
+    struct batch *b = c->batch;
+
+    if (call_may_stream(c) && b->stream == NULL && bytes >= 2 * call_large_bytes(c)) {
+        prepare(c);
+    }
+    if (call_has_failed(c) || (b->stream != NULL && is_leased(c))) {
+        return !call_has_failed(c);
+    }
+    return call_may_allocate(c, bytes) &&
+           buffer_resize(&c->reply.buffer, buffer_length(&c->reply.buffer) + bytes + FRAME_BYTES);
+}
+
 bool call_stream_reply(struct call *c)
 {
     struct batch *b = c->batch;
@@ -191,7 +206,6 @@ void reply_stream_conclude(struct batch *b)
     if (!b->stream->has_started) {
         return;
     }
-    b->engine->streams_n--;
     if (!batch_has_failed(b)) {
         send_part(c);
         return;
@@ -211,6 +225,8 @@ void reply_stream_conclude(struct batch *b)
 
 void reply_stream_free(struct batch *b)
 {
+    b->engine->streams_n--;
+    b->user->streams_n--;
     lease_release(b->stream->lease);
     memory_give(&b->memory, b->stream, sizeof(*b->stream));
     b->stream = NULL;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/pages/string_value.h"
 
+#include "gateway/engine/pages/large.h"
+
 /* ---- limits ---- */
 
 bool string_fits(struct call *c, uint64_t length)
@@ -46,7 +48,30 @@ bool string_read(const struct string *s, size_t offset, struct mbytes to)
     return true;
 }
 
-bool string_get(struct call *c, struct cell *cell, struct bytes *ret)
+void string_reply(const struct string *s, size_t offset, size_t n)
+{
+    struct call *c = s->call;
+    const size_t part_max = s->object == NULL ? n : call_large_bytes(c) / 4;
+
+    if (s->object != NULL && !call_expect_reply(c, n)) {
+        return;
+    }
+    reply_bulk_begin(&c->reply, n);
+    while (n > 0 && (s->object == NULL || call_stream_reply(c))) {
+        const size_t part = n < part_max ? n : part_max;
+        uint8_t *to = buffer_extend(&c->reply.buffer, part);
+
+        if (to == NULL || !string_read(s, offset, (struct mbytes){to, part})) {
+            return;
+        }
+        offset += part;
+        n -= part;
+    }
+    reply_bulk_end(&c->reply);
+}
+
+/* Only a caller that holds no entry of any object may let it release pages. */
+static bool assemble(struct call *c, struct cell *cell, bool releases_pages, struct bytes *ret)
 {
     struct string s;
 
@@ -55,14 +80,28 @@ bool string_get(struct call *c, struct cell *cell, struct bytes *ret)
     }
     if (s.object != NULL && !cell->is_assembled) {
         buffer_clear(&cell->former);
-        if (s.length > 0 && (buffer_extend(&cell->former, s.length) == NULL ||
-                             !string_read(&s, 0, (struct mbytes){cell->former.p, s.length}))) {
+        if (s.length > 0 && (!call_may_allocate(c, 2 * s.length) ||
+                             buffer_extend(&cell->former, s.length) == NULL)) {
             return false;
+        }
+        for (size_t at = 0, part; at < s.length; at += part) {
+            part = s.length - at < call_large_bytes(c) ? s.length - at : call_large_bytes(c);
+            if (!string_read(&s, at, (struct mbytes){cell->former.p + at, part})) {
+                return false;
+            }
+            if (releases_pages) {
+                call_release_pages(c);
+            }
         }
         cell->is_assembled = true;
     }
     *ret = buffer_bytes(s.object != NULL ? &cell->former : &cell->value);
     return true;
+}
+
+bool string_get(struct call *c, struct cell *cell, struct bytes *ret)
+{
+    return assemble(c, cell, false, ret);
 }
 
 /* ---- writing ---- */
@@ -105,7 +144,7 @@ bool string_write(struct string *s, size_t offset, struct bytes part)
 {
     struct cell *cell = s->cell;
 
-    if (!string_fits(s->call, offset + part.n) ||
+    if (!string_fits(s->call, offset + part.n) || !call_may_allocate(s->call, part.n) ||
         (s->object == NULL && offset + part.n > cell->value_max && !make_large(s))) {
         return false;
     }
@@ -154,7 +193,7 @@ static struct avo_result serve_with_old_value(struct call *c, struct cell *cell,
     struct avo_result result;
     struct bytes old;
 
-    if (!string_get(c, cell, &old)) {
+    if (!assemble(c, cell, true, &old)) {
         return FAILED;
     }
     if (q.when == AVO_IF_VALUE) {

@@ -26,6 +26,8 @@ bool string_read(const struct string *s, size_t offset, struct mbytes to);
 /* Pads the string with zeros up to the offset, and creates a missing key. */
 bool string_write(struct string *s, size_t offset, struct bytes part);
 
+/* Replies with so many of its bytes. A long reply is streamed (GW-40). */
+void string_reply(const struct string *s, size_t offset, size_t n);
 /* The whole string, valid until the cell changes. */
 bool string_get(struct call *c, struct cell *cell, struct bytes *ret);
 /* Replaces a value of any kind, and keeps the time to live. */

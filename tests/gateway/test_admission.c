@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Commands that wait for slots, memory or fibers. GW-21, GW-53, GW-54 */
+#include "gateway/engine/admission.h"
+#include "tests/gateway/talk.h"
+
+static void log_in_all(void)
+{
+    for (size_t i = 1; i < RIG_SESSIONS; i++) {
+        TALK(&rig->sessions[i], "auth secret", "+OK");
+    }
+}
+
+static void give_slots(size_t n)
+{
+    rig->user.slots_free = n;
+    rig_advance(rig);
+}
+
+TEST(connections_get_slots_in_the_order_in_which_they_came)
+{
+    log_in_all();
+    give_slots(0);
+    say(other + 1, "incr n");
+    say(me, "incr n;incr n");
+    say(other, "incr n");
+    assert_int_equal(rig->engine.counters.waiting_for_slots, 3);
+    TALK(other + 2, "ping", "+PONG");
+    give_slots(1);
+    HEARS(other + 1, ":1");
+    HEARS(me, "");
+    give_slots(1);
+    HEARS(me, ":2 :3");
+    give_slots(1);
+    HEARS(other, ":4");
+    give_slots(SIZE_MAX);
+}
+
+TEST(time_in_the_queue_is_no_silence_of_the_replicas)
+{
+    give_slots(0);
+    say(me, "incr n");
+    rig_pass_time(rig, gateway_defaults.queue_timeout_ms - 1);
+    HEARS(me, "");
+    give_slots(SIZE_MAX);
+    HEARS(me, ":1");
+}
+
+TEST(after_the_queue_timeout_nothing_of_a_pipeline_runs)
+{
+    give_slots(0);
+    say(me, "incr n;incr m");
+    rig_pass_time(rig, gateway_defaults.queue_timeout_ms + 1);
+    give_slots(0);
+    HEARS(me, "-OVERLOADED -UNAVAILABLE");
+    give_slots(SIZE_MAX);
+    TALK(me, "exists n m", ":0");
+}
+
+TEST(behind_a_silent_cluster_the_queue_ends_within_the_timeout)
+{
+    give_slots(0);
+    say(me, "incr n");
+    rig->user.is_store_silent = true;
+    rig_pass_time(rig, rig->user.habits.timeout_ms + 1);
+    give_slots(0);
+    HEARS(me, "-CLUSTERDOWN");
+}
+
+/* The rig answers the newest request first, so the scripts go on waiting for their keys. */
+TEST(scripts_that_wait_leave_a_fiber_to_other_commands)
+{
+    rig->engine.fibers_max = RIG_SESSIONS - 1;
+    log_in_all();
+    for (size_t i = 1; i < RIG_SESSIONS; i++) {
+        char text[80];
+
+        (void)snprintf(text, sizeof(text), "eval return(redis.call('incr','key%zu')) 0", i);
+        say(&rig->sessions[i], text);
+    }
+    say(me, "hset h f v");
+    rig_answer(rig, AVO_OK);
+    rig_answer(rig, AVO_OK);
+    assert_true(bytes_equal(buffer_bytes(&me->output), word_of(":1\r\n")));
+    for (size_t i = 1; i < RIG_SESSIONS; i++) {
+        HEARS(&rig->sessions[i], ":1");
+    }
+}
+
+int main(void)
+{
+#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+    const struct CMUnitTest tests[] = {
+        CASE(connections_get_slots_in_the_order_in_which_they_came),
+        CASE(time_in_the_queue_is_no_silence_of_the_replicas),
+        CASE(after_the_queue_timeout_nothing_of_a_pipeline_runs),
+        CASE(behind_a_silent_cluster_the_queue_ends_within_the_timeout),
+        CASE(scripts_that_wait_leave_a_fiber_to_other_commands),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
