@@ -57,7 +57,7 @@ networkPolicy:        # Limits who reaches the pods. Both lists default to the p
   metrics: []
 
 gateway:
-  memory: 256Mi
+  memory: 256Mi       # For requests and replies. The process takes up to 1.25 times this, plus 128Mi.
   extraArgs: []       # Options of avocado-gateway, such as --tls-min-version=1.2.
 
 backup:

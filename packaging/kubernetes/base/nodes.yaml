@@ -123,7 +123,7 @@ spec:
             - {name: avocado-las, containerPort: 9471}
             - {name: avocado-gateway, containerPort: 9472}
             - {name: avocado-node, containerPort: 9473}
-          resources: {"requests":{"cpu":"1","memory":"1630Mi"}}
+          resources: {"requests":{"cpu":"1","memory":"1694Mi"}}
           startupProbe:
             exec:
               command: [avocado, ready, --dir=/data/node]

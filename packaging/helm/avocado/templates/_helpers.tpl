@@ -40,13 +40,20 @@ annotations:
 {{ mul (regexFind "^[0-9]+" .) (get (dict "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776) (trunc -2 .)) }}
 {{- end }}
 
-{{/* In MiB, with 256 for the programs themselves. */}}
+{{/* The least limit in MiB, with 128 for the gateway's margin and 128 for the other programs. */}}
 {{- define "avocado.nodeMemory" -}}
 {{- $sum := 256 }}
 {{- range list .Values.memory .Values.enclaveMemory .Values.gateway.memory }}
 {{- $sum = add $sum (div (include "avocado.bytes" .) 1048576) }}
 {{- end }}
 {{- $sum }}
+{{- end }}
+
+{{/* The request adds the gateway's caches, unless that might exceed a limit. */}}
+{{- define "avocado.nodeRequest" -}}
+{{- $caches := div (include "avocado.bytes" .Values.gateway.memory) 4194304 }}
+{{- $limit := dig "limits" "memory" "" (.Values.nodePods.resources | default dict) }}
+{{- add (include "avocado.nodeMemory" .) (empty $limit | ternary $caches 0) }}
 {{- end }}
 
 {{/* The bytes that the volume of a node needs. */}}
