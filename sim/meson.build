@@ -37,6 +37,7 @@ sim_lib = static_library('sim', files(
     'faults/greed.c',
     'gateway/dead_pages.c',
     'gateway/dead_pages_judge.c',
+    'gateway/overload.c',
     'gateway/objects.c', 'gateway/pipelines.c',
     'gateway/proxy.c',
     'gateway/socket.c',

@@ -482,6 +482,7 @@ const struct aim aims[] = {
     {"staging", "gateways make staged writes, and pause or die", true, aim_staging},
     {"dead-pages", "slow readers and removed entries take memory, also of a full store", true,
      aim_dead_pages},
+    {"overload", "bursts of commands meet a slow gateway with little memory", true, aim_overload},
     {"large", "transactions of two or three keys count as large", true, aim_large},
     {"watches", "clients watch keys and prefixes under the faults of other aims", true,
      aim_watches},

@@ -2,6 +2,7 @@
 /* The aims about memory that is full, paged, or refused. */
 #include "sim/faults/aims_internal.h"
 #include "sim/gateway/dead_pages.h"
+#include "sim/gateway/overload.h"
 #include "sim/pick.h"
 
 static const uint64_t ms = UINT64_C(1000000);
@@ -83,6 +84,13 @@ void aim_dead_pages(struct swarm *s, struct prng *p, enum level level)
     (void)p;
     (void)level;
     s->play = dead_pages_play;
+}
+
+void aim_overload(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)p;
+    (void)level;
+    s->play = overload_play;
 }
 
 void aim_allocations(struct swarm *s, struct prng *p, enum level level)

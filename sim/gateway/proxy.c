@@ -6,6 +6,7 @@
 #include "gateway/commands/commands.h"
 #include "gateway/commands/server/usage.h"
 #include "gateway/driver/driver.h"
+#include "gateway/engine/admission.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/resp/word.h"
@@ -51,6 +52,8 @@ struct proxy {
     uint32_t cut_hosts;
     uint64_t paused_until_ns;
     uint64_t computed_ns; /* It has computed for so long in the present turn. */
+    uint64_t stall_ns;    /* The next turn takes so long before it sends its requests. */
+    uint64_t completed;   /* requests whose time it has spent */
     int64_t skew_us;
 };
 
@@ -124,6 +127,11 @@ static bool advance_pipelines(struct proxy *p)
 /* Runs one turn in the order of the server's loop. Returns whether the next is due at once. */
 static bool turn(struct proxy *p)
 {
+    const uint64_t completed =
+        core_counters(replicas_of(p->run)->ends[p->config.end].core)->completed;
+
+    p->computed_ns += (completed - p->completed) * p->config.request_us * 1000;
+    p->completed = completed;
     serve_sessions(p);
     driver_serve(&p->engine);
     if (advance_pipelines(p)) {
@@ -184,6 +192,11 @@ void proxy_pause(struct proxy *p, uint64_t until_ns)
     wake_at(p, until_ns);
 }
 
+void proxy_stall(struct proxy *p, uint64_t ns)
+{
+    p->stall_ns = ns;
+}
+
 uint64_t proxy_paused_until(const struct proxy *p)
 {
     return p->paused_until_ns;
@@ -223,7 +236,11 @@ void proxy_event(struct proxy *p, const struct event *e)
     p->computed_ns = 0;
     for (int i = 0; i < TURNS_AT_ONCE && turn(p) && p->computed_ns == 0; i++) {
     }
-    replicas_flush(p->run, p->config.end);
+    if (p->stall_ns == 0) {
+        replicas_flush(p->run, p->config.end);
+    }
+    p->computed_ns += p->stall_ns;
+    p->stall_ns = 0;
     draw_pause(p);
     p->turn_at_ns = UINT64_MAX;
     p->user.is_due |= sim_client_is_due(p->user.client);
@@ -286,6 +303,7 @@ struct proxy *proxy_open(struct run *r, const struct proxy_config *config)
     p->engine.watch_driver = driver_watches;
     p->engine.clock_us = computing_clock_us;
     p->engine.memory_max = config->memory_max;
+    p->engine.options = config->options;
     p->engine.plants = config->plants;
     p->engine.page_bytes = config->page_bytes;
     p->engine.sweep_ms = config->sweep_ms;
@@ -371,6 +389,11 @@ void proxy_close(struct proxy *p)
 }
 
 /* ---- what the liveness phase needs ---- */
+
+const struct engine *proxy_engine(const struct proxy *p)
+{
+    return &p->engine;
+}
 
 const struct engine_counters *proxy_counters(const struct proxy *p)
 {
@@ -497,6 +520,20 @@ void proxy_send(struct proxy *p, size_t session)
     session_receive(&p->sessions[session], buffer_bytes(&p->requests.buffer));
     buffer_clear(&p->requests.buffer);
     wake_at(p, 0);
+}
+
+size_t proxy_offer(struct proxy *p, size_t session, struct bytes input)
+{
+    size_t room = session_room(&p->sessions[session]);
+
+    room = room > SMALL_BYTES && memory_is_short(&p->engine) ? SMALL_BYTES : room;
+    input.n = input.n < room ? input.n : room;
+    if (input.n > 0) {
+        read_clock(p, p->run->world.now_ns);
+        session_receive(&p->sessions[session], input);
+        wake_at(p, 0);
+    }
+    return input.n;
 }
 
 struct buffer *proxy_replies(struct proxy *p, size_t session)

@@ -44,7 +44,9 @@ struct proxy_config {
     bool skips_scrub;      /* As in struct engine. */
     size_t memory_max;     /* 0: the default. */
     uint32_t computing_us; /* Hashing PROXY_SLOW_TEXT takes so long. */
-    bool never_forwards;   /* As a gateway of release 0.3, or one with `--forwarding off`. */
+    uint32_t request_us;   /* Each request to the replicas takes so long when it ends. */
+    const struct gateway_options *options; /* NULL: the defaults. */
+    bool never_forwards; /* As a gateway of release 0.3, or one with `--forwarding off`. */
     struct proxy_faults faults;
     void (*after_turn)(struct run *r, struct proxy *p); /* It may take replies. NULL is allowed. */
 };
@@ -62,9 +64,12 @@ void proxy_cut(struct proxy *p, uint32_t hosts, uint64_t until_ns);
 bool proxy_is_cut(const struct proxy *p, uint8_t host);
 /* Stops the process until this time, as SIGSTOP and SIGCONT do. */
 void proxy_pause(struct proxy *p, uint64_t until_ns);
+/* Stops it within its next turn, before it sends its requests. */
+void proxy_stall(struct proxy *p, uint64_t ns);
 /* The process handles no event before this time. */
 uint64_t proxy_paused_until(const struct proxy *p);
 
+const struct engine *proxy_engine(const struct proxy *p);
 const struct engine_counters *proxy_counters(const struct proxy *p);
 size_t proxy_memory_used(const struct proxy *p);
 /* Whether a step of another gateway waits for a key in the middle of its evaluation. */
@@ -87,6 +92,8 @@ void proxy_set_rights(struct proxy *p, const struct access *rights);
 struct reply *proxy_requests(struct proxy *p);
 void proxy_command(struct proxy *p, const struct bytes *words, size_t n);
 void proxy_send(struct proxy *p, size_t session);
+/* As a socket would, this passes on only what the session has room for. Returns that length. */
+size_t proxy_offer(struct proxy *p, size_t session, struct bytes input);
 /* The replies that the caller has not dropped. */
 struct buffer *proxy_replies(struct proxy *p, size_t session);
 /* The client has read them all, so a streamed reply goes on. */

@@ -32,7 +32,7 @@ size_t socket_read(struct session *s, struct buffer *to, size_t most)
         buffer_drop(&s->sending, part.n);
         taken += part.n;
     }
-    if (taken > 0 && session_has_backlog(s)) {
+    if (taken > 0 && (session_has_backlog(s) || session_awaits_reader(s))) {
         session_wake(s);
     }
     return taken;

@@ -235,6 +235,7 @@ foreach aimed : [
     ['pages', '8', []],
     ['staging', '6', []],
     ['dead-pages', '6', []],
+    ['overload', '6', []],
     ['redis', '6', []],
     ['large-values', '6', []],
     ['scans', '2', []],
@@ -293,7 +294,8 @@ foreach plant : ['hides-all', 'copies-hidden', 'oom-at-once', 'retains-all', 're
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'dead-pages', '--plant', 'gateway-' + plant,
             '--seed', first_seeds.get(plant, '1'), '--seeds', '300', '--twice', '1000'])
 endforeach
-foreach aimed : [['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale'],
+foreach aimed : [['overload', 'admits-all'], ['overload', 'no-window'], ['overload', 'sends-late'], ['overload', 'timers-first'],
+        ['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale'],
         ['slow-scripts', 'snapshot-grows'], ['watched-streams', 'watch-ignores-stream'],
         ['large-values', 'large-stays-direct']]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
