@@ -28,11 +28,11 @@ struct window {
     size_t size, used, peak; /* in slots; the peak is that since period_ms */
     size_t result_bytes;     /* a moving sum */
     uint64_t period_ms, turn_ms;
-    uint64_t moved_ms;    /* when a request last began or ended */
-    uint64_t slow_ms;     /* when one last ended late */
-    uint64_t answered_ms; /* when one last got an answer */
-    uint64_t busy_ms;     /* Overload may explain the failure of requests that began before. */
-    bool has_failed;      /* The last request has got no answer. */
+    uint64_t moved_ms;      /* when a request last began or ended */
+    uint64_t slow_until_ms; /* for a timeout after one has ended late */
+    uint64_t answered_ms;   /* when one last got an answer */
+    uint64_t busy_ms;       /* Overload may explain the failure of requests that began before. */
+    bool has_failed;        /* The last request has got no answer. */
 };
 
 /* A user with a client of its own at the replicas. */

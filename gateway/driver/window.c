@@ -89,7 +89,7 @@ void window_note_result(struct driver_user *d, const struct ask *ask,
     w->result_bytes += result->value_len - w->result_bytes / RESULT_SMOOTHING;
     if (now_ms - ask->started_ms > slow_after_ms(&d->user)) {
         w->size = w->size > WINDOW_MIN + ask->slots ? w->size - ask->slots : WINDOW_MIN;
-        w->slow_ms = now_ms;
+        w->slow_until_ms = now_ms + d->user.habits.timeout_ms;
         if (!w->has_failed && result->status != AVO_BUSY && w->busy_ms < now_ms) {
             w->busy_ms = now_ms;
         }
@@ -136,14 +136,15 @@ static void forget_old_load(struct driver_user *d)
     const size_t initial = WINDOW_INITIAL + d->user.round_trip_us / TRIP_US_PER_SLOT;
 
     if (now_ms - w->period_ms > PERIOD_MS) {
-        w->size = w->size < 2 * w->peak ? w->size : 2 * w->peak;
+        const size_t most = 2 * w->peak > initial ? 2 * w->peak : initial;
+
+        w->size = w->size < most ? w->size : most;
         w->peak = w->used;
         w->period_ms = now_ms;
     }
-    if (w->size < initial && now_ms - w->slow_ms > d->user.habits.timeout_ms) {
+    if (w->size < initial && now_ms >= w->slow_until_ms) {
         w->size = initial;
     }
-    w->size = w->size < WINDOW_MIN ? WINDOW_MIN : w->size;
 }
 
 bool window_has_room(const struct driver_user *d)
@@ -159,7 +160,7 @@ void window_update(struct driver_user *d)
 
     forget_old_load(d);
     if (w->used >= limit_of(w) && now_ms - w->moved_ms > STUCK_MS + 2 * u->round_trip_us / 1000 &&
-        now_ms - w->slow_ms > u->habits.timeout_ms) {
+        now_ms >= w->slow_until_ms) {
         w->size = w->used + 1;
         w->result_bytes /= 2;
     }
