@@ -182,7 +182,9 @@ class Cluster(Deployment):
         """SIGKILL, and waits until the process is gone."""
         handle = os.pidfd_open(pid)
         os.kill(pid, signal.SIGKILL)
-        select.select([handle], [], [], HANG_S)
+        ending = select.poll()  # select cannot take the descriptors of a test with thousands of connections.
+        ending.register(handle, select.POLLIN)
+        ending.poll(HANG_S * 1000)
         os.close(handle)
 
     def pause(self, node: int) -> None:
