@@ -23,7 +23,6 @@
 #include <openssl/sha.h>
 
 #include <errno.h>
-#include <malloc.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/timerfd.h>
@@ -33,7 +32,6 @@ enum {
     TICK_US = 500000,
     CACHED_SHARE = 64, /* of memory_max, in free blocks until the next tick */
     MEMORY_MARGIN = 64 << 20,
-    TRIM_BYTES = 16 << 20,
     SOON_US = 4000,
     SWEEP_MS = 1000,
     COMPLAINT_PAUSE_MS = 60000,
@@ -145,18 +143,6 @@ void gateway_free(struct gateway *g)
     free(g);
 }
 
-/* The C library would keep what a burst has taken. */
-static void return_memory(struct gateway *g)
-{
-    const struct allocator *a = &g->engine.allocator;
-
-    if (g->memory_peak > a->used + TRIM_BYTES &&
-        engine_used_memory(&g->engine) < g->memory_peak / 8) {
-        (void)malloc_trim(0);
-        g->memory_peak = a->used;
-    }
-}
-
 static void on_tick(evutil_socket_t fd, short what, void *arg)
 {
     struct gateway *g = arg;
@@ -176,7 +162,6 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     listeners_resume(g);
     evaluator_trim(&g->engine);
     allocator_trim(&g->engine.allocator);
-    return_memory(g);
 }
 
 static void on_soon(evutil_socket_t fd, short what, void *g)
@@ -318,9 +303,6 @@ static void serve(struct gateway *g, struct event *soon, struct event *due)
         }
         connections_serve(g);
         passwords_serve(g->passwords);
-        if (g->engine.allocator.used > g->memory_peak) {
-            g->memory_peak = g->engine.allocator.used;
-        }
         io_flush(g->io);
     }
     driver_serve(&g->engine); /* The last batches free their transactions. */

@@ -32,8 +32,7 @@ struct gateway {
     struct acl_poll *acl_poll;   /* with files */
     struct directory *directory; /* NULL until the CAS has told it */
     uint64_t directory_changes;
-    size_t memory_peak; /* since free memory was last returned to the system */
-    bool has_news;      /* an event has come in this turn */
+    bool has_news; /* an event has come in this turn */
     bool is_ending;
     uint64_t next_complaint_ms;
 };
