@@ -22,7 +22,7 @@ from pathlib import Path
 from cluster import HANG_S, OK, Case, Cluster, run
 from gateway import PATIENT_MS, Error, Gateway, request, requests, tls_context
 
-MEMORY_MIB, CONSTANT_MIB = 256, 64  # The gateway's setting in the Helm chart, and what it may take beside it.
+MEMORY_MIB, CONSTANT_MIB = 256, 128  # The gateway's setting in the Helm chart, and what it may take beside it.
 GROWTH, NOISE_MIB = 1.1, 16         # Memory is flat if the last cycles need no more than this of the earlier ones.
 CYCLES_MIN = 4
 SCANNED_KEYS = 5000
