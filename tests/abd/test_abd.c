@@ -439,6 +439,27 @@ static void test_tails_make_room_for_operations(void **state)
     world_close(w);
 }
 
+static void test_tails_leave_memory_to_the_index(void **state)
+{
+    enum { HEAP_BYTES = 1 << 20 };
+    static char value[20000];
+    struct world *w =
+        world_open(&(struct world_options){.n = 3, .hedge_ns = 1000000, .heap_bytes = HEAP_BYTES});
+
+    (void)state;
+    memset(value, 'v', sizeof(value) - 1);
+    for (int i = 0; i < 60; i++) { /* 2 never answers, and no tail gets 2 s old. */
+        uint32_t user = world_put(w, 0, "k", value, 1000);
+
+        world_tick(w, 0, 20000000);
+        while (world_exchange(w, 0, 1)) {
+        }
+        assert_true(world_is(w, user, OK, NULL));
+        assert_true(world_live_calls(w) * sizeof(value) < HEAP_BYTES / 8 * 5);
+    }
+    world_close(w);
+}
+
 /* ABD-19 */
 static void test_single_member(void **state)
 {
@@ -533,6 +554,7 @@ int main(void)
         cmocka_unit_test(test_tails_leave_room_for_the_cancels_of_their_heir),
         cmocka_unit_test(test_tail_ends_by_time),
         cmocka_unit_test(test_tails_make_room_for_operations),
+        cmocka_unit_test(test_tails_leave_memory_to_the_index),
         cmocka_unit_test(test_single_member),
         cmocka_unit_test(test_many_at_once),
     };

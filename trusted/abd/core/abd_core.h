@@ -90,7 +90,8 @@ struct abd_op {
     struct abd_repeat *repeat; /* NULL unless it repeats or settles a write */
     struct write_name name;
     uint32_t value_cap;
-    uint32_t gc; /* stamp (COL-2) */
+    uint32_t tail_bytes; /* what it has added to those of all tails */
+    uint32_t gc;         /* stamp (COL-2) */
     uint16_t key_len;
     uint16_t timer_at; /* place in the heap of deadlines; ABD_NONE: in none */
     uint8_t phase, kind;
@@ -136,6 +137,7 @@ struct abd {
     uint64_t greatest_ts; /* given out or seen here, of any key (ABD-4, ABD-17) */
     uint64_t turn_at_ns;
     uint64_t plants;
+    size_t tail_bytes;         /* of the values of tails */
     uint8_t self_bit, all, up; /* sets of members; `up` without self */
     struct abd_quorum quorum;  /* A majority of the voters; the other members get every write. */
     uint8_t rotor, rotor_next; /* whom a quorum round asks first, in this turn and in the next */

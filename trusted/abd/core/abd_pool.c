@@ -174,6 +174,10 @@ RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, stru
     uint16_t place;
     enum err err;
 
+    /* ABD-14: the index and the RPC layer cannot end a tail to get its memory. */
+    if (a->tail_bytes > heap_limit(a->heap) / 64 && heap_used(a->heap) > heap_limit(a->heap) / 2) {
+        (void)abd_relieve(a, out);
+    }
     if (a->taken_n == a->config.ops_max &&
         (a->alarms[ABD_ALARM_TAIL].head == ABD_NONE || !abd_relieve(a, out))) {
         return ERR_BUSY;
@@ -211,6 +215,8 @@ void abd_op_give(struct abd *a, struct abd_op *op)
     CHECK(op->round.outstanding == 0 && op->phase != ABD_PHASE_FREE);
     if (!abd_round_is_tail(&op->round)) {
         a->counters.ops--;
+    } else {
+        a->tail_bytes -= op->tail_bytes;
     }
     if (op->has_plan) {
         abd_attempt_hand_over(a, op);
@@ -234,6 +240,8 @@ void abd_op_linger(struct abd *a, struct abd_op *op)
 {
     timer_leave(a, op);
     abd_round_set_alarm(a, &op->round, ABD_ALARM_TAIL, ABD_TAIL_NS);
+    op->tail_bytes = op->value_cap;
+    a->tail_bytes += op->tail_bytes;
     a->counters.ops--;
 }
 
