@@ -49,9 +49,11 @@ void folder_space_tend(int dir)
     }
 }
 
+/* A command and the supervisor may probe at the same time. */
 static int probe(int dir, const char *path)
 {
-    int failure = replace_file(dir, path, 0600, "\n", 1) || errno == ENOENT ? 0 : errno;
+    const bool is_written = replace_file(dir, path, 0600 | REPLACE_CONCURRENT, "\n", 1);
+    int failure = is_written || errno == ENOENT ? 0 : errno;
 
     (void)unlinkat(dir, path, 0);
     return failure;
