@@ -216,6 +216,7 @@ static void on_event(evutil_socket_t fd, short what, void *arg)
         (void)set_interest(s, &s->read, false);
         (void)set_interest(s, &s->write, false);
         note_handshake_waits(s, true);
+        report(s, (struct io_report){0}); /* The main loop must not sleep now. */
     }
 }
 
