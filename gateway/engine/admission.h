@@ -67,12 +67,15 @@ bool admission_permits_stream(const struct call *c, size_t bytes);
 void admission_note_stream(struct session *s);
 /* The session's next step has been put back, and starts again once it gets so much of this. */
 void admission_postpone_step(struct session *s, enum resource resource, size_t wanted);
-/* GW-54: whether a step may queue again, after it has failed with AVO_BUSY and without effect. */
-static inline bool admission_may_repeat(const struct call *c)
+/* GW-54: whether a step may queue again, after it has failed with AVO_BUSY and without effect. Its
+ * keys may also lack a majority while others are slow, so that happens only a few times. */
+static inline bool admission_count_repeat(struct call *c)
 {
+    enum { REPEATS_MAX = 4 };
     const struct engine *e = c->session->engine;
 
-    return (e->now_us - c->began_us) / 1000 < e->options->queue_timeout_ms;
+    return c->repeats_n++ < REPEATS_MAX &&
+           (e->now_us - c->began_us) / 1000 < e->options->queue_timeout_ms;
 }
 
 /* The session's next step has ended, or will not start. */

@@ -327,7 +327,7 @@ static void conclude(struct batch *b)
     const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
 
     if (b->failure.status == AVO_BUSY && !b->has_effects &&
-        admission_may_repeat(TAILQ_FIRST(&b->steps))) {
+        admission_count_repeat(TAILQ_FIRST(&b->steps))) {
         batch_clear_failure(b);
         attempt_postpone(b, RESOURCE_SLOT, 0);
     }

@@ -277,7 +277,7 @@ void call_fail(struct call *c, enum avo_status status)
     if ((size_t)status >= sizeof(errors) / sizeof(errors[0]) || errors[status] == NULL) {
         status = AVO_INDETERMINATE;
     }
-    if (status == AVO_BUSY && c->state == CALL_DIRECT && admission_may_repeat(c)) {
+    if (status == AVO_BUSY && c->state == CALL_DIRECT && admission_count_repeat(c)) {
         pipeline_put_back(c);
         return;
     }

@@ -70,6 +70,7 @@ struct call {
     uint32_t keys_skipped;     /* behind those, by this attempt of a blocking command */
     struct bytes *stored_keys; /* NULL if they equal the names */
     size_t stored_size;
+    uint8_t repeats_n; /* after overload (GW-54) */
     uint8_t database;
     uint8_t nested_database; /* of the commands that its script calls */
     enum resp_kind kind;

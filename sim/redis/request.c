@@ -375,6 +375,7 @@ static enum request_outcome outcome_of_error(const struct request *q, struct byt
         {"INDETERMINATE *", OUTCOME_UNKNOWN},
         {"UNAVAILABLE *", OUTCOME_FAILED},
         {"CLUSTERDOWN *", OUTCOME_FAILED},
+        {"OVERLOADED *", OUTCOME_FAILED},
         {"OOM *", OUTCOME_FAILED},
         {"MISCONF *", OUTCOME_FAILED},
         {"INTEGRITY *", OUTCOME_FAILED},

@@ -66,6 +66,15 @@ TEST(behind_a_silent_cluster_the_queue_ends_within_the_timeout)
     HEARS(me, "-CLUSTERDOWN");
 }
 
+TEST(a_command_that_keeps_failing_beside_slow_ones_ends)
+{
+    say(me, "incr n");
+    for (int i = 0; i < 10 && rig_asks(rig) > 0; i++) {
+        rig_answer(rig, AVO_BUSY);
+    }
+    HEARS(me, "-OVERLOADED");
+}
+
 /* The rig answers the newest request first, so the scripts go on waiting for their keys. */
 TEST(scripts_that_wait_leave_a_fiber_to_other_commands)
 {
@@ -94,6 +103,7 @@ int main(void)
         CASE(time_in_the_queue_is_no_silence_of_the_replicas),
         CASE(after_the_queue_timeout_nothing_of_a_pipeline_runs),
         CASE(behind_a_silent_cluster_the_queue_ends_within_the_timeout),
+        CASE(a_command_that_keeps_failing_beside_slow_ones_ends),
         CASE(scripts_that_wait_leave_a_fiber_to_other_commands),
     };
 

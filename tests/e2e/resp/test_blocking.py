@@ -55,7 +55,7 @@ class Faults(Case):
         """A pop of unknown outcome may have taken an element, and is counted."""
         reply = redis(*words)
         if isinstance(reply, Error):
-            self.assertIn(reply.code, ("CLUSTERDOWN", "UNAVAILABLE", "INDETERMINATE"), reply)
+            self.assertIn(reply.code, ("CLUSTERDOWN", "UNAVAILABLE", "OVERLOADED", "INDETERMINATE"), reply)
             self.doubts += [words] * (reply.code == "INDETERMINATE")
             return None
         return reply

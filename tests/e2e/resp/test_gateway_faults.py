@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from cluster import HANG_S, OK, Case, Cluster, run
 from gateway import Error, Gateway, requests
 
-NOTHING_DONE = ("CLUSTERDOWN", "UNAVAILABLE")
+NOTHING_DONE = ("CLUSTERDOWN", "UNAVAILABLE", "OVERLOADED")
 
 
 def draw(rng, key):

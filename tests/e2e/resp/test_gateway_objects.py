@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from cluster import HANG_S, OK, Case, Cluster, run, total
 from gateway import Error, Gateway, request
 
-NOTHING_DONE = ("CLUSTERDOWN", "UNAVAILABLE", "CONFLICT", "TRYAGAIN")
+NOTHING_DONE = ("CLUSTERDOWN", "UNAVAILABLE", "OVERLOADED", "CONFLICT", "TRYAGAIN")
 ADD = {"list": ("RPUSH", lambda i: [f"element{i:09}"]),
        "hash": ("HSET", lambda i: [f"field{i:09}", i]),
        "zset": ("ZADD", lambda i: [i, f"member{i:09}"])}
