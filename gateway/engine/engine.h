@@ -204,7 +204,7 @@ enum resource {
 };
 
 /* GW-54: a request takes a further slot for so many bytes of its value. A write that returns the
- * old value takes many, because that may be long, and the write cannot be repeated if it is late. */
+ * old value takes many, because that may be long, and a late write cannot be repeated. */
 enum { SLOT_BYTES = 4 << 10, OLD_VALUE_SLOTS = 16 };
 
 /* Keys that travel together cost less than single ones, and one large command must leave slots to
@@ -248,6 +248,7 @@ struct user {
     bool has_no_watches;             /* The cluster is below level 2. */
     bool is_leaving;       /* It is being closed, and starts no further work in the background. */
     bool are_disks_full;   /* That is what AVO_HOST_MEMORY means at present. */
+    bool is_store_silent;  /* Requests are failing, and none has succeeded lately. */
     const char *wait_text; /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
     uint64_t heartbeat_ms; /* when a request last waited on for a live transaction (TXN-22) */
     uint64_t key_cost_ns, key_cost_ms; /* of transactions, and when it was measured (GW-17) */
@@ -255,8 +256,7 @@ struct user {
     size_t references;                 /* by sessions and batches */
     size_t connections_n, fibers_n, streams_n; /* that it holds */
     struct admission_queue queues[RESOURCES_N];
-    size_t slots_free;    /* GW-54: the driver sets it in each turn, like the next */
-    bool is_store_silent; /* Requests are failing, and none has succeeded lately. */
+    size_t slots_free; /* GW-54: the driver sets it in each turn */
     STAILQ_HEAD(, ask) asks;
     TAILQ_HEAD(, scan) scans;
     LIST_ENTRY(user) link;

@@ -198,7 +198,7 @@ static void on_event(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     what &= EV_READ | EV_WRITE;
     if (s->backlog_events != 0) {
-        s->backlog_events |= what;
+        s->backlog_events = (short)(s->backlog_events | what);
         return;
     }
     if (b->used_ns < b->limit_ns && TAILQ_EMPTY(&b->sockets)) {

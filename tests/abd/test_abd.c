@@ -455,7 +455,7 @@ static void test_tails_leave_memory_to_the_index(void **state)
         while (world_exchange(w, 0, 1)) {
         }
         assert_true(world_is(w, user, OK, NULL));
-        assert_true(world_live_calls(w) * sizeof(value) < HEAP_BYTES / 8 * 5);
+        assert_true(world_live_calls(w) * sizeof(value) < (size_t)HEAP_BYTES / 8 * 5);
     }
     world_close(w);
 }

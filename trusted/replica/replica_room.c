@@ -68,7 +68,8 @@ enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
     /* A get holds its value while it asks the others, so long ones count against the session's
      * share from the start (CLI-29). Most of the time there is room for any. */
     if (m->op != CLIENT_GET || (m->terms.flags & CLIENT_NO_VALUE) != 0 ||
-        rpc_reply_share(r->rpc, e->session) >= (r->pending_n + 1) * message_max_for(r->value_max) ||
+        rpc_reply_share(r->rpc, e->session) >=
+            ((size_t)r->pending_n + 1) * message_max_for(r->value_max) ||
         store_find(g->store, m->key, &held) != OK ||
         held.value_len > r->value_max + VALUE_HEAD_LEN) {
         return OK;
