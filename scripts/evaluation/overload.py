@@ -67,15 +67,16 @@ class Overload(Experiment):
         return result
 
     def capacity(self, c: Context, system: InLab) -> float:
-        """Raises the rate until it is missed twice in a row. A closed loop would give far more, because it packs many
-        commands into each TLS record."""
+        """Raises the rate until the gateway serves no more, twice in a row. A rate that is merely missed is no limit,
+        because a backlog packs more commands into each TLS record, which makes them cheaper."""
         c.progress.step(f"{self.title}: the gateway's capacity")
-        rate, served, misses = 5000.0, [], 0
+        rate, most, misses = 20000.0, 0.0, 0
         while misses < 2:
-            served.append(self.offer(c, system, rate, seconds=c.seconds / 2)["ops_per_s"])
-            misses = misses + 1 if served[-1] < 0.95 * rate else 0
-            rate *= 1.5 if c.quick else 1.25
-        return float(max(served))
+            served = self.offer(c, system, rate, seconds=c.seconds / 2)["ops_per_s"]
+            misses = misses + 1 if served < 1.05 * most else 0
+            most = max(most, served)
+            rate *= 1.5
+        return most
 
     def step(self, c: Context, system: InLab, capacity: float) -> Figures:
         """One generator keeps its rate throughout, and a second adds the surge in the middle third."""
