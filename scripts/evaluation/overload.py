@@ -115,7 +115,8 @@ class Overload(Experiment):
     def summary(self, data: Figures) -> str:
         served = {float(share): middle(runs) for share, runs in data["loads"][Gateway.name].items()}
         return (f"At twice its capacity the gateway serves {served[2] / max(data['capacity'], *served.values()):.2f} of its "
-                "peak rate. Recovery lasts until the 99th percentile is within twice its earlier value.")
+                "peak rate. Recovery lasts until the 99th percentile is within twice its earlier value. "
+                "The load generator shares the cores, and takes more of them at higher rates.")
 
     def pictures(self, data: Figures) -> dict[str, str]:
         def curves(field: str, unit: float) -> Figures:
