@@ -499,7 +499,8 @@ struct shared *shared_open(const struct shared_setup *setup)
     struct shared *s = zeroed(1, sizeof(*s));
 
     CHECK(SHARED_INSTANCES % setup->gateways_n == 0 && setup->native_n < setup->gateways_n);
-    CHECK(setup->native_n == 0 || setup->workload == WORKLOAD_COUNTER);
+    CHECK(setup->native_n == 0 || setup->workload == WORKLOAD_COUNTER ||
+          setup->workload == WORKLOAD_TWO_KEYS);
     s->setup = *setup;
     if (setup->clients_n == 0) {
         s->setup.clients_n = SHARED_INSTANCES * (workload->has_jobs ? 2 : 4);

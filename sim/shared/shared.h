@@ -24,7 +24,7 @@ struct shared_setup {
     bool is_far;        /* Instances are in three zones, although they share one gateway. */
     uint32_t users_n;   /* Gateways take turns among so many users, whose rights only overlap. */
     uint32_t old_n;     /* So many gateways, the last ones, never forward. */
-    uint32_t native_n;  /* So many of them are native clients instead; for WORKLOAD_COUNTER. */
+    uint32_t native_n;  /* So many of them are native clients, which increment the counter. */
     bool reorders;      /* The delay of a hop varies, so that datagrams overtake each other. */
     bool is_one_zone;   /* The three machines are as near to each other as their own processes. */
     bool uses_intents;  /* as in a cluster of several groups */

@@ -11,7 +11,16 @@
 
 enum { LINE_BYTES = 512, QUEUE_LENGTH = 1000, MEMBERS = 10000, JOBS = 72 };
 
-enum script { LIMITER, SUM_COUNTS, SUM_SCORES, ADD_JOB, TAKE_JOB, FINISH_JOB, WAITING_JOBS };
+enum script {
+    LIMITER,
+    LIMITER_WITH_TOTAL,
+    SUM_COUNTS,
+    SUM_SCORES,
+    ADD_JOB,
+    TAKE_JOB,
+    FINISH_JOB,
+    WAITING_JOBS,
+};
 
 /* The scripts of jobs make the calls that those of BullMQ make for a job without options. */
 #define JOB_KEYS_N "9"
@@ -34,10 +43,14 @@ enum script { LIMITER, SUM_COUNTS, SUM_SCORES, ADD_JOB, TAKE_JOB, FINISH_JOB, WA
     "redis.call('ZADD', marker, 0, '0') "                                                          \
     "return {id, 'data', redis.call('HGET', 's:' .. id, 'data')}"
 
+#define LIMITER_TEXT                                                                               \
+    "local n = redis.call('INCR', KEYS[1]) "                                                       \
+    "if n == 1 then redis.call('PEXPIRE', KEYS[1], 600000) end "                                   \
+    "return {n, redis.call('PTTL', KEYS[1])}"
+
 static const char *const scripts[] = {
-    [LIMITER] = "local n = redis.call('INCR', KEYS[1]) "
-                "if n == 1 then redis.call('PEXPIRE', KEYS[1], 600000) end "
-                "return {n, redis.call('PTTL', KEYS[1])}",
+    [LIMITER] = LIMITER_TEXT,
+    [LIMITER_WITH_TOTAL] = "redis.call('INCR', KEYS[2]) " LIMITER_TEXT,
     [SUM_COUNTS] = "local keys, sum = {}, 0 "
                    "for i = 1, ARGV[1] do keys[i] = 's:count:' .. i - 1 end "
                    "for _, n in ipairs(redis.call('MGET', unpack(keys))) do "
@@ -276,6 +289,12 @@ static void increment(struct workload_writer *w)
     workload_command(w, "incr " WORKLOAD_COUNTER_KEY);
 }
 
+static void limit_two_keys(struct workload_writer *w)
+{
+    w->request.effect = (struct tally_effect){.amount = 1, .counts = true};
+    call_script(w, LIMITER_WITH_TOTAL, "2 " WORKLOAD_COUNTER_KEY " s:total");
+}
+
 static void audit_counters(struct workload_writer *w)
 {
     call_script(w, SUM_COUNTS, "0 %d", TALLY_COUNTERS);
@@ -378,4 +397,5 @@ const struct workload workloads[WORKLOADS_N] = {
     [WORKLOAD_BULLMQ] = {"bullmq", true, fill_jobs, run_bullmq_worker, audit_jobs},
     [WORKLOAD_SIDEKIQ] = {"sidekiq", true, fill_sidekiq, run_sidekiq_worker, audit_queue},
     [WORKLOAD_UNSHARED] = {"unshared", false, NULL, limit_own_key, audit_counters},
+    [WORKLOAD_TWO_KEYS] = {"two keys", false, NULL, limit_two_keys, audit_counters},
 };

@@ -20,6 +20,7 @@ enum workload_kind {
     WORKLOAD_BULLMQ,      /* Jobs by scripts with many keys, some of them computed. */
     WORKLOAD_SIDEKIQ,     /* Jobs by MULTI and BRPOP. */
     WORKLOAD_UNSHARED,    /* The limiter, on a key for each client. */
+    WORKLOAD_TWO_KEYS,    /* The limiter, which also increments a second key. */
     WORKLOADS_N,
 };
 

@@ -40,6 +40,7 @@ enum shape_name {
     SOME_OLD,
     ALL_OLD,
     NATIVE,
+    MOSTLY_NATIVE,
     CROWDED,
     REORDERED,
     KILLED,
@@ -122,6 +123,7 @@ static const struct shape {
     [SOME_OLD] = {"12, 3 old", {.gateways_n = 12, .old_n = 3}, NULL},
     [ALL_OLD] = {"12, 12 old", {.gateways_n = 12, .old_n = 12}, NULL},
     [NATIVE] = {"12, 3 native", {.gateways_n = 12, .native_n = 3}, NULL},
+    [MOSTLY_NATIVE] = {"4, 3 native", {.gateways_n = 4, .native_n = 3, .clients_n = 12}, NULL},
     [CROWDED] = {"12, 480 clients", {.gateways_n = 12, .clients_n = 480}, NULL},
     [REORDERED] = {"12, reordered", {.gateways_n = 12, .reorders = true}, NULL},
     [KILLED] = {"12, executor killed", {.gateways_n = 12}, kill_executor},
@@ -213,7 +215,8 @@ static int print_rows(const char *pattern)
     }
     for (enum workload_kind w = 0; w < WORKLOADS_N; w++) {
         for (enum shape_name shape = 0; shape < SHAPES_N; shape++) {
-            if ((shape != NATIVE || w == WORKLOAD_COUNTER) &&
+            if ((shapes[shape].setup.native_n == 0 || w == WORKLOAD_COUNTER ||
+                 w == WORKLOAD_TWO_KEYS) &&
                 regexec(&filter, row_name(w, shape, name), 0, NULL, 0) == 0) {
                 (void)measure(w, shape);
             }
@@ -369,6 +372,19 @@ static void rivals_that_do_not_forward_are_served_too(void **state)
     assert_true(native.rate >= 10 && native.p99 <= 15 && native.slowest_share >= FAIR_SHARE);
     assert_true(measure_without_errors(WORKLOAD_QUEUE, SOME_OLD).slowest_share > 0);
     assert_int_equal(measure_without_errors(WORKLOAD_LIMITER, TWELVE_USERS).forwarded, 0);
+}
+
+/* STG-16. The gateway stages one commit after the other, and the native clients use Paxos. */
+static void staged_commits_do_not_starve_a_proposer(void **state)
+{
+    const uint64_t first_seed = seed;
+
+    (void)state;
+    for (; seed < first_seed + 4; seed++) {
+        assert_true(measure_without_errors(WORKLOAD_TWO_KEYS, MOSTLY_NATIVE).longest <
+                    LONGEST_WAIT_TRIPS);
+    }
+    seed = first_seed;
 }
 
 /* FWD-9. A round trip is a millisecond. */
@@ -562,6 +578,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(no_gateway_starves_before_forwarding_begins),
         cmocka_unit_test(more_clients_do_not_lower_the_rate),
         cmocka_unit_test(rivals_that_do_not_forward_are_served_too),
+        cmocka_unit_test(staged_commits_do_not_starve_a_proposer),
         cmocka_unit_test(others_go_on_when_the_executor_or_its_relay_fails),
         cmocka_unit_test(others_go_on_when_a_machine_or_zone_is_lost),
         cmocka_unit_test(no_worker_waits_while_others_get_every_job),

@@ -353,6 +353,8 @@ struct abd_op *abd_rmw_next(const struct abd *a, const struct abd_op *op);
 bool abd_rmw_is_first(const struct abd *a, const struct abd_op *op);
 /* RMW-30: this replica has answered a peer's PREPARE or ACCEPT. */
 void abd_rmw_note_rival(struct abd *a, struct bytes key, enum peer_instance answer);
+/* RMW-30: whether another coordinator is trying to write the key. */
+bool abd_rmw_has_rival(const struct abd *a, struct bytes key);
 /* RMW-30: its turn in the line has come. Returns true if it pauses for a rival first. */
 bool abd_rmw_yields(struct abd *a, struct abd_op *op);
 /* RMW-14: whether it has not begun, and needs a version that this replica has seen replaced. */

@@ -161,6 +161,14 @@ void abd_rmw_note_rival(struct abd *a, struct bytes key, enum peer_instance answ
     }
 }
 
+bool abd_rmw_has_rival(const struct abd *a, struct bytes key)
+{
+    const uint32_t hash = abd_key_hash(a, key);
+    const struct abd_rival *r = &a->rmw.rivals[hash % ABD_RIVALS];
+
+    return r->hash == hash && is_active(a, r) && !abd_has_plant(a, ABD_PLANT_NEVER_YIELDS);
+}
+
 /* No rival can write there, and the owner of the intent must not be delayed. */
 static bool holds_intent(struct abd *a, const struct abd_op *op)
 {

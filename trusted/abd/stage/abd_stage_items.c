@@ -138,7 +138,8 @@ static RESULT check_base(struct abd *a, struct commit_item *m, enum stage_role r
         !abd_has_plant(a, ABD_PLANT_STAGE_IGNORES_PROPOSALS)) {
         return COMMIT_DECLINED;
     }
-    return OK;
+    /* STG-16: a commit is faster than a round of Paxos, which would otherwise never succeed. */
+    return writes && role == STAGE_HOME && abd_rmw_has_rival(a, m->key) ? ERR_MISMATCH : OK;
 }
 
 /* ---- results ---- */
