@@ -26,6 +26,7 @@ void engine_init(struct engine *e, const struct command_set *commands)
     STAILQ_INIT(&e->logins);
     TAILQ_INIT(&e->woken);
     TAILQ_INIT(&e->woken_internal);
+    TAILQ_INIT(&e->awaiting_pieces);
     TAILQ_INIT(&e->batches);
     TAILQ_INIT(&e->running);
     e->locks.memory = &e->memory;
@@ -104,6 +105,9 @@ void engine_start_batches(struct engine *e)
     if (e->resume_us != 0) {
         e->are_batches_due |= e->now_us >= e->resume_us;
         e->resume_us = e->now_us >= e->resume_us ? 0 : e->resume_us;
+    }
+    if (!TAILQ_EMPTY(&e->awaiting_pieces)) {
+        pieces_run_timers(e);
     }
     evaluator_unpause(e);
     if (admission_has_waiters(e)) {

@@ -339,7 +339,7 @@ struct engine {
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
     LIST_HEAD(, key_watch) refused_watches;
-    TAILQ_HEAD(, session) woken, woken_internal;
+    TAILQ_HEAD(, session) woken, woken_internal, awaiting_pieces;
     size_t background_n; /* internal calls and other work that must end before engine_fini */
     LIST_HEAD(, lease) leases;
     LIST_HEAD(, sweep_waiter) sweep_waiters;

@@ -6,6 +6,7 @@
  * The members of a batch (batch.h), and the calls between the files that move it along.
  *
  *   pipeline.c   which steps of a connection start together (GW-4, GW-17)
+ *   pieces.c     when they wait for the rest of their pipeline (GW-61)
  *   batch.c      which batch they join, and when it has its keys (GW-18)
  *   attempts.c   the course of a batch, and what follows a failure (GW-5, GW-19)
  *   plan.c       how an attempt reads, what it holds and how it commits
@@ -184,6 +185,17 @@ static inline bool batch_has_plant(const struct batch *b, enum gateway_plant pla
 {
     return plant_is(b->engine->plants, plant);
 }
+
+/* ---- pieces.c ---- */
+
+/* A step has arrived while earlier ones of its connection are running. */
+void pieces_note_late_step(struct session *s);
+/* True: the steps of the session wait for more of them, and it will be woken. */
+bool pieces_are_expected(struct session *s);
+/* The session waits no longer. */
+void pieces_end_wait(struct session *s);
+/* Wakes the sessions that have waited for long enough. */
+void pieces_run_timers(struct engine *e);
 
 /* ---- pipeline.c ---- */
 

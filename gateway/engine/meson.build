@@ -36,6 +36,7 @@ gateway_sources += files(
     'pages/sweep.c',
     'pages/sweep_job.c',
     'parking.c',
+    'pieces.c',
     'pipeline.c',
     'plan.c',
     'ranges.c',

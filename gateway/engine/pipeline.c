@@ -43,8 +43,14 @@ void pipeline_add(struct call *c)
 
     call_enter(c, CALL_READY);
     TAILQ_INSERT_TAIL(&s->ready, c, step_link);
-    if (++s->steps_n > 1) {
-        note_pipelining(s, true);
+    if (++s->steps_n == 1) {
+        s->pieces.first = c->command;
+        s->pieces.began_us = s->engine->now_us;
+        return;
+    }
+    note_pipelining(s, true);
+    if (s->running_n > 0) {
+        pieces_note_late_step(s);
     }
 }
 
@@ -367,7 +373,7 @@ bool pipeline_start(struct session *s)
         run_alone(c, false);
         return true;
     }
-    if (!admission_may_start(s)) {
+    if ((s->pieces.expected_n > 1 && pieces_are_expected(s)) || !admission_may_start(s)) {
         return false;
     }
     q = choose(s);

@@ -67,6 +67,7 @@ void session_fini(struct session *s)
                                 &s->name,  &s->library_name, &s->library_version};
 
     CHECK(s->calls_n == 0);
+    pieces_end_wait(s);
     session_reset(s);
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
         buffer_clear(buffers[i]);

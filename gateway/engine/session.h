@@ -51,6 +51,19 @@ struct admission_wait {
     bool is_queued, is_granted, is_overdraft;
 };
 
+/* GW-61: what a connection knows about its pipelines that arrive in several pieces (pieces.c). */
+struct pieces {
+    TAILQ_ENTRY(session) link;   /* in the engine, while it waits */
+    const struct command *first; /* of the current pipeline, like the next member */
+    uint64_t began_us;
+    const struct command
+        *expected_first; /* Pipelines that begin with it have `expected_n` steps. */
+    size_t expected_n;
+    uint64_t until_us; /* 0: it does not wait */
+    size_t present_n;  /* steps when the wait began */
+    uint8_t skips;     /* late steps that are ignored, after a wait that was in vain */
+};
+
 struct session {
     /* For the driver. */
     char peer[SESSION_PEER_MAX], local_address[SESSION_PEER_MAX];
@@ -109,6 +122,7 @@ struct session {
     enum wait_end wait_end;
     bool has_busy_queue; /* It has left elements in its first key. */
     size_t window;       /* pipeline.c; 0: the largest */
+    struct pieces pieces;
 
     struct transaction transaction;
     size_t awaited_n; /* calls for whose replies the messages in `held` wait */

@@ -122,6 +122,50 @@ static void staged_pipelines_take_one_round_trip(void **state)
     }
 }
 
+/* Sends so many commands one by one, as redis-rb 4 does. Returns the round trips until the last
+ * reply. */
+static double send_in_pieces(struct connection *c, int commands_n)
+{
+    const uint64_t began_ns = now_ns();
+
+    for (int i = 0; i < commands_n; i++) {
+        command(c, i == 0 ? "sadd set %d" : "lpush list%d job", i);
+        proxy_send(c->gateway, c->session);
+        trips_pass(w.trips, RTT_NS / 50);
+    }
+    for (take_replies(c); c->owed_n > 0; take_replies(c)) {
+        trips_step(w.trips);
+    }
+    assert_int_equal(c->refused_n, 0);
+    return (double)(now_ns() - began_ns) / (double)RTT_NS;
+}
+
+/* GW-61 */
+static void a_pipeline_that_arrives_in_pieces_takes_one_round_trip(void **state)
+{
+    struct swarm swarm = trips_swarm(3, RTT_NS);
+    struct connection *c;
+
+    (void)state;
+    swarm.zones.of_client[0] = 1;
+    open_gateways_at(swarm, 1, 0);
+    c = add_connection(0, NULL);
+    for (int i = 0; i < 30; i++) {
+        const double trips = send_in_pieces(c, 4);
+
+        assert_true(i < 15 || trips <= 1.5);
+    }
+    /* The first command alone waits in vain once. The timer has a resolution of a millisecond. */
+    assert_true(send_in_pieces(c, 1) <= 2.5);
+    assert_true(send_in_pieces(c, 1) <= 1.2);
+    for (int i = 0; i < 20; i++) {
+        const double trips = send_in_pieces(c, 3);
+
+        assert_true(i < 10 || trips <= 1.5);
+    }
+    trips_close(w.trips);
+}
+
 static void with_intents_a_pipeline_takes_a_few_more(void **state)
 {
     uses_intents = true;
@@ -133,6 +177,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(staged_pipelines_take_one_round_trip),
+        cmocka_unit_test(a_pipeline_that_arrives_in_pieces_takes_one_round_trip),
         cmocka_unit_test(a_pipeline_takes_a_few_round_trips),
         cmocka_unit_test(with_intents_a_pipeline_takes_a_few_more),
     };
