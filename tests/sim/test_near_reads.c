@@ -313,7 +313,7 @@ static struct busy_result keep_busy(const char *first, const char *read)
     const char *reply;
     long done_n = 0;
 
-    open_zones((struct plants){0});
+    open_zones((struct plants){.uses_intents = true});
     (void)ask(0, first);
     read_ns = began_ns = run()->world.now_ns;
     send_on(0, 0, text);
