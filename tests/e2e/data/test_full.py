@@ -56,6 +56,18 @@ class Full(Case):
             self.assertEqual(redis("SET", "more", "v" * 1000).code, "OOM")
             self.assertEqual(redis("DEL", *keys[:1000]), 1000)
 
+    def test_one_commit_does_not_pass_the_limit(self):
+        """There is room for each value of the MSET, but not for all of them (STG-2)."""
+        with Cluster("--host-memory", "8M") as c, Gateway(c) as gateway, gateway.connect() as redis:
+            n = 0
+            while redis("MSET", *(word for i in range(100) for word in (f"k{n}:{i}", "v" * 1000))) == "OK":
+                n += 1
+            self.assertEqual(redis("DEL", *(f"k{j}:{i}" for j in range(2) for i in range(100))), 200)
+            self.eventually("there is room again", lambda: redis("SET", "one", "v" * 1000) == "OK")
+            reply = redis("MSET", *(word for i in range(990) for word in (f"more:{i}", "v" * 1000)))
+            self.assertLess(total(c.shards(1), "host_live"), 8.5 * MIB)
+            self.assertEqual(reply.code, "OOM")
+
     def test_it_is_read_whole_and_returns_from_its_disks(self):
         """Node 3 has missed the filling, so readers must write back to nodes that are full."""
         with Cluster("--host-memory", "8M", "--workers", "2", "--durable") as c:
