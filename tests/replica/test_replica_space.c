@@ -195,6 +195,51 @@ static void test_one_full_disk_stops_nothing(void **state)
     assert_false(one_full_disk_stops_nothing(0, REPLICA_PLANT_SPACE_STORES_ALL));
 }
 
+/* Several commits of nearly the greatest size are under way at once. */
+static void commit_large_batches(unsigned round)
+{
+    enum { COMMITS = 6, KEYS = 6 };
+    struct txn *t[COMMITS];
+    struct txn_event e;
+
+    for (unsigned i = 0; i < COMMITS; i++) {
+        t[i] = user_begin(user, NULL);
+        for (unsigned k = 0; k < KEYS; k++) {
+            const struct txn_write w = {.key = key_of((round * COMMITS + i) * KEYS + k),
+                                        .value = {value, VALUE_BYTES}};
+
+            assert_int_equal(txn_write(t[i], &w), OK);
+        }
+        assert_int_equal(txn_commit(t[i], x->w->c.now_ns, 0), OK);
+    }
+    for (unsigned i = 0; i < COMMITS; i++) {
+        while (!txn_take(t[i], 0, &e)) {
+            disk_world_hop(x);
+        }
+        assert_int_equal(e.status, OK);
+        txn_free(t[i]);
+    }
+}
+
+/* SPC-7. Another program fills one disk. A slow disk beside it makes replicas repeat their
+ * requests, and settle commits that they then record again. */
+static void test_staged_commits_stay_within_the_reserved_space(void **state)
+{
+    (void)state;
+    for (unsigned full = 0; full < CLUSTER_NODES; full++) {
+        for (unsigned slow = 0; slow < CLUSTER_NODES; slow++) {
+            begin(LARGE, LARGE, LARGE, 0);
+            x->disks[full].capacity = 0;
+            x->disks[slow].flush_ns = 40 * MS;
+            for (unsigned round = 0; round < 3; round++) {
+                commit_large_batches(round);
+            }
+            disk_world_pass(x, 500 * MS);
+            assert_true(end());
+        }
+    }
+}
+
 /* The node that has space must not go on until the others have none left for deletes. */
 static bool a_majority_decides(unsigned roomy, uint64_t plant)
 {
@@ -231,6 +276,7 @@ int main(void)
         cmocka_unit_test(test_deletes_never_end),
         cmocka_unit_test(test_a_small_disk_takes_any_number_of_overwrites),
         cmocka_unit_test(test_one_full_disk_stops_nothing),
+        cmocka_unit_test(test_staged_commits_stay_within_the_reserved_space),
         cmocka_unit_test(test_a_majority_decides),
     };
 

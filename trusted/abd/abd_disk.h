@@ -34,6 +34,8 @@ struct abd_gc_summary {
 };
 struct abd_gc_summary abd_disk_gc_summary(const struct abd *a);
 
+/* SPC-7: the most that the open stages may still record. */
+uint64_t abd_disk_promised_bytes(const struct abd *a, uint64_t record_overhead);
 /* Records again what a snapshot needs of staged commits. */
 void abd_disk_put_commits(struct abd *a);
 

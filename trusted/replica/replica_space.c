@@ -13,6 +13,7 @@
 
 #include "trusted/replica/replica_disk_internal.h"
 #include "trusted/wire/batch_wire.h"
+#include "trusted/wire/commit_wire.h"
 
 enum {
     UNITS_WANTED = 4,
@@ -33,6 +34,7 @@ struct replica_space {
     int64_t journal_margin, snapshot_margin; /* of the file in use, and of the other */
     uint64_t written;                        /* since the margins were computed */
     uint64_t pending_bytes;                  /* of the writes that are coordinated here */
+    uint64_t promised_bytes;                 /* to open stages, out of both margins (SPC-7) */
     uint64_t check_at_ns;
     uint64_t full_until_ns[CLUSTER_MAX];
     uint64_t refused;
@@ -99,7 +101,9 @@ static void check(struct replica *r, uint64_t coming)
     s->data_bytes = data_bytes(r);
     s->unit = (int64_t)(s->config.unit_bytes + s->data_bytes / DATA_PER_UNIT);
     s->written = 0;
-    more = UNITS_WANTED * (uint64_t)s->unit + coming;
+    s->promised_bytes =
+        r->groups[0] == NULL ? 0 : abd_disk_promised_bytes(r->groups[0]->abd, JOURNAL_SECTOR);
+    more = UNITS_WANTED * (uint64_t)s->unit + coming + s->promised_bytes;
     if (is_in_snapshot(r)) {
         needed += s->data_bytes > d->snapshot.bytes ? s->data_bytes - d->snapshot.bytes : 0;
         s->journal_margin = s->snapshot_margin = reserve(s, file, needed, more);
@@ -135,7 +139,7 @@ bool replica_space_is_short(const struct replica *r)
 
 bool replica_space_fits_snapshot(const struct replica *r)
 {
-    return r->space == NULL || r->space->snapshot_margin >= 0;
+    return r->space == NULL || r->space->snapshot_margin >= (int64_t)r->space->promised_bytes;
 }
 
 bool replica_space_wants_snapshot(const struct replica *r)
@@ -168,7 +172,7 @@ static bool is_deletion(const struct store_write *w)
         return is_deleting_step(
             (struct bytes){w->value.p + VALUE_HEAD_LEN, w->value.n - VALUE_HEAD_LEN});
     }
-    return w->form == VALUE_TOMBSTONE || txn_is_record_key(w->key) ||
+    return w->form == VALUE_TOMBSTONE || (txn_is_record_key(w->key) && !is_commit_key(w->key)) ||
            (w->value.n <= DEADLINE_ENTRY_MAX && key_space_has_markers(key_space_of(w->key)));
 }
 
@@ -176,12 +180,13 @@ static bool may_store(void *replica, const struct store_write *w)
 {
     struct replica *r = replica;
     struct replica_space *s = r->space;
-    const uint64_t n = w->key.n + w->value.n + JOURNAL_SECTOR; /* It may get a block of its own. */
+    uint64_t n = w->key.n + w->value.n + JOURNAL_SECTOR; /* It may get a block of its own. */
 
     if (s->written + n >= (uint64_t)s->unit / CHECKS_PER_UNIT) {
         check(r, n);
     }
     s->written += n;
+    n += s->promised_bytes;
     return margin(s) >= s->unit + (int64_t)n ||
            (is_deletion(w) && s->journal_margin >= s->unit / 4 + (int64_t)n) ||
            planted(r->plants, REPLICA_PLANT_SPACE_STORES_ALL);

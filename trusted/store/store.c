@@ -371,7 +371,7 @@ static NOINLINE RESULT write_record(struct store *s, struct store_write *w, cons
     if (tag_compare(w->tag, payload == NULL ? (struct tag){0} : tag_at(payload)) <= 0) {
         return OK;
     }
-    if (s->changed != NULL && !store_allows(s, w)) {
+    if (s->changed != NULL && w->key.p != s->logged_key && !store_allows(s, w)) {
         return ERR_HOST_MEMORY;
     }
     if (head != NULL) {

@@ -33,8 +33,8 @@ RESULT store_find_past_holds(struct store *s, struct bytes key, struct store_ent
 
 /* STG-5: reads pass the holds of owners above this one, until it is reset to UINT64_MAX. */
 void store_set_horizon(struct store *s, uint64_t owner);
-/* While `bypasses` is set, no hold stops anything. The store's watcher is not told of a write whose
- * key lies at `logged_key`, which may be NULL. */
+/* While `bypasses` is set, no hold stops anything. The store's guard and watcher are not told of a
+ * write whose key lies at `logged_key`, which may be NULL. */
 void store_bypass_holds(struct store *s, bool bypasses, const uint8_t *logged_key);
 
 #endif

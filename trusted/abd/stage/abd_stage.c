@@ -315,10 +315,7 @@ static RESULT stage(struct abd *a, struct abd_op *op, struct bytes items, enum s
     if (size.writes_n == 0) {
         return OK;
     }
-    if (a->disk != NULL && !store_allows(a->store, &(struct store_write){.key = commit_key(),
-                                                                         .value = abd_value(op)})) {
-        return ERR_HOST_MEMORY; /* SPC-5 */
-    }
+    TRY(abd_stage_check_space(a, STAGE_RECORDS_MAX * results.len, false));
     if (s->is_home && !abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD)) {
         return abd_stage_hold(a, s, (struct bytes){s->request.p + COMMIT_NAME_LEN, items.n});
     }
@@ -459,6 +456,7 @@ static RESULT apply_unstaged(struct abd *a, const struct write_name *name, struc
     enum err err;
 
     TRY(abd_stage_measure(a, items, STAGE_OTHER, &size));
+    TRY(abd_stage_check_space(a, size.result_bytes, size.deletes_n == size.writes_n));
     w.to = (struct mbytes){abd_alloc(a, size.result_bytes, out), size.result_bytes};
     store_bypass_holds(a->store, true, NULL); /* STG-4: the commit is decided. */
     err = w.to.p == NULL ? ERR_ENCLAVE_MEMORY : abd_stage_evaluate(a, items, STAGE_OTHER, &w, NULL);

@@ -23,7 +23,7 @@
 enum stage_role { STAGE_HOME, STAGE_PARTNER, STAGE_OTHER };
 
 struct stage_size {
-    uint32_t keys_n, writes_n;
+    uint32_t keys_n, writes_n, deletes_n;
     size_t result_bytes; /* at most, with the name */
 };
 
@@ -100,6 +100,11 @@ struct abd_stage *abd_stage_find(const struct abd *a, const struct write_name *n
 
 /* ---- abd_stage_disk.c: durable mode ---- */
 
+/* SPC-7: a journal may get the results of a stage as accepted, as decided and as applied. */
+enum { STAGE_RECORDS_MAX = 3 };
+
+/* HOST_MEMORY: the journal has no space for so many bytes of results. */
+RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_deletes);
 /* STG-12: records that this replica has accepted the commit. */
 void abd_stage_log_accepted(struct abd *a, struct abd_stage *s);
 /* Records that these results were applied. With a name, that also ends its stage. */

@@ -33,6 +33,29 @@ static bool is_accepted_commit(const struct abd_note *n)
     return is_convoy(&n->name) && is_commit_key(note_key(n)) && n->data_len >= COMMIT_NAME_LEN;
 }
 
+/* ---- space (SPC-7) ---- */
+
+RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_deletes)
+{
+    const struct store_write w = {.key = commit_key(),
+                                  .value.n = bytes,
+                                  .form = only_deletes ? VALUE_TOMBSTONE : VALUE_PLAIN};
+
+    return a->disk == NULL || store_allows(a->store, &w) ? OK : ERR_HOST_MEMORY;
+}
+
+uint64_t abd_disk_promised_bytes(const struct abd *a, uint64_t record_overhead)
+{
+    uint64_t sum = 0;
+
+    for (const struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
+        const struct abd_stage *s = (const struct abd_stage *)l;
+
+        sum += s->is_applied ? 0 : s->op->vote.value_len + record_overhead;
+    }
+    return STAGE_RECORDS_MAX * sum;
+}
+
 /* ---- recording ---- */
 
 void abd_stage_log_accepted(struct abd *a, struct abd_stage *s)
@@ -138,6 +161,7 @@ static RESULT decide(struct abd *a, const struct abd_note *accepted, struct abd_
         (is_aborted && !abd_has_plant(a, ABD_PLANT_STAGE_ABORT_RETURNS))) {
         r.rest.n = 0;
     }
+    TRY(abd_stage_check_space(a, r.rest.n, true)); /* A return may use what is left for deletes. */
     if (abd_stage_apply(a, r.rest, accepted->plan.tag, 0, scratch) != r.rest.n) {
         return ERR_HOST_MEMORY;
     }

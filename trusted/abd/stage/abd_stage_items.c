@@ -38,6 +38,7 @@ RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_rol
             const bool may_get_head = !is_result && (has_base || m.ttl_ms != 0 || m.form != 0);
 
             ret->writes_n++;
+            ret->deletes_n += commit_item_has(&m, COMMIT_DELETES);
             ret->result_bytes += COMMIT_ITEM_HEAD_LEN + (has_base ? TAG_WIRE_LEN : 0U) + m.key.n +
                                  (may_get_head ? VALUE_HEAD_LEN : 0U) + body_len(&m);
         }
