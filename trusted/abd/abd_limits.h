@@ -8,16 +8,12 @@
  * (docs/internals/testing.md).
  */
 
+#include "common/arithmetic.h"
 #include "common/level.h"
 #include "common/limits.h"
 #include "common/patch.h"
 
 #include <stdint.h>
-
-static inline uint64_t lesser(uint64_t x, uint64_t y)
-{
-    return x < y ? x : y;
-}
 
 struct abd_limits {
     uint64_t ts_jump;        /* a larger step of ts is refused (ABD-17) */

@@ -1,16 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* PUB-11, PUB-12: every voter remembers which clients listen, which hold messages, and in which
  * epoch each has last let go of one. A majority of these records outlives the broker. */
+#include "common/arithmetic.h"
 #include "trusted/broker/broker_internal.h"
 
 static const uint64_t MS = UINT64_C(1000000);
 
 enum { KEPT_MS = 30000 };
-
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* Nobody can settle what `others` holds, so it counts until it is too old to matter. */
 static void merge_into_others(struct broker *b, struct peer *p)
@@ -21,11 +17,11 @@ static void merge_into_others(struct broker *b, struct peer *p)
     channel_epoch_raise(&o->past, p->past);
     if (p->settled < p->issued) {
         o->issued = 1;
-        o->issued_ns = later(o->issued_ns, p->issued_ns);
+        o->issued_ns = greater(o->issued_ns, p->issued_ns);
     }
     if (p->settled < p->owed) {
         o->owed = 1;
-        o->owed_ns = later(o->owed_ns, p->owed_ns);
+        o->owed_ns = greater(o->owed_ns, p->owed_ns);
     }
     *p = b->peers[--b->peers_n];
 }
@@ -60,7 +56,7 @@ struct peer *peers_note(struct broker *b, uint32_t session, const struct channel
         p->issued = m->issued;
         p->issued_ns = b->now_ns;
     }
-    p->settled = later(p->settled, m->settled);
+    p->settled = greater(p->settled, m->settled);
     channel_epoch_raise(&p->latest, m->latest);
     channel_epoch_raise(&p->past, m->past);
     return p;

@@ -50,9 +50,7 @@ void control_set_time(struct control *c, uint64_t now_ns)
         c->has_time = true;
         c->first_ns = c->now_ns = c->log_refilled_ns = now_ns;
     }
-    if (now_ns > c->now_ns) {
-        c->now_ns = now_ns;
-    }
+    c->now_ns = greater(c->now_ns, now_ns);
 }
 
 uint64_t control_unix_time(const struct control *c)

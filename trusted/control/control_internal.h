@@ -17,6 +17,7 @@
  * CLOSING until what was written has been handed out.
  */
 
+#include "common/arithmetic.h"
 #include "common/prng.h"
 #include "trusted/control/control.h"
 #include "trusted/control/dialer.h"

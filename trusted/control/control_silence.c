@@ -17,15 +17,10 @@ static const uint64_t KEYS_NS = UINT64_C(3600000000000);
 static const uint64_t SILENCE_NS = UINT64_C(300000000000);
 _Static_assert(CLIENT_TIMEOUT_MS_MAX < 300000, "operations end before silence does");
 
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 void control_attend(struct control *c, struct stream *s)
 {
     uint64_t expiry = control_expiry(c, s);
-    uint64_t silent = later(s->live_ns + KEYS_NS, s->heard_ns + SILENCE_NS);
+    uint64_t silent = greater(s->live_ns + KEYS_NS, s->heard_ns + SILENCE_NS);
 
     /* A client of release 0.1 counts on an idle connection to stand until its certificate ends. */
     control_due(c, s, expiry < silent || tls_level(s->tls) < LEVEL_0_2 ? expiry : silent);

@@ -324,10 +324,7 @@ static RESULT init_tables(struct replica *r)
  * again to sessions, records and itself. */
 static size_t aside_of(const struct heap *h)
 {
-    size_t least = heap_limit(h) / 8 < WORK_MIN ? heap_limit(h) / 8 : WORK_MIN;
-    size_t share = heap_limit(h) / 16;
-
-    return share > least ? share : least;
+    return greater(heap_limit(h) / 16, lesser(heap_limit(h) / 8, WORK_MIN));
 }
 
 static RESULT init_parts(struct replica *r, const struct replica_config *c)

@@ -72,7 +72,7 @@ static int64_t reserve(const struct replica_space *s, unsigned file, uint64_t ne
 {
     uint64_t got = s->config.reserve(s->config.ctx, file, needed + more);
 
-    return (int64_t)(got < RESERVED_MAX ? got : RESERVED_MAX) - (int64_t)needed;
+    return (int64_t)lesser(got, RESERVED_MAX) - (int64_t)needed;
 }
 
 static bool is_in_snapshot(const struct replica *r)

@@ -18,16 +18,6 @@ static const uint64_t STALE_NS = 60000 * MS; /* an unused window says nothing ab
  * two cores see 4 ms at full load without any network (ADR 4). */
 static const uint64_t QUEUE_NS = 5 * MS;
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t most(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static uint32_t window_min(const struct rpc_session *s)
 {
     return RPC_WINDOW_MIN * s->mtu.bytes;
@@ -35,8 +25,8 @@ static uint32_t window_min(const struct rpc_session *s)
 
 static void set_limit(struct rpc_session *s, uint32_t *limit, uint64_t bytes)
 {
-    *limit = (uint32_t)least(most(bytes, window_min(s)), RPC_WINDOW_MAX);
-    s->window = (uint32_t)least(s->congestion.by_loss, s->congestion.by_delay);
+    *limit = (uint32_t)lesser(greater(bytes, window_min(s)), RPC_WINDOW_MAX);
+    s->window = (uint32_t)lesser(s->congestion.by_loss, s->congestion.by_delay);
 }
 
 void rpc_window_reset(const struct rpc *r, struct rpc_session *s)
@@ -59,14 +49,14 @@ void rpc_window_wake(const struct rpc *r, struct rpc_session *s)
 /* The most that was in flight in this round trip and the one before. */
 static uint32_t flight_top(const struct rpc_session *s)
 {
-    return (uint32_t)most(s->flight_top, s->congestion.former_top);
+    return (uint32_t)greater(s->flight_top, s->congestion.former_top);
 }
 
 /* A session that sends little has not caused the congestion that it sees. One that sends much has,
  * even if its window is larger still. */
 static bool is_in_use(const struct rpc_session *s, uint32_t flight)
 {
-    return flight >= least(s->window / 2, (uint64_t)RPC_WINDOW_START * s->mtu.bytes);
+    return flight >= lesser(s->window / 2, (uint64_t)RPC_WINDOW_START * s->mtu.bytes);
 }
 
 /* ---- loss ---- */
@@ -80,7 +70,7 @@ void rpc_window_lost(struct rpc *r, struct rpc_session *s)
     if (!is_in_use(s, flight_top(s)) || (!is_slow_start && r->now_ns - c->lost_ns < s->srtt_ns)) {
         return;
     }
-    c->before_loss = (uint32_t)least(c->by_loss, most(flight_top(s), c->by_loss / 2));
+    c->before_loss = (uint32_t)lesser(c->by_loss, greater(flight_top(s), c->by_loss / 2));
     c->lost_ns = c->cut_ns = r->now_ns;
     set_limit(s, &c->by_loss, c->before_loss * UINT64_C(7) / 10);
     r->counters.window_cuts++;
@@ -103,7 +93,7 @@ static uint64_t cubic(const struct rpc_session *s, uint64_t since_ns)
 {
     const struct rpc_congestion *c = &s->congestion;
     int64_t k_ms = cube_root(c->before_loss * UINT64_C(750000000) / s->mtu.bytes);
-    int64_t ms = (int64_t)least(since_ns / MS, 100000) - k_ms;
+    int64_t ms = (int64_t)lesser(since_ns / MS, 100000) - k_ms;
     int64_t bytes = c->before_loss + ms * ms * ms / 1000000 * s->mtu.bytes / 2500;
 
     return bytes > 0 ? (uint64_t)bytes : 0;
@@ -115,8 +105,8 @@ static void grow_by_loss(const struct rpc *r, struct rpc_session *s)
     uint64_t bytes = 2 * (uint64_t)c->by_loss;
 
     if (c->before_loss != 0) {
-        bytes = least(cubic(s, r->now_ns - c->lost_ns), c->by_loss * UINT64_C(3) / 2);
-        bytes = most(bytes, (uint64_t)c->by_loss + s->mtu.bytes);
+        bytes = lesser(cubic(s, r->now_ns - c->lost_ns), c->by_loss * UINT64_C(3) / 2);
+        bytes = greater(bytes, (uint64_t)c->by_loss + s->mtu.bytes);
     }
     set_limit(s, &c->by_loss, bytes);
 }
@@ -125,7 +115,7 @@ static void grow_by_loss(const struct rpc *r, struct rpc_session *s)
 
 static uint64_t base_of(const struct rpc_congestion *c)
 {
-    return least(c->base_ns, c->old_base_ns);
+    return lesser(c->base_ns, c->old_base_ns);
 }
 
 /* The shortest round trip of the last ten to twenty seconds. It does not age while others keep the
@@ -138,7 +128,7 @@ static uint64_t base_rtt(const struct rpc *r, struct rpc_congestion *c, uint64_t
         c->base_ns = rtt_ns;
         c->base_at_ns = r->now_ns;
     }
-    c->base_ns = least(rtt_ns, c->base_ns);
+    c->base_ns = lesser(rtt_ns, c->base_ns);
     return base_of(c);
 }
 
@@ -155,15 +145,15 @@ static bool is_foreign_queue(struct rpc_session *s, uint32_t flight, uint64_t qu
     struct rpc_congestion *c = &s->congestion;
 
     if (c->yield_flight != 0) {
-        c->yield_queue_ns = most(c->yield_queue_ns, queue_ns);
-        if (s->window > most(c->yield_flight / 2, window_min(s))) {
+        c->yield_queue_ns = greater(c->yield_queue_ns, queue_ns);
+        if (s->window > greater(c->yield_flight / 2, window_min(s))) {
             return false;
         }
         if (queue_ns >= c->yield_queue_ns / 8 * 5) {
             return true;
         }
     }
-    c->yield_flight = (uint32_t)least(flight, s->window);
+    c->yield_flight = (uint32_t)lesser(flight, s->window);
     c->yield_queue_ns = queue_ns;
     return false;
 }
@@ -179,7 +169,7 @@ static void cut_for_delay(struct rpc *r, struct rpc_session *s, uint32_t flight,
         set_limit(s, &c->by_delay, RPC_WINDOW_MAX);
         return;
     }
-    set_limit(s, &c->by_delay, s->window - least(excess, s->window / 2));
+    set_limit(s, &c->by_delay, s->window - lesser(excess, s->window / 2));
     c->cut_ns = r->now_ns;
     r->counters.window_cuts++;
 }
@@ -217,7 +207,7 @@ static NOINLINE void adjust(struct rpc *r, struct rpc_session *s, uint32_t fligh
 void rpc_window_sample(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns, uint64_t sent_ns)
 {
     struct rpc_congestion *c = &s->congestion;
-    uint64_t queue_ns = least(rtt_ns - base_rtt(r, c, rtt_ns), RPC_DEAD_NS);
+    uint64_t queue_ns = lesser(rtt_ns - base_rtt(r, c, rtt_ns), RPC_DEAD_NS);
     uint32_t flight = s->flight_top;
 
     c->former_top = flight;

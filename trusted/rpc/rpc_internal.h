@@ -21,6 +21,7 @@
  *   rpc_timer.c     round-trip time, retransmission, dead peers
  */
 
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "common/plant.h"
 #include "common/prng.h"

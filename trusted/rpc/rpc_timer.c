@@ -167,25 +167,20 @@ void rpc_tick(struct rpc *r, uint64_t now_ns)
     }
 }
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static uint64_t session_deadline(const struct rpc_session *s)
 {
     uint64_t patience = rpc_session_rto(s) + s->jitter_ns;
     uint64_t at = ping_at(s);
 
     if (!s->down) {
-        at = least(at, silent_since(s) + RPC_DEAD_NS);
+        at = lesser(at, silent_since(s) + RPC_DEAD_NS);
     }
     if (s->waiting.head != RPC_NIL) {
-        at = least(at, ask_at(s, s->waiting.head)->sent_ns + patience);
+        at = lesser(at, ask_at(s, s->waiting.head)->sent_ns + patience);
     }
     if (!link_empty(&s->sending.timers)) {
-        at = least(at,
-                   LINK_OWNER(s->sending.timers.next, struct rpc_out, timer)->active_ns + patience);
+        at = lesser(at, LINK_OWNER(s->sending.timers.next, struct rpc_out, timer)->active_ns +
+                            patience);
     }
     return at;
 }
@@ -195,7 +190,7 @@ uint64_t rpc_deadline(const struct rpc *r)
     uint64_t at = rpc_keys_deadline(r);
 
     for (struct rpc_link *l = r->active.next; l != &r->active; l = l->next) {
-        at = least(at, session_deadline(LINK_OWNER(l, struct rpc_session, active)));
+        at = lesser(at, session_deadline(LINK_OWNER(l, struct rpc_session, active)));
     }
     return at;
 }

@@ -195,9 +195,8 @@ static void advance_clock(struct shard *s, uint64_t host_now_ns)
     /* Keys that were loaded began their time to live at 0, so the first poll must not age them. */
     step = s->has_disk && s->host_ns == 0 ? 1 : host_now_ns - s->host_ns;
     s->host_ns = host_now_ns;
-    step = step > TIME_STEP_MAX_NS ? TIME_STEP_MAX_NS : step;
     if (s->now_ns < TIME_MAX_NS) {
-        s->now_ns += step;
+        s->now_ns += lesser(step, TIME_STEP_MAX_NS);
     }
 }
 
@@ -327,7 +326,6 @@ uint64_t shard_disk_mark(const struct shard *s)
 void shard_poll(struct shard *s, struct abi_poll *io)
 {
     uint64_t again;
-    uint64_t deadline;
     bool sends;
 
     advance_clock(s, *(const volatile uint64_t *)&io->now_ns);
@@ -345,8 +343,7 @@ void shard_poll(struct shard *s, struct abi_poll *io)
         serve_disk(s, sends);
     }
     again = give_memory(s, io);
-    deadline = replica_deadline(s->replica);
-    io->wake_at_ns = to_host_time(s, again < deadline ? again : deadline);
+    io->wake_at_ns = to_host_time(s, lesser(again, replica_deadline(s->replica)));
     io->notify = s->notify;
     s->notify = false;
 }

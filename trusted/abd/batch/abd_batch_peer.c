@@ -5,22 +5,15 @@
 
 /* The answering side of batches. Nothing is kept between two questions. */
 
-/* Hands the answer's body over: it is valid until the next step. */
-static void answer(struct abd *a, enum peer_answer_kind kind, const struct writer *w,
-                   struct abd_out *out)
-{
-    CHECK(!w->failed);
-    abd_lend(a, w->to.p, w->to.n);
-    out->answer =
-        (struct peer_answer){.kind = kind, .value = (struct bytes){.p = w->to.p, .n = w->len}};
-}
-
-/* ABD-20: of several keys this replica knows all or says nothing. */
+/* Hands the answer's body over: it is valid until the next step. ABD-20: of several keys this
+ * replica knows all or says nothing. */
 static void answer_if(struct abd *a, enum err err, enum peer_answer_kind kind,
                       const struct writer *w, struct abd_out *out)
 {
     if (err == OK) {
-        answer(a, kind, w, out);
+        CHECK(!w->failed);
+        abd_lend(a, w->to.p, w->to.n);
+        out->answer = (struct peer_answer){.kind = kind, .value = {w->to.p, w->len}};
     } else {
         heap_free(a->heap, w->to.p, w->to.n);
         abd_refuse(out, err);
@@ -124,7 +117,7 @@ static RESULT list_range(struct abd *a, const struct scan_ask *range, struct sur
         heap_free(a->heap, w.to.p, w.to.n);
         return err;
     }
-    answer(a, PEER_LISTED, &w, out);
+    answer_if(a, OK, PEER_LISTED, &w, out);
     return OK;
 }
 
@@ -176,26 +169,30 @@ void abd_prefetch(struct abd *a, struct batch_list list)
 
 /* ---- TAGS ---- */
 
+/* Begins an answer of `n` items, which take at most `bytes`. */
+static RESULT begin_list(struct abd *a, uint16_t n, size_t bytes, struct writer *w,
+                         struct abd_out *out)
+{
+    w->to = (struct mbytes){abd_alloc(a, sizeof(n) + bytes, out), sizeof(n) + bytes};
+    if (w->to.p == NULL) {
+        return ERR_ENCLAVE_MEMORY;
+    }
+    put_u16(w, n);
+    return OK;
+}
+
 void abd_on_tags(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     struct batch_list list;
     struct batch_item m;
     struct writer w = {0};
     struct store_entry e;
-    enum err err = OK;
+    enum err err = batch_list_decode(in->ask->value, BATCH_TAGS, 1, &list);
 
-    if (batch_list_decode(in->ask->value, BATCH_TAGS, 1, &list) != OK) {
-        abd_refuse(out, ERR_MALFORMED);
-        return;
+    if (err == OK) {
+        err = begin_list(a, list.n, list.n * (size_t)TAG_WIRE_LEN, &w, out);
+        abd_prefetch(a, list);
     }
-    w.to.n = 2 + list.n * (size_t)TAG_WIRE_LEN;
-    w.to.p = abd_alloc(a, w.to.n, out);
-    if (w.to.p == NULL) {
-        abd_refuse(out, ERR_ENCLAVE_MEMORY);
-        return;
-    }
-    put_u16(&w, list.n);
-    abd_prefetch(a, list);
     while (err == OK && batch_list_next(&list, &m)) {
         err = abd_find(a, m.key, &e);
         put_tag(&w, abd_seen_tag(a, e.tag));
@@ -283,26 +280,15 @@ void abd_on_look(struct abd *a, const struct abd_in *in, struct abd_out *out)
     struct batch_list list;
     struct batch_item m;
     struct writer w = {0};
-    uint16_t fit;
-    size_t bytes;
-    enum err err;
+    uint16_t fit = 0;
+    size_t bytes = 0;
+    enum err err = batch_list_decode(in->ask->value, BATCH_LOOK, 1, &list);
 
-    if (batch_list_decode(in->ask->value, BATCH_LOOK, 1, &list) != OK) {
-        abd_refuse(out, ERR_MALFORMED);
-        return;
+    err = err == OK ? looked_bytes(a, list, &fit, &bytes) : err;
+    if (err == OK) {
+        bytes += list.n * (1UL + WRITE_NAME_LEN + TAG_WIRE_LEN + 4);
+        err = begin_list(a, list.n, bytes, &w, out);
     }
-    err = looked_bytes(a, list, &fit, &bytes);
-    if (err != OK) {
-        abd_refuse(out, err);
-        return;
-    }
-    w.to.n = 2 + list.n * (1UL + WRITE_NAME_LEN + TAG_WIRE_LEN + 4) + bytes;
-    w.to.p = abd_alloc(a, w.to.n, out);
-    if (w.to.p == NULL) {
-        abd_refuse(out, ERR_ENCLAVE_MEMORY);
-        return;
-    }
-    put_u16(&w, list.n);
     while (err == OK && batch_list_next(&list, &m)) {
         struct store_entry e;
 
@@ -327,20 +313,13 @@ void abd_on_push(struct abd *a, const struct abd_in *in, struct abd_out *out)
     struct batch_list list;
     struct batch_item m;
     struct writer w = {0};
+    enum err err = batch_list_decode(in->ask->value, BATCH_PUSH, VALUE_HEADED + 1, &list);
 
-    if (batch_list_decode(in->ask->value, BATCH_PUSH, VALUE_HEADED + 1, &list) != OK) {
-        abd_refuse(out, ERR_MALFORMED);
-        return;
+    if (err == OK) {
+        err = begin_list(a, list.n, list.n, &w, out);
+        abd_prefetch(a, list);
     }
-    w.to.n = 2 + list.n;
-    w.to.p = abd_alloc(a, w.to.n, out);
-    if (w.to.p == NULL) {
-        abd_refuse(out, ERR_ENCLAVE_MEMORY);
-        return;
-    }
-    put_u16(&w, list.n);
-    abd_prefetch(a, list);
-    while (batch_list_next(&list, &m)) {
+    while (err == OK && batch_list_next(&list, &m)) {
         const struct peer_ask one = {.key = m.key,
                                      .tag = m.tag,
                                      .tombstone = m.state == VALUE_TOMBSTONE,
@@ -350,5 +329,5 @@ void abd_on_push(struct abd *a, const struct abd_in *in, struct abd_out *out)
 
         put_u8(&w, (uint8_t)abd_apply(a, &one, out));
     }
-    answer(a, PEER_PUSHED, &w, out);
+    answer_if(a, err, PEER_PUSHED, &w, out);
 }

@@ -183,6 +183,12 @@ static inline void abd_need_flush(const struct abd *a, struct bytes key)
     }
 }
 
+/* Tombstones are collected only while this holds. */
+static inline bool abd_all_are_up(const struct abd *a)
+{
+    return (a->up | a->self_bit) == a->all;
+}
+
 static inline struct bytes abd_key(const struct abd_op *op)
 {
     return (struct bytes){.p = op->key, .n = op->key_len};
@@ -223,9 +229,7 @@ static inline bool abd_needs_one_peer(const struct abd *a)
 
 static inline void abd_note_ts(struct abd *a, uint64_t ts)
 {
-    if (ts > a->greatest_ts) {
-        a->greatest_ts = ts;
-    }
+    a->greatest_ts = greater(a->greatest_ts, ts);
 }
 
 #define abd_has_plant(a, plant) planted((a)->plants, plant)

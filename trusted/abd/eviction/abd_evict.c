@@ -28,11 +28,6 @@ struct goal {
     uint64_t large_bytes; /* A victim with more bytes in pages is taken only by chance. */
 };
 
-static bool can_collect(const struct abd *a)
-{
-    return (uint8_t)(a->up | a->self_bit) == a->all;
-}
-
 /* EVI-6. Leaves are joined only once they are nearly empty, so evicting until the index shrinks
  * would take most of the cache. It is kept from growing instead. */
 static uint64_t excess_keys(struct abd *a, const struct store_stats *s)
@@ -48,7 +43,7 @@ static uint64_t excess_keys(struct abd *a, const struct store_stats *s)
     }
     v->keys_max = v->keys_max == 0 ? keys : v->keys_max;
     most = v->keys_max - v->keys_max * lesser(fill - ABD_FILL_HIGH, FILL_SPAN / 2) / FILL_SPAN;
-    return keys > most && can_collect(a) ? keys - most + most / EXTRA_SHARE : 0;
+    return keys > most && abd_all_are_up(a) ? keys - most + most / EXTRA_SHARE : 0;
 }
 
 /* Below level 3 there are no markers, so no replica learns when the pages are freed. They count as
@@ -94,7 +89,7 @@ static struct goal goal_of(struct abd *a, const struct store_stats *s)
     uint64_t garbage = abd_has_plant(a, ABD_PLANT_IGNORES_GARBAGE) ? 0 : s->garbage_bytes;
     struct goal g = {.keys = excess_keys(a, s)};
 
-    if (s->pages_cold != 0 && can_collect(a)) {
+    if (s->pages_cold != 0 && abd_all_are_up(a)) {
         coming += s->tombstones * (ABD_KEY_OVERHEAD + s->key_bytes / (s->keys + s->tombstones + 1));
     }
     if (v->is_sweep_stalled) {
@@ -139,7 +134,7 @@ static bool choose(struct abd *a, struct abd_batch *b, struct goal g, struct abd
         struct abd_item *m;
         uint64_t pages;
 
-        if (w->entry.value_len <= SMALL_VALUE && !can_collect(a)) {
+        if (w->entry.value_len <= SMALL_VALUE && !abd_all_are_up(a)) {
             continue;
         }
         has_candidates = true;
@@ -210,7 +205,7 @@ void abd_evict_step(struct abd *a, struct abd_out *out)
     g = goal_of(a, &stats);
     if (a->config.level < LEVEL_0_3 || abd_has_plant(a, ABD_PLANT_NO_EVICTION) ||
         (v->is_index_full && g.bytes == 0 && g.keys == 0 && v->batches_n == 0 &&
-         (stats.tombstones == 0 || !can_collect(a)))) {
+         (stats.tombstones == 0 || !abd_all_are_up(a)))) {
         give_up(a);
         return;
     }

@@ -54,15 +54,10 @@ static uint8_t lowest_voter(const struct abd *a)
     return (uint8_t)(a->quorum.voters & (~(unsigned)a->quorum.voters + 1));
 }
 
-static bool all_up(const struct abd *a)
-{
-    return (uint8_t)(a->up | a->self_bit) == a->all;
-}
-
 uint64_t abd_collect_deadline(const struct abd *a)
 {
     if (a->config.collect_ns == 0 || a->gc.collect.active || a->self_bit != lowest_voter(a) ||
-        !all_up(a)) {
+        !abd_all_are_up(a)) {
         return ABD_NEVER;
     }
     return a->gc.collect.at_ns;
@@ -429,7 +424,7 @@ static bool is_sealing(const struct abd_collect *c)
 
 bool abd_collect_is_cut(const struct abd *a, const struct abd_batch *b)
 {
-    if (all_up(a) ||
+    if (abd_all_are_up(a) ||
         abd_round_is_tail(&b->round)) { /* of one that went back another may have begun */
         return false;
     }

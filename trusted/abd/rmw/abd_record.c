@@ -148,9 +148,7 @@ static void fold(const struct abd *a, const struct record *r)
     uint64_t *floor = floor_of(a, r->hash);
 
     *floor = r->promised > *floor ? r->promised : *floor;
-    if (*floor > a->rmw.acceptor->greatest_floor) {
-        a->rmw.acceptor->greatest_floor = *floor;
-    }
+    a->rmw.acceptor->greatest_floor = greater(a->rmw.acceptor->greatest_floor, *floor);
 }
 
 void abd_acceptor_forget(struct abd *a, struct bytes key, struct tag tag)
