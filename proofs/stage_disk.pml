@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * STG-12 to STG-14: one staged commit in durable mode, with settlements, an inquiry, the next write
- * of its lane, the end of its name, and snapshots that leave out what a replica has forgotten. The
- * power fails at any moment. Any majority returns, each member from its disk or still running.
+ * STG-12 to STG-14, STG-17, STG-18: one staged commit in durable mode, with settlements, an
+ * inquiry, the next write of its lane, the end of its name, and snapshots that leave out what a
+ * replica has forgotten. The power fails at any moment. Any majority returns, each member from its
+ * disk or still running.
  *
  * No message leaves before the flush (DUR-4), so a step and its flush are one here: a journal that
- * loses its unflushed tail is that of a replica which has not taken the step.
+ * loses its unflushed tail is that of a replica which has not taken the step. The exceptions
+ * are the partner's hint (STG-17), and its record of having applied the commit (STG-18).
  *
  * After the return all sources must agree. They must have the commit if a client was told so or may
  * have read a part of it. They must not have it if it was refused or aborted.
@@ -23,6 +25,10 @@
 #define PLANT_ENDED_RETURNS 10     /* STG-14 */
 #define PLANT_NOTES_UNCOPIED 11    /* STG-14: each source finishes only its own commits */
 #define PLANT_DONE_UNMARKED 12     /* STG-14: only the note of the lane has the verdict "done" */
+#define PLANT_HINT_IS_ANSWER 13    /* STG-17: the home applies the commit when it gets the hint */
+#define PLANT_HINT_AFTER_PROMISE 14 /* STG-17: it records the results without accepting "done" */
+#define PLANT_UNFLUSHED_COUNTS 15  /* STG-18: the home counts the partner before its flush */
+#define PLANT_READY_UNFLUSHED 16   /* STG-18: the partner is ready for the end before its flush */
 
 #define HOME 0
 #define PARTNER 1
@@ -36,17 +42,20 @@
 #define NOTHING 2
 
 hidden byte plant, claims;
-hidden byte i, scratch, set, greatest, best_results, has_ended, is_found, outcomes;
+hidden byte i, scratch, set, greatest, best_results, has_ended, is_found, outcomes, on_disk;
 
 /* What a replay finds. `results` is STAGED for an accepted commit, and DECIDED with its verdict. */
 byte results[3];
 byte applied; /* Sets of replicas are bits. */
+bool is_written_ahead; /* The home's journal has the results, although it may not have applied them. */
+bool is_unflushed;     /* The partner has applied the commit, and its journal has it as accepted. */
 
 byte stage[3], promised[3], accepted[3]; /* `accepted` is 1 + the claim of a plan. */
 byte plan[CLAIMS_MAX + 1], claim, verdict;
 byte spreaders, ready, ended;
 byte passed; /* The next write of the lane has replaced their notes. */
 bool is_begun, is_refused, is_answered_early;
+bool has_hinted, is_flushing; /* The partner does nothing else during its first flush. */
 
 c_code {
     \#include <stdlib.h>
@@ -63,7 +72,8 @@ c_code {
 #define HAS(set, r) (((set) >> (r)) & 1)
 #define IS_MAJORITY(set) (((set) & ((set) - 1)) != 0)
 #define MAX(a, b) ((a) > (b) -> (a) : (b))
-#define HAS_NOTE(r) (!HAS(passed | ended, r))
+#define RUNS(r) ((r) != PARTNER || !is_flushing)
+#define HAS_NOTE(r) (!HAS(passed | ended, r) && RUNS(r))
 #define OPEN ((stage[HOME] != 0) | (stage[PARTNER] != 0) << PARTNER)
 
 inline apply(n)
@@ -71,6 +81,7 @@ inline apply(n)
     spreaders = spreaders | (stage[n] != 0) << n;
     stage[n] = (stage[n] != 0 -> APPLIED : 0);
     applied = applied | 1 << n;
+    is_unflushed = is_unflushed && n != PARTNER;
     results[n] = 0
 }
 
@@ -109,25 +120,45 @@ proctype replica(byte r)
     :: d_step { MAY_DECIDE(2); decide(2) }
     :: d_step { MAY_DECIDE(3); decide(3) }
     :: d_step { /* STG-7 */
-           stage[r] == STAGED && (verdict == DONE || HAS(passed, r));
+           RUNS(r) && stage[r] == STAGED && (verdict == DONE || HAS(passed, r));
            stage[r] = DECIDED;
            results[r] = (plant == PLANT_DONE_UNMARKED -> STAGED : DECIDED);
            spreaders = spreaders | 1 << r
        }
-    :: d_step { stage[r] == STAGED && verdict == NOTHING; drop(r) }
+    :: d_step { RUNS(r) && stage[r] == STAGED && verdict == NOTHING; drop(r) }
     :: d_step { /* A SPREAD arrives, or the answer to one (STG-13). */
-           !HAS(applied, r) &&
+           RUNS(r) && !HAS(applied, r) &&
            ((spreaders & ~(1 << r)) != 0 ||
             (stage[r] == DECIDED && (applied != 0 || plant == PLANT_APPLIES_ALONE)));
            apply(r)
        }
-    :: d_step { stage[r] >= DECIDED && IS_MAJORITY(applied); drop(r) } /* STG-8 */
+    :: d_step { /* STG-18: the home says that it has applied the commit. */
+           r == PARTNER && RUNS(r) && results[r] != 0 && stage[r] != 0 && HAS(applied, HOME);
+           stage[r] = 0;
+           is_unflushed = true
+       }
+    :: d_step { /* STG-8 */
+           stage[r] >= DECIDED &&
+           IS_MAJORITY(applied | (is_unflushed && plant == PLANT_UNFLUSHED_COUNTS) << PARTNER);
+           drop(r)
+       }
+    :: d_step { /* STG-17: the hint arrives. */
+           r == HOME && has_hinted && stage[r] == STAGED && !is_written_ahead &&
+           (promised[r] == 0 || plant == PLANT_HINT_AFTER_PROMISE);
+           accepted[r] = MAX(accepted[r], promised[r] == 0);
+           is_written_ahead = true;
+           if
+           :: plant == PLANT_HINT_IS_ANSWER -> apply(r)
+           :: else
+           fi
+       }
     :: d_step { HAS(applied, HOME) && HAS_NOTE(r); passed = passed | 1 << r } /* ONCE-1 */
     :: d_step { /* ONCE-10: the two others are ready. */
-           is_begun && ready == 0 && (OPEN & ~(1 << r)) == 0;
+           is_begun && ready == 0 && (OPEN & ~(1 << r)) == 0 &&
+           (r == PARTNER || !is_unflushed || plant == PLANT_READY_UNFLUSHED);
            ready = 7 & ~(1 << r)
        }
-    :: d_step { ready != 0 && !HAS(ended, r); ended = ended | 1 << r } /* ONCE-11 */
+    :: d_step { RUNS(r) && ready != 0 && !HAS(ended, r); ended = ended | 1 << r } /* ONCE-11 */
     :: d_step { HAS(ended, r) && stage[r] != 0; drop(r) }
     :: d_step { /* The late flush. */
            plant == PLANT_PARTNER_UNFLUSHED && r == PARTNER && stage[r] == STAGED &&
@@ -150,6 +181,11 @@ proctype attempt()
            promised[PARTNER] == 0 && !HAS(ready | ended, PARTNER);
            accepted[PARTNER] = 1;
            stage[PARTNER] = STAGED;
+           has_hinted = true;
+           is_flushing = true
+       };
+       d_step {
+           is_flushing = false;
            results[PARTNER] =
                (plant == PLANT_UNLOGGED || plant == PLANT_PARTNER_UNFLUSHED -> 0 : STAGED)
        };
@@ -171,9 +207,10 @@ proctype attempt()
 #define MAY_BE_SEEN \
     (applied != 0 || is_answered_early || (plant == PLANT_TOLD_BY_ANYBODY && verdict == DONE))
 /* `fresh` sources still run, or have just taken a snapshot. They know whether the name has ended
- * there, and lack a note that they have dropped. An older journal has the note and not the end. */
+ * there, and lack a note that they have dropped. An older journal has the note and not the end.
+ * A snapshot also leaves out what the home has written ahead. */
 #define RECORDED_CLAIM(n, fresh) \
-    (accepted[n] == 0 || (HAS(fresh, n) && !HAS_NOTE(n)) || plant == PLANT_VERDICT_UNLOGGED -> \
+    (accepted[n] == 0 || (HAS(fresh, n) && HAS(passed | ended, n)) || plant == PLANT_VERDICT_UNLOGGED -> \
      0 : accepted[n] - 1)
 #define FINISHES(found) \
     (found != 0 && (!has_ended || plant == PLANT_ENDED_RETURNS) && \
@@ -182,7 +219,8 @@ proctype attempt()
 /* DUR-10, STG-14. It changes nothing, so that the search goes on as if the power had stayed. */
 inline come_back(sources, fresh)
 {
-    is_found = (applied & sources) != 0;
+    on_disk = applied | (is_written_ahead && !HAS(fresh, HOME)) << HOME;
+    is_found = (on_disk & sources) != 0 || (is_unflushed && HAS(fresh, PARTNER));
     has_ended = (ended & fresh) != 0;
     greatest = 0; best_results = 0; outcomes = 0;
     for (i : 0 .. 2) {

@@ -20,7 +20,7 @@ uint64_t replicas_clock(const struct run *r, uint8_t end)
     return is_process(end) ? run_clock(r, replicas_of(r)->ends[end].host) : r->world.now_ns;
 }
 
-static bool transmit(const struct run *r, struct end *e, uint64_t now_ns, struct abi_addr *ret_addr,
+static bool transmit(struct run *r, struct end *e, uint64_t now_ns, struct abi_addr *ret_addr,
                      size_t *ret_len)
 {
     struct replicas *c = replicas_of(r);
@@ -67,9 +67,12 @@ static void send_all(struct run *r, struct replicas *c, uint8_t end)
 static void set_timer(struct run *r, uint8_t end)
 {
     struct end *e = &replicas_of(r)->ends[end];
-    const uint64_t deadline =
+    uint64_t deadline =
         e->replica != NULL ? run_due(r, e->host, shards_deadline(e)) : core_deadline(e->core);
 
+    if (e->flushing_until_ns > r->world.now_ns) {
+        deadline = e->flushing_until_ns;
+    }
     if (deadline < e->timer_at_ns) {
         e->timer_at_ns = deadline;
         world_push(&r->world, deadline, EVENT_TICK, end, 0, NULL);
@@ -155,6 +158,7 @@ bool replicas_awake(struct run *r, uint8_t end, struct event *e)
     if (is_process(end)) {
         until = at->is_ghost ? 0 : r->paused_until_ns[at->host];
         until = at->asleep_until_ns > until ? at->asleep_until_ns : until;
+        until = greater(until, at->flushing_until_ns);
     } else {
         until = at->proxy == NULL ? 0 : proxy_paused_until(at->proxy);
     }

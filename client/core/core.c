@@ -252,6 +252,7 @@ static NOINLINE void on_session_event(struct core *c, const struct rpc_event *e)
         return;
     case RPC_EVENT_RESPONSE:
     case RPC_EVENT_FAILED:
+    case RPC_EVENT_HINT:
     default:
         return;
     }

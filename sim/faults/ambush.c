@@ -154,3 +154,8 @@ void ambush_end_phase(struct run *r)
         a->rests_until_ns = r->world.now_ns + prng_below(&r->faults, 8 * r->swarm.txn.think_ns + 1);
     }
 }
+
+uint64_t ambush_draw_flush_ns(struct run *r)
+{
+    return replicas_of(r)->ambush.is_on ? PICK(&r->faults, 0, 0, 0, 2 * ms, 20 * ms, 60 * ms) : 0;
+}

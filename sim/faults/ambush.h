@@ -22,5 +22,7 @@ struct ambush {
 /* The process has taken a datagram from the endpoint `from`. */
 void ambush_watch(struct run *r, uint8_t process, uint8_t from);
 void ambush_end_phase(struct run *r);
+/* How long the flush after a hint takes. In an ambush it may outlast the home's patience. */
+uint64_t ambush_draw_flush_ns(struct run *r);
 
 #endif

@@ -485,6 +485,10 @@ const struct plant plants[] = {
      ABD_PLANT_STAGE_APPLIES_ALONE, 0, false, true},
     {"stage-abort-returns", "a return from disks applies a commit that was aborted",
      ABD_PLANT_STAGE_ABORT_RETURNS, 0, false, true},
+    {"stage-votes-unflushed", "the partner says that it has applied a commit before its flush",
+     ABD_PLANT_STAGE_VOTES_UNFLUSHED, 0, false, true},
+    {"stage-answers-early", "the partner's answer leaves with its hint, before the flush",
+     SIM_PLANT_ANSWERS_WITH_HINT, 0, false, true},
 };
 
 const size_t plants_n = sizeof(plants) / sizeof(plants[0]);

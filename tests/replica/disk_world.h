@@ -23,9 +23,10 @@ struct test_disk {
     uint64_t capacity; /* It may be lowered below what is allocated, as by another program. */
     uint64_t length[JOURNAL_FILES], allocated[JOURNAL_FILES];
     bool has_overflowed;
-    uint64_t flush_ns;
+    uint64_t flush_ns, flushes_n;
     uint64_t frozen_ns, period_ns; /* No call returns in the first part of each period. */
     uint64_t busy_until_ns;
+    bool loses_hints;
     struct waiting in, out;
 };
 
@@ -73,6 +74,7 @@ static inline void disk_cut(void *disk, unsigned file, uint64_t size)
 static inline void disk_flush(void *disk, unsigned file)
 {
     (void)file;
+    ((struct test_disk *)disk)->flushes_n++;
     disk_wait(disk, ((struct test_disk *)disk)->flush_ns);
 }
 
@@ -124,6 +126,24 @@ static inline void waiting_add(struct waiting *q, const struct cluster_packet *p
     }
 }
 
+static inline bool disk_node_collect_hint(struct test_cluster *c, struct test_disk *d, uint8_t node)
+{
+    struct cluster_packet *p = &c->queue[c->tail];
+    struct abi_addr to;
+    size_t len;
+
+    if (d->loses_hints ||
+        !replica_disk_transmit_hint(c->nodes[node].replica, (struct mbytes){p->bytes, DATAGRAM_MAX},
+                                    &to, &len)) {
+        return false;
+    }
+    p->from = node;
+    p->to = (uint8_t)(to.port - 1);
+    p->len = (uint16_t)len;
+    waiting_add(&d->out, p);
+    return true;
+}
+
 /* One poll of a shard, as shard_poll does it. */
 static inline void disk_node_poll(struct test_cluster *c, struct test_disk *d, uint8_t node)
 {
@@ -136,6 +156,9 @@ static inline void disk_node_poll(struct test_cluster *c, struct test_disk *d, u
     d->in.n = 0;
     if (replica_deadline(r) <= c->now_ns) {
         replica_tick(r, c->now_ns);
+    }
+    if (disk_node_collect_hint(c, d, node)) {
+        return;
     }
     cluster_collect(c, node);
     if (c->tail != first) {

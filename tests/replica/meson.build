@@ -30,6 +30,8 @@ test('replica-kinds', executable('test_replica_kinds', 'test_replica_kinds.c', i
     dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-space', executable('test_replica_space', 'test_replica_space.c', include_directories: root,
     dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
+test('replica-flushes', executable('test_replica_flushes', 'test_replica_flushes.c', include_directories: root,
+    dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
 replica_slow = executable('test_replica_slow', 'test_replica_slow.c', include_directories: root,
     dependencies: [planted_dep, check_dep, cmocka])
 test('replica-slow', replica_slow, suite: 'unit', timeout: 300)

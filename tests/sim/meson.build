@@ -274,10 +274,12 @@ foreach aimed : [
     endforeach
 endforeach
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
+# tests/replica/test_replica_flushes.c finds stage-votes-unflushed.
 foreach aimed : [
     ['races', ['held-read', 'held-written', 'reads-unchecked', 'reads-unheld', 'ignores-proposals']],
     ['doubts', ['held-scanned', 'ignores-promise', 'gives-up', 'copied']],
-    ['power', ['held-read', 'held-written', 'held-scanned', 'unlogged', 'applies-alone', 'abort-returns']],
+    ['power', ['held-read', 'held-written', 'held-scanned', 'unlogged', 'applies-alone', 'abort-returns',
+        'answers-early']],
     ['splits', ['split']],
     ['snapshots', ['viewed']],
 ]

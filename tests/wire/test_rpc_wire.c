@@ -67,6 +67,7 @@ static const struct frame_case cases[] = {
     {{.kind = RPC_FRAME_RANGE_ACK, .seq = 0x01020304, .code = RPC_FRAME_RSP_FRAG},
      GOLDEN("\x0a\x00\x00" SEQ "\x04\x00\x00\x00\x00\x00")},
     {{.kind = RPC_FRAME_CANCEL, .slot = 0x0201, .seq = 0x01020304}, GOLDEN("\x0b\x01\x02" SEQ)},
+    {{.kind = RPC_FRAME_HINT, BODY("xyz")}, GOLDEN("\x0c\x03\x00xyz")},
 };
 
 enum { CASES_N = sizeof(cases) / sizeof(cases[0]) };
@@ -155,7 +156,7 @@ static void impossible_frames_are_refused(void **state)
     for (int kind = 0; kind < 256; kind++) {
         uint8_t frame[32] = {(uint8_t)kind};
 
-        if (kind < RPC_FRAME_REQUEST || kind > RPC_FRAME_CANCEL) {
+        if (kind < RPC_FRAME_REQUEST || kind > RPC_FRAME_HINT) {
             refused(frame, sizeof(frame));
         }
     }

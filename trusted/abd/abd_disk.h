@@ -17,8 +17,12 @@ struct abd_disk_calls {
     void (*needs_flush)(void *ctx, struct bytes key);
     /* A copy has shortened a timer (EXP-6). The value is only a head, with the time left. */
     void (*timer_set)(void *ctx, const struct copy_entry *e);
-    /* A record about a staged commit, which must be flushed before the next message (STG-12). */
-    void (*commit)(void *ctx, enum disk_record kind, struct bytes head, struct bytes rest);
+    /* A record about a staged commit, which must be flushed before the next message (STG-12). With
+     * a `flush_key` that is not empty, it may wait until needs_flush names that key. */
+    void (*commit)(void *ctx, enum disk_record kind, struct bytes head, struct bytes rest,
+                   struct bytes flush_key);
+    /* This replica has accepted a commit, and may tell its home before the flush (STG-17). */
+    void (*hint)(void *ctx, uint8_t home, struct tag tag, const struct write_name *name);
 };
 /* `calls` must outlive the register. */
 void abd_disk_watch(struct abd *a, const struct abd_disk_calls *calls, void *ctx);
@@ -36,6 +40,8 @@ struct abd_gc_summary abd_disk_gc_summary(const struct abd *a);
 
 /* SPC-7: the most that the open stages may still record. */
 uint64_t abd_disk_promised_bytes(const struct abd *a, uint64_t record_overhead);
+/* STG-17: takes a hint from a peer. Returns whether results were recorded, and await a flush. */
+bool abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint);
 /* Records again what a snapshot needs of staged commits. */
 void abd_disk_put_commits(struct abd *a);
 

@@ -104,6 +104,9 @@ static void on_event(struct replica *r, const struct rpc_event *e)
     case RPC_EVENT_CLOSED:
         on_closed(r, e);
         break;
+    case RPC_EVENT_HINT:
+        replica_disk_on_hint(r, e);
+        break;
     }
     if (r->waiters.oldest != NULL) {
         replica_waiters_run(r); /* They go before the next commit of their keys. */
@@ -271,6 +274,9 @@ void replica_tick(struct replica *r, uint64_t now_ns)
         replica_absence_tell(r);
     }
     if (r->disk != NULL) {
+        if (r->disk->flush_at_ns <= now_ns) {
+            replica_disk_flush(r);
+        }
         replica_space_tick(r);
         replica_snapshot_tick(r);
     }
@@ -278,10 +284,8 @@ void replica_tick(struct replica *r, uint64_t now_ns)
 
 static NOINLINE uint64_t disk_deadline(const struct replica *r, uint64_t at_ns)
 {
-    uint64_t snapshot_ns = replica_snapshot_deadline(r), space_ns = replica_space_deadline(r);
-
-    at_ns = snapshot_ns < at_ns ? snapshot_ns : at_ns;
-    return space_ns < at_ns ? space_ns : at_ns;
+    return lesser(lesser(at_ns, r->disk->flush_at_ns),
+                  lesser(replica_snapshot_deadline(r), replica_space_deadline(r)));
 }
 
 uint64_t replica_deadline(const struct replica *r)

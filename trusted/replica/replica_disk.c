@@ -151,13 +151,18 @@ static void on_timer_set(void *group, const struct copy_entry *e)
     }
 }
 
-static void on_commit(void *group, enum disk_record kind, struct bytes head, struct bytes rest)
+static void on_commit(void *group, enum disk_record kind, struct bytes head, struct bytes rest,
+                      struct bytes flush_key)
 {
     struct replica_group *g = group;
 
     replica_disk_put_time(g->replica);
     replica_disk_put(g, kind, head, rest);
-    g->replica->disk->must_flush = true;
+    if (flush_key.n == 0) {
+        g->replica->disk->must_flush = true;
+    } else {
+        note_unflushed(g->replica->disk, flush_key);
+    }
 }
 
 void replica_disk_put_gc(struct replica_group *g)
@@ -199,7 +204,9 @@ void replica_disk_commit(struct replica *r)
     if (d->has_unflushed) {
         memset(d->unflushed, 0, sizeof(d->unflushed));
     }
-    d->must_flush = d->has_unflushed = false;
+    d->must_flush = d->has_unflushed = d->hint.is_sent = false;
+    d->hint.len = 0;
+    d->flush_at_ns = UINT64_MAX;
 }
 
 void replica_disk_flush(struct replica *r)
@@ -226,12 +233,55 @@ void replica_disk_mark(struct replica *r, uint64_t mark)
     r->disk->has_news = false;
 }
 
+/* ---- hints, by which home and partner flush at the same time (STG-17) ---- */
+
+/* A commit that gets no place in the hint only takes longer. */
+static void add_hint(void *group, uint8_t home, struct tag tag, const struct write_name *name)
+{
+    const struct replica_group *g = group;
+    const uint32_t session = g->replica->member_session[g->member_at[home]];
+    struct disk_hint *h = &g->replica->disk->hint;
+    struct writer w = {.to = {h->body, sizeof(h->body)}, .len = h->len};
+
+    if (h->len == 0 || h->session == session) {
+        put_tag(&w, tag);
+        commit_name_put(&w, name);
+        h->session = session;
+        h->len = (uint32_t)w.len;
+    }
+}
+
+bool replica_disk_transmit_hint(struct replica *r, struct mbytes to, struct abi_addr *ret_addr,
+                                size_t *ret_len)
+{
+    struct disk_hint *h = &r->disk->hint;
+
+    if (h->len == 0 || h->is_sent) {
+        return false;
+    }
+    h->is_sent = true;
+    return rpc_transmit_hint(r->rpc, h->session, (struct bytes){h->body, h->len}, to, ret_addr,
+                             ret_len);
+}
+
+void replica_disk_on_hint(struct replica *r, const struct rpc_event *e)
+{
+    const struct replica_group *g = r->groups[0]; /* Commits are staged only in a single group. */
+    const bool is_expected = r->disk != NULL && g != NULL && replica_is_member(e->user);
+    const uint8_t peer = is_expected ? g->place_of[replica_member_of(e->user)] : REPLICA_NOWHERE;
+
+    if (peer != REPLICA_NOWHERE && abd_disk_on_hint(g->abd, peer, e->body)) {
+        /* The flush follows in the next poll, so that the answers of this one do not wait for it. */
+        r->disk->flush_at_ns = lesser(r->disk->flush_at_ns, r->now_ns + 1);
+    }
+}
+
 /* ---- life ---- */
 
 static void watch(struct replica_group *g)
 {
     static const struct abd_disk_calls calls = {on_accepted, replica_disk_need_flush, on_timer_set,
-                                                on_commit};
+                                                on_commit, add_hint};
 
     store_watch(g->store, on_stored, g);
     abd_disk_watch(g->abd, &calls, g);

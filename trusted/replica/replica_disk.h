@@ -28,6 +28,10 @@ static inline size_t replica_disk_room(uint32_t value_max)
  * journal_load does, or for lack of memory; then only replica_fini may follow. */
 RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replica_disk_config *c);
 
+/* STG-17: like replica_transmit, for the one datagram that may leave before the next flush. The
+ * caller sends it alone, and then goes on with replica_transmit. */
+bool replica_disk_transmit_hint(struct replica *r, struct mbytes to, struct abi_addr *ret_addr,
+                                size_t *ret_len);
 /* DUR-4: must be called after replica_transmit, before its datagrams leave. */
 void replica_disk_commit(struct replica *r);
 /* The same for plain writes too, whatever the mode. */

@@ -7,9 +7,17 @@
 #include "trusted/abd/abd_disk.h"
 #include "trusted/replica/replica_disk.h"
 #include "trusted/replica/replica_internal.h"
+#include "trusted/wire/commit_wire.h"
 #include "trusted/wire/disk_wire.h"
 
-enum { DISK_FILTER_LOG = 16 };
+enum { DISK_FILTER_LOG = 16, HINT_MAX = 32 * (TAG_WIRE_LEN + COMMIT_NAME_LEN) };
+
+/* STG-17: the commits of one home that this replica has accepted since its last flush. */
+struct disk_hint {
+    uint32_t session, len;
+    bool is_sent;
+    uint8_t body[HINT_MAX];
+};
 
 /* Where a snapshot stands: the question that a member who copies would ask next. */
 struct disk_snapshot {
@@ -25,7 +33,9 @@ struct replica_disk {
     bool has_unflushed;   /* Some bit of `unflushed` is set. */
     bool is_timed;        /* It writes the records of DUR-21. */
     uint64_t timed_at_ns; /* The time up to here is recorded. */
+    uint64_t flush_at_ns; /* of results that were written ahead (STG-17), or UINT64_MAX */
     uint64_t growth_bytes;
+    struct disk_hint hint;
     struct abd_gc_summary gc[GROUPS_MAX]; /* as recorded last */
     struct disk_snapshot snapshot;
     uint8_t unflushed[(1 << DISK_FILTER_LOG) / 8]; /* by hash of the key, since our last flush */
@@ -39,6 +49,7 @@ void replica_disk_put_gc(struct replica_group *g);
 void replica_disk_put_time(struct replica *r);
 /* As needs_flush in abd_disk.h. */
 void replica_disk_need_flush(void *group, struct bytes key);
+void replica_disk_on_hint(struct replica *r, const struct rpc_event *e);
 /* A group begins here without keys. */
 void replica_disk_add_group(struct replica_group *g);
 /* A group begins with the keys of its parent. */

@@ -3,7 +3,7 @@
 #include "common/check.h"
 #include "trusted/abd/abd_return.h"
 #include "trusted/abd/abd_stages.h"
-#include "trusted/replica/replica_internal.h"
+#include "trusted/replica/replica_disk_internal.h"
 
 /* ---- who is in a group ---- */
 
@@ -232,6 +232,9 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
         if (r->groups[i] != NULL) {
             replica_watches_end(r->groups[i]); /* WCH-6 */
         }
+    }
+    if (r->disk != NULL && r->groups[0] != NULL) {
+        replica_disk_need_flush(r->groups[0], commit_key()); /* STG-18 */
     }
     if (m->groups_n > r->members.groups_n) {
         replica_split(r, m);

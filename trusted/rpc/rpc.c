@@ -142,6 +142,9 @@ static bool take_frame(struct rpc *r, struct rpc_session *s, const struct rpc_fr
     case RPC_FRAME_CANCEL:
         rpc_answer_cancelled(r, s, f);
         return false;
+    case RPC_FRAME_HINT:
+        *ret = (struct rpc_event){RPC_EVENT_HINT, s->index, s->user, .body = f->body};
+        return true;
     case RPC_FRAME_PING:
     case RPC_FRAME_PONG:
         return ping(r, s, f);

@@ -69,6 +69,7 @@ enum rpc_event_kind {
     RPC_EVENT_DOWN,        /* nothing heard for RPC_DEAD_NS although we asked; calls go on trying */
     RPC_EVENT_UP,          /* heard again after DOWN */
     RPC_EVENT_CLOSED, /* the peer closed in order, or a limit was reached; remove the session */
+    RPC_EVENT_HINT,   /* `body` is from rpc_transmit_hint, and needs no answer */
 };
 
 /* Names a request that waits for its answer. Stale handles are refused, never misdirected. */
@@ -85,7 +86,7 @@ struct rpc_event {
     uint64_t cookie;  /* RESPONSE, FAILED */
     enum err err;     /* FAILED, CLOSED */
     struct rpc_request request;
-    struct bytes body; /* REQUEST, RESPONSE: valid until the next rpc_next or rpc_receive */
+    struct bytes body; /* REQUEST, RESPONSE, HINT: valid until the next rpc_next or rpc_receive */
 };
 
 /* A question. `head` is copied; `key` and `value` are borrowed until the call has ended: a RESPONSE
@@ -209,6 +210,10 @@ uint8_t *rpc_reply_small(struct rpc *r, struct rpc_request q, size_t n);
  */
 bool rpc_transmit(struct rpc *r, uint64_t now_ns, struct mbytes to, struct abi_addr *ret_addr,
                   size_t *ret_len);
+/* Seals a datagram with only this hint, ahead of all that waits for rpc_transmit (RPC-32). Returns
+ * false, and drops the hint, if the session cannot carry it now. */
+bool rpc_transmit_hint(struct rpc *r, uint32_t session, struct bytes hint, struct mbytes to,
+                       struct abi_addr *ret_addr, size_t *ret_len);
 
 /* Retransmissions and dead peers. Afterwards drain rpc_next and rpc_transmit. */
 void rpc_tick(struct rpc *r, uint64_t now_ns);

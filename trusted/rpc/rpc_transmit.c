@@ -421,3 +421,19 @@ bool rpc_transmit(struct rpc *r, uint64_t now_ns, struct mbytes to, struct abi_a
     }
     return transmit(r, to, ret_addr, ret_len);
 }
+
+bool rpc_transmit_hint(struct rpc *r, uint32_t session, struct bytes hint, struct mbytes to,
+                       struct abi_addr *ret_addr, size_t *ret_len)
+{
+    struct rpc_session *s = rpc_session_find(r, session);
+    struct writer w = {.to.p = to.p + RPC_HEADER_LEN};
+
+    if (s == NULL || s->ended || !rpc_path_is_proven(s)) {
+        return false;
+    }
+    w.to.n = rpc_path_room(s);
+    rpc_frame_encode(&w, &(struct rpc_frame){.kind = RPC_FRAME_HINT, .body = hint});
+    *ret_addr = s->addr;
+    *ret_len = RPC_OVERHEAD + w.len;
+    return !w.failed && rpc_packet_seal(r, s, to.p, w.len);
+}

@@ -148,18 +148,21 @@ static void take_packets(struct shard *s, const struct abi_poll *io)
 }
 
 /* Sealed in private memory first: an implementation of AES-GCM may read its output back for the
- * tag, and the host must not get a tag under bytes of its choice. */
-static uint32_t give_packets(struct shard *s, struct abi_poll *io)
+ * tag, and the host must not get a tag under bytes of its choice. Returns whether the packets have
+ * to wait for the journal (DUR-4). A hint does not, and so it gets a poll of its own (STG-17). */
+static bool give_packets(struct shard *s, struct abi_poll *io)
 {
+    const struct mbytes to = {s->tx_private, sizeof(s->tx_private)};
+    bool is_hint = false;
     uint32_t n = 0;
 
-    while (n < BURST_MAX) {
+    while (n < BURST_MAX && !is_hint) {
         struct abi_packet p = {.off = n * ABI_PACKET_STRIDE};
         size_t len;
 
-        if (!replica_transmit(s->replica, s->now_ns,
-                              (struct mbytes){s->tx_private, sizeof(s->tx_private)}, &p.addr,
-                              &len)) {
+        is_hint =
+            s->has_disk && n == 0 && replica_disk_transmit_hint(s->replica, to, &p.addr, &len);
+        if (!is_hint && !replica_transmit(s->replica, s->now_ns, to, &p.addr, &len)) {
             break;
         }
         CHECK(len <= DATAGRAM_MAX);
@@ -168,8 +171,8 @@ static uint32_t give_packets(struct shard *s, struct abi_poll *io)
         io->tx[n++] = p;
     }
     io->tx_n = n;
-    io->more = n == BURST_MAX;
-    return n;
+    io->more = n == BURST_MAX || is_hint;
+    return n > 0 && !is_hint;
 }
 
 /* Times may be added to without wrapping: 2^62 ns are 146 years. */
@@ -338,7 +341,7 @@ void shard_poll(struct shard *s, struct abi_poll *io)
     if (replica_deadline(s->replica) <= s->now_ns) {
         replica_tick(s->replica, s->now_ns);
     }
-    sends = give_packets(s, io) > 0;
+    sends = give_packets(s, io);
     if (s->has_disk) {
         serve_disk(s, sends);
     }

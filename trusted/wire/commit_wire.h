@@ -13,6 +13,8 @@
  * An inquiry has none. Between replicas and in a journal, the name of the commit comes first:
  *
  *   name   lane u64 | end_ms u64 | number u16        all zero if the commit only reads
+ *
+ * A hint (STG-17) lists the commits that a partner has accepted, each as tag 16 | name.
  */
 
 #include "common/result.h"

@@ -29,7 +29,7 @@ static bool ranges_rise(const struct rpc_frame *f)
 
 static bool names_call(enum rpc_frame_kind kind)
 {
-    return kind <= RPC_FRAME_WORKING || kind >= RPC_FRAME_RANGE_ACK;
+    return kind <= RPC_FRAME_WORKING || kind == RPC_FRAME_RANGE_ACK || kind == RPC_FRAME_CANCEL;
 }
 
 static bool decode_fields(struct reader *r, struct rpc_frame *f)
@@ -53,11 +53,18 @@ static bool decode_fields(struct reader *r, struct rpc_frame *f)
         f->body.n = get_u8(r) * sizeof(struct rpc_range);
         f->body = get_bytes(r, f->body.n);
         return (f->code == RPC_FRAME_REQ_FRAG || f->code == RPC_FRAME_RSP_FRAG) && ranges_rise(f);
-    case RPC_FRAME_CANCEL:
-    case RPC_FRAME_WORKING:
+    case RPC_FRAME_HINT:
+        f->body = get_bytes(r, get_u16(r));
+        return true;
     case RPC_FRAME_PING:
     case RPC_FRAME_PONG:
+        f->bits = get_u64(r);
+        return true;
     case RPC_FRAME_CLOSE:
+        f->code = get_u8(r);
+        return true;
+    case RPC_FRAME_CANCEL:
+    case RPC_FRAME_WORKING:
         return true;
     case RPC_FRAME_REQUEST:
     case RPC_FRAME_RESPONSE:
@@ -71,21 +78,15 @@ RESULT rpc_frame_decode_other(struct reader *r, struct rpc_frame *ret)
     struct reader at = *r;
     uint8_t kind = get_u8(&at);
     struct rpc_frame f = {.kind = (enum rpc_frame_kind)kind};
-    bool good;
 
-    if (kind < RPC_FRAME_REQUEST || kind > RPC_FRAME_CANCEL) {
+    if (kind < RPC_FRAME_REQUEST || kind > RPC_FRAME_HINT) {
         return ERR_MALFORMED;
     }
     if (names_call(f.kind)) {
         f.slot = get_u16(&at);
         f.seq = get_u32(&at);
-    } else if (kind == RPC_FRAME_CLOSE) {
-        f.code = get_u8(&at);
-    } else {
-        f.bits = get_u64(&at);
     }
-    good = decode_fields(&at, &f);
-    if (!good || at.failed) {
+    if (!decode_fields(&at, &f) || at.failed) {
         return ERR_MALFORMED;
     }
     *r = at;
@@ -113,6 +114,9 @@ static void encode_short(struct writer *w, const struct rpc_frame *f)
         put_u64(w, f->bits);
     } else if (f->kind == RPC_FRAME_CLOSE) {
         put_u8(w, f->code);
+    } else if (f->kind == RPC_FRAME_HINT) {
+        put_u16(w, (uint16_t)f->body.n);
+        put_bytes(w, f->body);
     }
 }
 

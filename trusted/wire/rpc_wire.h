@@ -26,6 +26,8 @@
  *   and from level 2 on:
  *     RANGE_ACK kind 10 | slot u16 | seq u32 | of u8 | upto u32 | n u8 | n (start u32, end u32)
  *     CANCEL    kind 11 | slot u16 | seq u32           (the rest of this request will not come)
+ *   and between members, from level 4 on:
+ *     HINT      kind 12 | len u16 | body               (sent once, and never acknowledged)
  */
 
 #include "common/check.h"
@@ -58,6 +60,7 @@ enum rpc_frame_kind {
     RPC_FRAME_CLOSE,
     RPC_FRAME_RANGE_ACK,
     RPC_FRAME_CANCEL,
+    RPC_FRAME_HINT,
 };
 
 enum {

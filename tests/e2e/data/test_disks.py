@@ -8,6 +8,7 @@ import random
 import socket
 import struct
 import tempfile
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from cluster import OK, UNAVAILABLE, Case, Cluster, kill_all, preload, run, total
@@ -103,6 +104,27 @@ class Disks(Case):
             self.set_disks(2)
             self.status_says(c, "DISK FULL", says=False)
             self.eventually("it catches up", lambda: total(c.shards(2), "keys") == 1506, 120)
+
+    def test_two_replicas_flush_a_commit_at_the_same_time(self):
+        value = "v" * 100000
+
+        def journals():
+            return [sum(f.stat().st_size for f in c.dir.glob(f"disk/node-{node}/shard-*")) for node in (1, 2, 3)]
+
+        def reaches_two_journals():
+            """No flush ends meanwhile. An attempt fails if a replica has begun one for another reason."""
+            before = journals()
+            self.set_disks(1, 2, 3, flush_us=60_000_000)
+            reply = pool.submit(r, "MSET", "a", value, "b", value)
+            self.assertFalse(wait([reply], timeout=0.5).done and reply.result() == "OK", "it was answered without a flush")
+            grown = [now - then > 2 * len(value) for then, now in zip(before, journals())]
+            self.set_disks(1, 2, 3)
+            return reply.result() == "OK" and sum(grown) >= 2
+
+        with Cluster("--durable", "--redis", "any", env=self.env) as c, ThreadPoolExecutor() as pool:
+            with Connection(socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())))) as r:
+                self.assertEqual(r("MSET", "a", "", "b", ""), "OK")
+                self.eventually("home and partner have written it", reaches_two_journals, 60)
 
     def test_a_slow_disk_is_named_and_left(self):
         with Cluster("--flush-interval", 0, env=self.env) as c:

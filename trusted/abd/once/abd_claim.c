@@ -116,7 +116,7 @@ void abd_log_commit_note(struct abd *a, struct write_note *m)
         put_note_head(&w, m);
     }
     a->disk->commit(a->disk_ctx, DISK_NOTES, (struct bytes){head, w.len},
-                    m != NULL ? m->data : (struct bytes){0});
+                    m != NULL ? m->data : (struct bytes){0}, (struct bytes){0});
 }
 
 void abd_log_commit_plan(struct abd *a, const struct abd_note *n)

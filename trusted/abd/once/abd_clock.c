@@ -253,6 +253,7 @@ static void sweep(struct abd *a, struct abd_out *out)
             for (const struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
                 abd_clock_hold(a, l->end_ms); /* STG-8 */
             }
+            abd_need_flush(a, commit_key()); /* STG-18 */
             c->ready = c->swept_ready;
             a->counters.notes = a->once.notes.n;
             abd_quota_review(a);

@@ -56,7 +56,7 @@ static void apply(struct abd *a, struct abd_op *op, struct abd_out *out)
     s->applied_len += rest.n;
     s->is_applied = abd_stage_unapplied(op).n == 0;
     if (s->is_applied) {
-        abd_stage_log_applied(a, &op->name, s->tag, rest);
+        abd_stage_log_finished(a, s, rest);
         abd_stage_release(a, s);
         *longest_ns -= *longest_ns / 8;
         raise_to(longest_ns, lesser(a->now_ns - s->staged_ns, LONGEST_NS_MAX));
@@ -145,8 +145,7 @@ static void on_spread_answer(struct abd *a, struct abd_op *op, uint8_t bit,
 
 /* ---- the verdict (STG-7) ---- */
 
-/* Accepts "done" under the claim 0, unless a claim or the end of the name has come first. */
-static RESULT accept(struct abd *a, const struct write_name *name, struct tag tag)
+RESULT abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag)
 {
     const struct write_plan done = {.kind = PLAN_DONE, .tag = tag};
     const enum err err = abd_plan_accept(a, name, commit_key(), &done, (struct bytes){0});
@@ -382,11 +381,15 @@ static RESULT check_again(struct abd *a, const struct abd_op *op)
         &(struct writer){0}, NULL);
 }
 
+bool abd_stage_tag_is_valid(struct abd *a, const struct abd_op *op, struct tag tag)
+{
+    return tag.ts > op->vote.tag.ts && abd_tag_plausible(a, commit_key(), tag);
+}
+
 static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_answer *m,
                             struct abd_out *out)
 {
-    const bool is_yes = m != NULL && m->kind == PEER_TAG && m->tag.ts > op->vote.tag.ts &&
-                        abd_tag_plausible(a, commit_key(), m->tag);
+    const bool is_yes = m != NULL && m->kind == PEER_TAG && abd_stage_tag_is_valid(a, op, m->tag);
 
     if (m != NULL && m->kind == PEER_REFUSED) {
         drop(a, op, refusal(a, m->err), out); /* The question was asked once (RPC-1). */
@@ -394,7 +397,7 @@ static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_
         const enum err err = is_yes ? check_again(a, op) : ERR_BUSY;
 
         drop(a, op, err == OK ? OK : refusal(a, err), out);
-    } else if (is_yes && accept(a, &op->name, m->tag) == OK) {
+    } else if (is_yes && abd_stage_accept(a, &op->name, m->tag) == OK) {
         a->counters.commits_staged++;
         a->counters.txn_commits += op->stage->holds_n > 1;
         begin_spreading(a, op, m->tag, out);
@@ -422,7 +425,7 @@ static RESULT stage_as_partner(struct abd *a, struct abd_op *op, const struct pe
     TRY(stage(a, op, r.rest, STAGE_PARTNER, out));
     *ret_tag = ask->tag;
     TRY(abd_next_tag(a, commit_key(), ret_tag));
-    return is_named(&op->name) ? accept(a, &op->name, *ret_tag) : OK;
+    return is_named(&op->name) ? abd_stage_accept(a, &op->name, *ret_tag) : OK;
 }
 
 void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out)
@@ -445,6 +448,9 @@ void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out)
     op->stage->tag = tag;
     abd_op_remove_deadline(a, op);
     abd_stage_log_accepted(a, op->stage);
+    if (a->disk != NULL) {
+        a->disk->hint(a->disk_ctx, in->peer, tag, &op->name);
+    }
     await_other_replica(a, op);
 }
 
@@ -490,14 +496,19 @@ void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out)
             begin_spreading(a, s->op, in->ask->tag, out);
         }
         s->op->vote.holders |= in->ask->decides ? abd_bit(in->peer) : 0;
+        s->defers_flush = s->is_on_disk && in->ask->decides && r.rest.n == 0;
         if (!s->is_applied) {
             apply(a, s->op, out);
         }
-        err = s->is_applied ? OK : ERR_HOST_MEMORY;
+        /* STG-18: without a flush this is no vote. The home asks again if it needs one. */
+        err = s->is_applied && !s->defers_flush ? OK : ERR_BUSY;
         s->may_apply = true;
         spread(a, s->op, out);
     } else if (r.rest.n != 0) { /* A partner without its stage knows a majority to have applied. */
         err = apply_unstaged(a, &name, in->ask->tag, r.rest, out);
+    }
+    if (err == OK && !abd_has_plant(a, ABD_PLANT_STAGE_VOTES_UNFLUSHED)) {
+        abd_need_flush(a, commit_key());
     }
     out->answer = (struct peer_answer){.kind = err == OK ? PEER_APPLIED : PEER_REFUSED, .err = err};
 }

@@ -57,6 +57,8 @@ struct abd_stage {
     bool is_home, has_client, has_waiters;
     bool is_on_disk; /* The journal has it as accepted (STG-12). */
     bool may_apply;  /* With this replica's disk, the commit will outlast a return (STG-13). */
+    bool is_written_ahead; /* The home's journal has the results as applied (STG-17). */
+    bool defers_flush;     /* The partner applies it without a flush (STG-18). */
     bool is_applied, is_fetching;
     struct store_hold holds[];
 };
@@ -72,6 +74,11 @@ static inline struct bytes abd_stage_unapplied(const struct abd_op *op)
 
     return (struct bytes){all.p + op->stage->applied_len, all.n - op->stage->applied_len};
 }
+
+/* Accepts "done" under the claim 0, unless a claim or the end of the name has come first. */
+RESULT abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag);
+/* Whether the partner may have chosen this tag for the commit of this home. */
+bool abd_stage_tag_is_valid(struct abd *a, const struct abd_op *op, struct tag tag);
 
 void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out);
 void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out);
@@ -110,6 +117,8 @@ void abd_stage_log_accepted(struct abd *a, struct abd_stage *s);
 /* Records that these results were applied. With a name, that also ends its stage. */
 void abd_stage_log_applied(struct abd *a, const struct write_name *name, struct tag tag,
                            struct bytes results);
+/* The same for the last results of a stage, which may need no further record or flush. */
+void abd_stage_log_finished(struct abd *a, const struct abd_stage *s, struct bytes results);
 /* STG-14: a return pauses this replica, which keeps an accepted commit as a note. */
 void abd_stage_keep_for_return(struct abd *a, struct abd_stage *s);
 

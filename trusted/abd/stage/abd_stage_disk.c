@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Staged commits in a journal, and in a return from disks (STG-12 to STG-14).
+ * Staged commits in a journal, and in a return from disks (STG-12 to STG-14, STG-17, STG-18).
  *
  * An accepted commit is recorded as a note under a name that is derived from its own. The note's
  * data is the commit's name and its results. So a return copies it like any other note, and drops
@@ -65,11 +65,12 @@ void abd_stage_log_accepted(struct abd *a, struct abd_stage *s)
 
         abd_log_commit_note(a, &m);
         s->is_on_disk = true;
+        s->is_written_ahead = false; /* A later record has to end this note. */
     }
 }
 
-void abd_stage_log_applied(struct abd *a, const struct write_name *name, struct tag tag,
-                           struct bytes results)
+static void log_results(struct abd *a, const struct write_name *name, struct tag tag,
+                        struct bytes results, struct bytes flush_key)
 {
     uint8_t head[TAG_WIRE_LEN + COMMIT_NAME_LEN];
     struct writer w = {.to = {head, sizeof(head)}};
@@ -77,8 +78,51 @@ void abd_stage_log_applied(struct abd *a, const struct write_name *name, struct 
     if (a->disk != NULL && (is_named(name) || results.n != 0)) {
         put_tag(&w, tag);
         commit_name_put(&w, name);
-        a->disk->commit(a->disk_ctx, DISK_COMMIT, (struct bytes){head, w.len}, results);
+        a->disk->commit(a->disk_ctx, DISK_COMMIT, (struct bytes){head, w.len}, results, flush_key);
     }
+}
+
+void abd_stage_log_applied(struct abd *a, const struct write_name *name, struct tag tag,
+                           struct bytes results)
+{
+    log_results(a, name, tag, results, (struct bytes){0});
+}
+
+/* The commit's name serves as the key, so that its answer waits for no other commit's flush. */
+static struct bytes flush_key_of(const struct abd_stage *s)
+{
+    return (struct bytes){s->op->value, COMMIT_NAME_LEN};
+}
+
+void abd_stage_log_finished(struct abd *a, const struct abd_stage *s, struct bytes results)
+{
+    if (s->is_written_ahead) {
+        abd_need_flush(a, flush_key_of(s));
+    } else {
+        log_results(a, &s->op->name, s->tag, results,
+                    s->defers_flush ? commit_key() : (struct bytes){0});
+    }
+}
+
+/* The commit is decided now, but the home shows nothing of it until the partner has flushed. */
+bool abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
+{
+    bool has_recorded = false;
+
+    for (struct reader r = {.rest = hint}; r.rest.n >= TAG_WIRE_LEN + COMMIT_NAME_LEN;) {
+        const struct tag tag = get_tag(&r);
+        const struct write_name name = commit_name_get(&r);
+        struct abd_stage *s = abd_stage_find(a, &name);
+
+        if (s != NULL && s->partner == abd_bit(peer) && s->epoch == a->config.epoch &&
+            tag_is_zero(s->tag) && abd_stage_tag_is_valid(a, s->op, tag) &&
+            abd_stage_accept(a, &name, tag) == OK) {
+            s->tag = tag;
+            s->is_written_ahead = has_recorded = true;
+            log_results(a, &name, tag, abd_stage_results(s->op), flush_key_of(s));
+        }
+    }
+    return has_recorded;
 }
 
 void abd_disk_put_commits(struct abd *a)
@@ -92,6 +136,7 @@ void abd_disk_put_commits(struct abd *a)
     for (struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
         struct abd_stage *s = (struct abd_stage *)l;
 
+        s->is_written_ahead = false; /* That record is in the former file. */
         if (s->is_on_disk) {
             s->is_on_disk = false;
             abd_stage_log_accepted(a, s);

@@ -1,0 +1,256 @@
+// SPDX-License-Identifier: Apache-2.0
+/* STG-17 and STG-18: the flushes that a staged commit waits for, in virtual time. */
+#include "sim/faults/replica_plants.h"
+#include "tests/replica/disk_world.h"
+#include "trusted/replica/replica_disk_internal.h"
+#include "trusted/store/store_holds.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { CAPACITY = 64 << 20, FLUSH_NS = 2000000, COMMITS = 200 };
+
+static struct disk_world *x;
+static struct user *user;
+static struct txn *txn;
+
+static struct replica *replica_at(unsigned node)
+{
+    return x->w->c.nodes[node].replica;
+}
+
+static bool holds_keys(unsigned node)
+{
+    return store_has_holds(replica_store(replica_at(node)));
+}
+
+static void begin_commit(void)
+{
+    txn = user_begin(user, NULL);
+    assert_int_equal(txn_write(txn, &(struct txn_write){.key = text("a"), .value = text("1")}), OK);
+    assert_int_equal(txn_write(txn, &(struct txn_write){.key = text("b"), .value = text("2")}), OK);
+    assert_int_equal(txn_commit(txn, x->w->c.now_ns, 0), OK);
+}
+
+static void await_commit(void)
+{
+    struct txn_event e;
+
+    while (!txns_take(user->txns, &e)) {
+        disk_world_hop(x);
+    }
+    assert_int_equal(e.status, OK);
+    txn_free(txn);
+}
+
+static void begin(uint64_t plant)
+{
+    x = disk_world_open((const uint64_t[]){CAPACITY, CAPACITY, CAPACITY}, FLUSH_NS, plant);
+    user = world_user(x->w, LEVEL_NEWEST, NULL);
+    disk_world_pass(x, 1100 * MS); /* The replicas agree on the time. */
+    x->hop_ns = 10 * US;
+    begin_commit();
+    await_commit();
+    disk_world_pass(x, 20 * MS);
+}
+
+/* Returns the next node that stages the commit, other than `known`. */
+static unsigned await_stage(unsigned known)
+{
+    for (;;) {
+        disk_world_hop(x);
+        for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+            if (node != known && holds_keys(node)) {
+                return node;
+            }
+        }
+    }
+}
+
+/* Each commit begins when the one before it is answered. Returns how many of them take as long as
+ * so many flushes. A few take longer, because the client sometimes tries another home. */
+static unsigned count_commits_that_take(uint64_t flushes)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < COMMITS; i++) {
+        const uint64_t least_ns = x->w->c.now_ns + flushes * FLUSH_NS;
+
+        begin_commit();
+        await_commit();
+        n += x->w->c.now_ns >= least_ns && x->w->c.now_ns < least_ns + FLUSH_NS / 10;
+    }
+    return n;
+}
+
+static void test_a_commit_waits_for_one_flush(void **state)
+{
+    (void)state;
+    begin(0);
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        x->disks[node].flushes_n = 0;
+    }
+    assert_in_range(count_commits_that_take(1), COMMITS * 9 / 10, COMMITS);
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        assert_in_range(x->disks[node].flushes_n, 1, COMMITS * 11 / 10);
+    }
+    disk_world_close(x);
+}
+
+static void test_a_lost_hint_costs_a_second_flush(void **state)
+{
+    (void)state;
+    begin(0);
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        x->disks[node].loses_hints = true;
+    }
+    assert_in_range(count_commits_that_take(2), COMMITS * 9 / 10, COMMITS);
+    disk_world_close(x);
+}
+
+static void test_the_answer_waits_for_both_disks(void **state)
+{
+    (void)state;
+    for (unsigned is_home_slow = 0; is_home_slow < 2; is_home_slow++) {
+        unsigned home, partner;
+        uint64_t began_ns;
+
+        begin(0);
+        began_ns = x->w->c.now_ns;
+        begin_commit();
+        home = await_stage(CLUSTER_NODES);
+        partner = await_stage(home);
+        x->disks[home].flush_ns = is_home_slow ? 10 * MS : 0;
+        x->disks[partner].flush_ns = is_home_slow ? 0 : 10 * MS;
+        await_commit();
+        assert_in_range(x->w->c.now_ns - began_ns, 10 * MS, 11 * MS);
+        disk_world_close(x);
+    }
+}
+
+/* Commits, and returns the partner once that has applied the commit without a flush. */
+static unsigned apply_at_partner(bool is_third_stalled)
+{
+    unsigned home, partner;
+
+    begin_commit();
+    home = await_stage(CLUSTER_NODES);
+    partner = await_stage(home);
+    if (is_third_stalled) {
+        x->disks[0 + 1 + 2 - home - partner].busy_until_ns = UINT64_MAX;
+    }
+    await_commit();
+    while (holds_keys(partner)) {
+        disk_world_hop(x);
+    }
+    x->disks[partner].flushes_n = 0;
+    return partner;
+}
+
+static bool partner_flushes_for_a_stalled_third(uint64_t plant)
+{
+    unsigned partner;
+    bool has_flushed;
+
+    begin(plant);
+    partner = apply_at_partner(true);
+    disk_world_pass(x, 20 * MS);
+    has_flushed = x->disks[partner].flushes_n != 0;
+    disk_world_close(x);
+    return has_flushed;
+}
+
+static void test_the_partner_flushes_before_it_votes(void **state)
+{
+    (void)state;
+    assert_true(partner_flushes_for_a_stalled_third(0));
+    assert_false(partner_flushes_for_a_stalled_third(ABD_PLANT_STAGE_VOTES_UNFLUSHED));
+}
+
+static void test_the_partner_flushes_before_the_name_can_end(void **state)
+{
+    unsigned partner;
+
+    (void)state;
+    begin(0);
+    partner = apply_at_partner(false);
+    disk_world_pass(x, 20 * MS);
+    assert_int_equal(x->disks[partner].flushes_n, 0);
+    x->hop_ns = 100 * US;
+    disk_world_pass(x, 2 * ABD_CLOCK_NS);
+    assert_int_equal(x->disks[partner].flushes_n, 1);
+    disk_world_close(x);
+}
+
+static void test_the_partner_flushes_for_a_new_configuration(void **state)
+{
+    struct replica_members next;
+    unsigned partner;
+
+    (void)state;
+    begin(0);
+    partner = apply_at_partner(false);
+    next = replica_at(partner)->members;
+    next.epoch++;
+    replica_reconfigure(replica_at(partner), x->w->c.now_ns, &next);
+    replica_disk_commit(replica_at(partner));
+    assert_int_equal(x->disks[partner].flushes_n, 1);
+    disk_world_close(x);
+}
+
+/* Returns whether the home records results for this hint. */
+static bool takes_hint(unsigned home, enum replica_peer_kind kind, unsigned from, struct bytes body)
+{
+    const struct journal *j = &replica_at(home)->disk->journal;
+    const uint32_t before = j->next.used;
+
+    replica_disk_on_hint(replica_at(home),
+                         &(struct rpc_event){.user = (uint64_t)kind << 8 | from, .body = body});
+    return j->next.used != before;
+}
+
+static void test_only_the_partner_can_hint(void **state)
+{
+    const struct disk_hint *sent;
+    struct disk_hint untagged;
+    struct bytes body;
+    unsigned home, partner;
+
+    (void)state;
+    begin(0);
+    begin_commit();
+    home = await_stage(CLUSTER_NODES);
+    partner = await_stage(home);
+    sent = &replica_at(partner)->disk->hint;
+    body = (struct bytes){sent->body, sent->len};
+    untagged = *sent;
+    memset(untagged.body, 0, TAG_WIRE_LEN);
+    assert_false(takes_hint(home, REPLICA_PEER_CLIENT, partner, body));
+    assert_false(takes_hint(home, REPLICA_PEER_MEMBER, 0 + 1 + 2 - home - partner, body));
+    assert_false(
+        takes_hint(home, REPLICA_PEER_MEMBER, partner, (struct bytes){untagged.body, body.n}));
+    for (size_t n = 0; n < body.n; n++) {
+        assert_false(takes_hint(home, REPLICA_PEER_MEMBER, partner, (struct bytes){body.p, n}));
+    }
+    assert_true(takes_hint(home, REPLICA_PEER_MEMBER, partner, body));
+    assert_false(takes_hint(home, REPLICA_PEER_MEMBER, partner, body));
+    await_commit();
+    disk_world_close(x);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_commit_waits_for_one_flush),
+        cmocka_unit_test(test_a_lost_hint_costs_a_second_flush),
+        cmocka_unit_test(test_the_answer_waits_for_both_disks),
+        cmocka_unit_test(test_the_partner_flushes_before_it_votes),
+        cmocka_unit_test(test_the_partner_flushes_before_the_name_can_end),
+        cmocka_unit_test(test_the_partner_flushes_for_a_new_configuration),
+        cmocka_unit_test(test_only_the_partner_can_hint),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
