@@ -44,6 +44,8 @@ uint64_t client_round_trip_ns(const struct avo_client *c);
 uint64_t client_nearest_ns(const struct avo_client *c);
 /* STG-1: whether a transaction commits in one round trip. */
 bool client_stages_commits(const struct avo_client *c);
+/* STG-19: whether a transaction is faster than a conditional write of its one key. */
+bool client_stages_single_keys(const struct avo_client *c);
 
 /* The format level and the epoch of the configuration that the client goes by. */
 uint32_t client_format_level(const struct avo_client *c);

@@ -269,6 +269,11 @@ bool client_stages_commits(const struct avo_client *c)
     return c->core != NULL && core_stages_commits(c->core);
 }
 
+bool client_stages_single_keys(const struct avo_client *c)
+{
+    return c->core != NULL && core_stages_single_keys(c->core);
+}
+
 uint64_t client_nearest_ns(const struct avo_client *c)
 {
     return c->core == NULL ? 0 : core_nearest_ns(c->core);

@@ -157,6 +157,8 @@ void core_set_level(struct core *c, uint32_t level);
 bool core_has_kinds(const struct core *c);
 /* STG-1: whether the cluster stages commits. */
 bool core_stages_commits(const struct core *c);
+/* STG-19: whether that is also the fastest way to update one key. */
+bool core_stages_single_keys(const struct core *c);
 /* KND-3: it no longer tells the replicas that it knows kinds, and is answered like release 0.2. */
 void core_disown_kinds(struct core *c);
 /* CLI-43: operations leave a silent replica after a few round trips instead of a second. */

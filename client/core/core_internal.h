@@ -83,6 +83,7 @@ struct core {
     uint32_t level;
     bool has_map, has_names;
     bool knows_kinds, disowns_kinds;
+    bool is_durable;       /* The replica that last told the time has a journal. */
     bool names_all;        /* LEVEL_0_3: steps too, and when the replicas are short of memory */
     bool are_disks_full;   /* as the last answer HOST_MEMORY said */
     bool asks_for_flushes; /* DUR-20 */

@@ -37,6 +37,11 @@ bool core_stages_commits(const struct core *c)
            c->map.groups_n == 1 && core_majority(c, 0) == 2 && !c->config.avoids_stages;
 }
 
+bool core_stages_single_keys(const struct core *c)
+{
+    return c->is_durable && core_stages_commits(c);
+}
+
 bool core_steps_end(const struct core *c)
 {
     return c->names_all && !planted(c->plants, CORE_PLANT_TXN_ENDLESS);
@@ -363,6 +368,7 @@ static void note_reading(struct core *c, const struct op *o, const struct client
 {
     struct part_names *names = names_of(c, o);
 
+    c->is_durable = m->tag.writer == 1;
     names->clock_ms = m->tag.ts;
     names->read_at_ns = c->now_ns;
     names->good_until_ns = c->now_ns + READING_LASTS_NS;

@@ -451,9 +451,38 @@ static void was_written(struct txns *x, struct job *j, const struct core_complet
 
 /* ---- from state to state ---- */
 
-void txn_commit_with_intents(struct txn *t)
+/* Whether it has at most one key, and no read that its commit has to confirm apart. */
+static bool is_alone(const struct txn *t)
 {
-    if (t->writes_n == 0) {
+    const bool has_near_reads =
+        t->keys != NULL && (t->keys->has_near_ttl || (t->keys->is_near && t->writes_n == 0));
+
+    return t->keys_n <= 1 && t->ranges == NULL && !t->has_receipt && !has_near_reads;
+}
+
+/* Whether one read-modify-write can commit it. */
+static bool is_one_write(const struct txn *t)
+{
+    return is_alone(t) && t->keys != NULL && t->writes_n != 0 && !t->only_removes &&
+           !t->keys->has_intent && t->keys->job.kind == NULL;
+}
+
+static bool should_stage(const struct txn *t)
+{
+    if (t->has_receipt) {
+        return is_named(&t->reserved_name);
+    }
+    return (!is_one_write(t) || core_stages_single_keys(t->txns->config.core)) && txn_may_stage(t);
+}
+
+void txn_commit_unstaged(struct txn *t)
+{
+    static const struct job_kind alone = {submit_alone, was_written};
+
+    if (is_one_write(t)) {
+        t->state = TXN_DECIDING;
+        txn_job_start(t->txns, t, &t->keys->job, &alone);
+    } else if (t->writes_n == 0) {
         place_all(t);
     } else {
         t->state = TXN_OPENING;
@@ -529,26 +558,18 @@ static void promise_end(struct txn *t, uint64_t user)
 
 RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
 {
-    static const struct job_kind alone = {submit_alone, was_written};
-    const bool has_near_reads =
-        t->keys != NULL && (t->keys->has_near_ttl || (t->keys->is_near && t->writes_n == 0));
-    bool is_alone = t->keys_n <= 1 && t->ranges == NULL && !t->has_receipt && !has_near_reads;
-
     if (t->state != TXN_RUNNING || t->gets_n != 0) {
         txn_spoil(t, ERR_USAGE);
         return t->failure != OK ? t->failure : ERR_USAGE;
     }
     t->deadline_at_ns = txn_deadline_from(t, now_ns);
     promise_end(t, user);
-    if (is_alone && (t->keys == NULL || t->writes_n == 0)) {
+    if (is_alone(t) && (t->keys == NULL || t->writes_n == 0)) {
         txn_succeed(t);
-    } else if (is_alone && !t->only_removes && !t->keys->has_intent && t->keys->job.kind == NULL) {
-        t->state = TXN_DECIDING;
-        txn_job_start(t->txns, t, &t->keys->job, &alone);
-    } else if (t->has_receipt ? is_named(&t->reserved_name) : txn_may_stage(t)) {
+    } else if (should_stage(t)) {
         t->state = TXN_STAGING;
     } else {
-        txn_commit_with_intents(t);
+        txn_commit_unstaged(t);
     }
     if (t->state == TXN_OPENING && !t->is_large &&
         (t->is_for_update || txn_has_plant(t, CORE_PLANT_TXN_VALIDATES_UNHELD))) {

@@ -235,7 +235,8 @@ bool txn_need_record(struct txn *t);
 /* Fills in what PLACE and HOLD have in common. */
 void txn_name_intent(const struct txn *t, struct txn_step *step);
 void txn_succeed(struct txn *t);
-void txn_commit_with_intents(struct txn *t);
+/* Commits by one read-modify-write if that is enough, and otherwise with intents. */
+void txn_commit_unstaged(struct txn *t);
 void txn_fail(struct txn *t, enum err why, uint8_t lacks);
 /* A PLACE or HOLD has ended so. */
 void txn_note_intent(struct txn *t, struct txn_key *k, enum err status);

@@ -132,7 +132,7 @@ static void was_staged(struct txns *x, struct job *j, const struct core_completi
     } else if (is_conflict && has_reads(t)) {
         txn_fail(t, ERR_CONFLICT, 0);
     } else if (!may_succeed || ++t->stages_n == ATTEMPTS_MAX) {
-        txn_commit_with_intents(t);
+        txn_commit_unstaged(t);
     }
 }
 

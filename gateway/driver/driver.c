@@ -210,6 +210,7 @@ static void collect(struct driver_user *d)
             d->user.nearest_us = client_nearest_ns(d->client) / 1000;
         }
         d->user.stages_commits = client_stages_commits(d->client);
+        d->user.stages_single_keys = client_stages_single_keys(d->client);
         d->user.eviction = client_eviction(d->client, &d->user.host_memory);
     } else {
         d->user.wait_text = client_wait_text(d->client);

@@ -246,6 +246,7 @@ struct user {
     bool shares_channels;            /* with other gateways; the driver serves its outbox */
     bool has_message_backlog;        /* Its writes wait until messages have left (PUB-16). */
     bool stages_commits;             /* A transaction commits in one round trip (STG-1). */
+    bool stages_single_keys;         /* It is also faster than a conditional write (STG-19). */
     bool may_forward;                /* The level has tunnels, and the program allows it. */
     bool has_no_watches;             /* The cluster is below level 2. */
     bool is_leaving;       /* It is being closed, and starts no further work in the background. */

@@ -46,7 +46,8 @@ struct plan plan_choose(const struct plan_input *in)
     }
 
     p.is_transaction = in->keys_n > 1 || h->needs_transaction || !plan_is_optimistic(&p) ||
-                       h->conflicts >= CONFLICTS_BEFORE_TRANSACTION;
+                       h->conflicts >= CONFLICTS_BEFORE_TRANSACTION ||
+                       (in->stages_single_keys && in->writes && in->reads_first_key);
     p.gives_way = in->can_forward && in->writes && h->conflicts == 0;
     return p;
 }

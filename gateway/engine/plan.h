@@ -61,10 +61,12 @@ struct plan_input {
     enum plan_holds previous_holds; /* of the attempt before */
     size_t keys_n;
     bool writes;
+    bool reads_first_key; /* Its steps need that key's value or version. */
     bool has_scanned;
     bool watches_absent_key; /* GW-33 */
     bool can_forward;
-    bool stages_commits; /* STG-1 */
+    bool stages_commits;     /* STG-1 */
+    bool stages_single_keys; /* STG-19 */
 };
 
 struct plan plan_choose(const struct plan_input *in);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* STG-17 and STG-18: the flushes that a staged commit waits for, in virtual time. */
+/* STG-17 to STG-19: the flushes that a staged commit waits for, in virtual time. */
 #include "sim/faults/replica_plants.h"
 #include "tests/replica/disk_world.h"
 #include "trusted/replica/replica_disk_internal.h"
@@ -15,6 +15,7 @@ enum { CAPACITY = 64 << 20, FLUSH_NS = 2000000, COMMITS = 200 };
 static struct disk_world *x;
 static struct user *user;
 static struct txn *txn;
+static unsigned keys_n; /* of each commit */
 
 static struct replica *replica_at(unsigned node)
 {
@@ -29,8 +30,11 @@ static bool holds_keys(unsigned node)
 static void begin_commit(void)
 {
     txn = user_begin(user, NULL);
-    assert_int_equal(txn_write(txn, &(struct txn_write){.key = text("a"), .value = text("1")}), OK);
-    assert_int_equal(txn_write(txn, &(struct txn_write){.key = text("b"), .value = text("2")}), OK);
+    for (unsigned i = 0; i < keys_n; i++) {
+        const struct txn_write w = {.key = text(i == 0 ? "a" : "b"), .value = text("value")};
+
+        assert_int_equal(txn_write(txn, &w), OK);
+    }
     assert_int_equal(txn_commit(txn, x->w->c.now_ns, 0), OK);
 }
 
@@ -51,6 +55,7 @@ static void begin(uint64_t plant)
     user = world_user(x->w, LEVEL_NEWEST, NULL);
     disk_world_pass(x, 1100 * MS); /* The replicas agree on the time. */
     x->hop_ns = 10 * US;
+    keys_n = 2;
     begin_commit();
     await_commit();
     disk_world_pass(x, 20 * MS);
@@ -96,6 +101,15 @@ static void test_a_commit_waits_for_one_flush(void **state)
     for (unsigned node = 0; node < CLUSTER_NODES; node++) {
         assert_in_range(x->disks[node].flushes_n, 1, COMMITS * 11 / 10);
     }
+    disk_world_close(x);
+}
+
+static void test_so_does_a_commit_of_one_key(void **state)
+{
+    (void)state;
+    begin(0);
+    keys_n = 1;
+    assert_in_range(count_commits_that_take(1), COMMITS * 9 / 10, COMMITS);
     disk_world_close(x);
 }
 
@@ -244,6 +258,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_commit_waits_for_one_flush),
+        cmocka_unit_test(test_so_does_a_commit_of_one_key),
         cmocka_unit_test(test_a_lost_hint_costs_a_second_flush),
         cmocka_unit_test(test_the_answer_waits_for_both_disks),
         cmocka_unit_test(test_the_partner_flushes_before_it_votes),

@@ -24,7 +24,8 @@
  *             2: ttl_ms u64 follows the value
  *             4: this is the verdict on a repetition
  *             high four bits: the kind of the value that was found
- *             TIMEOUT, and OK to CLOCK: tag.ts is the time of the group (ONCE-2)
+ *             TIMEOUT, and OK to CLOCK: tag.ts is the time of the group (ONCE-2), and
+ *             tag.writer is 1 if the replica is durable (STG-19)
  *             NOT_FOUND to such a client, without a tombstone: tag.ts is the gc epoch (TXN-8)
  *             EPOCH: the replica does not serve this key, in the epoch that stands in tag.ts
  */

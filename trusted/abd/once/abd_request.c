@@ -37,7 +37,7 @@ static ALWAYS_INLINE bool answer_by_name(struct abd *a, const struct abd_in *in,
         return false;
     }
     abd_reply_now(a, in->user, err, out);
-    out->reply.response.tag.ts = abd_clock_now(a);
+    out->reply.response.tag = (struct tag){.ts = abd_clock_now(a), .writer = a->disk != NULL};
     return true;
 }
 
