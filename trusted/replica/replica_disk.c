@@ -271,7 +271,7 @@ void replica_disk_on_hint(struct replica *r, const struct rpc_event *e)
     const uint8_t peer = is_expected ? g->place_of[replica_member_of(e->user)] : REPLICA_NOWHERE;
 
     if (peer != REPLICA_NOWHERE && abd_disk_on_hint(g->abd, peer, e->body)) {
-        /* The flush follows in the next poll, so that the answers of this one do not wait for it. */
+        /* The flush follows in the next poll, so that this poll's answers do not wait. */
         r->disk->flush_at_ns = lesser(r->disk->flush_at_ns, r->now_ns + 1);
     }
 }
