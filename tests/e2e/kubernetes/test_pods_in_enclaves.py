@@ -119,9 +119,12 @@ class InEnclaves(Lab):
         self.open_a_backup()
         self.scale_and_grow()
         self.logs = self.read_logs()
-        self.lose_all_pods()
+        self.delete_all_pods()
         self.await_pods()
         self.check("the deletion of all pods")
+        self.lose_all_pods()
+        self.await_pods()
+        self.check("the loss of all pods")
         self.assertEqual(self.redis(f"get {KEY}"), VALUE)
         self.assertIsNone(capture.poll())
         capture.terminate()
@@ -207,8 +210,12 @@ class InEnclaves(Lab):
         self.assertEqual([m["host_memory"] for m in self.cluster()["members"]], [128 << 20] * 3)
         self.check("three larger nodes")
 
+    def delete_all_pods(self, *words):
+        self.kubectl("delete", "pods", "-l", "app.kubernetes.io/instance=avocado", f"--timeout={HANG_S}s", *words)
+
     def lose_all_pods(self):
-        self.kubectl("delete", "pods", "-l", "app.kubernetes.io/instance=avocado", f"--timeout={HANG_S}s")
+        """With their grace period, two nodes would serve on until the third is back, which needs a CAS."""
+        self.delete_all_pods("--now")
 
     def move_to_other_processors(self):
         """Another processor derives another seal key, so no member of the CAS can open its state."""
