@@ -38,8 +38,6 @@ struct abd_gc_summary {
 };
 struct abd_gc_summary abd_disk_gc_summary(const struct abd *a);
 
-/* SPC-7: the most that the open stages may still record. */
-uint64_t abd_disk_promised_bytes(const struct abd *a, uint64_t record_overhead);
 /* STG-17: takes a hint from a peer. Returns whether results were recorded, and await a flush. */
 bool abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint);
 /* Records again what a snapshot needs of staged commits. */

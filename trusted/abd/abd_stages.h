@@ -14,6 +14,12 @@ bool abd_stages_are_open(const struct abd *a);
 /* STG-10: whether that holds for a commit of an earlier configuration. */
 bool abd_stages_stop_copies(const struct abd *a);
 
+/* SPC-7: a journal may get the results of a stage as accepted, as decided and as applied. */
+enum { STAGE_RECORDS_MAX = 3 };
+
+/* The results that open stages have yet to apply, with `overhead` bytes for each stage. */
+uint64_t abd_stages_unapplied_bytes(const struct abd *a, uint64_t overhead);
+
 /* No stage that has begun so far has a greater number. */
 uint64_t abd_stages_latest(const struct abd *a);
 /* Returns false if the stage holds no key any more. Otherwise its release counts as a wakeup. */

@@ -11,9 +11,9 @@
 #include "trusted/wire/deadline_index.h"
 #include "trusted/wire/key_space.h"
 
+#include "trusted/abd/abd_stages.h"
 #include "trusted/replica/replica_disk_internal.h"
 #include "trusted/wire/batch_wire.h"
-#include "trusted/wire/commit_wire.h"
 
 enum {
     UNITS_WANTED = 4,
@@ -94,6 +94,7 @@ static void catch_up(struct replica *r)
 static void check(struct replica *r, uint64_t coming)
 {
     const struct replica_disk *d = r->disk;
+    const struct replica_group *g = r->groups[0]; /* Only a single group stages commits. */
     const unsigned file = d->journal.file;
     struct replica_space *s = r->space;
     uint64_t needed = d->journal.size[file] + d->journal.next.used, more;
@@ -102,7 +103,7 @@ static void check(struct replica *r, uint64_t coming)
     s->unit = (int64_t)(s->config.unit_bytes + s->data_bytes / DATA_PER_UNIT);
     s->written = 0;
     s->promised_bytes =
-        r->groups[0] == NULL ? 0 : abd_disk_promised_bytes(r->groups[0]->abd, JOURNAL_SECTOR);
+        g == NULL ? 0 : STAGE_RECORDS_MAX * abd_stages_unapplied_bytes(g->abd, JOURNAL_SECTOR);
     more = UNITS_WANTED * (uint64_t)s->unit + coming + s->promised_bytes;
     if (is_in_snapshot(r)) {
         needed += s->data_bytes > d->snapshot.bytes ? s->data_bytes - d->snapshot.bytes : 0;

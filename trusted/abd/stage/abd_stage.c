@@ -296,10 +296,12 @@ static RESULT stage(struct abd *a, struct abd_op *op, struct bytes items, enum s
     if ((size.writes_n != 0) != is_named(&op->name) || abd_stage_find(a, &op->name) != NULL) {
         return ERR_USAGE;
     }
-    /* STORE-29: each result is admitted alone, and each other home may be staging as much. */
+    /* STORE-29: each result is admitted alone, and each other home may be staging as much. The
+     * partner checks this too, because the home may lack the latest commits. */
     if (!may_stage(a, size.writes_n != 0) ||
-        (role == STAGE_HOME && size.writes_n > 1 &&
-         size.result_bytes * a->config.members_n > store_headroom(a->store))) {
+        (size.writes_n > 1 &&
+         (size.result_bytes + abd_stages_unapplied_bytes(a, 0)) * a->config.members_n >
+             store_headroom(a->store))) {
         return COMMIT_DECLINED;
     }
     TRY(abd_stage_open(a, op, &size, role == STAGE_HOME ? COMMIT_NAME_LEN + items.n : 0, out));

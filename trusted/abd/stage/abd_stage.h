@@ -15,6 +15,7 @@
  * in the phase STAGED until it knows the verdict, and then in SPREAD until a majority has applied.
  */
 
+#include "trusted/abd/abd_stages.h"
 #include "trusted/abd/once/abd_once.h"
 #include "trusted/store/store_holds.h"
 
@@ -106,9 +107,6 @@ void abd_stage_close(struct abd *a, struct abd_stage *s);
 struct abd_stage *abd_stage_find(const struct abd *a, const struct write_name *name);
 
 /* ---- abd_stage_disk.c: durable mode ---- */
-
-/* SPC-7: a journal may get the results of a stage as accepted, as decided and as applied. */
-enum { STAGE_RECORDS_MAX = 3 };
 
 /* HOST_MEMORY: the journal has no space for so many bytes of results. */
 RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_deletes);

@@ -44,18 +44,6 @@ RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_delete
     return a->disk == NULL || store_allows(a->store, &w) ? OK : ERR_HOST_MEMORY;
 }
 
-uint64_t abd_disk_promised_bytes(const struct abd *a, uint64_t record_overhead)
-{
-    uint64_t sum = 0;
-
-    for (const struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
-        const struct abd_stage *s = (const struct abd_stage *)l;
-
-        sum += s->is_applied ? 0 : s->op->vote.value_len + record_overhead;
-    }
-    return STAGE_RECORDS_MAX * sum;
-}
-
 /* ---- recording ---- */
 
 void abd_stage_log_accepted(struct abd *a, struct abd_stage *s)

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The memory of a stage, the keys that it holds, and which stage a message has to wait for. */
-#include "trusted/abd/abd_stages.h"
 #include "trusted/abd/stage/abd_stage.h"
 
 RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size *size,
@@ -101,6 +100,18 @@ void abd_stages_forbid_until(struct abd *a, uint64_t at_ns)
 bool abd_stages_are_open(const struct abd *a)
 {
     return a->once.stages.oldest != NULL;
+}
+
+uint64_t abd_stages_unapplied_bytes(const struct abd *a, uint64_t overhead)
+{
+    uint64_t sum = 0;
+
+    for (const struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
+        const struct abd_stage *s = (const struct abd_stage *)l;
+
+        sum += s->is_applied ? 0 : s->op->vote.value_len + overhead;
+    }
+    return sum;
 }
 
 bool abd_stages_stop_copies(const struct abd *a)
