@@ -65,6 +65,7 @@ static const struct family *const families[] = {FAMILIES(LIST) NULL};
 const struct command_set redis_commands = {
     .families = families,
     .observer = {.needs_existence = notify_needs_existence,
+                 .needs_versions = tracking_needs_versions,
                  .request_ended = notify_note_request,
                  .dispatching = tracking_note_dispatch,
                  .evaluated = tracking_note_evaluation,

@@ -240,12 +240,13 @@ struct plan attempt_plan(const struct batch *b)
                             .keys_n = b->copies_n,
                             .writes = b->writes,
                             .stages_commits = b->user->stages_commits,
-                            .stages_single_keys = b->user->stages_single_keys,
                             .has_scanned = b->ranges != NULL,
                             .can_forward =
                                 b->user->may_forward && batch_count_remote_steps(b) == 0};
     const struct call *c;
 
+    in.stages_single_keys =
+        b->user->stages_single_keys && !b->engine->commands->observer.needs_versions(b->engine);
     in.reads_first_key =
         b->opens || (b->copies != NULL && (b->copies->need & (NEED_VALUE | NEED_VERSION)) != 0);
     TAILQ_FOREACH (c, &b->steps, step_link) {

@@ -23,6 +23,8 @@ enum audit_reason {
 struct observer {
     /* Whether a write has to read if its key exists, for the event `new`. */
     bool (*needs_existence)(const struct call *c);
+    /* Whether it wants the versions that writes get. A transaction does not learn them. */
+    bool (*needs_versions)(const struct engine *e);
     /* A request of the call has had this result, from a copy or from the store. */
     void (*request_ended)(struct call *c, const struct avo_request *q,
                           const struct avo_result *result);

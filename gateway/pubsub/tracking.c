@@ -267,6 +267,12 @@ void tracking_note_changes(struct engine *e, const struct session *writer,
     }
 }
 
+/* A BCAST feed recognizes the echo of a change by its version. */
+bool tracking_needs_versions(const struct engine *e)
+{
+    return trackers_of(e) != NULL && !LIST_EMPTY(&trackers_of(e)->feeds);
+}
+
 void tracking_note_forwarded(const struct call *step)
 {
     /* No key has this version, so no event of a watch is taken for the echo of this change. */

@@ -154,3 +154,16 @@ class Durable(Case):
         with Cluster("--flush-interval", 0) as c:
             for _ in range(4):
                 self.cut_under_transfers(c)
+
+
+class OneKeyOnDisks(Case):
+    """STG-19"""
+
+    def test_an_update_is_staged_unless_tracking_needs_its_version(self):
+        with Cluster("--durable") as c, Gateway(c) as gateway, gateway.connect() as redis:
+            self.eventually("it is staged", lambda: redis("HINCRBY", "h", "f", 1) and staged(c) > 0)
+            redis("HELLO", 3)
+            self.assertEqual(redis("CLIENT", "TRACKING", "ON", "BCAST", "NOLOOP"), "OK")
+            before = staged(c)
+            self.assertEqual(redis("HSET", "other", "f", "v"), 1)
+            self.assertEqual(staged(c), before)
