@@ -193,7 +193,7 @@ static void test_the_partner_flushes_before_the_name_can_end(void **state)
     disk_world_pass(x, 20 * MS);
     assert_int_equal(x->disks[partner].flushes_n, 0);
     x->hop_ns = 100 * US;
-    disk_world_pass(x, 2 * ABD_CLOCK_NS);
+    disk_world_pass(x, UINT64_C(2) * ABD_CLOCK_NS);
     assert_int_equal(x->disks[partner].flushes_n, 1);
     disk_world_close(x);
 }
