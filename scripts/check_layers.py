@@ -11,13 +11,13 @@ import functools
 import graphlib
 import re
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import tree
+from line_count import PROSE, Source
 
 INCLUDE = re.compile(r'^\s*#\s*include\s*(?:<([^>]+)>|"([^"]+)")')
-# Comments and literals: what they say is not code.
-PROSE = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:\\.|[^"\\\n])*"|\'(?:\\.|[^\'\\\n])*\'', re.S)
 SPDX = "SPDX-License-Identifier: Apache-2.0"
 
 
@@ -106,6 +106,15 @@ def check_words(layers, path, text):
             yield f"{path}:{line}: {m.group(1)}() is banned here"
 
 
+def check_lengths(limits: dict[str, int], path: str, text: str) -> Iterator[str]:
+    source = Source(text)
+    if (n := source.file_lines()) > limits["file_lines"]:
+        yield f"{path}:1: {n} lines, at most {limits['file_lines']}; split the file by subject"
+    for line, n in source.functions():
+        if n > limits["function_lines"]:
+            yield f"{path}:{line + 1}: a function of {n} lines, at most {limits['function_lines']}; split it"
+
+
 def check_file(layers, root, file):
     path = file.relative_to(root).as_posix()
     text = file.read_text()
@@ -116,8 +125,7 @@ def check_file(layers, root, file):
     if not lines or SPDX not in lines[0]:
         if file.suffix != ".def":
             yield f"{path}:1: the first line is not '// {SPDX}'"
-    if len(lines) > layers.limits["file_lines"]:
-        yield f"{path}:1: {len(lines)} lines, at most {layers.limits['file_lines']}"
+    yield from check_lengths(layers.limits, path, text)
     for n, line in enumerate(lines, 1):
         if len(line) > layers.limits["line_columns"]:
             yield f"{path}:{n}: {len(line)} columns, at most {layers.limits['line_columns']}"

@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import tree
+from line_count import Source
 
 THREAT_MODEL = "docs/security/threat-model.md"
 ARCHITECTURE = "docs/internals/architecture.md"
@@ -104,13 +105,17 @@ def machine_code(build: Build, program: str) -> Counter[str]:
     return sizes
 
 
+@functools.cache
+def code_lines(path: Path) -> int:
+    return Source(text_of(path)).code_lines()
+
+
 def own_lines(build: Build, program: str) -> Counter[str]:
-    """Without comments and blank lines."""
+    """Without comments, blank lines, assertions, includes and include guards."""
     lines: Counter[str] = Counter()
     for source in build.sources(program):
-        code = re.sub(r'("(?:\\.|[^"\\\n])*")|/\*.*?\*/|//[^\n]*', r"\1", text_of(build.root / source), flags=re.S)
         part = "in `trusted/`" if source.startswith("trusted/") else "in other folders"
-        lines[part] += sum(line.strip() != "" for line in code.splitlines())
+        lines[part] += code_lines(build.root / source)
     return lines
 
 
@@ -143,7 +148,7 @@ def lines_table(build: Build) -> str:
     columns = {name: own_lines(build, name) for name in COUNTED}
     commented = " | ".join(f"{round(all_lines(build, name), -2):,}" for name in COUNTED)
     table = size_table("Avocado's own lines", columns, lambda n: f"{round(n, -2):,}")
-    return f"\n{table}| with comments and blanks | {commented} |\n\n"
+    return f"\n{table}| all lines of those files | {commented} |\n\n"
 
 
 def sizes_table(build: Build) -> str:

@@ -2,4 +2,5 @@ test('evaluation-page', python, args: files('test_evaluation.py'), suite: 'tidy'
 test('calls-guard', python, args: [files('test_calls.py'), cc.cmd_array()], suite: 'tidy')
 test('dataset', python, args: files('test_dataset.py'), suite: 'tidy')
 test('instructions-guard', python, args: files('test_instructions.py'), suite: 'tidy')
+test('line-count', python, args: files('test_line_count.py'), suite: 'tidy')
 test('reference-pages', python, args: [files('test_reference.py'), avocado], suite: 'tidy')
