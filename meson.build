@@ -72,7 +72,10 @@ hot_args = pure_args + (cc.get_id() == 'gcc' ? ['--param=max-inline-insns-auto=5
 cold_args = sanitized and not get_option('fuzz') ? ['-O0'] : []
 
 openssl = dependency('openssl', version: '>= 3.0')
-ipsec_mb = cc.find_library('IPSec_MB', required: host_machine.cpu_family() == 'x86_64')
+ipsec_mb = cc.find_library('IPSec_MB', has_headers: 'intel-ipsec-mb.h', required: get_option('ipsec_mb'))
+if not ipsec_mb.found() and get_option('ipsec_mb').auto() and host_machine.cpu_family() == 'x86_64'
+    warning('intel-ipsec-mb (libipsec-mb-dev) is missing, so OpenSSL encrypts, which is slower for small messages')
+endif
 cyaml = dependency('libcyaml')
 jansson = login ? dependency('jansson') : disabler()
 cmocka = dependency('cmocka', required: get_option('tests').require(server,

@@ -175,7 +175,7 @@ import('pkgconfig').generate(name: 'libavocado', filebase: 'libavocado',
     description: 'Client of Avocado, a secure replicated key-value store',
     libraries: avocado_shared, version: meson.project_version(),
     requires_private: ['openssl', 'libcyaml', 'yaml-0.1'] + (login ? ['jansson'] : []),
-    libraries_private: host_machine.cpu_family() == 'x86_64' ? ['-lIPSec_MB'] : [])
+    libraries_private: ipsec_mb.found() ? ['-lIPSec_MB'] : [])
 
 if not tests
     subdir_done()

@@ -6,7 +6,7 @@ crypto_dep = declare_dependency(link_with: crypto_lib, include_directories: root
 
 # Listed before crypto_dep, this replaces the shared ipsec-mb by its few functions for AES-256-GCM.
 ipsec_mb_static = cc.find_library('IPSec_MB', static: true, required: false)
-has_static_gcm = server and ipsec_mb_static.found() and cc.links(files('gcm_code_static.c'),
+has_static_gcm = server and ipsec_mb.found() and ipsec_mb_static.found() and cc.links(files('gcm_code_static.c'),
     name: 'AES-GCM from the archive of ipsec-mb', include_directories: root, dependencies: ipsec_mb_static,
     args: [crypto_args, '-DHAVE_IPSEC_MB_STATIC', '-fPIE', '-pie', '-Wl,--defsym=main=gcm_code_exists'])
 static_gcm_args = crypto_args + (has_static_gcm ? ['-DHAVE_IPSEC_MB_STATIC'] : [])
