@@ -7,9 +7,14 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from .release import IMAGE_TOOLS, Release, run
+from .release import IMAGE_TOOLS, Release, read_member, run
 
 USER = 65532  # As in the Containerfile.
+
+
+def digest_of(archive: Path) -> str:
+    """The digest of the image's manifest, by which a registry knows it."""
+    return json.loads(read_member(archive, "index.json"))["manifests"][0]["digest"]
 
 
 def fill(r: Release, root: Path) -> None:

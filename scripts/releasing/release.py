@@ -4,10 +4,12 @@
 import hashlib
 import re
 import subprocess
+import tarfile
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+LOCAL_REGISTRY = "localhost"
 # The programs load this only to fetch collateral, so the linker does not know of it.
 LIBCURL = Path("/usr/lib/x86_64-linux-gnu/libcurl.so.4")
 # `kubectl cp` needs tar, and the others are for keys and backups. With their Debian packages.
@@ -20,6 +22,13 @@ def run(*words: str | Path, cwd: Path | None = None) -> str:
 
 def sha256(file: Path) -> str:
     return hashlib.sha256(file.read_bytes()).hexdigest()
+
+
+def read_member(archive: Path, name: str) -> str:
+    with tarfile.open(archive) as tar:
+        member = tar.extractfile(name)
+        assert member is not None
+        return member.read().decode()
 
 
 def is_script(file: Path) -> bool:
@@ -46,6 +55,7 @@ class Release:
     commit: str
     time: int
     work: Path
+    registry: str
 
     @property
     def source(self) -> Path:
@@ -74,3 +84,9 @@ class Release:
         run("tar", "--append", "--file", archive, "--format=gnu", "--sort=name", f"--mtime=@{self.time}",
             f"--owner={owner}", f"--group={owner}", "--numeric-owner", *sorted(p.name for p in folder.iterdir()),
             cwd=folder)
+
+
+def checksums(r: Release) -> None:
+    # The .buildinfo says when and with what this very build was made, so it differs by design.
+    files = sorted(f for f in r.out.iterdir() if f.suffix != ".buildinfo")
+    (r.out / "SHA256SUMS").write_text("".join(f"{sha256(f)}  {f.name}\n" for f in files))
