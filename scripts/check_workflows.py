@@ -21,8 +21,10 @@ from testing.stages import STAGES
 def main() -> int:
     root = Path(sys.argv[1])
     folder = root / ".github/workflows"
-    matrix = re.search(r"^ +stages:\n((?: +- .*\n)+)", (folder / "ci.yml").read_text(), re.M)
-    named = sorted(word for word in (matrix[1] if matrix else "").split() if word != "-")
+    text = (folder / "ci.yml").read_text()
+    first_job = re.findall(r"^ +options: --ci --only ([\w .-]+)$", text, re.M)
+    matrix = re.findall(r"^ +stages:\n((?: +- .*\n)+)", text, re.M)
+    named = sorted(word for word in " ".join(first_job + matrix).split() if word != "-")
     wanted = sorted(stage.name for stage in STAGES if stage.size <= Size.CI)
     if named != wanted:
         return tree.finish("workflows", [f"ci.yml runs {' '.join(named)}", f"and should run {' '.join(wanted)}"])

@@ -9,6 +9,7 @@ on:
   schedule:
     - cron: '17 2 * * *'
   workflow_dispatch:
+  workflow_call: # by release.yml
 
 permissions:
   contents: read
@@ -18,18 +19,26 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  # These fail most often, and take the least time.
+  checks:
+    uses: ./.github/workflows/test.yml
+    with:
+      options: --ci --only lint tidy limits
+      minutes: 60
+
   ci:
     if: github.event_name == 'push' || github.event_name == 'pull_request'
+    needs: checks
     strategy:
       fail-fast: false
       matrix:
         # Stages that need the same build share a job. scripts/check_workflows.py sees that none is missing.
         stages:
-          - build unit sim lint
+          - build unit sim
           - e2e
           - upgrade
           - bugs seeds instructions
-          - asan asan-sim tidy
+          - asan asan-sim
           - readme
     name: ${{ matrix.stages }}
     uses: ./.github/workflows/test.yml
@@ -37,9 +46,26 @@ jobs:
       options: --ci --only ${{ matrix.stages }}
       minutes: 45
 
+  # The quick size has the check of what each program links. It needs no linters, and allows new compiler warnings.
+  ubuntu:
+    needs: checks
+    strategy:
+      fail-fast: false
+      matrix:
+        ipsec_mb: [auto, disabled]
+    name: Ubuntu 24.04, ipsec-mb ${{ matrix.ipsec_mb }}
+    uses: ./.github/workflows/test.yml
+    with:
+      image: ubuntu:24.04
+      meson-options: -Dipsec_mb=${{ matrix.ipsec_mb }}
+      minutes: 45
+
   full:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: checks
     uses: ./.github/workflows/test.yml
     with:
       options: --full
+      gramine: true
+      required-tests: 'e2e: *test_enclaves.*, e2e: *test_enclave_host.UnderGramine*'
       minutes: 300

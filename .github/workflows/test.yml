@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# One run of scripts/test, as root on Debian 12, whose compilers and linters the checks know.
+# One run of scripts/test, as root. The default system is Debian 12, whose compilers and linters the checks know.
 name: scripts/test
 
 on:
@@ -8,7 +8,23 @@ on:
       options:
         description: The options of scripts/test
         type: string
-        required: true
+        default: ''
+      image:
+        description: The container image, of Debian or Ubuntu
+        type: string
+        default: debian:12
+      meson-options:
+        description: Further options for build-dev/
+        type: string
+        default: ''
+      gramine:
+        description: Whether to install Gramine
+        type: boolean
+        default: false
+      required-tests:
+        description: Patterns of tests that must run, separated by commas (scripts/testing/skips.py)
+        type: string
+        default: ''
       minutes:
         description: The time after which a run that hangs is ended
         type: number
@@ -22,14 +38,18 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.minutes }}
     container:
-      image: debian:12
+      image: ${{ inputs.image }}
       # Tests make namespaces and mounts, and daemons that they kill need a process that reaps them.
       options: --privileged --init
+    env:
+      CCACHE_MAXSIZE: 500M
+      CACHE: ${{ inputs.image }}/${{ inputs.options }}${{ inputs.meson-options }}/
     steps:
-      - name: Install git, without which the checkout has no history
+      # Without git the checkout has no history. A cache that was saved with zstd is not found without it.
+      - name: Install what the actions need
         run: |
           apt-get -qq update
-          apt-get -qq -y --no-install-recommends install ca-certificates git
+          apt-get -qq -y --no-install-recommends install ca-certificates ccache git zstd
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # The upgrade tests build earlier releases.
@@ -42,17 +62,47 @@ jobs:
           init-shell: none
           generate-run-shell: false
           post-cleanup: none
+      - name: Restore the results of the compilers and of clang-tidy
+        id: cache
+        uses: actions/cache/restore@v4
+        with:
+          path: |
+            ~/.cache/ccache
+            ~/.cache/avocado
+          key: ${{ env.CACHE }}${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: |
+            ${{ env.CACHE }}
+            ${{ inputs.image }}/
+      - if: inputs.gramine
+        run: scripts/packages gramine
+      - if: inputs.meson-options != ''
+        name: Configure with ${{ inputs.meson-options }}
+        env:
+          OPTIONS: ${{ inputs.meson-options }}
+        run: |
+          scripts/packages build
+          # shellcheck disable=SC2086
+          meson setup build-dev --native-file scripts/dev.ini $OPTIONS
       - name: scripts/test ${{ inputs.options }}
         env:
           OPTIONS: ${{ inputs.options }}
+          AVOCADO_REQUIRED_TESTS: ${{ inputs.required-tests }}
         run: |
           git config --global --add safe.directory "$PWD"
           # shellcheck disable=SC2086
           ./scripts/test $OPTIONS
+      - name: Save those results, also after a failure
+        if: ${{ !cancelled() && steps.cache.outcome == 'success' }}
+        uses: actions/cache/save@v4
+        with:
+          path: |
+            ~/.cache/ccache
+            ~/.cache/avocado
+          key: ${{ steps.cache.outputs.cache-primary-key }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs ${{ inputs.options }}
+          name: logs ${{ inputs.options }}${{ inputs.meson-options }}
           path: |
             build-logs/
             build-*/failed-logs/
