@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The steps of scripts/release."""
+"""The steps of scripts/release and scripts/publish."""

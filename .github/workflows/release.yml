@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+# A tag such as v1.2.3 publishes a release. A manual run only builds twice and compares.
+# docs/internals/publishing.md. Users verify signatures against the name of this file, so do not rename it.
+name: Release
+
+on:
+  push:
+    tags: ['v[0-9]*']
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: release-${{ github.ref }}
+
+env:
+  REGISTRY: ghcr.io/${{ github.repository_owner }}
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - if: github.event_name == 'push'
+        run: scripts/publish check "$GITHUB_REF_NAME"
+
+  test:
+    if: github.event_name == 'push'
+    needs: check
+    uses: ./.github/workflows/ci.yml
+
+  # The two builds share no machine and no cache, and can neither sign nor publish. They start after the tests
+  # have ended, because any job of a run can replace its artifacts, and the tests run programs from many sources.
+  build:
+    needs: [check, test]
+    if: ${{ !failure() && !cancelled() }}
+    strategy:
+      matrix:
+        copy: [first, second]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: debian:12
+      options: --privileged # buildah makes mounts.
+    steps:
+      - name: Install git, without which the checkout is no repository
+        run: |
+          apt-get -qq update
+          apt-get -qq -y upgrade # The image and the enclaves contain this system's libraries.
+          apt-get -qq -y --no-install-recommends install ca-certificates git
+          git config --global --add safe.directory "$PWD"
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: scripts/packages release
+      - run: scripts/packages gramine
+      - run: scripts/release --registry "$REGISTRY"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: build-${{ matrix.copy }}
+          path: build-release/
+          if-no-files-found: error
+          overwrite: true
+          retention-days: 30
+
+  compare:
+    needs: build
+    if: ${{ !cancelled() && needs.build.result == 'success' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: build-*
+      - run: scripts/publish compare build-first build-second
+
+  publish:
+    if: github.event_name == 'push'
+    needs: [test, compare]
+    runs-on: ubuntu-24.04 # It has conda, gh and skopeo.
+    timeout-minutes: 30
+    permissions:
+      contents: write # the release's page
+      packages: write # the image and the chart
+      id-token: write # the certificate from Sigstore
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: build-*
+      - name: Install cosign
+        run: |
+          "$CONDA/bin/conda" create --yes --quiet --prefix "$RUNNER_TEMP/cosign" \
+            --override-channels --channel conda-forge cosign=3.0.4
+          echo "$RUNNER_TEMP/cosign/bin" >>"$GITHUB_PATH"
+      - name: Sign and publish
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          echo "$GH_TOKEN" | cosign login "${REGISTRY%%/*}" --username "$GITHUB_ACTOR" --password-stdin
+          scripts/publish upload "$GITHUB_REF_NAME" build-first build-second --registry "$REGISTRY"
