@@ -66,6 +66,7 @@ endforeach
 # is looked for where it is cheap to find; scenarios notice scan-no-write-back and
 # copy-from-one, which are rare (tests/scenario).
 expect = files('expect.py')
+find_bug = files('find_bug.py')
 foreach plant : [
     ['early-reply', 'protocol'],
     ['shared-tags', 'protocol'],
@@ -109,8 +110,8 @@ foreach plant : [
     ['lazy-counts', 'replica'],
 ]
     test('sim-finds-@0@-@1@'.format(plant[0], plant[1]), python, suite: ['plants', 'slow'], timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--plant', plant[0], '--level', plant[1],
-            '--seeds', '10000', '--aim', 'none', '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--plant', plant[0], '--level', plant[1],
+            '--seeds', '10000', '--aim', 'none'])
 endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
 foreach aim : ['power', 'disks', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry',
@@ -120,16 +121,6 @@ foreach aim : ['power', 'disks', 'votes', 'offers', 'ballots', 'collection', 'an
 endforeach
 test('sim-clean-aim-caches', avocado_sim, suite: ['sim', 'aims'], timeout: 600,
     args: ['--aim', 'caches', '--seeds', '10', '--twice', '15'])
-# The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
-first_seeds = {'expire-waiting': '25', 'return-from-majority': '641',
-    'short-pauses': '100', 'gateway-lease-ignored': '40',
-    'split-drops-notes': '80', 'split-shares-keys': '35', 'split-replays-by-number': '32',
-    'split-drops-state': '210', 'snapshot-strangers': '122', 'snapshot-misses-drops': '225',
-    'copy-loses-name': '1093', 'disk-forgets': '239', 'rejoin-round': '8479',
-    'plan-unchecked': '1221', 'own-vote-unflushed': '357', 'answers-late': '453',
-    'reruns-unclosed': '211', 'reruns-unasked': '19', 'trusts-relay': '3', 'seen-late': '777', 'gateway-sweep-unflushed': '25',
-    'doubts-held-scanned': '56', 'doubts-ignores-promise': '172', 'doubts-copied': '46',
-    'power-held-written': '349', 'power-held-scanned': '107', 'power-applies-alone': '433'}
 foreach aimed : [
     ['votes', 'copy-loses-name', 'replica', '5000'],
     ['offers', 'doubt-stands', 'protocol', '30000'],
@@ -208,9 +199,8 @@ foreach aimed : [
     ['caches', 'no-eviction', 'protocol', '300'],
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', aimed[1],
-            '--level', aimed[2], '--seed', first_seeds.get(aimed[1], '1'),
-            '--seeds', aimed[3], '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1],
+            '--level', aimed[2], '--seeds', aimed[3]])
 endforeach
 # Further aims, how many seeds of each must hold, and the plants in transactions that it must find.
 foreach aimed : [
@@ -269,8 +259,8 @@ foreach aimed : [
         args: ['--aim', aimed[0], '--seeds', aimed[1], '--twice', '15'])
     foreach plant : aimed[2]
         test('sim-aim-@0@-finds-txn-@1@'.format(aimed[0], plant), python, suite: 'plants', timeout: 600,
-            args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', 'txn-' + plant,
-                '--seed', first_seeds.get(plant, '1'), '--seeds', '5000', '--twice', '1000'])
+            args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', 'txn-' + plant,
+                '--seeds', '5000'])
     endforeach
 endforeach
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
@@ -285,75 +275,74 @@ foreach aimed : [
 ]
     foreach plant : aimed[1]
         test('sim-aim-commit-@0@-finds-@1@'.format(aimed[0], plant), python, suite: 'plants', timeout: 600,
-            args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'commit-' + aimed[0],
-                '--plant', 'stage-' + plant, '--seed', first_seeds.get(aimed[0] + '-' + plant, '1'),
-                '--seeds', '3000', '--twice', '1000'])
+            args: [find_bug, avocado_sim, '--aim', 'commit-' + aimed[0],
+                '--plant', 'stage-' + plant, '--seeds', '3000'])
     endforeach
 endforeach
 foreach plant : ['confirms-changed', 'confirms-early', 'strangers', 'misses-new', 'misses-drops', 'live-records',
     'page-first', 'reads-one', 'last-entry', 'ignores-records']
     test('sim-aim-snapshots-finds-' + plant, python, suite: 'plants', timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'snapshots', '--plant', 'snapshot-' + plant,
-            '--seed', first_seeds.get('snapshot-' + plant, '1'), '--seeds', '2000', '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--aim', 'snapshots', '--plant', 'snapshot-' + plant,
+            '--seeds', '2000'])
 endforeach
 foreach plant : ['overtakes', 'reads-unchecked', 'writes-blind', 'split-reorders', 'doubt-splits', 'doubt-denied',
     'watch-stale', 'seen-late']
     test('sim-aim-gateways-finds-' + plant, python, suite: 'plants', timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'gateways', '--plant', 'gateway-' + plant,
-            '--seed', first_seeds.get(plant, '1'), '--seeds', '1000', '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--aim', 'gateways', '--plant', 'gateway-' + plant,
+            '--seeds', '1000'])
 endforeach
 test('sim-aim-gateways-finds-look-one-group', python, suite: 'plants', timeout: 600,
-    args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'gateways', '--plant', 'look-one-group',
-        '--seeds', '1000', '--twice', '1000'])
+    args: [find_bug, avocado_sim, '--aim', 'gateways', '--plant', 'look-one-group',
+        '--seeds', '1000'])
 test('sim-aim-objects-finds-sweep-guesses', python, suite: 'plants', timeout: 600,
-    args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'objects', '--plant', 'gateway-sweep-guesses',
-        '--seeds', '1000', '--twice', '1000'])
+    args: [find_bug, avocado_sim, '--aim', 'objects', '--plant', 'gateway-sweep-guesses',
+        '--seeds', '1000'])
 foreach plant : ['gateway-sweep-unflushed', 'no-markers']
     test('sim-aim-pages-finds-' + plant, python, suite: 'plants', timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'pages', '--plant', plant,
-            '--seed', first_seeds.get(plant, '1'), '--seeds', '1000', '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--aim', 'pages', '--plant', plant,
+            '--seeds', '1000'])
 endforeach
 foreach plant : ['gateway-lease-ignored', 'gateway-sweep-ignores-lease']
     test('sim-aim-staging-finds-' + plant, python, suite: 'plants', timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'staging', '--plant', plant,
-            '--seed', first_seeds.get(plant, '1'), '--seeds', '1000', '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--aim', 'staging', '--plant', plant,
+            '--seeds', '1000'])
 endforeach
 foreach plant : ['hides-all', 'copies-hidden', 'oom-at-once', 'retains-all', 'retains-too-few', 'reader-stays',
     'lease-outranks-keys']
     test('sim-aim-dead-pages-finds-' + plant, python, suite: 'plants', timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'dead-pages', '--plant', 'gateway-' + plant,
-            '--seed', first_seeds.get(plant, '1'), '--seeds', '300', '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--aim', 'dead-pages', '--plant', 'gateway-' + plant,
+            '--seeds', '300'])
 endforeach
 foreach aimed : [['overload', 'admits-all'], ['overload', 'no-window'], ['overload', 'sends-late'], ['overload', 'timers-first'],
         ['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale'],
         ['slow-scripts', 'snapshot-grows'], ['watched-streams', 'watch-ignores-stream'],
         ['large-values', 'large-stays-direct']]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', 'gateway-' + aimed[1],
-            '--seeds', '1000', '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', 'gateway-' + aimed[1],
+            '--seeds', '1000'])
 endforeach
 # The other bugs of forwarding take hundreds of seeds, so test_shared_keys.c finds them.
 foreach plant : ['reruns-unclosed', 'reruns-unasked']
     test('sim-aim-forwarding-finds-' + plant, python, suite: 'plants', timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'forwarding', '--plant', 'forwarding-' + plant,
-            '--seed', first_seeds.get(plant, '1'), '--seeds', '2000', '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--aim', 'forwarding', '--plant', 'forwarding-' + plant,
+            '--seeds', '2000'])
 endforeach
 test('sim-aim-machines-finds-trusts-relay', python, suite: 'plants', timeout: 600,
-    args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'machines', '--plant', 'forwarding-trusts-relay',
-        '--seed', first_seeds['trusts-relay'], '--seeds', '2000', '--twice', '1000'])
+    args: [find_bug, avocado_sim, '--aim', 'machines', '--plant', 'forwarding-trusts-relay',
+        '--seeds', '2000'])
 foreach plant : ['loses-wake-up', 'no-probe', 'hides-gap']
     test('sim-aim-watches-finds-' + plant, python, suite: 'plants', timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'watches', '--plant', 'watch-' + plant,
-            '--seeds', '2000', '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--aim', 'watches', '--plant', 'watch-' + plant,
+            '--seeds', '2000'])
 endforeach
 test('sim-aim-channels-finds-repeated', python, suite: 'plants', timeout: 600,
-    args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'channels', '--plant', 'channels-take-repeated',
-        '--seeds', '1000', '--twice', '1000'])
+    args: [find_bug, avocado_sim, '--aim', 'channels', '--plant', 'channels-take-repeated',
+        '--seeds', '1000'])
 foreach plant : ['copy-messages', 'outrun-readers', 'wait-for-ever', 'take-all-pushes', 'writes-go-on',
     'expire-waiting']
     test('sim-aim-subscribers-finds-' + plant, python, suite: 'plants', timeout: 600,
-        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'subscribers', '--plant', 'channels-' + plant,
-            '--seed', first_seeds.get(plant, '1'), '--seeds', '1000', '--twice', '1000'])
+        args: [find_bug, avocado_sim, '--aim', 'subscribers', '--plant', 'channels-' + plant,
+            '--seeds', '1000'])
 endforeach
 test('sim-aim-needs-its-level', python, suite: 'sim', args: [expect, '64', 'needs --level replica',
     avocado_sim, '--aim', 'votes', '--level', 'protocol'])
@@ -362,17 +351,17 @@ foreach clean : [['protocol', '400'], ['replica', '100']]
     test('sim-clean-collect-' + clean[0], avocado_sim, suite: 'sim', timeout: 600,
         args: ['--seeds', clean[1], '--twice', '20', '--level', clean[0], '--collect'])
 endforeach
-test('sim-finds-look-strangers-replica', python, suite: ['plants', 'slow'], timeout: 600, args: [expect, '1',
-    'Planted bug found', avocado_sim, '--plant', 'look-strangers', '--level', 'replica', '--collect',
-    '--seeds', '5000', '--twice', '1000'])
+test('sim-finds-look-strangers-replica', python, suite: ['plants', 'slow'], timeout: 600, args: [find_bug,
+    avocado_sim, '--plant', 'look-strangers', '--level', 'replica', '--collect',
+    '--seeds', '5000'])
 # look-lives needs a whole collection between the two answers of a look, which random runs meet less
 # than once in 10,000: the model and tests/client/test_core_look.c find it.
 # no-fence, notes-uncopied and same-lives are rare, too: tests/abd/test_abd_once.c finds them.
 # tests/abd/test_abd_flush.c finds write-back-unflushed and commit-unflushed.
 # A group has to come back to a process that left it, after something was deleted and collected.
-test('sim-finds-keeps-left-replica', python, suite: ['plants', 'slow'], timeout: 600, args: [expect, '1',
-    'Planted bug found', avocado_sim, '--plant', 'keeps-left', '--level', 'replica', '--groups', '2',
-    '--seeds', '5000', '--twice', '1000'])
+test('sim-finds-keeps-left-replica', python, suite: ['plants', 'slow'], timeout: 600, args: [find_bug,
+    avocado_sim, '--plant', 'keeps-left', '--level', 'replica', '--groups', '2',
+    '--seeds', '5000'])
 test('sim-says-not-found', python, suite: 'sim', args: [expect, '0', 'NOT FOUND', avocado_sim,
     '--plant', 'early-reply', '--level', 'protocol', '--seeds', '1'])
 test('sim-usage', python, suite: 'sim', args: [expect, '64', 'must be a number', avocado_sim, '--seeds', 'x'])
