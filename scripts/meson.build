@@ -26,10 +26,12 @@ foreach room : ['common', 'boundary', 'mem', 'crypto', 'wire', 'access', 'store'
     endif
 endforeach
 if not sanitized
-    test('symbols', python, suite: 'tidy', args: [files('check_symbols.py'),
+    # What the suites `linked` and `trust` inspect.
+    alias_target('checked-programs', executables, pure_archives, avocado_shared)
+    test('symbols', python, suite: 'linked', args: [files('check_symbols.py'),
         meson.project_source_root(), meson.project_build_root()] + pure_archives,
         depends: [avocado, avocado_bench, avocado_cas, avocado_hostd, avocado_las, avocadod])
-    test('calls', python, suite: 'tidy', timeout: 120, args: [files('check_calls.py'),
+    test('calls', python, suite: 'linked', timeout: 120, args: [files('check_calls.py'),
         meson.project_source_root(), meson.project_build_root(), programs.keys()],
         depends: executables)
     test('trust', python, suite: 'trust', timeout: 120, args: [files('check_trust.py'),

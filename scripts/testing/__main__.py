@@ -10,7 +10,8 @@ import sys
 import time
 
 from . import report, skips
-from .runner import Run, Size
+from .passed import PassedStages
+from .runner import LOGS, ROOT, Job, Run, Size
 from .stages import STAGES
 
 
@@ -21,8 +22,10 @@ def arguments() -> argparse.Namespace:
                                 epilog=f"stages, and the smallest size that runs them:\n{listing}")
     p.set_defaults(size=Size.QUICK, only=[], skip=[])
     p.add_argument("--ci", dest="size", action="store_const", const=Size.CI,
-                   help="what CI runs: 30 to 35 minutes on two cores, instead of 5")
-    p.add_argument("--full", dest="size", action="store_const", const=Size.FULL, help="everything: about 80 minutes")
+                   help="what CI runs; docs/internals/testing.md has its times")
+    p.add_argument("--full", dest="size", action="store_const", const=Size.FULL, help="everything, which takes hours")
+    p.add_argument("--resume", action="store_true",
+                   help="omit the stages that this commit, with its uncommitted changes, has passed at this size")
     p.add_argument("--only", nargs="+", action="extend", choices=names, metavar="STAGE",
                    help="only these stages, of any size, and the builds that they need")
     p.add_argument("--skip", nargs="+", action="extend", choices=names, metavar="STAGE", help="without these stages")
@@ -41,17 +44,34 @@ def main() -> int:
         print("scripts/test: --skip leaves no stage to run", file=sys.stderr)
         return 2
     began = time.monotonic()
-    run = Run(max(args.size, *(s.size for s in stages)))
+    size = max(args.size, *(s.size for s in stages))
+    is_strict = bool(os.environ.get("CI")) and size >= Size.CI
+    passed = PassedStages(ROOT, LOGS, size, is_strict)
+    if args.resume and passed.sources is None:
+        print("scripts/test: --resume needs a git checkout, to know that the sources are unchanged; run without it",
+              file=sys.stderr)
+        return 2
+    omitted = [s for s in stages if args.resume and s in passed]
+    if args.resume:
+        print(f"Stages that these sources have passed already: {' '.join(s.name for s in omitted) or 'none'}", flush=True)
+
+    def after_stage(job: Job) -> None:
+        if is_strict:
+            skips.fail_unexpected([job])
+        passed.update(job)
+
+    run = Run(size, after_stage)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        run.execute(stages)
+        run.execute([s for s in stages if s not in omitted])
     except KeyboardInterrupt:
         run.stop()
-        print("\nscripts/test: interrupted", file=sys.stderr)
+        print("\nscripts/test: interrupted; --resume continues with the stages that have not passed", file=sys.stderr)
         return 130
-    if os.environ.get("CI") and run.size >= Size.CI:
-        skips.fail_unexpected(run.finished)
-    return report.summarize(run.finished, [s.name for s in STAGES if s not in stages], time.monotonic() - began)
+    if is_strict:
+        skips.fail_required(run.finished)
+    covered = omitted + [job.stage for job in run.finished]
+    return report.summarize(run.finished, [s.name for s in STAGES if s not in covered], time.monotonic() - began)
 
 
 sys.exit(main())

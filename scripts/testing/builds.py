@@ -9,6 +9,9 @@ from pathlib import Path
 from .runner import ROOT, Job, Size
 
 FAST = ("--native-file", "scripts/dev.ini")
+# In depend mode a miss costs no extra run of the preprocessor. The objects name no folder (-ffile-prefix-map), so
+# clones can share them.
+CCACHE = {"CCACHE_DEPEND": "1", "CCACHE_NOHASHDIR": "1"}
 
 
 @dataclass
@@ -34,7 +37,8 @@ class Build:
             shutil.rmtree(folder, ignore_errors=True)
             # Every program gets a copy of the sanitizer's runtime, which lld links in half the time.
             linker = ["-Dc_link_args=-fuse-ld=lld"] if self is ASAN and shutil.which("ld.lld") else []
-            job.prepare(self.name, "meson", "setup", folder, werror, *self.options, *linker, env={"CC": self.compiler})
+            compiler = f"ccache {self.compiler}" if shutil.which("ccache") else self.compiler
+            job.prepare(self.name, "meson", "setup", folder, werror, *self.options, *linker, env={"CC": compiler})
         elif job.run.size > Size.QUICK:
             # This also finds libraries that were installed since.
             job.prepare(self.name, "meson", "setup", "--reconfigure", folder, werror)
@@ -49,7 +53,7 @@ class Build:
                 self.configure(job)
                 job.run.configured.add(self.name)
             self.has_failed = True
-            job.prepare(self.name, "ninja", "-C", folder, *targets)
+            job.prepare(self.name, "ninja", "-C", folder, *targets, env=CCACHE)
             self.has_failed = False
             return folder
 

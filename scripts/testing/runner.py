@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs stages in two queues, and collects their results.
+"""Runs stages, and collects their results.
+
+The static checks come first, one after the other, and the first that fails ends the run. The other stages run in
+two queues.
 
 Tests with real processes mostly wait, and have deadlines. They run in the foreground queue. Stages that only
 compute run in the background queue at the lowest priority, on what the first leaves of the processors.
@@ -55,6 +58,7 @@ class Stage:
     size: Size
     run: Callable[["Job"], None]
     in_background: bool = False
+    is_gate: bool = False  # It runs before the queues, and its failure ends the run.
 
 
 class Abandoned(Exception):
@@ -71,10 +75,31 @@ class Job:
     began: float = field(default_factory=time.monotonic)
     seconds: float = 0
     process: subprocess.Popen[bytes] | None = None
+    is_complete: bool = False  # It was neither abandoned nor interrupted.
+
+    @property
+    def has_failed(self) -> bool:
+        return any(r.outcome == "failed" for r in self.results)
+
+    @property
+    def has_passed(self) -> bool:
+        """A stage whose tests were all skipped has neither passed nor failed."""
+        return self.is_complete and not self.has_failed and {r.outcome for r in self.results} != {"skipped"}
 
     @property
     def log(self) -> Path:
         return LOGS / f"{self.stage.name}.log"
+
+    def attempt(self, step: Callable[["Job"], None]) -> bool:
+        """Returns whether the step ran to its end. An exception fails the stage, and the queue continues."""
+        try:
+            step(self)
+            return True
+        except Abandoned:
+            return False
+        except Exception:
+            self.results.append(Result("the stage itself", "failed", traceback.format_exc()))
+            return False
 
     def command(self, *words: Word, env: dict[str, str] | None = None) -> tuple[int, str]:
         """The exit code and the output."""
@@ -130,8 +155,9 @@ class Job:
 
 
 class Run:
-    def __init__(self, size: Size) -> None:
+    def __init__(self, size: Size, after_stage: Callable[[Job], None]) -> None:
         self.size = size
+        self.after_stage = after_stage
         self.running: list[Job] = []
         self.finished: list[Job] = []
         self.is_stopped = False
@@ -155,12 +181,8 @@ class Run:
             job.log.write_text("")
             self.running.append(job)
             self.say(f"{stage.name}: {stage.run.__doc__}")
-            try:
-                stage.run(job)
-            except Abandoned:
-                pass
-            except Exception:
-                job.results.append(Result("the stage itself", "failed", traceback.format_exc()))
+            job.is_complete = job.attempt(stage.run) and not self.is_stopped
+            job.attempt(self.after_stage)
             job.seconds = time.monotonic() - job.began
             self.running.remove(job)
             self.finished.append(job)
@@ -179,14 +201,23 @@ class Run:
             elif code != 0:
                 job.results.append(Result(kind, "failed", f"scripts/packages {kind} failed; its output is above"))
                 return False
-        return True
+        self.after_stage(job)
+        return not job.has_failed
 
     def execute(self, stages: Sequence[Stage]) -> None:
         LOGS.mkdir(exist_ok=True)
         if not self.install_packages():
             return
-        queues = [threading.Thread(target=self.work, args=([s for s in stages if s.in_background == background],),
-                                   daemon=True) for background in (False, True)]
+        for gate in [s for s in stages if s.is_gate]:
+            self.run_queues([gate])
+            if self.finished[-1].has_failed:
+                self.say(f"The run ends here. To run the other stages anyway, add --skip {gate.name}.")
+                return
+        others = [s for s in stages if not s.is_gate]
+        self.run_queues([s for s in others if not s.in_background], [s for s in others if s.in_background])
+
+    def run_queues(self, *lists: Sequence[Stage]) -> None:
+        queues = [threading.Thread(target=self.work, args=(stages,), daemon=True) for stages in lists]
         for queue in queues:
             queue.start()
         for queue in queues:

@@ -27,10 +27,14 @@ def require(jobs: Sequence[Job], pattern: str) -> None:
             result.output = f"skipped, although {REQUIRED} names it: {result.reason}"
 
 
-def fail_unexpected(jobs: Sequence[Job]) -> None:
+def fail_required(jobs: Sequence[Job]) -> None:
+    """Takes all jobs of a run, because a pattern may match in any of them."""
     for pattern in os.environ.get(REQUIRED, "").split(","):
         if pattern.strip():
             require(jobs, pattern.strip())
+
+
+def fail_unexpected(jobs: Sequence[Job]) -> None:
     entries = tomllib.loads(EXPECTED.read_text())["skip"]
     for job in jobs:
         for result in job.results:

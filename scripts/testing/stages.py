@@ -71,7 +71,12 @@ def e2e(job: Job) -> None:
 
 def lint(job: Job) -> None:
     """layers, format, documents, flake8, mypy, shellcheck and actionlint"""
-    meson(job, DEV.make(job), "--suite=tidy")
+    meson(job, DEV.make(job, "build.ninja"), "--suite=tidy")  # These checks need nothing compiled.
+
+
+def limits(job: Job) -> None:
+    """the programs' limits on lines and machine code, and what they link and call"""
+    meson(job, DEV.make(job, "checked-programs"), "--suite=trust", "--suite=linked")
 
 
 def bugs(job: Job) -> None:
@@ -97,7 +102,12 @@ def upgrade_from(job: Job, release: str) -> None:
 
 
 def upgrade(job: Job) -> None:
-    """upgrades from release 0.4, its clients, its files and its ABI"""
+    """upgrades from release 0.5: its clients, files, ABI, documented commands and chart values"""
+    upgrade_from(job, "0.5")
+
+
+def upgrade_0_4(job: Job) -> None:
+    """upgrades from release 0.4, and what a cluster does below level 4"""
     upgrade_from(job, "0.4")
 
 
@@ -252,21 +262,23 @@ def guest(job: Job) -> None:
     processes(job, DEV.make(job), "test_guest.Guest", jobs=1)
 
 
-# Each queue runs in this order. The background begins with the sanitizers' build, which the foreground needs last.
+# Each queue runs in this order. The background makes the sanitizers' build early, and the foreground needs it last.
 STAGES = [
+    Stage("lint", Size.CI, lint, is_gate=True),
+    Stage("tidy", Size.CI, tidy, is_gate=True),
+    Stage("limits", Size.CI, limits, is_gate=True),
     Stage("build", Size.QUICK, build),
     Stage("unit", Size.QUICK, unit),
     Stage("e2e", Size.QUICK, e2e),
+    Stage("instructions", Size.CI, instructions, in_background=True),
     Stage("sim", Size.QUICK, sim, in_background=True),
     Stage("upgrade", Size.CI, upgrade),
     Stage("readme", Size.CI, readme),
     Stage("asan", Size.CI, asan),
     Stage("asan-sim", Size.CI, asan_sim, in_background=True),
-    Stage("lint", Size.CI, lint, in_background=True),
     Stage("bugs", Size.CI, bugs, in_background=True),
     Stage("seeds", Size.CI, seeds, in_background=True),
-    Stage("instructions", Size.CI, instructions, in_background=True),
-    Stage("tidy", Size.CI, tidy, in_background=True),
+    Stage("upgrade-0.4", Size.FULL, upgrade_0_4),
     Stage("upgrade-0.3", Size.FULL, upgrade_0_3),
     Stage("upgrade-0.2", Size.FULL, upgrade_0_2),
     Stage("upgrade-0.1", Size.FULL, upgrade_0_1),

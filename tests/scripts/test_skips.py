@@ -23,6 +23,7 @@ def failures(required, results):
     job = SimpleNamespace(stage=SimpleNamespace(name="e2e"), results=results)
     with mock.patch.dict(os.environ, AVOCADO_REQUIRED_TESTS=required):
         skips.fail_unexpected([job])
+        skips.fail_required([job])
     return [result.name for result in job.results if result.outcome == "failed"]
 
 
