@@ -41,7 +41,7 @@ client_core_sources = files(
     'watch/watch_timer.c',
 )
 client_core_lib = static_library('client_core', client_core_sources,
-    build_by_default: server, include_directories: root, c_args: hot_args, dependencies: client_core_deps)
+    build_by_default: server, include_directories: root, c_args: hot_args + archive_plant_args, dependencies: client_core_deps)
 # The machine alone: the simulator and tests run it.
 client_core_dep = declare_dependency(link_with: client_core_lib, include_directories: root,
     dependencies: client_core_deps)

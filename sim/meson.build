@@ -1,12 +1,19 @@
 # The rooms that have planted bugs, compiled a second time with the bugs in (common/plant.h). The
 # simulator, and tests that switch a plant on, link this instead of the product's archives.
 planted_deps = [common_dep, mem_dep, crypto_dep, wire_dep, journal_dep, access_dep, config_dep, gateway_needs]
-planted_lib = static_library('planted', store_sources, rpc_sources, abd_sources, copy_sources,
-    broker_sources, tunnel_sources, replica_sources, client_core_sources, channels_sources, snapshot_sources, ledger_sources,
-    gateway_sources, gateway_driver_sources,
-    include_directories: root, dependencies: planted_deps,
-    c_args: ['-DAVOCADO_PLANTS', '-include', 'sim/faults/alloc_sites.h',
-        '-include', 'sim/faults/replica_plants.h'])
+planted_sources = [channels_sources, snapshot_sources, ledger_sources, gateway_driver_sources]
+planted_objects = []
+if archives_have_plants
+    foreach archive : [store_lib, rpc_lib, abd_lib, copy_lib, broker_lib, tunnel_lib, replica_lib, client_core_lib,
+        gateway_lib]
+        planted_objects += archive.extract_all_objects(recursive: false)
+    endforeach
+else
+    planted_sources = [store_sources, rpc_sources, abd_sources, copy_sources, broker_sources, tunnel_sources,
+        replica_sources, client_core_sources, gateway_sources, planted_sources]
+endif
+planted_lib = static_library('planted', planted_sources, objects: planted_objects,
+    include_directories: root, dependencies: planted_deps, c_args: plant_args)
 planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_deps)
 
 # The layers of libavocado above its core, on the simulator's clock and random numbers.

@@ -47,12 +47,14 @@ test('alloc-sites', executable('test_alloc_sites', 'test_alloc_sites.c', include
 test('txn-history', python, suite: 'unit', timeout: 120, args: [files('test_txn_history.py'), avocado_sim])
 
 # The simulator on the product's own archives, which have no plants, must do exactly the same.
-sim_product = executable('sim-product', programs['avocado-sim']['sources'], 'no_plants.c',
-    link_with: [sim_lib, gateway_driver_lib], link_whole: sim_client_lib,
-    dependencies: [replica_dep, snapshot_dep, client_core_dep, channels_dep, gateway_dep,
-        sim_deps, os_dep, check_dep])
-test('sim-same-without-plants', python, suite: 'plants', timeout: 300,
-    args: [files('test_same_transcripts.py'), avocado_sim, sim_product])
+if not archives_have_plants
+    sim_product = executable('sim-product', programs['avocado-sim']['sources'], 'no_plants.c',
+        link_with: [sim_lib, gateway_driver_lib], link_whole: sim_client_lib,
+        dependencies: [replica_dep, snapshot_dep, client_core_dep, channels_dep, gateway_dep,
+            sim_deps, os_dep, check_dep])
+    test('sim-same-without-plants', python, suite: 'plants', timeout: 300,
+        args: [files('test_same_transcripts.py'), avocado_sim, sim_product])
+endif
 
 # Every eighth seed twice: one difference is enough to know.
 foreach clean : [['protocol', '200'], ['replica', '150']]

@@ -70,6 +70,6 @@ abd_sources = files(
     'dispatch/abd_prefetch.c',
 )
 abd_lib = static_library('abd', abd_sources,
-    include_directories: root, c_args: hot_args)
+    include_directories: root, c_args: hot_args + archive_plant_args)
 abd_dep = declare_dependency(link_with: abd_lib, include_directories: root,
     dependencies: [store_dep, wire_dep, mem_dep, common_dep])

@@ -32,6 +32,6 @@ replica_sources = files(
     'replica_watch.c',
 )
 replica_lib = static_library('replica', replica_sources,
-    include_directories: root, c_args: hot_args)
+    include_directories: root, c_args: hot_args + archive_plant_args)
 replica_dep = declare_dependency(link_with: replica_lib, include_directories: root,
     dependencies: [abd_dep, access_dep, broker_dep, copy_dep, journal_dep, rpc_dep, store_dep, tunnel_dep])

@@ -17,6 +17,6 @@ rpc_sources = files(
     'rpc_transmit.c',
 )
 rpc_lib = static_library('rpc', rpc_sources,
-    build_by_default: server, include_directories: root, c_args: hot_args)
+    build_by_default: server, include_directories: root, c_args: hot_args + archive_plant_args)
 rpc_dep = declare_dependency(link_with: rpc_lib, include_directories: root,
     dependencies: [wire_dep, mem_dep, crypto_dep, common_dep])

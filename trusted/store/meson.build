@@ -32,6 +32,6 @@ store_sources = files(
     'store_next.c',
 )
 store_lib = static_library('store', store_sources,
-    include_directories: root, dependencies: [common_dep, mem_dep, crypto_dep, wire_dep], c_args: hot_args)
+    include_directories: root, dependencies: [common_dep, mem_dep, crypto_dep, wire_dep], c_args: hot_args + archive_plant_args)
 store_dep = declare_dependency(link_with: store_lib, include_directories: root,
     dependencies: [common_dep, mem_dep, crypto_dep, wire_dep])
