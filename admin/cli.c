@@ -113,6 +113,22 @@ const char *cli_cluster_path(const struct cli *c)
                                                                    : cli_nearest_client();
 }
 
+/* The folder of `init` or `join` has no client.yaml until somebody logs in. */
+static int fail_without_client(const struct cli *c)
+{
+    char quoted[CLI_QUOTED_MAX], settings[PATH_MAX];
+
+    (void)snprintf(settings, sizeof(settings), "%s/machine.json", c->dir);
+    if (access(settings, F_OK) != 0) {
+        return cli_no_cluster(
+            c, c->dir, "start it with 'avocado up', or give the folder of 'init' or 'login'");
+    }
+    return cli_fail(c, CLI_USAGE, "USAGE",
+                    "this command needs a client of the cluster, and there is no %s; "
+                    "create one with 'avocado login --dir %s'",
+                    cli_cluster_path(c), cli_quote(c->dir, quoted));
+}
+
 struct avo_client *cli_open(const struct cli *c, const struct avo_options *more, int *ret_exit)
 {
     struct avo_options options = more == NULL ? (struct avo_options){0} : *more;
@@ -125,6 +141,10 @@ struct avo_client *cli_open(const struct cli *c, const struct avo_options *more,
     options.timeout_ms = c->timeout_ms > 60000 ? 60000 : (uint32_t)c->timeout_ms;
     options.connect_ms = options.timeout_ms;
     status = avo_open(cli_cluster_path(c), &options, &client, why, sizeof(why));
+    if (status != AVO_OK && c->dir != NULL && access(cli_cluster_path(c), F_OK) != 0) {
+        *ret_exit = fail_without_client(c);
+        return NULL;
+    }
     if (status != AVO_OK && cli_is_missing(cli_cluster_path(c), why, sizeof(why))) {
         *ret_exit = cli_fail(c, CLI_USAGE, "USAGE", "%s", why);
         return NULL;

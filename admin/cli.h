@@ -32,6 +32,7 @@ enum {
 /* What every command accepts. */
 struct cli {
     const char *cluster; /* path of client.yaml; NULL: $AVOCADO_CLUSTER, then the default */
+    const char *dir;     /* the cluster's folder, if --dir names it */
     uint64_t timeout_ms; /* 0: the command's default */
     bool json, help;
     const struct cli_command *commands; /* for cli_parse: all, ended by a NULL name */

@@ -66,6 +66,21 @@ bool owner_is_client_of(const char *yaml, const char *ca)
     return is_same;
 }
 
+const char *owner_client_in(const struct cli *c, const char *dir, char to[static PATH_MAX])
+{
+    char ca[PATH_MAX];
+
+    if (c->cluster != NULL) {
+        return c->cluster;
+    }
+    (void)snprintf(to, PATH_MAX, "%s/client.yaml", dir);
+    (void)snprintf(ca, sizeof(ca), "%s/ca/ca.crt", dir);
+    if (access(to, F_OK) != 0 && owner_is_client_of(cli_cluster_path(c), ca)) {
+        return cli_cluster_path(c);
+    }
+    return to;
+}
+
 int owner_check_cluster(const struct cli *c, const char *dir)
 {
     char path[PATH_MAX];

@@ -87,7 +87,7 @@ static const struct cli_command cli_commands[] = {
      cmd_owner},
     {CLI_CLUSTER, "host", "CAS_LIST --owner HEX --bundle DIR [OPTION...]",
      "Runs this machine's enclaves for 'avocado owner'. It takes no key and no invite.", cmd_host},
-    {CLI_CLUSTER, "guests",
+    {CLI_INTERNAL, "guests",
      "init --cas LIST --nodes LIST --accept FILE | found | accept FILE | settings",
      "Does the steps of 'owner' for confidential VMs one by one. 'found' ends as soon as the CAS "
      "serves, and adds no user; gateways demand certificates of their clients.",
@@ -119,9 +119,9 @@ static const struct cli_command cli_commands[] = {
     {CLI_CLUSTER, "ready", "[--dir D]",
      "Checks whether this machine is ready, for probes. The exit code is 0 if it is, and 3 if not.",
      cmd_ready},
-    {CLI_CLUSTER, "supervise", "[--dir D] [--restart yes|no]",
+    {CLI_INTERNAL, "supervise", "[--dir D] [--restart yes|no]",
      "Keeps this machine's processes running; 'up' starts it.", cmd_supervise},
-    {CLI_CLUSTER, "kubernetes", "control | status | keys | invite | leave [OPTION...]",
+    {CLI_INTERNAL, "kubernetes", "control | status | keys | invite | leave [OPTION...]",
      "Applies the values of the Helm chart; its pods run this.", cmd_kubernetes},
     {CLI_ACCESS, "client",
      "add NAME [RULE...] | list | show NAME | grant NAME [RULE...] | rotate NAME | revoke NAME "

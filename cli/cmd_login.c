@@ -56,11 +56,13 @@ static int log_in(const struct cli *c, struct login l, const char *word)
 
 int cmd_login(struct cli *c, int argc, char **argv)
 {
-    struct login l = {.path = "client.yaml"};
+    struct login l = {0};
     struct cas_trust trust = {0};
-    const char *word = NULL;
+    const char *word = NULL, *dir = NULL;
     bool is_client_only = false;
     const struct option_spec specs[] = {
+        TEXT_OPTION("dir", "D", &dir,
+                    "folder of 'init' or 'join': it names the CAS, and gets the client.yaml"),
         TEXT_OPTION("invite", "FILE|TEXT", &word, "from 'avocado init' or 'avocado invite'"),
         TEXT_OPTION("out", "FILE", &l.path,
                     "where to write (default client.yaml); CA, key and certificate go beside it"),
@@ -76,19 +78,28 @@ int cmd_login(struct cli *c, int argc, char **argv)
                     "a certificate that no server can use; libraries before 0.5 refuse it"),
         {0},
     };
-    char own_invite[PATH_MAX];
+    char own_invite[PATH_MAX], yaml[PATH_MAX] = "client.yaml";
     struct owner_files here;
     int rest, code;
 
     if (!cli_parse(c, &(struct cli_line){"login", specs, 0, 1}, argc, argv, &rest, &code)) {
         return code;
     }
-    if (rest == argc && !owner_files_in(cli_nearest_dir(), &here)) {
+    if (dir != NULL && !owner_files_in(dir, &here)) {
+        return cli_no_cluster(c, dir, "give the folder of 'avocado init' or 'join', or use --out");
+    }
+    if (dir != NULL) {
+        (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", dir);
+    } else {
+        dir = cli_nearest_dir();
+    }
+    l.path = l.path != NULL ? l.path : yaml;
+    if (rest == argc && !owner_files_in(dir, &here)) {
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "give the HOST:PORT of the CAS; no folder of 'avocado init' or 'join' is "
                         "here to name it");
     }
-    (void)snprintf(own_invite, sizeof(own_invite), "%s/invite", cli_nearest_dir());
+    (void)snprintf(own_invite, sizeof(own_invite), "%s/invite", dir);
     if (rest == argc && word == NULL && access(own_invite, R_OK) == 0) {
         word = own_invite;
     }

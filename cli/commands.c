@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands.h"
 
+#include "admin/owner_files.h"
+#include "common/check.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -17,6 +20,7 @@ const struct cli_command *cli_command_named(const struct cli *c, const char *nam
 int cli_common_options(struct cli *c, struct option_spec to[static CLI_COMMON_OPTIONS])
 {
     const struct option_spec specs[CLI_COMMON_OPTIONS] = {
+        TEXT_OPTION("dir", "D", &c->dir, "folder of the cluster (default ./avocado-data)"),
         TEXT_OPTION("cluster", "FILE", &c->cluster,
                     "client.yaml (else $AVOCADO_CLUSTER, or that in ./avocado-data or .)"),
         {"timeout", "TIME", "timeout in seconds, or e.g. 500ms", OPTION_MS, &c->timeout_ms, 1,
@@ -37,6 +41,9 @@ static bool matters(const char *command, const char *option)
     char word[32];
 
     (void)snprintf(word, sizeof(word), " %s ", command);
+    if (strcmp(option, "dir") == 0) {
+        return strstr(" attest measure verify ", word) == NULL;
+    }
     if (strcmp(option, "cluster") == 0) {
         return strstr(of_folders, word) == NULL && strstr(offline, word) == NULL;
     }
@@ -62,18 +69,67 @@ static void print_help(const struct cli_command *c, const struct option_spec *sp
     options_print(shown);
 }
 
+/* Lists a command's own options, and then the common ones. A command that works on the folder
+ * itself has its own --dir, which takes the place and the value of the common one. */
+static void merge_options(struct cli *c, const struct option_spec *own,
+                          struct option_spec to[static OPTIONS_MAX + 1])
+{
+    struct option_spec common[CLI_COMMON_OPTIONS];
+    const char **own_dir = NULL;
+    int n = 0;
+
+    for (; own != NULL && own[n].name != NULL; n++) {
+        to[n] = own[n];
+        if (strcmp(own[n].name, "dir") == 0) {
+            own_dir = own[n].to;
+        }
+    }
+    if (own_dir != NULL && c->dir != NULL) {
+        *own_dir = c->dir;
+        c->dir = NULL;
+    }
+    (void)cli_common_options(c, common);
+    for (int i = 0; i < CLI_COMMON_OPTIONS; i++) {
+        if (own_dir == NULL || strcmp(common[i].name, "dir") != 0) {
+            CHECK(n < OPTIONS_MAX);
+            to[n++] = common[i];
+        }
+    }
+}
+
+/* Chooses the client.yaml for the common --dir. Returns an exit code. */
+static int choose_client(struct cli *c, const char *command)
+{
+    static char yaml[PATH_MAX];
+    char ca[PATH_MAX];
+
+    if (!matters(command, "dir")) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "'%s' uses no cluster's folder, so omit --dir; see avocado %s --help",
+                        command, command);
+    }
+    if (c->dir[0] == '\0' || strlen(c->dir) + sizeof("/client.yaml") > sizeof(yaml)) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "--dir is empty or too long; give a folder");
+    }
+    (void)snprintf(ca, sizeof(ca), "%s/ca/ca.crt", c->dir);
+    if (c->cluster != NULL && !owner_is_client_of(c->cluster, ca)) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "--cluster %s is not a client of the cluster in --dir %s; give one of them",
+                        c->cluster, c->dir);
+    }
+    c->cluster = owner_client_in(c, c->dir, yaml);
+    return CLI_OK;
+}
+
 bool cli_parse(struct cli *c, const struct cli_line *line, int argc, char **argv, int *ret_rest,
                int *ret_exit)
 {
     const struct cli_command *command = cli_command_named(c, line->command);
     struct option_spec specs[OPTIONS_MAX + 1] = {0};
     struct option_error why;
-    int n = 0, rest;
+    int rest;
 
-    for (const struct option_spec *s = line->specs; s != NULL && s->name != NULL; s++) {
-        specs[n++] = *s;
-    }
-    (void)cli_common_options(c, specs + n);
+    merge_options(c, line->specs, specs);
     if (!options_parse(argc, argv, specs, false, &rest, &why)) {
         *ret_exit =
             cli_fail(c, CLI_USAGE, "USAGE", "%s; see avocado %s --help", why.text, line->command);
@@ -88,6 +144,12 @@ bool cli_parse(struct cli *c, const struct cli_line *line, int argc, char **argv
         *ret_exit = cli_fail(c, CLI_USAGE, "USAGE", "usage: avocado %s %s", command->name,
                              command->synopsis);
         return false;
+    }
+    if (c->dir != NULL) {
+        *ret_exit = choose_client(c, line->command);
+        if (*ret_exit != CLI_OK) {
+            return false;
+        }
     }
     *ret_rest = rest;
     return true;

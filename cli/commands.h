@@ -7,7 +7,15 @@
 #include "admin/cli.h"
 #include "os/options.h"
 
-enum cli_group { CLI_DATA, CLI_CLUSTER, CLI_ACCESS, CLI_BACKUP, CLI_ATTESTATION, CLI_GROUPS };
+enum cli_group {
+    CLI_DATA,
+    CLI_CLUSTER,
+    CLI_ACCESS,
+    CLI_BACKUP,
+    CLI_ATTESTATION,
+    CLI_INTERNAL,
+    CLI_GROUPS
+};
 
 struct cli_command {
     enum cli_group group;
@@ -21,7 +29,7 @@ struct cli_command {
 const struct cli_command *cli_command_named(const struct cli *c, const char *name);
 
 /* The rows for what every command accepts: fills `to`, returns how many. */
-enum { CLI_COMMON_OPTIONS = 4 };
+enum { CLI_COMMON_OPTIONS = 5 };
 int cli_common_options(struct cli *c, struct option_spec to[static CLI_COMMON_OPTIONS]);
 
 /* One command's own line: its options besides the common ones (NULL: none), and how many operands

@@ -46,14 +46,23 @@ void help_overview(const struct cli *c, const struct option_spec *specs)
 {
     static const char *const common[] = {"up", "put", "get", "del", "status", "down", NULL};
     static const char *const titles[CLI_GROUPS] = {
-        [CLI_DATA] = "Data",     [CLI_CLUSTER] = "Cluster",         [CLI_ACCESS] = "Access",
-        [CLI_BACKUP] = "Backup", [CLI_ATTESTATION] = "Attestation",
+        [CLI_DATA] = "Data",
+        [CLI_CLUSTER] = "Cluster",
+        [CLI_ACCESS] = "Access",
+        [CLI_BACKUP] = "Backup",
+        [CLI_ATTESTATION] = "Attestation",
+        [CLI_INTERNAL] = "Internal commands",
     };
 
     (void)puts("usage: avocado [OPTION...] COMMAND [OPTION...] [OPERAND...]\n\nCommon commands:");
     for (const char *const *name = common; *name != NULL; name++) {
         print_line(cli_command_named(c, *name));
     }
+    (void)puts("\nThree ways to create a cluster:\n"
+               "  On this machine, to try it:   avocado up\n"
+               "  On machines that you trust:   avocado init, then avocado join on each\n"
+               "  On untrusted hosts, in TEEs:  avocado owner init, then avocado host on each,\n"
+               "                                then avocado owner bootstrap");
     for (enum cli_group group = 0; group < CLI_GROUPS; group++) {
         (void)printf("\n%s:\n", titles[group]);
         for (const struct cli_command *command = c->commands; command->name != NULL; command++) {
@@ -66,8 +75,9 @@ void help_overview(const struct cli *c, const struct option_spec *specs)
     options_print(specs);
     (void)puts("\n"
                "Exit codes: 0 done, 1 no such key or compare failed, 2 wrong usage,\n"
-               "3 unavailable, 4 outcome unknown, 5 refused, 6 integrity.\n\n"
-               "'avocado help COMMAND' shows a command's operands and options, such as --dir.\n"
+               "3 unavailable, 4 outcome unknown, 5 refused, 6 integrity,\n"
+               "7 the cluster admits more programs than 'verify' expects.\n\n"
+               "'avocado help COMMAND' shows a command's operands and options.\n"
                "The CAS is the cluster's configuration and attestation service.");
 }
 

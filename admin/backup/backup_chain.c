@@ -26,12 +26,13 @@ static const char *beside(const char *path, const char *name, char to[static PAT
 
 const char *backup_beside_profile(const struct cli *c, const char *name, char to[static PATH_MAX])
 {
+    const bool is_nearest =
+        c->cluster == NULL && strcmp(cli_cluster_path(c), cli_nearest_client()) == 0;
     char own[PATH_MAX];
 
     /* The client of a login may lie beside the folder of init, which has the keys. */
-    (void)snprintf(own, sizeof(own), "%s/%s", cli_nearest_dir(), name);
-    if (strcmp(cli_cluster_path(c), cli_nearest_client()) == 0 && c->cluster == NULL &&
-        access(own, F_OK) == 0) {
+    (void)snprintf(own, sizeof(own), "%s/%s", c->dir != NULL ? c->dir : cli_nearest_dir(), name);
+    if ((c->dir != NULL || is_nearest) && access(own, F_OK) == 0) {
         return memcpy(to, own, sizeof(own));
     }
     return beside(cli_cluster_path(c), name, to);

@@ -61,7 +61,11 @@ static int take_client(const struct cli *c, const char *yaml, struct source *s)
 static void add_client(const struct cli *c, struct source *s)
 {
     const char *yaml = cli_cluster_path(c);
+    char own[PATH_MAX];
 
+    if (s->folder[0] != '\0' && !owner_is_client_of(yaml, s->ca)) {
+        yaml = owner_client_in(c, s->folder, own);
+    }
     s->is_client_optional = true;
     if (owner_is_client_of(yaml, s->ca) && take_client(c, yaml, s) == CLI_OK &&
         access(s->profile.key_file, R_OK) != 0) {

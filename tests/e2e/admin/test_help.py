@@ -26,7 +26,9 @@ class Help(Case):
 
     def test_common_commands_come_first_and_each_command_is_in_one_group(self):
         sections = self.sections()
-        self.assertEqual(list(sections), ["Common commands", "Data", "Cluster", "Access", "Backup", "Attestation"])
+        self.assertEqual(list(sections), ["Common commands", "Data", "Cluster", "Access", "Backup", "Attestation",
+                                          "Internal commands"])
+        self.assertEqual(sections["Internal commands"], ["guests", "supervise", "kubernetes"])
         self.assertLessEqual({"up", "put", "get", "status"}, set(sections.pop("Common commands")))
         grouped = sum(sections.values(), [])
         self.assertEqual(len(grouped), len(set(grouped)))
@@ -34,6 +36,14 @@ class Help(Case):
         self.assertEqual([line for line in self.said("--help").splitlines() if len(line) > 80], [])
         manual = (ROOT / "docs/reference/man/avocado.1").read_text().split(".SH COMMANDS")[1].split(".SH")[0]
         self.assertEqual([name for name in grouped if not re.search(rf"\b{name}\b", manual)], [])
+
+    def test_three_ways_to_create_a_cluster(self):
+        ways = self.said("help").split("Three ways to create a cluster:")[1].split("\n\n")[0]
+        self.assertEqual(re.findall(r"avocado (\w+)", ways), ["up", "init", "join", "owner", "host", "owner"])
+
+    def test_every_command_for_a_cluster_takes_its_folder(self):
+        for name in set(sum(self.sections().values(), [])) - {"attest", "measure", "verify"}:
+            self.assertEqual(len(re.findall(r"^  --dir D", self.said("help", name), re.M)), 1, name)
 
     def test_every_way_to_the_overview(self):
         overview = self.said("--help")
