@@ -6,24 +6,20 @@ import textwrap
 from pathlib import Path
 from typing import Any
 
-from . import enclave, gateway_zones, plots, shared_keys
-from .experiments import ROUNDS, SECONDS, Experiment, failed_operations, middle, spread
-from .gateway import Gateway
-from .gateway_types import Types
+from . import gateway_zones, plots
+from .experiments import ROUNDS, SECONDS, Experiment, failed_operations
 from .report import remarks
-from .systems import Avocado, Etcd, RedisAlone, ValkeyAlone
-from .tables import Table, figure
+from .systems import Etcd
+from .tables import Table
 
 Data = dict[str, Any]
 TEMPLATE = Path(__file__).with_name("performance.md.in")
 PAGE = "docs/reference/performance.md"
 FIELD = re.compile(r"^\{\{(\w+)\}\}$", re.M)
 IMAGES = "docs/images"
-# The README quotes these, so they are only replaced all together.
-QUOTED = {"gateway", Types.name, gateway_zones.GatewayZones.name, shared_keys.Jobs.name, enclave.Enclave.name}
-# These tables of the README are ours, each with the paragraph after it.
-HEADLINE = re.compile(r"^\| client \| GET/s .*?\n\n.*?(?=\n\n)", re.M | re.S)
-ZONES_HEADLINE = re.compile(r"^\| in three zones \| .*?\n\n.*?(?=\n\n)", re.M | re.S)
+QUOTED = gateway_zones.GatewayZones.name  # The README quotes this experiment.
+# This table of the README is ours, with the paragraph after it.
+HEADLINE = re.compile(r"^\| in three zones \| .*?\n\n.*?(?=\n\n)", re.M | re.S)
 
 
 def wrap(text: str) -> str:
@@ -77,38 +73,17 @@ def page(data: Data, known: dict[str, Experiment]) -> str:
     return FIELD.sub(lambda m: fields[m[1]], TEMPLATE.read_text())
 
 
-def zones_headline(data: Data) -> str | None:
-    """None if the run lacks something that it quotes."""
-    zones, jobs = measured(data, gateway_zones.GatewayZones.name), measured(data, shared_keys.Jobs.name)
-    if not zones or "Redis" not in zones:
-        return None
-    rows = list(gateway_zones.GatewayZones().tables({name: zones[name] for name in ("gateway", "Redis")})[0].rows)
-    text = (f"Three zones are the recommended layout. Here they are {gateway_zones.RTT_MS}~ms apart, and Redis has its primary "
-            "in another zone and waits for one replica after writes.")
-    if jobs and (waiting := jobs.get(shared_keys.REDIS_WAIT)):
-        rows += [[f"{library}, jobs/s", spread(jobs[shared_keys.TWELVE][library]), spread(runs)] for library, runs in waiting.items()]
-        plain = " and ".join(figure(middle(jobs[shared_keys.REDIS][library])) for library in waiting)
-        text += (f" For the job queues the zones are {shared_keys.RTT_MS}~ms apart, and twelve gateways share a queue. Without "
-                 f"WAIT, which these libraries do not send by themselves, Redis does {plain} jobs/s.")
-    return Table(["in three zones", "Avocado", "Redis"], rows).markdown() + "\n\n" + wrap(text)
-
-
 def headline(data: Data) -> str | None:
     """None if the run lacks something that it quotes."""
-    clients = {Gateway.name: "Redis client, through the gateway", Avocado.name: "native client",
-               RedisAlone.name: "Redis with TLS, without WAIT", ValkeyAlone.name: "Valkey with TLS, without WAIT"}
-    columns = {"GET/s": ("GET, 50 × 16", "ops_per_s"), "SET/s": ("SET, 50 × 16", "ops_per_s"),
-               "one GET, µs": ("GET, alone", "p50_us"), "one SET, µs": ("SET, alone", "p50_us")}
-    figures = measured(data, "gateway")
-    if not figures or RedisAlone.name not in figures:
+    zones = measured(data, QUOTED)
+    if not zones or "Redis" not in zones:
         return None
-    rows = [[title, *(spread(figures[name][point], key) for point, key in columns.values())]
-            for name, title in clients.items() if name in figures]
-    summaries = [e.summary(of) for e in (Types(), enclave.Enclave()) if (of := measured(data, e.name))]
+    table = gateway_zones.GatewayZones().tables({name: zones[name] for name in ("gateway", "Redis")})[0]
+    rates = [row for row in table.rows if "/s" in row[0]]
     machine = data["machine"].rsplit(", Linux", 1)[0]
-    return (Table(["client", *columns], rows).markdown() + "\n\n" +
-            wrap(f"Three nodes and their load share one machine ({machine}), without a TEE or network delay. "
-                 f"{rounds_text(data)} {' '.join(summaries)}"))
+    return (Table(["in three zones", "Avocado", "Redis with WAIT"], rates).markdown() + "\n\n" +
+            wrap(f"The zones are {gateway_zones.RTT_MS}~ms apart, and 50 clients have 16 commands in flight each. All processes "
+                 f"share one machine ({machine}), without a TEE. {rounds_text(data)}"))
 
 
 def write_pictures(root: Path, data: Data, known: dict[str, Experiment]) -> None:
@@ -125,7 +100,7 @@ def write_sections(root: Path, data: Data, known: dict[str, Experiment]) -> list
     names = [name for name in experiment_names() if measured(data, name) is not None]
     pattern = "".join(f"(?P<{part}>.*?)" if i % 2 else re.escape(part) for i, part in enumerate(FIELD.split(TEMPLATE.read_text())))
     found = re.fullmatch(pattern, (root / PAGE).read_text(), re.S) if (root / PAGE).exists() else None
-    if found is None or not names or set() < QUOTED.intersection(names) < QUOTED:
+    if found is None or not names:
         return []
     origin = wrap(f"This section is from commit `{data['commit']}` on {data['date'].split()[0]} ({data['machine']}). "
                   + rounds_text(data))
@@ -147,9 +122,8 @@ def write_readme(root: Path, data: Data) -> str:
     """Returns what the user should hear."""
     readme, text = root / "README.md", headline(data)
     if text is None:
-        return f"{readme} is unchanged: its figures need the experiment gateway, with Redis"
+        return f"{readme} is unchanged: its figures need the experiment {QUOTED}, with Redis"
     if not readme.exists() or not HEADLINE.search(readme.read_text()):
         return f"{readme} has no table that begins like this one, which belongs there:\n{text}"
-    updated = HEADLINE.sub(lambda _: text or "", readme.read_text(), 1)
-    readme.write_text(ZONES_HEADLINE.sub(lambda old: zones_headline(data) or old[0], updated, 1))
+    readme.write_text(HEADLINE.sub(lambda _: text or "", readme.read_text(), 1))
     return f"wrote the figures in {readme}"

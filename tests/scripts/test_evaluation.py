@@ -202,8 +202,7 @@ class Page(unittest.TestCase):
 
 
 class Manual(unittest.TestCase):
-    README = ("Before.\n\n| client | GET/s |\n|---|---|\n| any | 1 |\n\nIt\nwas slow.\n\n"
-              "| in three zones | Avocado |\n|---|---|\n| any | 1 |\n\nIt was slow too.\n\nAfter.\n")
+    README = "Before.\n\n| in three zones | Avocado |\n|---|---|\n| any | 1 |\n\nIt\nwas slow.\n\nAfter.\n"
 
     def written(self, **others):
         """The page and the README."""
@@ -230,21 +229,22 @@ class Manual(unittest.TestCase):
             self.assertIn(line, page)
         self.assertNotIn("{{", page)
         self.assertNotRegex(page + readme, r"\brough\b")
-        self.assertRegex(" ".join(readme.split()), r"^Before\. \| client .* native client \| 1,000 \| 1,000 \|.* 0.25 to 2.75 times.* After\.$")
-        for text in ("| SET/s, 50 × 16 | 200,000 ±25% | 200,000 ±25% |", "| BullMQ, jobs/s | 200 | 150 |", "Redis does 200 jobs/s",
-                     "0.50 to 0.50 times", "at most 60% of its core"):
-            self.assertIn(text, " ".join(readme.split()))
+        for text in ("0.25 to 2.75 times", "0.50 to 0.50 times", "at most 60% of its core"):
+            self.assertIn(text, " ".join(page.split()))
+        self.assertRegex(" ".join(readme.split()), r"^Before\. \| in three zones .* 1 ms apart.* After\.$")
+        self.assertEqual(re.findall(r"^\| (.*?) \| 200,000 ±25% \| 200,000 ±25% \|$", readme, re.M),
+                         ["GET/s, 50 × 16", "SET/s, 50 × 16"])
         self.assertNotIn("slow", readme)
 
     def test_a_failed_experiment_leaves_its_heading_and_the_others(self):
-        page, readme = self.written(gateway={"failed": "no such luck"})
-        self.assertIn("The experiment `gateway` failed", page)
-        self.assertIn("| 200,000 ±25% |", page)
+        page, readme = self.written(gateway_zones={"failed": "no such luck"})
+        self.assertIn("The experiment `gateway_zones` failed", page)
+        self.assertIn("| BullMQ | 200 |", page)
         self.assertEqual(readme, self.README)
 
     def test_few_or_short_rounds_are_called_rough(self):
         for less in ({"seconds": 2.9}, {"repetitions": 2}, {"quick": True}):
-            data = run_of({"gateway": made_up("gateway")}, **less)
+            data = run_of({manual.QUOTED: made_up(manual.QUOTED)}, **less)
             for text in (manual.page(data, KNOWN), manual.headline(data)):
                 self.assertIn("rough figures", " ".join(text.split()))
 
@@ -268,7 +268,7 @@ class Manual(unittest.TestCase):
             page = Path(d, manual.PAGE)
             page.parent.mkdir(parents=True)
             page.write_text(published)
-            for name in ("gateway", "overload", "overload"):  # The README quotes the first, so that changes nothing.
+            for name in ("overload", "overload"):
                 EVALUATE["conclude"](types.SimpleNamespace(page=Path(d)), run_of({name: made_up(name)}), KNOWN)
             before, section, after = parts(page.read_text())
             self.assertEqual([before, after], parts(published)[::2])
@@ -285,7 +285,7 @@ class Manual(unittest.TestCase):
             page.parent.mkdir(parents=True)
             page.write_text((ROOT / manual.PAGE).read_text())
             readme.write_text(self.README)
-            EVALUATE["conclude"](types.SimpleNamespace(page=Path(d)), run_of({name: made_up(name) for name in manual.QUOTED}), KNOWN)
+            EVALUATE["conclude"](types.SimpleNamespace(page=Path(d)), run_of({manual.QUOTED: made_up(manual.QUOTED)}), KNOWN)
             self.assertNotIn("slow", readme.read_text())
             for text in (readme.read_text(), page.read_text()):
                 self.assertIn("| SET/s, 50 × 16 | 200,000 ±25% |", text)
