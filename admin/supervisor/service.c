@@ -136,6 +136,16 @@ void service_signal(const struct service *v, int number)
     }
 }
 
+void service_kill(const struct service *v, const char *reason)
+{
+    char title[24];
+
+    if (service_runs(v)) {
+        node_log("warning", "killing %s: %s", node_process_title(v->number, title), reason);
+        service_signal(v, SIGKILL);
+    }
+}
+
 void service_retire(struct service *v, const json_t *member)
 {
     if (!service_runs(v) || (member != NULL && !field_flag(member, "replace"))) {
@@ -143,7 +153,9 @@ void service_retire(struct service *v, const json_t *member)
     }
     if (v->kill_at_ms != 0) {
         if (clock_now_ms() >= v->kill_at_ms) {
-            service_signal(v, SIGKILL);
+            service_kill(v, member == NULL
+                                ? "it is no longer a member, and has not ended by itself"
+                                : "the CAS asks for its replacement, and it ignored SIGTERM");
         }
         return;
     }

@@ -41,6 +41,8 @@ bool service_is_due(const struct service *v);
 void service_start(struct service *v, const struct node_words *w);
 /* Does nothing unless it runs. */
 void service_signal(const struct service *v, int number);
+/* Sends SIGKILL, and logs the reason. Does nothing unless it runs. */
+void service_kill(const struct service *v, const char *reason);
 /* Ends a replica on the CAS's word. `member` is its entry in an answer that has just come, which
  * may ask for its replacement (CAS-70), or NULL if it is no member any more (MEM-10). One that has
  * not ended after 5 s is killed by a later call, so only while that word still holds. */

@@ -7,6 +7,7 @@ import os
 import re
 import shlex
 import shutil
+import time
 from pathlib import Path
 
 from cluster import BUILD, OK, ROOT, UNAVAILABLE, USAGE
@@ -17,11 +18,11 @@ STAND_IN = [] if shutil.which("gramine-direct") else [
     f"PATH={ROOT}/tests/e2e/stand_in:{BUILD}:{os.environ['PATH']}", f"AVOCADO_WITHOUT_CALLS={BUILD}/tests/e2e/without_calls"]
 VALUE = "a-value-for-nobody-else"
 SLOW_S = 300
+WATCH_S = 20  # four checks of a supervisor, which kills a former member at its second
 WAIT_S = 5  # for a start that cannot end soon; the supervisors go on afterwards
 
 
-@HOSTS
-class Confidential(HostsCase):
+class ConfidentialCase(HostsCase):
     def tool(self, host, *words):
         return host.run("env", *STAND_IN, *words, timeout=SLOW_S)
 
@@ -71,6 +72,9 @@ class Confidential(HostsCase):
         for host in self.hosts[1:]:
             self.eventually("each gateway has the value", lambda: self.redis(host, "get", "kept") == VALUE, SLOW_S)
 
+
+@HOSTS
+class Confidential(ConfidentialCase):
     def test_three_commands_end_with_a_url_and_an_upgrade_waits_for_the_owner(self):
         said = self.follow_the_page("--zones", "a,b,c")
         self.serves()
@@ -145,3 +149,31 @@ class Confidential(HostsCase):
         for host in self.hosts[1:]:
             shared_memory = Path(f"/proc/{host.holder_pid}/root/dev/shm")
             self.assertEqual(found_in(host.data, secrets) | found_in(shared_memory, secrets), set())
+
+
+@HOSTS
+class OneMachineFails(ConfidentialCase):
+    def recovers_and_stays(self, host, former):
+        self.eventually("a new replica joins", lambda: self.member(host.number).get("incarnation", 0) > former, SLOW_S)
+        self.serves()
+
+        def processes():
+            return [h.pid(name) for h in self.hosts[1:] for name in (f"node-{h.number}", "gateway")]
+
+        before, until = processes(), time.monotonic() + WATCH_S
+        while time.monotonic() < until:
+            self.assertEqual(processes(), before, "a restart that nobody ordered")
+            time.sleep(1)
+        self.assertNotIn(f"killing node {host.number}", (host.data / "log/supervisor.log").read_text())
+
+    def test_its_new_replica_stays_after_a_reset_and_after_a_crash(self):
+        self.follow_the_page()
+        self.serves()
+        _, _, crashed, reset = self.hosts
+        former = {node: self.member(node)["incarnation"] for node in (2, 3)}
+        reset.power_off()
+        reset.boot()
+        self.expect(self.start(reset), OK)
+        self.recovers_and_stays(reset, former[3])
+        crashed.sh(f"kill -KILL {crashed.pid('node-2')}")
+        self.recovers_and_stays(crashed, former[2])

@@ -95,8 +95,8 @@ static enum err start_new(struct supervisor *s, struct explain *why)
         struct service *service;
 
         TRY(supervision_service(s->supervision, m->node, &service, why));
-        if (service_runs(service)) { /* a former member, which an earlier supervisor left behind */
-            service_signal(service, SIGKILL);
+        if (service_runs(service)) {
+            service_kill(service, "it is a former member that an earlier supervisor left behind");
             break;
         }
         s->wishes.shards = s->cas.cluster.shards;
@@ -137,7 +137,7 @@ void supervisor_kill_lost(struct supervisor *s)
 {
     for (uint32_t i = 0; i < s->n; i++) {
         if (field_flag(entry_of(s, &s->members[i]), "lost")) {
-            service_signal(s->members[i].service, SIGKILL);
+            service_kill(s->members[i].service, "it was declared lost");
         }
     }
 }

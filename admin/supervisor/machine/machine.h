@@ -24,6 +24,7 @@
 #include "admin/cas_link.h"
 #include "admin/cli.h"
 #include "admin/gateways.h"
+#include "admin/supervisor/machine/incarnation.h"
 #include "admin/supervisor/release.h"
 #include "admin/supervisor/supervision.h"
 #include "os/address.h"
@@ -79,7 +80,7 @@ struct machine {
     const struct service *replica; /* NULL outside the supervisor */
     bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
-    int64_t incarnation;            /* of the replica that runs; 0: it has not joined yet */
+    struct incarnation incarnation; /* of the replica that runs */
     uint64_t asked_at_ms, zone_at_ms;
     struct https_line *line; /* for the regular questions to the CAS */
     bool is_heir_refused;    /* recover.h */

@@ -11,6 +11,7 @@
 
 #include "os/clock.h"
 #include "os/json_field.h"
+#include "os/log.h"
 #include "os/net/probe.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -153,17 +154,20 @@ static enum err start(struct machine *m, struct service *gateway, const struct s
     return OK;
 }
 
-static void stop(struct service *s)
+static void stop(struct service *s, const char *reason)
 {
+    char title[24];
+
     if (!service_runs(s)) {
         return;
     }
     if (!s->is_leaving) {
+        node_log("info", "stopping %s: %s", node_process_title(s->number, title), reason);
         s->is_leaving = true;
         s->kill_at_ms = clock_now_ms() + STOP_MS;
         service_signal(s, SIGTERM);
     } else if (clock_now_ms() >= s->kill_at_ms) {
-        service_signal(s, SIGKILL);
+        service_kill(s, "it has not ended in time after SIGTERM");
     }
 }
 
@@ -186,6 +190,10 @@ static enum err keep_running(struct supervision *v, struct machine *m, struct se
     if (service_runs(gateway) && !service_runs(old) &&
         (g->probes_missed >= PROBES_MISSED_MAX ||
          strcmp(gateways_address(m->address, g->port, wanted), g->address) != 0)) {
+        node_log("info", "replacing the gateway: %s",
+                 g->probes_missed >= PROBES_MISSED_MAX
+                     ? "it does not answer probes"
+                     : "its address has changed, or an earlier supervisor started it");
         demote(gateway, old);
     }
     if (service_is_due(gateway)) {
@@ -199,7 +207,7 @@ static enum err keep_running(struct supervision *v, struct machine *m, struct se
     } else if (!machine_has(m, listening_file)) {
         supervision_wake_in(v, STARTING_MS);
     } else if (service_runs(old)) {
-        stop(old);
+        stop(old, "its successor listens");
     } else if (clock_now_ms() >= g->probe_at_ms) {
         set_state(m, machine_gateway_probe(m));
         g->probes_missed =
@@ -224,8 +232,8 @@ RESULT machine_gateway_step(struct supervision *v, void *machine, struct explain
         return keep_running(v, m, gateway, old, why);
     }
     if (m->gateway.is_known && !is_wanted) {
-        stop(gateway);
-        stop(old);
+        stop(gateway, "gateways were turned off");
+        stop(old, "gateways were turned off");
         if (!service_runs(gateway) && !service_runs(old)) {
             (void)unlinkat(m->fd, listen_file, 0);
             set_state(m, NULL);

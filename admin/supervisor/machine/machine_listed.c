@@ -164,6 +164,7 @@ RESULT machine_find_place(struct machine *m, struct explain *why)
         if (!field_flag(m->settings, "enrolled")) {
             err = find_own_node(m, health, why);
         }
+        incarnation_note_predecessor(&m->incarnation, machine_in_health(m, health));
     }
     json_decref(health);
     /* A replica waits for the CAS by itself, and meanwhile offers its disk to a recovery. */

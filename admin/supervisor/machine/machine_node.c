@@ -257,10 +257,12 @@ static void follow_cas(struct machine *m, struct service *replica)
     if (machine_link_kept(m, &cas, &unused) == OK &&
         cas_link_call(&cas, &ask, &health, &unused) == OK && status_health_serves(health)) {
         const json_t *node = machine_in_health(m, health);
-        int64_t now = field_number(node, "incarnation");
+        enum incarnation_state state =
+            incarnation_observe(&m->incarnation, node, machine_is_listed(m));
 
-        m->incarnation = m->incarnation == 0 && field_flag(node, "joined") ? now : m->incarnation;
-        service_retire(replica, m->incarnation != 0 && now > m->incarnation ? NULL : node);
+        if (state != INCARNATION_UNKNOWN) {
+            service_retire(replica, state == INCARNATION_FORMER ? NULL : node);
+        }
     }
     json_decref(health);
     cas_link_close(&cas);
@@ -280,7 +282,9 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     TRY(supervision_service(v, NODE_LAS, &las, why));
     m->replica = replica;
     m->replica_runs = service_runs(replica);
-    m->incarnation = m->replica_runs ? m->incarnation : 0;
+    if (!m->replica_runs) {
+        m->incarnation = (struct incarnation){0};
+    }
     is_due = service_is_due(replica);
     /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
     las_is_due = machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
