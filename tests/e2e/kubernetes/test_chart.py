@@ -56,13 +56,14 @@ class Chart(Case):
             self.assertNotEqual(done.returncode, OK, value)
             self.assertIn(word, done.stderr)
 
-    def test_small_volumes_are_refused_only_while_they_can_be_chosen(self):
+    def test_small_volumes_get_a_warning(self):
         for values, word in {"memory=2Gi": "storage.node is too small .* 12Gi", "storage.node=6000Mi": "storage.node .* 6Gi",
                              "durable=false,memory=4Gi,backup.every=1h": "storage.cas .* 12Gi",
                              f"nodes=12,groups=16,{BACKUPS}": "storage.cas .* 12Gi"}.items():
-            self.assertRegex(helm("template", "avocado", CHART, "--set", values).stderr, word)
-            for way in "--is-upgrade", "--set=storage.expandable=true", "--set=storage.node=1Ti,storage.cas=12Gi":
-                self.assertEqual(helm("template", "avocado", CHART, "--set", values, way).returncode, OK, way)
+            self.assertRegex(helm("template", "avocado", CHART, "--set", values).stdout, "avocado/warning: .*" + word)
+            for way in "--set=storage.expandable=true", "--set=storage.node=1Ti,storage.cas=12Gi":
+                done = helm("template", "avocado", CHART, "--set", values, way)
+                self.assertEqual((done.returncode, "WARNING" in done.stdout), (OK, False), way)
 
     def test_the_plain_manifests_are_generated_from_it(self):
         self.expect(subprocess.run([ROOT / "scripts/manifests", "--check", "--helm", helm_program()], capture_output=True), OK)
@@ -157,6 +158,10 @@ class Platforms(Rendered):
             main, labels = pod["spec"]["containers"][0], pod["metadata"]["labels"]
             self.assertEqual((labels["team"], labels["tier"], pod["metadata"]["annotations"]["a"]), ("1a", "db", "b"))
             self.assertEqual([items[-1]["name"] for items in (pod["spec"]["volumes"], main["volumeMounts"], main["env"])], list("vvE"))
+
+    def test_prometheus_may_select_by_any_label(self):
+        self.render(r"monitoring.podMonitor=true,monitoring.labels.app\.kubernetes\.io/instance=prometheus")
+        self.assertEqual(self.objects["PodMonitor", "avocado"]["metadata"]["labels"], {"app.kubernetes.io/instance": "prometheus"})
 
     def test_the_keys_of_s3_are_files_or_come_from_a_web_identity(self):
         for pod in self.templates(BACKUPS, "backup.s3.caSecret=ca"):

@@ -5,14 +5,14 @@
 {{ .Release.Name }}{{ if not (contains "avocado" .Release.Name) }}-avocado{{ end }}
 {{- end }}
 
-{{/* Takes the root, a suffix of the name, and perhaps more labels. */}}
+{{/* Takes the root, a suffix of the name, and perhaps more labels, which win over the chart's. */}}
 {{- define "avocado.metadata" -}}
 {{- $ := first . -}}
 name: {{ include "avocado.name" $ }}{{ index . 1 }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- $more := slice . 2 | first | default dict }}
-    {{- merge (dict "app.kubernetes.io/instance" $.Release.Name) $more ($.Values.commonLabels | default dict) | toYaml | nindent 4 }}
+    {{- merge dict $more (dict "app.kubernetes.io/instance" $.Release.Name) ($.Values.commonLabels | default dict) | toYaml | nindent 4 }}
 {{- end }}
 
 {{/* Takes the root, the suffix of the pods' name, and the chart's labels and annotations, which win. */}}
@@ -65,6 +65,19 @@ annotations:
 {{- define "avocado.casStorage" -}}
 {{- $voters := min .Values.nodes (mul 3 .Values.groups) -}}  {{- /* They hold three copies, too. */ -}}
 {{ empty .Values.backup.every | ternary 0 (mul $voters (include "avocado.bytes" .Values.memory)) }}
+{{- end }}
+
+{{/*
+A line for each volume that is too small. This cannot be an error: `helm template` does not tell a
+new cluster from an installed one, which cannot change these sizes.
+*/}}
+{{- define "avocado.warnings" }}
+{{- range $part, $use := dict "node" "a durable node with this memory" "cas" "the backups of a cluster with this memory" }}
+{{- $needed := include (printf "avocado.%sStorage" $part) $ | int64 }}
+{{- if and (not $.Values.storage.expandable) (lt (include "avocado.bytes" (get $.Values.storage $part) | int64) $needed) }}
+WARNING: storage.{{ $part }} is too small for {{ $use }}, so the controller will try to expand the volumes. If the storage class can do that, set storage.expandable=true. If not, they can fill up: install with at least {{ div (add $needed 1073741823) 1073741824 }}Gi.
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* The suffix of a user's Secret. */}}

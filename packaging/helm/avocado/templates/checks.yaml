@@ -25,15 +25,6 @@
 {{- if and $limit (or (not (regexMatch "^[0-9]+[MG]i$" $limit)) (lt (div (include "avocado.bytes" $limit) 1048576) (include "avocado.nodeMemory" $ | int64))) }}
 {{- fail (printf "nodePods.resources.limits.memory must be given in Mi or Gi, and be at least %sMi, or the kernel kills a full node" (include "avocado.nodeMemory" $)) }}
 {{- end }}
-{{- /* An installed cluster cannot change these sizes. Its controller expands the volumes, or warns. */}}
-{{- if and $.Release.IsInstall (not .storage.expandable) }}
-{{- range $part, $use := dict "node" "a durable node with this memory" "cas" "the backups of a cluster with this memory" }}
-{{- $needed := include (printf "avocado.%sStorage" $part) $ | int64 }}
-{{- if lt (include "avocado.bytes" (get $.Values.storage $part) | int64) $needed }}
-{{- fail (printf "storage.%s is too small for %s: set it to at least %dGi. If the storage class can expand volumes, or the cluster exists already, set storage.expandable=true instead" $part $use (div (add $needed 1073741823) 1073741824)) }}
-{{- end }}
-{{- end }}
-{{- end }}
 {{- range $user, $rights := .users }}
 {{- if has $user (list "owner" "backup") }}
 {{- fail (printf "users.%s: the cluster uses this name itself; choose another" $user) }}

@@ -62,6 +62,11 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   {{ include "avocado.metadata" (list . "-status") }}
+  {{- /* `helm template` and Argo CD do not show the notes. */}}
+  {{- with include "avocado.warnings" . }}
+  annotations:
+    avocado/warning: {{ trim . | quote }}
+  {{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
