@@ -3,6 +3,7 @@
 #include "admin/invite.h"
 #include "admin/nearest.h"
 #include "admin/owner_files.h"
+#include "cli/access/purpose.h"
 #include "cli/attest/cas_trust.h"
 #include "cli/commands.h"
 #include "client/login/login.h"
@@ -43,7 +44,7 @@ static int log_in(const struct cli *c, struct login l, const char *word)
         err = invite_read(word, &invite, &why);
         l.invite = &invite;
     }
-    err = err == OK ? login_run(&l, &why) : err;
+    err = err == OK ? purpose_log_in(&l, &why) : err;
     if (l.proof != NULL && l.proof->refusal != NULL) {
         return cli_fail(c, CLI_REFUSED, l.proof->refusal, "%s", why.text);
     }
@@ -59,7 +60,6 @@ int cmd_login(struct cli *c, int argc, char **argv)
     struct login l = {0};
     struct cas_trust trust = {0};
     const char *word = NULL, *dir = NULL;
-    bool is_client_only = false;
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &dir,
                     "folder of 'init' or 'join': it names the CAS, and gets the client.yaml"),
@@ -74,7 +74,7 @@ int cmd_login(struct cli *c, int argc, char **argv)
                     "or a policy of evidence that it must meet (docs/reference/policy.md)"),
         TEXT_OPTION("software", "FILE", &trust.software,
                     "accept software evidence under this root: not protected"),
-        FLAG_OPTION("client-only", &is_client_only,
+        FLAG_OPTION("client-only", &l.client_only,
                     "a certificate that no server can use; libraries before 0.5 refuse it"),
         {0},
     };
@@ -104,8 +104,7 @@ int cmd_login(struct cli *c, int argc, char **argv)
         word = own_invite;
     }
     l.cas = rest == argc ? here.published : argv[rest];
-    replace_act_for_owner_of(l.path);    /* After a rotation the application keeps its files. */
-    l.for_old_library = !is_client_only; /* The application may have a library of any release. */
+    replace_act_for_owner_of(l.path); /* After a rotation the application keeps its files. */
     l.timeout_ms = (uint32_t)c->timeout_ms;
     if (trust.measurement == NULL && trust.policy == NULL && trust.software == NULL) {
         return log_in(c, l, word);

@@ -4,6 +4,7 @@
  * ends. Clients that run go over to them by themselves (CLI-17).
  */
 #include "admin/cas_link.h"
+#include "cli/access/purpose.h"
 #include "cli/commands.h"
 #include "client/identity/renew.h"
 #include "os/replace.h"
@@ -131,7 +132,7 @@ static int exit_of(enum err err)
 static int go(struct renew *r, const char *cas)
 {
     struct renew_order order = {
-        .client_only = r->client_only,
+        .purpose = r->client_only ? RENEW_CLIENT_ONLY : RENEW_SAME_PURPOSE,
         .timeout_ms = r->cli->timeout_ms == 0 ? ANSWER_MS : (uint32_t)r->cli->timeout_ms};
     struct explain why = {{0}};
     char silent[WHY_MAX] = "";
@@ -168,6 +169,9 @@ static int go(struct renew *r, const char *cas)
                         is_refused ? "REFUSED" : "USAGE",
                         "no node says where the CAS is, so say --cas HOST:PORT%s%s",
                         silent[0] == '\0' ? "" : ": ", silent);
+    }
+    if (err == OK && r->client_only) {
+        purpose_warn_if_ignored(r->yaml);
     }
     err = err == OK && r->is_auto ? name_cas(r, &why) : err;
     return err == OK ? report(r) : cli_fail(r->cli, exit_of(err), err_name(err), "%s", why.text);

@@ -36,6 +36,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'access/client_change.c',
     'access/client_show.c',
     'access/cmd_client.c',
+    'access/purpose.c',
     'access/cmd_rotate.c',
     'access/rotate_cas.c',
     'access/rotate_keys.c',

@@ -153,6 +153,7 @@ OFFSET(avo_login_options, policy, 24);
 OFFSET(avo_login_options, software_root, 32);
 OFFSET(avo_login_options, timeout_ms, 40);
 OFFSET(avo_login_options, reserved, 44);
+OFFSET(avo_login_options, client_only, 44);
 
 SIZE(avo_entry, 32);
 OFFSET(avo_entry, key, 0);

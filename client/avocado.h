@@ -99,7 +99,11 @@ struct avo_login_options {
     const char *policy; /* YAML that the CAS's evidence must meet; NULL: none is asked for */
     const char *software_root; /* PEM; accepts software evidence, which proves no hardware */
     uint32_t timeout_ms;       /* of each request, default 10000 */
-    uint32_t reserved[9];      /* zero */
+    __extension__ union {
+        uint32_t reserved[9]; /* zero, but for what is named below */
+        uint32_t
+            client_only; /* 1: a certificate that no server can use, nor a library before 0.5 */
+    };
 };
 
 /* Verifies the CAS, redeems the invite, and writes `path` (client.yaml) for avo_open, with key,

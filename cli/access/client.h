@@ -13,7 +13,8 @@ struct client_command {
     struct cas_link cas;
     const char *order, *name;
     struct access rules;
-    bool has_all_rights, wants_password, is_gateway, is_no_gateway, force, for_old_library;
+    bool has_all_rights, wants_password, is_gateway, is_no_gateway, force;
+    bool client_only, for_old_library;
     const char *password_file, *out;
     bool has_deny, ends_overlap;
     char deny[256]; /* empty: nothing is denied */

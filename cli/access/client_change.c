@@ -4,7 +4,7 @@
 #include "admin/invite.h"
 #include "admin/owner_files.h"
 #include "cli/access/client.h"
-#include "client/login/login.h"
+#include "cli/access/purpose.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/password.h"
@@ -142,10 +142,10 @@ static enum err log_in(const struct change *c, json_t *result, struct explain *w
                       .cas = c->k->cas.address,
                       .client = c->k->name,
                       .invite = &invite,
-                      .for_old_library = c->k->for_old_library};
+                      .client_only = c->k->client_only};
 
     TRY(invite_read(field_text(result, "invite"), &invite, why));
-    TRY(login_run(&l, why));
+    TRY(purpose_log_in(&l, why));
     (void)json_object_del(result, "invite");
     (void)json_object_set_new(json_object_get(result, "client"), "invite_until", json_null());
     cli_json_bytes(result, "client_yaml", l.path, strlen(l.path));

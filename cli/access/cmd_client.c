@@ -133,8 +133,12 @@ static const char *misfit(const struct client_command *k, const struct order *o)
     if (k->out != NULL && (o->takes & TAKES_OUT) == 0) {
         return "only 'add' and 'rotate' take --out";
     }
-    if (k->for_old_library && k->out == NULL) {
-        return "--old-library goes with --out; 'avocado login' suits every library";
+    if ((k->client_only || k->for_old_library) && k->out == NULL) {
+        return "--client-only and --old-library go with --out; with an invite, "
+               "'avocado login' chooses the certificate";
+    }
+    if (k->client_only && k->for_old_library) {
+        return "give only one of --client-only and --old-library";
     }
     if (k->force && (o->takes & TAKES_FORCE) == 0) {
         return "only 'grant', 'rotate' and 'revoke' take --force";
@@ -200,8 +204,11 @@ int cmd_client(struct cli *c, int argc, char **argv)
         TEXT_OPTION(
             "out", "FILE", &k.out,
             "write its client.yaml, key and certificate here instead of printing an invite"),
+        FLAG_OPTION(
+            "client-only", &k.client_only,
+            "with --out: a certificate that no server can use; libraries before 0.5 refuse it"),
         FLAG_OPTION("old-library", &k.for_old_library,
-                    "with --out: for a library before 0.5, as for 'login'"),
+                    "with --out: a certificate that every library accepts (the default)"),
         FLAG_OPTION("gateway", &k.is_gateway,
                     "a gateway that runs as this client serves the other clients"),
         FLAG_OPTION("no-gateway", &k.is_no_gateway, "undo --gateway"),

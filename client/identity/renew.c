@@ -65,6 +65,17 @@ struct renew_dates renew_dates_of(const struct profile *p)
     return dates;
 }
 
+bool renew_is_client_only(const struct profile *p)
+{
+    X509 *cert = read_cert(p->cert_file);
+    struct identity_name name;
+    const bool is = cert != NULL && identity_name_of(cert, &name) == OK && name.is_client_only;
+
+    X509_free(cert);
+    ERR_clear_error();
+    return is;
+}
+
 RESULT renew_replace(const char *path, mode_t mode, const char *text, struct explain *why)
 {
     if (!replace_file(AT_FDCWD, path, mode, text, strlen(text))) {
@@ -82,6 +93,7 @@ static enum err order(const struct renew *r, const struct renew_order *o, struct
     int n = i2d_PUBKEY(r->next, NULL);
     struct identity_name name;
     char body[4 * SPKI_MAX];
+    bool is_client_only;
 
     if (n <= 0 || n > SPKI_MAX || i2d_PUBKEY(r->next, &at) != n ||
         identity_name_of(r->cert, &name) != OK) {
@@ -89,9 +101,11 @@ static enum err order(const struct renew *r, const struct renew_order *o, struct
                 r->next_file);
         return ERR_USAGE;
     }
+    is_client_only = o->purpose == RENEW_CLIENT_ONLY ||
+                     (o->purpose == RENEW_SAME_PURPOSE && name.is_client_only);
     (void)EVP_EncodeBlock(base64, der, n);
     n = snprintf(body, sizeof(body), "{\"client_only\":%s,\"key\":\"%s\",\"name\":\"%s%s%.64s\"}",
-                 o->client_only || name.is_client_only ? "true" : "false", base64, name.client,
+                 is_client_only ? "true" : "false", base64, name.client,
                  o->invite == NULL ? "" : "\",\"invite\":\"", o->invite == NULL ? "" : o->invite);
     if (o->owner_key != NULL || o->invite != NULL) {
         ask = (struct https_ask){"POST",        "/v1/client", {0},

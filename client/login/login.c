@@ -44,6 +44,12 @@ static enum err write_beside(const struct login *l, const char *name, mode_t mod
 
 /* ---- a login that is there ---- */
 
+/* An invite gives the same kind of certificate whether or not the folder has a login already. */
+static enum renew_purpose purpose_of(const struct login *l)
+{
+    return l->client_only ? RENEW_CLIENT_ONLY : RENEW_ANY_LIBRARY;
+}
+
 /* Its certificate may have ended. */
 static enum err read_identity(struct login *l, const struct profile *p, const char *ca,
                               struct identity **ret, struct explain *why)
@@ -106,6 +112,7 @@ static enum err read_current(struct login *l, struct profile *p, const char *ca,
     err = renew_files(p, &order, &unused);
     if (err == ERR_POLICY && l->invite != NULL) {
         order.invite = l->invite->secret;
+        order.purpose = purpose_of(l);
         err = renew_files(p, &order, &unused);
     }
     return err == OK ? read_identity(l, p, ca, ret, why) : ERR_AUTH;
@@ -115,6 +122,7 @@ static enum err read_current(struct login *l, struct profile *p, const char *ca,
  * CAS refuses. After evidence, the client trusts exactly the CAs that were attested. */
 static enum err resume(struct login *l, const char *ca, struct explain *why)
 {
+    struct renew_order order = {.timeout_ms = l->timeout_ms, .purpose = purpose_of(l)};
     struct identity *id = NULL;
     struct explain flaw;
     struct profile p;
@@ -135,12 +143,16 @@ static enum err resume(struct login *l, const char *ca, struct explain *why)
     if (l->proof != NULL && !file_holds(p.ca_file, ca)) {
         TRY(renew_replace(p.ca_file, 0644, ca, why));
     }
-    if (!is_refused || l->invite == NULL) {
-        return is_refused ? ERR_POLICY : OK;
+    if (is_refused && l->invite == NULL) {
+        return ERR_POLICY;
+    }
+    if (is_refused) {
+        order.invite = l->invite->secret;
+    } else if (!l->client_only || renew_is_client_only(&p)) {
+        return OK;
     }
     (void)snprintf(p.cas, sizeof(p.cas), "%s", l->cas);
-    return renew_files(
-        &p, &(struct renew_order){.timeout_ms = l->timeout_ms, .invite = l->invite->secret}, why);
+    return renew_files(&p, &order, why);
 }
 
 /* ---- a new login ---- */
@@ -178,9 +190,9 @@ static enum err order(const struct login *l, const char *ca, EVP_PKEY *key, json
     cas.ca_pem = ca;
     n = i2d_PUBKEY(key, &der);
     spki = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
-    ask.body = json_pack("{s:s,s:s,s:s,s:b,s:b}", "name", l->name, "key", spki, "invite",
-                         l->invite->secret, "any_name", l->client == NULL, "client_only",
-                         !l->for_old_library);
+    ask.body =
+        json_pack("{s:s,s:s,s:s,s:b,s:b}", "name", l->name, "key", spki, "invite",
+                  l->invite->secret, "any_name", l->client == NULL, "client_only", l->client_only);
     OPENSSL_free(der);
     free(spki);
     return cas_call(&cas, &ask, ret, why);
@@ -354,10 +366,11 @@ static enum err log_in(const char *path, const struct avo_login_options *o, stru
     enum err err;
 
     if (path == NULL || path[0] == '\0' || o == NULL || o->cas == NULL ||
-        (o->software_root != NULL && o->policy == NULL) ||
-        memcmp(o->reserved, zero.reserved, sizeof(zero.reserved)) != 0) {
+        (o->software_root != NULL && o->policy == NULL) || o->client_only > 1 ||
+        memcmp(o->reserved + 1, zero.reserved, sizeof(zero.reserved) - sizeof(o->client_only)) !=
+            0) {
         explain(why, "avo_login needs a path, the address of the CAS, a policy with any "
-                     "software_root, and zeros in reserved");
+                     "software_root, 0 or 1 in client_only, and zeros in reserved");
         return ERR_USAGE;
     }
     if (o->invite != NULL && !invite_parse(o->invite, &invite)) {
@@ -368,7 +381,8 @@ static enum err log_in(const char *path, const struct avo_login_options *o, stru
                        .cas = o->cas,
                        .client = o->client,
                        .invite = o->invite == NULL ? NULL : &invite,
-                       .timeout_ms = o->timeout_ms};
+                       .timeout_ms = o->timeout_ms,
+                       .client_only = o->client_only == 1};
     if (o->policy == NULL) {
         return login_run(&l, why);
     }

@@ -13,7 +13,7 @@ struct login {
     const struct invite *invite; /* may be NULL where there is a proof */
     struct cas_proof *proof;     /* with its policy; NULL: the invite alone proves the CAS */
     uint32_t timeout_ms;         /* of each request; 0: the default */
-    bool for_old_library;        /* Libraries before 0.5 need a certificate for servers too. */
+    bool client_only;            /* No server can use the certificate, and no library before 0.5. */
     char name[NAME_MAX_LEN + 1]; /* is set on success */
 };
 

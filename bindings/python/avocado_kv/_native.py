@@ -31,7 +31,7 @@ class Options(Structure):
 
 class LoginOptions(Structure):
     _fields_ = [*((name, c_char_p) for name in ("cas", "invite", "client", "policy", "software_root")),
-                ("timeout_ms", c_uint32), ("reserved", c_uint32 * 9)]
+                ("timeout_ms", c_uint32), ("client_only", c_uint32), ("reserved", c_uint32 * 8)]
 
 
 class Tag(Structure):

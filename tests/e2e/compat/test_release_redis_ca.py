@@ -31,12 +31,13 @@ class RedisCa(ReleaseCase):
 
             web = add("web", programs=OLD)
             old_ca = shutil.copy(web / "ca.crt", c.base / "ca-of-0.4.crt")
+            self.expect(run("avocado", "--cluster", web / "client.yaml", "renew", "--client-only"), OK, "had no effect")
             self.expect(c.upgrade("--to", NEW), OK)
             policy = re.sub(r"(?m)^policy: (\d+)", lambda m: f"policy: {int(m[1]) + 1}", c.policy("show").stdout.decode())
             role = GATEWAYS.format(measurement(OLD / "avocado-gateway").decode())
             (c.base / "next.yaml").write_text(policy.replace("\nroles:\n", "\nroles:\n" + role) + BLOCK)
             self.expect(c.policy("set", c.base / "next.yaml", "--new-evidence", "software"), OK)
-            later = add("later", "--old-library", programs=NEW)
+            later = add("later", programs=NEW)
             redis_ca = later / "redis-ca.crt"
 
             gateway = Gateway(c, "--cas", (c.dir / "cas/address").read_text().strip(), "--cas-ca", old_ca, "--host",
