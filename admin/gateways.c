@@ -5,6 +5,7 @@
 #include "admin/cli.h"
 #include "admin/measure_program.h"
 #include "admin/policy_edit.h"
+#include "admin/redis_ca.h"
 #include "admin/role_rules.h"
 #include "admin/utf.h"
 #include "common/hex.h"
@@ -240,6 +241,11 @@ RESULT gateways_enable(const struct cas_link *cas, const struct gateways_setting
     struct edit e = {0};
     enum err err = enable(cas, s, &e, why);
 
+    /* No Redis client depends on the cluster's CA yet, so `avocado gateway` may name this file. If
+     * it cannot be written, that command warns. */
+    if (err == OK && dir >= 0 && e.now->gateway_text[0] == '\0') {
+        (void)!redis_ca_fetch(cas, dir, "ca/" REDIS_CA_FILE, &(struct explain){{0}});
+    }
     err = err == OK ? edit_commit(cas, &e, dir, why) : err;
     edit_end(&e);
     return err;

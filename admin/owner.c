@@ -8,6 +8,7 @@
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
+#include "trusted/control/ca_kind.h"
 
 #include <fcntl.h>
 #include <grp.h>
@@ -210,7 +211,12 @@ int owner_open(const struct cli *c, const struct owner *o, struct cas_link *ret)
                         "give --dir alone, or --owner-key with --cas and --ca, or with the "
                         "--cluster that 'avocado login' wrote");
     }
-    return cas_link_open_files(AT_FDCWD, &f, ret, &why) == OK
-               ? CLI_OK
-               : cli_fail_err(c, ERR_USAGE, why.text);
+    if (cas_link_open_files(AT_FDCWD, &f, ret, &why) != OK) {
+        return cli_fail_err(c, ERR_USAGE, why.text);
+    }
+    if (ca_kind_refuse_redis(ret->ca_pem, f.ca, &why) != OK) {
+        cas_link_close(ret);
+        return cli_fail_err(c, ERR_USAGE, why.text);
+    }
+    return CLI_OK;
 }

@@ -7,11 +7,37 @@
 #include "trusted/config/explain.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
 
-enum { ANSWER_MS = 5000, PEM_MAX = 4096 };
+enum { ANSWER_MS = 5000, PEM_MAX = 16 << 10 };
 
-/* A file that is up to date is left alone, so it may be in a read-only folder. */
-static enum err write_if_changed(int dir, const char *path, const char *pem, struct explain *why)
+static const char *read_regular(const char *path, char to[static PEM_MAX])
+{
+    struct stat st;
+
+    to[0] = '\0';
+    if (stat(path, &st) == 0 && S_ISREG(st.st_mode)) {
+        (void)slurp_into(AT_FDCWD, path, to, PEM_MAX);
+    }
+    return to;
+}
+
+enum ca_kind ca_file_kind(const char *path)
+{
+    char pem[PEM_MAX];
+
+    return ca_kind_of(read_regular(path, pem));
+}
+
+RESULT ca_file_refuse_redis(const char *path, struct explain *why)
+{
+    char pem[PEM_MAX];
+
+    return ca_kind_refuse_redis(read_regular(path, pem), path, why);
+}
+
+RESULT ca_file_update(int dir, const char *path, const char *pem, struct explain *why)
 {
     char present[PEM_MAX] = "";
 
@@ -34,7 +60,7 @@ RESULT redis_ca_fetch(const struct cas_link *cas, int dir, const char *path, str
         explain(why, "the cluster has no CA for Redis clients before release 0.5 runs on every "
                      "machine; finish 'avocado upgrade'");
     } else {
-        err = write_if_changed(dir, path, field_text(answer, "redis_ca"), why);
+        err = ca_file_update(dir, path, field_text(answer, "redis_ca"), why);
     }
     json_decref(answer);
     return err;

@@ -3,15 +3,14 @@
 #include "admin/accept.h"
 #include "admin/gateways.h"
 #include "admin/owner_files.h"
-#include "admin/redis_ca.h"
 #include "admin/supervisor/machine/machine.h"
 #include "cli/commands.h"
+#include "cli/gateway_ca.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "trusted/config/explain.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -30,7 +29,8 @@ struct command {
     struct cas_link cas;
     int dir; /* the owner's folder, or -1 */
     struct gateways_settings settings;
-    const char *accept, *password_file, *ca_out;
+    const char *accept, *password_file;
+    struct gateway_ca_options ca;
     bool no_wait, is_changing, is_password_new;
     char password[PASSWORD_MAX + 1]; /* "": not known */
     json_t *health;
@@ -128,36 +128,46 @@ static void find_password(struct command *k, const json_t *serving)
     }
 }
 
-/* The Redis CA goes to --ca-out, or beside the cluster's CA. A cluster that is still being
- * upgraded has none, and the cluster's CA stands in for it. */
-static enum err find_ca(const struct command *k, char to[static PATH_MAX], struct explain *why)
+static int provide_ca(const struct command *k, struct gateway_ca *ret)
 {
-    const char *dir = owner_folder(&k->owner), *slash;
+    const char *dir = owner_folder(&k->owner);
+    struct explain why = {{0}};
     struct owner_files files;
-    char beside[sizeof(files.ca) + sizeof(REDIS_CA_FILE)];
-    const char *path = k->ca_out != NULL ? k->ca_out : beside;
     enum err err;
 
     (void)(dir != NULL ? owner_files_in(dir, &files) : owner_find_files(k->cli, &k->owner, &files));
-    slash = strrchr(files.ca, '/');
-    (void)snprintf(beside, sizeof(beside), "%.*s" REDIS_CA_FILE,
-                   slash == NULL ? 0 : (int)(slash - files.ca + 1), files.ca);
-    err = redis_ca_fetch(&k->cas, AT_FDCWD, path, why);
-    if (err == ERR_POLICY || (err == ERR_IO && k->ca_out == NULL)) {
-        cli_error("%s. The CA below also certifies clients, so applications must check the host "
-                  "name%s",
-                  why->text, err == ERR_IO ? "; --ca-out FILE writes one that does not" : "");
-        path = k->ca_out != NULL ? k->ca_out : files.ca;
-    } else if (err != OK) {
-        return err;
+    err = gateway_ca_provide(&k->cas, files.ca, &k->ca, ret, &why);
+    if (err == OK) {
+        return CLI_OK;
     }
-    if ((err != OK && k->ca_out != NULL &&
-         !replace_file(AT_FDCWD, path, 0644, k->cas.ca_pem, strlen(k->cas.ca_pem))) ||
-        realpath(path, to) == NULL) {
-        explain(why, "%s: %s", path, strerror(errno));
-        return ERR_IO;
+    return cli_fail_err(k->cli, err == ERR_USAGE ? err : ERR_UNAVAILABLE, why.text);
+}
+
+static void add_ca(json_t *result, const struct gateway_ca *ca)
+{
+    cli_json_bytes(result, "ca_file", ca->path, strlen(ca->path));
+    (void)json_object_set_new(result, "ca_kind",
+                              json_string(ca->is_redis_ca ? "redis" : "cluster"));
+}
+
+/* For a cluster whose gateways this command does not manage. */
+static int report_only_ca(const struct command *k)
+{
+    struct gateway_ca ca = {0};
+    const int code = provide_ca(k, &ca);
+
+    if (code != CLI_OK) {
+        return code;
     }
-    return OK;
+    if (k->cli->json) {
+        json_t *result = json_pack("{s:s}", "status", "OK");
+
+        add_ca(result, &ca);
+        cli_json_print(result);
+    } else {
+        cli_print("CA:  %s\n", ca.path);
+    }
+    return CLI_OK;
 }
 
 static void print_text(const struct command *k, const json_t *result, bool has_name)
@@ -210,15 +220,20 @@ static json_t *list_gateways(const json_t *health, const json_t **ret_serving)
 
 static int report(struct command *k)
 {
-    char name[GATEWAYS_ADDRESS_MAX], address[GATEWAYS_ADDRESS_MAX], url[GATEWAYS_URL_MAX] = "",
-                                                                    ca[PATH_MAX];
+    char name[GATEWAYS_ADDRESS_MAX], address[GATEWAYS_ADDRESS_MAX], url[GATEWAYS_URL_MAX] = "";
     const json_t *serving = NULL, *first = json_array_get(json_object_get(k->health, "nodes"), 0);
     struct explain why = {{0}};
     json_t *list, *result;
+    struct gateway_ca ca = {0};
     bool good;
+    int code;
 
-    if (gateways_first_name(&k->cas, name, &why) != OK || find_ca(k, ca, &why) != OK) {
+    if (gateways_first_name(&k->cas, name, &why) != OK) {
         return cli_fail_err(k->cli, ERR_UNAVAILABLE, why.text);
+    }
+    code = provide_ca(k, &ca);
+    if (code != CLI_OK) {
+        return code;
     }
     list = list_gateways(k->health, &serving);
     good = serving != NULL || k->no_wait || (k->is_changing && first == NULL);
@@ -235,7 +250,7 @@ static int report(struct command *k)
     }
     result = json_pack("{s:s,s:s?,s:o}", "status", good ? "OK" : "UNAVAILABLE", "url",
                        url[0] == '\0' ? NULL : url, "gateways", list);
-    cli_json_bytes(result, "ca_file", ca, strlen(ca));
+    add_ca(result, &ca);
     if (k->cli->json) {
         cli_json_print(result);
         return good ? CLI_OK : CLI_UNAVAILABLE;
@@ -270,6 +285,9 @@ static int run(struct command *k, const char *order)
         return code;
     }
     if (dir != NULL && !machine_has_node_gateways(dir)) {
+        if (!k->is_changing && k->ca.out != NULL) {
+            return report_only_ca(k);
+        }
         return cli_fail(
             k->cli, CLI_USAGE, "USAGE",
             "%s was not created by 'avocado init'; 'avocado up' starts a gateway with --redis, "
@@ -298,8 +316,11 @@ int cmd_gateway(struct cli *c, int argc, char **argv)
 {
     struct command k = {.cli = c, .dir = -1};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] =
-            TEXT_OPTION("ca-out", "FILE", &k.ca_out, "write the CA file for Redis clients there"),
+        [OWNER_OPTIONS] = TEXT_OPTION(
+            "ca-out", "FILE", &k.ca.out,
+            "write the CA there; name it redis-ca.crt for the one that admits only gateways"),
+        CHOICE_OPTION("ca-kind", GATEWAY_CA_CHOICES, &k.ca.choice,
+                      "which CA (default auto: what the file has, or else by its name)"),
         TEXT_OPTION("names", "LIST", &k.settings.names,
                     "DNS names or balancers by which applications reach the machines"),
         {"port", "P", "port for Redis clients (default 6379)", OPTION_NUMBER, &k.settings.port, 1,

@@ -30,6 +30,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'cmd_up.c',
     'cmd_upgrade.c',
     'commands.c',
+    'gateway_ca.c',
     'help.c',
     'init_gateways.c',
     'journal_read.c',

@@ -3,6 +3,7 @@
 
 #include "admin/backup/scratch.h"
 #include "admin/nearest.h"
+#include "admin/redis_ca.h"
 #include "client/profile.h"
 #include "common/hex.h"
 #include "os/slurp.h"
@@ -290,11 +291,19 @@ RESULT backup_chain_origin(const struct cli *c, const struct backup_chain *b, co
                            bool *ret_is_proven, struct explain *why)
 {
     bool is_required = ca_file != NULL;
+    struct explain reason;
     struct profile p;
 
     *ret_is_proven = false;
     if (is_required && access(ca_file, R_OK) != 0) {
         explain(why, "--ca %s: %s", ca_file, strerror(errno));
+        return ERR_USAGE;
+    }
+    if (is_required && ca_file_refuse_redis(ca_file, &reason) != OK) {
+        explain(
+            why,
+            "%s. If all of them are lost, leave the CA out; the backup's origin is then not proven",
+            reason.text);
         return ERR_USAGE;
     }
     if (!is_required) {

@@ -12,6 +12,7 @@
 #include "common/hex.h"
 #include "os/log.h"
 #include "os/password.h"
+#include "trusted/control/ca_kind.h"
 #include "trusted/crypto/entropy.h"
 
 #include <ctype.h>
@@ -98,29 +99,41 @@ static RESULT apply_user(struct controller *c, const struct user *u, struct expl
     return save(c, u->records, why);
 }
 
-/* Only gateways are valid under the CA for Redis clients. A cluster has none until its upgrade from
- * release 0.4 is complete, and until then its applications keep the cluster's own CA. */
-static RESULT read_redis_ca(struct controller *c, const char **ret, struct explain *why)
+/*
+ * Adds the CA files of `secret` to `changes`. Its ca.crt keeps its kind: a change to the CA for
+ * Redis clients would cut off some libraries, and a change back would take away protection (ADR 6).
+ * A cluster has no CA for Redis clients until its upgrade from release 0.4 is complete.
+ */
+static RESULT add_cas(struct controller *c, const struct kube_secret *secret, json_t *changes,
+                      struct explain *why)
 {
-    json_t *issuer;
+    json_t *cluster_ca = json_object_get(c->keys.data, "ca.crt"), *redis_ca, *issuer;
 
-    TRY(controller_call(c, "/v1/issuer", NULL, &issuer, why));
-    *ret = field_text(issuer, "redis_ca");
+    (void)json_object_set(changes, "cluster-ca.crt", cluster_ca);
+    (void)json_object_set(changes, "ca.crt", cluster_ca);
     if (field_number(c->seen.health, "level") < LEVEL_0_5) {
-        *ret = field_text(c->keys.data, "ca.crt");
-    } else if (field_is(issuer, "redis_ca", "")) {
+        return OK;
+    }
+    TRY(controller_call(c, "/v1/issuer", NULL, &issuer, why));
+    if (field_is(issuer, "redis_ca", "")) {
         explain(why, "waiting for the CAS to make the CA for Redis clients");
         return ERR_UNAVAILABLE;
+    }
+    redis_ca = json_object_get(issuer, "redis_ca");
+    (void)json_object_set(changes, "redis-ca.crt", redis_ca);
+    if (ca_kind_of(field_text(secret->data, "ca.crt")) != CA_KIND_CLUSTER) {
+        (void)json_object_set(changes, "ca.crt", redis_ca);
     }
     return OK;
 }
 
 /* Running gateways take a moment to fetch the certificate that links them to the first CA for Redis
- * clients, so a Secret that has the cluster's own CA keeps it for that long. */
-static bool is_too_early(struct controller *c, const struct kube_secret *secret, const char *ca)
+ * clients, so a Secret that has only the cluster's own CA waits that long for the other. */
+static bool is_too_early(struct controller *c, const struct kube_secret *secret)
 {
-    if (field_is(secret->data, "ca.crt", ca) ||
-        !field_is(secret->data, "ca.crt", field_text(c->keys.data, "ca.crt"))) {
+    if (field_number(c->seen.health, "level") < LEVEL_0_5 ||
+        !field_is(secret->data, "redis-ca.crt", "") ||
+        ca_kind_of(field_text(secret->data, "ca.crt")) != CA_KIND_CLUSTER) {
         return false;
     }
     if (c->redis_ca_seen_s == 0) {
@@ -134,28 +147,28 @@ static RESULT publish_user(struct controller *c, const struct user *u, struct ex
     const char *host = field_text(c->settings, "host"), *port = field_text(c->settings, "port");
     char escaped[3 * PASSWORD_MAX + 1] = "";
     struct kube_secret secret;
-    const char *ca;
+    json_t *changes;
     size_t n = 0;
 
     for (const unsigned char *p = (const unsigned char *)u->password;
          *p != '\0' && n + 3 < sizeof(escaped); p++) {
         n += (size_t)snprintf(escaped + n, sizeof(escaped) - n, isalnum(*p) ? "%c" : "%%%02X", *p);
     }
-    TRY(read_redis_ca(c, &ca, why));
     TRY(kube_read_secret(c->kube, field_text(u->values, "secret"), "", &secret, why));
+    changes = kube_hold(
+        c->kube,
+        json_pack("{s:o,s:s,s:s,s:s,s:s}", "url",
+                  json_sprintf("rediss://%s:%s@%s:%s", u->name, escaped, host, port), "host", host,
+                  "port", port, "username", u->name, "password", u->password));
+    TRY(add_cas(c, &secret, changes, why));
     /* Applications start as soon as their Secret is filled, so it has to work by then. */
     if (llabs(time(NULL) - field_number(u->record, "applied_at")) < GATEWAYS_FOLLOW_S ||
-        is_too_early(c, &secret, ca) ||
+        is_too_early(c, &secret) ||
         (field_is(secret.data, "url", "") && !rollout_serves(&c->seen))) {
         explain(why, "waiting for the gateways");
         return ERR_UNAVAILABLE;
     }
-    return kube_update_secret(
-        c->kube, &secret,
-        json_pack("{s:o,s:s,s:s,s:s,s:s,s:s}", "url",
-                  json_sprintf("rediss://%s:%s@%s:%s", u->name, escaped, host, port), "host", host,
-                  "port", port, "username", u->name, "password", u->password, "ca.crt", ca),
-        why);
+    return kube_update_secret(c->kube, &secret, json_incref(changes), why);
 }
 
 static RESULT reconcile_user(struct controller *c, struct user *u, struct explain *why)
@@ -216,14 +229,13 @@ RESULT users_reconcile(struct controller *c, struct explain *why)
 RESULT users_publish_service(struct controller *c, struct explain *why)
 {
     struct kube_secret secret;
-    const char *ca;
+    json_t *changes;
 
-    TRY(read_redis_ca(c, &ca, why));
     TRY(kube_read_secret(c->kube, c->name, "-redis", &secret, why));
-    return kube_update_secret(c->kube, &secret,
-                              json_pack("{s:s,s:s,s:s}", "host", field_text(c->settings, "host"),
-                                        "port", field_text(c->settings, "port"), "ca.crt", ca),
-                              why);
+    changes = kube_hold(c->kube, json_pack("{s:s,s:s}", "host", field_text(c->settings, "host"),
+                                           "port", field_text(c->settings, "port")));
+    TRY(add_cas(c, &secret, changes, why));
+    return kube_update_secret(c->kube, &secret, json_incref(changes), why);
 }
 
 RESULT users_await_gateways(const struct controller *c, struct explain *why)

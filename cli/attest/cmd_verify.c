@@ -16,6 +16,7 @@
 #include "trusted/attest/attest.h"
 #include "trusted/attest/attest_quote.h"
 #include "trusted/attest/attest_x509.h"
+#include "trusted/control/ca_kind.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -57,7 +58,8 @@ static int read_options(struct verify *v)
     struct explain why = {{0}};
 
     if (https_peer_parse(v->address, &v->session.peer, &why) != OK ||
-        (v->ca != NULL && verify_files_read(v->ca, &v->ca_pem, &why) != OK)) {
+        (v->ca != NULL && (verify_files_read(v->ca, &v->ca_pem, &why) != OK ||
+                           ca_kind_refuse_redis(v->ca_pem, v->ca, &why) != OK))) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE", "%s", why.text);
     }
     if (v->accept != NULL) {

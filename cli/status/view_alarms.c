@@ -489,7 +489,7 @@ static void add_redis_ca(json_t *list, const json_t *health)
     }
     add(list, "CLIENTS CAN POSE AS GATEWAYS", notice, NULL,
         "a Redis client that trusts ca.crt and checks no host name accepts the certificates of "
-        "replicas and of %lld client key%s. %s redis-ca.crt ('avocado gateway --ca-out'); "
+        "replicas and of %lld client key%s. %s redis-ca.crt ('avocado gateway --ca-kind redis'); "
         "'avocado renew --client-only' removes a client from this count.",
         n, n == 1 ? "" : "s",
         field_number(health, "level") < LEVEL_0_5 ? "Finish the upgrade, then give Redis clients"

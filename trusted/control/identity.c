@@ -5,6 +5,7 @@
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/control/alpn.h"
+#include "trusted/control/ca_kind.h"
 #include "trusted/control/identity_internal.h"
 
 #include <openssl/err.h>
@@ -281,6 +282,7 @@ RESULT identity_from_pem(const char *ca_pem, const char *cert_pem, const char *k
     }
     err = check_own(store, p.cert, now_s, &id->self, why);
     if (err != OK) {
+        (void)!ca_kind_refuse_redis(ca_pem, "the CA file", why); /* It may know a better reason. */
         goto out;
     }
     id->loaded_at_s = now_s;

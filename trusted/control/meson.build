@@ -14,6 +14,7 @@ control_of_replicas = files(
 )
 control_lib = static_library('control', files(
     'alpn.c',
+    'ca_kind.c',
     'dialer.c',
     'dialer_client.c',
     'frames.c',

@@ -6,6 +6,7 @@
 #include "os/clock.h"
 #include "os/net/tcp_mss.h"
 #include "trusted/config/explain.h"
+#include "trusted/control/ca_kind.h"
 #include "trusted/control/identity.h"
 #include "trusted/https/http_answer.h"
 #include "trusted/https/https_via.h"
@@ -238,6 +239,9 @@ static enum err judge_peer(const struct call *c, struct https_answer *to)
                 "recover'",
                 c->peer->host, (unsigned)c->peer->port);
         return ERR_UNAVAILABLE;
+    }
+    if (!good && ca_kind_refuse_redis(c->peer->ca_pem, "the CA file", c->why) != OK) {
+        return ERR_AUTH;
     }
     if (!good || !is_cas(cert)) {
         explain(c->why, "forged CAS: who answers at %s:%u %s: %s", c->peer->host,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/pki/pki_redis_ca.h"
 
+#include "trusted/control/ca_kind.h"
 #include "trusted/pki/pki_cert.h"
 #include "trusted/pki/pki_pem.h"
 
@@ -51,7 +52,7 @@ RESULT pki_redis_ca_make(const char *ca_pem, struct pki_redis_ca *ret, struct ex
     struct pki_redis_ca made = {0};
 
     if (ca != NULL && key != NULL) {
-        root = pki_cert_new("avocado Redis CA", key, &unset);
+        root = pki_cert_new(REDIS_CA_COMMON_NAME, key, &unset);
         cross = pki_cert_new("cross", X509_get0_pubkey(ca), &unset);
     }
     if (root != NULL && cross != NULL &&

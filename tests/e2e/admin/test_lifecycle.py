@@ -58,6 +58,8 @@ class Lifecycle(Case):
             self.assertFalse(status["protected"])
             redis_ca = json.loads(self.expect(c.up("--json"), OK).stdout)["redis_ca_file"]
             self.assertEqual(redis_ca, str(c.dir / "ca/redis-ca.crt"))
+            self.expect(run("avocado", "gateway", "--dir", c.dir, "--ca-out", c.base / "redis-ca.crt"), OK)
+            self.assertEqual((c.base / "redis-ca.crt").read_text(), (c.dir / "ca/redis-ca.crt").read_text())
             table = run("avocado", "status", "--dir", c.dir)
             self.expect(table, OK, "SOFTWARE, NOT PROTECTED", "3 of 3 nodes",
                         "3 of 3 nodes have joined", "LAS: running")

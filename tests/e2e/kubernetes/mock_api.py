@@ -55,6 +55,10 @@ class MockApi(http.server.ThreadingHTTPServer):
     def secret(self, name, key):
         return base64.b64decode(self.data(name).get(key, "")).decode()
 
+    def fill(self, name, data):
+        with self.lock:
+            self.answer("secrets", name, {"data": {k: base64.b64encode(v.encode()).decode() for k, v in data.items()}})
+
     def erase(self, name, key=None):
         with self.lock:
             found = self.objects[name]

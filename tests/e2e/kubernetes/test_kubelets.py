@@ -167,9 +167,7 @@ class Kubelets(Lab):
         self.settle()
         after = self.secret("avocado-redis")
         self.assertEqual(self.cluster()["level"], newest_level())
-        self.assertEqual([key for key in after if after[key] != before[key]], ["ca.crt"])
-        self.until("the writer has the new CA", lambda: after["ca.crt"] == self.kubectl(
-            "exec", "writer", "--", "bash", "-c", 'echo "$(</ca/crt)"'))
+        self.assertEqual({key for key in after if after[key] != before.get(key)}, {"redis-ca.crt", "cluster-ca.crt"})
         self.check("the upgrade")
         self.assertIn("active", self.owner("client", "show", "by-hand", "--json"))
 

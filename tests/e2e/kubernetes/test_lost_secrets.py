@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the chart's controller revokes when its Secrets are lost. It runs against a mock of the Kubernetes API."""
+"""What the chart's controller keeps in its Secrets, and revokes when they are lost. The Kubernetes API is a mock."""
 
 import json
 import os
@@ -9,7 +9,7 @@ import unittest
 
 from cluster import HANG_S, OK, ROOT, Case, Machines, free_ports
 from gateway import Connection, tls_context
-from mock_api import MockApi
+from mock_api import ACCOUNT, MockApi
 
 
 @unittest.skipUnless(os.geteuid() == 0, "a mount namespace takes root")
@@ -33,7 +33,8 @@ class LostSecrets(Case):
         """Returns the password of each user, once the CAS has it."""
         manifest = (ROOT / "packaging/kubernetes/base/controller.yaml").read_text().replace("$(NAMESPACE)", "test")
         settings = json.JSONDecoder().raw_decode(re.search(r"(?s)--settings\s+- \|\s+(.*)", manifest)[1])[0]
-        settings |= {"cas": self.m.address, "users": {user: settings["users"]["default"] for user in users}}
+        settings |= {"cas": self.m.address,
+                     "users": {user: settings["users"]["default"] | {"secret": f"avocado-redis-{user}"} for user in users}}
         self.stop_pods()
         self.pods = [self.api.start_pod(self.m.base / "keys", "keys", "--dir", self.m.cas),
                      self.api.start_pod(self.m.base / "controller", "control", "--settings", json.dumps(settings))]
@@ -64,6 +65,22 @@ class LostSecrets(Case):
 
     def pod_invites(self):
         return {self.api.secret(name, "id") for name in ("avocado-invite", "avocado-cas-invite")}
+
+    def test_an_existing_secret_keeps_its_kind_of_ca(self):
+        self.owner("gateway", "on", "--no-wait")
+        cluster_ca, redis_ca = ((self.m.cas / "ca" / name).read_text() for name in ("ca.crt", "redis-ca.crt"))
+        outdated = (self.api.run / ACCOUNT / "ca.crt").read_text()
+        # Release 0.4 wrote the cluster's CA, and 0.5 the other. Without a URL, a Secret would wait for pods.
+        cases = {"four": (cluster_ca, cluster_ca), "rotated": (outdated, cluster_ca), "five": (redis_ca, redis_ca),
+                 "new": ("", redis_ca)}
+        for user, (before, _) in cases.items():
+            self.api.fill(f"avocado-redis-{user}", {"url": "former", "ca.crt": before})
+        self.apply(*cases)
+        for user, (_, after) in cases.items():
+            name = f"avocado-redis-{user}"
+            self.eventually("the Secret is written", lambda: self.api.secret(name, "password"))
+            self.assertEqual([self.api.secret(name, key) for key in ("ca.crt", "redis-ca.crt", "cluster-ca.crt")],
+                             [after, redis_ca, cluster_ca], user)
 
     def test_nothing_survives_that_the_values_do_not_name(self):
         before = self.apply("default", "web")

@@ -151,7 +151,9 @@ class InEnclaves(Lab):
         self.settle()
         self.check("install")
         self.assertEqual(self.redis(f"set {KEY} {VALUE}"), "OK")
-        self.assertEqual(self.secret("avocado-redis"), {"host": host, "port": "6379", "ca.crt": (self.home / "redis-ca.crt").read_text()})
+        redis_ca, cluster_ca = ((self.home / name).read_text() for name in ("redis-ca.crt", "ca.crt"))
+        self.assertEqual(self.secret("avocado-redis"), {"host": host, "port": "6379", "ca.crt": redis_ca,
+                                                        "redis-ca.crt": redis_ca, "cluster-ca.crt": cluster_ca})
         self.assertEqual(re.findall(r"(?<!NOT )PROTECTED", self.owner("status", check=False)), [])
         self.assertFalse(json.loads(self.owner("status", "--json", check=False))["protected"])
 

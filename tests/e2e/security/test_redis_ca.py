@@ -5,10 +5,11 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 import unittest
 from pathlib import Path
 
-from cluster import HANG_S, OK, REFUSED, Case, Machines, free_ports, run
+from cluster import BUILD, HANG_S, OK, REFUSED, ROOT, USAGE, Case, Machines, free_ports, run
 from gateway import chain_of, impostor, python_accepts
 from test_gateway_clients import require
 
@@ -30,7 +31,7 @@ class RedisCa(Case):
         assert m.start_cas().returncode == OK and m.join(1).returncode == OK
         cls.printed = json.loads(m.owner("gateway", "--json").stdout)
         cls.redis_ca, cls.ca = m.cas / "ca/redis-ca.crt", m.cas / "ca/ca.crt"
-        cls.new, cls.old = cls.add("redis.test"), cls.add("old", "--old-library")
+        cls.new, cls.old = cls.add("redis.test", "--client-only"), cls.add("old")
 
     @classmethod
     def add(cls, name, *options):
@@ -76,9 +77,61 @@ class RedisCa(Case):
 
     def test_every_command_hands_out_the_same_file(self):
         self.assertEqual(self.printed["ca_file"], str(self.redis_ca.resolve()))
-        self.expect(self.m.owner("gateway", "--ca-out", self.m.base / "copy.crt"), OK, "copy.crt")
-        for copy in self.m.base / "copy.crt", self.new / "redis-ca.crt":
+        self.expect(self.m.owner("gateway", "--ca-out", self.m.base / "redis-ca.crt"), OK, "redis-ca.crt")
+        for copy in self.m.base / "redis-ca.crt", self.new / "redis-ca.crt":
             self.assertEqual(copy.read_text(), self.redis_ca.read_text())
+
+    def test_a_file_keeps_its_kind_and_the_weaker_one_comes_with_a_warning(self):
+        for name, choice, kind in (("a.crt", "auto", "cluster"), ("a.crt", "redis", "redis"), ("a.crt", "auto", "redis"),
+                                   ("my-redis-ca.pem", "auto", "redis"), ("my-redis-ca.pem", "cluster", "cluster"),
+                                   ("my-redis-ca.pem", "auto", "cluster")):
+            done = self.expect(self.m.owner("gateway", "--ca-out", self.m.base / name, "--ca-kind", choice, "--json"), OK)
+            self.assertEqual(json.loads(done.stdout)["ca_kind"], kind)
+            self.assertEqual((self.m.base / name).read_text(), {"redis": self.redis_ca, "cluster": self.ca}[kind].read_text())
+            self.assertEqual(b"warning" in done.stderr, (choice, kind) == ("auto", "cluster"))
+        self.expect(self.m.owner("gateway", "--ca-out", self.ca, "--ca-kind", "redis"), USAGE, "another file")
+
+    def test_the_ca_of_the_cluster_needs_no_intermediate(self):
+        """TrustIssuer of StackExchange.Redis ignores those that a server sends."""
+        self.expect(subprocess.run(["openssl", "verify", "-trusted", self.ca, "-purpose", "sslserver"],
+                                   input=chain_of(self.port)[0].encode(), capture_output=True), OK)
+
+    def test_programs_that_need_the_other_ca_say_where_it_is(self):
+        m, login = self.m, self.add("mistaken")
+        client = ("--cluster", login / "client.yaml")
+        self.expect(run("avocado", "backup", m.base / "backup", "--prefix", "a:", *client), OK)
+        owner, key = ("--cas", m.address, "--owner-key", m.cas / "owner.key"), ("--key", m.cas / "recovery.key")
+        for words in (("client", "list", *owner), ("status", *owner), ("gateway", *owner), ("verify", m.address),
+                      ("backup", "--verify", m.base / "backup", *key),
+                      ("restore", m.base / "backup", "--existing", "keep", *key, *client)):
+            self.expect(run("avocado", *words, "--ca", self.redis_ca), USAGE, "CA for Redis clients", "ca/ca.crt")
+            self.expect(run("avocado", *words, "--ca", self.ca), OK)
+        shutil.copy(self.redis_ca, login / "ca.crt")
+        for words in ("get", "a:1"), ("renew",):
+            self.expect(run("avocado", *words, *client), REFUSED, "CA for Redis clients", "ca/ca.crt")
+
+    def can_serve(self, login):
+        with impostor(login, "") as port:
+            return python_accepts(self.ca, port)
+
+    def test_the_purpose_of_an_existing_login_can_change(self):
+        login = self.add("changing", "--client-only")
+        yaml = login / "client.yaml"
+        rotate = ("client", "rotate", "changing", "--out", yaml, "--dir", self.m.cas)
+        again = ("login", self.m.address, "--invite", self.m.cas / "invite", "--out", yaml)
+        for words, can_serve, *said in (((*rotate, "--old-library"), True), ((*rotate, "--client-only"), False),
+                                        (rotate, True, "valid for TLS servers too"), ((*again, "--client-only"), False),
+                                        (again, False), (("renew", "--cluster", yaml), False)):
+            self.expect(run("avocado", *words), OK, *said)
+            self.assertEqual(self.can_serve(login), can_serve, words)
+        self.expect(run("avocado", *rotate, "--old-library", "--client-only"), USAGE, "only one")
+
+    def test_python_can_ask_for_a_client_only_certificate(self):
+        env = dict(os.environ, PYTHONPATH=ROOT / "bindings/python", LD_LIBRARY_PATH=BUILD / "client")
+        for name, option, can_serve in ("py-any", "", True), ("py-only", "client_only=True", False):
+            subprocess.run([sys.executable, "-B", "-c", f"import avocado_kv, sys; avocado_kv.login(*sys.argv[1:], {option})",
+                            self.m.address, self.m.owner("invite").stdout, self.m.base / name / "client.yaml"], env=env, check=True)
+            self.assertEqual(self.can_serve(self.m.base / name), can_serve)
 
     def test_a_name_of_a_client_is_no_host_name(self):
         login = self.add("gateway.test", "--old-library")
