@@ -17,13 +17,20 @@ from gateway import Connection
 OLD_SOURCE = Path(os.environ.get("AVOCADO_RELEASE", "/nonexistent"))
 OLD, NEW = OLD_SOURCE / "build", BUILD
 RELEASE = OLD_SOURCE.name.partition("release-")[2]  # empty, unless scripts/upgrade runs the tests
-OLD_LEVEL = {"0.1": 0, "0.2": 1, "0.3": 2, "0.4": 3}.get(RELEASE)
+LEVELS = {"0.1": 0, "0.2": 1, "0.3": 2, "0.4": 3, "0.5": 4}
+OLD_LEVEL = LEVELS.get(RELEASE)
 PROGRAMS = ("avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-hostd")
 
 
 def only(*releases):
     """The test or class does not exist for other releases, so that a skip always means a gap."""
     return lambda test: test if RELEASE in ("", *releases) else None
+
+
+def since(first):
+    """As `only`, for that release and all later ones."""
+    releases = list(LEVELS)
+    return only(*releases[releases.index(first):])
 
 
 def version(programs):
@@ -34,10 +41,10 @@ def newest_level():
     return int(run("avocadod", "--levels").stdout.split()[1])
 
 
-def install(programs, folder):
+def install(programs, folder, *more):
     """Copies that belong to this user alone, as an upgrade of several machines demands."""
     folder.mkdir(0o755, exist_ok=True)
-    for program in PROGRAMS:
+    for program in PROGRAMS + more:
         (folder / program).unlink(missing_ok=True)
         shutil.copyfile(programs / program, folder / program)
         (folder / program).chmod(0o755)

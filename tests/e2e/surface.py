@@ -15,11 +15,11 @@ from pathlib import Path
 from cluster import HANG_S, ROOT, Cluster, run, wait_for
 from gateway import Connection
 
-RELEASES = ("0.1", "0.2", "0.3", "0.4")
+RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5")
 
 # These tables say what each release has added.
 PROGRAMS = {"0.1": "avocado | avocado-bench | avocadod | avocado-cas | avocado-las | avocado-hostd",
-            "0.2": "avocado-gateway"}
+            "0.2": "avocado-gateway", "0.5": "avocado-backup"}
 
 # Each runs twice, with and without --json; K stands for a prefix of keys that differs between them.
 DATA_COMMANDS = {"0.1": """\
@@ -51,7 +51,9 @@ client add web --prefix web: --dir D | client list --dir D | client show web --d
 client grant web read:web: --dir D | client rotate web --dir D | client revoke web --dir D | eviction --dir D
 eviction volatile-ttl cache: --dir D | eviction nonsense --dir D | grow --dir D --groups 0 | rotate nonsense --dir D""", "0.4": """\
 client add app --all --password --deny flushall --dir D | client rotate app --overlap 1h --dir D | client show app --dir D
-client rotate app --end-overlap --dir D | client pause --dir D | client resume --dir D"""}
+client rotate app --end-overlap --dir D | client pause --dir D | client resume --dir D""", "0.5": """\
+client add old --all --out ADDED --old-library --dir D | renew --cluster ADDED --client-only
+verify CAS --ca CA --ca-out REDIS_CA"""}
 
 # These are there or not by the machine and the moment, and not by the release.
 VARYING = re.compile(r"json: .*(copy_waits_for|\.checks\[\]\.(remedy|hint))")
@@ -141,7 +143,7 @@ def of_owner_commands(c, programs, release):
               "QUOTE": sample / "quote.bin", "COLLATERAL": sample, "HISTORY": c.base / "history",
               "INVITE": run("avocado", "invite", "--dir", c.dir, programs=programs).stdout.decode().strip(),
               "LOGIN": c.base / "client.yaml", "FULL": c.base / "full", "SINCE": c.base / "since",
-              "KEY": c.dir / "recovery.key"}
+              "KEY": c.dir / "recovery.key", "ADDED": c.base / "added/client.yaml", "REDIS_CA": c.base / "redis-ca.crt"}
     lines = ["avocado-bench --cluster CLIENT --workload mix --seconds 1 --warmup 0 --history HISTORY --rate 1000 --json -"]
     lines += [f"avocado --json {line}"
               for line in (*up_to(release, OWNER_COMMANDS), "down --dir D", "get a --cluster CLIENT --timeout 100ms")]

@@ -14,7 +14,7 @@ import surface
 from cluster import HANG_S, INTEGRITY, OK, ROOT, UNAVAILABLE, USAGE, Cluster, run
 from gateway import Gateway
 from orphans import KEYS, abandon_transaction, expect_resolved, leave_orphans, login_readers, without_cas
-from releases import NEW, OLD, OLD_LEVEL, OLD_SOURCE, RELEASE, OldCluster, ReleaseCase, newest_level, only, version
+from releases import NEW, OLD, OLD_LEVEL, OLD_SOURCE, RELEASE, OldCluster, ReleaseCase, newest_level, only, since, version
 
 # Keys lie on three of four nodes: a client that cannot read the configuration cannot scan them.
 GROUPS = ("--rf", 3, "--groups", 4, "--workers", 2)
@@ -93,7 +93,7 @@ class Clients(ReleaseCase):
             self.assertEqual(c.members()["level"], newest_level())
             self.use(c, OLD)
 
-    @only("0.4")
+    @since("0.4")
     def test_keys_are_counted_before_and_after_an_upgrade(self):
         """SCAN-11"""
         with OldCluster() as c, Gateway(c) as gateway, gateway.connect() as redis:
@@ -132,7 +132,7 @@ class Clients(ReleaseCase):
                 self.expect(c.upgrade("--finish"), OK)
                 self.eventually("the gateway knows", lambda: redis("HSET", "h", "f", 1) == 1)
 
-    @only("0.2", "0.3", "0.4")
+    @since("0.2")
     def test_the_transactions_of_an_old_application(self):
         """It checks every answer itself, and needs an empty cluster."""
         for nodes, library in ((NEW, OLD), (OLD, NEW)):
@@ -153,7 +153,7 @@ class Clients(ReleaseCase):
             self.eventually("an answer", lambda: b"before" in c.avocado("get", "held", programs=OLD).stdout, 60)
             self.eventually("no record", lambda: count("txn_records") == 0, 60)
 
-    @only("0.3", "0.4")
+    @since("0.3")
     def test_the_resolver_works_under_the_policy_of_the_release(self):
         """TXN-18"""
         with OldCluster() as c:

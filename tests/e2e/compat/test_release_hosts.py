@@ -5,7 +5,7 @@ import sys
 
 import surface
 from cluster import OK, REFUSED, ROOT
-from releases import NEW, OLD, OLD_LEVEL, ReleaseCase, install, measurement, only
+from releases import NEW, OLD, OLD_LEVEL, ReleaseCase, install, measurement, since
 
 sys.path.append(str(ROOT / "tests/hosts"))
 from hosts import HOSTS, HostsCase  # noqa: E402
@@ -33,7 +33,7 @@ class OldMachines(HostsCase, ReleaseCase):
         self.nothing_is_lost()
 
 
-@only("0.2", "0.3", "0.4")
+@since("0.2")
 @HOSTS
 class Remote(OldMachines):
     def test_forward_and_back_under_load(self):
@@ -47,7 +47,7 @@ class Remote(OldMachines):
         self.judge_load()
 
 
-@only("0.2", "0.3", "0.4")
+@since("0.2")
 @HOSTS
 class Folders(OldMachines):
     def json_of_commands(self):

@@ -5,7 +5,7 @@ import contextlib
 
 from cluster import OK, USAGE, kill_all, run, total
 from gateway import Error, Gateway
-from releases import NEW, OLD, OLD_LEVEL, OldCluster, ReleaseCase, only
+from releases import NEW, OLD, OLD_LEVEL, OldCluster, ReleaseCase, newest_level, only, since
 from shared_keys import MixedLoad, Transfers, staged
 
 LIBRARY = "#!lua name=lib\nredis.register_function('length', function(keys) return redis.call('LLEN', keys[1]) end)"
@@ -17,7 +17,7 @@ def element(i: int) -> bytes:
     return b"element-%05d" % i
 
 
-@only("0.3", "0.4")
+@since("0.3")
 class Objects(ReleaseCase):
     def call(self, redis, *words):
         reply = redis(*words)
@@ -133,7 +133,7 @@ class Objects(ReleaseCase):
             kill_all(c.dir)
             self.expect(run("avocado", "up", "--dir", c.dir), OK)
             expect_whole_then_delete(NEW)
-            self.eventually("the level rises", lambda: c.level() > OLD_LEVEL)
+            self.eventually("the level is the newest", lambda: c.level() == newest_level())
             tool(NEW, "restore", c.base / "old")
             expect_whole_then_delete(OLD)
             tool(NEW, "import", "-", stdin=exports[OLD])
@@ -224,7 +224,8 @@ class Objects(ReleaseCase):
             with old, Gateway(c) as new, Transfers(self, old, new) as transfers:
                 self.expect(c.upgrade("--to", NEW, "--hold"), OK)
                 transfers.go_on()
-                self.assertEqual(staged(c), 0)
+                if OLD_LEVEL < 4:
+                    self.assertEqual(staged(c), 0)
                 self.expect(c.upgrade("--finish"), OK)
                 self.eventually("commits are staged", lambda: staged(c) > 0)
                 for _ in range(10):  # An old client moves money there and back.

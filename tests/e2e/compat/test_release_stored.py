@@ -7,7 +7,7 @@ import signal
 
 from cluster import OK, REFUSED, Cluster, run
 from gateway import PATIENT_MS, Gateway
-from releases import NEW, OLD, OLD_LEVEL, OldCluster, ReleaseCase, newest_level, only, version
+from releases import NEW, OLD, OLD_LEVEL, OldCluster, ReleaseCase, newest_level, only, since, version
 
 # Every byte in keys and values, the longest of both, and an empty value.
 RECORDS = {**{bytes([i]) + b"k": bytes(range(i)) for i in range(256)},
@@ -44,7 +44,7 @@ class Folder(ReleaseCase):
             self.expect(run("avocado", "--cluster", c.base / "mallory/client.yaml", "get", "a"), REFUSED)
 
 
-@only("0.2", "0.3", "0.4")
+@since("0.2")
 class Data(ReleaseCase):
     def write(self, c):
         """By the release, with every kind of write. Returns the records."""
