@@ -59,7 +59,7 @@ class Counts(Experiment):
                                          ("datagrams", case["datagrams"], 2), ("bytes", case["bytes"], 0)):
                 rows.append(f"<tr><th>{name}: {what}" + "".join(f"<td>{by_end[e]:,.{digits}f}" for e in ends) +
                             f"<td>{sum(by_end.values()):,.{digits}f}</tr>")
-        layers = list(next(iter(data["cases"].values()))["layers"])
+        layers = list(dict.fromkeys(layer for case in data["cases"].values() for layer in case["layers"]))
         rows.append("</table><table><tr><th>instructions by layer<th>" + "<th>".join(layers) + "</tr>")
         for name, case in data["cases"].items():
             rows.append(f"<tr><th>{name}" + "".join(f"<td>{case['layers'].get(k, 0):,.0f}" for k in layers) + "</tr>")

@@ -5,8 +5,9 @@
  * their own. Two runs do the same. scripts/instructions runs it under callgrind, which counts from
  * when operation_cost_measured() is entered.
  *
- *   operation_cost get|put|incr|getex|putex DEPTH OPERATIONS
+ *   operation_cost get|put|incr|getex|putex|set|multi DEPTH OPERATIONS
  *
+ * The last two are Redis commands, and the client is a gateway. A MULTI has an INCR and a SET.
  * Keys of 16 bytes, values of 64, one coordinator: replica 0. Prints one line of JSON: messages,
  * datagrams and bytes that each end has sent.
  */
@@ -15,6 +16,7 @@
 
 #include "client/core/core.h"
 #include "tests/replica/cluster.h"
+#include "tests/replica/cost_gateway.h"
 
 #include <stdio.h>
 
@@ -37,7 +39,34 @@ struct sent {
     uint64_t messages, datagrams, bytes;
 };
 
+struct workload {
+    const char *name;
+    enum client_op op;
+    bool has_ttl;
+    /* For a gateway. ### stands for the number of a key, and # in the reply for any number. */
+    const char *request, *reply;
+};
+
+#define SET_REQUEST                                                                                \
+    "*3\r\n$3\r\nSET\r\n$16\r\nvalue:0000000###\r\n$64\r\n"                                        \
+    "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef\r\n"
+
+static const struct workload WORKLOADS[] = {
+    {.name = "get", .op = CLIENT_GET},
+    {.name = "put", .op = CLIENT_PUT},
+    {.name = "incr", .op = CLIENT_RMW},
+    {.name = "getex", .op = CLIENT_GET, .has_ttl = true},
+    {.name = "putex", .op = CLIENT_PUT, .has_ttl = true},
+    {.name = "set", .op = CLIENT_PUT, .request = SET_REQUEST, .reply = "+OK\r\n"},
+    {.name = "multi",
+     .op = CLIENT_RMW,
+     .request = "*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$16\r\ncount:0000000###\r\n" SET_REQUEST
+                "*1\r\n$4\r\nEXEC\r\n",
+     .reply = "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:#\r\n+OK\r\n"},
+};
+
 struct world {
+    const struct workload *redis; /* NULL unless the client is a gateway */
     struct test_cluster c;
     struct core *core;
     enum client_op op;
@@ -67,6 +96,51 @@ static void submit(struct world *w)
     w->submitted++;
 }
 
+static void send_command(struct world *w)
+{
+    const unsigned key = (unsigned)(w->submitted++ * 2654435761U % KEYS);
+    uint8_t request[256];
+    size_t n = 0;
+
+    while (w->redis->request[n] != '\0') {
+        if (w->redis->request[n] == '#') {
+            request[n++] = (uint8_t)('0' + key / 100);
+            request[n++] = (uint8_t)('0' + key / 10 % 10);
+            request[n++] = (uint8_t)('0' + key % 10);
+        } else {
+            request[n] = (uint8_t)w->redis->request[n];
+            n++;
+        }
+    }
+    cost_gateway_send((struct bytes){request, n});
+}
+
+/* The Redis client sends its next pipeline when it has all replies. */
+static void serve_gateway(struct world *w)
+{
+    if (w->done == w->submitted) {
+        while (w->submitted < w->total && w->submitted - w->done < w->depth) {
+            send_command(w);
+        }
+    }
+    w->done += cost_gateway_turn(w->c.now_ns, w->redis->reply);
+}
+
+static void serve_application(struct world *w)
+{
+    struct core_completion done;
+
+    while (core_take(w->core, &done)) {
+        CHECK(done.status == OK);
+        CHECK(w->op != CLIENT_GET || done.value.n == VALUE_LEN);
+        w->done++;
+    }
+    core_release(w->core);
+    while (w->submitted < w->total && w->submitted - w->done < w->depth) {
+        submit(w);
+    }
+}
+
 static struct cluster_packet *room(struct world *w)
 {
     CHECK(w->c.tail - w->c.head < CLUSTER_QUEUE);
@@ -89,7 +163,6 @@ static void post(struct world *w, uint8_t from, struct abi_addr to, size_t len)
 static __attribute__((noinline)) void client_turn(struct world *w, uint64_t end)
 {
     struct test_cluster *c = &w->c;
-    struct core_completion done;
     struct abi_addr to;
     size_t len;
 
@@ -104,14 +177,10 @@ static __attribute__((noinline)) void client_turn(struct world *w, uint64_t end)
     if (core_deadline(w->core) <= c->now_ns) {
         core_tick(w->core, c->now_ns);
     }
-    while (core_take(w->core, &done)) {
-        CHECK(done.status == OK);
-        CHECK(w->op != CLIENT_GET || done.value.n == VALUE_LEN);
-        w->done++;
-    }
-    core_release(w->core);
-    while (w->submitted < w->total && w->submitted - w->done < w->depth) {
-        submit(w);
+    if (w->redis != NULL) {
+        serve_gateway(w);
+    } else {
+        serve_application(w);
     }
     while (core_transmit(w->core, c->now_ns, (struct mbytes){room(w)->bytes, DATAGRAM_MAX}, &to,
                          &len)) {
@@ -211,6 +280,7 @@ static void open_client(struct world *w)
                             .datagram_bytes = DATAGRAM_LOOPBACK,
                             .value_max = VALUE_MAX_DEFAULT,
                             .in_flight_max = DEPTH_MAX,
+                            .inner_max = w->redis != NULL ? DEPTH_MAX : 0,
                             .looks = true,
                             .prefer = COORDINATOR + 1};
 
@@ -253,34 +323,56 @@ static void print_end(const char *name, const struct sent *before, const struct 
                  (unsigned long long)(after->bytes - before->bytes));
 }
 
+static uint64_t commits_staged(const struct world *w)
+{
+    static struct replica_report report; /* large */
+
+    replica_report(w->c.nodes[COORDINATOR].replica, &report);
+    return report.abd.commits_staged;
+}
+
+static const struct workload *find_workload(const char *name)
+{
+    for (size_t i = 0; i < sizeof(WORKLOADS) / sizeof(WORKLOADS[0]); i++) {
+        if (strcmp(name, WORKLOADS[i].name) == 0) {
+            return &WORKLOADS[i];
+        }
+    }
+    return NULL;
+}
+
 int main(int argc, char **argv)
 {
-    static const char *const OPS[] = {"get", "put", "incr", "getex", "putex"};
-    static const enum client_op CODES[] = {CLIENT_GET, CLIENT_PUT, CLIENT_RMW, CLIENT_GET,
-                                           CLIENT_PUT};
     static const char *const ENDS_ARE[] = {"coordinator", "member 1", "member 2", "client"};
     static struct world w;
     struct sent before[ENDS];
     struct sent after[ENDS];
-    unsigned op = 0;
+    const struct workload *load = argc == 4 ? find_workload(argv[1]) : NULL;
+    uint64_t staged;
     uint64_t depth = argc == 4 ? strtoull(argv[2], NULL, 10) : 0;
     uint64_t total = argc == 4 ? strtoull(argv[3], NULL, 10) : 0;
 
-    while (argc == 4 && op < 5 && strcmp(argv[1], OPS[op]) != 0) {
-        op++;
-    }
-    if (op == 5 || depth < 1 || depth > DEPTH_MAX || total < 1) {
-        (void)fprintf(stderr, "usage: operation_cost get|put|incr|getex|putex DEPTH OPERATIONS\n");
+    if (load == NULL || depth < 1 || depth > DEPTH_MAX || total < 1) {
+        (void)fprintf(
+            stderr, "usage: operation_cost get|put|incr|getex|putex|set|multi DEPTH OPERATIONS\n");
         return 2;
     }
-    w.ttl_ms = op >= 3 ? 3600000 : 0;
+    w.ttl_ms = load->has_ttl ? 3600000 : 0;
+    w.redis = load->request != NULL ? load : NULL;
     cluster_open_replicas(&w.c, DATAGRAM_LOOPBACK, HEAP, ARENA);
     open_client(&w);
+    if (w.redis != NULL) {
+        cost_gateway_open(w.core, w.c.client_heap, w.c.now_ns);
+    }
     run(&w, CLIENT_PUT, 64, KEYS);
     /* What is done only once: first touches, and that numbers come into being. */
-    run(&w, CODES[op], depth, CODES[op] == CLIENT_RMW ? (uint64_t)KEYS : depth);
+    run(&w, load->op, depth, load->op == CLIENT_RMW ? (uint64_t)KEYS : depth);
     sent(&w, before);
-    operation_cost_measured(&w, CODES[op], depth, total);
+    staged = commits_staged(&w);
+    operation_cost_measured(&w, load->op, depth, total);
+    if (w.redis != NULL && load->op == CLIENT_RMW) {
+        CHECK(commits_staged(&w) - staged >= total / depth);
+    }
     sent(&w, after);
     (void)printf("{\"op\": \"%s\", \"depth\": %llu, \"operations\": %llu, \"aead\": \"%s\"",
                  argv[1], (unsigned long long)depth, (unsigned long long)total,
@@ -289,6 +381,9 @@ int main(int argc, char **argv)
         print_end(ENDS_ARE[i], &before[i], &after[i]);
     }
     (void)printf("}\n");
+    if (w.redis != NULL) {
+        cost_gateway_close();
+    }
     close_client(&w);
     cluster_close_replicas(&w.c);
     return 0;
