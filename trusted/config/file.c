@@ -82,36 +82,44 @@ RESULT file_read(const char *path, enum file_kind kind, size_t max, char **ret, 
                  struct explain *why)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
-    enum err err;
-    char *text;
+    enum err err = OK;
+    char *text = NULL;
     size_t n = 0;
 
     if (fd < 0) {
         explain(why, "%s: cannot be opened: %s", path, strerror(errno));
         return ERR_IO;
     }
+    if (kind == FILE_SECRET) {
+        err = judge_owner(fd, path, why);
+        if (err != OK) {
+            goto out;
+        }
+    }
     text = malloc(max + 1);
-    err = kind == FILE_SECRET ? judge_owner(fd, path, why) : OK;
-    if (err == OK && text == NULL) {
+    if (text == NULL) {
         explain(why, "%s: out of memory", path);
         err = ERR_IO;
-    } else if (err == OK &&
-               file_read_into(fd, (struct mbytes){(uint8_t *)text, max + 1}, &n) != OK) {
+        goto out;
+    }
+    err = file_read_into(fd, (struct mbytes){.p = (uint8_t *)text, .n = max + 1}, &n);
+    if (err != OK) {
         explain(why, "%s: cannot be read: %s", path, strerror(errno));
-        err = ERR_IO;
-    } else if (err == OK && n > max) {
+        goto out;
+    }
+    if (n > max) {
         explain(why, "%s: has more than %zu bytes; is it the right file?", path, max);
         err = ERR_TOO_BIG;
-    }
-    (void)close(fd);
-    if (err != OK) {
-        file_free(text, max + 1);
-        return err;
+        goto out;
     }
     text[n] = '\0';
     *ret = text;
     *ret_n = n;
-    return OK;
+    text = NULL;
+out:
+    file_free(text, max + 1);
+    (void)close(fd);
+    return err;
 }
 
 void file_free(char *text, size_t n)

@@ -67,29 +67,34 @@ static enum err unreachable(const struct call *c, const char *what, const char *
     return ERR_UNAVAILABLE;
 }
 
-/* Returns 0, or the error. */
-static int connect_one(struct call *c, const struct address *a)
+static bool connect_one(struct call *c, const struct address *a, int *ret_errno)
 {
     int error = 0, on = 1;
     socklen_t n = sizeof(error);
 
     c->fd = socket(a->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (c->fd < 0) {
-        return errno;
+        *ret_errno = errno;
+        return false;
     }
     /* A question is two writes; the second must not wait for the other end's delayed ACK. */
     (void)setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
     tcp_limit_mss(c->fd);
-    error = connect(c->fd, &a->any, a->len) == 0 ? 0 : errno;
-    if (error == EINPROGRESS &&
-        (!wait_for(c, POLLOUT) || getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &error, &n) != 0)) {
+    if (connect(c->fd, &a->any, a->len) == 0) {
+        return true;
+    }
+    error = errno;
+    if (error == EINPROGRESS) {
         error = ETIMEDOUT;
+        if (wait_for(c, POLLOUT) && getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &error, &n) == 0 &&
+            error == 0) {
+            return true;
+        }
     }
-    if (error != 0) {
-        (void)close(c->fd);
-        c->fd = -1;
-    }
-    return error;
+    *ret_errno = error;
+    (void)close(c->fd);
+    c->fd = -1;
+    return false;
 }
 
 static enum err look_up(const struct call *c, struct address_list *ret)
@@ -112,7 +117,9 @@ static enum err connect_any(struct call *c)
     }
     TRY(look_up(c, &list));
     for (size_t i = 0; i < list.n && c->fd < 0; i++) {
-        error = connect_one(c, &list.at[i]);
+        if (connect_one(c, &list.at[i], &error)) {
+            break;
+        }
     }
     return c->fd >= 0 ? OK : unreachable(c, "does not answer", strerror(error));
 }
@@ -256,14 +263,19 @@ static enum err judge_peer(const struct call *c, struct https_answer *to)
 
 static bool write_all(const struct call *c, const void *p, size_t n)
 {
-    for (size_t at = 0; at < n;) {
-        int done =
-            SSL_write(c->ssl, (const uint8_t *)p + at, n - at > CHUNK ? CHUNK : (int)(n - at));
+    const uint8_t *at = p;
 
-        if (done <= 0 && !again(c, done)) {
-            return false;
+    while (n > 0) {
+        int done = SSL_write(c->ssl, at, n > CHUNK ? CHUNK : (int)n);
+
+        if (done <= 0) {
+            if (!again(c, done)) {
+                return false;
+            }
+            continue;
         }
-        at += done > 0 ? (size_t)done : 0;
+        at += done;
+        n -= (size_t)done;
     }
     return true;
 }
@@ -317,10 +329,13 @@ static enum err receive(const struct call *c, char **ret, size_t *ret_n)
                 free(p);
                 return unreachable(c, "does not answer", "time is over");
             }
+            *ret = p;
+            *ret_n = n;
+            return OK;
         }
-        n += got > 0 ? (size_t)got : 0;
-        if (got <= 0 || (c->stays && http_answer_parse((struct bytes){(const uint8_t *)p, n},
-                                                       &(struct http_answer){0}) != ERR_CLOSED)) {
+        n += (size_t)got;
+        if (c->stays && http_answer_parse((struct bytes){(const uint8_t *)p, n},
+                                          &(struct http_answer){0}) != ERR_CLOSED) {
             *ret = p;
             *ret_n = n;
             return OK;

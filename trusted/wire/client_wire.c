@@ -143,10 +143,26 @@ bool client_request_is_legal(const struct client_request *m)
     if (m->key.n == 0 || m->key.n > KEY_MAX || m->group != 0) {
         return false;
     }
-    if (m->op == CLIENT_GET || m->op == CLIENT_DELETE) {
+    switch (m->op) {
+    case CLIENT_GET:
+    case CLIENT_DELETE:
         return m->value.n == 0;
+    case CLIENT_PUT:
+        return m->value.n <= VALUE_MAX;
+    case CLIENT_RMW:
+        return rmw_is_legal(m);
+    case CLIENT_SCAN:
+    case CLIENT_MGET:
+    case CLIENT_MPUT:
+    case CLIENT_LOOK:
+    case CLIENT_CLOCK:
+    case CLIENT_VIEW:
+    case CLIENT_WATCH:
+    case CLIENT_CHANNEL:
+    case CLIENT_TUNNEL:
+    default:
+        return false;
     }
-    return m->op == CLIENT_PUT ? m->value.n <= VALUE_MAX : m->op == CLIENT_RMW && rmw_is_legal(m);
 }
 
 /* A request is decoded in place, and nothing of a malformed one may stay there. */

@@ -276,9 +276,21 @@ struct abd_past abd_past(const struct abd *a)
 /* Such an event makes nothing due at once, which saves looking for what is. */
 static bool is_of_one_key(const struct abd_in *in)
 {
-    return (in->kind == ABD_IN_ASK && !peer_ask_is_batch(in->ask->kind)) ||
-           (in->kind == ABD_IN_ANSWER && (in->cookie & ABD_COOKIE_BATCH) == 0) ||
-           (in->kind == ABD_IN_REQUEST && !client_op_is_batch(in->request->op));
+    switch (in->kind) {
+    case ABD_IN_ASK:
+        return !peer_ask_is_batch(in->ask->kind);
+    case ABD_IN_ANSWER:
+        return (in->cookie & ABD_COOKIE_BATCH) == 0;
+    case ABD_IN_REQUEST:
+        return !client_op_is_batch(in->request->op);
+    case ABD_IN_PEER_UP:
+    case ABD_IN_PEER_DOWN:
+    case ABD_IN_CALL_FAILED:
+    case ABD_IN_RECONFIGURE:
+    case ABD_IN_TIMER:
+    default:
+        return false;
+    }
 }
 
 static NOINLINE void step_any(struct abd *a, const struct abd_in *in, struct abd_out *out)

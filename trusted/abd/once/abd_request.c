@@ -104,26 +104,37 @@ static ALWAYS_INLINE RESULT take_value(struct abd *a, struct abd_op *op,
 static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct client_request *r,
                                   struct abd_out *out)
 {
-    if (r->op == CLIENT_GET) {
+    switch (r->op) {
+    case CLIENT_GET:
         a->counters.gets++;
         op->needs_flush = r->needs_flush;
         op->wants_ttl = (r->terms.flags & CLIENT_RETURN_TTL) != 0;
         return abd_start_read(a, op, ABD_OP_GET, out);
-    }
-    if (r->op == CLIENT_RMW) {
+    case CLIENT_PUT:
+        a->counters.puts++;
+        TRY(take_value(a, op, r, out));
+        break;
+    case CLIENT_DELETE:
+        a->counters.deletes++;
+        op->vote.tombstone = true;
+        break;
+    case CLIENT_RMW:
         if (r->rmw == CLIENT_RMW_COMMIT) {
             return abd_stage_start(a, op, r, out);
         }
         a->counters.rmws++;
         return abd_rmw_start(a, op, r, out);
-    }
-    if (r->op == CLIENT_PUT) {
-        a->counters.puts++;
-        TRY(take_value(a, op, r, out));
-    } else {
-        CHECK(r->op == CLIENT_DELETE); /* request_fault */
-        a->counters.deletes++;
-        op->vote.tombstone = true;
+    case CLIENT_SCAN:
+    case CLIENT_MGET:
+    case CLIENT_MPUT:
+    case CLIENT_LOOK:
+    case CLIENT_CLOCK:
+    case CLIENT_VIEW:
+    case CLIENT_WATCH:
+    case CLIENT_CHANNEL:
+    case CLIENT_TUNNEL:
+    default:
+        CHECK(false); /* request_fault */
     }
     abd_write_start(a, op, out);
     return OK;
