@@ -136,6 +136,7 @@ enum avo_status status_of(enum err err)
     case ERR_REPLAY:
     case ERR_BOUNDARY:
     case ERR_UNKNOWN_INDEX:
+    case ERR_HELD:
     case ERR_N:
     default:
         return AVO_UNAVAILABLE;

@@ -12,7 +12,10 @@ enum err {
 #define ERR(name, text) ERR_##name,
 #include "common/errors.def"
 #undef ERR
-    ERR_N
+    ERR_N, /* Messages and files have only the numbers below this. */
+    /* STG-4: a staged commit holds the key for a moment. A replica translates this error before
+     * it answers, because released programs do not know it. */
+    ERR_HELD,
 };
 
 /* The only way to declare a function that can fail: the compiler then refuses an ignored result. */

@@ -144,6 +144,7 @@ static void on_answer(struct core *c, struct op *o, const struct client_response
     case ERR_INDETERMINATE:
     case ERR_IO:
     case ERR_CONFLICT:
+    case ERR_HELD:
     case ERR_N:
     default:
         if (may_repeat(c, o)) {

@@ -110,7 +110,7 @@ RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret)
     struct store_record r;
 
     if (store_is_held(s, key, false)) {
-        return ERR_LOST;
+        return ERR_HELD;
     }
     if (!store_index_find(s->index, store_in_index(s, key), &r)) {
         return store_missing(s);
@@ -122,11 +122,6 @@ RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret)
 bool store_waits(const struct store *s)
 {
     return store_index_is_far(s->index);
-}
-
-bool store_has_lost_keys(const struct store *s)
-{
-    return s->index->pager.lost != 0;
 }
 
 bool store_is_below(const struct store *s, uint64_t ts)
@@ -177,7 +172,7 @@ RESULT store_read(struct store *s, struct bytes key, struct mbytes to, struct st
     enum err err;
 
     if (store_is_held(s, key, false)) {
-        return ERR_LOST;
+        return ERR_HELD;
     }
     if (!store_index_find(s->index, store_in_index(s, key), &r)) {
         return store_missing(s);
@@ -424,7 +419,7 @@ RESULT store_write(struct store *s, struct store_write *w)
     uint8_t *payload;
 
     if (store_is_held(s, w->key, true)) {
-        return ERR_LOST;
+        return ERR_HELD;
     }
     payload = begin_write(s, w);
     if (payload == NULL || store_record_load(payload).value != w->value.n ||
@@ -464,7 +459,7 @@ RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
 
     CHECK(value.n >= VALUE_HEAD_LEN);
     if (store_is_held(s, key, true)) {
-        return ERR_LOST;
+        return ERR_HELD;
     }
     value_head_encode(head, bytes);
     TRY(write_any(s, &w, bytes, begin_write(s, &w)));

@@ -116,7 +116,6 @@ enum { STORE_AHEAD = 8 };
 void store_prefetch_next(struct store *s, struct bytes key);
 /* Whether that is worth it: the index is larger than what a processor keeps near. */
 bool store_waits(const struct store *s);
-bool store_has_lost_keys(const struct store *s); /* STORE-18 */
 /* True if, without a search, no key can be lost or have a timestamp above this. */
 bool store_is_below(const struct store *s, uint64_t ts);
 

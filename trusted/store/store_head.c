@@ -40,7 +40,7 @@ RESULT store_head(struct store *s, struct bytes key, struct tag *ret_tag, struct
     struct store_record r;
 
     if (store_is_held(s, key, false)) {
-        return ERR_LOST;
+        return ERR_HELD;
     }
     if (!store_index_find(s->index, store_in_index(s, key), &r)) {
         return store_missing(s);

@@ -3,8 +3,8 @@
 #define TRUSTED_STORE_STORE_HOLDS_H
 
 /*
- * The keys that staged commits hold (STG-4). The store answers LOST to a write of a held key, and
- * to a read if the commit writes the key. Every protocol already treats that answer as silence
+ * The keys that staged commits hold (STG-4). The store answers HELD to a write of a held key, and
+ * to a read if the commit writes the key. The replica then gives no vote, as for a lost key
  * (ABD-20). Walks pass over holds, so whoever answers from a walk asks store_range_holder first.
  */
 

@@ -123,7 +123,7 @@ static void finish_mget(struct abd *a, struct abd_batch *b, struct abd_out *out)
     put_u16(&w, (uint16_t)b->items_n);
     for (uint32_t i = 0; i < b->items_n; i++) {
         const struct abd_item *m = &b->items[i];
-        struct batch_item wire = {.state = (uint8_t)abd_status_for_client(a, m->status)};
+        struct batch_item wire = {.state = (uint8_t)abd_status_for_client(m->status)};
 
         if (m->status == OK) {
             wire.value = item_body(b, m);
@@ -147,7 +147,7 @@ static void finish_mput(struct abd *a, struct abd_batch *b, struct abd_out *out)
         if (is_named(&m->vote.origin)) {
             status = abd_attempt_end(a, &m->vote.origin, item_key(b, m), status, m->vote.tag);
         }
-        put_u8(&w, (uint8_t)abd_status_for_client(a, status));
+        put_u8(&w, (uint8_t)abd_status_for_client(status));
     }
     CHECK(!w.failed);
     abd_batch_reply(a, b, (struct mbytes){a->states, w.len}, out);

@@ -327,7 +327,7 @@ void abd_on_push(struct abd *a, const struct abd_in *in, struct abd_out *out)
                                      .value = m.value,
                                      .name = m.name};
 
-        put_u8(&w, (uint8_t)abd_apply(a, &one, out));
+        put_u8(&w, (uint8_t)abd_status_for_peer(abd_apply(a, &one, out)));
     }
     answer_if(a, err, PEER_PUSHED, &w, out);
 }

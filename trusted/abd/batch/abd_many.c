@@ -315,7 +315,9 @@ static RESULT vote_item(struct abd *a, struct abd_batch *b, struct abd_item *i, 
         i->vote.refused |= bit;
         i->no_room |= m->state == ERR_HOST_MEMORY || m->state == ERR_ENCLAVE_MEMORY ? bit : 0;
         i->is_overtaken |= m->state == ERR_REPLAY;
-        b->refused_by = m->state == ERR_REPLAY ? b->refused_by : m->state;
+        if (m->state != ERR_REPLAY) {
+            b->refused_by = (uint8_t)abd_status_from_peer((enum err)m->state);
+        }
     }
     return OK;
 }

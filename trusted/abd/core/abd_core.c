@@ -21,8 +21,8 @@ NOINLINE RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *re
 
     *ret = (struct store_entry){0};
     err = store_find(a->store, key, ret);
-    CHECK(err == OK || err == ERR_NOT_FOUND || err == ERR_LOST);
-    return err == ERR_LOST ? ERR_LOST : OK;
+    CHECK(err == OK || err == ERR_NOT_FOUND || err == ERR_LOST || err == ERR_HELD);
+    return err == ERR_NOT_FOUND ? OK : err;
 }
 
 void abd_refuse(struct abd_out *out, enum err err)

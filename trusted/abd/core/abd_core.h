@@ -267,15 +267,27 @@ static inline void abd_op_enter(struct abd *a, struct abd_op *op, enum abd_phase
     op->vote.refused = 0;
 }
 
-/* STG-4: the store also says LOST of a key that a commit holds, which is soon free again. */
-static inline enum err abd_status_for_client(const struct abd *a, enum err status)
+/* STG-4: a held key is soon free again, so the client asks again. */
+static inline enum err abd_status_for_client(enum err status)
 {
-    return status == ERR_LOST && !store_has_lost_keys(a->store) ? ERR_BUSY : status;
+    return status == ERR_HELD ? ERR_BUSY : status;
+}
+
+/* Between replicas, LOST stands for a held key as well. Either means that there is no vote. */
+static inline enum err abd_status_for_peer(enum err status)
+{
+    return status == ERR_HELD ? ERR_LOST : status;
+}
+
+/* What a peer has lost is no loss of this replica, and another attempt may succeed. */
+static inline enum err abd_status_from_peer(enum err status)
+{
+    return status == ERR_LOST ? ERR_HELD : status;
 }
 
 static inline void abd_reply_now(struct abd *a, uint64_t user, enum err status, struct abd_out *out)
 {
-    status = abd_status_for_client(a, status);
+    status = abd_status_for_client(status);
     CHECK(!out->have_reply);
     out->have_reply = true;
     out->reply = (struct abd_reply){.user = user, .response = {.status = status}};
@@ -301,7 +313,7 @@ void abd_begin_sweep(struct abd *a);
 /* MEM-14: the peer is about to end, and is asked nothing any more. */
 void abd_peer_leaves(struct abd *a, uint8_t peer);
 /* The zero tag and `tombstone` false when absent. LOST (ABD-20): what stood here is unknown, so
- * this replica says nothing about the key. */
+ * this replica says nothing about the key. HELD (STG-4): it says nothing yet. */
 RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret);
 void abd_refuse(struct abd_out *out, enum err err);
 

@@ -77,6 +77,7 @@ static ALWAYS_INLINE void answer(struct abd *a, const struct abd_in *in, struct 
         abd_refuse(out, ERR_MALFORMED);
     } else {
         q->answer(a, in, out);
+        out->answer.err = abd_status_for_peer(out->answer.err);
     }
 }
 

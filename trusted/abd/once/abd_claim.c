@@ -4,7 +4,7 @@
 #include "trusted/abd/gc/abd_listed.h"
 #include "trusted/abd/once/abd_plan.h"
 
-/* LOST (ABD-20). */
+/* LOST (ABD-20), HELD. */
 static RESULT describe(struct abd *a, const struct abd_note *n, struct write_note *ret,
                        struct tag *ret_held)
 {
@@ -170,7 +170,7 @@ RESULT abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct
             struct tag held;
 
             if (is_copied(a, n)) {
-                TRY(describe(a, n, &m, &held));
+                TRY(abd_status_for_peer(describe(a, n, &m, &held)));
                 m.key = note_key(n);
                 put_note(w, &m);
             }

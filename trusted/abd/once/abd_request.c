@@ -245,6 +245,6 @@ void abd_attempt_on_stuck_alarm(struct abd *a, struct abd_op *op, struct abd_out
     if (depends_on_late_peers(a, op)) {
         abd_finish(a, op, ERR_INDETERMINATE, out);
     } else if (abd_is_last_round(op) && (op->vote.refused & a->self_bit) != 0) {
-        (void)abd_on_refused(a, op, a->all, ERR_LOST, out);
+        (void)abd_on_refused(a, op, a->all, ERR_UNAVAILABLE, out);
     }
 }

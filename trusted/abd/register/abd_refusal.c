@@ -10,10 +10,10 @@ void abd_no_vote(struct abd *a, struct abd_op *op, uint8_t bit, struct abd_out *
 
 uint8_t abd_own_refusal(struct abd *a, enum err why)
 {
-    const bool is_held = why == ERR_LOST && !store_has_lost_keys(a->store);
-
-    return is_held ? (uint8_t)(a->self_bit | (a->quorum.voters & ~abd_pace_preferred(a)))
-                   : a->self_bit;
+    if (why == ERR_HELD) {
+        return (uint8_t)(a->self_bit | (a->quorum.voters & ~abd_pace_preferred(a)));
+    }
+    return a->self_bit;
 }
 
 /* ABD-9, ABD-10: once too many have said no, waiting does not help. A write stands here at least,
@@ -25,7 +25,7 @@ bool abd_on_refused(struct abd *a, struct abd_op *op, uint8_t bit, enum err why,
 
     op->vote.refused |= bit == a->self_bit ? abd_own_refusal(a, why) : bit;
     if (!abd_vote_is_hopeless(&op->vote, a->quorum)) {
-        if (bit == a->self_bit && why == ERR_LOST && !store_has_lost_keys(a->store)) {
+        if (bit == a->self_bit && why == ERR_HELD) {
             /* A voter may be dead and not yet down. */
             abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK, abd_stuck_ns(a));
         }

@@ -59,21 +59,21 @@ RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum val
 RESULT abd_take_in(struct abd *a, const struct peer_ask *ask, bool *ret_applied,
                    struct abd_out *out);
 /* ABD-4: a tag of ours above *tag and above all that this replica has seen or given out.
- * UNAVAILABLE when the key's tags are used up; LOST. */
+ * UNAVAILABLE when the key's tags are used up; LOST, HELD. */
 RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag);
-/* Gives the write its tag, and keeps it here. UNAVAILABLE, LOST, ENCLAVE_MEMORY, HOST_MEMORY:
+/* Gives the write its tag, and keeps it here. UNAVAILABLE, LOST, HELD, ENCLAVE_MEMORY, HOST_MEMORY:
  * nothing happened. */
 RESULT abd_mint(struct abd *a, struct bytes key, enum value_form form, struct bytes value,
                 struct tag *tag, struct abd_out *out);
 /* Reads the value of `e` into memory that is lent with the output. INTEGRITY, ENCLAVE_MEMORY,
- * LOST. */
+ * LOST, HELD. */
 RESULT abd_read_lent(struct abd *a, struct bytes key, const struct store_entry *e,
                      struct bytes *ret, struct abd_out *out);
 
 /* ---- abd_vote.c ---- */
 
 /* Begins a vote with what this replica holds, and reads its value into `room`. TOO_BIG: call again
- * with room for v->value_len bytes. LOST (ABD-20). */
+ * with room for v->value_len bytes. LOST (ABD-20), HELD. */
 RESULT abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, struct mbytes room);
 /* ABD-9, ABD-17: whether a peer can have said this, given the tag that it was asked with. */
 bool abd_vote_makes_sense(struct abd *a, const struct abd_vote *v, struct bytes key,

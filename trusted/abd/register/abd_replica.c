@@ -155,7 +155,7 @@ RESULT abd_read_lent(struct abd *a, struct bytes key, const struct store_entry *
         abd_lend(a, room.p, room.n);
     }
     err = store_read(a->store, key, room, &read);
-    CHECK(err == OK || err == ERR_INTEGRITY || err == ERR_LOST);
+    CHECK(err == OK || err == ERR_INTEGRITY || err == ERR_LOST || err == ERR_HELD);
     *ret = (struct bytes){.p = room.p, .n = read.value_len};
     return err;
 }
@@ -174,7 +174,7 @@ void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes
     if (err == ERR_NOT_FOUND) {
         *ret = (struct look_item){.state = LOOK_ABSENT};
     } else if (err != OK || e.damaged || txn_is_record_key(key)) {
-        /* LOST (ABD-20), INTEGRITY (a coordinator repairs it, ABD-13), too long, or secret. */
+        /* LOST (ABD-20), HELD, INTEGRITY (a coordinator repairs it, ABD-13), too long or secret. */
         *ret = (struct look_item){.state = LOOK_ASK};
     } else {
         *ret = (struct look_item){.state = e.tombstone ? LOOK_TOMBSTONE : LOOK_LIVE, .tag = e.tag};

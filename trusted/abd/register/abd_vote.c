@@ -9,7 +9,7 @@ RESULT abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, st
     enum err err = store_read(a->store, key, room, &e);
 
     v->value_len = e.value_len;
-    if (err == ERR_TOO_BIG || err == ERR_LOST) {
+    if (err == ERR_TOO_BIG || err == ERR_LOST || err == ERR_HELD) {
         return err;
     }
     CHECK(err == OK || err == ERR_NOT_FOUND || err == ERR_INTEGRITY);

@@ -67,7 +67,7 @@ static enum err hold_here(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     enum err err = abd_hold_here(a, op, out);
 
-    if (err != OK && err != ERR_REPLAY && err != ERR_LOST) {
+    if (err != OK && err != ERR_REPLAY && err != ERR_LOST && err != ERR_HELD) {
         a->reg.tight_until_ns = a->now_ns + TIGHT_NS;
     }
     return err;
@@ -345,9 +345,11 @@ void abd_write_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct store_entry e;
 
     if (op->phase == ABD_PHASE_OFFER && !nobody_may_hold_it(a, op)) {
+        const enum err err = abd_find(a, abd_key(op), &e);
+
         op->doubt = true;
-        if (abd_find(a, abd_key(op), &e) != OK) {
-            abd_write_give_up(a, op, ERR_LOST, out);
+        if (err != OK) {
+            abd_write_give_up(a, op, err, out);
             return;
         }
         offer(a, op, tag_compare(e.tag, op->vote.tag) <= 0, out);

@@ -326,7 +326,7 @@ static RESULT stage(struct abd *a, struct abd_op *op, struct bytes items, enum s
 /* What a client is told when the home or the partner has not staged its commit. */
 static enum err refusal(struct abd *a, enum err why)
 {
-    if (why == ERR_MISMATCH || why == ERR_LOST) {
+    if (why == ERR_MISMATCH || why == ERR_HELD || why == ERR_LOST) {
         a->counters.commit_conflicts++;
         return ERR_MISMATCH;
     }

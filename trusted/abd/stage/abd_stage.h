@@ -33,7 +33,7 @@ RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_rol
                          struct stage_size *ret);
 /* STG-2: checks the items, and appends the result of each one that writes. The home also appends
  * the items as the other replicas are to get them to `request`. MISMATCH: a key has a later
- * version. LOST: another commit holds a key. BUSY: ask again soon. */
+ * version. HELD: another commit holds a key. BUSY: ask again soon. */
 RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role,
                           struct writer *results, struct writer *request);
 /* STG-3: stores results, under the commit's tag or the successors of their bases. New times to live

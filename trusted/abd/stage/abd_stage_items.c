@@ -239,7 +239,7 @@ static RESULT evaluate(struct abd *a, struct commit_item *m, enum stage_role rol
     const bool writes = commit_item_has(m, COMMIT_WRITES);
 
     if (writes && store_holder(a->store, m->key, true) != 0) {
-        return ERR_LOST;
+        return ERR_HELD;
     }
     if (role == STAGE_OTHER) {
         return writes ? follow(a, m, b, w) : OK;
