@@ -165,7 +165,6 @@ void replica_views_before_change(struct replica_group *g, struct bytes key, cons
 {
     const uint64_t plants = g->replica->plants;
 
-    store_set_horizon(g->store, 0); /* A view shows what was applied, also of a held key. */
     for (uint32_t i = 0; i < VIEWS_MAX; i++) {
         struct view *v = g->views[i];
         struct store_entry held = {.tombstone = true};
@@ -174,7 +173,8 @@ void replica_views_before_change(struct replica_group *g, struct bytes key, cons
             (tag == NULL && planted(plants, REPLICA_PLANT_VIEW_MISSES_DROPS))) {
             continue;
         }
-        if (store_find(g->store, key, &held) == ERR_LOST) {
+        /* A view shows what was applied, also of a held key. */
+        if (store_find_with(g->store, key, HOLDS_BYPASSED, &held) == ERR_LOST) {
             fail(v, ERR_LOST);
         } else if (tag != NULL && tag_compare(*tag, held.tag) <= 0) {
             break;
@@ -185,7 +185,6 @@ void replica_views_before_change(struct replica_group *g, struct bytes key, cons
             keep_former(v, key, &held);
         }
     }
-    store_set_horizon(g->store, UINT64_MAX);
     update_pause(g->replica);
 }
 

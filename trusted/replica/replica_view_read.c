@@ -100,7 +100,7 @@ static RESULT write_item(const struct view *v, struct bytes key, struct store_en
 
     if (value.n != 0) {
         TRY(walk != NULL ? store_walk_read(v->group->store, walk, value)
-                         : store_read(v->group->store, key, value, &e));
+                         : store_read_with(v->group->store, key, HOLDS_BYPASSED, value, &e));
     }
     if (txn_is_record_key(key)) {
         m.ticket = committed_ticket((struct bytes){value.p, value.n});

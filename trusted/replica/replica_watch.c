@@ -459,7 +459,8 @@ static bool is_newer(struct replica_group *g, struct bytes key, struct tag tag)
 {
     struct store_entry held;
 
-    return store_find(g->store, key, &held) != OK || tag_compare(tag, held.tag) > 0;
+    return store_find_with(g->store, key, HOLDS_BYPASSED, &held) != OK ||
+           tag_compare(tag, held.tag) > 0;
 }
 
 void replica_watches_before_write(struct replica_group *g, struct bytes key, struct tag tag)

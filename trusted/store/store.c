@@ -105,11 +105,12 @@ void store_fini(struct store *s)
     heap_free(s->heap, s, sizeof(*s));
 }
 
-RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret)
+RESULT store_find_with(struct store *s, struct bytes key, enum hold_rule holds,
+                       struct store_entry *ret)
 {
     struct store_record r;
 
-    if (store_is_held(s, key, false)) {
+    if (store_is_held(s, key, false, holds)) {
         return ERR_HELD;
     }
     if (!store_index_find(s->index, store_in_index(s, key), &r)) {
@@ -166,12 +167,13 @@ void store_prefetch_next(struct store *s, struct bytes key)
                               key.n - 1 < KEY_MAX ? store_in_index(s, key) : (struct bytes){0});
 }
 
-RESULT store_read(struct store *s, struct bytes key, struct mbytes to, struct store_entry *ret)
+RESULT store_read_with(struct store *s, struct bytes key, enum hold_rule holds, struct mbytes to,
+                       struct store_entry *ret)
 {
     struct store_record r;
     enum err err;
 
-    if (store_is_held(s, key, false)) {
+    if (store_is_held(s, key, false, holds)) {
         return ERR_HELD;
     }
     if (!store_index_find(s->index, store_in_index(s, key), &r)) {
@@ -366,7 +368,7 @@ static NOINLINE RESULT write_record(struct store *s, struct store_write *w, cons
     if (tag_compare(w->tag, payload == NULL ? (struct tag){0} : tag_at(payload)) <= 0) {
         return OK;
     }
-    if (s->changed != NULL && w->key.p != s->logged_key && !store_allows(s, w)) {
+    if (s->changed != NULL && !w->is_logged && !store_allows(s, w)) {
         return ERR_HOST_MEMORY;
     }
     if (head != NULL) {
@@ -379,7 +381,7 @@ static NOINLINE RESULT write_record(struct store *s, struct store_write *w, cons
     } else {
         TRY(keep(s, w->key, &r, w->value, head, payload));
     }
-    if (s->changed != NULL && w->key.p != s->logged_key) {
+    if (s->changed != NULL && !w->is_logged) {
         tell_watcher(s, w);
     }
     if (((was | r.value) & STORE_HAS_DEADLINE) != 0) {
@@ -401,7 +403,7 @@ static NOINLINE RESULT replace_root(struct store *s, struct store_write *w, cons
     }
     store_find_orphans(s, w, store_record_len(&was), &orphans);
     TRY(write_record(s, w, head, store_index_seek(s->index, store_in_index(s, w->key), STORE_USE)));
-    store_mark_orphans(s, w->key, &orphans);
+    store_mark_orphans(s, w, &orphans);
     return OK;
 }
 
@@ -418,7 +420,7 @@ RESULT store_write(struct store *s, struct store_write *w)
 {
     uint8_t *payload;
 
-    if (store_is_held(s, w->key, true)) {
+    if (store_is_held(s, w->key, true, w->holds)) {
         return ERR_HELD;
     }
     payload = begin_write(s, w);
@@ -444,25 +446,32 @@ RESULT store_write(struct store *s, struct store_write *w)
 RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombstone,
                    struct bytes value, bool *ret_applied)
 {
-    struct store_write w = {tag, key, value, tombstone ? VALUE_TOMBSTONE : VALUE_PLAIN, false};
+    struct store_write w = {
+        .tag = tag, .key = key, .value = value, .form = tombstone ? VALUE_TOMBSTONE : VALUE_PLAIN};
 
     TRY(store_write(s, &w));
     *ret_applied = w.applied;
     return OK;
 }
 
-RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
-                          const struct value_head *head, struct bytes value, bool *ret_applied)
+RESULT store_write_headed(struct store *s, struct store_write *w, const struct value_head *head)
 {
-    struct store_write w = {tag, key, value, VALUE_HEADED, false};
     uint8_t bytes[VALUE_HEAD_LEN];
 
-    CHECK(value.n >= VALUE_HEAD_LEN);
-    if (store_is_held(s, key, true)) {
+    CHECK(w->form == VALUE_HEADED && w->value.n >= VALUE_HEAD_LEN);
+    if (store_is_held(s, w->key, true, w->holds)) {
         return ERR_HELD;
     }
     value_head_encode(head, bytes);
-    TRY(write_any(s, &w, bytes, begin_write(s, &w)));
+    return write_any(s, w, bytes, begin_write(s, w));
+}
+
+RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
+                          const struct value_head *head, struct bytes value, bool *ret_applied)
+{
+    struct store_write w = {.tag = tag, .key = key, .value = value, .form = VALUE_HEADED};
+
+    TRY(store_write_headed(s, &w, head));
     *ret_applied = w.applied;
     return OK;
 }

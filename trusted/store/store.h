@@ -97,7 +97,12 @@ RESULT store_open_part(struct store *whole, uint8_t part, struct store **ret);
 bool store_shed(struct store *s, uint32_t most);
 
 /* Metadata of a key, from enclave memory only. NOT_FOUND: *ret is untouched. */
-RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret);
+RESULT store_find_with(struct store *s, struct bytes key, enum hold_rule holds,
+                       struct store_entry *ret);
+static inline RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret)
+{
+    return store_find_with(s, key, HOLDS_RESPECTED, ret);
+}
 
 /* store_find, _read or _apply of these keys are about to come, n <= STORE_PREFETCH_MAX of them:
  * asks for the memory that they will wait for, all at once, and opens cold pages (STORE-28).
@@ -124,10 +129,18 @@ bool store_is_below(const struct store *s, uint64_t ts);
  * tombstone is OK with value_len 0. Bytes of `to` beyond the value may be overwritten. INTEGRITY
  * when the host's bytes do not authenticate: counted, *ret set, the value's bytes of `to` zeroed,
  * the entry marked damaged; it stays refused until store_repair or a newer store_apply. */
-RESULT store_read(struct store *s, struct bytes key, struct mbytes to, struct store_entry *ret);
+RESULT store_read_with(struct store *s, struct bytes key, enum hold_rule holds, struct mbytes to,
+                       struct store_entry *ret);
+static inline RESULT store_read(struct store *s, struct bytes key, struct mbytes to,
+                                struct store_entry *ret)
+{
+    return store_read_with(s, key, HOLDS_RESPECTED, to, ret);
+}
 
 /* store_apply, for a form without a head. */
 RESULT store_write(struct store *s, struct store_write *w);
+/* The same for store_apply_headed. */
+RESULT store_write_headed(struct store *s, struct store_write *w, const struct value_head *head);
 
 /* STORE-3: keeps (tag, value) iff tag is greater than what is held. OK also when it lost; then
  * *ret_applied is false. ENCLAVE_MEMORY or HOST_MEMORY: nothing changed. `value` is private memory
@@ -140,7 +153,13 @@ RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
                           const struct value_head *head, struct bytes value, bool *ret_applied);
 /* The head of a key's value, which opens its first chunk only. NOT_FOUND: it has none. INTEGRITY
  * and LOST as with store_read. */
-RESULT store_head(struct store *s, struct bytes key, struct tag *ret_tag, struct value_head *ret);
+RESULT store_head_with(struct store *s, struct bytes key, enum hold_rule holds, struct tag *ret_tag,
+                       struct value_head *ret);
+static inline RESULT store_head(struct store *s, struct bytes key, struct tag *ret_tag,
+                                struct value_head *ret)
+{
+    return store_head_with(s, key, HOLDS_RESPECTED, ret_tag, ret);
+}
 /* The same for the last bytes of such a value, which must have at least to.n. */
 RESULT store_tail(struct store *s, struct bytes key, struct mbytes to);
 /* Seals the value anew with another head, under the same tag. Needs no memory; fails likewise. */

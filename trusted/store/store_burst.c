@@ -79,7 +79,7 @@ RESULT store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, 
     if (b->way == STORE_BURST_NOT_BEGUN) {
         choose_way(s, b);
     }
-    if (i >= b->ahead_n || store_is_held(s, b->keys[i], false)) {
+    if (i >= b->ahead_n || store_is_held(s, b->keys[i], false, HOLDS_RESPECTED)) {
         return store_burst_read_one(s, b, i, to, ret);
     }
     const struct store_record *r = record_of(s, b, i);

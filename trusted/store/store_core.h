@@ -63,15 +63,13 @@ struct store {
     void *changing_ctx;
     uint64_t greatest_ts; /* of all tags that were ever applied */
     uint64_t key_bytes;
-    struct hash_table holds; /* This and the next two: store_holds.h */
+    struct hash_table holds; /* This and the next: store_holds.h */
     uint64_t horizon;
-    const uint8_t *logged_key;
     struct store_slice *slice; /* NULL: it is none */
     uint32_t sliced_slots;     /* of all its slices */
     unsigned plants;
     bool is_finished; /* It stays only for its slices. */
     bool owns;        /* the core is ours */
-    bool bypasses_holds;
     bool is_part;
     uint8_t part;                   /* first byte of all our keys in the index */
     uint8_t key[STORE_KEY_MAX + 1]; /* a key or bound with that byte; see store_in_index */
@@ -100,7 +98,8 @@ struct store_orphans {
  * after it. */
 void store_find_orphans(struct store *s, const struct store_write *w, uint32_t old_len,
                         struct store_orphans *ret);
-void store_mark_orphans(struct store *s, struct bytes owner, const struct store_orphans *orphans);
+void store_mark_orphans(struct store *s, const struct store_write *w,
+                        const struct store_orphans *orphans);
 /* After a write that stores or replaces a root with a deadline. */
 void store_index_deadline(struct store *s, const struct store_write *w, uint64_t deadline);
 
@@ -185,9 +184,11 @@ static inline RESULT store_read_value(struct store *s, const struct store_record
 }
 
 /* STG-4 */
-static inline bool store_is_held(const struct store *s, struct bytes key, bool is_write)
+static inline bool store_is_held(const struct store *s, struct bytes key, bool is_write,
+                                 enum hold_rule holds)
 {
-    return __builtin_expect(s->holds.n != 0, 0) && store_holder(s, key, is_write) != 0;
+    return __builtin_expect(s->holds.n != 0, 0) && holds == HOLDS_RESPECTED &&
+           store_holder(s, key, is_write) != 0;
 }
 
 /* Why the index has found nothing. STORE-18: what is lost is not absent. */

@@ -35,11 +35,12 @@ static RESULT note_damage(struct store *s, struct bytes key, const struct store_
     return ERR_INTEGRITY;
 }
 
-RESULT store_head(struct store *s, struct bytes key, struct tag *ret_tag, struct value_head *ret)
+RESULT store_head_with(struct store *s, struct bytes key, enum hold_rule holds, struct tag *ret_tag,
+                       struct value_head *ret)
 {
     struct store_record r;
 
-    if (store_is_held(s, key, false)) {
+    if (store_is_held(s, key, false, holds)) {
         return ERR_HELD;
     }
     if (!store_index_find(s->index, store_in_index(s, key), &r)) {

@@ -37,8 +37,7 @@ static bool stops(const struct store *s, const struct store_hold *h, bool is_wri
 
 uint64_t store_holder(const struct store *s, struct bytes key, bool is_write)
 {
-    if (s->holds.n == 0 || s->bypasses_holds ||
-        (!is_write && planted(s->plants, STORE_PLANT_HELD_READ))) {
+    if (s->holds.n == 0 || (!is_write && planted(s->plants, STORE_PLANT_HELD_READ))) {
         return 0;
     }
     for (const struct hash_node *n = hash_table_find(&s->holds, hash_of(s, key)); n != NULL;
@@ -69,24 +68,7 @@ uint64_t store_range_holder(const struct store *s, struct bytes low, struct byte
     return 0;
 }
 
-RESULT store_find_past_holds(struct store *s, struct bytes key, struct store_entry *ret)
-{
-    const uint64_t horizon = s->horizon;
-    enum err err;
-
-    s->horizon = 0;
-    err = store_find(s, key, ret);
-    s->horizon = horizon;
-    return err;
-}
-
 void store_set_horizon(struct store *s, uint64_t owner)
 {
     s->horizon = owner;
-}
-
-void store_bypass_holds(struct store *s, bool bypasses, const uint8_t *logged_key)
-{
-    s->bypasses_holds = bypasses;
-    s->logged_key = logged_key;
 }

@@ -28,13 +28,7 @@ uint64_t store_holder(const struct store *s, struct bytes key, bool is_write);
 /* The same for a read of [low, high). An empty `high` is above all keys. */
 uint64_t store_range_holder(const struct store *s, struct bytes low, struct bytes high);
 
-/* Like store_find, whatever is held. The result must not become a vote. */
-RESULT store_find_past_holds(struct store *s, struct bytes key, struct store_entry *ret);
-
 /* STG-5: reads pass the holds of owners above this one, until it is reset to UINT64_MAX. */
 void store_set_horizon(struct store *s, uint64_t owner);
-/* While `bypasses` is set, no hold stops anything. The store's guard and watcher are not told of a
- * write whose key lies at `logged_key`, which may be NULL. */
-void store_bypass_holds(struct store *s, bool bypasses, const uint8_t *logged_key);
 
 #endif

@@ -66,13 +66,14 @@ void store_find_orphans(struct store *s, const struct store_write *w, uint32_t o
         return;
     }
     if (old_len <= STORE_CHUNK) {
-        if (store_head(s, w->key, &entry.tag, &head) == OK) {
+        if (store_head_with(s, w->key, w->holds, &entry.tag, &head) == OK) {
             compare_roots(opened_chunk(s, old_len), w, ret);
         }
         return;
     }
     copy = heap_alloc_brief(s->heap, old_len);
-    if (copy != NULL && store_read(s, w->key, (struct mbytes){copy, old_len}, &entry) == OK) {
+    if (copy != NULL &&
+        store_read_with(s, w->key, w->holds, (struct mbytes){copy, old_len}, &entry) == OK) {
         compare_roots((struct bytes){copy, old_len}, w, ret);
     }
     heap_free(s->heap, copy, old_len);
@@ -99,27 +100,27 @@ static struct bytes key_beside(const struct store *s, unsigned spaces, struct by
 
 /* Replicas that replace the same root arrive at the same key and tag. The tag's writer is one that
  * no member has, so equal tags still mean equal values (ABD-2). */
-static RESULT put_marker(struct store *s, struct bytes owner, uint64_t id, uint64_t bytes)
+static RESULT put_marker(struct store *s, const struct store_write *w, uint64_t id, uint64_t bytes)
 {
     uint8_t buffer[KEY_MAX];
     const struct bytes key =
-        key_beside(s, KEY_SPACE_MARKERS, owner, id, bytes << MARKER_NONCE_BITS, buffer);
+        key_beside(s, KEY_SPACE_MARKERS, w->key, id, bytes << MARKER_NONCE_BITS, buffer);
     struct store_entry held = {.tombstone = true};
-    bool is_applied;
+    struct store_write marker = {.key = key, .form = VALUE_PLAIN, .holds = w->holds};
 
-    if (store_find(s, key, &held) == OK && !held.tombstone) {
+    if (store_find_with(s, key, w->holds, &held) == OK && !held.tombstone) {
         return OK;
     }
-    return store_apply(s, key, (struct tag){.ts = held.tag.ts + 1, .writer = TAG_LAP - 1}, false,
-                       (struct bytes){0}, &is_applied);
+    marker.tag = (struct tag){.ts = held.tag.ts + 1, .writer = TAG_LAP - 1};
+    return store_write(s, &marker);
 }
 
 /* A marker that finds no memory is left out. The scrub finds such pages (OBJ-8). */
-void store_mark_orphans(struct store *s, struct bytes owner, const struct store_orphans *orphans)
+void store_mark_orphans(struct store *s, const struct store_write *w,
+                        const struct store_orphans *orphans)
 {
     for (unsigned i = 0; i < PAGED_ROOTS_MAX; i++) {
-        if (orphans->ids[i] != 0 &&
-            put_marker(s, owner, orphans->ids[i], orphans->bytes[i]) != OK) {
+        if (orphans->ids[i] != 0 && put_marker(s, w, orphans->ids[i], orphans->bytes[i]) != OK) {
             return;
         }
     }
@@ -133,20 +134,23 @@ void store_index_deadline(struct store *s, const struct store_write *w, uint64_t
     const struct bytes name = key_space_strip(w->key);
     uint8_t buffer[KEY_MAX], value[DEADLINE_ENTRY_MAX];
     struct writer to = {.to = {value, sizeof(value)}};
-    struct bytes key;
-    bool is_applied;
+    struct store_write entry = {.tag = w->tag, .form = VALUE_TOMBSTONE, .holds = w->holds};
 
     if (s->core->partitioning.groups_n == 0 || database >= KEY_SPACE_DATABASES ||
         planted(s->plants, STORE_PLANT_NO_MARKERS)) {
         return;
     }
-    key = key_beside(s, KEY_SPACE_DEADLINES - database, w->key, siphash(seed, w->key), 0, buffer);
+    entry.key =
+        key_beside(s, KEY_SPACE_DEADLINES - database, w->key, siphash(seed, w->key), 0, buffer);
     put_u64(&to, deadline);
     put_u8(&to, (uint8_t)database);
     if (name.n > PAGE_OWNER_MAX) {
         put_bytes(&to, (struct bytes){name.p + PAGE_OWNER_MAX, name.n - PAGE_OWNER_MAX});
     }
+    if (deadline != 0) {
+        entry.form = VALUE_PLAIN;
+        entry.value = (struct bytes){value, to.len};
+    }
     /* An entry that finds no memory here comes from the other replicas, or with the next write. */
-    (void)!store_apply(s, key, w->tag, deadline == 0,
-                       (struct bytes){value, deadline == 0 ? 0 : to.len}, &is_applied);
+    (void)!store_write(s, &entry);
 }

@@ -224,7 +224,7 @@ static void put_looked(struct abd *a, struct bytes key, struct tag asked,
     }
     if (e->headed) {
         m.state |= (uint8_t)((c > 0 ? BATCH_LOOKED_HEADED : 0) |
-                             (abd_is_due(a, key) ? BATCH_LOOKED_DUE : 0));
+                             (abd_is_due(a, key, HOLDS_RESPECTED) ? BATCH_LOOKED_DUE : 0));
     }
     if (m.value.n != 0 && !damaged) {
         size_t head = batch_item_len(BATCH_LOOKED, &m) - m.value.n;
@@ -327,7 +327,7 @@ void abd_on_push(struct abd *a, const struct abd_in *in, struct abd_out *out)
                                      .value = m.value,
                                      .name = m.name};
 
-        put_u8(&w, (uint8_t)abd_status_for_peer(abd_apply(a, &one, out)));
+        put_u8(&w, (uint8_t)abd_status_for_peer(abd_apply(a, &one, HOLDS_RESPECTED, out)));
     }
     answer_if(a, err, PEER_PUSHED, &w, out);
 }

@@ -15,12 +15,13 @@ void abd_peer_leaves(struct abd *a, uint8_t peer)
     abd_begin_sweep(a);
 }
 
-NOINLINE RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret)
+NOINLINE RESULT abd_find_with(struct abd *a, struct bytes key, enum hold_rule holds,
+                              struct store_entry *ret)
 {
     enum err err;
 
     *ret = (struct store_entry){0};
-    err = store_find(a->store, key, ret);
+    err = store_find_with(a->store, key, holds, ret);
     CHECK(err == OK || err == ERR_NOT_FOUND || err == ERR_LOST || err == ERR_HELD);
     return err == ERR_NOT_FOUND ? OK : err;
 }

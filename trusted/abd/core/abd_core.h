@@ -314,7 +314,12 @@ void abd_begin_sweep(struct abd *a);
 void abd_peer_leaves(struct abd *a, uint8_t peer);
 /* The zero tag and `tombstone` false when absent. LOST (ABD-20): what stood here is unknown, so
  * this replica says nothing about the key. HELD (STG-4): it says nothing yet. */
-RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret);
+RESULT abd_find_with(struct abd *a, struct bytes key, enum hold_rule holds,
+                     struct store_entry *ret);
+static inline RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret)
+{
+    return abd_find_with(a, key, HOLDS_RESPECTED, ret);
+}
 void abd_refuse(struct abd_out *out, enum err err);
 
 /* ---- abd_pool.c: places, deadlines, memory ---- */

@@ -18,7 +18,7 @@ static bool show_accepted(struct abd *a, const struct peer_ask *ask, struct peer
 static void on_read(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     if (!show_accepted(a, in->ask, &out->answer)) {
-        abd_on_read(a, in, out);
+        abd_on_read(a, in, HOLDS_RESPECTED, out);
     }
 }
 

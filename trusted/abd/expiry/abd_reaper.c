@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* EXP-7: takes expired keys from the wheel and from a walk, and has them deleted in batches. */
 #include "trusted/abd/expiry/abd_reaper.h"
-#include "trusted/store/store_holds.h"
 
 enum {
     STEP_KEYS = 256,        /* that the walk looks at in one step, */
@@ -53,7 +52,7 @@ static uint32_t take_from_wheel(struct abd *a, struct abd_batch *b, struct abd_o
          n++) {
         struct store_entry e;
 
-        if (store_find_past_holds(a->store, key, &e) == OK && e.headed &&
+        if (store_find_with(a->store, key, HOLDS_BYPASSED, &e) == OK && e.headed &&
             (uint32_t)e.tag.ts == ts) {
             if (abd_reclaim_add(a, b, key, &e, out) != OK) {
                 break;
@@ -212,7 +211,7 @@ static void follow_up(struct abd *a, const struct abd_batch *b, const struct abd
     struct abd_op *op;
 
     if (!b->has_failed && !m->vote.tombstone) {
-        if (!abd_is_due(a, key)) {
+        if (!abd_is_due(a, key, HOLDS_RESPECTED)) {
             return;
         }
         if (checks_left(a) != 0 &&

@@ -94,12 +94,12 @@ uint64_t abd_commit_time_left_at(const struct abd *a, const struct value_head *i
     return lesser(ttl_ms, excess(end_after_commit(a, intent, ttl_ms), timer_after(a, at_ns)));
 }
 
-bool abd_is_due(struct abd *a, struct bytes key)
+bool abd_is_due(struct abd *a, struct bytes key, enum hold_rule holds)
 {
     struct value_head h;
     struct tag tag;
 
-    return store_head(a->store, key, &tag, &h) == OK && abd_time_left(a, &h) == 0 &&
+    return store_head_with(a->store, key, holds, &tag, &h) == OK && abd_time_left(a, &h) == 0 &&
            !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD);
 }
 
@@ -151,16 +151,16 @@ uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease)
 }
 
 /* Returns true if the stopwatch of `h` is one that has already run for the value that is held. */
-static bool continue_stopwatch(struct abd *a, struct bytes key, struct tag tag,
-                               struct value_head *h, bool *ret_is_known)
+static bool continue_stopwatch(struct abd *a, const struct store_write *w, struct value_head *h,
+                               bool *ret_is_known)
 {
-    const struct tag lease = value_lease(tag, h);
+    const struct tag lease = value_lease(w->tag, h);
     struct value_head held;
     struct tag held_tag;
 
     /* A plain put always begins a lease of its own. */
-    if (h->ttl_ms == 0 || !tag_may_be_of_rmw(tag) ||
-        store_head(a->store, key, &held_tag, &held) != OK) {
+    if (h->ttl_ms == 0 || !tag_may_be_of_rmw(w->tag) ||
+        store_head_with(a->store, w->key, w->holds, &held_tag, &held) != OK) {
         return false;
     }
     if (held.ttl_ms != 0 && tag_compare(value_lease(held_tag, &held), lease) == 0) { /* EXP-5 */
@@ -191,22 +191,21 @@ static void note_intent(struct abd *a, struct bytes value)
     }
 }
 
-RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct bytes value,
-                       bool *ret_applied)
+RESULT abd_keep_headed(struct abd *a, struct store_write *w)
 {
-    struct value_head h = value_head_decode(value.p);
+    struct value_head h = value_head_decode(w->value.p);
     bool is_known = false; /* to the reaper */
 
-    if (!continue_stopwatch(a, key, tag, &h, &is_known) &&
+    if (!continue_stopwatch(a, w, &h, &is_known) &&
         (!abd_has_plant(a, ABD_PLANT_FOREIGN_STOPWATCH) || h.watch.ends_ms == 0)) {
         h.watch = start(a, &h); /* EXP-1 */
     }
-    TRY(store_apply_headed(a->store, key, tag, &h, value, ret_applied));
-    if (*ret_applied && !is_known) {
-        abd_timer_add(a, key, tag, &h, abd_key_size(key, value.n));
+    TRY(store_write_headed(a->store, w, &h));
+    if (w->applied && !is_known) {
+        abd_timer_add(a, w->key, w->tag, &h, abd_key_size(w->key, w->value.n));
     }
     if (h.is_intent) {
-        note_intent(a, value);
+        note_intent(a, w->value);
     }
     return OK;
 }
@@ -216,7 +215,8 @@ static void save(struct abd *a, struct bytes key, const struct value_head *h)
 {
     struct store_entry e;
 
-    if (store_set_head(a->store, key, h) == OK && store_find(a->store, key, &e) == OK) {
+    if (store_set_head(a->store, key, h) == OK &&
+        store_find_with(a->store, key, HOLDS_BYPASSED, &e) == OK) {
         abd_timer_add(a, key, e.tag, h, abd_key_size(key, e.value_len));
     }
 }
@@ -226,7 +226,7 @@ void abd_restart_stopwatch(struct abd *a, struct bytes key)
     struct value_head h;
     struct tag tag;
 
-    if (store_head(a->store, key, &tag, &h) == OK) {
+    if (store_head_with(a->store, key, HOLDS_BYPASSED, &tag, &h) == OK) {
         h.watch = start(a, &h);
         save(a, key, &h);
     }
@@ -412,7 +412,10 @@ void abd_copy_in_timer(struct abd *a, const struct abd_copied *m)
 
 RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied)
 {
-    TRY(abd_keep_headed(a, m->key, m->tag, m->value, ret_applied));
+    struct store_write w = {.tag = m->tag, .key = m->key, .value = m->value, .form = VALUE_HEADED};
+
+    TRY(abd_keep_headed(a, &w));
+    *ret_applied = w.applied;
     abd_copy_in_timer(a, m);
     return OK;
 }

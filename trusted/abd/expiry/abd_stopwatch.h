@@ -8,7 +8,7 @@
 
 uint64_t abd_time_left(const struct abd *a, const struct value_head *h);
 /* Whether the stopwatch of the key has run out here. False without one, or if it does not open. */
-bool abd_is_due(struct abd *a, struct bytes key);
+bool abd_is_due(struct abd *a, struct bytes key, enum hold_rule holds);
 /* Whether a scan must read this key again: it is due, or may be an intent (TXN-1). */
 bool abd_walk_is_due(struct abd *a, struct store_walk *w);
 /* The same for a value that has a head, which it returns. */
@@ -19,8 +19,7 @@ uint64_t abd_time_left_after_commit(struct abd *a, struct bytes key, struct tag 
 /* What this replica answers to LEASE. */
 uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease);
 /* store_apply for a value with a head: its stopwatch starts, or goes on. */
-RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct bytes value,
-                       bool *ret_applied);
+RESULT abd_keep_headed(struct abd *a, struct store_write *w);
 RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied);
 /* Takes the timers of this value from a head of the own disk, where they are ahead. */
 void abd_shorten_timer(struct abd *a, struct bytes key, struct tag tag,

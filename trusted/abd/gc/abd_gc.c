@@ -256,15 +256,16 @@ void abd_gc_restore(struct abd *a, struct abd_out *out)
     g->left_round = g->round != 0 ? g->round : g->left_round; /* 0: it wanted memory before */
     g->round = 0; /* a SEAL that is still on its way finds nobody */
     for (uint16_t i = 0; i < g->listed_n; i++) {
+        /* A commit that holds the key may abort, so the tombstone is needed all the same. */
+        struct store_write w = {.tag = g->listed[i].tag,
+                                .key = abd_listed_key(a, &g->listed[i]),
+                                .form = VALUE_TOMBSTONE,
+                                .holds = HOLDS_BYPASSED};
         enum err err;
-        bool applied;
 
-        store_bypass_holds(a->store, true, NULL); /* A commit that holds the key may abort. */
         do {
-            err = store_apply(a->store, abd_listed_key(a, &g->listed[i]), g->listed[i].tag, true,
-                              (struct bytes){0}, &applied);
+            err = store_write(a->store, &w);
         } while ((err == ERR_ENCLAVE_MEMORY || err == ERR_HOST_MEMORY) && abd_relieve(a, out));
-        store_bypass_holds(a->store, false, NULL);
         if (err != OK && err != ERR_LOST) {
             /* No seed gets here: a run's few keys share one leaf, which keeps their room. */
             return;

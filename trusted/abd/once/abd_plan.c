@@ -266,14 +266,15 @@ static NOINLINE void note_passed(struct abd *a, struct abd_note *n, struct tag t
 }
 
 /* The value was held already, or something newer is. */
-static NOINLINE RESULT pass_unapplied(struct abd *a, struct abd_note *n, struct tag tag)
+static NOINLINE RESULT pass_unapplied(struct abd *a, struct abd_note *n, struct tag tag,
+                                      enum hold_rule holds)
 {
     struct store_entry e;
 
     if (!n->is_hearsay && tag_compare(n->passed, tag) == 0) {
         return OK;
     }
-    TRY(abd_find(a, note_key(n), &e));
+    TRY(abd_find_with(a, note_key(n), holds, &e));
     if (tag_compare(e.tag, tag) != 0 && is_fenced(a, n, tag)) {
         return abd_has_plant(a, ABD_PLANT_NO_FENCE) ? OK : ERR_REPLAY;
     }
@@ -297,7 +298,7 @@ static void pass_taken(struct abd *a, struct abd_note *n, uint32_t claim, struct
 }
 
 RESULT abd_pass_end(struct abd *a, struct abd_note *n, const struct write_name *name,
-                    struct tag tag, bool applied)
+                    struct tag tag, bool applied, enum hold_rule holds)
 {
     if (n == NULL) {
         return OK;
@@ -307,7 +308,7 @@ RESULT abd_pass_end(struct abd *a, struct abd_note *n, const struct write_name *
     } else if (applied) {
         note_passed(a, n, tag);
     } else {
-        return pass_unapplied(a, n, tag);
+        return pass_unapplied(a, n, tag, holds);
     }
     return OK;
 }

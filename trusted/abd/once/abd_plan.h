@@ -45,7 +45,7 @@ bool abd_plan_is_void(const struct abd *a, const struct write_name *name, struct
 RESULT abd_pass_begin(struct abd *a, const struct write_name *name, struct bytes key,
                       struct tag tag, struct abd_note **ret);
 RESULT abd_pass_end(struct abd *a, struct abd_note *n, const struct write_name *name,
-                    struct tag tag, bool applied);
+                    struct tag tag, bool applied, enum hold_rule holds);
 /* A majority has let the write pass under this tag. */
 void abd_note_confirm(struct abd *a, struct abd_note *n, struct tag tag);
 /* Call after any change of the note's promise, plan or tag. */

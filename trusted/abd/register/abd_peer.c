@@ -13,8 +13,8 @@ static void repair_unless_asked_by_one(struct abd *a, const struct peer_ask *ask
 }
 
 /* A newer tag goes with its value, so that one round is enough for an asker who is behind. */
-static void answer_newer(struct abd *a, const struct peer_ask *ask, const struct store_entry *e,
-                         struct abd_out *out)
+static void answer_newer(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
+                         const struct store_entry *e, struct abd_out *out)
 {
     struct bytes value;
     enum err err;
@@ -25,7 +25,7 @@ static void answer_newer(struct abd *a, const struct peer_ask *ask, const struct
     if (e->tombstone) {
         return;
     }
-    err = abd_read_lent(a, ask->key, e, &value, out);
+    err = abd_read_lent(a, ask->key, holds, e, &value, out);
     if (err == OK) {
         out->answer.value = value;
         out->answer.headed = e->headed;
@@ -38,11 +38,11 @@ static void answer_newer(struct abd *a, const struct peer_ask *ask, const struct
     }
 }
 
-void abd_on_read(struct abd *a, const struct abd_in *in, struct abd_out *out)
+void abd_on_read(struct abd *a, const struct abd_in *in, enum hold_rule holds, struct abd_out *out)
 {
     const struct peer_ask *ask = in->ask;
     struct store_entry e;
-    enum err err = abd_find(a, ask->key, &e);
+    enum err err = abd_find_with(a, ask->key, holds, &e);
     int c = tag_compare(e.tag, ask->tag);
 
     if (err != OK) {
@@ -53,11 +53,11 @@ void abd_on_read(struct abd *a, const struct abd_in *in, struct abd_out *out)
         abd_note_use(a, ask->key);
     }
     out->answer = (struct peer_answer){.kind = PEER_HOLDS, .tag = e.tag};
-    out->answer.due = e.headed && abd_is_due(a, ask->key);
+    out->answer.due = e.headed && abd_is_due(a, ask->key, holds);
     if (c < 0) {
         out->answer.holds = PEER_HOLDS_OLDER;
     } else if (c > 0) {
-        answer_newer(a, ask, &e, out);
+        answer_newer(a, ask, holds, &e, out);
     } else if (e.damaged) {
         out->answer.holds = PEER_HOLDS_DAMAGED;
         repair_unless_asked_by_one(a, ask, out);
@@ -118,14 +118,14 @@ static RESULT take_offer(struct abd *a, const struct peer_ask *ask, struct store
         TRY(admit_first_attempt(a, ask));
         TRY(abd_pass_begin(a, &ask->name, ask->key, ask->tag, &note));
     }
-    TRY(abd_take_in(a, ask, &applied, out));
+    TRY(abd_take_in(a, ask, HOLDS_RESPECTED, &applied, out));
     if (!applied) {
         TRY(abd_find(a, ask->key, ret_held));
         if (tag_compare(ret_held->tag, ask->tag) > 0) {
             return ERR_MISMATCH;
         }
     }
-    return abd_pass_end(a, note, &ask->name, ask->tag, applied);
+    return abd_pass_end(a, note, &ask->name, ask->tag, applied, HOLDS_RESPECTED);
 }
 
 static RESULT accept_plan(struct abd *a, const struct peer_ask *ask)
@@ -169,7 +169,8 @@ void abd_on_offer(struct abd *a, const struct abd_in *in, struct abd_out *out)
     }
 }
 
-static NOINLINE RESULT apply_named(struct abd *a, const struct peer_ask *ask, struct abd_out *out)
+static NOINLINE RESULT apply_named(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
+                                   struct abd_out *out)
 {
     struct abd_note *n;
     bool applied;
@@ -179,18 +180,20 @@ static NOINLINE RESULT apply_named(struct abd *a, const struct peer_ask *ask, st
         return accept_plan(a, ask);
     }
     TRY(abd_pass_begin(a, &ask->name, ask->key, ask->tag, &n));
-    TRY(abd_take_in(a, ask, &applied, out));
-    return abd_pass_end(a, n, &ask->name, ask->tag, applied);
+    TRY(abd_take_in(a, ask, holds, &applied, out));
+    return abd_pass_end(a, n, &ask->name, ask->tag, applied, holds);
 }
 
-RESULT abd_apply(struct abd *a, const struct peer_ask *ask, struct abd_out *out)
+RESULT abd_apply(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
+                 struct abd_out *out)
 {
-    return is_named(&ask->name) ? apply_named(a, ask, out) : abd_take_in(a, ask, NULL, out);
+    return is_named(&ask->name) ? apply_named(a, ask, holds, out)
+                                : abd_take_in(a, ask, holds, NULL, out);
 }
 
 void abd_on_apply(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
-    enum err err = abd_apply(a, in->ask, out);
+    enum err err = abd_apply(a, in->ask, HOLDS_RESPECTED, out);
 
     if (err == OK) {
         out->answer = (struct peer_answer){.kind = PEER_APPLIED};

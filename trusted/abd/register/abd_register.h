@@ -51,13 +51,14 @@ static inline RESULT abd_keep(struct abd *a, struct store_write *w, struct abd_o
 
 /* ABD-11: puts a value back that does not open here. OK also when something newer stands here by
  * now, which is as good. */
-RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes value);
+RESULT abd_mend(struct abd *a, struct bytes key, enum hold_rule holds, struct tag tag,
+                struct bytes value);
 /* MALFORMED or POLICY unless a peer can have sent this. */
 RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
                        struct bytes value);
 /* ABD-3, ABD-12, ABD-17: what a peer wants this replica to hold. ret_applied may be NULL. */
-RESULT abd_take_in(struct abd *a, const struct peer_ask *ask, bool *ret_applied,
-                   struct abd_out *out);
+RESULT abd_take_in(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
+                   bool *ret_applied, struct abd_out *out);
 /* ABD-4: a tag of ours above *tag and above all that this replica has seen or given out.
  * UNAVAILABLE when the key's tags are used up; LOST, HELD. */
 RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag);
@@ -67,8 +68,8 @@ RESULT abd_mint(struct abd *a, struct bytes key, enum value_form form, struct by
                 struct tag *tag, struct abd_out *out);
 /* Reads the value of `e` into memory that is lent with the output. INTEGRITY, ENCLAVE_MEMORY,
  * LOST, HELD. */
-RESULT abd_read_lent(struct abd *a, struct bytes key, const struct store_entry *e,
-                     struct bytes *ret, struct abd_out *out);
+RESULT abd_read_lent(struct abd *a, struct bytes key, enum hold_rule holds,
+                     const struct store_entry *e, struct bytes *ret, struct abd_out *out);
 
 /* ---- abd_vote.c ---- */
 
@@ -97,12 +98,13 @@ static inline RESULT abd_hold_here(struct abd *a, struct abd_op *op, struct abd_
 
 /* ---- abd_peer.c: what other members ask ---- */
 
-void abd_on_read(struct abd *a, const struct abd_in *in, struct abd_out *out);
+void abd_on_read(struct abd *a, const struct abd_in *in, enum hold_rule holds, struct abd_out *out);
 void abd_on_query(struct abd *a, const struct abd_in *in, struct abd_out *out);
 void abd_on_offer(struct abd *a, const struct abd_in *in, struct abd_out *out);
 void abd_on_apply(struct abd *a, const struct abd_in *in, struct abd_out *out);
 /* Carries out APPLY or an item of PUSH, with or without a name. */
-RESULT abd_apply(struct abd *a, const struct peer_ask *ask, struct abd_out *out);
+RESULT abd_apply(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
+                 struct abd_out *out);
 
 /* ---- abd_refusal.c ---- */
 

@@ -6,7 +6,7 @@ static NOINLINE bool is_near_own(struct abd *a, struct bytes key, struct tag tag
 {
     struct store_entry own;
 
-    return abd_find(a, key, &own) == OK &&
+    return abd_find_with(a, key, HOLDS_BYPASSED, &own) == OK &&
            (tag.ts <= own.tag.ts || tag.ts - own.tag.ts <= a->limits.ts_jump);
 }
 
@@ -61,8 +61,7 @@ NOINLINE RESULT abd_keep_any(struct abd *a, struct store_write *w, struct abd_ou
         abd_collect_wake(a);
     }
     do {
-        err = w->form == VALUE_HEADED ? abd_keep_headed(a, w->key, w->tag, w->value, &w->applied)
-                                      : store_write(a->store, w);
+        err = w->form == VALUE_HEADED ? abd_keep_headed(a, w) : store_write(a->store, w);
     } while ((err == ERR_ENCLAVE_MEMORY || err == ERR_HOST_MEMORY) && abd_relieve(a, out));
     if (a->expiry.evictor != NULL && err == OK && w->applied) {
         abd_note_write(a, w);
@@ -70,12 +69,13 @@ NOINLINE RESULT abd_keep_any(struct abd *a, struct store_write *w, struct abd_ou
     return err;
 }
 
-NOINLINE RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes value)
+NOINLINE RESULT abd_mend(struct abd *a, struct bytes key, enum hold_rule holds, struct tag tag,
+                         struct bytes value)
 {
     struct store_entry e;
     enum err err;
 
-    TRY(abd_find(a, key, &e));
+    TRY(abd_find_with(a, key, holds, &e));
     err = store_repair(a->store, key, tag, value);
     if (err == OK && e.damaged && e.headed) {
         abd_restart_stopwatch(a, key);
@@ -137,8 +137,8 @@ RESULT abd_mint(struct abd *a, struct bytes key, enum value_form form, struct by
     return OK;
 }
 
-RESULT abd_read_lent(struct abd *a, struct bytes key, const struct store_entry *e,
-                     struct bytes *ret, struct abd_out *out)
+RESULT abd_read_lent(struct abd *a, struct bytes key, enum hold_rule holds,
+                     const struct store_entry *e, struct bytes *ret, struct abd_out *out)
 {
     struct mbytes room = {.p = NULL, .n = e->value_len};
     struct store_entry read = *e;
@@ -154,7 +154,7 @@ RESULT abd_read_lent(struct abd *a, struct bytes key, const struct store_entry *
         }
         abd_lend(a, room.p, room.n);
     }
-    err = store_read(a->store, key, room, &read);
+    err = store_read_with(a->store, key, holds, room, &read);
     CHECK(err == OK || err == ERR_INTEGRITY || err == ERR_LOST || err == ERR_HELD);
     *ret = (struct bytes){.p = room.p, .n = read.value_len};
     return err;
@@ -220,28 +220,34 @@ RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum val
     return check_value(a, key, tag, form, value);
 }
 
-static NOINLINE RESULT mend_if_damaged(struct abd *a, struct bytes key, struct tag tag,
-                                       struct bytes value)
+static NOINLINE RESULT mend_if_damaged(struct abd *a, struct bytes key, enum hold_rule holds,
+                                       struct tag tag, struct bytes value)
 {
     struct store_entry e;
 
-    TRY(abd_find(a, key, &e));
-    return e.damaged && tag_compare(e.tag, tag) == 0 ? abd_mend(a, key, tag, value) : OK;
+    TRY(abd_find_with(a, key, holds, &e));
+    return e.damaged && tag_compare(e.tag, tag) == 0 ? abd_mend(a, key, holds, tag, value) : OK;
 }
 
 /* ABD-3: keep the greater, acknowledge in any case -- the asker wants to know that we hold this or
  * something newer. Equal tags are equal values: a chance to replace one that was damaged. */
-RESULT abd_take_in(struct abd *a, const struct peer_ask *ask, bool *ret_applied,
-                   struct abd_out *out)
+RESULT abd_take_in(struct abd *a, const struct peer_ask *ask, enum hold_rule holds,
+                   bool *ret_applied, struct abd_out *out)
 {
     TRY(check_value(a, ask->key, ask->tag, FORM_OF(ask), ask->value));
-    struct store_write w = {ask->tag, ask->key, ask->value, FORM_OF(ask), false};
+    struct store_write w = {.tag = ask->tag,
+                            .key = ask->key,
+                            .value = ask->value,
+                            .form = FORM_OF(ask),
+                            .holds = holds};
 
     TRY(abd_keep(a, &w, out));
     if (ret_applied != NULL) {
         *ret_applied = w.applied;
     }
-    return w.applied || w.form == VALUE_TOMBSTONE ? OK : mend_if_damaged(a, w.key, w.tag, w.value);
+    return w.applied || w.form == VALUE_TOMBSTONE
+               ? OK
+               : mend_if_damaged(a, w.key, holds, w.tag, w.value);
 }
 
 RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied)
@@ -260,7 +266,7 @@ RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied)
     err = m->headed ? abd_copy_in_headed(a, m, ret_applied)
                     : store_apply(a->store, m->key, m->tag, m->tombstone, m->value, ret_applied);
     if (err == OK && *ret_applied) {
-        err = abd_pass_end(a, note, &m->name, m->tag, true);
+        err = abd_pass_end(a, note, &m->name, m->tag, true, HOLDS_RESPECTED);
     }
     return abd_has_plant(a, ABD_PLANT_COPY_SKIPS) ? OK : err;
 }

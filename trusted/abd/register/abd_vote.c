@@ -106,8 +106,10 @@ enum abd_read_state abd_vote_read_state(const struct abd_vote *v, struct abd_quo
 RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, struct bytes value,
                           struct abd_out *out)
 {
-    struct store_write w = {v->tag, key, v->tombstone ? (struct bytes){0} : value, FORM_OF(v),
-                            false};
+    struct store_write w = {.tag = v->tag,
+                            .key = key,
+                            .value = v->tombstone ? (struct bytes){0} : value,
+                            .form = FORM_OF(v)};
     struct abd_note *note = NULL;
 
     if (is_named(&v->origin)) {
@@ -115,11 +117,11 @@ RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, s
         TRY(abd_pass_begin(a, &v->origin, key, v->tag, &note));
     }
     if (v->damaged && tag_compare(v->tag, v->own) == 0) {
-        TRY(abd_mend(a, key, v->tag, value));
+        TRY(abd_mend(a, key, w.holds, v->tag, value));
     } else {
         TRY(abd_keep(a, &w, out));
     }
-    TRY(abd_pass_end(a, note, &v->origin, v->tag, w.applied));
+    TRY(abd_pass_end(a, note, &v->origin, v->tag, w.applied, w.holds));
     v->holders |= a->self_bit;
     return OK;
 }

@@ -152,9 +152,10 @@ static bool complete(struct abd *a, struct abd_op *op, struct store_write *w, st
 
 static void taken(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    struct store_write w = {op->vote.tag, abd_key(op),
-                            op->vote.tombstone ? (struct bytes){0} : abd_value(op),
-                            FORM_OF(&op->vote), false};
+    struct store_write w = {.tag = op->vote.tag,
+                            .key = abd_key(op),
+                            .value = op->vote.tombstone ? (struct bytes){0} : abd_value(op),
+                            .form = FORM_OF(&op->vote)};
     enum err err;
 
     if (abd_has_plant(a, ABD_PLANT_LAZY_COUNTS) && op->repeat == NULL &&

@@ -16,7 +16,7 @@ static void closed(struct abd *a, uint8_t from, const struct peer_ask *ask,
     ret->name = abd_origin(a, ask->key, e->tag);
     if (e->tombstone) {
         ret->value_given = ret->tombstone = true;
-    } else if (abd_read_lent(a, ask->key, e, &value, out) == OK) {
+    } else if (abd_read_lent(a, ask->key, HOLDS_RESPECTED, e, &value, out) == OK) {
         ret->value_given = true;
         ret->headed = e->headed;
         ret->value = value;
@@ -60,7 +60,7 @@ static RESULT keep_decided(struct abd *a, const struct peer_ask *ask, enum value
         w.value = *value;
         TRY(abd_keep(a, &w, out));
     }
-    return abd_pass_end(a, n, &ask->name, tag, w.applied);
+    return abd_pass_end(a, n, &ask->name, tag, w.applied, w.holds);
 }
 
 /* RMW-18: it was decided here, by this replica's own voice. Without room the asker commits it. */
@@ -174,7 +174,7 @@ static RESULT on_question(struct abd *a, uint8_t from, const struct peer_ask *as
     }
     /* An operation without an owner is of a batch, which has looked at the timer itself. */
     ret->due = e.headed && from != a->config.self && ask->op.owner != RMW_ORPHAN &&
-               abd_is_due(a, ask->key);
+               abd_is_due(a, ask->key, HOLDS_RESPECTED);
     return OK;
 }
 

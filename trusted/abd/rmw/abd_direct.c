@@ -208,11 +208,10 @@ void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
                            const struct peer_answer *m, struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
-    struct store_write w = {abd_successor(rmw->base, rmw->own.op),
-                            abd_key(op),
-                            {rmw->own.value, rmw->own.len},
-                            FORM_OF(&rmw->own),
-                            false};
+    struct store_write w = {.tag = abd_successor(rmw->base, rmw->own.op),
+                            .key = abd_key(op),
+                            .value = {rmw->own.value, rmw->own.len},
+                            .form = FORM_OF(&rmw->own)};
     struct record *r;
 
     (void)m;
@@ -317,15 +316,17 @@ static bool confirms_lease(struct abd *a, const struct peer_ask *ask)
         return true;
     }
     return store_head(a->store, ask->key, &tag, &h) == OK &&
-           (h.ttl_ms == 0 || h.is_intent || !abd_is_due(a, ask->key)) &&
+           (h.ttl_ms == 0 || h.is_intent || !abd_is_due(a, ask->key, HOLDS_RESPECTED)) &&
            (expected_ms == 0 ||
             time_left_agrees(expected_ms, abd_show_time_left(a, ask->key), a->pace.round_trip_ns));
 }
 
 static RESULT decide(struct abd *a, uint8_t from, const struct peer_ask *ask, struct abd_out *out)
 {
-    struct store_write w = {abd_successor(ask->tag, ask->op), ask->key, ask->value, FORM_OF(ask),
-                            false};
+    struct store_write w = {.tag = abd_successor(ask->tag, ask->op),
+                            .key = ask->key,
+                            .value = ask->value,
+                            .form = FORM_OF(ask)};
     struct abd_note *n = NULL;
     struct store_entry e;
 

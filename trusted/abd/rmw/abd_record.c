@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/rmw/abd_record.h"
-#include "trusted/store/store_holds.h"
 
 #include "common/siphash.h"
 
@@ -434,7 +433,8 @@ static bool follows_absence(const struct abd *a, const struct record *r)
     struct store_entry e;
 
     return r->ballot != 0 && tag_is_zero(r->base) &&
-           store_find_past_holds(a->store, (struct bytes){r->key, r->key_len}, &e) == ERR_NOT_FOUND;
+           store_find_with(a->store, (struct bytes){r->key, r->key_len}, HOLDS_BYPASSED, &e) ==
+               ERR_NOT_FOUND;
 }
 
 bool abd_rmw_absent(const struct abd *a, struct bytes after, struct abd_rmw_item *ret)

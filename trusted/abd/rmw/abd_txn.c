@@ -147,7 +147,7 @@ bool abd_txn_find_committed(struct abd *a, struct bytes key, struct bytes value,
                                .is_deleted = (intent.flags & TXN_DELETES) != 0,
                                .keeps_lease = (intent.flags & TXN_KEEPS_TTL) != 0 && h.ttl_ms != 0};
     if (ret->keeps_lease) {
-        ret->is_due = abd_is_due(a, key);
+        ret->is_due = abd_is_due(a, key, HOLDS_RESPECTED);
     } else if (ret->head.ttl_ms != 0) {
         ret->left_ms = abd_time_left_after_commit(a, key, tag, ret->head.ttl_ms);
         ret->is_due = ret->left_ms == 0;

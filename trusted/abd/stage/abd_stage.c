@@ -190,9 +190,7 @@ static void fetch_next(struct abd *a, struct abd_op *op, struct abd_out *out)
 
 void abd_on_fetch(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
-    store_bypass_holds(a->store, true, NULL);
-    abd_on_read(a, in, out);
-    store_bypass_holds(a->store, false, NULL);
+    abd_on_read(a, in, HOLDS_BYPASSED, out);
 }
 
 static void on_fetched(struct abd *a, struct abd_op *op, const struct peer_answer *m,
@@ -215,9 +213,7 @@ static void on_fetched(struct abd *a, struct abd_op *op, const struct peer_answe
                                        .headed = m->headed,
                                        .name = m->name};
 
-        store_bypass_holds(a->store, true, NULL);
-        err = abd_apply(a, &write, out);
-        store_bypass_holds(a->store, false, NULL);
+        err = abd_apply(a, &write, HOLDS_BYPASSED, out);
     }
     if (err == OK || err == ERR_REPLAY) { /* ONCE-6: this replica has something newer. */
         op->stage->applied_len = abd_stage_results(op).n - r.rest.n;
@@ -466,9 +462,7 @@ static RESULT apply_unstaged(struct abd *a, const struct write_name *name, struc
     TRY(abd_stage_measure(a, items, STAGE_OTHER, &size));
     TRY(abd_stage_check_space(a, size.result_bytes, size.deletes_n == size.writes_n));
     w.to = (struct mbytes){abd_alloc(a, size.result_bytes, out), size.result_bytes};
-    store_bypass_holds(a->store, true, NULL); /* STG-4: the commit is decided. */
     err = w.to.p == NULL ? ERR_ENCLAVE_MEMORY : abd_stage_evaluate(a, items, STAGE_OTHER, &w, NULL);
-    store_bypass_holds(a->store, false, NULL);
     if (err == OK) {
         const size_t n = abd_stage_apply(a, (struct bytes){w.to.p, w.len}, tag, 0, out);
 

@@ -56,7 +56,8 @@ RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_rol
 
 /* ---- conditions (STG-2) ---- */
 
-static RESULT open_base(struct abd *a, const struct commit_item *m, struct base *b)
+static RESULT open_base(struct abd *a, const struct commit_item *m, enum hold_rule holds,
+                        struct base *b)
 {
     if (commit_item_has(m, COMMIT_IS_PATCH) && b->entry.value_len != 0 &&
         b->entry.value_len <= VALUE_HEAD_LEN + PATCH_VALUE_MAX) {
@@ -65,10 +66,10 @@ static RESULT open_base(struct abd *a, const struct commit_item *m, struct base 
             return ERR_ENCLAVE_MEMORY;
         }
         b->value.n = b->entry.value_len;
-        TRY(store_read(a->store, m->key, b->value, &b->entry));
+        TRY(store_read_with(a->store, m->key, holds, b->value, &b->entry));
         b->head = b->entry.headed ? value_head_decode(b->value.p) : b->head;
     } else if (b->entry.headed) {
-        TRY(store_head(a->store, m->key, &b->entry.tag, &b->head));
+        TRY(store_head_with(a->store, m->key, holds, &b->entry.tag, &b->head));
     }
     return OK;
 }
@@ -125,7 +126,7 @@ static RESULT check_base(struct abd *a, struct commit_item *m, enum stage_role r
         (writes || !abd_has_plant(a, ABD_PLANT_STAGE_READS_UNCHECKED))) {
         return mismatch(b->entry.tag, m->base);
     }
-    TRY(open_base(a, m, b));
+    TRY(open_base(a, m, HOLDS_RESPECTED, b));
     if (b->head.is_intent) {
         return COMMIT_DECLINED;
     }
@@ -221,12 +222,12 @@ static RESULT follow(struct abd *a, const struct commit_item *m, struct base *b,
         return OK;
     }
     if (commit_item_has(m, COMMIT_IS_PATCH | COMMIT_KEEPS_TTL)) {
-        TRY(abd_find(a, m->key, &b->entry));
+        TRY(abd_find_with(a, m->key, HOLDS_BYPASSED, &b->entry));
         if (tag_compare(b->entry.tag, m->base) > 0) {
             abd_need_flush(a, m->key); /* DUR-20 */
             return OK;
         }
-        if (tag_compare(b->entry.tag, m->base) < 0 || open_base(a, m, b) != OK) {
+        if (tag_compare(b->entry.tag, m->base) < 0 || open_base(a, m, HOLDS_BYPASSED, b) != OK) {
             return ERR_MISMATCH;
         }
     }
@@ -238,11 +239,11 @@ static RESULT evaluate(struct abd *a, struct commit_item *m, enum stage_role rol
 {
     const bool writes = commit_item_has(m, COMMIT_WRITES);
 
-    if (writes && store_holder(a->store, m->key, true) != 0) {
-        return ERR_HELD;
-    }
     if (role == STAGE_OTHER) {
         return writes ? follow(a, m, b, w) : OK;
+    }
+    if (writes && store_holder(a->store, m->key, true) != 0) {
+        return ERR_HELD;
     }
     /* The commit's tag is above all that is seen here. A blind write mostly needs no search. */
     if (commit_item_has(m, COMMIT_HAS_BASE) || !store_is_below(a->store, a->greatest_ts)) {
@@ -278,7 +279,12 @@ RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role rol
 
 static RESULT apply(struct abd *a, const struct commit_item *m, struct tag tag, struct abd_out *out)
 {
-    struct store_write w = {commit_result_tag(m, tag), m->key, m->value, VALUE_PLAIN, false};
+    struct store_write w = {.tag = commit_result_tag(m, tag),
+                            .key = m->key,
+                            .value = m->value,
+                            .form = VALUE_PLAIN,
+                            .holds = HOLDS_BYPASSED,
+                            .is_logged = true};
 
     if (commit_item_has(m, COMMIT_DELETES)) {
         w.form = VALUE_TOMBSTONE;
@@ -286,7 +292,6 @@ static RESULT apply(struct abd *a, const struct commit_item *m, struct tag tag, 
         w.form = VALUE_HEADED;
     }
     TRY(abd_check_value(a, w.key, w.tag, w.form, w.value));
-    store_bypass_holds(a->store, true, w.key.p);
     return abd_keep(a, &w, out);
 }
 
@@ -320,7 +325,6 @@ size_t abd_stage_apply(struct abd *a, struct bytes results, struct tag tag, uint
         }
         left = r.rest.n;
     }
-    store_bypass_holds(a->store, false, NULL);
     a->expiry.commit_age_ms = 0;
     return results.n - left;
 }
