@@ -2,6 +2,8 @@
 /* Commits a transaction by one request, where the cluster can stage it (STG-1). If the replicas
  * decline, the same commit goes on with intents. */
 #include "client/txn/txn_internal.h"
+
+#include "common/check.h"
 #include "trusted/wire/commit_wire.h"
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -109,6 +111,7 @@ static enum err submit_commit(struct txns *x, struct job *j)
             put_bytes(&w, m.value);
         }
     }
+    CHECK(!w.failed && w.len == w.to.n);
     q.value = (struct bytes){w.to.p, w.len};
     j->inner.is_repeatable = t->writes_n == 0;
     err = txn_job_submit(x, j, &q);
@@ -122,6 +125,7 @@ static void was_staged(struct txns *x, struct job *j, const struct core_completi
     const bool is_conflict = done->status == ERR_MISMATCH || done->status == ERR_CONFLICT;
     const bool may_succeed = is_conflict || done->status == COMMIT_ABORTED;
 
+    CHECK(!t->is_committed);
     if (done->status == OK) {
         txn_succeed(t);
     } else if (done->status == ERR_INDETERMINATE || done->status == ERR_UNAVAILABLE) {
@@ -153,6 +157,11 @@ void txn_stage(struct txn *t)
 {
     static const struct job_kind commit = {submit_commit, was_staged};
 
+    /* One request is under way at a time, and none follows an outcome. */
+    CHECK(t->state == TXN_STAGING && t->jobs_n == 0);
+    CHECK(!t->is_committed && t->stages_n < ATTEMPTS_MAX);
+    /* FWD-7: a receipt covers a single attempt, under the name that it has reserved. */
+    CHECK(!t->has_receipt || (is_named(&t->reserved_name) && t->stages_n == 0));
     if (awaits_settle(t)) {
         t->txns->has_waiting_stages = true;
     } else if (!t->is_held_back) {

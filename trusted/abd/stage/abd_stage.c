@@ -15,8 +15,13 @@ enum {
 
 static void answer_client(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
 {
-    if (op->stage->has_client) {
-        op->stage->has_client = false;
+    if (op->stage->client == STAGE_CLIENT_WAITING) {
+        /* STG-13: a write is acknowledged only when it will outlast a return from disks. */
+        CHECK(status != OK || op->stage->state == STAGE_READ_ONLY ||
+              op->stage->state >= STAGE_APPLYING);
+        /* STG-1: any other certain answer promises that nothing was done. */
+        CHECK(status == OK || status == ERR_INDETERMINATE || op->stage->state <= STAGE_UNDECIDED);
+        op->stage->client = STAGE_CLIENT_ANSWERED;
         abd_op_reply(a, op, status, out);
         out->reply.response.tag = status == OK ? op->stage->tag : (struct tag){0};
     }
@@ -25,7 +30,10 @@ static void answer_client(struct abd *a, struct abd_op *op, enum err status, str
 /* Ends a stage without applying it. */
 static void drop(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
 {
-    if (op->stage->is_on_disk) {
+    /* STG-8, STG-10, STG-14: a voter never forgets a decided commit that it has not applied. */
+    CHECK(!abd_stage_is_decided(op->stage) || op->stage->state == STAGE_APPLIED ||
+          a->once.stages.are_paused || (a->quorum.voters & a->self_bit) == 0);
+    if (abd_stage_is_logged_as_accepted(op->stage)) {
         abd_stage_log_applied(a, &op->name, (struct tag){0}, (struct bytes){0});
     }
     answer_client(a, op, status, out);
@@ -52,15 +60,15 @@ static void apply(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct bytes rest = abd_stage_unapplied(op);
     uint64_t *longest_ns = &a->once.stages.longest_ns;
 
+    CHECK(s->state == STAGE_APPLYING);
     rest.n = abd_stage_apply(a, rest, s->tag, (a->now_ns - s->staged_ns) / ABD_MS, out);
     s->applied_len += rest.n;
-    s->is_applied = abd_stage_unapplied(op).n == 0;
-    if (s->is_applied) {
+    if (abd_stage_unapplied(op).n == 0) {
         abd_stage_log_finished(a, s, rest);
         abd_stage_release(a, s);
         *longest_ns -= *longest_ns / 8;
         raise_to(longest_ns, lesser(a->now_ns - s->staged_ns, LONGEST_NS_MAX));
-        s->is_on_disk = false;
+        abd_stage_enter(s, STAGE_APPLIED);
         op->vote.holders |= a->self_bit;
     } else {
         abd_stage_log_accepted(a, s);
@@ -75,16 +83,18 @@ static void ask_to_apply(struct abd *a, struct abd_op *op, uint8_t members, stru
 {
     const struct abd_stage *s = op->stage;
 
+    /* The members store it without any check. */
+    CHECK(abd_stage_is_decided(s));
     for (struct abd_call *c = abd_round_call(a, &op->round, members, out);
          c != out->calls + out->calls_n; c++) {
         c->ask = (struct peer_ask){.kind = PEER_SPREAD,
                                    .gc = op->gc,
-                                   .decides = s->is_applied,
+                                   .decides = s->state == STAGE_APPLIED,
                                    .tag = s->tag,
                                    .value = abd_value(op)};
         if ((s->partner & abd_bit(c->peer)) != 0) {
             c->ask.value.n = COMMIT_NAME_LEN;
-        } else if (s->is_home && (s->needs_results & abd_bit(c->peer)) == 0) {
+        } else if (s->role == STAGE_HOME && (s->needs_results & abd_bit(c->peer)) == 0) {
             c->ask.value = s->request;
         }
     }
@@ -95,9 +105,11 @@ static void spread(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_stage *s = op->stage;
 
-    s->may_apply = s->may_apply || abd_is_quorum(a->quorum, op->vote.holders | a->self_bit) ||
-                   abd_has_plant(a, ABD_PLANT_STAGE_APPLIES_ALONE);
-    if (s->may_apply && !s->is_applied && op->round.alarm != ABD_ALARM_RETRY) {
+    if (s->state == STAGE_DECIDED && (abd_is_quorum(a->quorum, op->vote.holders | a->self_bit) ||
+                                      abd_has_plant(a, ABD_PLANT_STAGE_APPLIES_ALONE))) {
+        abd_stage_enter(s, STAGE_APPLYING);
+    }
+    if (s->state == STAGE_APPLYING && op->round.alarm != ABD_ALARM_RETRY) {
         apply(a, op, out);
     }
     if (!abd_vote_is_held(&op->vote, a->quorum)) {
@@ -106,20 +118,27 @@ static void spread(struct abd *a, struct abd_op *op, struct abd_out *out)
             return;
         }
     }
-    if (s->is_applied && op->round.outstanding == 0) {
+    if (s->state == STAGE_APPLIED && op->round.outstanding == 0) {
         drop(a, op, OK, out);
-    } else if (s->is_applied) {
+    } else if (s->state == STAGE_APPLIED) {
         abd_stage_close(a, s);
         abd_op_linger(a, op);
     }
 }
 
-static void begin_spreading(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
+static void begin_spreading(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     abd_op_enter(a, op, ABD_PHASE_SPREAD, out);
     op->round.began_ns = ABD_NEVER; /* Nobody waits for these answers. */
-    op->stage->tag = tag;
     op->vote.holders = 0;
+}
+
+/* This replica has learnt that the commit has happened, under this tag. */
+static void decide(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
+{
+    op->stage->tag = tag;
+    begin_spreading(a, op, out);
+    abd_stage_enter(op->stage, STAGE_DECIDED);
 }
 
 static void on_spread_answer(struct abd *a, struct abd_op *op, uint8_t bit,
@@ -155,14 +174,15 @@ RESULT abd_stage_accept(struct abd *a, const struct write_name *name, struct tag
 
 static void conclude(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
 {
+    CHECK(op->stage->state == STAGE_UNDECIDED);
     if (tag_is_zero(tag)) {
         /* The client's inquiry gets the verdict too, and then does not use the lane again. */
         drop(a, op, ERR_INDETERMINATE, out);
         return;
     }
     op->stage->partner = 0;
-    begin_spreading(a, op, tag, out);
-    op->stage->is_on_disk = false; /* It is recorded again, as decided (STG-14). */
+    decide(a, op, tag, out);
+    abd_stage_enter_log(op->stage, STAGE_LOG_NONE); /* It is recorded again, as decided (STG-14). */
     abd_stage_log_accepted(a, op->stage);
     spread(a, op, out);
 }
@@ -180,7 +200,7 @@ static void fetch_next(struct abd *a, struct abd_op *op, struct abd_out *out)
     answer_client(a, op, ERR_INDETERMINATE, out);
     abd_op_enter(a, op, ABD_PHASE_STAGED, out);
     op->round.began_ns = ABD_NEVER;
-    op->stage->is_fetching = true;
+    abd_stage_enter(op->stage, STAGE_FETCHING);
     for (struct abd_call *c = abd_round_call(a, &op->round, a->quorum.voters, out);
          c != out->calls + out->calls_n; c++) {
         c->ask = (struct peer_ask){.kind = PEER_FETCH, .gc = op->gc, .key = m.key};
@@ -230,11 +250,12 @@ static void seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct abd_note *n = NULL;
     enum err err;
 
+    CHECK(s->state == STAGE_UNDECIDED || s->state == STAGE_FETCHING);
     if (abd_has_plant(a, ABD_PLANT_STAGE_GIVES_UP)) {
         drop(a, op, ERR_INDETERMINATE, out);
         return;
     }
-    if (s->is_fetching || op->name.end_ms <= a->once.clock.ended) {
+    if (s->state == STAGE_FETCHING || op->name.end_ms <= a->once.clock.ended) {
         fetch_next(a, op, out);
         return;
     }
@@ -302,18 +323,19 @@ static RESULT stage(struct abd *a, struct abd_op *op, struct bytes items, enum s
     }
     TRY(abd_stage_open(a, op, &size, role == STAGE_HOME ? COMMIT_NAME_LEN + items.n : 0, out));
     s = op->stage;
-    s->is_home = role == STAGE_HOME;
+    s->role = role;
     results = (struct writer){.to = {op->value, op->value_cap}};
     request = (struct writer){.to = {(uint8_t *)(uintptr_t)s->request.p, s->request.n}};
     commit_name_put(&results, &op->name);
     commit_name_put(&request, &op->name);
-    TRY(abd_stage_evaluate(a, items, role, &results, s->is_home ? &request : NULL));
+    TRY(abd_stage_evaluate(a, items, role, &results, s->role == STAGE_HOME ? &request : NULL));
     op->vote.value_len = (uint32_t)results.len;
     if (size.writes_n == 0) {
+        abd_stage_enter(s, STAGE_READ_ONLY);
         return OK;
     }
     TRY(abd_stage_check_space(a, STAGE_RECORDS_MAX * results.len, false));
-    if (s->is_home && !abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD)) {
+    if (s->role == STAGE_HOME && !abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD)) {
         return abd_stage_hold(a, s, (struct bytes){s->request.p + COMMIT_NAME_LEN, items.n});
     }
     return abd_stage_hold(a, s, abd_stage_results(op));
@@ -353,7 +375,9 @@ RESULT abd_stage_start(struct abd *a, struct abd_op *op, const struct client_req
     if (err != OK) {
         return refusal(a, err);
     }
-    op->stage->has_client = true;
+    /* STG-1: the home and its partner are a majority. */
+    CHECK(a->quorum.need == 2 && partner != a->config.self);
+    op->stage->client = STAGE_CLIENT_WAITING;
     op->stage->partner = abd_bit(partner);
     op->vote.tag = above;
     abd_round_ask_one(a, &op->round, partner, out)->ask = (struct peer_ask){
@@ -389,6 +413,7 @@ static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_
 {
     const bool is_yes = m != NULL && m->kind == PEER_TAG && abd_stage_tag_is_valid(a, op, m->tag);
 
+    CHECK(op->stage->role == STAGE_HOME);
     if (m != NULL && m->kind == PEER_REFUSED) {
         drop(a, op, refusal(a, m->err), out); /* The question was asked once (RPC-1). */
     } else if (!is_named(&op->name)) {
@@ -398,8 +423,8 @@ static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_
     } else if (is_yes && abd_stage_accept(a, &op->name, m->tag) == OK) {
         a->counters.commits_staged++;
         a->counters.txn_commits += op->stage->holds_n > 1;
-        begin_spreading(a, op, m->tag, out);
-        op->stage->may_apply = true;
+        decide(a, op, m->tag, out);
+        abd_stage_enter(op->stage, STAGE_APPLYING);
         spread(a, op, out);
     } else {
         op->stage->tag = is_yes ? m->tag : op->stage->tag;
@@ -476,6 +501,35 @@ static RESULT apply_unstaged(struct abd *a, const struct write_name *name, struc
     return err;
 }
 
+/* Another voter has the decided commit on disk, so this replica may apply its stage (STG-13). */
+static RESULT apply_staged(struct abd *a, struct abd_stage *s, const struct abd_in *in,
+                           struct abd_out *out)
+{
+    const bool is_confirmation = in->ask->decides && in->ask->value.n == COMMIT_NAME_LEN;
+    bool is_vote = true;
+
+    abd_stage_check(s);
+    if (!abd_stage_is_decided(s)) {
+        s->partner = 0;
+        decide(a, s->op, in->ask->tag, out);
+    }
+    if (s->state == STAGE_DECIDED) {
+        abd_stage_enter(s, STAGE_APPLYING);
+    }
+    s->op->vote.holders |= in->ask->decides ? abd_bit(in->peer) : 0;
+    if (abd_stage_is_logged_as_accepted(s)) {
+        abd_stage_enter_log(s, is_confirmation ? STAGE_LOG_CONFIRMED : STAGE_LOG_ACCEPTED);
+        /* STG-18: without a flush this is no vote. The home asks again if it needs one. */
+        is_vote = !is_confirmation;
+    }
+    if (s->state == STAGE_APPLYING) {
+        apply(a, s->op, out);
+    }
+    is_vote = is_vote && s->state == STAGE_APPLIED;
+    spread(a, s->op, out); /* This may free the stage. */
+    return is_vote ? OK : ERR_BUSY;
+}
+
 void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     struct reader r = {.rest = in->ask->value};
@@ -487,19 +541,7 @@ void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out)
         !abd_tag_plausible(a, commit_key(), in->ask->tag)) {
         err = ERR_MALFORMED;
     } else if (s != NULL) {
-        if (s->op->phase == ABD_PHASE_STAGED) {
-            s->partner = 0;
-            begin_spreading(a, s->op, in->ask->tag, out);
-        }
-        s->op->vote.holders |= in->ask->decides ? abd_bit(in->peer) : 0;
-        s->defers_flush = s->is_on_disk && in->ask->decides && r.rest.n == 0;
-        if (!s->is_applied) {
-            apply(a, s->op, out);
-        }
-        /* STG-18: without a flush this is no vote. The home asks again if it needs one. */
-        err = s->is_applied && !s->defers_flush ? OK : ERR_BUSY;
-        s->may_apply = true;
-        spread(a, s->op, out);
+        err = apply_staged(a, s, in, out);
     } else if (r.rest.n != 0) { /* A partner without its stage knows a majority to have applied. */
         err = apply_unstaged(a, &name, in->ask->tag, r.rest, out);
     }
@@ -514,9 +556,10 @@ void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out)
 void abd_stage_on_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
                          struct abd_out *out)
 {
-    if (op->phase == ABD_PHASE_SPREAD) {
+    abd_stage_check(op->stage);
+    if (abd_stage_is_decided(op->stage)) {
         on_spread_answer(a, op, bit, m, out);
-    } else if (op->stage->is_fetching) {
+    } else if (op->stage->state == STAGE_FETCHING) {
         on_fetched(a, op, m, out);
     } else {
         on_stage_answer(a, op, m, out);
@@ -525,19 +568,21 @@ void abd_stage_on_answer(struct abd *a, struct abd_op *op, uint8_t bit, const st
 
 void abd_stage_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    if (op->phase == ABD_PHASE_SPREAD) {
+    abd_stage_check(op->stage);
+    if (abd_stage_is_decided(op->stage)) {
         ask_to_apply(a, op, a->all & (uint8_t)~op->vote.holders, out);
     }
 }
 
 void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    if (op->phase == ABD_PHASE_SPREAD) {
+    abd_stage_check(op->stage);
+    if (abd_stage_is_decided(op->stage)) {
         abd_round_on_alarm(a, &op->round, 0);
         spread(a, op, out);
         return;
     }
-    if (op->round.alarm == ABD_ALARM_STUCK && op->stage->is_home) {
+    if (op->round.alarm == ABD_ALARM_STUCK && op->stage->role == STAGE_HOME) {
         abd_pace_late(a, &op->round, 0);
     }
     if (is_named(&op->name)) {
@@ -552,17 +597,18 @@ void abd_stage_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_stage *s = op->stage;
 
+    abd_stage_check(s);
     if (a->once.stages.are_paused && is_named(&op->name)) {
         abd_stage_keep_for_return(a, s);
         drop(a, op, ERR_INDETERMINATE, out);
     } else if (!is_named(&op->name) || (a->quorum.voters & a->self_bit) == 0) {
         drop(a, op, is_named(&op->name) ? ERR_INDETERMINATE : ERR_EPOCH, out);
-    } else if (op->phase == ABD_PHASE_STAGED) {
+    } else if (!abd_stage_is_decided(s)) {
         seek_verdict(a, op, out);
     } else {
         s->partner = s->needs_results = 0;
-        begin_spreading(a, op, s->tag, out);
-        op->vote.holders = s->is_applied ? a->self_bit : 0;
+        begin_spreading(a, op, out);
+        op->vote.holders = s->state == STAGE_APPLIED ? a->self_bit : 0;
         spread(a, op, out);
     }
 }

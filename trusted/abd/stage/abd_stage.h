@@ -21,7 +21,7 @@
 
 /* ---- abd_stage_items.c: what a commit makes of the keys that stand here ---- */
 
-enum stage_role { STAGE_HOME, STAGE_PARTNER, STAGE_OTHER };
+enum __attribute__((packed)) stage_role { STAGE_HOME, STAGE_PARTNER, STAGE_OTHER };
 
 struct stage_size {
     uint32_t keys_n, writes_n, deletes_n;
@@ -41,7 +41,41 @@ RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role rol
 size_t abd_stage_apply(struct abd *a, struct bytes results, struct tag tag, uint64_t age_ms,
                        struct abd_out *out);
 
-/* ---- abd_stage.c ---- */
+/* ---- abd_stage_states.c ---- */
+
+/*
+ *   CHECKING --> UNDECIDED --> DECIDED --> APPLYING --> APPLIED
+ *      |             |            ^
+ *      v             v            |
+ *   READ_ONLY     FETCHING -------+
+ *
+ * A stage can end in any state before DECIDED. From then on it ends only when a majority has
+ * applied the commit, when its replica loses its vote (STG-10), or in a return from disks (STG-14).
+ */
+enum __attribute__((packed)) stage_state {
+    STAGE_CHECKING,  /* Its items are being evaluated. This lasts for less than a step. */
+    STAGE_READ_ONLY, /* It holds nothing, and needs only the partner's check (STG-11). */
+    STAGE_UNDECIDED, /* It holds its keys, and waits for the decision (STG-7). */
+    STAGE_FETCHING,  /* The decision is forgotten, so it fetches the keys from peers (STG-8). */
+    STAGE_DECIDED,   /* It is committed, but another voter must have it on disk first (STG-13). */
+    STAGE_APPLYING,  /* It stores its results. This lasts while memory is short. */
+    STAGE_APPLIED,   /* The keys are released, and it sends the commit to the other members. */
+};
+
+/* What the journal has of a stage. Without a disk, it goes from NONE to FINISHED. */
+enum __attribute__((packed)) stage_log {
+    STAGE_LOG_NONE,
+    STAGE_LOG_ACCEPTED,  /* It has the commit, and a later record must end it (STG-12). */
+    STAGE_LOG_CONFIRMED, /* The same, but that record needs no flush (STG-18). */
+    STAGE_LOG_AHEAD,     /* It has the results as applied before the store does (STG-17). */
+    STAGE_LOG_FINISHED,
+};
+
+enum __attribute__((packed)) stage_client {
+    STAGE_CLIENT_NONE,
+    STAGE_CLIENT_WAITING,
+    STAGE_CLIENT_ANSWERED,
+};
 
 struct abd_stage {
     struct abd_stage_link link; /* first, so that it leads back to the stage */
@@ -55,14 +89,29 @@ struct abd_stage {
     uint32_t holds_n;
     uint8_t partner;       /* a set; it has the results, and needs only the name */
     uint8_t needs_results; /* These members lack a base. */
-    bool is_home, has_client, has_waiters;
-    bool is_on_disk; /* The journal has it as accepted (STG-12). */
-    bool may_apply;  /* With this replica's disk, the commit will outlast a return (STG-13). */
-    bool is_written_ahead; /* The home's journal has the results as applied (STG-17). */
-    bool defers_flush;     /* The partner applies it without a flush (STG-18). */
-    bool is_applied, is_fetching;
+    enum stage_role role;
+    enum stage_state state;
+    enum stage_log log;
+    enum stage_client client;
+    bool has_waiters; /* STG-5: requests wait for its keys. */
     struct store_hold holds[];
 };
+
+/* Only these two change `state` and `log`. They assert that the transition is allowed. */
+void abd_stage_enter(struct abd_stage *s, enum stage_state next);
+void abd_stage_enter_log(struct abd_stage *s, enum stage_log next);
+/* Asserts the invariants of its state. */
+void abd_stage_check(const struct abd_stage *s);
+
+static inline bool abd_stage_is_decided(const struct abd_stage *s)
+{
+    return s->state >= STAGE_DECIDED;
+}
+
+static inline bool abd_stage_is_logged_as_accepted(const struct abd_stage *s)
+{
+    return s->log == STAGE_LOG_ACCEPTED || s->log == STAGE_LOG_CONFIRMED;
+}
 
 static inline struct bytes abd_stage_results(const struct abd_op *op)
 {
@@ -75,6 +124,8 @@ static inline struct bytes abd_stage_unapplied(const struct abd_op *op)
 
     return (struct bytes){all.p + op->stage->applied_len, all.n - op->stage->applied_len};
 }
+
+/* ---- abd_stage.c ---- */
 
 /* Accepts "done" under the claim 0, unless a claim or the end of the name has come first. */
 RESULT abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag);
@@ -116,7 +167,7 @@ void abd_stage_log_accepted(struct abd *a, struct abd_stage *s);
 void abd_stage_log_applied(struct abd *a, const struct write_name *name, struct tag tag,
                            struct bytes results);
 /* The same for the last results of a stage, which may need no further record or flush. */
-void abd_stage_log_finished(struct abd *a, const struct abd_stage *s, struct bytes results);
+void abd_stage_log_finished(struct abd *a, struct abd_stage *s, struct bytes results);
 /* STG-14: a return pauses this replica, which keeps an accepted commit as a note. */
 void abd_stage_keep_for_return(struct abd *a, struct abd_stage *s);
 

@@ -24,7 +24,7 @@ static struct write_note note_of(const struct abd_stage *s)
                            .data = abd_value(s->op)};
 
     /* The claim 1 marks it as decided. The note of its own lane may be replaced by then. */
-    m.name.claim = m.plan.claim = s->op->phase == ABD_PHASE_SPREAD;
+    m.name.claim = m.plan.claim = abd_stage_is_decided(s);
     return m;
 }
 
@@ -48,12 +48,12 @@ RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_delete
 
 void abd_stage_log_accepted(struct abd *a, struct abd_stage *s)
 {
-    if (a->disk != NULL && !s->is_on_disk && !abd_has_plant(a, ABD_PLANT_STAGE_UNLOGGED)) {
+    if (a->disk != NULL && !abd_stage_is_logged_as_accepted(s) &&
+        !abd_has_plant(a, ABD_PLANT_STAGE_UNLOGGED)) {
         struct write_note m = note_of(s);
 
         abd_log_commit_note(a, &m);
-        s->is_on_disk = true;
-        s->is_written_ahead = false; /* A later record has to end this note. */
+        abd_stage_enter_log(s, STAGE_LOG_ACCEPTED);
     }
 }
 
@@ -82,14 +82,15 @@ static struct bytes flush_key_of(const struct abd_stage *s)
     return (struct bytes){s->op->value, COMMIT_NAME_LEN};
 }
 
-void abd_stage_log_finished(struct abd *a, const struct abd_stage *s, struct bytes results)
+void abd_stage_log_finished(struct abd *a, struct abd_stage *s, struct bytes results)
 {
-    if (s->is_written_ahead) {
+    if (s->log == STAGE_LOG_AHEAD) {
         abd_need_flush(a, flush_key_of(s));
     } else {
         log_results(a, &s->op->name, s->tag, results,
-                    s->defers_flush ? commit_key() : (struct bytes){0});
+                    s->log == STAGE_LOG_CONFIRMED ? commit_key() : (struct bytes){0});
     }
+    abd_stage_enter_log(s, STAGE_LOG_FINISHED);
 }
 
 /* The commit is decided now, but the home shows nothing of it until the partner has flushed. */
@@ -106,7 +107,8 @@ bool abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
             tag_is_zero(s->tag) && abd_stage_tag_is_valid(a, s->op, tag) &&
             abd_stage_accept(a, &name, tag) == OK) {
             s->tag = tag;
-            s->is_written_ahead = has_recorded = true;
+            abd_stage_enter_log(s, STAGE_LOG_AHEAD);
+            has_recorded = true;
             log_results(a, &name, tag, abd_stage_results(s->op), flush_key_of(s));
         }
     }
@@ -124,10 +126,12 @@ void abd_disk_put_commits(struct abd *a)
     for (struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
         struct abd_stage *s = (struct abd_stage *)l;
 
-        s->is_written_ahead = false; /* That record is in the former file. */
-        if (s->is_on_disk) {
-            s->is_on_disk = false;
-            abd_stage_log_accepted(a, s);
+        if (s->log == STAGE_LOG_AHEAD) {
+            abd_stage_enter_log(s, STAGE_LOG_NONE); /* That record is in the former file. */
+        } else if (abd_stage_is_logged_as_accepted(s)) {
+            struct write_note m = note_of(s);
+
+            abd_log_commit_note(a, &m);
         }
     }
 }
@@ -168,10 +172,10 @@ void abd_stage_keep_for_return(struct abd *a, struct abd_stage *s)
     const struct write_note m = note_of(s);
     struct abd_note *n;
 
-    if (tag_is_zero(s->tag) || s->is_applied) {
+    if (tag_is_zero(s->tag) || s->state == STAGE_APPLIED) {
         return;
     }
-    s->is_on_disk = false; /* The note stands for it from now on. */
+    abd_stage_enter_log(s, STAGE_LOG_NONE); /* The note stands for it from now on. */
     if (notes_need(&a->once.notes, &m.name, commit_key(), 0, false, &n) != OK) {
         a->once.stages.has_lost_one = true; /* Nobody may copy from this replica any more. */
         return;

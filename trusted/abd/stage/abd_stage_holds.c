@@ -9,6 +9,7 @@ RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size 
     const size_t bytes = sizeof(struct abd_stage) + holds_len + request_len;
     struct abd_stage *s;
 
+    CHECK(op->stage == NULL);
     TRY(abd_op_reserve(a, op, size->result_bytes, out));
     s = abd_alloc(a, bytes, out);
     if (s == NULL) {
@@ -32,6 +33,7 @@ RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items)
     struct reader r = {.rest = items};
     struct commit_item m;
 
+    CHECK(s->state == STAGE_CHECKING && s->link.at == NULL);
     /* Stages mostly end in this order, so a search from the oldest is short. */
     s->link.at = all->oldest == NULL ? &all->oldest : all->end;
     *s->link.at = &s->link;
@@ -39,14 +41,25 @@ RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items)
     while (commit_item_next(&r, &m)) {
         struct store_hold *h = &s->holds[s->holds_n];
 
-        if (s->is_home && store_holder(a->store, m.key, true) == s->number) {
-            return ERR_USAGE;
+        /* abd_stage_measure has counted these keys. */
+        CHECK((const uint8_t *)h < s->request.p);
+        if (s->role == STAGE_HOME) {
+            const uint64_t holder = store_holder(a->store, m.key, true);
+
+            if (holder == s->number) {
+                return ERR_USAGE;
+            }
+            /* STG-4: abd_stage_evaluate has refused to write a key that another commit holds. */
+            CHECK(holder == 0 || !commit_item_has(&m, COMMIT_WRITES));
         }
         *h = (struct store_hold){
             .key = m.key, .owner = s->number, .writes = commit_item_has(&m, COMMIT_WRITES)};
         store_hold(a->store, h);
         s->holds_n++;
     }
+    /* This replica has encoded the items, so no key is left out. */
+    CHECK(!r.failed);
+    abd_stage_enter(s, STAGE_UNDECIDED);
     return OK;
 }
 
@@ -109,7 +122,7 @@ uint64_t abd_stages_unapplied_bytes(const struct abd *a, uint64_t overhead)
     for (const struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
         const struct abd_stage *s = (const struct abd_stage *)l;
 
-        sum += s->is_applied ? 0 : s->op->vote.value_len + overhead;
+        sum += s->state == STAGE_APPLIED ? 0 : s->op->vote.value_len + overhead;
     }
     return sum;
 }
@@ -177,7 +190,7 @@ uint64_t abd_stage_ask_blocker(const struct abd *a, uint8_t peer, const struct p
     const uint64_t holder = abd_commit_blocker(a, r.rest);
     const struct abd_stage *s = holder == 0 ? NULL : stage_of(a, holder);
 
-    if (s != NULL && is_named(&name) && s->is_home && peer > a->config.self) {
+    if (s != NULL && is_named(&name) && s->role == STAGE_HOME && peer > a->config.self) {
         return 0;
     }
     return holder;

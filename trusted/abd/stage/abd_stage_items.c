@@ -196,6 +196,8 @@ static RESULT put_result(struct abd *a, const struct commit_item *m, enum stage_
     }
     TRY(role == STAGE_OTHER ? OK : admit(a, &result, role, m->ttl_ms != 0));
     commit_item_put_head(w, &result);
+    /* abd_stage_measure has reserved the room into which heads and patches are written. */
+    CHECK(!w->failed && result.value.n <= w->to.n - w->len);
     if (has_head) {
         value_head_encode(&h, w->to.p + w->len);
         w->len += VALUE_HEAD_LEN;
@@ -272,6 +274,7 @@ RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role rol
         }
     }
     CHECK(!results->failed);
+    CHECK(request == NULL || !request->failed);
     return OK;
 }
 
