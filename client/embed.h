@@ -6,6 +6,7 @@
 
 #include "client/avocado.h"
 #include "client/near.h"
+#include "client/txn/fallback.h"
 #include "trusted/control/identity.h"
 
 /* What client.yaml and its files would say, for a key that must not be written to a file. */
@@ -46,6 +47,8 @@ uint64_t client_nearest_ns(const struct avo_client *c);
 bool client_stages_commits(const struct avo_client *c);
 /* STG-19: whether a transaction is faster than a conditional write of its one key. */
 bool client_stages_single_keys(const struct avo_client *c);
+/* As txns_take_fallbacks (txn.h). */
+bool client_take_fallbacks(struct avo_client *c, struct txn_fallbacks *ret);
 
 /* The format level and the epoch of the configuration that the client goes by. */
 uint32_t client_format_level(const struct avo_client *c);

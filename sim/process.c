@@ -6,6 +6,7 @@
 #include "sim/faults/shortage.h"
 #include "sim/faults/splits.h"
 #include "sim/replicas.h"
+#include "sim/trace_counters.h"
 
 #include <stdlib.h>
 
@@ -164,8 +165,7 @@ void process_end(struct run *r, uint8_t process, bool told)
     replica_report(e->replica, &report);
     trace_bytes(&r->trace,
                 (struct bytes){.p = (const uint8_t *)&report.rpc, .n = sizeof(report.rpc)});
-    trace_bytes(&r->trace,
-                (struct bytes){.p = (const uint8_t *)&report.abd, .n = sizeof(report.abd)});
+    trace_counters(&r->trace, &report.abd);
     (void)squeeze_release(r, e->heap);
     power_detach(r, process);
     shards_fini(e);

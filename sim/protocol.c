@@ -4,6 +4,7 @@
 #include "sim/faults/replica_plants.h"
 #include "sim/faults/shortage.h"
 #include "sim/faults/tamper.h"
+#include "sim/trace_counters.h"
 #include "trusted/crypto/kdf.h"
 #include "trusted/replica/replica.h"
 
@@ -109,8 +110,7 @@ static void close_node(struct run *r, struct node *n)
 
     store_stats(n->store, &stats);
     trace_bytes(&r->trace, (struct bytes){.p = (const uint8_t *)&stats, .n = sizeof(stats)});
-    trace_bytes(&r->trace, (struct bytes){.p = (const uint8_t *)abd_counters(n->abd),
-                                          .n = sizeof(struct abd_counters)});
+    trace_counters(&r->trace, abd_counters(n->abd));
     (void)squeeze_release(r, n->heap);
     abd_fini(n->abd);
     store_fini(n->store);

@@ -247,6 +247,11 @@ uint64_t client_heartbeats_heard(const struct avo_client *c)
     return c->core == NULL ? 0 : core_counters(c->core)->heartbeats_heard;
 }
 
+bool client_take_fallbacks(struct avo_client *c, struct txn_fallbacks *ret)
+{
+    return c->txns != NULL && txns_take_fallbacks(c->txns, ret);
+}
+
 void client_txn_serve_proxy(struct avo_txn *t)
 {
     txn_serve_proxy(t->life);

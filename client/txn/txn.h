@@ -13,6 +13,7 @@
  */
 
 #include "client/core/core_reserve.h"
+#include "client/txn/fallback.h"
 #include "common/siphash.h"
 #include "trusted/wire/batch_wire.h"
 #include "trusted/wire/txn_wire.h"
@@ -54,6 +55,8 @@ void txns_abort_all(struct txns *x);
 bool txns_are_idle(const struct txns *x);
 /* Steps that are under way or queued. */
 uint32_t txns_steps_left(const struct txns *x);
+/* Takes the counts of commits that have used intents since the last call. False: there are none. */
+bool txns_take_fallbacks(struct txns *x, struct txn_fallbacks *ret);
 
 enum txn_event_kind { TXN_GOT = 1, TXN_ENDED, TXN_SWEPT };
 

@@ -467,7 +467,7 @@ static bool is_one_write(const struct txn *t)
            !t->keys->has_intent && t->keys->job.kind == NULL;
 }
 
-static bool should_stage(const struct txn *t)
+static bool should_stage(struct txn *t)
 {
     if (t->has_receipt) {
         return is_named(&t->reserved_name);
@@ -485,6 +485,7 @@ void txn_commit_unstaged(struct txn *t)
     } else if (t->writes_n == 0) {
         place_all(t);
     } else {
+        txn_count_fallback(t);
         t->state = TXN_OPENING;
     }
 }

@@ -116,6 +116,7 @@ struct txn {
     enum txn_state state;
     enum err failure;
     uint8_t lacks;
+    enum txn_fallback fallback;
     bool is_read_only, holds, is_muted, is_freed;
     bool is_small, is_large;
     bool only_removes;
@@ -151,6 +152,8 @@ struct txns {
     bool retires, owes_sweep;
     bool has_waiting_stages;    /* They wait for a SETTLE of this client. */
     bool avoids_staged_receipt; /* The last commit with one was declined. */
+    bool has_fallbacks;
+    struct txn_fallbacks fallbacks;
     uint8_t digest_key[SIPHASH_KEY_LEN];
 };
 
@@ -247,7 +250,10 @@ void txn_advance(struct txn *t);
 
 /* ---- txn_stage.c ---- */
 
-bool txn_may_stage(const struct txn *t);
+/* If a transaction that writes may not, this notes the reason in it. */
+bool txn_may_stage(struct txn *t);
+/* Its commit begins to use intents. */
+void txn_count_fallback(const struct txn *t);
 /* In STAGING: sends the commit, unless it has to wait. */
 void txn_stage(struct txn *t);
 void txns_resume_stages(struct txns *x);

@@ -2,7 +2,7 @@
 /* Commits a transaction by one request, where the cluster can stage it (STG-1). If the replicas
  * decline, the same commit goes on with intents. */
 #include "client/txn/txn_internal.h"
-
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "trusted/wire/commit_wire.h"
 
@@ -72,20 +72,63 @@ static bool has_reads(const struct txn *t)
     return k != NULL;
 }
 
-/* Quorum reads validate a reader in one round trip too, unless it has read near. */
-bool txn_may_stage(const struct txn *t)
+static enum txn_fallback find_obstacle(const struct txn *t)
 {
     const struct core *core = t->txns->config.core;
-    size_t len;
 
-    if (!core_stages_commits(core) || t->holds || t->record != NULL || t->jobs_n != 0 ||
-        t->ranges != NULL || t->keys_n > COMMIT_KEYS_MAX ||
-        (t->writes_n == 0 && !has_near_reads(t))) {
+    if (!core_stages_commits(core)) {
+        return FALLBACK_CLUSTER;
+    }
+    if (t->keys_n > COMMIT_KEYS_MAX ||
+        COMMIT_NAME_LEN + body_len(t) > lesser(core_value_max(core), COMMIT_BYTES_MAX)) {
+        return FALLBACK_SIZE;
+    }
+    if (t->ranges != NULL) {
+        return FALLBACK_SCAN;
+    }
+    if (t->holds || t->record != NULL || t->jobs_n != 0) {
+        return t->is_large ? FALLBACK_LONG : FALLBACK_LOCKED;
+    }
+    return FALLBACK_NONE;
+}
+
+/* The first reason stays. A receipt is asked for again once the record for its intents is open, and
+ * that record is not why it needs them. */
+static void note_fallback(struct txn *t, enum txn_fallback reason)
+{
+    if (t->fallback == FALLBACK_NONE) {
+        t->fallback = reason;
+    }
+}
+
+bool txn_may_stage(struct txn *t)
+{
+    enum txn_fallback obstacle;
+
+    /* Quorum reads validate a reader in one round trip too, unless it has read near. */
+    if (t->writes_n == 0 && (!has_near_reads(t) || body_len(t) == 0)) {
         return false;
     }
-    len = body_len(t);
-    return len != 0 && len + COMMIT_NAME_LEN <= core_value_max(core) &&
-           len + COMMIT_NAME_LEN <= COMMIT_BYTES_MAX;
+    obstacle = find_obstacle(t);
+    note_fallback(t, obstacle);
+    return obstacle == FALLBACK_NONE;
+}
+
+void txn_count_fallback(const struct txn *t)
+{
+    t->txns->fallbacks.by_reason[t->fallback]++;
+    t->txns->has_fallbacks = true;
+}
+
+bool txns_take_fallbacks(struct txns *x, struct txn_fallbacks *ret)
+{
+    if (!x->has_fallbacks) {
+        return false;
+    }
+    *ret = x->fallbacks;
+    x->fallbacks = (struct txn_fallbacks){0};
+    x->has_fallbacks = false;
+    return true;
 }
 
 static enum err submit_commit(struct txns *x, struct job *j)
@@ -136,6 +179,7 @@ static void was_staged(struct txns *x, struct job *j, const struct core_completi
     } else if (is_conflict && has_reads(t)) {
         txn_fail(t, ERR_CONFLICT, 0);
     } else if (!may_succeed || ++t->stages_n == ATTEMPTS_MAX) {
+        note_fallback(t, may_succeed ? FALLBACK_ABORTED : FALLBACK_DECLINED);
         txn_commit_unstaged(t);
     }
 }
@@ -191,10 +235,17 @@ bool txn_reserve_name(struct txn *t, struct txn_receipt *r)
     struct core_reservation name;
 
     x->avoids_staged_receipt = false;
-    if (is_avoided || t->writes_n == 0 || !txn_may_stage(t) ||
-        core_reserve(x->config.core, x->now_ns, commit_key(),
+    if (t->writes_n == 0 || !txn_may_stage(t)) {
+        return false;
+    }
+    if (is_avoided) {
+        note_fallback(t, FALLBACK_DECLINED);
+        return false;
+    }
+    if (core_reserve(x->config.core, x->now_ns, commit_key(),
                      (uint32_t)((txn_deadline_from(t, x->now_ns) - x->now_ns) / MS + wait_ms),
                      &name) != OK) {
+        note_fallback(t, FALLBACK_FORWARDED);
         return false;
     }
     *r = (struct txn_receipt){.reservation = name, .txn = t};

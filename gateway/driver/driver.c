@@ -160,6 +160,25 @@ static void start_asks(struct driver_user *d)
     }
 }
 
+static void count_fallbacks(const struct driver_user *d)
+{
+    struct engine_counters *n = &d->engine->counters;
+    struct txn_fallbacks taken;
+
+    _Static_assert(FALLBACK_N == 9, "each reason has a counter below");
+    if (!client_take_fallbacks(d->client, &taken)) {
+        return;
+    }
+    n->fallbacks_cluster += taken.by_reason[FALLBACK_CLUSTER];
+    n->fallbacks_size += taken.by_reason[FALLBACK_SIZE];
+    n->fallbacks_scan += taken.by_reason[FALLBACK_SCAN];
+    n->fallbacks_long += taken.by_reason[FALLBACK_LONG];
+    n->fallbacks_locked += taken.by_reason[FALLBACK_LOCKED];
+    n->fallbacks_declined += taken.by_reason[FALLBACK_DECLINED];
+    n->fallbacks_aborted += taken.by_reason[FALLBACK_ABORTED];
+    n->fallbacks_forwarded += taken.by_reason[FALLBACK_FORWARDED];
+}
+
 static void collect(struct driver_user *d)
 {
     static struct avo_result
@@ -167,6 +186,7 @@ static void collect(struct driver_user *d)
     size_t n = avo_collect(d->client, results, RESULTS_MAX, 0);
     bool was_connected = is_connected(d);
 
+    count_fallbacks(d);
     engine_set_epoch(d->engine, &d->user, client_config_epoch(d->client));
     d->user.are_disks_full = client_are_disks_full(d->client);
     if (d->heartbeats_heard != client_heartbeats_heard(d->client)) {

@@ -56,6 +56,14 @@ static enum err update_expired_key(uint64_t plant, bool at_home)
     world_settle(w);
     assert_true(w->replies[user].have);
     status = w->replies[user].status;
+    if (status == COMMIT_DECLINED) { /* The replica that knows the reason counts it. */
+        assert_int_equal(world_counters(w, HOME)->commits_declined, 1);
+        assert_int_equal(world_counters(w, HOME)->declined_expiry, at_home);
+        assert_int_equal(world_counters(w, 1)->declined_expiry +
+                             world_counters(w, 2)->declined_expiry,
+                         !at_home);
+        assert_int_equal(world_counters(w, HOME)->declined_other, 0);
+    }
     world_close(w);
     return status;
 }

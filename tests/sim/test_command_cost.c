@@ -372,9 +372,56 @@ static void a_cached_root_is_used_only_while_it_is_current(void **state)
     assert_false(sees_another_gateways_write(CORE_PLANT_CACHE_ANY_VERSION));
 }
 
+static uint64_t all_fallbacks(void)
+{
+    const struct engine_counters *n = proxy_counters(gateways[0]);
+
+    return n->fallbacks_cluster + n->fallbacks_size + n->fallbacks_scan + n->fallbacks_long +
+           n->fallbacks_locked + n->fallbacks_declined + n->fallbacks_aborted +
+           n->fallbacks_forwarded;
+}
+
+/* Runs a MULTI with this command, and with so many SETs of 4,000 bytes. */
+static void run_multi(const char *command, unsigned sets_n)
+{
+    static const uint8_t value[4000];
+
+    queue(0, "multi");
+    queue(0, "%s", command);
+    for (unsigned i = 0; i < sets_n; i++) {
+        char key[16];
+
+        (void)snprintf(key, sizeof(key), "k%u", i);
+        proxy_command(gateways[0],
+                      (struct bytes[]){word_of("set"), word_of(key), {value, sizeof(value)}}, 3);
+    }
+    queue(0, "exec");
+    await(0, sets_n + 3);
+}
+
+static void commits_with_intents_are_counted_by_reason(void **state)
+{
+    const struct engine_counters *n;
+    uint64_t before;
+
+    (void)state;
+    open_zones(0, 0);
+    n = proxy_counters(gateways[0]);
+    before = all_fallbacks();
+    run_multi("incr n", 2);
+    assert_int_equal(all_fallbacks(), before);
+    run_multi("keys x*", 2);
+    assert_int_equal(n->fallbacks_scan, 1);
+    run_multi("incr n", 300);
+    assert_int_equal(n->fallbacks_size, 1);
+    assert_int_equal(all_fallbacks(), before + 2);
+    trips_close(trips);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(commits_with_intents_are_counted_by_reason),
         cmocka_unit_test(a_field_costs_far_less_than_its_hash),
         cmocka_unit_test(a_member_of_a_large_set_costs_less_than_a_page),
         cmocka_unit_test(one_user_may_fill_most_of_a_large_cache),

@@ -313,13 +313,15 @@ static RESULT stage(struct abd *a, struct abd_op *op, struct bytes items, enum s
     if ((size.writes_n != 0) != is_named(&op->name) || abd_stage_find(a, &op->name) != NULL) {
         return ERR_USAGE;
     }
+    if (!may_stage(a, size.writes_n != 0)) {
+        return abd_stage_decline(&a->counters.declined_paused);
+    }
     /* STORE-29: each result is admitted alone, and each other home may be staging as much. The
      * partner checks this too, because the home may lack the latest commits. */
-    if (!may_stage(a, size.writes_n != 0) ||
-        (size.writes_n > 1 &&
-         (size.result_bytes + abd_stages_unapplied_bytes(a, 0)) * a->config.members_n >
-             store_headroom(a->store))) {
-        return COMMIT_DECLINED;
+    if (size.writes_n > 1 &&
+        (size.result_bytes + abd_stages_unapplied_bytes(a, 0)) * a->config.members_n >
+            store_headroom(a->store)) {
+        return abd_stage_decline(&a->counters.declined_space);
     }
     TRY(abd_stage_open(a, op, &size, role == STAGE_HOME ? COMMIT_NAME_LEN + items.n : 0, out));
     s = op->stage;
@@ -341,20 +343,6 @@ static RESULT stage(struct abd *a, struct abd_op *op, struct bytes items, enum s
     return abd_stage_hold(a, s, abd_stage_results(op));
 }
 
-/* What a client is told when the home or the partner has not staged its commit. */
-static enum err refusal(struct abd *a, enum err why)
-{
-    if (why == ERR_MISMATCH || why == ERR_HELD || why == ERR_LOST) {
-        a->counters.commit_conflicts++;
-        return ERR_MISMATCH;
-    }
-    if (why == ERR_BUSY || why == ERR_CLOSED || why == ERR_EPOCH) {
-        return ERR_BUSY;
-    }
-    a->counters.commits_declined++;
-    return COMMIT_DECLINED;
-}
-
 RESULT abd_stage_start(struct abd *a, struct abd_op *op, const struct client_request *r,
                        struct abd_out *out)
 {
@@ -373,7 +361,7 @@ RESULT abd_stage_start(struct abd *a, struct abd_op *op, const struct client_req
     err = stage(a, op, r->value, STAGE_HOME, out);
     err = err == OK ? abd_next_tag(a, commit_key(), &above) : err;
     if (err != OK) {
-        return refusal(a, err);
+        return abd_stage_refusal(a, err);
     }
     /* STG-1: the home and its partner are a majority. */
     CHECK(a->quorum.need == 2 && partner != a->config.self);
@@ -415,11 +403,11 @@ static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_
 
     CHECK(op->stage->role == STAGE_HOME);
     if (m != NULL && m->kind == PEER_REFUSED) {
-        drop(a, op, refusal(a, m->err), out); /* The question was asked once (RPC-1). */
+        drop(a, op, abd_stage_refusal(a, m->err), out); /* The question was asked once (RPC-1). */
     } else if (!is_named(&op->name)) {
         const enum err err = is_yes ? check_again(a, op) : ERR_BUSY;
 
-        drop(a, op, err == OK ? OK : refusal(a, err), out);
+        drop(a, op, err == OK ? OK : abd_stage_refusal(a, err), out);
     } else if (is_yes && abd_stage_accept(a, &op->name, m->tag) == OK) {
         a->counters.commits_staged++;
         a->counters.txn_commits += op->stage->holds_n > 1;

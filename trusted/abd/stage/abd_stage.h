@@ -28,6 +28,13 @@ struct stage_size {
     size_t result_bytes; /* at most, with the name */
 };
 
+/* Counts the reason where it is known, because the partner's answer does not carry it. */
+static inline enum err abd_stage_decline(uint64_t *reason)
+{
+    (*reason)++;
+    return COMMIT_DECLINED;
+}
+
 /* Measures the items. MALFORMED, or TOO_BIG. */
 RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
                          struct stage_size *ret);
@@ -36,6 +43,8 @@ RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_rol
  * version. HELD: another commit holds a key. BUSY: ask again soon. */
 RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role,
                           struct writer *results, struct writer *request);
+/* What a client is told when the home or the partner has not staged its commit. */
+enum err abd_stage_refusal(struct abd *a, enum err why);
 /* STG-3: stores results, under the commit's tag or the successors of their bases. New times to live
  * have run for `age_ms`. Returns the length of those that were stored before memory ran out. */
 size_t abd_stage_apply(struct abd *a, struct bytes results, struct tag tag, uint64_t age_ms,

@@ -75,23 +75,26 @@ static RESULT open_base(struct abd *a, const struct commit_item *m, enum hold_ru
 }
 
 /* A replica that is only behind declines, because intents will bring it up to date. */
-static enum err mismatch(struct tag held, struct tag wanted)
+static enum err mismatch(struct abd *a, struct tag held, struct tag wanted)
 {
-    return tag_compare(held, wanted) > 0 ? ERR_MISMATCH : COMMIT_DECLINED;
+    if (tag_compare(held, wanted) > 0) {
+        return ERR_MISMATCH;
+    }
+    return abd_stage_decline(&a->counters.declined_behind);
 }
 
 /* The home compares versions, and tells the others which tag it holds. */
-static RESULT compare_version(struct commit_item *m, const struct base *b)
+static RESULT compare_version(struct abd *a, struct commit_item *m, const struct base *b)
 {
     const struct tag version = tag_before(b->entry.tag, b->head.undone);
     const bool is_absent = b->entry.tombstone || tag_is_zero(b->entry.tag);
 
     if (commit_item_has(m, COMMIT_IF_ABSENT) && !is_absent) {
-        return mismatch(version, m->base);
+        return mismatch(a, version, m->base);
     }
     if (commit_item_has(m, COMMIT_IF_VERSION) &&
         (is_absent || tag_compare(version, m->base) != 0)) {
-        return mismatch(version, m->base);
+        return mismatch(a, version, m->base);
     }
     m->base = b->entry.tag;
     m->flags = (uint8_t)((m->flags & ~COMMIT_IF_ABSENT) | COMMIT_IF_VERSION);
@@ -124,21 +127,21 @@ static RESULT check_base(struct abd *a, struct commit_item *m, enum stage_role r
     }
     if (role == STAGE_PARTNER && tag_compare(b->entry.tag, m->base) != 0 &&
         (writes || !abd_has_plant(a, ABD_PLANT_STAGE_READS_UNCHECKED))) {
-        return mismatch(b->entry.tag, m->base);
+        return mismatch(a, b->entry.tag, m->base);
     }
     TRY(open_base(a, m, HOLDS_RESPECTED, b));
     if (b->head.is_intent) {
-        return COMMIT_DECLINED;
+        return abd_stage_decline(&a->counters.declined_contended);
     }
-    TRY(role == STAGE_HOME ? compare_version(m, b) : OK);
+    TRY(role == STAGE_HOME ? compare_version(a, m, b) : OK);
     abd_need_flush(a, m->key); /* DUR-20 */
     if (!confirms_lease(a, m, b)) {
-        return COMMIT_DECLINED;
+        return abd_stage_decline(&a->counters.declined_expiry);
     }
     /* An accepted proposal may be decided, and would then have the same tag as this write. */
     if (writes && abd_rmw_accepted(a, m->key, m->base, &proposal) &&
         !abd_has_plant(a, ABD_PLANT_STAGE_IGNORES_PROPOSALS)) {
-        return COMMIT_DECLINED;
+        return abd_stage_decline(&a->counters.declined_contended);
     }
     /* STG-16: a commit is faster than a round of Paxos, which would otherwise never succeed. */
     return writes && role == STAGE_HOME && abd_rmw_has_rival(a, m->key) ? ERR_MISMATCH : OK;
@@ -192,6 +195,7 @@ static RESULT put_result(struct abd *a, const struct commit_item *m, enum stage_
     /* A value with a lease leaves one successor for its tombstone. */
     if (has_base && (!abd_has_successors(a, m->base, 2) ||
                      value_lease_age(tag_after(m->base, 1), &h) == UINT32_MAX)) {
+        a->counters.declined_other += role != STAGE_OTHER;
         return COMMIT_DECLINED;
     }
     TRY(role == STAGE_OTHER ? OK : admit(a, &result, role, m->ttl_ms != 0));
@@ -209,6 +213,7 @@ static RESULT put_result(struct abd *a, const struct commit_item *m, enum stage_
     if (b->value.n == 0 ||
         !patch_apply(value_body(b->entry.headed, (struct bytes){b->value.p, b->value.n}), m->value,
                      (struct mbytes){w->to.p + w->len, body_len(m)})) {
+        a->counters.declined_other += role != STAGE_OTHER;
         return COMMIT_DECLINED;
     }
     w->len += body_len(m);
@@ -276,6 +281,26 @@ RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role rol
     CHECK(!results->failed);
     CHECK(request == NULL || !request->failed);
     return OK;
+}
+
+enum err abd_stage_refusal(struct abd *a, enum err why)
+{
+    if (why == ERR_MISMATCH || why == ERR_HELD || why == ERR_LOST) {
+        a->counters.commit_conflicts++;
+        return ERR_MISMATCH;
+    }
+    if (why == ERR_BUSY || why == ERR_CLOSED || why == ERR_EPOCH) {
+        return ERR_BUSY;
+    }
+    a->counters.commits_declined++;
+    if (why == ERR_TOO_BIG) {
+        a->counters.declined_size++;
+    } else if (why == ERR_ENCLAVE_MEMORY || why == ERR_HOST_MEMORY || why == ERR_FULL) {
+        a->counters.declined_space++;
+    } else if (why != COMMIT_DECLINED) {
+        a->counters.declined_other++;
+    }
+    return COMMIT_DECLINED;
 }
 
 /* ---- applying (STG-3) ---- */
