@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A replica whose host destroyed cold pages of its index says nothing about their keys: ABD-20. */
 #include "tests/abd/abd_world.h"
+#include "trusted/store/store_holds.h"
 #include "trusted/wire/batch_wire.h"
 
 #include <setjmp.h>
@@ -207,10 +208,38 @@ static void lists_of_keys_are_whole_or_refused(void **state)
     world_close(w);
 }
 
+/* STG-4: the client is told to ask again, whatever else the replica has lost. */
+static void a_held_key_is_not_called_lost(void **state)
+{
+    struct world *w = open_robbed(3);
+    struct store *store = w->nodes[0].store;
+    struct store_hold hold = {.owner = 1, .writes = true};
+    struct store_entry e;
+    unsigned i = 0;
+
+    (void)state;
+    (void)a_lost_key(w);
+    while (is_lost(w, i)) {
+        i++;
+        assert_true(i < KEYS);
+    }
+    hold.key = bytes_of(key_of(i));
+    store_hold(store, &hold);
+    const uint32_t user = world_get(w, 0, key_of(i), 1000);
+
+    world_settle(w);
+    assert_true(world_is(w, user, ERR_BUSY, NULL));
+    assert_int_equal(store_find_with(store, hold.key, HOLDS_BYPASSED, &e), OK);
+    assert_int_equal(store_find(store, hold.key, &e), ERR_HELD);
+    store_release(store, &hold);
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nobody_calls_a_lost_key_absent),
+        cmocka_unit_test(a_held_key_is_not_called_lost),
         cmocka_unit_test(a_robbed_replica_is_no_vote),
         cmocka_unit_test(operations_go_on_through_the_others),
         cmocka_unit_test(lists_of_keys_are_whole_or_refused),
