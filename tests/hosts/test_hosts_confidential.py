@@ -2,6 +2,7 @@
 """The procedure of docs/operate/confidential.md on three machines: under gramine-direct if that is in PATH, and
 otherwise under its stand-in. The emulation cannot hide the CAS's seal key or the key of the software platform."""
 
+import contextlib
 import json
 import os
 import re
@@ -153,27 +154,33 @@ class Confidential(ConfidentialCase):
 
 @HOSTS
 class OneMachineFails(ConfidentialCase):
-    def recovers_and_stays(self, host, former):
-        self.eventually("a new replica joins", lambda: self.member(host.number).get("incarnation", 0) > former, SLOW_S)
+    def starts(self):
+        return {h.number: (h.data / "log/supervisor.log").read_text().count(f"node {h.number} started") for h in self.hosts[1:]}
+
+    def incarnation(self, host):
+        """0 while the CAS has no leader."""
+        members = self.members().get("members", [])
+        return next((m["incarnation"] for m in members if m["node"] == host.number), 0)
+
+    @contextlib.contextmanager
+    def one_restart_of(self, host):
+        former, expected = self.incarnation(host), self.starts()
+        expected[host.number] += 1
+        yield
+        self.eventually("a new replica joins", lambda: self.incarnation(host) > former, SLOW_S)
         self.serves()
-
-        def processes():
-            return [h.pid(name) for h in self.hosts[1:] for name in (f"node-{h.number}", "gateway")]
-
-        before, until = processes(), time.monotonic() + WATCH_S
+        until = time.monotonic() + WATCH_S
         while time.monotonic() < until:
-            self.assertEqual(processes(), before, "a restart that nobody ordered")
+            self.assertEqual(self.starts(), expected, "a restart that nobody ordered")
             time.sleep(1)
-        self.assertNotIn(f"killing node {host.number}", (host.data / "log/supervisor.log").read_text())
 
     def test_its_new_replica_stays_after_a_reset_and_after_a_crash(self):
         self.follow_the_page()
         self.serves()
         _, _, crashed, reset = self.hosts
-        former = {node: self.member(node)["incarnation"] for node in (2, 3)}
-        reset.power_off()
-        reset.boot()
-        self.expect(self.start(reset), OK)
-        self.recovers_and_stays(reset, former[3])
-        crashed.sh(f"kill -KILL {crashed.pid('node-2')}")
-        self.recovers_and_stays(crashed, former[2])
+        with self.one_restart_of(reset):
+            reset.power_off()
+            reset.boot()
+            self.expect(self.start(reset), OK)
+        with self.one_restart_of(crashed):
+            crashed.sh(f"kill -KILL {crashed.pid('node-2')}")
