@@ -51,6 +51,9 @@ class Build:
         self.root, self.folder = root, folder
         self.compiled = {entry["output"]: entry for entry in json.loads(text_of(folder / "compile_commands.json"))}
 
+    def has_ipsec_mb(self) -> bool:
+        return any("-DHAVE_IPSEC_MB" in entry["command"] for entry in self.compiled.values())
+
     def link_map(self, program: str) -> str:
         """Symbols would not do: optimization inlines them away. A map names the objects also under LTO."""
         return (self.folder / f"{program}.map").read_text()
@@ -157,6 +160,8 @@ def sizes_table(build: Build) -> str:
 
 
 def stale_sizes(build: Build) -> Iterator[str]:
+    if not build.has_ipsec_mb():  # The table describes a release, which has it.
+        return
     table = "".join(SIZES.findall((build.root / THREAT_MODEL).read_text()))
     stated = [float(n) for n in re.findall(r"\*\*([\d.]+)\*\*", table)]
     for name, mb in zip(COUNTED, stated + [0.0] * len(COUNTED)):
@@ -187,6 +192,8 @@ def wrongly_named(build: Build, trust: dict, name: str) -> Iterator[str]:
     found = {"folders": set(example), **build.libraries(name, program.get("file", name))}
     for kind, linked in found.items():
         named = set(program.get(kind, []))
+        if not build.has_ipsec_mb():
+            named.discard("libIPSec_MB")
         for what in sorted(linked - named - {*trust["anywhere"].get(kind, []), *program.get("optional", [])}):
             yield f"{name} links {example.get(what, what)}, but its '{kind}' in scripts/trust.toml lack \"{what}\""
         # Optimization of the whole program may remove the last call into a library.
@@ -242,7 +249,7 @@ def main() -> int:
     if "--write" in sys.argv:
         page = root / THREAT_MODEL
         text = LINES.sub(lines_table(build), TABLES.sub(tables(programs), page.read_text()))
-        page.write_text(SIZES.sub(sizes_table(build), text) if is_release_system() else text)
+        page.write_text(SIZES.sub(sizes_table(build), text) if is_release_system() and build.has_ipsec_mb() else text)
     errors = [error for name in programs for error in wrongly_named(build, trust, name)]
     errors += [*wrongly_documented(root, programs), *stale_lines(build), *stale_sizes(build)]
     return tree.finish(f"what {len(programs)} programs link", errors)
