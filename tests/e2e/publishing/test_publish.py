@@ -164,7 +164,9 @@ class Publish(unittest.TestCase):
         self.assertEqual(chart.read_bytes(), self.github.assets[f"{NAME}-chart.tgz"])
         digest = self.must("skopeo", "inspect", "--format={{.Digest}}", f"docker://{self.registry}/avocado:{VERSION}").strip()
         self.assertEqual(digest, image.digest_of(folder / f"{NAME}-image.tar"))
-        self.assertEqual(self.images_of(chart), {f"{self.registry}/avocado:{VERSION}"})
+        self.assertEqual(self.images_of(chart), {f"{self.registry}/avocado:{VERSION}@{digest}"})
+        self.assertEqual(self.images_of(chart, "--set=image.repository=mirror/avocado"), {f"mirror/avocado:{VERSION}"})
+        self.assertEqual(self.images_of(chart, "--set=image.tag=7"), {f"{self.registry}/avocado:7"})
         self.assertIn(f"newName: {self.registry}/avocado".encode(), self.github.assets[f"{NAME}-kubernetes.tar"])
 
         envelope = json.loads(self.github.assets["provenance.sigstore.json"])["dsseEnvelope"]

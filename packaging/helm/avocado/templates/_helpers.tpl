@@ -137,7 +137,10 @@ topologySpreadConstraints:
 {{/* Takes the root, perhaps with a seccompProfile added. Ends inside `env`, so that a container can add to that. */}}
 {{- define "avocado.container" -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
-image: "{{ .Values.image.repository }}:{{ kindIs "string" $tag | ternary $tag (int64 $tag) }}"
+{{- $image := printf "%s:%v" .Values.image.repository (kindIs "string" $tag | ternary $tag (int64 $tag)) -}}
+{{- /* A published chart knows the digest of its own image. A copy in another registry may have another. */ -}}
+{{- $published := index .Chart.Annotations "avocado/image" | default "" -}}
+image: "{{ hasPrefix (print $image "@") $published | ternary $published $image }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
