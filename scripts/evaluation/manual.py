@@ -79,7 +79,7 @@ def headline(data: Data) -> str | None:
     if not zones or "Redis" not in zones:
         return None
     table = gateway_zones.GatewayZones().tables({name: zones[name] for name in ("gateway", "Redis")})[0]
-    rates = [row for row in table.rows if "/s" in row[0]]
+    rates = [row for row in table.rows if "/s" in str(row[0])]
     machine = data["machine"].rsplit(", Linux", 1)[0]
     return (Table(["in three zones", "Avocado", "Redis with WAIT"], rates).markdown() + "\n\n" +
             wrap(f"The zones are {gateway_zones.RTT_MS}~ms apart, and 50 clients have 16 commands in flight each. All processes "
