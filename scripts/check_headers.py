@@ -21,10 +21,11 @@ def check(root, compiler, file):
     # The public header stands in the include path of others under its own name alone.
     if not re.search(rf"^#ifndef ({guard}|{guard.split('_', 1)[1]})$", file.read_text(), re.M):
         errors.append(f"{path}:1: the include guard is not {guard}")
+    # ccache can keep the result of this form, but not of code on standard input.
     done = subprocess.run(
         [*compiler, "-std=gnu17", "-D_GNU_SOURCE", "-Wall", "-Wextra", "-fsyntax-only",
-         "-I", str(root), "-x", "c", "-"],
-        input=f'#include "{path}"\n#include "{path}"\n', capture_output=True, text=True,
+         "-I.", "-include", path, "-include", path, "-x", "c", "/dev/null"],
+        cwd=root, capture_output=True, text=True,
     )
     if done.returncode != 0:
         errors.append(f"{path}: does not compile alone:\n{done.stderr}")
