@@ -59,9 +59,9 @@ void help_overview(const struct cli *c, const struct option_spec *specs)
         print_line(cli_command_named(c, *name));
     }
     (void)puts("\nThree ways to create a cluster:\n"
-               "  On this machine, to try it:   avocado up\n"
-               "  On machines that you trust:   avocado init, then avocado join on each\n"
-               "  On untrusted hosts, in TEEs:  avocado owner init, then avocado host on each,\n"
+               "- on this machine, to try it:   avocado up\n"
+               "- on machines that you trust:   avocado init, then avocado join on each\n"
+               "- on untrusted hosts, in TEEs:  avocado owner init, then avocado host on each,\n"
                "                                then avocado owner bootstrap");
     for (enum cli_group group = 0; group < CLI_GROUPS; group++) {
         (void)printf("\n%s:\n", titles[group]);
