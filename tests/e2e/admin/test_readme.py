@@ -93,10 +93,10 @@ class Here(Readme):
 
 @unittest.skipUnless(os.environ.get("AVOCADO_FRESH"), "it builds for minutes: AVOCADO_FRESH=1 runs it")
 class NewDebian(Readme):
-    """Only the quickstart has installed or built anything there."""
+    """Only the quickstart has installed or built anything there, apart from the ccache of the test that CI runs."""
 
     def test_13(self):
-        self.follow(ROOT / "scripts/fresh", "--user", "trixie")
+        self.follow(ROOT / "scripts/fresh", "--user", "--ccache", "trixie")
 
     def test_12_from_a_tarball_with_its_tests(self):
         self.follow(ROOT / "scripts/fresh", "--user", "--tarball", "bookworm", with_tests=True)
