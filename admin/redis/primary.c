@@ -508,6 +508,12 @@ void primary_serve(struct primary *s)
     for (int i = 0; has_more && i < CHUNKS_MAX; i++) {
         has_more = link_move(&s->stream);
         s->heard_ms = has_more ? clock_now_ms() : s->heard_ms;
+        /* If FLUSHALL kills the process that has just sent the snapshot, Redis may send one more
+         * keep-alive before it closes the connection. That does not count in its offset. */
+        if (!s->has_sent_commands) {
+            drop_newlines(&s->stream);
+            s->has_sent_commands = buffer_length(&s->stream.in) > 0;
+        }
         s->received += (int64_t)buffer_length(&s->stream.in);
         backlog_add(&s->backlog, s->outcome, &s->stream.in);
     }

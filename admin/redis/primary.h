@@ -28,6 +28,7 @@ struct primary {
     int64_t received, applied, newest;
     struct backlog backlog;
     bool is_streaming;
+    bool has_sent_commands;
     unsigned attempts; /* to connect again */
     char lost[320];    /* why nothing more will arrive; "": it may */
     uint64_t heard_ms, ticked_ms;

@@ -6,6 +6,11 @@ AVOCADO_REDIS_SERVER=PROGRAM takes another server than the system's.
 
 import json
 import random
+import select
+import socket
+import socketserver
+import threading
+import types
 
 from cluster import HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Cluster, free_ports
 from gateway import request, server_certificate
@@ -187,6 +192,32 @@ class Servers(Case):
         source("flushall")
         self.expect(self.ended(process), USAGE, "--merge")
         self.assertEqual(self.redis("get", "mine"), b"1")
+
+    def test_a_keep_alive_after_the_snapshot_is_no_command(self):
+        source, was_cut = Redis(self), threading.Event()
+
+        class Relay(socketserver.BaseRequestHandler):
+            """Does what Redis does when its snapshot process is killed at the last moment."""
+
+            def handle(self):
+                with socket.create_connection(("127.0.0.1", source.port)) as server:
+                    other = {server: self.request, self.request: server}
+                    while data := (ready := select.select(list(other), [], [])[0][0]).recv(65536):
+                        if b"\r\nACK\r\n" in data and not was_cut.is_set():
+                            self.request.sendall(b"\n")
+                            was_cut.set()
+                            return
+                        other[ready].sendall(data)
+
+        relay = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay))
+        threading.Thread(target=relay.serve_forever).start()
+        self.addCleanup(relay.shutdown)
+        process = self.follow(types.SimpleNamespace(url=f"redis://127.0.0.1:{relay.server_address[1]}"))
+        self.assertTrue(was_cut.wait(HANG_S))
+        source("set", "a", 1)
+        self.eventually("the write arrives", lambda: process.poll() is not None or self.redis("get", "a") == b"1")
+        self.switch(process)
+        self.assert_same(self.redis, source)
 
     def test_a_source_that_cannot_go_on_is_told(self):
         source = Redis(self)
