@@ -233,10 +233,11 @@ class Run:
                 self.say(f"  {job.stage.name}: {' '.join(lines[-1].split())[:80]}")
 
     def stop(self) -> None:
-        """Tests stop their clusters on SIGINT."""
+        """Tests stop their clusters on SIGINT. Meson then ends only one test, and needs SIGTERM too."""
         self.is_stopped = True
         for process in [job.process for job in self.running]:
-            if process is not None:
-                with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
-                    os.killpg(process.pid, signal.SIGINT)
-                    process.wait(30)
+            for number in (signal.SIGINT, signal.SIGTERM):
+                if process is not None and process.poll() is None:
+                    with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
+                        os.killpg(process.pid, number)
+                        process.wait(30)

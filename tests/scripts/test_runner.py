@@ -56,7 +56,7 @@ class Runner(unittest.TestCase):
         self.expect("scripts/test --ci --resume", 0, "e2e")
 
     def test_an_interrupted_stage_has_not_passed(self):
-        self.expect("""unit='trap "exit 0" INT; kill $PPID; while :; do sleep 1; done' scripts/test --ci""", 130, "lint tidy unit")
+        self.expect("""unit='trap "exit 0" INT TERM; kill $PPID; while :; do sleep 1; done' scripts/test --ci""", 130, "lint tidy unit")
         self.expect("scripts/test --ci --resume", 0, "unit e2e")
 
     def test_ci_always_runs_all(self):
