@@ -96,6 +96,10 @@ static const struct cli_command cli_commands[] = {
      "Shows load, latency, memory and alarms, live in the terminal.", cmd_top},
     {CLI_CLUSTER, "console", "[--dir D | --cluster FILE] [--port P] [OPTION...]",
      "Serves a page on loopback with the live state of the cluster.", cmd_console},
+    {CLI_CLUSTER, "exporter", "[--dir D | --cluster FILE] [--listen [IP:]PORT] [OPTION...]",
+     "Serves the metrics of the whole cluster for Prometheus. It needs a client with the right "
+     "'status'.",
+     cmd_exporter},
     {CLI_CLUSTER, "member",
      "list | add [N] | remove N | replace N [BY] | factor R | lost N | "
      "zone MEMBER=ZONE... | replace-after SECONDS | accept-loss",

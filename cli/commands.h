@@ -84,6 +84,7 @@ int cmd_status(struct cli *c, int argc, char **argv);
 int cmd_kubernetes(struct cli *c, int argc, char **argv);
 int cmd_ready(struct cli *c, int argc, char **argv);
 int cmd_top(struct cli *c, int argc, char **argv);
+int cmd_exporter(struct cli *c, int argc, char **argv);
 int cmd_console(struct cli *c, int argc, char **argv);
 int cmd_attest(struct cli *c, int argc, char **argv);
 int cmd_doctor(struct cli *c, int argc, char **argv);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado status: one survey of the cluster, and its view. */
 #include "cli/commands.h"
+#include "cli/status/cluster_metrics.h"
 #include "cli/status/source.h"
 #include "cli/status/status_connections.h"
 #include "cli/status/status_print.h"
@@ -11,6 +12,7 @@
 #include <unistd.h>
 
 enum { TIMEOUT_MS = 5000, SETTLE_MS = 2500, SETTLE_PAUSE_US = 100000 };
+enum { GATEWAYS_MS = 8000, GATEWAYS_PAUSE_US = 500000 };
 
 struct form {
     bool connections, metrics, with_udp;
@@ -34,6 +36,28 @@ static enum avo_status outcome(const struct source *from, const struct survey *s
     return field_flag(view, "majority") && (has_report || !counts) ? AVO_OK : AVO_UNAVAILABLE;
 }
 
+/* Gateways report only while somebody asks, so the first request has to wait for them. */
+static void print_metrics(const struct cli *c, const struct source *from, const struct survey *s)
+{
+    const uint64_t until_ms = clock_now_ms() + (c->timeout_ms == 0 ? GATEWAYS_MS : c->timeout_ms);
+    uint64_t expected = metrics_gateways_running(s->health);
+    struct gateway_reports gateways = {0};
+
+    if (expected == 0 && s->is_local && s->gateway_process == NODE_ALIVE) {
+        expected = 1;
+    }
+    while (s->health != NULL) {
+        gateway_reports_refresh(&gateways, from, false);
+        if (gateways.all == NULL || json_object_size(gateways.all) >= expected ||
+            clock_now_ms() >= until_ms) {
+            break;
+        }
+        (void)usleep(GATEWAYS_PAUSE_US);
+    }
+    cluster_metrics_write(&(struct metrics){.to = stdout}, s, &gateways);
+    gateway_reports_clear(&gateways);
+}
+
 static int print(const struct cli *c, const struct source *from, const struct survey *s,
                  struct form form)
 {
@@ -53,7 +77,7 @@ static int print(const struct cli *c, const struct source *from, const struct su
     } else if (c->json) {
         status_print_json(s, view, avo_status_name(status), error);
     } else if (form.metrics) {
-        status_print_metrics(s);
+        print_metrics(c, from, s);
     } else {
         status_print_text(view);
         for (size_t i = 0; form.connections && i < s->nodes_n; i++) {

@@ -79,7 +79,7 @@ void gateway_reports_refresh(struct gateway_reports *r, const struct source *s, 
     if (err != OK) {
         gateway_reports_clear(r);
         r->why = why;
-        r->retry_ms = err == ERR_UNAVAILABLE ? 0 : clock_now_ms() + REFUSED_PAUSE_MS;
+        r->retry_ms = err == ERR_POLICY ? clock_now_ms() + REFUSED_PAUSE_MS : 0;
         return;
     }
     all = json_object();

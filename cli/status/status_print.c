@@ -4,7 +4,6 @@
 #include "admin/protection.h"
 #include "common/slots.h"
 #include "os/json_field.h"
-#include "os/net/metrics.h"
 
 #include <inttypes.h>
 
@@ -259,33 +258,4 @@ void status_print_json(const struct survey *s, const json_t *view, const char *s
         cli_json_bytes(o, "error", error, strlen(error));
     }
     cli_json_print(o);
-}
-
-/* ---- metrics ---- */
-
-void status_print_metrics(const struct survey *s)
-{
-    const struct metrics m = {.to = stdout};
-    struct metrics_node nodes[CLUSTER_MAX] = {0};
-    const json_t *members = json_object_get(s->health, "nodes");
-    size_t n = s->nodes_n > 0 ? s->nodes_n : json_array_size(members);
-    char names[CLUSTER_MAX][16];
-
-    n = n < CLUSTER_MAX ? n : CLUSTER_MAX;
-    (void)puts("# HELP avocado_up 1 if the node answered.\n# TYPE avocado_up gauge");
-    for (size_t i = 0; i < n; i++) {
-        (void)snprintf(names[i], sizeof(names[i]), "%u",
-                       s->nodes_n > 0 ? s->nodes[i].node
-                                      : (unsigned)field_number(json_array_get(members, i), "node"));
-        nodes[i] = (struct metrics_node){names[i], s->nodes[i].report.json};
-        (void)printf("avocado_up{node=\"%s\"} %d\n", names[i], nodes[i].report != NULL);
-    }
-    metrics_nodes(&m, nodes, n);
-    if (s->health != NULL) {
-        (void)printf("# HELP avocado_emergency 1 while the policy's emergency rules are in force.\n"
-                     "# TYPE avocado_emergency gauge\navocado_emergency %d\n",
-                     !field_is(s->health, "emergency_until", ""));
-    }
-    metrics_protection(&m, s->health);
-    metrics_zones(&m, s->health);
 }

@@ -2,7 +2,7 @@
 #ifndef CLI_STATUS_STATUS_PRINT_H
 #define CLI_STATUS_STATUS_PRINT_H
 
-/* The three forms in which `avocado status` prints a survey and its view. */
+/* The forms in which `avocado status` prints a survey and its view. */
 
 #include "admin/owner.h"
 #include "cli/status/view.h"
@@ -11,7 +11,6 @@ void status_print_text(const json_t *view);
 /* `error`: why the exit code is not 0, although the cluster may serve; or NULL. */
 void status_print_json(const struct survey *s, const json_t *view, const char *status,
                        const char *error);
-void status_print_metrics(const struct survey *s);
 
 /* "joining 40%", as all tables write a node's state. */
 const char *status_node_state(const json_t *node, char to[static 32]);

@@ -140,15 +140,11 @@ static json_t *users_json(const struct engine *e)
 
 void report_write_metrics(struct gateway *g, const struct metrics *m)
 {
-    json_t *counters = counters_json(g), *commands = commands_json(&g->engine);
-    json_t *users = users_json(&g->engine);
+    json_t *reports = json_pack("{s:{s:o,s:o,s:o}}", "", "counters", counters_json(g), "commands",
+                                commands_json(&g->engine), "users", users_json(&g->engine));
 
-    metrics_section(m, "gateway", counters);
-    metrics_labelled(m, "gateway_command", "command", commands);
-    metrics_labelled(m, "gateway_user", "user", users);
-    json_decref(counters);
-    json_decref(commands);
-    json_decref(users);
+    metrics_gateways(m, reports);
+    json_decref(reports);
 }
 
 /* ---- the report ---- */

@@ -2,6 +2,7 @@ os_net_deps = [os_dep, jansson, libevent, openssl]
 os_net_lib = static_library('os_net', files(
     'http_get.c',
     'metrics.c',
+    'metrics_cas.c',
     'metrics_latency.c',
     'metrics_port.c',
     'ports.c',

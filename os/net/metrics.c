@@ -109,24 +109,54 @@ void metrics_section(const struct metrics *m, const char *section, const json_t 
     }
 }
 
-void metrics_labelled(const struct metrics *m, const char *section, const char *label, json_t *rows)
+void metrics_gauge(const struct metrics *m, const char *name, uint64_t value, const char *help)
+{
+    (void)fprintf(m->to, "# HELP %s %s\n# TYPE %s gauge\n%s %" PRIu64 "\n", name, help, name, name,
+                  value);
+}
+
+bool metrics_add_label(char labels[static METRICS_LABELS_MAX], const char *name, const char *value)
+{
+    const size_t used = strlen(labels), left = METRICS_LABELS_MAX - used;
+    const int n = snprintf(labels + used, left, "%s%s=\"%s\"", used == 0 ? "" : ",", name, value);
+
+    return (size_t)n < left && strpbrk(value, "\"\\\n") == NULL;
+}
+
+/* Writes a sample for each member of `rows`, whose name becomes the value of a further label. */
+static void print_rows(struct family *f, const char *common, const struct counter *c,
+                       const char *label, json_t *rows)
+{
+    const char *name;
+    const json_t *row;
+
+    json_object_foreach(rows, name, row)
+    {
+        char labels[METRICS_LABELS_MAX];
+
+        (void)snprintf(labels, sizeof(labels), "%s", common);
+        if (metrics_add_label(labels, label, name)) {
+            print_sample(f, labels, json_object_get(row, c->name));
+        }
+    }
+}
+
+void metrics_gateways(const struct metrics *m, json_t *reports)
 {
     for (const struct counter *c = counters; c->name != NULL; c++) {
-        struct family f;
-        const char *name;
-        const json_t *row;
+        struct family f = family_of(m, c);
+        const char *labels;
+        const json_t *report;
 
-        if (strcmp(c->section, section) != 0) {
-            continue;
-        }
-        f = family_of(m, c);
-        json_object_foreach(rows, name, row)
+        json_object_foreach(reports, labels, report)
         {
-            char labels[2 * LABELS_MAX];
-            const int n = snprintf(labels, sizeof(labels), "%s=\"%s\"", label, name);
-
-            if ((size_t)n < sizeof(labels) && strpbrk(name, "\"\\\n") == NULL) {
-                print_sample(&f, labels, json_object_get(row, c->name));
+            if (strcmp(c->section, "gateway") == 0) {
+                print_sample(&f, labels,
+                             json_object_get(json_object_get(report, "counters"), c->name));
+            } else if (strcmp(c->section, "gateway_command") == 0) {
+                print_rows(&f, labels, c, "command", json_object_get(report, "commands"));
+            } else if (strcmp(c->section, "gateway_user") == 0) {
+                print_rows(&f, labels, c, "user", json_object_get(report, "users"));
             }
         }
     }

@@ -25,14 +25,24 @@ struct metrics_node {
 
 /* Writes the counters of a section, such as "cas", that `values` has. True counts as 1. */
 void metrics_section(const struct metrics *m, const char *section, const json_t *values);
-/* The same for each member of the object `rows`, whose name becomes the value of the label. */
-void metrics_labelled(const struct metrics *m, const char *section, const char *label,
-                      json_t *rows);
+/* Writes a number that is in none of the lists. */
+void metrics_gauge(const struct metrics *m, const char *name, uint64_t value, const char *help);
+/* Appends name="value". Returns false, and spoils `labels`, if it is too long or needs escaping. */
+enum { METRICS_LABELS_MAX = 768 };
+bool metrics_add_label(char labels[static METRICS_LABELS_MAX], const char *name, const char *value);
+/* Each member of `reports` has the "counters", "commands" and "users" of a gateway. Its name is
+ * the list of that gateway's labels, which may be empty. */
+void metrics_gateways(const struct metrics *m, json_t *reports);
 /* Writes all counters and histograms of the reports of nodes. */
 void metrics_nodes(const struct metrics *m, const struct metrics_node *nodes, size_t n);
 /* Writes from the health of the CAS whether the cluster is protected, and each member's TEE. */
 void metrics_protection(const struct metrics *m, const json_t *health);
 /* Writes from the same what the loss of each zone would stop. */
 void metrics_zones(const struct metrics *m, const json_t *health);
+
+/* metrics_cas.c: writes all that follows from the health of the CAS, including the two above. */
+void metrics_cas(const struct metrics *m, json_t *health);
+/* How many gateways are running, as far as the CAS knows. */
+uint64_t metrics_gateways_running(const json_t *health);
 
 #endif

@@ -27,6 +27,7 @@ struct metrics_port {
     void *arg;
     time_t started_s;
     struct address address;
+    const char *setting; /* the variable or option that gave the address */
     struct event *retry; /* while another process has the port */
 };
 
@@ -165,29 +166,35 @@ static bool open_socket(struct metrics_port *p, struct event_base *base, struct 
         p->retry = event_new(base, -1, EV_PERSIST, on_retry, p);
         return p->retry != NULL && event_add(p->retry, &(struct timeval){.tv_sec = 1}) == 0;
     }
-    node_log("error", "no metrics: cannot listen on TCP port %u: %s; change AVOCADO_METRICS", first,
-             strerror(errno));
+    node_log("error", "no metrics: cannot listen on TCP port %u: %s; change %s", first,
+             strerror(errno), p->setting);
     return false;
 }
 
 struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_daemon daemon,
                                        metrics_collect *collect, void *arg)
 {
-    const char *text = getenv("AVOCADO_METRICS");
+    const struct metrics_address at = {"AVOCADO_METRICS", getenv("AVOCADO_METRICS"), daemon};
+
+    if (at.text == NULL || at.text[0] == '\0') {
+        return NULL;
+    }
+    return metrics_port_open_at(base, &at, collect, arg);
+}
+
+struct metrics_port *metrics_port_open_at(struct event_base *base, const struct metrics_address *at,
+                                          metrics_collect *collect, void *arg)
+{
+    const char *text = at->text;
     char *folder = getenv("AVOCADO_METRICS_TLS");
     bool is_plain = folder != NULL && strcmp(folder, "none") == 0;
     bool has_tls = folder != NULL && folder[0] != '\0' && !is_plain;
     struct address a = {.v6 = {0}};
     struct metrics_port *p;
 
-    if (text == NULL || text[0] == '\0') {
-        return NULL;
-    }
     if (!parse_address(text, &a)) {
-        node_log(
-            "error",
-            "no metrics: AVOCADO_METRICS=%s is neither PORT nor IP:PORT, with a port up to 65500",
-            text);
+        node_log("error", "no metrics: %s=%s is neither PORT nor IP:PORT, with a port up to 65500",
+                 at->setting, text);
         return NULL;
     }
     if (!has_tls && !is_plain && !address_is_loopback(&a)) {
@@ -201,9 +208,12 @@ struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_dae
     if (p == NULL) {
         return NULL;
     }
-    *p = (struct metrics_port){
-        .is_plain = is_plain, .collect = collect, .arg = arg, .started_s = time(NULL)};
-    if ((has_tls && !open_tls(p, folder)) || !open_socket(p, base, &a, daemon)) {
+    *p = (struct metrics_port){.is_plain = is_plain,
+                               .collect = collect,
+                               .arg = arg,
+                               .started_s = time(NULL),
+                               .setting = at->setting};
+    if ((has_tls && !open_tls(p, folder)) || !open_socket(p, base, &a, at->daemon)) {
         metrics_port_close(p);
         return NULL;
     }

@@ -22,6 +22,14 @@ typedef bool metrics_collect(void *arg, const struct metrics *m);
  * mistake in monitoring must not keep a replica down. */
 struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_daemon daemon,
                                        metrics_collect *collect, void *arg);
+/* The same at another address than that of AVOCADO_METRICS. */
+struct metrics_address {
+    const char *setting;        /* its name, for errors */
+    const char *text;           /* PORT or IP:PORT */
+    enum metrics_daemon daemon; /* 0 for exactly that port */
+};
+struct metrics_port *metrics_port_open_at(struct event_base *base, const struct metrics_address *at,
+                                          metrics_collect *collect, void *arg);
 void metrics_port_close(struct metrics_port *p); /* NULL is allowed */
 
 #endif

@@ -15,3 +15,6 @@ scrape_configs:
           - 127.0.0.1:9473  # node
           - 127.0.0.1:9474  # the other nodes of `avocado up`
           - 127.0.0.1:9475
+  # For a confidential cluster, `avocado exporter` takes the place of all those targets.
+  # - job_name: avocado-confidential
+  #   static_configs: [{targets: ["127.0.0.1:9469"]}]

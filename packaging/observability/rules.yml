@@ -37,14 +37,23 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: No node and no CAS of {{ $labels.job }} answers.
+          summary: No node and no CAS of {{ $labels.job }} answers, or its exporter is down.
 
       - alert: AvocadoDaemonDown
         expr: (up{job=~"avocado.*"} == 0 or avocado_up == 0) unless on (job) avocado:cluster_down
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A daemon at {{ $labels.instance }} does not answer.
+          summary: >-
+            {{ with $labels.node }}Node {{ . }}{{ else }}A daemon at {{ $labels.instance }}{{ end }}
+            does not answer.
+
+      - alert: AvocadoExporterFailing
+        expr: avocado_exporter_ok == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The exporter at {{ $labels.instance }} lacks figures, so some alerts cannot fire.
 
       - alert: AvocadoDegraded
         expr: max by (job) (avocado_cas_condition) == 1
@@ -156,9 +165,12 @@ groups:
         annotations:
           summary: One write in a hundred takes more than 50 ms at node {{ $labels.node }}.
 
+      # The CAS does not know how many gateway guests there should be, so the last day tells.
       - alert: AvocadoNoGateway
         expr: >-
-          max by (job) (avocado_cas_gateways) > 0 and
+          (max by (job) (avocado_cas_gateways) > 0 or
+          (max by (job) (max_over_time(avocado_gateways_attested[1d])) > 0 and
+          max by (job) (avocado_gateways_attested) == 0)) and
           max by (job) (avocado_cas_gateways_serving) == 0
         for: 1m
         labels: {severity: critical}
@@ -180,7 +192,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Commands fail at the gateway {{ $labels.instance }}.
+          summary: Commands fail at the gateway {{ or $labels.gateway $labels.instance }}.
 
       - alert: AvocadoGatewaySlow
         expr: avocado:gateway_read_seconds:p99 > 0.05 or avocado:gateway_write_seconds:p99 > 0.1
@@ -189,14 +201,14 @@ groups:
         annotations:
           summary: >-
             One read in a hundred takes more than 50 ms, or one write 100 ms, at the gateway
-            {{ $labels.instance }}.
+            {{ or $labels.gateway $labels.instance }}.
 
       - alert: AvocadoGatewayFull
         expr: rate(avocado_gateway_connections_refused_total[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The gateway {{ $labels.instance }} refuses connections beyond its limit.
+          summary: The gateway {{ or $labels.gateway $labels.instance }} refuses connections beyond its limit.
 
       - alert: AvocadoGatewayOverloaded
         expr: rate(avocado_gateway_commands_overloaded_total[1m]) > 0
@@ -204,7 +216,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            The gateway {{ $labels.instance }} refuses commands that have waited too long. Start
+            The gateway {{ or $labels.gateway $labels.instance }} refuses commands that have waited too long. Start
             another gateway, or raise --memory if connections wait for memory.
 
       # The rate of the queue time is the average number of connections that wait.
@@ -214,7 +226,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            Connections keep waiting at the gateway {{ $labels.instance }}. Raise --memory if they
+            Connections keep waiting at the gateway {{ or $labels.gateway $labels.instance }}. Raise --memory if they
             wait for memory; otherwise give the gateway or the nodes more processor time.
 
       - alert: AvocadoGatewayMemoryShort
@@ -223,7 +235,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            The gateway {{ $labels.instance }} uses more than 90 % of its memory. Find the user in
+            The gateway {{ or $labels.gateway $labels.instance }} uses more than 90 % of its memory. Find the user in
             avocado console and its connections with CLIENT LIST, or raise --memory.
 
       - alert: AvocadoGatewayClockWrong
@@ -231,7 +243,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The clock of the gateway {{ $labels.instance }} disagrees with the nodes' clocks.
+          summary: The clock of the gateway {{ or $labels.gateway $labels.instance }} disagrees with the nodes' clocks.
 
       - alert: AvocadoNodeRestarts
         expr: changes(avocado_node_incarnation[30m]) > 2

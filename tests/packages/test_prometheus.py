@@ -12,12 +12,13 @@ from watching import free_ports, get, running
 
 SHIPPED = INSTALLED / "usr/share/avocado/observability"
 RULES = (SHIPPED / "rules.yml").read_text()
-# A cluster without vendors' collateral, backups or disks has none of these; `avocado status` makes the last.
-OPTIONAL = re.compile(r"avocado_(cas_collateral|cas_backup|cas_disks|zone_|up$)")
+# A cluster without vendors' collateral, backups or disks has none of these; the exporter makes the last two.
+OPTIONAL = re.compile(r"avocado_(cas_collateral|cas_backup|cas_disks|zone_|exporter_|up$)")
 # For each alert: series with a sample a minute that must raise it, and no other.
 TROUBLES = {
     "ClusterDown": {f'up{{job="avocado",instance="{i}"}}': "0" for i in "ab"},
     "DaemonDown": {'up{job="avocado",instance="a"}': "0", 'up{job="avocado",instance="b"}': "1"},
+    "ExporterFailing": {"avocado_exporter_ok": "0"},
     "GroupsWithoutMemory": {"avocado_node_slots_lacking": "64"},
     "GatewayCommandsFail": {f"avocado_gateway_commands_{how}_total": "0+9" for how in ("unavailable", "indeterminate")},
     "GatewaySlow": {f'avocado_gateway_read_seconds_bucket{{le="{le}"}}': "0+9" for le in ("0.131072", "+Inf")},

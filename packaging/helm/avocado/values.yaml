@@ -79,6 +79,10 @@ monitoring:           # Objects of the Prometheus Operator.
   podMonitor: false
   prometheusRule: false
   labels: {}
+  exporter:           # Serves the metrics of a cluster in enclaves.
+    inviteSecret: ""  # Turns it on. With the key `invite`, from `avocado client add monitor status:`.
+    storage: 1Gi      # For its login, which takes a few KiB. Fixed once it runs.
+    resources: {}     # Default: those of controllerPod.
 
 approval: automatic   # With "manual", nodes run a new image only once the policy admits it.
 holdLevel: false      # Keeps the format level after an upgrade, so that it can be rolled back.

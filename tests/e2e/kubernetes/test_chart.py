@@ -50,7 +50,7 @@ class Chart(Case):
                             "users.web.prefixes={web:*}": "prefixes", "users.default.prefixes={web:}": "all: false",
                             "users.owner.all=true": "choose another", "backup.s3.url=s3://b": "backup.every",
                             "restore.from=s3://b/": "endpoint", f"{BACKUPS},backup.s3.credentialsSecret=": "web identity",
-                            "image.tag=0.3.0": "0.4 or later",
+                            "image.tag=0.3.0": "0.4 or later", "monitoring.exporter.inviteSecret=monitor": "counted twice",
                             "nodePods.resources.limits.memory=1Gi": "at least 1630Mi"}.items():
             done = helm("template", "avocado", CHART, "--set", value)
             self.assertNotEqual(done.returncode, OK, value)
@@ -95,7 +95,7 @@ class Refusals(Case):
                        f"{BACKUPS},restore.from=s3://b/p/,restore.keySecret=key": "avocado restore",
                        "nodePods.runtimeClassName=kata-qemu-snp": "measured guests", "holdLevel=true": "avocado upgrade --hold",
                        "service.extraNames={redis.example}": "--gateway", "gateway.memory=1Gi": "at most 512Mi",
-                       "monitoring.prometheusRule=true": "/v1/ready", "image.tag=0.4.0": "0.5 or later",
+                       "monitoring.prometheusRule=true": "inviteSecret", "image.tag=0.4.0": "0.5 or later",
                        "attestation.owner=": "avocado owner init", "attestation.owner=abc": "owner",
                        "attestation.accept=rules": "measured guests"}
         cases = {f"{base},{value}": word for base in (SGX, EMULATED) for value, word in in_enclaves.items()}
@@ -205,6 +205,20 @@ class InEnclaves(Rendered):
             self.assertNotIn("initContainers", pod)
             self.assertIn({"name": "aesmd-socket", "hostPath": {"path": "/run/aesmd", "type": "Directory"}}, pod["volumes"])
             self.assertEqual(pod["securityContext"]["supplementalGroups"], [107])
+
+    def test_the_exporter_is_scraped_and_holds_only_its_invite(self):
+        self.render(SGX, "monitoring.exporter.inviteSecret=monitor,monitoring.podMonitor=true,monitoring.prometheusRule=true",
+                    "networkPolicy.enabled=true")
+        pod = self.objects["StatefulSet", "avocado-exporter"]["spec"]["template"]
+        monitor, policy = (self.objects[kind, "avocado"]["spec"] for kind in ("PodMonitor", "NetworkPolicy"))
+        for selector in monitor["selector"], policy["podSelector"], policy["ingress"][0]["from"][0]["podSelector"]:
+            self.assertIn(pod["metadata"]["labels"]["app.kubernetes.io/name"], selector["matchExpressions"][0]["values"])
+        port, = pod["spec"]["containers"][0]["ports"]
+        self.assertEqual([endpoint["port"] for endpoint in monitor["podMetricsEndpoints"]], [port["name"], "avocado-node"])
+        self.assertIn({"port": port["containerPort"]}, policy["ingress"][-1]["ports"])
+        self.assertEqual([volume["secret"]["secretName"] for volume in pod["spec"]["volumes"]], ["monitor"])
+        self.assertIs(pod["spec"]["automountServiceAccountToken"], False)
+        self.assertIn(("PrometheusRule", "avocado"), self.objects)
 
     def test_the_owners_values_agree_with_the_policy(self):
         d = Path(self.enterContext(tempfile.TemporaryDirectory()))

@@ -95,6 +95,11 @@ initContainers:
 {{ add 512 512 (empty .Values.backup.every | ternary 0 1024) }}
 {{- end }}
 
+{{/* Takes the values. Not empty if the exporter runs. */}}
+{{- define "avocado.exporterSecret" -}}
+{{ dig "exporter" "inviteSecret" "" .monitoring }}
+{{- end }}
+
 {{/* Refuses what a cluster in enclaves cannot do, and names the alternative. */}}
 {{- define "avocado.checkEnclaves" }}
 {{- $attestation := .attestation }}
@@ -133,7 +138,7 @@ initContainers:
 {{- if gt (include "avocado.bytes" .gateway.memory | int64) 536870912 }}
 {{- fail "gateway.memory must be at most 512Mi with attestation, which is a quarter of the gateway's enclave" }}
 {{- end }}
-{{- if .monitoring.prometheusRule }}
-{{- fail "monitoring.prometheusRule does not go with attestation: its alerts need the metrics of the CAS, which serves none in an enclave. Remove it, and probe /v1/ready of the CAS instead" }}
+{{- if and .monitoring.prometheusRule (not (include "avocado.exporterSecret" .)) }}
+{{- fail "monitoring.prometheusRule needs the exporter, because enclaves serve no metrics: set monitoring.exporter.inviteSecret to a Secret with the invite that 'avocado client add monitor status:' prints" }}
 {{- end }}
 {{- end }}

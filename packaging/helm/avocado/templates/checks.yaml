@@ -12,6 +12,11 @@
 {{- else if or .attestation.owner (dig "emulation" "platformSecret" "" .attestation) (dig "aesmd" "image" "" .attestation) (dig "aesmd" "hostPath" "" .attestation) }}
 {{- fail "attestation has no effect without attestation.evidence, so the cluster would not be protected; set it to sgx" }}
 {{- end }}
+{{- if include "avocado.exporterSecret" . }}
+{{- if not .attestation.evidence }}
+{{- fail "monitoring.exporter is for a cluster in enclaves. Here each daemon serves its own metrics, which would be counted twice; remove it" }}
+{{- end }}
+{{- end }}
 {{- if and .attestation.evidence (include "avocado.hasImageOf0.4" $) }}
 {{- fail "image.tag: attestation needs an image of release 0.5 or later; 'avocado-enclave image' builds it" }}
 {{- end }}

@@ -1,5 +1,6 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- $name := include "avocado.name" . }}
+{{- $exporter := include "avocado.exporterSecret" .Values }}
 {{- if .Values.monitoring.podMonitor }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -10,9 +11,10 @@ spec:
     matchExpressions:
       - key: app.kubernetes.io/name
         operator: In
-        values: [{{ $name }}, {{ $name }}-cas, {{ $name }}-cas-members]
+        values: [{{ $name }}, {{ $name }}-cas, {{ $name }}-cas-members{{ if $exporter }}, {{ $name }}-exporter{{ end }}]
   podMetricsEndpoints:
-    {{- range list "cas" "las" "gateway" "node" }}
+    {{- /* In enclaves the port of a node has only the counters of avocado-hostd, which the exporter lacks. */}}
+    {{- range empty $exporter | ternary (list "cas" "las" "gateway" "node") (list "cluster" "node") }}
     - port: avocado-{{ . }}
       relabelings:  # The alerts take each job whose name begins with "avocado" for one cluster.
         - {targetLabel: job, replacement: avocado/{{ $.Release.Namespace }}/{{ $.Release.Name }}}

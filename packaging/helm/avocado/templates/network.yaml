@@ -3,6 +3,9 @@
 {{- $policy := .Values.networkPolicy | default dict }}
 {{- if $policy.enabled }}
 {{- $names := list $name (print $name "-cas") (print $name "-cas-members") (print $name "-controller") }}
+{{- if include "avocado.exporterSecret" .Values }}
+{{- $names = append $names (print $name "-exporter") }}
+{{- end }}
 {{- $own := dict "matchExpressions" (list (dict "key" "app.kubernetes.io/name" "operator" "In" "values" $names)) }}
 {{- /* In a rule, an empty list of peers would admit everybody. */}}
 {{- $namespace := list (dict "podSelector" dict) }}
