@@ -43,16 +43,6 @@ static bool is_cluster_stopping(const struct rollout *r)
            rollout_replicas(r, ROLLOUT_NODES) == 0;
 }
 
-static bool is_removed(const struct machine *m)
-{
-    json_t *health = NULL;
-    const bool is = machine_health(m, &health, &(struct explain){{0}}) == OK &&
-                    machine_in_health(m, health) == NULL;
-
-    json_decref(health);
-    return is;
-}
-
 static bool may_stop(const struct machine *m, const struct rollout *r, int64_t ordinal)
 {
     const bool runs = node_process_peek(m->fd, machine_number(m)).state == NODE_ALIVE;
@@ -70,9 +60,13 @@ static int await_turn(struct machine *m, const void *pod)
     for (int refusals = 0;;) {
         struct rollout r = {0};
         const enum err err = observe(p, &r);
+        const bool is_removed = machine_health(m, &r.health, &(struct explain){{0}}) == OK &&
+                                machine_in_health(m, r.health) == NULL;
+        const bool stops = is_removed || (err == OK && may_stop(m, &r, ordinal));
 
+        json_decref(r.health);
         refusals = err == ERR_POLICY ? refusals + 1 : 0;
-        if (refusals == REFUSALS_MAX || (err == OK && may_stop(m, &r, ordinal)) || is_removed(m)) {
+        if (refusals == REFUSALS_MAX || stops) {
             return CLI_OK;
         }
         kube_release(p->kube);

@@ -411,21 +411,45 @@ static bool node_serves(const json_t *pod)
     return field_flag(own_status(pod), "ready") && check_host(pod, &(struct explain){{0}}) == OK;
 }
 
-bool rollout_may_stop(const struct rollout *r, int64_t ordinal)
+/* The CAS learns of a stop only afterwards, so pods that are deleted together need an order. Those
+ * that serve nobody go first. The others also wait for all gateways, to keep the Service filled. */
+static bool has_turn(const struct rollout *r, int64_t ordinal)
 {
     const json_t *own = pod_at(r, ROLLOUT_NODES, ordinal);
 
-    for (int64_t i = 0; node_serves(own) && i < rollout_replicas(r, ROLLOUT_NODES); i++) {
+    for (int64_t i = 0; i < rollout_replicas(r, ROLLOUT_NODES); i++) {
         const json_t *other = pod_at(r, ROLLOUT_NODES, i);
-        const bool goes_first =
+        const bool is_earlier =
             kube_is_terminating(other) && (deleted_at(other) < deleted_at(own) ||
                                            (deleted_at(other) == deleted_at(own) && i < ordinal));
 
-        if (goes_first || !node_serves(other)) {
+        if (node_serves(own) == node_serves(other) ? is_earlier : node_serves(own)) {
             return false;
         }
     }
     return true;
+}
+
+/* Such a replica is itself what the cluster lacks, so waiting for good health would never end. */
+static bool is_out_of_service(const struct rollout *r, const json_t *pod)
+{
+    return !field_flag(member_of(r, pod), "ready") &&
+           (!field_flag(own_status(pod), "started") ||
+            (r->health != NULL && !field_is(r->health, "state", "no_majority")));
+}
+
+bool rollout_may_stop(const struct rollout *r, int64_t ordinal)
+{
+    const json_t *own = pod_at(r, ROLLOUT_NODES, ordinal), *member = member_of(r, own);
+    const int64_t node = member == NULL ? ordinal + 1 : field_number(member, "node");
+    struct explain unused;
+
+    if (is_out_of_service(r, own)) {
+        return !node_serves(own) || has_turn(r, ordinal);
+    }
+    /* A deletion cannot be refused, so only the obstacles that pass with time count. */
+    return has_turn(r, ordinal) &&
+           stop_rule(r->health, node, STOP_LOST_KEYS | STOP_UNHEALTHY, &unused) == STOP_ALLOWED;
 }
 
 /* ---- scaling down ---- */

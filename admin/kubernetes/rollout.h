@@ -36,8 +36,8 @@ RESULT rollout_check_backups(const struct rollout *r, struct explain *why);
 const json_t *rollout_next_outdated(const struct rollout *r);
 /* An outdated pod that does not work, so that replacing it can only help, or NULL. */
 const json_t *rollout_next_broken(const struct rollout *r);
-/* Whether a deleted pod of a node may stop: it serves nobody, or the other nodes are ready and none
- * of them was deleted before it. Needs only the nodes' set and the pods. */
+/* Whether a deleted pod of a node may stop: it is its turn, and stop_rule allows it. Needs only the
+ * nodes' set, the pods and the health. */
 bool rollout_may_stop(const struct rollout *r, int64_t ordinal);
 /* *ret is a node whose pod was scaled away and which can be removed now, or 0. */
 RESULT rollout_next_surplus(const struct rollout *r, int64_t *ret, struct explain *why);

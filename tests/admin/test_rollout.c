@@ -227,6 +227,36 @@ static void test_pods_that_are_deleted_together_stop_in_turn(void **state)
     }
 }
 
+static void test_a_deleted_voter_stays_while_another_replica_is_down(void **state)
+{
+    json_t *health = r.health;
+
+    (void)state;
+    for (size_t i = 0; i < NODES; i++) {
+        set_serving(i, true);
+        patch(member(i), "{\"role\":\"voter\",\"ready\":true}");
+    }
+    delete_pod(1, "2030-01-01T01:00:00Z", 3600);
+    for (int serves = 0; serves < 2; serves++) {
+        set_serving(1, serves);
+        patch(json_array_get(kube_field(pod(1), "status.containerStatuses"), 1),
+              "{\"started\":true}");
+        assert_true(rollout_may_stop(&r, 1));
+        patch(r.health, "{\"state\":\"degraded\"}");
+        assert_false(rollout_may_stop(&r, 1));
+        patch(r.health, "{\"state\":\"whole\"}");
+        patch(member(0), "{\"keys_lost\":1}");
+        assert_false(rollout_may_stop(&r, 1));
+        patch(member(0), "{\"keys_lost\":0}");
+        r.health = NULL;
+        assert_false(rollout_may_stop(&r, 1));
+        r.health = health;
+    }
+    patch(r.health, "{\"state\":\"degraded\"}");
+    patch(member(1), "{\"ready\":false}");
+    assert_true(rollout_may_stop(&r, 1));
+}
+
 static void assert_backups(const char *change, enum err err, const char *text)
 {
     patch(r.health, change);
@@ -285,6 +315,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_pods_that_are_deleted_together_stop_in_turn, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(test_a_deleted_voter_stays_while_another_replica_is_down,
+                                        set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_pods_whose_gateways_all_fail_are_replaced_in_turn,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_silent_host_is_named_as_the_cause, set_up,
