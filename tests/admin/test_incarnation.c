@@ -57,12 +57,24 @@ static void test_an_outdated_first_answer_ends_no_replica_that_joins(void **stat
     assert_int_equal(observe(&i, true, LIVE, 4), INCARNATION_CURRENT);
 }
 
+static void test_a_replica_that_joined_before_the_first_answer_is_recognized(void **state)
+{
+    struct incarnation i = {0};
+
+    (void)state;
+    for (int seconds = 0; seconds < 60; seconds += 5) {
+        assert_int_equal(observe(&i, true, LIVE, 4), INCARNATION_CURRENT);
+    }
+    assert_int_equal(observe(&i, true, VACANT, 5), INCARNATION_FORMER);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_slow_start_outlasts_the_end_of_the_predecessor),
         cmocka_unit_test(test_a_replica_that_hangs_becomes_a_former_member),
         cmocka_unit_test(test_an_outdated_first_answer_ends_no_replica_that_joins),
+        cmocka_unit_test(test_a_replica_that_joined_before_the_first_answer_is_recognized),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,6 +3,9 @@
 
 #include "os/json_field.h"
 
+/* Observations are at least 5 s apart, and the CAS misses a dead replica much sooner than this. */
+enum { LIVE_OBSERVATIONS = 8 };
+
 void incarnation_note_predecessor(struct incarnation *i, const json_t *node)
 {
     if (!i->has_baseline && field_flag(node, "joined")) {
@@ -22,6 +25,10 @@ enum incarnation_state incarnation_observe(struct incarnation *i, const json_t *
     /* A node without a key has a fixed address, so the last process that joined is this one. That
      * also corrects a baseline from a CAS with an outdated state. */
     if (field_flag(node, "joined") && listed > i->predecessor && (i->own == 0 || is_keyless)) {
+        i->own = listed;
+    }
+    i->live_n = field_flag(node, "live") ? i->live_n + 1 : 0;
+    if (i->own == 0 && i->live_n >= LIVE_OBSERVATIONS) {
         i->own = listed;
     }
     if (i->own == 0 && is_keyless) {

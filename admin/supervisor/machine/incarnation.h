@@ -21,6 +21,7 @@ struct incarnation {
     bool has_baseline;
     int64_t predecessor; /* Incarnations up to this one may belong to earlier processes. */
     int64_t own;         /* 0 until the replica is known to have joined */
+    unsigned live_n;     /* observations in a row in which the entry was live */
 };
 
 enum incarnation_state {
