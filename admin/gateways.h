@@ -55,6 +55,8 @@ struct gateways_probe {
     const char *address;  /* IP:PORT */
     const char *ca_pem;   /* NULL: plain TCP */
     const char *password; /* NULL: send PING in place of AUTH */
+    /* May be NULL. Set if the gateway closed the connection unasked, as it does at its limit. */
+    bool *ret_is_full;
 };
 /* Sends one command, and returns the first word of the reply in `to`; "" if none came in time. */
 const char *gateways_probe(const struct gateways_probe *p, char to[static GATEWAYS_REPLY_MAX]);

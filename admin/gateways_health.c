@@ -139,6 +139,9 @@ const char *gateways_probe(const struct gateways_probe *p, char to[static GATEWA
     if (ERR_GET_REASON(ERR_peek_error()) == SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED) {
         (void)snprintf(to, GATEWAYS_REPLY_MAX, "-NOAUTH");
     }
+    if (p->ret_is_full != NULL) {
+        *p->ret_is_full = tcp != NULL && BIO_number_read(tcp) == 0 && !BIO_should_retry(tcp);
+    }
     to[strcspn(to, " \r\n")] = '\0';
     BIO_free_all(stream);
     ERR_clear_error();

@@ -79,10 +79,12 @@ static const struct cli_command cli_commands[] = {
      "Prints the URL for Redis clients of a cluster of machines. 'on' starts a gateway on each "
      "machine, or changes their names and port.",
      cmd_gateway},
-    {CLI_CLUSTER, "owner", "init --accept FILE [OPTION...] | bootstrap | accept FILE... | settings",
+    {CLI_CLUSTER, "owner",
+     "init --accept FILE [OPTION...] | bootstrap | upgrade FILE | accept FILE... | settings",
      "Creates a cluster on hosts that you do not trust. It runs on your own machine, for SGX, "
      "confidential VMs or Kubernetes. 'init' makes keys and policy, 'settings' tells again how to "
-     "start the hosts, 'bootstrap' verifies them and prints the URL for Redis clients, and "
+     "start the hosts, 'bootstrap' verifies them and prints the URL for Redis clients, "
+     "'upgrade' moves the machines to a new bundle one at a time, and "
      "'accept' replaces the programs that the cluster admits.",
      cmd_owner},
     {CLI_CLUSTER, "host", "CAS_LIST --owner HEX --bundle DIR [OPTION...]",

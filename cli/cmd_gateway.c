@@ -115,7 +115,7 @@ static void find_password(struct command *k, const json_t *serving)
 {
     char address[GATEWAYS_ADDRESS_MAX], reply[GATEWAYS_REPLY_MAX];
     const struct gateways_probe login = {gateways_address_of(serving, address), k->cas.ca_pem,
-                                         k->password};
+                                         k->password, NULL};
 
     if (k->is_password_new) {
         return;

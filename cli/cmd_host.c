@@ -8,7 +8,10 @@
 #include "cli/commands.h"
 #include "trusted/config/explain.h"
 
+#include <unistd.h>
+
 struct host {
+    bool is_foreground;
     struct join node, member;
     char member_dir[PATH_MAX], member_address[CAS_ADDRESS_MAX];
     char member_listen[GATEWAYS_ADDRESS_MAX];
@@ -63,15 +66,33 @@ static enum err prepare(struct host *h, struct machine *node, struct machine *me
     return join_prepare(member, &h->member, why);
 }
 
+/* The node's supervisor is this process, and it starts that of the member. */
+static int run_in_foreground(const struct host *h, struct machine *node)
+{
+    struct explain why = {{0}};
+
+    if (h->member_address[0] == '\0') {
+        (void)unlinkat(node->fd, MACHINE_KEEPS_MEMBER, 0);
+    } else if (machine_write(node, MACHINE_KEEPS_MEMBER, "", 0, &why) != OK) {
+        return cli_fail_err(node->cli, ERR_IO, why.text);
+    }
+    return machine_start(node, NULL);
+}
+
 static int run(struct cli *c, struct host *h)
 {
-    struct machine node = {.cli = c, .fd = -1};
+    struct machine node = {.cli = c, .fd = -1, .is_foreground = h->is_foreground};
     struct machine member = {.cli = c, .fd = -1, .is_cas = true, .is_quiet = c->json};
     struct explain why = {{0}};
     const enum err err = prepare(h, &node, &member, &why);
     int code = err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
 
-    if (code == CLI_OK && h->member_address[0] != '\0') {
+    if (code == CLI_OK && !c->json &&
+        json_object_size(json_object_get(node.settings, MACHINE_REPLACED_BUNDLES)) > 0) {
+        cli_print("The owner has upgraded this machine to the bundle %s.\n",
+                  machine_text(&node, "bundle"));
+    }
+    if (code == CLI_OK && !h->is_foreground && h->member_address[0] != '\0') {
         code = machine_start(&member, NULL);
     }
     /* The node can do without this member, so it is started in any case. */
@@ -82,7 +103,7 @@ static int run(struct cli *c, struct host *h)
             node_process_close(&supervisor);
         }
     } else if (err == OK) {
-        code = machine_start(&node, NULL);
+        code = h->is_foreground ? run_in_foreground(h, &node) : machine_start(&node, NULL);
     }
     machine_close(&member);
     machine_close(&node);
@@ -102,6 +123,8 @@ int cmd_host(struct cli *c, int argc, char **argv)
         TEXT_OPTION("listen", "ADDRESS", &o->listen, "address to bind, if that differs (NAT)"),
         TEXT_OPTION("evidence", "KIND", &o->evidence,
                     "sgx (default), or software:DIR to try it without protection"),
+        FLAG_OPTION("foreground", &h.is_foreground,
+                    "run in the foreground, and stop on SIGTERM: for units and containers"),
         TEXT_OPTION("gateway-options", "WORDS", &o->gateway_options, "as for join"),
         TEXT_OPTION("io", "KIND", &o->io, "as for join"),
         TEXT_OPTION("cpus", "LIST", &o->cpus, "as for join"),

@@ -255,7 +255,7 @@ static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wis
         return err;
     }
     machine_cas_wishes(o->for_cas, wishes);
-    TRY(machine_enclave_wishes(&o->in_enclave, wishes, why));
+    TRY(machine_bundle_wishes(o->dir, &o->in_enclave, wishes, why));
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
     TRY(machine_has(m, "cas/founded") ? OK : machine_write(m, MACHINE_JOINED, "", 0, why));
     TRY(machine_prepare_enclave(m, why));
@@ -303,7 +303,7 @@ RESULT join_prepare(struct machine *m, const struct join *o, struct explain *why
     if (m->is_cas) {
         return prepare_cas(m, o, wishes, why);
     }
-    TRY(machine_enclave_wishes(&o->in_enclave, wishes, why));
+    TRY(machine_bundle_wishes(o->dir, &o->in_enclave, wishes, why));
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
     TRY(machine_prepare_enclave(m, why));
     TRY(machine_set_zone(m, &o->zone, why));

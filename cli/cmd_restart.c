@@ -38,6 +38,7 @@ int cmd_restart(struct cli *c, int argc, char **argv)
     struct roll r = {.cli = c, .folder = {.fd = -1}};
     struct owner owner = {0};
     struct option_spec specs[OWNER_OPTIONS + 1] = {0};
+    bool is_remote;
     int rest, code;
 
     owner_options(&owner, specs);
@@ -45,10 +46,11 @@ int cmd_restart(struct cli *c, int argc, char **argv)
         return code;
     }
     r.dir = owner_folder(&owner);
-    if (r.dir != NULL && c->cluster == NULL && machine_is_folder(r.dir)) {
+    is_remote = r.dir == NULL || (machine_is_of_guests(r.dir) && machine_has_node_gateways(r.dir));
+    if (!is_remote && c->cluster == NULL && machine_is_folder(r.dir)) {
         return machine_command(c, r.dir, machine_restart, NULL);
     }
-    code = r.dir == NULL ? roll_open_remote(&r, &owner) : roll_open_local(&r, "restart");
+    code = is_remote ? roll_open_remote(&r, &owner) : roll_open_local(&r, "restart");
     code = code == CLI_OK ? restart_all(&r) : code;
     roll_close(&r);
     return code;

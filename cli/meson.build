@@ -106,6 +106,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'owner/kubernetes_values.c',
     'owner/owner_home.c',
     'owner/settings.c',
+    'owner/upgrade.c',
     'status/cluster_metrics.c',
     'status/cmd_console.c',
     'status/cmd_exporter.c',

@@ -52,13 +52,18 @@ static enum err link_folder(int dir, const char *target, const char *name, struc
     return OK;
 }
 
+RESULT enclave_link_bundle(int dir, const char *bundle, struct explain *why)
+{
+    return link_folder(dir, bundle, bundle_link, why);
+}
+
 RESULT enclave_choose(int dir, const char *bundle, bool needs_sgx, struct explain *why)
 {
     char program[PATH_MAX], said[CAPTURE_LINE_MAX];
     const char *const argv[] = {program, "prepare", NULL};
 
     TRY(enclave_check_programs(why));
-    TRY(link_folder(dir, bundle, bundle_link, why));
+    TRY(enclave_link_bundle(dir, bundle, why));
     if (!cli_find_program(launcher, program) || !capture_last_line(dir, argv, "", said)) {
         explain(why, "%s", said);
         return ERR_UNAVAILABLE;

@@ -514,16 +514,16 @@ static unsigned stop_together(int dir, struct node_process *processes, const uin
     return killed;
 }
 
-void node_process_end(int dir, uint32_t node, struct node_process *p, uint64_t grace_ms)
+bool node_process_end(int dir, uint32_t node, struct node_process *p, uint64_t grace_ms)
 {
-    (void)stop_together(dir, p, &node, 1, grace_ms);
+    return stop_together(dir, p, &node, 1, grace_ms) != 0;
 }
 
 void node_process_stop(int dir, uint32_t node, uint64_t grace_ms)
 {
     struct node_process p = node_process_find(dir, node);
 
-    node_process_end(dir, node, &p, grace_ms);
+    (void)node_process_end(dir, node, &p, grace_ms);
 }
 
 /* Goes by the records, because former members may still run. */

@@ -79,8 +79,8 @@ const char *node_process_title(uint32_t node, char to[static 24]);
 
 /* Asks it to end, waits up to grace_ms, then kills it. Its record goes away once it has ended. */
 void node_process_stop(int dir, uint32_t node, uint64_t grace_ms);
-/* The same by a handle, which is closed. */
-void node_process_end(int dir, uint32_t node, struct node_process *p, uint64_t grace_ms);
+/* The same by a handle, which is closed. Returns true if it had to be killed. */
+bool node_process_end(int dir, uint32_t node, struct node_process *p, uint64_t grace_ms);
 /* The same for all in the folder: the supervisor first, or it would start the others again, then
  * the replicas together, then the rest. The result counts the replicas. */
 struct node_stopped {

@@ -250,6 +250,9 @@ int supervision_run(struct supervision *v)
         }
         heard = v->is_over ? 0 : wait_for_turn(v);
     }
+    if (heard != 0) {
+        node_log("info", "received %s", heard == SIGTERM ? "SIGTERM" : "SIGINT");
+    }
     return heard;
 }
 
@@ -268,8 +271,12 @@ bool supervision_stop(struct supervision *v, bool in_order)
         }
     }
     for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
-        if (v->services[i].number != 0) {
-            node_process_end(v->dir, v->services[i].number, &v->services[i].process, STOP_MS);
+        struct service *s = &v->services[i];
+        char title[24];
+
+        if (s->number != 0 && node_process_end(v->dir, s->number, &s->process, STOP_MS)) {
+            node_log("warning", "killed %s: it has not ended within %d s of the request to stop",
+                     node_process_title(s->number, title), STOP_MS / 1000);
         }
     }
     return in_order;

@@ -28,7 +28,7 @@ struct roll {
     /* Refreshes `status`; if there is no answer, *why says so. `is_first` in this wait. */
     bool (*poll)(struct roll *r, bool is_first, struct explain *why);
     json_t *status;        /* as /v1/members; NULL: there was no answer */
-    struct release target; /* of an upgrade; without a folder: a restart */
+    struct release target; /* without an id: a restart; without a folder: a bundle */
     /* Whether a member is to be restarted; NULL: all are, and the machines of the CAS. */
     bool (*is_due)(const struct roll *r, const json_t *member);
     bool is_refused; /* A goal has described the trouble, and the wait ends. */
@@ -36,6 +36,7 @@ struct roll {
     bool is_local;
     pid_t pids[3 + CLUSTER_MAX]; /* local: the processes when the wait began */
     char run[128];               /* remote: the supervisor that is ordered to restart */
+    char check[24];              /* remote: names the check of bundles that is under way */
     json_t *heard;               /* remote: the answer of /v1/restart; NULL from release 0.1 */
     struct {
         int code;         /* to exit with */
@@ -89,6 +90,8 @@ bool roll_prepare_local(struct roll *r);
 bool roll_signal(struct roll *r, json_t *member, void *unused);
 /* Makes every machine of a remote cluster run r->target, or restarts it as it is. */
 bool roll_machines(struct roll *r);
+/* Refuses unless every machine reports that it could start the bundle r->target. */
+bool roll_check_bundles(struct roll *r);
 /* Waits until the CAS knows the machines' supervisors, which one of release 0.1 never does. */
 bool roll_wait_machines(struct roll *r);
 

@@ -2,22 +2,26 @@
 /* How a rolling restart sees and restarts machines through their CAS (CAS-69). What is done already
  * is read from there, so the command may be killed and given again, also on another machine. */
 #include "admin/gateways.h"
+#include "admin/refusal.h"
 #include "admin/supervisor/comeback.h"
 #include "admin/upgrade/roll.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
 
 #include <fcntl.h>
+#include <inttypes.h>
 
-enum { ANSWER_MS = 5000 };
+enum { ANSWER_MS = 5000, UNHEARD_MS = 20000, NAME_SIZE = CAS_ADDRESS_MAX + 32 };
 
 /* Repeats the order, if there is one: it lapses otherwise. Release 0.1 refuses that request. */
 static bool poll_cas(struct roll *r, bool is_first, struct explain *why)
 {
     const struct cas_link_ask members = {"GET", "/v1/members", NULL, ANSWER_MS};
     const struct cas_link_ask order = {"POST", "/v1/restart",
-                                       json_pack("{s:s,s:s,s:s}", "run", r->run, "folder",
-                                                 r->target.folder, "release", r->target.id),
+                                       json_pack("{s:s,s:s,s:s,s:s}", "check", r->check, "run",
+                                                 r->run, "folder", r->target.folder, "release",
+                                                 r->target.id),
                                        ANSWER_MS};
     enum err err;
 
@@ -76,8 +80,92 @@ bool roll_wait_machines(struct roll *r)
     return roll_wait(r, has_heard_all, NULL);
 }
 
+static const char *name_of(const json_t *machine, char to[static NAME_SIZE])
+{
+    const int64_t node = field_number(machine, "node");
+
+    if (node == 0) {
+        (void)snprintf(to, NAME_SIZE, "the CAS at %s", field_text(machine, "address"));
+    } else {
+        (void)snprintf(to, NAME_SIZE, "node %" PRId64 " at %s", node,
+                       field_text(machine, "address"));
+    }
+    return to;
+}
+
+static bool wants_bundle(const struct roll *r)
+{
+    return r->target.id[0] != '\0' && r->target.folder[0] == '\0';
+}
+
+static bool has_bundle(struct roll *r, const json_t *machine, bool is_late, struct explain *why)
+{
+    const json_t *supervisor = supervisor_of(r, machine);
+    char name[NAME_SIZE];
+
+    if (supervisor == NULL && is_late) {
+        r->is_refused = true;
+        return roll_fail(r, CLI_UNAVAILABLE, "UNAVAILABLE",
+                         "the supervisor of %s does not report; run 'avocado host' there. Machines "
+                         "of release 0.5 are upgraded by hand (docs/operate/confidential.md)",
+                         name_of(machine, name));
+    }
+    if (!field_is(supervisor, "check", r->check)) {
+        explain(why, "%s has not checked the bundle yet", name_of(machine, name));
+        return false;
+    }
+    if (!field_is(supervisor, "trouble", "")) {
+        r->is_refused = true;
+        return roll_fail(r, CLI_REFUSED, "NO_BUNDLE",
+                         "nothing was changed, because %s cannot start the new bundle: %s",
+                         name_of(machine, name), field_text(supervisor, "trouble"));
+    }
+    return true;
+}
+
+static bool have_all_bundles(struct roll *r, void *unheard_at_ms, struct explain *why)
+{
+    static const char *const lists[] = {"members", "cas_members"};
+    const bool is_late =
+        clock_now_ms() >= *(uint64_t *)unheard_at_ms && has_heard_all(r, NULL, why);
+    const json_t *machine;
+    size_t i;
+
+    for (size_t list = 0; list < sizeof(lists) / sizeof(lists[0]); list++) {
+        json_array_foreach(json_object_get(r->status, lists[list]), i, machine)
+        {
+            if (!has_bundle(r, machine, is_late, why)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+bool roll_check_bundles(struct roll *r)
+{
+    uint64_t unheard_at_ms;
+    bool good;
+
+    if (!roll_wait_whole(r)) { /* An interrupted upgrade may have left a restart under way. */
+        return false;
+    }
+    (void)snprintf(r->check, sizeof(r->check), "%016" PRIx64, clock_wall_ns());
+    unheard_at_ms = clock_now_ms() + UNHEARD_MS;
+    good = roll_wait(r, have_all_bundles, &unheard_at_ms);
+    r->check[0] = '\0';
+    roll_tell(r, "%s", good ? "every machine has the new bundle\n" : "");
+    return good;
+}
+
 static bool is_known(struct roll *r, void *machine, struct explain *why)
 {
+    if (wants_bundle(r) && (supervisor_of(r, machine) == NULL ||
+                            field_is(supervisor_of(r, machine), "gateway", "starting"))) {
+        explain(why, "the supervisor at %s is starting, or does not report",
+                field_text(machine, "address"));
+        return false;
+    }
     return (supervisor_of(r, machine) != NULL || has_heard_all(r, NULL, why)) &&
            roll_is_whole(r, NULL, why);
 }
@@ -87,16 +175,23 @@ static bool has_target_gateway(const struct roll *r, const json_t *machine)
 {
     const json_t *member = roll_member(r, field_number(machine, "node"));
     const json_t *gateway = json_object_get(member, "gateway");
+    const json_t *supervisor = supervisor_of(r, machine);
 
     /* A gateway that was down before does not hold up a mere restart. */
-    if (r->target.folder[0] == '\0' && gateways_failure(gateways_state(machine)) != NULL) {
+    if (r->target.id[0] == '\0' && gateways_failure(gateways_state(machine)) != NULL) {
         return true;
     }
-    return member == NULL || supervisor_of(r, machine) == NULL ||
-           field_number(r->status, "gateway_port") == 0 ||
-           (field_is(gateway, "state", "serving") &&
-            (r->target.folder[0] == '\0' ||
-             field_is(gateway, "program", r->target.measured.gateway)));
+    if (member == NULL || supervisor == NULL || field_number(r->status, "gateway_port") == 0) {
+        return true;
+    }
+    /* For a machine without a key, the member's entry may describe the former gateway. */
+    if (json_object_get(supervisor, "gateway") != NULL &&
+        !field_is(supervisor, "gateway", "serving")) {
+        return false;
+    }
+    return field_is(gateway, "state", "serving") &&
+           (r->target.folder[0] == '\0' ||
+            field_is(gateway, "program", r->target.measured.gateway));
 }
 
 static bool runs_target(const struct roll *r, const json_t *machine)
@@ -104,7 +199,7 @@ static bool runs_target(const struct roll *r, const json_t *machine)
     const json_t *supervisor = supervisor_of(r, machine);
     int64_t node = field_number(machine, "node");
 
-    return r->target.folder[0] != '\0' && has_target_gateway(r, machine) &&
+    return r->target.id[0] != '\0' && has_target_gateway(r, machine) &&
            (supervisor == NULL ? node != 0 : field_is(supervisor, "release", r->target.id)) &&
            (node == 0 || field_is(roll_member(r, node), "program", r->target.measured.avocadod));
 }
@@ -113,6 +208,7 @@ static bool is_restarted(struct roll *r, void *former, struct explain *why)
 {
     const json_t *supervisor = supervisor_of(r, former);
     const json_t *member = roll_member(r, field_number(former, "node"));
+    const json_t *refusal = refusal_of_node(r->status, field_number(former, "node"));
     bool is_new = field_number(former, "node") == 0
                       ? supervisor != NULL && !field_is(supervisor, "run", r->run)
                       : field_flag(member, "joined") && field_number(member, "incarnation") !=
@@ -134,27 +230,26 @@ static bool is_restarted(struct roll *r, void *former, struct explain *why)
         explain(why, "its new gateway %s", failure != NULL ? failure : "does not serve yet");
         return false;
     } else if (is_new) {
-        explain(why, "it has come back with other programs than those in %s", r->target.folder);
+        explain(why, "it has come back with other programs than those in %s",
+                wants_bundle(r) ? "the list" : r->target.folder);
+    } else if (refusal != NULL) {
+        (void)refusal_explain(refusal, why);
     } else {
         explain(why, "no new process has taken its place yet");
     }
-    return r->target.folder[0] != '\0' ? runs_target(r, former) && !is_gateway_only : is_new;
+    return r->target.id[0] != '\0' ? runs_target(r, former) && !is_gateway_only : is_new;
 }
 
 static bool order_restart(struct roll *r, json_t *machine, void *unused)
 {
     int64_t node = field_number(machine, "node");
-    char name[CAS_ADDRESS_MAX + 32] = "the CAS";
+    char name[NAME_SIZE];
     struct explain why;
     json_t *former;
     bool good;
 
     (void)unused;
-    if (node != 0) {
-        (void)snprintf(name, sizeof(name), "node %lld", (long long)node);
-    }
-    (void)snprintf(name + strlen(name), sizeof(name) - strlen(name), " at %s",
-                   field_text(machine, "address"));
+    (void)name_of(machine, name);
     if (!roll_wait(r, is_known, machine)) {
         return false;
     }
@@ -165,7 +260,7 @@ static bool order_restart(struct roll *r, json_t *machine, void *unused)
     (void)snprintf(r->run, sizeof(r->run), "%s", field_text(supervisor_of(r, machine), "run"));
     if (r->run[0] == '\0') {
         roll_tell(r, "%s has no supervisor of ours: send it SIGTERM now, and start it%s\n", name,
-                  r->target.folder[0] != '\0' ? " and its LAS with the new programs" : " again");
+                  r->target.id[0] != '\0' ? " and its LAS with the new programs" : " again");
     } else {
         roll_tell(r, "%s restarts\n", name);
     }
@@ -188,7 +283,10 @@ bool roll_machines(struct roll *r)
     bool good = roll_wait_machines(r);
     size_t i;
 
-    json_array_foreach(json_object_get(r->heard, "supervisors"), i, one)
+    /* With bundles every member has a supervisor, even if its last report has lapsed. */
+    json_array_foreach(wants_bundle(r) ? json_object_get(r->status, "cas_members")
+                                       : json_object_get(r->heard, "supervisors"),
+                       i, one)
     {
         if (field_number(one, "node") == 0 && r->is_due == NULL) {
             (void)json_array_append(cas_machines, one);

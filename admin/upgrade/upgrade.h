@@ -69,6 +69,9 @@ bool upgrade_hold_level(struct upgrade *u);
 bool upgrade_release_level(struct upgrade *u);
 /* For a remote cluster: makes the journal's list of programs from the policy in force. */
 bool upgrade_list_programs(struct upgrade *u);
+/* Puts `policy` in force with the next version and shows `progress`, unless it is `in_force`. */
+bool upgrade_set_policy(struct upgrade *u, const char *in_force, const char *policy,
+                        const char *progress);
 /* The policy names the target's programs beside the former ones; then without those. */
 bool upgrade_admit(struct upgrade *u);
 bool upgrade_dismiss(struct upgrade *u);

@@ -166,7 +166,8 @@ bool upgrade_list_programs(struct upgrade *u)
     return has_replica ||
            roll_fail(&u->roll, CLI_REFUSED, "POLICY",
                      "this cluster runs in TEEs, whose measurements no folder of programs "
-                     "tells; see \"Upgrading in TEEs\" in docs/operate/compatibility.md");
+                     "tells; use 'avocado owner upgrade', or see "
+                     "\"Upgrading in TEEs\" in docs/operate/compatibility.md");
 }
 
 /* Changes the heap text *policy for one program, which had the measurement `former` and is to have
@@ -218,8 +219,8 @@ static bool keep_copy(struct upgrade *u, const char *policy)
     return u->roll.dir == NULL || upgrade_write(u, "policy.yaml", 0600, policy);
 }
 
-static bool bring_policy(struct upgrade *u, const char *in_force, const char *policy,
-                         const char *progress)
+bool upgrade_set_policy(struct upgrade *u, const char *in_force, const char *policy,
+                        const char *progress)
 {
     const struct found_measured *wanted = &u->roll.target.measured;
     char *next = policy == NULL ? NULL : policy_edit_next(policy);
@@ -245,7 +246,8 @@ static bool change_policy(struct upgrade *u, policy_change change, const char *p
 {
     json_t *in_force = upgrade_ask(u, "/v1/policy", NULL);
     char *policy = changed(u, field_text(in_force, "text"), change);
-    bool good = in_force != NULL && bring_policy(u, field_text(in_force, "text"), policy, progress);
+    bool good =
+        in_force != NULL && upgrade_set_policy(u, field_text(in_force, "text"), policy, progress);
 
     free(policy);
     json_decref(in_force);

@@ -17,6 +17,8 @@ static int run(struct cli *c, bool is_guests, int argc, char **argv)
         TEXT_OPTION("via", "HOST:PORT", &k.via,
                     "where this machine reaches the first member of the CAS, if not at its own "
                     "address; later commands remember it"),
+        FLAG_OPTION("hold", &k.holds_level,
+                    "upgrade: keep the format level, so that you can go back"),
         FLAG_OPTION("offline", &k.is_offline,
                     "accept: change only the folder's policy, before a recovery"),
         {0},
@@ -29,6 +31,17 @@ static int run(struct cli *c, bool is_guests, int argc, char **argv)
     if (!cli_parse(c, &(struct cli_line){name, specs, 1, 1 + FILES_MAX}, argc, argv, &rest,
                    &code)) {
         return code;
+    }
+    if (strcmp(argv[rest], "upgrade") == 0) {
+        if (argc - rest != 2 || k.is_offline) {
+            return cli_fail(
+                c, CLI_USAGE, "USAGE",
+                "upgrade needs the new release's list of measurements, and takes no --offline");
+        }
+        return owner_upgrade(c, &k, argv[rest + 1]);
+    }
+    if (k.holds_level) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "only 'owner upgrade' takes --hold");
     }
     if (strcmp(argv[rest], "accept") == 0) {
         if (argc - rest == 1) {
@@ -46,10 +59,11 @@ static int run(struct cli *c, bool is_guests, int argc, char **argv)
     if (strcmp(argv[rest], "settings") == 0 && k.via == NULL) {
         return owner_print_settings(c, k.dir);
     }
-    return cli_fail(c, CLI_USAGE, "USAGE",
-                    "the first word must be init, %s, accept or settings, and settings takes no "
-                    "--via; see avocado %s --help",
-                    bootstrap, name);
+    return cli_fail(
+        c, CLI_USAGE, "USAGE",
+        "the first word must be init, %s, upgrade, accept or settings, and settings takes no "
+        "--via; see avocado %s --help",
+        bootstrap, name);
 }
 
 int cmd_owner(struct cli *c, int argc, char **argv)

@@ -79,7 +79,8 @@ static enum err try_password(struct first_user *u, const struct owner_home *g,
     {
         char address[GATEWAYS_ADDRESS_MAX], reply[GATEWAYS_REPLY_MAX];
         const struct gateways_probe login = {
-            gateways_address(field_text(gateway, "host"), port, address), cas->ca_pem, u->password};
+            gateways_address(field_text(gateway, "host"), port, address), cas->ca_pem, u->password,
+            NULL};
 
         if (!field_flag(gateway, "live") || gateways_probe(&login, reply)[0] != '-') {
             continue;

@@ -9,6 +9,7 @@
  *   cmd_owner.c          the commands `owner` and `guests`
  *   owner_home.c         reads the folder, and verifies a member of the CAS
  *   init.c               makes the keys and the first policy
+ *   upgrade.c            moves the machines to another bundle
  *   settings.c           tells how to start the hosts
  *   kubernetes_values.c  the values of the Helm chart
  *   bootstrap.c          hands keys and policy to an attested CAS, and stores its CA
@@ -94,13 +95,14 @@ void first_user_describe(const struct first_user *u, const struct owner_home *g,
 
 struct owner_command {
     const char *dir, *via;
-    bool is_offline;
+    bool is_offline, holds_level;
     bool is_guests; /* It was called as `avocado guests`. */
 };
 
 /* These return an exit code. */
 int owner_init(struct cli *c, bool is_guests, int argc, char **argv);
 int owner_print_settings(const struct cli *c, const char *dir);
+int owner_upgrade(struct cli *c, const struct owner_command *k, const char *list);
 int owner_bootstrap(struct cli *c, const struct owner_command *k);
 int owner_accept(const struct cli *c, const struct owner_command *k, const char *const *paths,
                  size_t n);

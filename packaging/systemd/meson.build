@@ -8,7 +8,7 @@ values = {
 }
 systemd = dependency('systemd', required: false)
 units = prefix == '/usr' and systemd.found() ? systemd.get_variable('systemdsystemunitdir') : 'lib/systemd/system'
-foreach unit : ['cas', 'gateway', 'las', 'node']
+foreach unit : ['cas', 'gateway', 'host', 'las', 'node']
     configure_file(input: 'avocado-@0@.service.in'.format(unit), output: '@BASENAME@',
         configuration: values, install_dir: units)
 endforeach

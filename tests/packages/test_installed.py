@@ -27,6 +27,7 @@ class Installed(ReleaseCase):
                        install systemd logrotate gcc libc6-dev pkgconf redis-tools /opt/*.deb
                    chown avocado: /srv""")
         with self.system.booted(self.eventually):
+            self.use_the_unit_of_a_host()
             self.found()
             self.use_the_libraries()
             self.use_the_gateway()
@@ -48,6 +49,29 @@ class Installed(ReleaseCase):
         printed = self.sh("avocado gateway --dir /var/lib/avocado-cas --ca-out /root/ca.crt")
         url = re.search(r"rediss://\S+:6400", printed)[0]  # The unit is node 1.
         self.assertEqual(self.sh(f"redis-cli -u {url} --cacert /root/ca.crt get greeting"), "hello\n")
+
+    def use_the_unit_of_a_host(self):
+        """One machine of docs/operate/confidential.md by its unit, and two by hand. Debian has no Gramine."""
+        printed = self.sh("""mkdir /opt/owner; cd /opt/owner; avocado attest found sw
+            (cd /usr/bin; sha256sum avocadod avocado-cas avocado-gateway avocado-backup) | sed s/^/software:/ >list.txt
+            cp -r sw/platform /opt/platform; chown -R avocado-host: /opt/platform
+            avocado owner init --accept list.txt --software sw/root/root_ca.pem --host-memory 32M \\
+                --machines 127.0.1.1,127.0.1.2,127.0.1.3""")
+        words = re.search(r"avocado host (\S+ --owner \S+)", printed)[1]
+        self.sh(f"""echo HOST_OPTIONS={words} --evidence software:/opt/platform --address 127.0.1.1 >>/etc/avocado/avocado.conf
+                    systemctl start --no-block avocado-host""")
+        self.eventually("the unit says why it waits", lambda: "owner bootstrap" in self.unit("host", "StatusText"))
+        self.sh(f"""cd /opt/owner
+            for n in 2 3; do avocado host {words} --evidence software:$PWD/sw/platform --address 127.0.1.$n --dir $n; done
+            avocado owner bootstrap; avocado put greeting hello
+            timeout 120 systemctl start avocado-host""")
+        before = self.unit("host", "InvocationID")
+        self.sh("cd /opt/owner; avocado restart")
+        self.assertEqual(self.unit("host", "InvocationID"), before, "the owner's restart stays within the unit")
+        self.sh("timeout 120 systemctl restart avocado-host")
+        self.assertEqual(self.sh("cd /opt/owner; avocado get greeting"), "hello")
+        self.sh("cd /opt/owner; systemctl stop avocado-host; for n in 2 3; do avocado down --accept-data-loss --dir $n; done")
+        self.assertEqual(self.unit("host", "Result"), "success")
 
     def found(self):
         """The CAS and one node by their units, and two nodes by the commands of docs/operate/deploy.md."""

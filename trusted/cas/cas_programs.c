@@ -49,7 +49,14 @@ const char *cas_programs_address_of_pass(const struct cas_turn *t)
     return cas_programs_shows_pass(t, &t->c->self.seat) ? t->c->self.address : NULL;
 }
 
-/* A machine speaks for its own node or its own CAS alone. */
+/* The machine of such a node has nothing to prove itself with (QRM-36). */
+static bool is_keyless_node(const struct cas *c, uint32_t node)
+{
+    return c->policy->guests_n != 0 && cas_vacancies(c) == 0 &&
+           cas_find_member(&c->cluster, node) != NULL && cas_fleet_find(&c->fleet, node) == NULL;
+}
+
+/* A machine with a key or a pass speaks for its own node or its own CAS alone. */
 static bool identify(struct cas_turn *t, struct cas_supervisor *s)
 {
     const struct cas_machine *m = cas_machine_of_key(t);
@@ -57,6 +64,11 @@ static bool identify(struct cas_turn *t, struct cas_supervisor *s)
 
     if (m != NULL) {
         s->node = m->place.node;
+        return true;
+    }
+    if (address == NULL && is_keyless_node(t->c, cas_number(t->body, "node"))) {
+        s->node = cas_number(t->body, "node");
+        s->is_keyless = true;
         return true;
     }
     if (address == NULL) {
@@ -88,23 +100,32 @@ void cas_on_programs(struct cas_turn *t)
     struct cas_programs *p = &t->c->programs;
     struct cas_supervisor s = {.until_s = t->c->clock.steady_s + KEPT_S};
     bool is_busy = t->c->clock.steady_s < p->until_s;
-    json_t *order = NULL;
+    json_t *order = NULL, *check = NULL;
 
     if (!identify(t, &s) || !read_text(t, "run", s.run, sizeof(s.run)) ||
         !read_text(t, "release", s.release, sizeof(s.release)) ||
         !read_text(t, "gateway", s.gateway, sizeof(s.gateway)) ||
         !read_text(t, "gateway_program", s.gateway_program, sizeof(s.gateway_program)) ||
+        !read_text(t, "check", s.check, sizeof(s.check)) ||
         !read_text(t, "trouble", s.trouble, sizeof(s.trouble))) {
         return;
+    }
+    for (char *at = s.trouble; *at != '\0'; at++) { /* The owner's terminal shows this text. */
+        if (*at < ' ' || *at > '~') {
+            *at = '?';
+        }
     }
     s.gateway_port = cas_number(t->body, "gateway_port");
     *entry_for(p, &s) = s;
     if (is_busy && s.run[0] != '\0' && strcmp(p->run, s.run) == 0) {
         order = json_pack("{s:s,s:s}", "folder", p->folder, "release", p->release);
     }
+    if (is_busy && p->check[0] != '\0') {
+        check = json_pack("{s:s,s:s}", "id", p->check, "release", p->release);
+    }
     cas_answer(t, 200,
-               json_pack("{s:b,s:o*,s:i}", "ask_soon", is_busy, "order", order, "gateway_port",
-                         (int)t->c->policy->gateway.port));
+               json_pack("{s:b,s:o*,s:o*,s:i}", "ask_soon", is_busy, "order", order, "check", check,
+                         "gateway_port", (int)t->c->policy->gateway.port));
 }
 
 void cas_programs_describe_gateway(const struct cas *c, uint32_t node, json_t *to)
@@ -112,7 +133,8 @@ void cas_programs_describe_gateway(const struct cas *c, uint32_t node, json_t *t
     for (size_t i = 0; i < CAS_SUPERVISORS_MAX; i++) {
         const struct cas_supervisor *s = &c->programs.supervisor[i];
 
-        if (s->node == node && s->gateway[0] != '\0' && c->clock.steady_s < s->until_s) {
+        if (s->node == node && !s->is_keyless && s->gateway[0] != '\0' &&
+            c->clock.steady_s < s->until_s) {
             (void)json_object_set_new(to, "gateway",
                                       json_pack("{s:s,s:I,s:s}", "state", s->gateway, "port",
                                                 (json_int_t)s->gateway_port, "program",
@@ -133,6 +155,7 @@ void cas_on_restart(struct cas_turn *t)
     p->until_s = 0;
     if (!read_text(t, "run", p->run, sizeof(p->run)) ||
         !read_text(t, "release", p->release, sizeof(p->release)) ||
+        !read_text(t, "check", p->check, sizeof(p->check)) ||
         !read_text(t, "folder", p->folder, sizeof(p->folder))) {
         return;
     }
@@ -142,10 +165,10 @@ void cas_on_restart(struct cas_turn *t)
         const struct cas_supervisor *s = &p->supervisor[i];
 
         if (clock->steady_s < s->until_s) {
-            (void)json_array_append_new(list, json_pack("{s:I,s:s,s:s,s:s,s:s}", "node",
-                                                        (json_int_t)s->node, "address", s->address,
-                                                        "run", s->run, "release", s->release,
-                                                        "trouble", s->trouble));
+            (void)json_array_append_new(
+                list, json_pack("{s:I,s:s,s:s,s:s,s:s,s:s,s:s}", "node", (json_int_t)s->node,
+                                "address", s->address, "run", s->run, "release", s->release,
+                                "trouble", s->trouble, "check", s->check, "gateway", s->gateway));
         }
     }
     cas_answer(t, 200,

@@ -21,6 +21,8 @@ struct cas_supervisor {
     char trouble[CAS_PROGRAMS_LINE];       /* why it has not obeyed */
     char gateway[24], gateway_program[72]; /* the state of its gateway, and that one's hash */
     uint32_t gateway_port;
+    char check[24];  /* the check whose result is in `trouble` */
+    bool is_keyless; /* Anybody may have sent this report. */
 };
 
 struct cas_programs {
@@ -28,6 +30,7 @@ struct cas_programs {
     /* The owner's order, to the supervisor of this `run`: */
     uint64_t until_s;
     char run[CAS_PROGRAMS_TEXT], release[CAS_PROGRAMS_TEXT], folder[CAS_PROGRAMS_LINE];
+    char check[24]; /* If set, all supervisors check whether they could start `release`. */
 };
 
 /* What the supervisor of a CAS shows, and a CAS that has lost its seal key (QRM-11). */

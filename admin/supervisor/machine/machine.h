@@ -15,6 +15,8 @@
  *   machine_replica.c the replica's options: evidence, I/O, ports
  *   machine_gateway.c the gateway beside the replica
  *   machine_enclave.c the options for enclaves
+ *   machine_bundle.c  the bundle that an upgrade has chosen
+ *   machine_member.c  the member of the CAS under `avocado host --foreground`
  *   machine_zone.c    tells the CAS of --zone
  *   machine_pod.c     where a pod with IPv6 listens
  *   machine_orders.c  down, restart and upgrade, given on this machine
@@ -24,6 +26,7 @@
 #include "admin/cas_link.h"
 #include "admin/cli.h"
 #include "admin/gateways.h"
+#include "admin/supervisor/activity.h"
 #include "admin/supervisor/machine/incarnation.h"
 #include "admin/supervisor/release.h"
 #include "admin/supervisor/supervision.h"
@@ -37,6 +40,10 @@ enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
 
 /* Below the folder of `avocado host`: that of its member of the CAS. */
 #define MACHINE_MEMBER_FOLDER "cas-member"
+/* In the node's folder: its supervisor keeps that member running. */
+#define MACHINE_KEEPS_MEMBER "run/keeps-member"
+/* In machine.json: an object whose keys are the paths of bundles that upgrades have replaced. */
+#define MACHINE_REPLACED_BUNDLES "replaced-bundles"
 
 /* Options about collateral, which a CAS gets as they were given: name, and kind of value. */
 enum { MACHINE_CAS_OPTIONS = 6 };
@@ -50,7 +57,9 @@ void machine_cas_wishes(const char *const values[static MACHINE_CAS_OPTIONS], js
 /* What a supervisor tells the owner of itself, CAS-69. */
 struct machine_programs {
     char run[24], release[RELEASE_ID_MAX];
-    char folder[PATH_MAX]; /* of its programs, or with is_ordered of the next ones */
+    char folder[PATH_MAX];  /* of its programs, or with is_ordered of the next ones */
+    char check[24];         /* the owner's last request for a check of the next bundle */
+    struct explain finding; /* of that check; "": the bundle can be used */
     bool is_awaited, is_ordered;
     uint64_t ask_at_ms;
     struct explain trouble;
@@ -64,8 +73,12 @@ struct machine_gateway {
     char address[GATEWAYS_ADDRESS_MAX]; /* for which this supervisor has started it */
     char program[2 * MEASUREMENT_LEN + 1];
     uint64_t probe_at_ms;
-    unsigned probes_missed; /* in a row */
+    unsigned probes_missed; /* in a row, while it was idle */
+    struct activity activity;
 };
+
+/* What keeps a machine without an invite from learning its node. */
+enum machine_wait { MACHINE_WAITS_FOR_CAS, MACHINE_WAITS_FOR_BOOTSTRAP, MACHINE_WAITS_FOR_NODE };
 
 struct machine {
     struct cli *cli;
@@ -81,10 +94,11 @@ struct machine {
     bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
     struct incarnation incarnation; /* of the replica that runs */
-    uint64_t asked_at_ms, zone_at_ms;
+    uint64_t asked_at_ms, zone_at_ms, member_at_ms;
     struct https_line *line; /* for the regular questions to the CAS */
     bool is_heir_refused;    /* recover.h */
     bool is_removed;
+    enum machine_wait waits_for;
     struct machine_programs programs;
     struct machine_gateway gateway;
     struct collateral_keeper *collateral; /* fetches for a CAS in an enclave, which cannot */
@@ -141,6 +155,10 @@ RESULT machine_launch(const struct machine *m, const char *program, struct node_
 RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *why);
 RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why);
 RESULT machine_programs_step(struct supervision *v, void *machine, struct explain *why);
+RESULT machine_member_step(struct supervision *v, void *machine, struct explain *why);
+/* These two concern the member of the CAS that this duty keeps, if there is one. */
+bool machine_member_is_ready(const struct machine *m, struct explain *why);
+void machine_member_stop(const struct machine *m);
 /* Becomes the supervisor that was ordered; returns only if that fails. */
 RESULT machine_programs_switch(const struct machine *m, struct explain *why);
 /* A replica's data ends with it, so it may stop only if the others are known to have it. POLICY */
@@ -197,6 +215,14 @@ struct machine_enclave {
 };
 /* Adds them to a command's wishes, which are freed if that fails. USAGE */
 RESULT machine_enclave_wishes(const struct machine_enclave *e, json_t *wishes, struct explain *why);
+/* The same, but a bundle that an upgrade has replaced in the folder `dir` means its successor. */
+RESULT machine_bundle_wishes(const char *dir, const struct machine_enclave *given, json_t *wishes,
+                             struct explain *why);
+/* Finds the bundle with this id, and checks that it would start here. POLICY, UNAVAILABLE */
+RESULT machine_find_bundle(const struct machine *m, const char *id, char ret[static PATH_MAX],
+                           struct explain *why);
+/* Makes the next supervisor start this bundle, also after a reboot. IO */
+RESULT machine_switch_bundle(struct machine *m, const char *next, struct explain *why);
 /* For settings that have them. USAGE, UNAVAILABLE */
 RESULT machine_check_enclave(const json_t *settings, struct explain *why);
 /* The texts are borrowed from `settings`. */

@@ -2,7 +2,7 @@
 /*
  * The gateway beside a node, while the policy asks for one (GW-50).
  *
- * A gateway is replaced when its address changes, when it stops answering, and when an earlier
+ * A gateway is replaced when its address changes, when it hangs, and when an earlier
  * supervisor has started it. The old process keeps the port until the new one listens there too
  * (GW-51). So no connection is refused meanwhile, and a new program that does not start costs no
  * service.
@@ -46,7 +46,7 @@ RESULT machine_check_gateway(const json_t *settings, struct explain *why)
     return n <= WORDS_MAX && strlen(options) < WORDS_TEXT_MAX ? OK : ERR_USAGE;
 }
 
-const char *machine_gateway_probe(const struct machine *m)
+static const char *probe(const struct machine *m, bool *ret_is_full)
 {
     char address[GATEWAYS_ADDRESS_MAX], reply[GATEWAYS_REPLY_MAX] = "", *ca = NULL;
     size_t n;
@@ -56,13 +56,20 @@ const char *machine_gateway_probe(const struct machine *m)
         return NULL;
     }
     if (slurp_at(m->fd, "ca/ca.crt", CA_MAX, (uint8_t **)&ca, &n) == SLURP_OK) {
-        (void)gateways_probe(&(struct gateways_probe){.address = address, .ca_pem = ca}, reply);
+        (void)gateways_probe(
+            &(struct gateways_probe){.address = address, .ca_pem = ca, .ret_is_full = ret_is_full},
+            reply);
     }
     free(ca);
     /* An attested gateway listens only once it has its users, and drops them when it is refused. */
     return gateways_reply_is_ready(reply)   ? "serving"
            : strcmp(reply, "-LOADING") == 0 ? "refused"
                                             : "no_answer";
+}
+
+const char *machine_gateway_probe(const struct machine *m)
+{
+    return probe(m, NULL);
 }
 
 static void set_state(struct machine *m, const char *state)
@@ -180,6 +187,22 @@ static void demote(struct service *gateway, struct service *old)
     }
 }
 
+static void check_answer(struct machine *m, const struct service *gateway)
+{
+    struct machine_gateway *g = &m->gateway;
+    /* This comes first, because the probe itself wakes the gateway. */
+    const bool is_busy = activity_is_busy(&g->activity, gateway->process.pid);
+    bool is_full = false;
+
+    set_state(m, probe(m, &is_full));
+    if (is_busy || is_full || (g->state != NULL && strcmp(g->state, "no_answer") != 0)) {
+        g->probes_missed = 0;
+    } else {
+        g->probes_missed++;
+    }
+    g->probe_at_ms = clock_now_ms() + PROBE_MS;
+}
+
 static enum err keep_running(struct supervision *v, struct machine *m, struct service *gateway,
                              struct service *old, struct explain *why)
 {
@@ -192,7 +215,7 @@ static enum err keep_running(struct supervision *v, struct machine *m, struct se
          strcmp(gateways_address(m->address, g->port, wanted), g->address) != 0)) {
         node_log("info", "replacing the gateway: %s",
                  g->probes_missed >= PROBES_MISSED_MAX
-                     ? "it does not answer probes"
+                     ? "it is idle, and does not answer probes"
                      : "its address has changed, or an earlier supervisor started it");
         demote(gateway, old);
     }
@@ -209,10 +232,7 @@ static enum err keep_running(struct supervision *v, struct machine *m, struct se
     } else if (service_runs(old)) {
         stop(old, "its successor listens");
     } else if (clock_now_ms() >= g->probe_at_ms) {
-        set_state(m, machine_gateway_probe(m));
-        g->probes_missed =
-            g->state == NULL || strcmp(g->state, "no_answer") == 0 ? g->probes_missed + 1 : 0;
-        g->probe_at_ms = clock_now_ms() + PROBE_MS;
+        check_answer(m, gateway);
     }
     return OK;
 }

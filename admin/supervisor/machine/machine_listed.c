@@ -72,7 +72,7 @@ static enum err store_ca(const struct machine *m, const struct cas_link *cas, co
 /* The CA does not exist when the machine is started, so the first one that names our owner is kept.
  * The fingerprint only guards against mistakes: the host could name any CA anyway, and its enclaves
  * get nothing of the real cluster from a false one. */
-static enum err fetch_first_ca(const struct machine *m, struct explain *why)
+static enum err fetch_first_ca(struct machine *m, struct explain *why)
 {
     struct cas_link anybody = {0};
     struct explain reason;
@@ -81,7 +81,13 @@ static enum err fetch_first_ca(const struct machine *m, struct explain *why)
     TRY(https_peer_parse(machine_text(m, "cas"), &anybody.at, why));
     https_members_read(&anybody.at, m->fd, "ca/ca.crt");
     err = store_ca(m, &anybody, machine_text(m, "owner"), &reason);
-    explain(why, "%s%s", err == ERR_UNAVAILABLE ? "waiting for 'avocado owner bootstrap': " : "",
+    /* Only a CAS without a state gives this advice. */
+    if (err == ERR_UNAVAILABLE && strstr(reason.text, "avocado owner bootstrap") != NULL) {
+        m->waits_for = MACHINE_WAITS_FOR_BOOTSTRAP;
+    }
+    explain(why, "%s%s",
+            m->waits_for == MACHINE_WAITS_FOR_BOOTSTRAP ? "waiting for 'avocado owner bootstrap': "
+                                                        : "",
             reason.text);
     return err;
 }
@@ -136,6 +142,7 @@ static enum err find_own_node(struct machine *m, const json_t *health, struct ex
         own = node;
     }
     if (own == NULL) {
+        m->waits_for = MACHINE_WAITS_FOR_NODE;
         explain(why, "no node of the cluster has an address of this machine; the owner adds one "
                      "with 'avocado member add --address IP --no-wait'");
         return ERR_UNAVAILABLE;
@@ -154,6 +161,7 @@ RESULT machine_find_place(struct machine *m, struct explain *why)
     json_t *health = NULL;
     enum err err;
 
+    m->waits_for = MACHINE_WAITS_FOR_CAS;
     if (!machine_has(m, "ca/ca.crt")) {
         TRY(fetch_first_ca(m, why));
     }
@@ -203,6 +211,11 @@ RESULT machine_listed_cas_announce(const struct machine *m, struct explain *why)
 
 RESULT machine_listed_node_announce(const struct machine *m, struct explain *why)
 {
+    static const char *const awaited[] = {
+        [MACHINE_WAITS_FOR_CAS] = "an answer of the CAS (check its addresses and the firewall)",
+        [MACHINE_WAITS_FOR_BOOTSTRAP] = "'avocado owner bootstrap'",
+        [MACHINE_WAITS_FOR_NODE] = "its owner to run 'avocado member add --address IP'"};
+
     if (field_flag(m->settings, "enrolled")) {
         return machine_node_announce(m, why);
     }
@@ -214,8 +227,7 @@ RESULT machine_listed_node_announce(const struct machine *m, struct explain *why
         cli_json_print(json_pack("{s:s,s:b}", "status", "OK", "waiting", true));
     } else {
         cli_print("This machine waits for %s; its node and gateway then start automatically.\n",
-                  machine_has(m, "ca/ca.crt") ? "its owner to run 'avocado member add --address IP'"
-                                              : "'avocado owner bootstrap'");
+                  awaited[m->waits_for]);
     }
     return OK;
 }

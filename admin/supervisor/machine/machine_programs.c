@@ -2,6 +2,8 @@
 /* A machine's side of `avocado upgrade` and `restart` from elsewhere: CAS-69, ADR 100. */
 #include "admin/supervisor/machine/machine.h"
 
+#include "admin/supervisor/bundle.h"
+#include "admin/supervisor/comeback.h"
 #include "admin/supervisor/io_kind.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -17,9 +19,16 @@
 
 enum { CALM_MS = 5000, SOON_MS = 900, TROUBLE_MAX = 500, PASS_MAX = 64 };
 
-/* At the start, because new programs may later be installed over ours. */
-static void begin(struct machine_programs *p)
+/* The policy names only the bundle of such a machine, and none of its other programs. */
+static bool runs_owners_bundle(const struct machine *m)
 {
+    return machine_is_listed(m) && machine_text(m, "bundle") != NULL;
+}
+
+/* At the start, because new programs may later be installed over ours. */
+static void begin(struct machine *m)
+{
+    struct machine_programs *p = &m->programs;
     struct explain unused;
     uint64_t run;
 
@@ -27,6 +36,10 @@ static void begin(struct machine_programs *p)
     (void)snprintf(p->run, sizeof(p->run), "%016" PRIx64, run);
     if (!release_own_folder(p->folder) || release_identify(p->folder, p->release, &unused) != OK) {
         p->release[0] = '\0';
+    }
+    if (runs_owners_bundle(m)) {
+        (void)bundle_identify(machine_text(m, "bundle"), field_is(m->settings, "evidence", "sgx"),
+                              p->release);
     }
 }
 
@@ -46,7 +59,8 @@ static enum err check_order(const struct machine *m, const json_t *order,
         return ERR_IO;
     }
     if (is_upgrade && machine_text(m, "bundle") != NULL) {
-        explain(why, "this machine runs a --bundle, which only its administrator can exchange");
+        explain(why, "this machine runs a --bundle, which only its administrator or "
+                     "'avocado owner upgrade' can exchange");
         return ERR_POLICY;
     }
     TRY(is_upgrade ? release_check_owners(ret_folder, why) : OK);
@@ -63,6 +77,63 @@ static enum err check_order(const struct machine *m, const json_t *order,
     }
     TRY(machine_check_spare(m, why));
     return machine_check_return(m, ret_folder, why);
+}
+
+/* An order without a release restarts the present bundle, which must still be intact. */
+static enum err take_bundle_order(struct machine *m, const char *release, struct explain *why)
+{
+    char bundle[PATH_MAX];
+    enum err err;
+
+    TRY(machine_check_spare(m, why));
+    TRY(machine_check_return(m, NULL, why));
+    err = machine_find_bundle(m, release[0] != '\0' ? release : m->programs.release, bundle, why);
+    if (err == ERR_POLICY) {
+        const struct explain reason = *why;
+
+        explain(why, "it keeps running, because " COMEBACK_REFUSAL ": %.400s", reason.text);
+    }
+    TRY(err);
+    if (!field_is(m->settings, "bundle", bundle)) {
+        TRY(machine_switch_bundle(m, bundle, why));
+    }
+    node_log("info", "the owner orders a restart with the bundle %s", bundle);
+    return OK;
+}
+
+/* After OK the supervisor must restart. */
+static enum err take_order(struct machine *m, const json_t *order, struct explain *why)
+{
+    char folder[PATH_MAX];
+
+    if (runs_owners_bundle(m) && field_is(order, "folder", "")) {
+        return take_bundle_order(m, field_text(order, "release"), why);
+    }
+    TRY(check_order(m, order, folder, why));
+    node_log("info", "the owner orders a restart with the programs in %s", folder);
+    memcpy(m->programs.folder, folder, sizeof(folder));
+    return OK;
+}
+
+/* Before an upgrade changes anything, the owner asks every machine whether it has the bundle. */
+static void answer_check(struct machine *m, const json_t *request)
+{
+    struct machine_programs *p = &m->programs;
+    char bundle[PATH_MAX];
+
+    if (!field_is(request, "id", p->check)) {
+        const enum err err =
+            machine_find_bundle(m, field_text(request, "release"), bundle, &p->finding);
+
+        if (err == ERR_UNAVAILABLE) {
+            return;
+        }
+        if (err == OK) {
+            p->finding.text[0] = '\0';
+        }
+        (void)snprintf(p->check, sizeof(p->check), "%s", field_text(request, "id"));
+    }
+    p->trouble = p->finding;
 }
 
 static enum err report(struct machine *m, json_t **ret, struct explain *why)
@@ -84,6 +155,10 @@ static enum err report(struct machine *m, json_t **ret, struct explain *why)
         json_pack("{s:s*,s:s,s:s,s:o*}", "pass", pass, "run", p->run, "release", p->release,
                   "trouble", json_stringn(p->trouble.text, strnlen(p->trouble.text, TROUBLE_MAX)));
     free(pass);
+    (void)json_object_set_new(ask.body, "check", json_string(p->check));
+    if (!m->is_cas && machine_is_listed(m)) {
+        field_set_unsigned(ask.body, "node", machine_number(m));
+    }
     if (m->gateway.state != NULL) {
         (void)json_object_update_new(
             ask.body, json_pack("{s:s,s:i,s:s}", "gateway", m->gateway.state, "gateway_port",
@@ -98,14 +173,13 @@ RESULT machine_programs_step(struct supervision *v, void *machine, struct explai
 {
     struct machine *m = machine;
     struct machine_programs *p = &m->programs;
-    char folder[PATH_MAX];
     json_t *answer = NULL;
     enum err err;
 
     if (p->run[0] == '\0') {
-        begin(p);
+        begin(m);
     }
-    if (clock_now_ms() < p->ask_at_ms) {
+    if (clock_now_ms() < p->ask_at_ms || machine_number(m) == 0) {
         return OK;
     }
     err = report(m, &answer, why); /* other duties say so if the CAS is away */
@@ -113,16 +187,23 @@ RESULT machine_programs_step(struct supervision *v, void *machine, struct explai
         m->gateway.is_known = true;
         m->gateway.cluster_port = (uint16_t)field_number(answer, "gateway_port");
     }
-    p->is_awaited = err == OK ? field_flag(answer, "ask_soon") : p->is_awaited || p->ask_at_ms == 0;
+    if (err == OK || (err == ERR_POLICY && !m->is_cas)) { /* Release 0.5 demands a machine key. */
+        p->is_awaited = field_flag(answer, "ask_soon");
+    } else if (p->ask_at_ms == 0) {
+        p->is_awaited = true;
+    }
     p->ask_at_ms = clock_now_ms() + (p->is_awaited || !m->gateway.is_known ? SOON_MS : CALM_MS);
     p->trouble.text[0] = '\0';
+    if (json_object_get(answer, "check") != NULL) {
+        answer_check(m, json_object_get(answer, "check"));
+    } else {
+        p->check[0] = '\0';
+    }
     err = OK;
     if (json_object_get(answer, "order") != NULL) {
-        err = check_order(m, json_object_get(answer, "order"), folder, &p->trouble);
+        err = take_order(m, json_object_get(answer, "order"), &p->trouble);
         explain(why, "the owner's order to restart waits: %s", p->trouble.text);
         if (err == OK) {
-            node_log("info", "the owner orders a restart with the programs in %s", folder);
-            memcpy(p->folder, folder, sizeof(folder));
             p->is_ordered = v->is_over = true;
         }
     }

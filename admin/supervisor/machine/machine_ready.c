@@ -11,7 +11,7 @@ static bool is_gateway_starting(const struct machine *m, const json_t *node)
 {
     const char *state = gateways_state(node);
 
-    if (machine_is_listed(m)) { /* Its supervisor does not report to the CAS. */
+    if (machine_is_listed(m)) { /* The CAS may still describe its former gateway. */
         state = machine_gateway_probe(m);
         return state == NULL || strcmp(state, "no_answer") == 0;
     }
@@ -28,6 +28,10 @@ bool machine_is_ready(const struct machine *m, struct explain *why)
 
     if (m->is_cas && runs && !machine_has(m, "cas/founded")) {
         explain(why, "this machine's CAS is still being set up, and lets nobody join yet");
+        return false;
+    }
+    if (machine_is_listed(m) && !machine_has(m, "ca/ca.crt")) {
+        explain(why, "this machine waits for 'avocado owner bootstrap', or does not reach the CAS");
         return false;
     }
     if (machine_health(m, &health, why) != OK) {
@@ -65,7 +69,7 @@ RESULT machine_notify(struct supervision *v, void *machine, struct explain *why)
     if (m->is_notified || (m->is_cas && !m->is_announced)) {
         return OK;
     }
-    m->is_notified = machine_is_ready(m, why);
+    m->is_notified = machine_is_ready(m, why) && machine_member_is_ready(m, why);
     notify_status(m->is_notified ? "" : why->text);
     if (m->is_notified) {
         notify_ready();

@@ -3,6 +3,7 @@
 
 #include "admin/supervisor/backup_schedule.h"
 #include "os/clock.h"
+#include "os/json_field.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
 
@@ -52,8 +53,8 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
     if (!m->is_cas) {
         supervision_add(v, machine_gateway_step, m);
     }
-    if (m->is_cas || !machine_is_listed(m)) { /* These take a pass or the machine's key. */
-        supervision_add(v, machine_programs_step, m);
+    supervision_add(v, machine_programs_step, m);
+    if (m->is_cas || !machine_is_listed(m)) { /* This takes a pass or the machine's key. */
         supervision_add(v, machine_zone_step, m);
     }
     if (m->is_cas) {
@@ -62,6 +63,7 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
     if (m->is_foreground) {
         (void)node_process_record(m->fd, NODE_SUPERVISOR); /* only `avocado down` misses it */
         TRY(machine_write(m, "run/foreground", "", 0, why));
+        supervision_add(v, machine_member_step, m);
         supervision_add(v, announce_once, m);
         supervision_add(v, machine_notify, m);
         node_process_choose_log();
@@ -73,6 +75,7 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
     if (supervision_stop(v, heard == SIGTERM || m->programs.is_ordered) && m->programs.is_ordered) {
         return machine_programs_switch(m, why);
     }
+    machine_member_stop(m); /* The node has needed it to leave. */
     (void)unlinkat(m->fd, "run/supervisor.pid", 0);
     return OK;
 }
@@ -139,7 +142,9 @@ RESULT machine_launch(const struct machine *m, const char *program, struct node_
             node_process_stop(m->fd, parts[i], 0);
         }
     }
-    (void)unlinkat(m->fd, "run/foreground", 0);
+    if (!m->is_foreground) {
+        (void)unlinkat(m->fd, "run/foreground", 0);
+    }
     return node_process_start(&s, ret, why);
 }
 
@@ -184,6 +189,10 @@ int machine_start(struct machine *m, const char *program)
 
     if (m->is_foreground) {
         return machine_supervise(m, NULL);
+    }
+    /* The first request may have timed out, or come before this machine's own member ran. */
+    if (machine_is_listed(m) && !m->is_cas && !field_flag(m->settings, "enrolled")) {
+        (void)!machine_find_place(m, &why);
     }
     if (!machine_is_supervised(m) && machine_launch(m, program, &supervisor, &why) != OK) {
         return cli_fail_err(m->cli, ERR_IO, why.text);
