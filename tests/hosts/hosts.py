@@ -3,6 +3,7 @@
 
 import functools
 import json
+import os
 import shutil
 import signal
 import time
@@ -14,6 +15,7 @@ from lab import Commands, Lab, lacks
 from lab.hosts import PATIENCE_S
 
 HOSTS = unittest.skipIf(lacks(), lacks())
+LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
 
 
 class HostsCase(Case, Commands):
@@ -45,7 +47,7 @@ class HostsCase(Case, Commands):
         kept = BUILD / "failed-logs" / self.id()
         shutil.rmtree(kept, ignore_errors=True)
         kept.mkdir(parents=True)
-        for log in self.switch.dir.glob("*/*/log/*.log"):
+        for log in self.log_files():
             shutil.copy(log, kept / "-".join(log.relative_to(self.switch.dir).parts))
         print(f"{self.logs()}\nThe whole logs are in {kept}")
 
@@ -62,8 +64,11 @@ class HostsCase(Case, Commands):
         self.names(cas=self.owner.ip)
         return self.hosts
 
+    def log_files(self):
+        return sorted([*self.switch.dir.glob("*/*/log/*.log"), *self.switch.dir.glob("*/*/cas-member/log/*.log")])
+
     def logs(self):
-        return "".join(f"\n--- {p}\n{p.read_text()[-900:]}" for p in sorted(self.switch.dir.glob("*/*/log/*.log")))
+        return "".join(f"\n--- {p}\n{p.read_text()[-900:]}" for p in self.log_files())
 
     def eventually(self, what, check, seconds=PATIENCE_S):
         try:

@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The owner's daily work on machines that run `avocado host`."""
+
+import json
+import os
+import shutil
+import socket
+
+from cluster import OK, REFUSED, USAGE
+from deployments import SLOW_S, STAND_IN, ConfidentialCase
+from failures import Failures
+from hosts import HOSTS, LONG
+
+
+class OwnerCase(Failures, ConfidentialCase):
+    def owner_upgrade(self, *words):
+        return self.tool(self.owner, "avocado", "owner", "upgrade", *words)
+
+    def as_unit(self, host):
+        """Restarts the machine as its systemd unit would run it, and waits for its notification."""
+        self.expect(self.tool(host, "avocado", "down"), OK)
+        with host.inside(lambda: socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)) as manager:
+            manager.bind("\0manager")
+            manager.settimeout(SLOW_S)
+            host.spawn("env", *STAND_IN, "NOTIFY_SOCKET=@manager", *self.host_words(), "--foreground")
+            self.eventually("the unit is ready", lambda: manager.recv(1024) == b"READY=1", SLOW_S)
+        self.serves()
+        return host.spawned[-1]
+
+
+@HOSTS
+class Refusals(OwnerCase):
+    def test_an_upgrade_that_cannot_finish_changes_nothing(self):
+        owner, _, _, c = self.machines(3)
+        self.deploy()
+        self.serves()
+        unit = self.as_unit(c)
+        self.make_bundle("new", "--programs", self.next_release())
+        before = owner.output("avocado", "policy", "show"), self.starts()
+        owner.sh("cat bundle.txt new.txt >both.txt; sed s/software:// new.txt >real.txt; grep -v gateway new.txt >part.txt")
+        for name in "both.txt", "real.txt", "part.txt":
+            self.expect(self.owner_upgrade(name), USAGE, "exactly one emulated")
+        new = owner.dir / "new"
+        c.sh(f"mount -t tmpfs none {new}")
+        self.expect(self.owner_upgrade("new.txt"), REFUSED, f"node 3 at {c.ip}", "put the new one there")
+        c.sh(f"umount {new}")
+        new.chmod(0o777)
+        self.expect(self.owner_upgrade("new.txt"), REFUSED, "other users can change")
+        new.chmod(0o755)
+        os.truncate(new / "libsysdb.so", 1)
+        self.expect(self.owner_upgrade("new.txt"), REFUSED, "libsysdb.so is missing or was changed")
+        self.assertEqual((owner.output("avocado", "policy", "show"), self.starts()), before)
+
+        added = self.lab.host("a")
+        added.unplug()
+        self.expect(self.start(added), OK, "waits for an answer of the CAS")
+        added.plug()
+        self.expect(self.start(added), OK, "avocado member add")
+        c.sh(f"kill {c.pid('supervisor')}")
+        self.assertEqual((unit.wait(SLOW_S), c.programs()), (OK, set()))
+
+
+@HOSTS
+class Upgrades(OwnerCase):
+    @LONG
+    def test_long_interrupted_resumed_and_taken_back(self):
+        owner, a, b, c = self.machines(3)
+        self.begin()
+        unit = self.as_unit(c)
+        added = self.lab.host("a")
+        self.expect(owner.avocado("member", "add", "--address", added.ip, "--no-wait"), OK)
+        self.expect(self.start(added), OK, "Node 4 ")
+        self.hosts.append(added)
+        self.serves()
+        self.stage_next_bundle()
+        with self.restarts_only(self.hosts):
+            with owner.start("sh", "-c", "echo $$ >upgrade.pid; exec avocado owner upgrade new.txt") as first:
+                self.assertTrue(any(f"node 2 at {b.ip} restarts" in line.decode() for line in first.stdout))
+                owner.sh("kill -KILL $(cat upgrade.pid)")
+            self.expect(self.owner_upgrade("new.txt", "--hold"), OK, f"node 1 at {a.ip} runs these programs already")
+        self.assertEqual((self.old_programs_in_policy(), self.members()["level_held"]), ([], True))
+
+        shutil.move(owner.dir / "bundle", owner.dir / "former")
+        self.expect(self.tool(a, "avocado", "down"), OK)
+        self.expect(self.start(a), OK, f"upgraded this machine to the bundle {owner.dir}/new", "votes")
+        self.assertEqual(json.loads(self.expect(self.owner_upgrade("bundle.txt", "--json"), OK).stdout)["status"], "OK")
+        for member in self.members()["members"]:
+            self.assertIn(f"{member['program']}  avocadod\n", (owner.dir / "bundle.txt").read_text())
+        self.expect(self.tool(owner, "avocado", "restart"), OK, "all 4 nodes are restarted")
+        self.assertIsNone(unit.poll())
+        self.writer.check()
