@@ -6,6 +6,7 @@
 #include "admin/policy_edit.h"
 #include "admin/supervisor/found.h"
 #include "admin/utf.h"
+#include "cli/access/client.h"
 #include "cli/commands.h"
 #include "os/json_field.h"
 #include "os/replace.h"
@@ -244,6 +245,9 @@ static int revoke_client(const struct policy *p, const char *name)
                         "'%.80s' is no name of a client: " IDENTITY_NAME_RULE, name);
     }
     a = ask(p, "POST", "/v1/revoke", json_pack("{s:s}", "name", name), &code);
+    if (a != NULL) {
+        client_confirm(&p->cas, name, a);
+    }
     if (field_flag(a, "unused")) {
         cli_error("no certificate was ever issued to '%s', so this only keeps the name from being "
                   "used; check its spelling with 'avocado client list'",
@@ -252,9 +256,9 @@ static int revoke_client(const struct policy *p, const char *name)
     if (a != NULL && p->cli->json) {
         cli_json_print(a);
     } else if (a != NULL) {
-        cli_print("%s is revoked: no certificate is renewed, and sessions end within 10 "
-                  "s\n",
-                  name);
+        cli_print("%s is revoked: no certificate is renewed.\n", name);
+        client_print_nodes(a);
+        client_print_gateways(a);
         json_decref(a);
     }
     return code;

@@ -35,6 +35,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'init_gateways.c',
     'journal_read.c',
     'access/client_change.c',
+    'access/client_confirm.c',
     'access/client_show.c',
     'access/cmd_client.c',
     'access/purpose.c',

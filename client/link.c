@@ -166,6 +166,10 @@ static enum err open_dialer(struct link *l, const struct link_env *env)
 
     memcpy(k.cluster, env->profile->cluster, sizeof(k.cluster));
     memcpy(k.boot, env->boot, sizeof(k.boot));
+    if (env->tenant != NULL) {
+        k.gateway_list = env->tenant->acl_version;
+        k.gateway_name = env->tenant->name;
+    }
     l->generation++;
     l->identity = env->identity_serial;
     for (uint32_t shard = 0; shard < SHARDS_MAX && !env->reports_only; shard++) {
@@ -257,6 +261,18 @@ static bool pull(struct link *l, const struct link_env *env, enum err *ret_err, 
     return true;
 }
 
+void link_tell_acl_version(struct link *l, const struct link_env *env, uint64_t now_ns)
+{
+    if (l->dialer != NULL) {
+        dialer_set_gateway_list(l->dialer, env->tenant->acl_version);
+        if (!push(l, env)) {
+            l->wake_at_ns = now_ns; /* The next step meets the broken connection. */
+        }
+    } else if (l->state == LINK_RESTING && l->err == ERR_UNAVAILABLE) {
+        l->wake_at_ns = now_ns; /* The node has refused the former version. */
+    }
+}
+
 /* These read the clock anew, because the range of an answer must include the node's reading. */
 void link_ask_date(struct link *l, struct link_env *env)
 {
@@ -290,6 +306,9 @@ static enum link_news exchange(struct link *l, struct link_env *env, uint64_t no
     enum err err = OK;
 
     if (!pull(l, env, &err, &why)) {
+        if (env->tenant != NULL && dialer_floor(l->dialer).list > env->tenant->acl_needed) {
+            env->tenant->acl_needed = dialer_floor(l->dialer).list;
+        }
         return fail(l, env, now_ns, err, why.text[0] == '\0' ? err_text(err) : why.text);
     }
     if (!push(l, env)) {

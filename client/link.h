@@ -82,6 +82,8 @@ void link_leave(struct link *l, const struct link_env *env, enum err err, const 
 void link_drop(struct link *l, struct link_env *env, uint64_t now_ns, enum err err,
                const char *why);
 
+/* As client_tell_acl_version. */
+void link_tell_acl_version(struct link *l, const struct link_env *env, uint64_t now_ns);
 /* Asks a standing link's node for its time, if that is possible now. */
 void link_ask_date(struct link *l, struct link_env *env);
 /* Asks the node for its state. CLOSED unless standing. */

@@ -2,6 +2,7 @@
 /* The dates and reports of nodes, for programs that do not wait for them. */
 #include "client/client.h"
 #include "client/embed.h"
+#include "client/tenant.h"
 #include "os/clock.h"
 
 uint32_t client_node_at(const struct avo_client *c, size_t place)
@@ -20,6 +21,13 @@ void client_ask_dates(struct avo_client *c, uint64_t clock_error_ms)
     c->env.clock_error_ms = clock_error_ms;
     for (size_t place = 0; place < c->profile.members_n; place++) {
         link_ask_date(&c->links[place], &c->env);
+    }
+}
+
+void client_tell_acl_version(struct avo_client *c)
+{
+    for (size_t place = 0; place < c->profile.members_n; place++) {
+        link_tell_acl_version(&c->links[place], &c->env, clock_now_ns());
     }
 }
 

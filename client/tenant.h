@@ -22,6 +22,11 @@ struct tenant {
     size_t cached_max;       /* bytes of roots that all those tenants may cache together (PCH-4) */
     bool borrows_files;      /* Another client renews its certificate. */
 
+    /* ACL-16: the version of the access list that the gateway enforces, or 0, and its name. The
+     * client sets `acl_needed` when a node refuses that version. */
+    uint64_t acl_version, acl_needed;
+    char name[ACL_GATEWAY_NAME_LEN + 1];
+
     /* NULL: the loop uses avo_fd. Otherwise it waits for each of these sockets until `fd` is -1,
      * calls client_note_ready, and serves the client at `due_ns`. */
     void (*watch)(struct tenant *t, uint32_t socket, int fd, bool wants_write);
@@ -41,6 +46,8 @@ enum avo_status client_open_tenant(struct tenant *t, const char *path,
 /* After each of these two, the loop must serve the client. */
 void client_note_ready(struct avo_client *c, uint32_t socket);
 void client_deliver(struct avo_client *c, const struct abi_addr *from, struct bytes datagram);
+/* Tells the nodes the tenant's new acl_version. The loop must then serve the client. */
+void client_tell_acl_version(struct avo_client *c);
 /* Frees spare memory if the client has done little since the last call. */
 void client_trim(struct avo_client *c);
 

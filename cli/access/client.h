@@ -33,6 +33,15 @@ void client_print_rules(const json_t *client);
 int client_list(struct client_command *k);
 int client_show(struct client_command *k);
 
+/* ---- client_confirm.c ---- */
+
+/* Waits until the order that the CAS has answered with `result` is in force, or for 10 s. Replaces
+ * the versions in the result by "nodes_behind", "gateways_confirmed" and "gateways_lagging". */
+void client_confirm(const struct cas_link *link, const char *name, json_t *result);
+/* These say what that has found. */
+void client_print_nodes(const json_t *result);
+void client_print_gateways(const json_t *result);
+
 /* ---- client_change.c: all other orders ---- */
 
 int client_change(struct client_command *k);

@@ -5,7 +5,6 @@
 #include "admin/owner_files.h"
 #include "cli/access/client.h"
 #include "cli/access/purpose.h"
-#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/password.h"
 #include "trusted/config/gateway_users.h"
@@ -14,11 +13,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum {
-    ENFORCED_WITHIN_MS = 10000, /* CAS-39 */
-    GATEWAYS_FOLLOW_S = 3,
-    POLL_US = 200000,
-};
+enum { GATEWAYS_FOLLOW_S = 3 };
 
 struct change {
     struct client_command *k;
@@ -86,54 +81,6 @@ static json_t *order_json(const struct change *c)
                      k->has_deny ? k->deny : NULL, "overlap_s", (json_int_t)(k->overlap_ms / 1000));
 }
 
-/* The nodes that do not enforce this version. *ret_may_come: one of them is heard. */
-static json_t *nodes_behind(const json_t *nodes, int64_t version, bool *ret_may_come)
-{
-    json_t *behind = json_array();
-    const json_t *node;
-    size_t i;
-
-    *ret_may_come = false;
-    json_array_foreach(nodes, i, node)
-    {
-        if (field_number(node, "acl") < version) {
-            (void)json_array_append(behind, json_object_get(node, "node"));
-            *ret_may_come |= !field_flag(node, "silent");
-        }
-    }
-    return behind;
-}
-
-/* Adds "nodes_behind" to the result, unless the CAS cannot tell. */
-static void await_nodes(const struct change *c, int64_t version, json_t *result)
-{
-    const uint64_t until_ms = clock_now_ms() + ENFORCED_WITHIN_MS;
-    char path[32 + NAME_MAX_LEN];
-    const struct cas_link_ask ask = {"GET", path, NULL, ENFORCED_WITHIN_MS / 4};
-    struct cas_link cas = c->k->cas;
-    struct https_line *line = NULL; /* A handshake for each poll would keep the CAS busy. */
-    bool may_come = true;
-
-    cas.at.line = &line;
-    (void)snprintf(path, sizeof(path), "/v1/clients?name=%s", c->k->name);
-    while (may_come && clock_now_ms() < until_ms) {
-        json_t *answer = NULL;
-
-        (void)usleep(POLL_US);
-        if (cas_link_call(&cas, &ask, &answer, &(struct explain){{0}}) == OK) {
-            const json_t *nodes = json_object_get(answer, "nodes");
-            json_t *behind = nodes_behind(nodes, version, &may_come);
-
-            if (json_array_size(nodes) > 0) {
-                (void)json_object_set(result, "nodes_behind", behind);
-            }
-            json_decref(behind);
-        }
-        json_decref(answer);
-    }
-    https_line_close(&line);
-}
-
 /* The invite stays in the result if it could not be used. */
 static enum err log_in(const struct change *c, json_t *result, struct explain *why)
 {
@@ -154,17 +101,13 @@ static enum err log_in(const struct change *c, json_t *result, struct explain *w
 
 static void print_effect(const struct change *c, const json_t *result)
 {
-    const json_t *client = json_object_get(result, "client"), *node;
-    const json_t *behind = json_object_get(result, "nodes_behind");
-    size_t i;
+    const json_t *client = json_object_get(result, "client");
 
     if (is(c, "password")) {
         cli_print("The former password of %s %s%s. Open connections stay.\n", c->k->name,
-                  c->k->ends_overlap ? "ends within 5 s" : "works until ",
+                  c->k->ends_overlap ? "is revoked" : "works until ",
                   field_text(client, "former_password_until"));
-        return;
-    }
-    if (is(c, "pause")) {
+    } else if (is(c, "pause")) {
         cli_print(
             "Applications and scheduled backups are paused until 'avocado client resume'.\n"
             "Restore as the client 'owner'. To log in, run this in the folder of 'avocado init':\n"
@@ -187,19 +130,15 @@ static void print_effect(const struct change *c, const json_t *result)
         client_print_rules(c->before);
         cli_print("\n");
     }
-    if (!is(c, "add") && json_array_size(behind) == 0) {
-        cli_print("%s\n", behind != NULL ? "Every node enforces this, on open sessions too."
-                                         : "Nodes that reach the CAS enforce this within 10 s.");
-    }
     if (c->k->has_deny) {
-        cli_print("Denied commands, which only gateways enforce, within 5 s: %s\n",
+        cli_print("Denied commands, which only gateways enforce: %s\n",
                   c->k->deny[0] == '\0' ? "nothing" : c->k->deny);
     }
-    json_array_foreach(behind, i, node)
-    {
-        cli_error("node %lld has not confirmed this; it applies there once the node reaches the "
-                  "CAS; see 'avocado status'",
-                  (long long)json_integer_value(node));
+    if (is(c, "password")) {
+        client_print_gateways(result);
+    } else if (!is(c, "add")) {
+        client_print_nodes(result);
+        client_print_gateways(result);
     }
 }
 
@@ -222,24 +161,24 @@ static void print_credentials(const struct change *c, const json_t *result)
 static int finish(const struct change *c, json_t *result)
 {
     const struct client_command *k = c->k;
-    const int64_t version = field_number(result, "acl");
     struct explain why = {{0}};
     enum err err = OK;
 
     invite_compose(result);
-    (void)json_object_del(result, "acl");
     if (k->wants_password) {
         (void)json_object_set_new(result, "password", json_string(c->password));
     }
     if (k->out != NULL) {
         err = log_in(c, result, &why);
     }
-    if (is(c, "pause")) { /* Gateways do not confirm. */
+    if (is(c, "pause")) { /* Gateways before release 0.6 do not confirm. */
         (void)sleep(GATEWAYS_FOLLOW_S);
     }
-    if (!is(c, "add") && !is(c, "password")) { /* A new certificate is judged by its own rules. */
-        await_nodes(c, version, result);
+    if (!is(c, "add")) { /* A new certificate is judged by its own rules. */
+        client_confirm(&k->cas, k->name, result);
     }
+    (void)json_object_del(result, "acl");
+    (void)json_object_del(result, "floor");
     if (k->cli->json) {
         (void)json_object_set_new(result, "status", json_string(err == OK ? "OK" : err_name(err)));
         cli_json_print(json_incref(result));

@@ -387,6 +387,20 @@ static void add_gateway_clocks(json_t *list, const struct view *v)
     }
 }
 
+static void add_lagging_gateways(json_t *list, const json_t *health)
+{
+    const json_t *name;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "gateways_lagging"), i, name)
+    {
+        add(list, "GATEWAY LAGS", warning, NULL,
+            "the gateway %s has missed a change of access rights, so the nodes refuse it. Check "
+            "its log, and that it can reach the CAS.",
+            json_is_string(name) ? json_string_value(name) : "?");
+    }
+}
+
 static void add_backups(json_t *list, const json_t *health)
 {
     static const char *const steps[][2] = {{"backup", "the last one could not be taken"},
@@ -543,6 +557,7 @@ json_t *view_alarms(const struct view *v)
     add_cas(list, v);
     add_gateways(list, v);
     add_gateway_clocks(list, v);
+    add_lagging_gateways(list, v->survey->health);
     add_storage(list, v->survey);
     add_zones(list, v);
     add_trust(list, v);

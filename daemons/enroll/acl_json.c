@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/enroll/acl_json.h"
 
+#include "common/arithmetic.h"
 #include "os/json_field.h"
 
 #include <stdlib.h>
@@ -77,6 +78,14 @@ static bool read_entries(struct acl *l, json_t *clients, size_t roles_n)
     return json_is_object(clients);
 }
 
+struct acl_floor acl_floor_from_json(const json_t *answer)
+{
+    const json_t *floor = json_object_get(answer, "floor");
+
+    return (struct acl_floor){lesser(field_unsigned(floor, "list"), ACL_VERSION_MAX),
+                              lesser(field_unsigned(floor, "certificate"), ACL_VERSION_MAX)};
+}
+
 struct acl *acl_from_json(const json_t *answer)
 {
     const json_t *roles = json_object_get(answer, "roles");
@@ -100,6 +109,8 @@ struct acl *acl_from_json(const json_t *answer)
         return NULL;
     }
     l->version = field_unsigned(answer, "version");
+    l->floor = acl_floor_from_json(answer);
+    l->is_floor_rising = field_flag(answer, "floor_rises");
     l->is_closed = field_flag(answer, "closed");
     return sorted(l);
 }

@@ -35,6 +35,7 @@ struct renewal {
     struct renewal_time time;
     /* Of the access list that we have from GET /v1/acl; policy 0: we have none. */
     uint64_t acl_version, acl_policy;
+    struct acl_floor acl_floor;
     uint64_t epoch;                /* of the configuration that we had last */
     struct renewal_standing tried; /* what we told last */
     struct witness witness;
@@ -182,6 +183,7 @@ struct polled {
     bool changes;   /* or about to change */
     bool was_heard; /* the CAS answered */
     bool has_new_acl;
+    bool is_floor_rising; /* The CAS waits for our next report (ACL-17). */
 };
 
 /* ACL-7. A CAS of release 0.2 may have changed the policy without a new version. True: the list is
@@ -195,7 +197,8 @@ static bool update_acl(struct renewal *k, const json_t *news)
 
     /* The answer that dismisses a former member has no "revoked". */
     if (json_object_get(news, "acl") == NULL || json_object_get(news, "revoked") == NULL ||
-        (field_unsigned(news, "acl") == k->acl_version && policy == k->acl_policy)) {
+        (field_unsigned(news, "acl") == k->acl_version && policy == k->acl_policy &&
+         acl_floor_reaches(k->acl_floor, acl_floor_from_json(news)))) {
         return false;
     }
     note(k, ask(k, &(struct prove_ask){.method = "GET", .path = "/v1/acl"}, &answer, &why), &why);
@@ -203,6 +206,7 @@ static bool update_acl(struct renewal *k, const json_t *news)
     if (is_taken) {
         k->acl_version = field_unsigned(answer, "version");
         k->acl_policy = policy;
+        k->acl_floor = acl_floor_from_json(answer);
         k->has_revoked = false;
     }
     json_decref(answer);
@@ -243,6 +247,25 @@ static json_t *memory_json(const struct node_memory *m)
     return json_pack("{s:I,s:I,s:I,s:I}", "enclave", (json_int_t)m->enclave, "host",
                      (json_int_t)m->host, "enclave_max", (json_int_t)m->enclave_max, "sum_max",
                      (json_int_t)m->sum_max);
+}
+
+static json_t *floor_json(struct acl_floor f)
+{
+    return json_pack("{s:I,s:I}", "list", (json_int_t)f.list, "certificate",
+                     (json_int_t)f.certificate);
+}
+
+static json_t *gateways_json(const struct acl_gateways *g)
+{
+    json_t *lagging = json_array();
+
+    for (size_t i = 0; i < ACL_LAGGING_MAX; i++) {
+        if (g->lagging[i][0] != '\0') {
+            (void)json_array_append_new(lagging, json_string(g->lagging[i]));
+        }
+    }
+    return json_pack("{s:I,s:o,s:o,s:o}", "acl", (json_int_t)g->version, "floor",
+                     floor_json(g->floor), "oldest", floor_json(g->oldest), "lagging", lagging);
 }
 
 /* The answer to a member that wants to end: CAS-55. */
@@ -298,6 +321,7 @@ static struct polled poll_cas(struct renewal *k)
         }
         (void)json_object_set_new(with.body, "store", store_json(&k->tried));
         (void)json_object_set_new(with.body, "memory", memory_json(&k->tried.memory));
+        (void)json_object_set_new(with.body, "gateways", gateways_json(&k->tried.gateways));
         disk_add_to_report(k->from.disk, with.body);
         if (k->tried.leaves) {
             (void)json_object_set_new(with.body, "leaves", json_true());
@@ -321,6 +345,7 @@ static struct polled poll_cas(struct renewal *k)
         disk_take_answer(k->from.disk, answer);
         found.other_cas = (uint64_t)field_number(answer, "ca_step") != k->from.ca_step;
         found.changes = field_flag(answer, "ca_changes");
+        found.is_floor_rising = field_flag(answer, "floor_rises");
         found.has_new_acl = update_acl(k, answer);
         json_decref(answer);
     }
@@ -383,6 +408,7 @@ static bool is_tried(const struct renewal *k)
            k->standing.is_blocked == k->tried.is_blocked &&
            k->standing.leaving_mark == k->tried.leaving_mark &&
            k->standing.groups_lacking == k->tried.groups_lacking &&
+           acl_floor_reaches(k->tried.gateways.floor, k->standing.gateways.floor) &&
            k->standing.keys_lost == k->tried.keys_lost;
 }
 
@@ -410,6 +436,7 @@ static void *keep(void *arg)
     uint64_t left_s;
     unsigned hangups = 0;
     struct polled found;
+    bool is_calm;
 
     do {
         found = poll_cas(k);
@@ -423,7 +450,8 @@ static void *keep(void *arg)
             found = poll_cas(k); /* The owner's command waits to hear of it. */
         }
         left_s = renewal_pause_s(&k->time.schedule, now_s(), found.changes ? 1 : calm_s);
-    } while (!wait_for_stop(k, found.was_heard && !k->tried.leaves ? left_s * 1000 : RETRY_MS));
+        is_calm = found.was_heard && !k->tried.leaves && !found.is_floor_rising;
+    } while (!wait_for_stop(k, is_calm ? left_s * 1000 : RETRY_MS));
     https_line_close(&k->line);
     return NULL;
 }

@@ -29,7 +29,8 @@ struct renewal_standing {
     uint64_t enclave_used, enclave_limit, groups_lacking;
     enum err copy_err;
     bool is_eviction_blocked;
-    struct node_memory memory; /* GROW-2 */
+    struct node_memory memory;    /* GROW-2 */
+    struct acl_gateways gateways; /* ACL-17 */
 };
 
 /* What the CAS says to a member that wants to end. */

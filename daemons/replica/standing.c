@@ -63,6 +63,7 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
         copies |= (uint64_t)(who >> n->self & 1) << g;
     }
     now.misses = s->misses;
+    now.gateways = s->gateways;
     renewal_report(n->options.renewal, &now, c);
     return t.installed != c->epoch || c->returning.sources != 0 || (copies & ~t.groups_copied) != 0;
 }

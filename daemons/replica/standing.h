@@ -11,6 +11,7 @@ struct standing {
     uint64_t intents_blocking; /* at the last round */
     uint32_t down;             /* places that were not up at the last sample, */
     uint32_t misses;           /* and not at the one before either */
+    struct acl_gateways gateways;
 };
 
 /* After a round of the shards' reports. `up`: members with a control connection. True: we are on

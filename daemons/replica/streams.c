@@ -61,6 +61,7 @@ enum { UNSENT_MAX = 4 * CONTROL_MESSAGE_MAX }; /* bytes that wait for one stream
 
 static const uint64_t HANDSHAKE_TIMEOUT_NS = UINT64_C(5000000000);
 static const struct timeval POLL_EVERY = {.tv_sec = 2};
+static const struct timeval POLL_GATEWAYS = {.tv_usec = 250000};
 static const struct timeval POLL_SOON = {.tv_usec = 10000};
 static const struct timeval MARKS_EVERY = {.tv_usec = 100000};
 static const uint64_t REDIAL_NS = UINT64_C(200000000);
@@ -234,6 +235,9 @@ static void finish_reports(struct server *s)
 {
     s->is_round = false;
     leave_advance(&s->leave, s->node, control_members_up(s->control));
+    if (control_gateways(s->control, &s->standing.gateways)) {
+        (void)event_add(s->soon, &POLL_GATEWAYS);
+    }
     if (standing_tell(&s->standing, s->node, control_members_up(s->control), s->leave.wants)) {
         (void)event_add(s->soon, &POLL_SOON);
     }
@@ -408,6 +412,7 @@ static void on_news(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     news_take(s->node->options.renewal, s->control, &s->renewed);
+    (void)event_add(s->soon, &POLL_SOON);
     drive(s);
 }
 

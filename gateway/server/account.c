@@ -180,6 +180,7 @@ void accounts_tick(struct gateway *g)
     acl_poll_tick(g->acl_poll);
     for (struct account *a = TAILQ_FIRST(&g->accounts), *next; a != NULL; a = next) {
         next = TAILQ_NEXT(a, link);
+        directory_check_age(a);
         a->used_ms = a->driver.user.references > 0 ? g->engine.now_ms : a->used_ms;
         a->is_retired |= a->is_guest && g->engine.now_ms - a->used_ms > GUEST_IDLE_MS;
         a->driver.user.is_leaving = a->is_retired || g->is_ending;
@@ -210,7 +211,8 @@ void accounts_close(struct gateway *g)
 
 bool account_is_open(const struct account *a)
 {
-    return !a->is_retired && !a->is_denied && a->driver.readiness != AVO_REFUSED;
+    return !a->is_retired && !a->is_denied && a->driver.readiness != AVO_REFUSED &&
+           !a->gateway->is_behind;
 }
 
 bool accounts_any_ready(const struct gateway *g)

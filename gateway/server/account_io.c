@@ -2,6 +2,8 @@
 /* How the client of an account waits, sends and receives (client/tenant.h). */
 #include "gateway/server/account.h"
 
+#include "gateway/server/directory.h"
+
 enum { IN_FLIGHT_MAX = 2048, ROOT_CACHE_BASE = 16 << 20 };
 
 static struct account *account_of(struct tenant *t)
@@ -79,6 +81,7 @@ RESULT account_connect(struct account *a, const struct grant *grant, struct expl
                                               g->options.memory_max / ENGINE_ROOT_CACHE_SHARE,
                                 .borrows_files = grant->is_borrowed,
                                 .watch = g->watches_clients ? watch_socket : NULL};
+    directory_declare(a);
     if (g->rings != NULL) {
         a->tenant.send = send_datagram;
         a->tenant.exchange = exchange_datagrams;

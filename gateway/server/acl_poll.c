@@ -21,7 +21,7 @@ enum {
     TIMEOUT_MS = 2000,
     /* Gateways without users of the CAS may be many, and the replicas judge for them meanwhile. */
     POLL_WITH_USERS_MS = 1000,
-    POLL_MS = 4000,
+    POLL_MS = 2000, /* well within the time that ACL-17 gives a gateway */
     RETRY_MS = 10000,
     LOGIN_WAIT_MS = 2000,
 };
@@ -209,7 +209,6 @@ static void take_list(struct acl_poll *p)
     }
     p->has_users = has_users;
     p->has_told = true;
-    p->gateway->engine.lacks_users = false;
     json_decref(p->edition);
     p->edition = json_incref(p->news);
     p->refetch_ms = p->is_partial ? p->began_ms + RETRY_MS : 0;

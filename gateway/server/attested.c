@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * GW-16: the gateway proves itself to the CAS, which answers with the users of the policy and with
- * certificates for a key that never leaves this process. It proves itself again, with a new key,
- * when half of their life is over or the CAS has news.
+ * certificates for a key that never leaves this process. That key also fetches later changes
+ * (ACL-19). The gateway proves itself again, with a new key, when half of the certificates' life is
+ * over or the CAS asks for it.
  */
+#include "common/arithmetic.h"
 #include "common/hex.h"
 #include "daemons/enroll/prove.h"
 #include "gateway/server/directory.h"
@@ -22,7 +24,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { CA_MAX = 64 << 10, TIMEOUT_MS = 5000, LOOK_MS = 2000 };
+enum { CA_MAX = 64 << 10, TIMEOUT_MS = 5000, LOOK_MS = 2000, RENEWAL_RETRY_S = 10 };
 
 struct attested {
     struct gateway *gateway;
@@ -38,11 +40,14 @@ struct attested {
     uint64_t look_at_ms;
     struct renewal_schedule renewal;
     struct explain complaint;
+    const char *consequence; /* that was logged with it */
+    bool has_renewal_failed;
     /* The identity for the users of `avocado client`, GW-30. */
     char *own_cert_pem, *own_key_pem;
     uint64_t own_time_s;
     /* The job. With OK and without an answer, nothing has changed. */
-    bool must_prove;
+    bool is_renewal_due;
+    enum attested_request { REQUEST_POLL, REQUEST_UPDATE, REQUEST_PROOF, REQUEST_RENEWAL } request;
     enum err err;
     struct explain why;
     json_t *answer;
@@ -62,17 +67,21 @@ static void forget_answer(struct attested *a)
     a->answer = NULL;
 }
 
+static json_t *request_body(const struct attested *a)
+{
+    /* "deny" says that we enforce ACL-12. */
+    return json_pack("{s:s,s:O*,s:b,s:b}", "host", a->gateway->options.host, "previous",
+                     a->previous, "deny", true, "client_only", true);
+}
+
 static enum err prove_self(struct attested *a)
 {
     struct prove_ask ask = {.method = "POST", .path = "/v1/gateway"};
     enum err err;
 
     TRY(https_new_key(&ask.key, &ask.cert, &a->why));
-    ask.body = json_pack("{s:s,s:O*}", "host", a->gateway->options.host, "previous", a->previous);
-    (void)json_object_set_new(ask.body, "deny", json_true()); /* ACL-12 */
-    (void)json_object_set_new(ask.body, "client_only", json_true());
+    ask.body = request_body(a);
     err = prove(&a->prove, &ask, &a->answer, &a->why);
-    a->key_pem = pki_key_text(ask.key);
     if (err == OK) {
         X509_free(a->cert);
         EVP_PKEY_free(a->key);
@@ -82,7 +91,7 @@ static enum err prove_self(struct attested *a)
         X509_free(ask.cert);
         EVP_PKEY_free(ask.key);
     }
-    return err == OK && a->key_pem == NULL ? pki_refuse(&a->why, "no key can be made") : err;
+    return err;
 }
 
 /* A failure only leaves a gap in the console. */
@@ -97,6 +106,33 @@ static void send_report(const struct attested *a)
     }
 }
 
+static enum err fetch_update(struct attested *a)
+{
+    const struct prove_ask ask = {"POST", "/v1/gateway-update", request_body(a), a->key, a->cert};
+
+    return prove_call(&a->prove, &ask, &a->answer, &a->why);
+}
+
+/* Changes go before a renewal, since replicas do not wait long for them (ACL-17). */
+static enum err follow_news(struct attested *a, const json_t *news)
+{
+    const bool has_changed = !json_equal(json_object_get(news, "edition"), a->edition);
+
+    if (!field_flag(news, "attested")) {
+        a->request = REQUEST_PROOF;
+        return has_changed || a->is_renewal_due || a->has_renewal_failed ? prove_self(a) : OK;
+    }
+    if (has_changed) {
+        a->request = REQUEST_UPDATE;
+        return fetch_update(a);
+    }
+    if (a->is_renewal_due) {
+        a->request = REQUEST_RENEWAL;
+        return prove_self(a);
+    }
+    return OK;
+}
+
 static void ask_cas(void *job)
 {
     struct attested *a = job;
@@ -105,11 +141,16 @@ static void ask_cas(void *job)
     json_t *news = NULL;
 
     https_members_read(&a->prove.cas, AT_FDCWD, a->gateway->options.cas_ca);
-    a->err = a->must_prove ? OK : prove_call(&a->prove, &look, &news, &a->why);
-    if (a->err == OK && !json_equal(json_object_get(news, "edition"), a->edition)) {
+    a->request = REQUEST_POLL;
+    a->err = prove_call(&a->prove, &look, &news, &a->why);
+    if (a->err == OK) {
+        a->err = follow_news(a, news);
+    }
+    if (a->err == ERR_POLICY && (a->request == REQUEST_POLL || a->request == REQUEST_UPDATE)) {
+        a->request = REQUEST_PROOF; /* Our key is refused, but new evidence may be accepted. */
         a->err = prove_self(a);
     }
-    a->demand = a->must_prove ? a->demand : report_take_demand(news);
+    a->demand = report_take_demand(news);
     if (a->err == OK && a->report != NULL) {
         send_report(a);
     }
@@ -237,6 +278,12 @@ static enum err take_answer(struct attested *a)
     TRY(err);
     json_decref(a->edition);
     a->edition = json_incref(json_object_get(a->answer, "edition"));
+    if (a->request == REQUEST_UPDATE) { /* A new policy may have shortened the certificates. */
+        a->renewal.due_up_s = lesser(a->renewal.due_up_s, g->engine.now_ms / 1000 + renew_s);
+        node_log("info", "users, rules and addresses were fetched again");
+        return OK;
+    }
+    a->has_renewal_failed = false;
     a->renewal = (struct renewal_schedule){g->engine.now_ms / 1000 + renew_s, UINT64_MAX};
     node_log("info", "attested as %s%s; again within %llu s", g->options.host,
              field_flag(a->answer, "protected") ? "" : " (SOFTWARE, NOT PROTECTED)",
@@ -247,7 +294,8 @@ static enum err take_answer(struct attested *a)
 static void digest(struct attested *a)
 {
     if (a->err == OK && a->answer != NULL) {
-        a->err = take_answer(a);
+        a->key_pem = pki_key_text(a->key);
+        a->err = a->key_pem == NULL ? pki_refuse(&a->why, "out of memory") : take_answer(a);
     }
     forget_answer(a);
     a->look_at_ms = a->gateway->engine.now_ms + LOOK_MS;
@@ -255,25 +303,35 @@ static void digest(struct attested *a)
 
 static void complain_once(struct attested *a, const char *consequence)
 {
-    if (strcmp(a->complaint.text, a->why.text) != 0) {
+    if (strcmp(a->complaint.text, a->why.text) != 0 || a->consequence != consequence) {
         node_log("warning", "%s; %s", a->why.text, consequence);
         a->complaint = a->why;
+        a->consequence = consequence;
     }
 }
 
 static void on_asked(void *job)
 {
     struct attested *a = job;
+    const bool is_failed_renewal = a->request == REQUEST_RENEWAL && a->err != OK;
 
     digest(a);
-    if (a->err == OK) {
-        a->complaint.text[0] = '\0';
-        a->gateway->engine.lacks_users = false;
+    if (is_failed_renewal) {
+        complain_once(a, "the gateway serves on while its last attestation lasts, and tries again");
+        a->has_renewal_failed = true;
+        if (a->err == ERR_POLICY) {
+            a->renewal.due_up_s = a->gateway->engine.now_ms / 1000 + RENEWAL_RETRY_S;
+        }
+    } else if (a->err == OK) {
+        if (!a->has_renewal_failed) {
+            a->complaint.text[0] = '\0';
+        }
     } else if (a->err == ERR_POLICY) {
         complain_once(a, "nobody is served until the CAS accepts this gateway again");
         (void)directory_take(a->gateway, NULL, NULL);
         accounts_retire_others(a->gateway);
-        a->gateway->engine.lacks_users = true;
+        json_decref(a->edition);
+        a->edition = NULL;
         a->renewal = (struct renewal_schedule){0};
     } else {
         complain_once(a, "users are served for as long as their certificates last");
@@ -285,7 +343,7 @@ void attested_tick(struct attested *a)
     uint64_t now_ms = a->gateway->engine.now_ms;
 
     if (!a->worker.is_busy && !a->gateway->is_ending && now_ms >= a->look_at_ms) {
-        a->must_prove = renewal_is_due(&a->renewal, now_ms / 1000, 0);
+        a->is_renewal_due = renewal_is_due(&a->renewal, now_ms / 1000, 0);
         json_decref(a->report);
         a->report = report_request(a->gateway, a->demand);
         (void)worker_start(&a->worker);

@@ -120,8 +120,9 @@ static void vouch_by_certificate(struct connection *c)
     if (cert == NULL || identity_name_of(cert, &name) != OK || !identity_dates_of(cert, &dates)) {
         return;
     }
-    /* Before release 0.5 a client could take the name of the gateway's own account. */
-    if (strcmp(name.client, IDENTITY_GATEWAY_CLIENT) == 0) {
+    /* Before release 0.5 a client could take the name of the gateway's own account. And a
+     * gateway that replicas refuse must not reach them through this one (ACL-16). */
+    if (strcmp(name.client, IDENTITY_GATEWAY_CLIENT) == 0 || name.gateway_version != 0) {
         return;
     }
     c->certificate_until_s = dates.until_s;
@@ -470,7 +471,9 @@ static void check_leaving(struct connection *c, uint64_t now_ms)
     /* GW-51: a new connection gets the time to log in and to send its first command. */
     const bool is_spared = c->gateway->options.reuses_port && now_ms - s->began_ms < HANDOVER_MS;
 
-    if (is_gone(s->user) || is_gone(s->peer_user) || is_certificate_revoked(c)) {
+    if (c->gateway->is_behind && (s->user != NULL || s->peer_user != NULL)) {
+        s->last_words = "This gateway has missed a change of access rights, so connect to another";
+    } else if (is_gone(s->user) || is_gone(s->peer_user) || is_certificate_revoked(c)) {
         s->last_words = "This user was changed or removed, so connect again";
     } else if ((uint64_t)s->engine->unix_us / 1000000 > c->certificate_until_s) {
         s->last_words = "The client's certificate has expired, so connect again";

@@ -4,6 +4,8 @@
 #include "daemons/enroll/acl_json.h"
 #include "gateway/commands/server/categories.h"
 #include "gateway/resp/word.h"
+#include "gateway/server/connection.h"
+#include "gateway/server/report.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/replace.h"
@@ -146,6 +148,38 @@ static void update_guest(const struct directory *d, struct account *a)
     }
 }
 
+void directory_declare(struct account *a)
+{
+    const struct directory *d = a->gateway->directory;
+    json_t *name;
+
+    if (d == NULL) {
+        return;
+    }
+    name = report_name(a->gateway);
+    (void)snprintf(a->tenant.name, sizeof(a->tenant.name), "%s",
+                   name == NULL ? "" : json_string_value(name));
+    json_decref(name);
+    a->tenant.acl_version = d->list->version == 0 ? 1 : d->list->version;
+    a->tenant.acl_needed = 0;
+    if (a->driver.client != NULL) {
+        client_tell_acl_version(a->driver.client);
+        a->driver.is_due = true;
+    }
+}
+
+void directory_check_age(const struct account *a)
+{
+    struct gateway *g = a->gateway;
+
+    if (a->tenant.acl_needed > a->tenant.acl_version && !g->is_behind) {
+        node_log("warning",
+                 "access rights have changed, and the CAS has not told this gateway how; "
+                 "nobody is served until it does. Check the network path to the CAS");
+        g->is_behind = g->engine.lacks_users = true;
+    }
+}
+
 bool directory_take(struct gateway *g, json_t *list, const struct own_identity *own)
 {
     struct directory *d = list == NULL ? NULL : calloc(1, sizeof(*d));
@@ -167,6 +201,8 @@ bool directory_take(struct gateway *g, json_t *list, const struct own_identity *
     directory_free(g->directory);
     g->directory = d;
     g->directory_changes++;
+    g->is_behind = false;
+    g->engine.lacks_users = d == NULL;
     TAILQ_FOREACH (a, &g->accounts, link) {
         if (!a->is_guest) {
             account_judge(a);
@@ -175,6 +211,11 @@ bool directory_take(struct gateway *g, json_t *list, const struct own_identity *
         }
     }
     accounts_note_default(g);
+    /* The host could delay the next tick, so connections end before replicas hear of the list. */
+    connections_tick(g);
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        directory_declare(a);
+    }
     return true;
 }
 
@@ -222,7 +263,7 @@ struct account *directory_account(struct gateway *g, struct bytes name)
     const struct acl_entry *e = find_user(g->directory, name, &hash);
     struct account *a;
 
-    if (e == NULL) {
+    if (e == NULL || g->is_behind) {
         return NULL;
     }
     TAILQ_FOREACH (a, &g->accounts, link) {

@@ -28,6 +28,11 @@ struct own_identity {
 bool directory_take(struct gateway *g, json_t *list, const struct own_identity *own);
 void directory_free(struct directory *d); /* NULL is allowed */
 
+/* ACL-16: has the account's client tell the replicas which list is enforced here. */
+void directory_declare(struct account *a);
+/* Stops serving anybody if a replica has told this account that the list is too old. */
+void directory_check_age(const struct account *a);
+
 /* As acl_judge. */
 const char *directory_judge(const struct gateway *g, const struct identity_name *certificate,
                             struct access *ret);

@@ -208,8 +208,7 @@ static json_t *pools_json(const struct engine *e, json_t *keys)
     return list;
 }
 
-/* HOST:PORT. It tells the gateways apart, and need not be an address that clients can use. */
-static json_t *name_json(const struct gateway *g)
+json_t *report_name(const struct gateway *g)
 {
     const struct gateway_options *o = &g->options;
     const uint16_t port = listeners_first_port(g);
@@ -231,7 +230,7 @@ static json_t *report_json(struct gateway *g, json_t *keys)
 {
     const struct engine *e = &g->engine;
 
-    return json_pack("{s:o*,s:s,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "name", name_json(g), "version",
+    return json_pack("{s:o*,s:s,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "name", report_name(g), "version",
                      AVOCADO_VERSION, "uptime_ms", number(e->now_ms - e->began_ms), "cpu_us",
                      number(e->cpu_clock_us()), "counters", counters_json(g), "commands",
                      commands_json(e), "users", users_json(e), "slowlog", slowlog_json(e, keys),

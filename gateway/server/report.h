@@ -15,6 +15,9 @@
 /* The host can read these, so they contain no key and no argument. */
 void report_write_metrics(struct gateway *g, const struct metrics *m);
 
+/* HOST:PORT. It tells the gateways apart, and need not be an address that clients can use. */
+json_t *report_name(const struct gateway *g);
+
 enum report_demand { REPORT_NONE, REPORT_FIGURES, REPORT_WITH_KEYS };
 
 /* Reads the answer to GET /v1/gateway, and removes the demand from it. Any thread. */

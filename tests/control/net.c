@@ -357,7 +357,7 @@ void net_run(struct net *n)
         for (int i = 0; i < NET_CONNS_MAX; i++) {
             struct net_conn *c = &n->conns[i];
 
-            if (!c->is_used) {
+            if (!c->is_used || c->is_stalled) {
                 continue;
             }
             client_output(c);

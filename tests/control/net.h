@@ -37,6 +37,7 @@ struct net_conn {
     int acceptor_node;
     uint32_t acceptor_stream;
     bool acceptor_gone, dialer_gone;
+    bool is_stalled;          /* A host holds its bytes back. */
     struct net_pipe up, down; /* up: to the acceptor */
 };
 

@@ -29,7 +29,11 @@ static void set_acl(struct net *n, struct acl_entry entry, const char *rule, boo
 {
     struct acl *l = calloc(1, sizeof(*l));
 
-    *l = (struct acl){7, is_closed, 1, malloc(sizeof(entry)), calloc(1, sizeof(struct access))};
+    *l = (struct acl){.version = 7,
+                      .is_closed = is_closed,
+                      .entries_n = 1,
+                      .entries = malloc(sizeof(entry)),
+                      .rules = calloc(1, sizeof(struct access))};
     if (rule != NULL) {
         assert_int_equal(access_add(l->rules, rule), OK);
         entry.rules = l->rules;

@@ -97,6 +97,16 @@ static const struct golden golden[] = {
         .n = 13,
         .bytes = {9, 0, 0, 0, 27, 7, 0, 0, 0, 2, 1, 0, 0},
     },
+    {
+        .m = {.kind = CONTROL_GATEWAY, .floor.list = 0x107, .text = {(const uint8_t *)"gw", 2}},
+        .n = 15,
+        .bytes = {11, 0, 0, 0, 28, 7, 1, 0, 0, 0, 0, 0, 0, 'g', 'w'},
+    },
+    {
+        .m = {.kind = CONTROL_FLOOR, .floor = {0x107, 5}},
+        .n = 21,
+        .bytes = {17, 0, 0, 0, 29, 7, 1, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0},
+    },
 };
 
 enum { GOLDEN_N = sizeof(golden) / sizeof(golden[0]) };
@@ -139,6 +149,7 @@ static void test_round_trip(void **state)
             control_message_decode((struct bytes){golden[i].bytes + 4, golden[i].n - 4}, &m), OK);
         assert_int_equal(m.kind, want->kind);
         assert_int_equal(m.mark, want->mark);
+        assert_memory_equal(&m.floor, &want->floor, sizeof(m.floor));
         assert_int_equal(m.err, want->err);
         assert_int_equal(m.role, want->role);
         assert_int_equal(m.version, want->version);

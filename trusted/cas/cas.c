@@ -326,6 +326,7 @@ static const struct route {
     {"POST", "/v1/journal", cas_on_journal},
     {"GET", "/v1/gateway", cas_on_edition},
     {"POST", "/v1/gateway", cas_on_gateway},
+    {"POST", "/v1/gateway-update", cas_on_gateway_update},
     {"GET", "/v1/gateway-reports", cas_on_gateway_reports},
     {"POST", "/v1/gateway-reports", cas_on_gateway_report},
     {"POST", "/v1/zone", cas_on_zone},

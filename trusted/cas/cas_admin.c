@@ -119,12 +119,11 @@ static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char
                    : NULL;
     struct cas_strictest strictest = c->strictest;
     char *copy = OPENSSL_strdup(text);
-    uint64_t acl_version;
     struct cas_batch b;
 
     cas_strictest_take(&strictest, next);
     cas_batch_start(c, &b);
-    acl_version = cas_acl_advance(c, c->clients.is_paused, &b);
+    cas_acl_advance(c, c->clients.is_paused, cas_change_of_policy(c, next), &b);
     cas_put_policy(&b, text, &strictest);
     cas_batch_audit(&b, t->r->now_s, "policy", "owner", "version %llu follows version %llu%s%s",
                     (unsigned long long)next->version, (unsigned long long)c->policy->version,
@@ -141,7 +140,6 @@ static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char
     c->policy = next;
     c->policy_text = copy;
     c->strictest = strictest;
-    c->clients.version = acl_version;
     cas_answer(
         t, 200,
         json_pack("{s:I,s:s*}", "policy", (json_int_t)next->version, "at_restart", at_restart));

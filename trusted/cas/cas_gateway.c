@@ -2,6 +2,7 @@
 /* Attested gateways, GW-16. */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/arithmetic.h"
 #include "common/hex.h"
 #include "trusted/pki/pki.h"
 #include "trusted/pki/pki_cert.h"
@@ -32,17 +33,43 @@ static json_int_t digest_of_addresses(const struct cluster *k)
 /* Changes whenever a gateway would get other users, certificates or addresses of nodes. */
 static json_t *edition(const struct cas *c)
 {
-    return json_pack("[I,I,I,I,o*]", (json_int_t)c->policy->version, (json_int_t)c->ca_step.n,
+    return json_pack("[I,I,I,I,o*,o*]", (json_int_t)c->policy->version, (json_int_t)c->ca_step.n,
                      (json_int_t)c->clients.version, digest_of_addresses(&c->cluster),
-                     cas_redis_ca_cross(c)[0] != '\0' ? json_true() : NULL);
+                     cas_redis_ca_cross(c)[0] != '\0' ? json_true() : NULL,
+                     c->cluster.level >= LEVEL_0_6 ? json_integer(LEVEL_0_6) : NULL);
+}
+
+enum gateway_standing {
+    GATEWAY_UNPROVEN, /* Its key has no attestation that stands, or it has shown no key. */
+    GATEWAY_ATTESTED,
+    GATEWAY_SHUT_OUT,
+};
+
+/* ACL-19: every request that a gateway makes without evidence is judged here. With
+ * GATEWAY_SHUT_OUT it has already sent the error. */
+static enum gateway_standing standing_of(struct cas_turn *t)
+{
+    const json_t *row = cas_gateways_find(t);
+
+    if (row != NULL && !t->c->policy->role[CAS_ROLE_GATEWAY].given) {
+        cas_refuse(t, 403, "SHUT_OUT", "the policy no longer accepts this gateway");
+        return GATEWAY_SHUT_OUT;
+    }
+    return cas_gateways_attested_until(t->c, row) == 0 ? GATEWAY_UNPROVEN : GATEWAY_ATTESTED;
 }
 
 void cas_on_edition(struct cas_turn *t)
 {
+    const enum gateway_standing standing = standing_of(t);
+
+    if (standing == GATEWAY_SHUT_OUT) {
+        return;
+    }
     cas_gateways_hear(t);
     cas_answer(t, 200,
-               json_pack("{s:o,s:I,s:s*}", "edition", edition(t->c), "acl",
-                         (json_int_t)t->c->clients.version, "report", cas_reports_demand(t->c)));
+               json_pack("{s:o,s:I,s:s*,s:o*}", "edition", edition(t->c), "acl",
+                         (json_int_t)t->c->clients.version, "report", cas_reports_demand(t->c),
+                         "attested", standing == GATEWAY_ATTESTED ? json_true() : NULL));
 }
 
 static bool names_host(struct cas_turn *t, const char *host)
@@ -107,9 +134,9 @@ static bool has_served_only_us(struct cas_turn *t, const char *host)
     return good;
 }
 
-static bool certify_host(struct cas_turn *t, const char *host, json_t *to)
+static bool certify_host(struct cas_turn *t, const char *host, uint32_t life_s, json_t *to)
 {
-    const struct pki_dates dates = {cas_clock_dated(&t->c->clock), t->c->policy->certificate_s};
+    const struct pki_dates dates = {cas_clock_dated(&t->c->clock), life_s};
     struct explain why = {0};
     const struct gateway_users *g = &t->c->policy->gateway;
     const char *hosts[GATEWAY_HOSTS_MAX + 2] = {host};
@@ -125,12 +152,21 @@ static bool certify_host(struct cas_turn *t, const char *host, json_t *to)
     }
     (void)json_object_set_new(to, "certificate",
                               json_sprintf("%s%s", pem, cas_redis_ca_cross(t->c)));
-    (void)json_object_set_new(to, "renew_after_s", json_integer(t->c->policy->certificate_s / 2));
+    (void)json_object_set_new(to, "renew_after_s", json_integer(life_s / 2));
     free(pem);
     return true;
 }
 
-static bool certify_clients(struct cas_turn *t, json_t *to)
+/* ACL-16: replicas know a gateway's certificates by their gateway_version. */
+static bool certify_client(struct cas_turn *t, struct identity_name *name, uint32_t life_s,
+                           json_t *to)
+{
+    memcpy(name->cluster, t->c->cluster.id, sizeof(name->cluster));
+    name->gateway_version = cas_later(t->c->clients.version, 1);
+    return cas_issue_for(t, name, X509_get0_pubkey(t->r->peer), life_s, to);
+}
+
+static bool certify_clients(struct cas_turn *t, uint32_t life_s, json_t *to)
 {
     const struct cas_policy *p = t->c->policy;
     json_t *clients = json_object(), *issued = json_object();
@@ -141,10 +177,9 @@ static bool certify_clients(struct cas_turn *t, json_t *to)
 
         (void)snprintf(name.client, sizeof(name.client), "%.*s", NAME_MAX_LEN,
                        p->gateway.users[i].client);
-        memcpy(name.cluster, t->c->cluster.id, sizeof(name.cluster));
         if (cas_rules_of(t->c, name.client, &name.access) != CAS_RULES_NONE &&
             !cas_is_revoked(t->c, name.client)) {
-            good = cas_issue(t, &name, X509_get0_pubkey(t->r->peer), issued);
+            good = certify_client(t, &name, life_s, issued);
             (void)json_object_set(clients, name.client, json_object_get(issued, "certificate"));
         }
     }
@@ -154,19 +189,18 @@ static bool certify_clients(struct cas_turn *t, json_t *to)
 }
 
 /* GW-30: the access list, and the client through which the gateway serves its users. */
-static bool add_acl(struct cas_turn *t, json_t *to)
+static bool add_acl(struct cas_turn *t, uint32_t life_s, json_t *to)
 {
     struct identity_name name = {
         .role = ROLE_CLIENT, .client = IDENTITY_GATEWAY_CLIENT, .acl_version = CAS_ACL_EXEMPT};
     json_t *list =
         cas_acl_json(t->c, field_flag(t->body, "deny") ? CAS_ACL_GATEWAY : CAS_ACL_OLD_GATEWAY);
 
-    memcpy(name.cluster, t->c->cluster.id, sizeof(name.cluster));
     if (json_object_set_new(to, "access_list", list) != 0) {
         cas_answer(t, 503, NULL);
         return false;
     }
-    return !cas_acl_has_users(t->c) || cas_issue(t, &name, X509_get0_pubkey(t->r->peer), list);
+    return !cas_acl_has_users(t->c) || certify_client(t, &name, life_s, list);
 }
 
 /* FWD-2: only attested gateways learn this, so no other gateway can join their pools. A new policy
@@ -199,6 +233,49 @@ static bool record(struct cas_turn *t, const char *host, const char *by)
     return cas_commit(t, &b);
 }
 
+/* All that a gateway serves with. Returns NULL if it has already sent an error. */
+static json_t *make_answer(struct cas_turn *t, const char *host, uint32_t life_s)
+{
+    json_t *body = cas_public(t->c);
+
+    if (!certify_host(t, host, life_s, body) || !certify_clients(t, life_s, body) ||
+        !add_acl(t, life_s, body)) {
+        json_decref(body);
+        return NULL;
+    }
+    (void)json_object_set_new(body, "gateway", json_string(t->c->policy->gateway_text));
+    (void)json_object_set_new(body, "edition", edition(t->c));
+    (void)json_object_set_new(body, "pool_secret", pool_secret(t->c));
+    return body;
+}
+
+/* ACL-19. The new certificates end with the attestation, so there is nothing new to record. */
+void cas_on_gateway_update(struct cas_turn *t)
+{
+    const enum gateway_standing standing = standing_of(t);
+    json_t *row = cas_gateways_find(t), *body;
+    const uint64_t until_s = cas_gateways_attested_until(t->c, row);
+    const uint64_t now_s = cas_clock_dated(&t->c->clock);
+    const char *host = field_text(row, "host");
+
+    if (standing == GATEWAY_SHUT_OUT) {
+        return;
+    }
+    if (standing == GATEWAY_UNPROVEN || until_s <= now_s) {
+        cas_refuse(t, 403, "EVIDENCE",
+                   "this key has no valid attestation as a gateway; show new evidence");
+        return;
+    }
+    if (!names_host(t, host) || !has_served_only_us(t, host)) {
+        return;
+    }
+    body = make_answer(t, host, (uint32_t)lesser(until_s - now_s, t->c->policy->certificate_s));
+    if (body != NULL) {
+        field_set_unsigned(row, "acl", t->c->clients.version);
+        cas_answer(t, 200, body);
+    }
+}
+
 void cas_on_gateway(struct cas_turn *t)
 {
     const char *host = cas_text(t, "host");
@@ -210,15 +287,11 @@ void cas_on_gateway(struct cas_turn *t)
         !has_served_only_us(t, host) || !cas_is_founded(t)) {
         return;
     }
-    body = cas_public(t->c);
-    if (!certify_host(t, host, body) || !certify_clients(t, body) || !add_acl(t, body) ||
-        !record(t, host, by)) {
+    body = make_answer(t, host, t->c->policy->certificate_s);
+    if (body == NULL || !record(t, host, by)) {
         json_decref(body);
         return;
     }
-    (void)json_object_set_new(body, "gateway", json_string(t->c->policy->gateway_text));
-    (void)json_object_set_new(body, "edition", edition(t->c));
-    (void)json_object_set_new(body, "pool_secret", pool_secret(t->c));
     cas_tee_describe(&t->tee, body);
     (void)snprintf(t->to->log, sizeof(t->to->log), "gateway %.64s is attested by %s", host, by);
     cas_answer(t, 200, body);

@@ -4,10 +4,13 @@
  * certificates are valid, also if it has stopped or the policy refuses it by now: a host that could
  * read its key can go on using that key.
  *
- * Rows are gateway/<start of the hash of its key> = {"host", "tee", "until", "ca_ends"}. In memory
- * they also have "heard", in clock.steady_s.
+ * Rows are gateway/<start of the hash of its key> = {"host", "tee", "until", "ca_ends"}, and from
+ * level 5 on "attested" (ACL-19). In memory they also have "heard", in clock.steady_s, and "acl",
+ * the version of the list that the gateway was last sent.
  */
 #include "trusted/cas/cas_internal.h"
+
+#include <stdlib.h>
 
 enum {
     ID_BYTES = 12,
@@ -53,6 +56,10 @@ static void store(struct cas *c, struct cas_batch *b, const char *id, const json
     json_t *stored = json_deep_copy(row);
 
     (void)json_object_del(stored, "heard");
+    (void)json_object_del(stored, "acl");
+    if (c->cluster.level < LEVEL_0_6) {
+        (void)json_object_del(stored, "attested");
+    }
     b->failed |= row != NULL && stored == NULL;
     if (c->cluster.level >= LEVEL_0_5) {
         cas_batch_put(b, "gateway", id, json_incref(stored));
@@ -131,6 +138,73 @@ static const char *find_predecessor(const struct cas *c, const char *previous, c
     return found;
 }
 
+/* A digest of the rules for a gateway's evidence. NULL: no memory. */
+static json_t *rules_digest(const struct cas *c)
+{
+    const struct cas_role *role = &c->policy->role[CAS_ROLE_GATEWAY];
+    const struct attest_roots *roots = &c->policy->software_roots;
+    json_t *rules =
+        json_pack("[b,i,o]", role->given, (int)role->las, cas_evidence_rules_json(&role->evidence));
+    char *text = json_dumps(rules, JSON_COMPACT | JSON_SORT_KEYS), hex[2 * SHA256_LEN + 1];
+    const struct bytes parts[] = {
+        {(const uint8_t *)text, text == NULL ? 0 : strlen(text)},
+        {(const uint8_t *)role->executable, role->executables_n * sizeof(role->executable[0])},
+        {(const uint8_t *)roots->pin, roots->n * sizeof(roots->pin[0])}};
+    uint8_t hash[SHA256_LEN];
+
+    json_decref(rules);
+    if (text == NULL) {
+        return NULL;
+    }
+    sha256(parts, 3, hash);
+    free(text);
+    (void)hex_encode(hash, sizeof(hash), hex);
+    return json_string(hex);
+}
+
+/* An attestation stands while these stay the same. Rotating the CA is meant to end stolen keys, so
+ * the next CA certifies no key without evidence. NULL: no memory. */
+static json_t *attestation_terms(const struct cas *c)
+{
+    uint64_t las_revoked = 0;
+
+    for (uint32_t i = 0; i < c->las_n; i++) {
+        las_revoked = cas_later(las_revoked, cas_record_of(c, c->las[i].name).since);
+    }
+    return json_pack("[I,I,o]", (json_int_t)retiring_step(c), (json_int_t)las_revoked,
+                     rules_digest(c));
+}
+
+uint64_t cas_gateways_attested_until(const struct cas *c, const json_t *row)
+{
+    const json_t *attested = json_object_get(row, "attested");
+    const uint64_t until_s = field_unsigned(attested, "until");
+    json_t *terms;
+    bool stands;
+
+    if (until_s <= cas_clock_dated(&c->clock)) {
+        return 0;
+    }
+    terms = attestation_terms(c);
+    stands = json_equal(terms, json_object_get(attested, "terms"));
+    json_decref(terms);
+    return stands ? until_s : 0;
+}
+
+bool cas_gateways_have(const struct cas *c, uint64_t acl_version)
+{
+    const char *id;
+    json_t *row;
+
+    json_object_foreach(c->gateways, id, row)
+    {
+        if (is_live(c, row) && field_unsigned(row, "acl") < acl_version) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous, struct cas_batch *b)
 {
     struct cas *c = t->c;
@@ -142,6 +216,11 @@ void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous, 
     field_set_unsigned(row, "until", cas_clock_dated(&c->clock) + c->policy->certificate_s);
     field_set_unsigned(row, "ca_ends", retiring_step(c));
     field_set_unsigned(row, "heard", c->clock.steady_s);
+    field_set_unsigned(row, "acl", c->clients.version);
+    /* Merging rows may extend "until", but not the attestation of this key. */
+    (void)json_object_set_new(row, "attested",
+                              json_pack("{s:O,s:o}", "until", json_object_get(row, "until"),
+                                        "terms", attestation_terms(c)));
     if (cas_hash_key(previous, hash)) {
         (void)hex_encode(hash, ID_BYTES, previous_id);
     }
@@ -223,5 +302,6 @@ void cas_gateways_describe(const struct cas *c, json_t *to)
         }
     }
     (void)json_object_set_new(to, "gateways", list);
+    (void)json_object_set_new(to, "gateways_lagging", cas_floor_lagging(c));
     field_set_unsigned(to, "gateways_unattested", count_unattested(c));
 }

@@ -38,7 +38,8 @@ struct cas_claim {
     struct levels levels;          /* that its program knows, as it reported them */
     bool reports_keys, is_held_up; /* CAS-70; releases before 0.3 report neither */
     uint64_t keys_lost, copied_keys;
-    uint64_t acl_version;   /* of the access list that it enforces */
+    uint64_t acl_version; /* of the access list that it enforces */
+    struct acl_gateways gateways;
     uint64_t shown_version; /* of the state of ours whose mark it showed last */
     struct node_memory memory;
     bool outlives_losses;                /* it has reported since a member was lost */
@@ -436,6 +437,10 @@ void cas_clock_take(struct cas_clock *c, const json_t *row);
 /* Records the gateway that has just attested. `previous` is the key that it had before, or NULL. */
 void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous,
                       struct cas_batch *b);
+/* ACL-19: until when the gateway of this row needs no new evidence; 0: it needs some now. */
+uint64_t cas_gateways_attested_until(const struct cas *c, const json_t *row);
+/* Whether all that are live have been sent at least this version of the access list. */
+bool cas_gateways_have(const struct cas *c, uint64_t acl_version);
 void cas_gateways_hear(struct cas_turn *t);
 /* The row of the attested gateway that asks, or NULL. */
 json_t *cas_gateways_find(const struct cas_turn *t);
@@ -487,6 +492,7 @@ void cas_on_challenge(struct cas_turn *t);
 void cas_on_join(struct cas_turn *t);
 void cas_on_las(struct cas_turn *t);
 void cas_on_gateway(struct cas_turn *t);
+void cas_on_gateway_update(struct cas_turn *t);
 void cas_on_edition(struct cas_turn *t);
 void cas_on_renew(struct cas_turn *t);
 void cas_on_config(struct cas_turn *t);
@@ -501,6 +507,8 @@ void cas_on_policy_text(struct cas_turn *t);
 
 /* Adds "certificate" for the key shown in TLS. False: the answer is given. */
 bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *key, json_t *to);
+bool cas_issue_for(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *key,
+                   uint32_t lifetime_s, json_t *to);
 /* Configuration, CA, versions: what every member of the cluster may know. */
 json_t *cas_public(const struct cas *c);
 /* The public key in the request, or NULL and an answer. */

@@ -54,7 +54,12 @@ static bool is_free_name(struct cas_turn *t, const char *client)
 
 bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *key, json_t *to)
 {
-    uint32_t lifetime_s = t->c->policy->certificate_s;
+    return cas_issue_for(t, name, key, t->c->policy->certificate_s, to);
+}
+
+bool cas_issue_for(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *key,
+                   uint32_t lifetime_s, json_t *to)
+{
     struct pki_dates dates = {cas_clock_dated(&t->c->clock), lifetime_s};
     struct identity_name stamped = *name;
     struct explain why = {0};
@@ -70,7 +75,9 @@ bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *k
             return false;
         }
         stamped.acl_version = t->c->clients.version;
-        cas_issued_note(t, &stamped, key);
+        if (name->gateway_version == 0) { /* A gateway's certificates are never renewed. */
+            cas_issued_note(t, &stamped, key);
+        }
     }
     if (to == NULL || pki_issue_for(&t->c->ca, &stamped, &dates, key, &pem, &why) != OK) {
         cas_refuse(t, 400, "CERTIFICATE", "%s", to == NULL ? "out of memory" : why.text);

@@ -101,6 +101,9 @@ void cas_on_report(struct cas_turn *t)
     cas_hear_keys(claim, t->body);
     cas_limits_hear(claim, t->body);
     cas_troubles_hear_report(t->c, claim->incarnation, t->body);
+    if (!cas_floor_hear(t, &claim->gateways)) {
+        return;
+    }
     hear_all(t->c, &next);
     cas_batch_start(t->c, &b);
     cas_disks_hear(t, &next, &b);

@@ -18,7 +18,9 @@ struct acl_entry {
 
 struct acl {
     uint64_t version;
-    bool is_closed; /* A name without an entry is refused. */
+    struct acl_floor floor; /* ACL-16 */
+    bool is_floor_rising;   /* The CAS is waiting for gateways before it raises the floor. */
+    bool is_closed;         /* A name without an entry is refused. */
     size_t entries_n;
     struct acl_entry *entries; /* heap, in the order of strcmp */
     struct access *rules;      /* heap */

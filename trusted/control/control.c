@@ -287,6 +287,7 @@ static enum err open_dialer(struct control *c, struct stream *s)
         .role = ROLE_REPLICA,
         .shards_n = c->c.cluster->shards,
         .now_s = control_unix_time(c),
+        .floor = c->floor,
         .config = {.p = (const uint8_t *)c->config, .n = c->config_n},
         .config_sig = {.p = c->config_sig, .n = c->config_sig_n},
     };
@@ -359,6 +360,10 @@ static void on_message(struct control *c, struct stream *s, const struct control
         control_on_config(c, s, m);
     } else if (m->kind == CONTROL_MARK && s->phase == STREAM_LIVE && s->role == ROLE_REPLICA) {
         control_on_mark(c, s, m->mark);
+    } else if (m->kind == CONTROL_GATEWAY && tls_peer(s->tls)->role == ROLE_CLIENT) {
+        control_on_gateway(c, s, m);
+    } else if (m->kind == CONTROL_FLOOR && tls_peer(s->tls)->role == ROLE_REPLICA) {
+        control_on_floor(c, s, m->floor);
     } else if (m->kind == CONTROL_BYE) {
         control_name(tls_peer(s->tls), name);
         control_say_bounded(c, s->id, "%s ended the connection: %.*s (%s)", name, (int)m->text.n,
@@ -421,6 +426,7 @@ static void take_dialed(struct control *c, struct stream *s, struct bytes in)
     } else if (s->phase == STREAM_OPENING && dialer_ready(s->dialer)) {
         control_admit_dialed(c, s);
     }
+    control_on_floor(c, s, dialer_floor(s->dialer));
 }
 
 void control_received(struct control *c, uint64_t now_ns, uint32_t stream, struct bytes bytes)
@@ -499,6 +505,7 @@ void control_tick(struct control *c, uint64_t now_ns)
             time_out(c, c->streams[i]);
         }
     }
+    control_floor_tick(c);
     for (uint8_t i = 0; i < c->c.cluster->members_n; i++) {
         struct member *m = &c->members[i];
 
@@ -511,7 +518,7 @@ void control_tick(struct control *c, uint64_t now_ns)
 
 uint64_t control_deadline(const struct control *c)
 {
-    uint64_t at = UINT64_MAX;
+    uint64_t at = control_floor_deadline(c);
 
     for (uint32_t i = 0; i < c->streams_end; i++) {
         at = c->due_at_ns[i] < at ? c->due_at_ns[i] : at;

@@ -133,6 +133,9 @@ void control_set_trust(struct control *c, struct bytes ca_pem, struct bytes text
  * CTL-12 */
 void control_set_acl(struct control *c, uint64_t now_ns, struct acl *list);
 
+/* ACL-17. Returns true while the CAS is waiting for these figures to change. */
+bool control_gateways(const struct control *c, struct acl_gateways *ret);
+
 /* DUR-6: sends the mark of our journal to the members that lack it, from level 2 on. */
 void control_tell_mark(struct control *c, uint64_t mark);
 /* The marks that members have sent. */

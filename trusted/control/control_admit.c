@@ -105,6 +105,7 @@ static bool check_replica(struct control *c, struct stream *s, const struct cont
         return false;
     }
     s->member = place;
+    control_raise_floor(c, s->floor_heard); /* ACL-18: before there are sessions with it */
     return true;
 }
 
@@ -148,6 +149,9 @@ static bool check_client(struct control *c, struct stream *s, const struct contr
 
     if (refusal != NULL) {
         control_refuse(c, s, ERR_POLICY, "%s", refusal);
+        return false;
+    }
+    if (!control_check_gateway(c, s)) {
         return false;
     }
     if (hello->epoch != 0 && hello->epoch != c->c.cluster->epoch) {
@@ -332,6 +336,7 @@ void control_admit(struct control *c, struct stream *s, const struct control_mes
     is_again = s->role == ROLE_REPLICA && replace(c, s->member); /* CTL-8 */
     control_say_connected(c, s, name, is_again);
     go_live(c, s);
+    control_on_floor(c, s, s->floor_heard); /* ACL-18: a member gets ours before WELCOME. */
     welcome(c, s);
     if (s->role == ROLE_CLIENT) {
         control_tell_config(c, s);
@@ -381,6 +386,7 @@ void control_admit_dialed(struct control *c, struct stream *s)
         control_end(c, s);
         return;
     }
+    control_raise_floor(c, dialer_floor(s->dialer)); /* ACL-18 */
     for (uint32_t i = 0; i < c->c.cluster->shards; i++) {
         open_session(c, s, i, &p[i]);
     }

@@ -10,6 +10,7 @@
  *   control_admit.c    who may have sessions: the checks after a handshake, CTL-3 and CTL-4
  *   control_config.c   another configuration, CTL-13
  *   control_names.c    our renewed certificate, the access list, CTL-11 and CTL-12
+ *   control_floor.c    gateways whose access list is too old, ACL-16 and ACL-18
  *   control_queue.c    actions that wait for control_next, and the bound on log lines
  *   index_pool.c       connection indices of one shard
  *
@@ -63,6 +64,10 @@ enum stream_phase {
 
 struct stream {
     uint64_t mark_told;
+    struct acl_floor floor_told, floor_heard; /* members */
+    uint64_t floor_due_ns; /* The member must have confirmed floor_told by then; 0: it has. */
+    uint64_t gateway_list; /* by the client's own word; 0: it has named none */
+    char gateway_name[ACL_GATEWAY_NAME_LEN + 1];
     uint32_t id;
     enum stream_phase phase;
     bool is_dialed;
@@ -145,9 +150,14 @@ struct control {
     struct prng jitter;
     bool has_time;
     uint64_t first_ns, now_ns;
-    uint64_t first_s; /* Unix time at first_ns: that of the identity's loading */
-    uint64_t date_ms; /* of the host; it is only passed on (CTL-19) */
-    struct acl *acl;  /* NULL until the CAS has told one */
+    uint64_t first_s;       /* Unix time at first_ns: that of the identity's loading */
+    uint64_t date_ms;       /* of the host; it is only passed on (CTL-19) */
+    struct acl *acl;        /* NULL until the CAS has told one */
+    struct acl_floor floor; /* It never falls. */
+    struct lagging_gateway {
+        char name[ACL_GATEWAY_NAME_LEN + 1];
+        uint64_t until_ns; /* It is reported until then. */
+    } lagging[ACL_LAGGING_MAX];
     struct marks marks;
     struct queue queue;
     uint32_t log_tokens, log_left_out;
@@ -155,6 +165,18 @@ struct control {
     struct control_counters counters;
     uint8_t out[CONTROL_WRITE_MAX]; /* WRITE borrows from here */
 };
+
+/* ---- control_floor.c ---- */
+
+void control_raise_floor(struct control *c, struct acl_floor floor);
+/* Returns false if it has refused this client, as a gateway below the floor. */
+bool control_check_gateway(struct control *c, struct stream *s);
+void control_on_gateway(struct control *c, struct stream *s, const struct control_message *m);
+/* The other end has this floor. That counts once it has been admitted as a member. */
+void control_on_floor(struct control *c, struct stream *s, struct acl_floor floor);
+/* Ends the streams of members whose confirmation is overdue; and when the next one will be. */
+void control_floor_tick(struct control *c);
+uint64_t control_floor_deadline(const struct control *c);
 
 /* ---- control_marks.c ---- */
 

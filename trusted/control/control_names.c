@@ -163,4 +163,7 @@ void control_set_acl(struct control *c, uint64_t now_ns, struct acl *list)
         }
     }
     acl_free(former);
+    if (list != NULL) {
+        control_raise_floor(c, list->floor);
+    }
 }

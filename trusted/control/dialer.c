@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #include "common/check.h"
+#include "common/level.h"
 #include "trusted/config/explain.h"
 #include "trusted/control/dialer_internal.h"
 
@@ -92,6 +93,36 @@ static void tell_config(struct dialer *d)
     }
 }
 
+struct acl_floor dialer_floor(const struct dialer *d)
+{
+    return d->floor;
+}
+
+RESULT dialer_send_floor(struct dialer *d, struct acl_floor floor)
+{
+    return frames_send(d->tls, &(struct control_message){.kind = CONTROL_FLOOR, .floor = floor});
+}
+
+static enum err tell_gateway_list(struct dialer *d)
+{
+    struct control_message m = {.kind = CONTROL_GATEWAY, .floor.list = d->c.gateway_list};
+
+    if (d->c.gateway_list == 0 || dialer_level(d) < LEVEL_0_6) {
+        return OK;
+    }
+    m.text = (struct bytes){(const uint8_t *)d->c.gateway_name,
+                            strnlen(d->c.gateway_name, ACL_GATEWAY_NAME_LEN)};
+    return frames_send(d->tls, &m);
+}
+
+void dialer_set_gateway_list(struct dialer *d, uint64_t version)
+{
+    d->c.gateway_list = version;
+    if (d->phase != PHASE_HANDSHAKE && d->over == OK) {
+        (void)!tell_gateway_list(d); /* The next connection tells it if this one is broken. */
+    }
+}
+
 static enum err say_hello(struct dialer *d)
 {
     struct control_message m = {
@@ -106,6 +137,11 @@ static enum err say_hello(struct dialer *d)
     memcpy(m.boot, d->c.boot, sizeof(m.boot));
     memcpy(m.index, d->c.index, sizeof(m.index));
     tell_config(d);
+    /* A host could hold back whatever follows HELLO, and still use the sessions. */
+    TRY(tell_gateway_list(d));
+    if (d->c.floor.list != 0 && dialer_level(d) >= LEVEL_0_6) {
+        TRY(dialer_send_floor(d, d->c.floor));
+    }
     return frames_send(d->tls, &m);
 }
 
@@ -166,6 +202,10 @@ static enum err on_message(struct dialer *d, const struct control_message *m, st
     }
     if (m->kind == CONTROL_MARK && d->phase == PHASE_READY && d->c.role == ROLE_REPLICA) {
         d->mark = m->mark;
+        return OK;
+    }
+    if (m->kind == CONTROL_FLOOR && d->phase != PHASE_HANDSHAKE) {
+        d->floor = m->floor;
         return OK;
     }
     if (m->kind == CONTROL_BYE) {

@@ -26,6 +26,10 @@ struct dialer_config {
     uint32_t index[SHARDS_MAX]; /* our receive index per shard */
     uint32_t shards_n;          /* how many are filled; clients may fill SHARDS_MAX */
     uint64_t now_s;             /* Unix time that judges certificates; 0: when `self` was loaded */
+    /* ACL-16: these are sent before HELLO, unless they are zero. */
+    struct acl_floor floor;   /* of a member */
+    uint64_t gateway_list;    /* the version that a gateway enforces */
+    const char *gateway_name; /* borrowed */
 };
 
 RESULT dialer_open(const struct dialer_config *c, struct dialer **ret);
@@ -63,6 +67,12 @@ RESULT dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig)
 /* Between members (DUR-6): the last mark that the node has sent, or 0; and sending ours. CLOSED */
 uint64_t dialer_mark(const struct dialer *d);
 RESULT dialer_send_mark(struct dialer *d, uint64_t mark);
+
+/* ACL-16: the last floor that the node has sent, also after a failure; and sending a member's. */
+struct acl_floor dialer_floor(const struct dialer *d);
+RESULT dialer_send_floor(struct dialer *d, struct acl_floor floor);
+/* Changes `gateway_list`, and tells the node now or before HELLO. */
+void dialer_set_gateway_list(struct dialer *d, uint64_t version);
 
 /* CTL-19. False: nothing was sent, because an answer is due or the node is too old. */
 bool dialer_ask_date(struct dialer *d, uint64_t clock_error_ms);

@@ -15,6 +15,7 @@ enum phase {
 
 struct dialer {
     uint64_t mark;
+    struct acl_floor floor;
     struct dialer_config c;
     struct tls *tls;
     struct frames frames;

@@ -29,7 +29,9 @@ struct identity_name {
     char client[NAME_MAX_LEN + 1]; /* CLIENT, SERVICE: letters, digits, '.', '_', '-' */
     struct access access;          /* CLIENT: what it may do */
     uint64_t acl_version; /* CLIENT: of the access list that gave these rules, ACL-7; 0: none */
-    bool is_client_only;  /* The certificate is not valid for a TLS server (CTL-1). */
+    /* CLIENT: an attested gateway got it with this version of the list (ACL-16); 0: none did. */
+    uint64_t gateway_version;
+    bool is_client_only; /* The certificate is not valid for a TLS server (CTL-1). */
 };
 
 /* Clients of the cluster itself. The CAS certifies nobody else under these names. */

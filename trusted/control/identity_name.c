@@ -118,19 +118,28 @@ static enum err read_names(const GENERAL_NAMES *names, struct identity_name *ret
     return OK;
 }
 
+/* Returns 0 if the subject has no such attribute. */
+static uint64_t subject_number(X509 *cert, int attribute)
+{
+    char text[24];
+
+    if (X509_NAME_get_text_by_NID(X509_get_subject_name(cert), attribute, text, sizeof(text)) <=
+        0) {
+        return 0;
+    }
+    return decimal_after(text, "");
+}
+
 RESULT identity_name_of(X509 *cert, struct identity_name *ret)
 {
     int critical = -1; /* -2: the extension is there twice, and NULL comes back */
     GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, &critical, NULL);
     enum err err = names == NULL ? ERR_MALFORMED : read_names(names, ret);
-    char version[24];
 
     GENERAL_NAMES_free(names);
-    if (err == OK && X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_serialNumber,
-                                               version, sizeof(version)) > 0) {
-        ret->acl_version = decimal_after(version, "");
-    }
     if (err == OK) {
+        ret->acl_version = subject_number(cert, NID_serialNumber);
+        ret->gateway_version = subject_number(cert, NID_generationQualifier);
         ret->is_client_only = (X509_get_extended_key_usage(cert) & XKU_SSL_SERVER) == 0;
     }
     return err;

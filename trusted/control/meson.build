@@ -4,6 +4,7 @@ control_of_replicas = files(
     'control_admit.c',
     'control_config.c',
     'control_date.c',
+    'control_floor.c',
     'control_marks.c',
     'control_names.c',
     'control_queue.c',

@@ -208,6 +208,8 @@ static enum err issue(const struct pki_pair *ca, const struct identity_name *nam
         !pki_cert_extend(cert, ca_cert, NID_authority_key_identifier, "keyid:always") ||
         !add_names(cert, name) || !add_issued(cert, dates->now_s) ||
         (name->acl_version != 0 && !add_number(cert, NID_serialNumber, name->acl_version)) ||
+        (name->gateway_version != 0 &&
+         !add_number(cert, NID_generationQualifier, name->gateway_version)) ||
         X509_sign(cert, ca_key, EVP_sha256()) == 0) {
         err = pki_refuse(why, "a certificate cannot be made");
         X509_free(cert);

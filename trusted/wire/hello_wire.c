@@ -59,6 +59,14 @@ RESULT control_message_encode(const struct control_message *m, struct mbytes to,
     case CONTROL_DATE:
         put_u64(&w, m->date_ms);
         break;
+    case CONTROL_GATEWAY:
+        put_u64(&w, m->floor.list);
+        put_bytes(&w, m->text);
+        break;
+    case CONTROL_FLOOR:
+        put_u64(&w, m->floor.list);
+        put_u64(&w, m->floor.certificate);
+        break;
     case CONTROL_REPORT:
         put_bytes(&w, m->text);
         break;
@@ -148,6 +156,14 @@ static void get_config(struct reader *r, struct control_message *m)
                  m->text.n > CONTROL_CONFIG_TEXT_MAX;
 }
 
+static uint64_t get_acl_version(struct reader *r)
+{
+    const uint64_t version = get_u64(r);
+
+    r->failed |= version > ACL_VERSION_MAX;
+    return version;
+}
+
 RESULT control_message_decode(struct bytes from, struct control_message *ret)
 {
     struct reader r = {.rest = from};
@@ -180,6 +196,15 @@ RESULT control_message_decode(struct bytes from, struct control_message *ret)
         break;
     case CONTROL_DATE:
         m.date_ms = get_u64(&r);
+        break;
+    case CONTROL_GATEWAY:
+        m.floor.list = get_acl_version(&r);
+        m.text = get_rest(&r);
+        r.failed |= m.floor.list == 0 || m.text.n > ACL_GATEWAY_NAME_LEN;
+        break;
+    case CONTROL_FLOOR:
+        m.floor.list = get_acl_version(&r);
+        m.floor.certificate = get_acl_version(&r);
         break;
     case CONTROL_REPORT:
         m.text = get_rest(&r);

@@ -14,8 +14,11 @@
  *   REPORT   kind 4 | JSON text        the answer
  *   BYE      kind 5 | err u8 | text    refusal or farewell: the last message; why, for a person
  *   CONFIG   kind 16 | sig_len u8 | sig | text     a configuration, signed by the CA (CTL-13)
+ *   GATEWAY  kind 28 | list u64 | name             the access list that a gateway enforces (ACL-16)
+ *   FLOOR    kind 29 | list u64 | certificate u64  what a replica requires of gateways
  */
 
+#include "common/acl_floor.h"
 #include "common/codec.h"
 #include "common/limits.h"
 #include "common/result.h"
@@ -46,6 +49,8 @@ enum control_kind {
     CONTROL_MARK = 25,        /* from level 2 on, between members */
     CONTROL_GET_DATE = 26,    /* from level 4 on, like the next (CTL-19) */
     CONTROL_DATE = 27,
+    CONTROL_GATEWAY = 28, /* from level 5 on, like the next */
+    CONTROL_FLOOR = 29,
 };
 
 /* Bounds both numbers below, so that sums of them cannot overflow. */
@@ -73,7 +78,8 @@ struct control_message {
     uint64_t mark;              /* MARK: of the sender's journal */
     uint64_t clock_error_ms;    /* GET_DATE: by how much the sender knows its clock to be wrong */
     uint64_t date_ms;           /* DATE: the Unix time of the node's host */
-    struct bytes text;          /* REPORT, BYE, CONFIG; borrows from the input */
+    struct acl_floor floor;     /* FLOOR; GATEWAY has only `list` */
+    struct bytes text;          /* REPORT, BYE, CONFIG, GATEWAY; borrows from the input */
     struct bytes sig;           /* CONFIG; the same */
 };
 

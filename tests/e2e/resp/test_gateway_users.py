@@ -165,12 +165,13 @@ class Attested(UsersCase):
         admin = self.enterContext(g.connect(tls_context(w.dir / "ca.pem", self.place.yaml)))
         w.owner("/v1/revoke", {"name": "web"})
         self.assertEqual(web.rest(), [])
-        self.eventually("it has a new key", lambda: g.log.read_text().count("attested as") == 2)
+        self.eventually("it has the list", lambda: g.log.read_text().count("fetched again") == 1)
         self.assertEqual(admin("GET", "a/1"), b"x")
 
         added = {"order": "add", "name": "added", "may": ["read:a/"], "password_hash": hashed("own")}
         self.assertNotIn("error", w.owner("/v1/clients", added))
-        self.eventually("it has the list", lambda: g.log.read_text().count("attested as") == 3, HANG_S)
+        self.eventually("it has the list", lambda: g.log.read_text().count("fetched again") == 2, HANG_S)
+        self.assertEqual(g.log.read_text().count("attested as"), 1)
         self.assertEqual(admin.pipeline("auth added own", "del a/1")[1].code, "NOPERM")
         self.eventually("the added user reads", lambda: admin("GET", "a/1") == b"x")
 

@@ -229,7 +229,7 @@ class Gateways(SiteCase):
         s.boot_gateway()
         self.says("gateway", "attested as")
         self.step("add")
-        self.says("gateway", "attested as", 2)
+        self.says("gateway", "fetched again")
         s.running["gateway"].send_signal(signal.SIGSTOP)
         self.step("switch")
         self.step("retire")

@@ -3,8 +3,6 @@
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 
-enum { VERSIONS_PER_S = 1000 };
-
 enum cas_rules_source cas_rules_of(const struct cas *c, const char *name, struct access *ret)
 {
     const struct cas_record *r = cas_record_find(c, name);
@@ -35,6 +33,13 @@ static bool is_replaced(const struct cas *c, const struct identity_name *certifi
 
 bool cas_acl_admits(struct cas_turn *t)
 {
+    /* ACL-16: a renewed certificate would be out of the floor's reach. */
+    if (t->name.gateway_version != 0) {
+        cas_refuse(t, 403, "ROLE",
+                   "this certificate is only for replicas; an attested gateway "
+                   "proves itself again instead");
+        return false;
+    }
     if (cas_is_revoked(t->c, t->name.client)) {
         cas_refuse(t, 403, "REVOKED", "'%s' is revoked", t->name.client);
         return false;
@@ -48,20 +53,6 @@ bool cas_acl_admits(struct cas_turn *t)
     return true;
 }
 
-/* The time is part of it so that, after a rollback of our state, the next version is still above
- * those in the certificates of the lost history. */
-uint64_t cas_acl_advance(const struct cas *c, bool is_paused, struct cas_batch *b)
-{
-    const uint64_t by_time = c->clock.time_s * VERSIONS_PER_S;
-    const uint64_t next = by_time > c->clients.version ? by_time : c->clients.version + 1;
-    json_t *row = json_pack("{s:I,s:o*}", "version", (json_int_t)next, "paused",
-                            is_paused ? json_true() : NULL);
-
-    b->failed |= row == NULL;
-    cas_batch_put(b, "meta", "acl", row);
-    return next;
-}
-
 void cas_acl_describe(const struct cas *c, json_t *to)
 {
     json_t *revoked = json_array();
@@ -73,6 +64,7 @@ void cas_acl_describe(const struct cas *c, json_t *to)
     }
     (void)json_object_set_new(to, "revoked", revoked);
     field_set_unsigned(to, "acl", c->clients.version);
+    (void)cas_floor_describe(c, to);
 }
 
 static bool is_user(const struct cas_record *r)
@@ -167,7 +159,7 @@ json_t *cas_acl_json(const struct cas *c, enum cas_acl_reader reader)
     list = json_pack("{s:I,s:b,s:b,s:o,s:o,s:o*}", "version", (json_int_t)c->clients.version,
                      "closed", p->clients_n > 0 || (is_paused && !with_users), "paused", is_paused,
                      "roles", roles, "clients", clients, "users", users);
-    if (failed != 0) {
+    if (failed != 0 || !cas_floor_describe(c, list)) {
         json_decref(list);
         return NULL;
     }
@@ -179,7 +171,8 @@ static bool is_gateway(const struct cas *c, const struct identity_name *certific
     const struct cas_record *r = cas_record_find(c, certificate->client);
     const char *name = certificate->client;
 
-    if (cas_is_revoked(c, name) || is_replaced(c, certificate)) {
+    if (cas_is_revoked(c, name) || is_replaced(c, certificate) ||
+        certificate->gateway_version != 0) {
         return false;
     }
     return strcmp(name, CAS_OWNER_CLIENT) == 0 ||

@@ -93,9 +93,11 @@ static json_t *nodes_json(struct cas *c)
         const struct cas_claim *claim = cas_find_claim(c, m->incarnation);
 
         if (claim != NULL && !register_is_lost(&c->reg, m->incarnation)) {
-            (void)json_array_append_new(
-                nodes, json_pack("{s:I,s:I,s:b}", "node", (json_int_t)m->node, "acl",
-                                 (json_int_t)claim->acl_version, "silent", cas_is_quiet(c, claim)));
+            (void)json_array_append_new(nodes,
+                                        json_pack("{s:I,s:I,s:I,s:b}", "node", (json_int_t)m->node,
+                                                  "acl", (json_int_t)claim->acl_version, "floor",
+                                                  (json_int_t)claim->gateways.floor.list, "silent",
+                                                  cas_is_quiet(c, claim)));
         }
     }
     return nodes;
@@ -139,8 +141,8 @@ void cas_on_clients(struct cas_turn *t)
     } else if (cas_name_is_valid(t, query + 5)) {
         cas_answer(
             t, 200,
-            json_pack("{s:o?,s:o}", "client",
+            json_pack("{s:o?,s:o,s:o}", "client",
                       cas_name_is_known(t->c, query + 5) ? cas_client_json(t->c, query + 5) : NULL,
-                      "nodes", nodes_json(t->c)));
+                      "nodes", nodes_json(t->c), "gateways_lagging", cas_floor_lagging(t->c)));
     }
 }

@@ -239,18 +239,41 @@ static void audit(const struct order *o, const char *what, struct cas_batch *b)
         r->deny[0] != '\0' ? "; denied " : "", r->deny);
 }
 
+static enum cas_acl_change change_of(const struct order *o)
+{
+    const struct cas *c = o->t->c;
+
+    for (uint32_t i = 0; o->record.is_revoked && i < c->las_n; i++) {
+        if (strcmp(c->las[i].name, o->name) == 0) {
+            return CAS_ACL_EXPELS; /* It may have vouched for gateways. */
+        }
+    }
+    if (o->is_paused && !c->clients.is_paused) {
+        return CAS_ACL_NARROWS;
+    }
+    return cas_change_of_record(c, &o->record);
+}
+
+/* Adds the versions by which the owner's command can tell that the order is in force. */
+static void answer_order(struct cas_turn *t, json_t *body)
+{
+    field_set_unsigned(body, "acl", t->c->clients.version);
+    if (t->c->cluster.level >= LEVEL_0_6) {
+        field_set_unsigned(body, "floor", t->c->clients.wanted.list);
+    }
+    cas_answer(t, 200, body);
+}
+
 /* False: the answer is given. */
 static bool commit(struct order *o, const char *what)
 {
     struct cas *c = o->t->c;
     struct cas_fleet fleet = c->fleet;
     struct cas_batch b;
-    uint64_t version;
 
     cas_batch_start(c, &b);
-    version = cas_acl_advance(c, o->is_paused, &b);
     if (o->ends_credentials) {
-        o->record.since = version;
+        o->record.since = cas_acl_next_version(c);
         if (cas_invite_drop_for(&fleet, o->name)) {
             cas_fleet_put(&b, &fleet);
         }
@@ -264,12 +287,12 @@ static bool commit(struct order *o, const char *what)
                          "the clients that stay in the policy, which shuts all others out");
         return false;
     }
+    cas_acl_advance(c, o->is_paused, change_of(o), &b);
     audit(o, what, &b);
     if (!cas_commit(o->t, &b)) {
         return false;
     }
     c->fleet = fleet;
-    c->clients.version = version;
     c->clients.is_paused = o->is_paused;
     cas_record_keep(c, &o->record);
     return true;
@@ -321,10 +344,9 @@ void cas_on_client_order(struct cas_turn *t)
                    "nodes of release 0.2 could not enforce this; finish the upgrade with 'avocado "
                    "upgrade', or use 'avocado policy edit' and 'avocado invite'");
     } else if (orders[i].prepare(&o) && commit(&o, orders[i].name)) {
-        cas_answer(t, 200,
-                   json_pack("{s:o,s:I,s:s*,s:s}", "client", cas_client_json(t->c, o.name), "acl",
-                             (json_int_t)t->c->clients.version, "secret",
-                             o.secret[0] == '\0' ? NULL : o.secret, "ca", t->c->ca.cert_pem));
+        answer_order(t,
+                     json_pack("{s:o,s:s*,s:s}", "client", cas_client_json(t->c, o.name), "secret",
+                               o.secret[0] == '\0' ? NULL : o.secret, "ca", t->c->ca.cert_pem));
     }
     wipe(o.secret, sizeof(o.secret));
 }
@@ -343,8 +365,7 @@ void cas_on_revoke(struct cas_turn *t)
         (void)json_object_set_new(t->body, "force", json_true());
     }
     if (o.record.is_revoked || (revoke_name(&o) && commit(&o, "revoke"))) {
-        cas_answer(
-            t, 200,
-            json_pack("{s:s,s:O*}", "revoked", o.name, "unused", was_known ? NULL : json_true()));
+        answer_order(t, json_pack("{s:s,s:O*}", "revoked", o.name, "unused",
+                                  was_known ? NULL : json_true()));
     }
 }

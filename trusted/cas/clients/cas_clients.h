@@ -25,6 +25,7 @@ enum {
     CAS_OLD_REVOKED_MAX = 256, /* what release 0.2 loads, and its nodes hold */
     CAS_CLIENT_INVITE_LEN = 16,
     CAS_DENY_LEN = 255,
+    CAS_FLOOR_GRACE_S = 6, /* ACL-17 */
 };
 
 #define CAS_OWNER_CLIENT "owner"
@@ -53,6 +54,10 @@ struct cas_record {
 struct cas_clients {
     uint64_t version; /* of the access list */
     bool is_paused;   /* ACL-14 */
+    /* ACL-17: what replicas require of gateways, and what they soon will. */
+    struct acl_floor floor, wanted;
+    struct acl_floor was_wanted[CAS_FLOOR_GRACE_S]; /* in each of the last seconds, newest first */
+    uint64_t aged_s;                                /* clock.steady_s when that was last shifted */
     uint32_t n, capacity;
     struct cas_record *record; /* heap, in the order of strcmp */
     uint32_t old_rows_n;       /* also of names that no client can have */
@@ -89,8 +94,6 @@ enum cas_rules_source cas_rules_of(const struct cas *c, const char *name, struct
 bool cas_is_revoked(const struct cas *c, const char *name);
 /* Of a certificate in date. False: it is revoked, and the answer is given. */
 bool cas_acl_admits(struct cas_turn *t);
-/* Puts the next version into the batch and returns it; the caller sets it after the commit. */
-uint64_t cas_acl_advance(const struct cas *c, bool is_paused, struct cas_batch *b);
 /* "acl", and "revoked" for the nodes of earlier releases. */
 void cas_acl_describe(const struct cas *c, json_t *to);
 /* A gateway before release 0.4 knows neither denied commands nor the pause. */
@@ -99,6 +102,33 @@ enum cas_acl_reader { CAS_ACL_NODE, CAS_ACL_OLD_GATEWAY, CAS_ACL_GATEWAY };
 json_t *cas_acl_json(const struct cas *c, enum cas_acl_reader reader);
 bool cas_acl_has_users(const struct cas *c);
 void cas_on_acl(struct cas_turn *t);
+
+/* ---- cas_floor.c ---- */
+
+enum cas_acl_change {
+    CAS_ACL_WIDENS,  /* A gateway that misses it permits nothing that is forbidden. */
+    CAS_ACL_NARROWS, /* Gateways must follow. */
+    CAS_ACL_EXPELS,  /* Attested gateways must also get new certificates. */
+};
+uint64_t cas_acl_next_version(const struct cas *c);
+/* Goes to that version, in the batch and at once in memory. */
+void cas_acl_advance(struct cas *c, bool is_paused, enum cas_acl_change change,
+                     struct cas_batch *b);
+/* Attested gateways that the CAS does not serve after this batch lose all access at replicas. */
+void cas_acl_expel_gateways(struct cas *c, struct cas_batch *b);
+void cas_acl_read(struct cas *c, const json_t *row);
+/* Takes a member's report, and raises the floor if it is time. Returns false if it has already
+ * sent an error. */
+bool cas_floor_hear(struct cas_turn *t, struct acl_gateways *of_member);
+/* Sets "floor" and "floor_rises". Returns false without memory. */
+bool cas_floor_describe(const struct cas *c, json_t *to);
+/* The names of the gateways that replicas refuse at present. */
+json_t *cas_floor_lagging(const struct cas *c);
+
+/* ---- cas_narrowing.c: the effect of a change that is not yet in force ---- */
+
+enum cas_acl_change cas_change_of_record(const struct cas *c, const struct cas_record *next);
+enum cas_acl_change cas_change_of_policy(const struct cas *c, const struct cas_policy *next);
 
 /* ---- cas_login.c ---- */
 

@@ -69,8 +69,7 @@ static enum err read_meta(struct load *l, const char *id, const json_t *j)
         return l->c->ca_other.cert_pem == NULL ? ERR_IO : OK;
     }
     if (strcmp(id, "acl") == 0) {
-        l->c->clients.version = field_unsigned(j, "version");
-        l->c->clients.is_paused = field_flag(j, "paused");
+        cas_acl_read(l->c, j);
         return OK;
     }
     if (strcmp(id, "clock") == 0) {
