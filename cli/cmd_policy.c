@@ -4,6 +4,7 @@
 #include "admin/cas_link.h"
 #include "admin/owner.h"
 #include "admin/policy_edit.h"
+#include "admin/roster_report.h"
 #include "admin/supervisor/found.h"
 #include "admin/utf.h"
 #include "cli/access/client.h"
@@ -131,6 +132,7 @@ static int set(const struct policy *p, const char *path)
         (void)puts("nodes use their disks as before until they restart: 'avocado restart' restarts "
                    "them in turn; on several machines give it --owner-key FILE in place of --dir");
     }
+    roster_print(a, ROSTER_UNFIT, ROSTER_FIRMWARE_EXCUSED);
     json_decref(a);
     return CLI_OK;
 }

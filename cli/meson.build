@@ -102,6 +102,8 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'owner/accept.c',
     'owner/bootstrap.c',
     'owner/cmd_owner.c',
+    'owner/emergency.c',
+    'owner/emergency_rules.c',
     'owner/first_user.c',
     'owner/init.c',
     'owner/kubernetes_values.c',

@@ -41,6 +41,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "readers.pml": ["ROOT_FIRST", "ROOTED_EARLY", "RETAINS_ALL", "LEASE_FIRST", "READER_STAYS", "OOM_AT_ONCE",
                              "LEASE_OUTRANKS_KEYS", "WITNESS"],
              "reap.pml": ["UNJUDGED", "OVERRULES", "WITHDRAWS_ANY", "WITNESS"],
+             "roster.pml": ["COUNTS_UNFIT", "COUNTS_SILENT", "COUNTS_DAMAGED", "WITNESS"],
              "shares.pml": ["NO_RESERVE", "ONE_ACCOUNT", "IDS_SHARE_POOL", "DROPS_NAME", "WITNESS"],
              "snapshot.pml": ["CONFIRMS_CHANGED", "CONFIRMS_EARLY", "LAST_ENTRY", "LIVE_RECORDS", "READS_ONE",
                               "IGNORES_RECORDS", "WITNESS"],

@@ -26,6 +26,7 @@ if not sanitized
     test('model-revocation', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'revocation.pml'])
     test('model-rmw', python, suite: 'proof', timeout: 300, args: [files('check_rmw.py')])
     test('model-quorum', python, suite: 'proof', timeout: 300, args: [files('check_quorum.py')])
+    test('model-roster', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'roster.pml'])
     test('model-snapshot', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'snapshot.pml'])
     test('model-split', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'split.pml'])
     test('model-stage', python, suite: 'proof', timeout: 300, args: [files('check_stage.py')])

@@ -20,6 +20,7 @@ struct comparison {
     bool is_out_of_memory;
 
     const char *role;
+    bool is_emergency;             /* The rules that are compared now are an emergency's. */
     const char *how;               /* in which the role admits: "", or " through a LAS" */
     struct attest_policy accepted; /* by the limits, for the role */
     struct attest_policy admitted; /* by the cluster */
@@ -132,6 +133,20 @@ static void compare_register(struct comparison *c, const char *kind,
     }
 }
 
+/* Widens the limit by what `avocado owner emergency` may relax, and by nothing else. */
+static void allow_firmware(struct attest_tcb_rules *limit, const struct attest_tcb_rules *admitted)
+{
+    limit->statuses |= admitted->statuses;
+    limit->advisories_allowed.n = 0;
+    for (struct attest_minimums *m = limit->minimums; m < limit->minimums + ATTEST_PRODUCTS_N;
+         m++) {
+        m->given &= ATTEST_PROGRAM_SVNS;
+        for (unsigned i = 0; i < ATTEST_SVNS_N; i++) {
+            m->min[i] = (m->given >> i & 1) != 0 ? m->min[i] : 0;
+        }
+    }
+}
+
 static void compare_platforms(struct comparison *c, const char *kind,
                               const struct attest_tcb_rules *accepted,
                               const struct attest_tcb_rules *admitted)
@@ -140,6 +155,9 @@ static void compare_platforms(struct comparison *c, const char *kind,
     struct attest_tcb_rules limit = *accepted;
     char key[CAS_RULE_KEY_MAX];
 
+    if (c->is_emergency && c->limits->allows_emergency) {
+        allow_firmware(&limit, admitted);
+    }
     /* These advisories qualify the further statuses, of which the cluster admits none. */
     if (admitted->statuses == up_to_date && accepted->statuses != up_to_date) {
         limit.advisories_allowed.n = 0;
@@ -260,7 +278,9 @@ static enum err compare_role(struct comparison *c, const char *name, const json_
         return OK;
     }
     if (json_object_get(role, "emergency") != NULL) {
+        c->is_emergency = true;
         TRY(compare_rules(c, json_object_get(role, "emergency"), " during the emergency"));
+        c->is_emergency = false;
     }
     TRY(compare_rules(c, json_object_get(role, "evidence"), ""));
     if (!field_flag(role, "las_may_vouch")) {
@@ -271,8 +291,10 @@ static enum err compare_role(struct comparison *c, const char *name, const json_
         TRY(compare_tokens(c, json_object_get(las, "evidence"), " through a LAS"));
     }
     if (json_object_get(las, "emergency") != NULL) {
+        c->is_emergency = true;
         TRY(compare_tokens(c, json_object_get(las, "emergency"),
                            " through a LAS during the emergency"));
+        c->is_emergency = false;
     }
     return OK;
 }
@@ -312,8 +334,43 @@ static void compare_member(struct comparison *c, const json_t *member)
         if (!allows_program(accepted, program)) {
             add_excess(c, "member", "%s runs the program %s", name, program);
         }
-    } else if (field_number(member, "policy") != field_number(c->admission, "policy")) {
+    } else if (json_object_get(member, "fits") == NULL &&
+               field_number(member, "policy") != field_number(c->admission, "policy")) {
         c->is_out_of_memory |= json_array_append_new(c->result->unchecked, json_string(name)) != 0;
+    }
+}
+
+static bool accepts_status(struct comparison *c, const json_t *entry)
+{
+    enum attest_kind kind;
+    enum attest_tcb status;
+
+    return select_role(c, field_text(entry, "role")) &&
+           field_is(entry, "rule", attest_rule_name(ATTEST_RULE_TCB_STATUS)) &&
+           attest_kind_parse(field_text(entry, "kind"), &kind) &&
+           attest_tcb_parse(field_text(entry, "tcb_status"), &status) &&
+           (c->accepted.section[kind].tcb.statuses >> status & 1) != 0;
+}
+
+/* ROS-9: those that the cluster's own rules refuse by now, so that no comparison covers them. */
+static void compare_roster(struct comparison *c)
+{
+    const json_t *each;
+    size_t i;
+
+    json_array_foreach(json_object_get(c->admission, "unfit"), i, each)
+    {
+        c->role = field_text(each, "role");
+        add_excess(c, "shut_out", "%s is shut out, but still has access (%s)",
+                   field_text(each, "name"), field_text(each, "reason"));
+    }
+    json_array_foreach(json_object_get(c->admission, "firmware"), i, each)
+    {
+        if (field_is(each, "state", "refused") && !field_flag(each, "emergency") &&
+            !accepts_status(c, each)) {
+            add_excess(c, "firmware", "%s runs on firmware that the policy refuses (%s)",
+                       field_text(each, "name"), field_text(each, "reason"));
+        }
     }
 }
 
@@ -365,6 +422,7 @@ static enum err compare_all(struct comparison *c)
     {
         compare_member(c, each);
     }
+    compare_roster(c);
     c->role = NULL;
     if (c->limits->software_roots != NULL) {
         compare_roots(c);

@@ -14,6 +14,7 @@
 struct admission_limits {
     const char *rules;                         /* of all roles, from accept_read */
     const struct attest_roots *software_roots; /* NULL: any */
+    bool allows_emergency;                     /* It may admit demoted firmware. */
 };
 
 struct admission_result {

@@ -112,6 +112,11 @@ static enum err fetch_set(struct fetch *f, const struct collateral_set *set, str
         }
         f->now_s = f->w->of->at == NULL ? (uint64_t)time(NULL) : f->now_s;
         err = collateral_fetch(&f->fetcher, set, f->now_s, why);
+        if (f->fetcher.early_trouble.text[0] != '\0') {
+            cli_error(
+                "warning: no early statements for %s, so a demotion will not be announced: %s",
+                set->name, f->fetcher.early_trouble.text);
+        }
         *pause_s = f->fetcher.retry_after_s;
         if (*pause_s == 0) {
             return err;

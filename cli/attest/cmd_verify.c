@@ -100,6 +100,47 @@ static void trust_root_of_evidence(struct attest_input *in)
     attest_chain_free(&chain);
 }
 
+/* If only the firmware is refused, the check goes on, to learn of an emergency. */
+static enum err judge_evidence(struct verify *v, struct explain *why)
+{
+    struct cas_proof *p = &v->proof;
+    const enum err err = cas_proof_judge(p, why);
+    const char *rule = p->refusal;
+    struct explain other;
+
+    if (err == OK || p->verdict.tcb_status == ATTEST_TCB_REVOKED ||
+        p->verdict.tcb_status == ATTEST_TCB_NOT_SUPPORTED) {
+        return err;
+    }
+    p->in.skipped = ATTEST_SKIP_FIRMWARE;
+    if (cas_proof_judge(p, &other) == OK) {
+        v->firmware_rule = rule;
+        v->firmware_refusal = *why;
+    }
+    p->in.skipped = 0;
+    p->refusal = v->firmware_rule == NULL ? rule : NULL;
+    return v->firmware_rule == NULL ? err : OK;
+}
+
+/* An owner's emergency does not change what the user accepts, unless the user says so. */
+static enum err check_firmware(struct verify *v, struct explain *why)
+{
+    const char *until = field_text(v->health, "emergency_until");
+
+    if (v->firmware_rule == NULL || (v->allows_emergency && until[0] != '\0')) {
+        return OK;
+    }
+    v->proof.refusal = v->firmware_rule;
+    *why = v->firmware_refusal;
+    if (until[0] != '\0') {
+        explain(
+            why,
+            "the owner has declared an emergency until %s, which --allow-emergency accepts; without it, %s",
+            until, v->firmware_refusal.text);
+    }
+    return ERR_AUTH;
+}
+
 static enum err check_evidence(struct verify *v, struct explain *why)
 {
     struct cas_proof *p = &v->proof;
@@ -121,7 +162,7 @@ static enum err check_evidence(struct verify *v, struct explain *why)
             trust_root_of_evidence(&p->in);
         }
     }
-    TRY(cas_proof_judge(p, why));
+    TRY(judge_evidence(v, why));
     if (p->ca_pem[0] == '\0') {
         explain(why,
                 "the CAS at %s has no cluster yet; it waits for its owner or its other members",
@@ -171,6 +212,7 @@ static enum err check_admission(struct verify *v, struct explain *why)
 {
     const struct admission_limits limits = {
         .rules = v->accepted.rules,
+        .allows_emergency = v->allows_emergency,
         .software_roots = v->trust.software == NULL ? NULL : &v->proof.software_roots};
     enum err err = cas_session_get(&v->session, "/v1/admission", v->pinned_ca, &v->admission, why);
 
@@ -199,14 +241,18 @@ static void end_attempt(struct verify *v)
     v->proof.refusal = NULL;
     v->session.key_hash = NULL;
     v->is_judged = false;
+    v->firmware_rule = NULL;
 }
 
 static enum err attempt(struct verify *v, struct explain *why)
 {
-    if (wants_evidence(v)) {
-        TRY(check_evidence(v, why));
+    enum err err = wants_evidence(v) ? check_evidence(v, why) : OK;
+
+    if (err == OK) {
+        err = check_cluster(v, why);
     }
-    TRY(check_cluster(v, why));
+    TRY(check_firmware(v, why));
+    TRY(err);
     return v->accept == NULL ? OK : check_admission(v, why);
 }
 
@@ -363,6 +409,9 @@ static int check_line(struct verify *v)
             v->cli, CLI_USAGE, "USAGE",
             "--accept also names the CAS's program; leave out --measurement and --policy");
     }
+    if (v->allows_emergency && v->accept == NULL) {
+        return cli_fail(v->cli, CLI_USAGE, "USAGE", "--allow-emergency needs --accept");
+    }
     if (v->fingerprint != NULL && (strlen(v->fingerprint) != INVITE_PIN_LEN ||
                                    hex_span(v->fingerprint, HEX_LOWER) != INVITE_PIN_LEN)) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE",
@@ -403,6 +452,8 @@ int cmd_verify(struct cli *c, int argc, char **argv)
             "nothing else"),
         TEXT_OPTION("fingerprint", "HEX", &v->fingerprint,
                     "the cluster's fingerprint, from its owner"),
+        FLAG_OPTION("allow-emergency", &v->allows_emergency,
+                    "accept demoted firmware while the owner has declared an emergency"),
         TEXT_OPTION("ca-out", "FILE", &v->ca_out, "write the CA file for Redis clients there"),
         TEXT_OPTION("measurement", "HEX", &v->trust.measurement,
                     "or only the expected measurement of the CAS (avocado measure avocado-cas)"),

@@ -18,6 +18,7 @@ struct verify {
     const char *accept, *ca, *ca_out, *fingerprint, *collateral;
     struct verify_wishes files;
     uint32_t timeout_ms;
+    bool allows_emergency;
 
     /* Read from the options' files. */
     struct accepted accepted;
@@ -28,6 +29,9 @@ struct verify {
     struct cas_session session;
     struct cas_proof proof;
     bool is_judged;
+    const char
+        *firmware_rule; /* that refuses the CAS's firmware, and nothing else of it; or NULL */
+    struct explain firmware_refusal;
     json_t *issuer, *health, *admission;
     const char *pinned_ca; /* borrowed: the CA under which the CAS has proven itself */
     struct admission_result admitted;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Prints what `avocado verify` has proven, and what it cannot prove, as text or JSON. */
+#include "admin/roster_report.h"
 #include "cli/attest/verify.h"
 #include "os/json_field.h"
 
@@ -53,6 +54,7 @@ static json_t *report_json(const struct verify *v)
                   trusted_party(v), "fingerprint", present_fingerprint(v, fingerprint));
 
     cli_json_bytes(o, "cluster", cluster, strlen(cluster));
+    (void)json_object_set(o, "emergency_until", json_object_get(v->health, "emergency_until"));
     (void)json_object_set(o, "founded_with", v->proof.founded_with);
     if (v->accept != NULL) {
         (void)json_object_update_new(o, json_pack("{s:O,s:O,s:O,s:o}", "admission", v->admission,
@@ -98,6 +100,12 @@ static void print_cas(const struct verify *v)
     }
     cli_print("The cluster's fingerprint is %s.\n", present_fingerprint(v, fingerprint));
     print_founding(v->proof.founded_with);
+    if (!field_is(v->health, "emergency_until", "")) {
+        cli_print("EMERGENCY: until %s the cluster admits machines under relaxed rules%s.\n",
+                  field_text(v->health, "emergency_until"),
+                  verify_admits_more(v) && !v->allows_emergency ? "; see --allow-emergency" : "");
+    }
+    roster_print(v->admission, ROSTER_FIRMWARE_ANNOUNCED, ROSTER_KEYS_ROTATED);
 }
 
 static void print_open_parts(json_t *parts)
@@ -119,7 +127,10 @@ static void print_limits(const struct verify *v)
     const json_t *each;
     size_t i;
 
-    cli_print("The cluster admits nothing beyond %s.\n", v->accept);
+    cli_print("The cluster admits nothing beyond %s%s.\n", v->accept,
+              v->allows_emergency && !field_is(v->health, "emergency_until", "")
+                  ? " and the emergency"
+                  : "");
     if (is_protected(v)) {
         (void)puts("PROTECTED: its replicas, CAS members and gateways run in TEEs.");
     } else if (has_hardware_evidence(v)) {

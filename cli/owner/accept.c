@@ -6,8 +6,10 @@
 #include "admin/measurement_list.h"
 #include "admin/policy_edit.h"
 #include "admin/role_rules.h"
+#include "admin/roster_report.h"
 #include "cli/image/boot.h"
 #include "common/hex.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "trusted/config/explain.h"
@@ -16,6 +18,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <unistd.h>
+
+enum { EXPEL_WAIT_MS = 15000, EXPEL_POLL_US = 250000 };
+
+/* The CAS's answer to the new policy, and its last health. Each may be NULL. */
+struct outcome {
+    json_t *answer, *health;
+};
 
 static enum err read_lists(const char *const *paths, size_t n, FILE *all, struct explain *why)
 {
@@ -197,7 +206,7 @@ static enum err edit_policy(struct owner_home *g, const struct owner_rules *rule
 
 /* Starts from the CAS's policy, because the folder's may lack changes that were made elsewhere. */
 static enum err update_cas(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
-                           const struct owner_rules *rules, struct explain *why)
+                           const struct owner_rules *rules, json_t **ret, struct explain *why)
 {
     struct cas_link_ask ask = {"GET", "/v1/policy", NULL,
                                c->timeout_ms == 0 ? OWNER_ANSWER_MS : (uint32_t)c->timeout_ms};
@@ -217,20 +226,86 @@ static enum err update_cas(const struct cli *c, struct owner_home *g, const stru
     TRY(edit_policy(g, rules, why));
     ask.method = "POST";
     ask.body = json_pack("{s:s}", "policy", g->policy_text);
-    TRY(cas_link_call(cas, &ask, &answer, why));
-    json_decref(answer);
+    return cas_link_call(cas, &ask, ret, why);
+}
+
+static size_t count_unfit(const json_t *answer)
+{
+    return json_array_size(json_object_get(answer, "unfit"));
+}
+
+/* The CAS expels within seconds those that it can spare. The others wait for their hosts. */
+static void await_expulsions(const struct cli *c, const struct cas_link *cas, struct outcome *o)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, OWNER_ANSWER_MS};
+    const uint64_t deadline_ms =
+        clock_now_ms() + (c->timeout_ms == 0 ? EXPEL_WAIT_MS : (uint64_t)c->timeout_ms);
+
+    if (!c->json) {
+        cli_print("Policy %" PRId64 " is in force.\n", field_number(o->answer, "policy"));
+        roster_print(o->answer, ROSTER_UNFIT, ROSTER_FIRMWARE_EXCUSED);
+        (void)fflush(stdout);
+    }
+    o->health = json_incref(o->answer);
+    while (count_unfit(o->health) > 0 && clock_now_ms() < deadline_ms) {
+        struct explain why; /* An expelled leader interrupts the CAS for a moment. */
+        json_t *health = NULL;
+
+        (void)usleep(EXPEL_POLL_US);
+        if (cas_link_call(cas, &ask, &health, &why) == OK) {
+            json_decref(o->health);
+            o->health = health;
+        }
+    }
+}
+
+static void print_outcome(const struct outcome *o)
+{
+    const json_t *entry;
+    size_t i;
+
+    if (json_object_get(o->answer, "unfit") == NULL) {
+        cli_print("A CAS before release 0.6 checks programs only when they next start.\n");
+    } else if (count_unfit(o->answer) > 0 && count_unfit(o->health) == 0) {
+        cli_print("All of them have lost their access.\n");
+    }
+    json_array_foreach(json_object_get(o->health, "unfit"), i, entry)
+    {
+        cli_print("Still has access: %s\n", field_text(entry, "name"));
+    }
+    if (count_unfit(o->health) > 0 && field_number(o->health, "level") == LEVEL_0_5) {
+        cli_print("Nobody is expelled before the upgrade to release 0.6 is finished.\n");
+    }
+    roster_print(o->health, ROSTER_CAS_KEYS_EXPOSED, ROSTER_GATEWAY_KEYS_EXPOSED);
+}
+
+static enum err store_policy(const struct owner_home *g, struct explain *why)
+{
+    char file[OWNER_PATH_MAX];
+
+    if (!replace_file(AT_FDCWD, owner_home_path(g->dir, "policy.yaml", file), 0600, g->policy_text,
+                      strlen(g->policy_text))) {
+        explain(why, "cannot write %s: %s; repeat this command", file, strerror(errno));
+        return ERR_IO;
+    }
     return OK;
 }
 
 static enum err send_rules(const struct cli *c, struct owner_home *g,
-                           const struct owner_rules *rules, struct explain *why)
+                           const struct owner_rules *rules, struct outcome *o, struct explain *why)
 {
     struct cas_link cas;
     struct explain flaw = {{0}};
     enum err err;
 
     TRY(owner_home_link(g, &cas, why));
-    err = update_cas(c, g, &cas, rules, &flaw);
+    err = update_cas(c, g, &cas, rules, &o->answer, &flaw);
+    if (err == OK) {
+        err = store_policy(g, &flaw);
+    }
+    if (err == OK) {
+        await_expulsions(c, &cas, o);
+    }
     cas_link_close(&cas);
     explain(why, "%s%s", flaw.text,
             err == ERR_UNAVAILABLE ? "; to prepare 'avocado recover', add --offline" : "");
@@ -239,7 +314,7 @@ static enum err send_rules(const struct cli *c, struct owner_home *g,
 
 static enum err accept_rules(const struct cli *c, const struct owner_command *k,
                              const struct owner_rules *rules, struct owner_home *g,
-                             struct explain *why)
+                             struct outcome *o, struct explain *why)
 {
     char file[OWNER_PATH_MAX];
     const bool is_founded = access(owner_home_path(k->dir, "ca.crt", file), F_OK) == 0;
@@ -247,21 +322,23 @@ static enum err accept_rules(const struct cli *c, const struct owner_command *k,
 
     TRY(owner_home_open(g, k->dir, why));
     TRY(owner_home_set_address(g, k->via, why));
-    TRY(sends ? send_rules(c, g, rules, why) : edit_policy(g, rules, why));
-    if (!replace_file(AT_FDCWD, owner_home_path(k->dir, "policy.yaml", file), 0600, g->policy_text,
-                      strlen(g->policy_text))) {
-        explain(why, "cannot write %s: %s; repeat this command", file, strerror(errno));
-        return ERR_IO;
+    if (sends) {
+        TRY(send_rules(c, g, rules, o, why));
+    } else {
+        TRY(edit_policy(g, rules, why));
+        TRY(store_policy(g, why));
     }
     owner_warn(g->policy);
     if (c->json) {
-        cli_json_print(json_pack("{s:s,s:I,s:b}", "status", "OK", "policy",
-                                 (json_int_t)g->policy->version, "in_force", sends));
+        cli_json_print(json_pack("{s:s,s:I,s:b,s:O*,s:O*,s:O*}", "status", "OK", "policy",
+                                 (json_int_t)g->policy->version, "in_force", sends, "unfit",
+                                 json_object_get(o->answer, "unfit"), "remaining",
+                                 json_object_get(o->health, "unfit"), "firmware",
+                                 json_object_get(o->health, "firmware")));
     } else if (sends) {
-        cli_print("Policy %" PRIu64 " is in force. Programs are checked when they next start.\n",
-                  g->policy->version);
+        print_outcome(o);
     } else {
-        cli_print("%s has the new rules. %s\n", file,
+        cli_print("%s has the new rules. %s\n", owner_home_path(k->dir, "policy.yaml", file),
                   is_founded ? "After 'avocado recover', repeat this without --offline."
                              : "'avocado owner bootstrap' puts them in force.");
     }
@@ -273,12 +350,15 @@ int owner_accept(const struct cli *c, const struct owner_command *k, const char 
 {
     struct owner_rules rules = {0};
     struct owner_home g = {0};
+    struct outcome o = {0};
     struct explain why = {{0}};
     enum err err = owner_read_rules(paths, n, &rules, &why);
 
     if (err == OK) {
-        err = accept_rules(c, k, &rules, &g, &why);
+        err = accept_rules(c, k, &rules, &g, &o, &why);
     }
+    json_decref(o.answer);
+    json_decref(o.health);
     free(rules.text);
     owner_home_close(&g);
     return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);

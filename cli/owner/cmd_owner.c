@@ -28,6 +28,9 @@ static int run(struct cli *c, bool is_guests, int argc, char **argv)
     if (argc > 1 && strcmp(argv[1], "init") == 0) { /* It has its own options. */
         return owner_init(c, is_guests, argc - 1, argv + 1);
     }
+    if (argc > 1 && strcmp(argv[1], "emergency") == 0) {
+        return owner_emergency(c, argc - 1, argv + 1);
+    }
     if (!cli_parse(c, &(struct cli_line){name, specs, 1, 1 + FILES_MAX}, argc, argv, &rest,
                    &code)) {
         return code;
@@ -61,7 +64,7 @@ static int run(struct cli *c, bool is_guests, int argc, char **argv)
     }
     return cli_fail(
         c, CLI_USAGE, "USAGE",
-        "the first word must be init, %s, upgrade, accept or settings, and settings takes no "
+        "the first word must be init, %s, upgrade, accept, emergency or settings, and settings takes no "
         "--via; see avocado %s --help",
         bootstrap, name);
 }

@@ -147,6 +147,9 @@ static enum err judge(struct cas_proof *proof, struct explain *why)
 
 RESULT owner_home_attest(struct owner_home *g, const char *address, struct explain *why)
 {
+    const struct attest_policy *emergency;
+    enum err err;
+
     forget_proof(g);
     g->proof = calloc(1, sizeof(*g->proof));
     if (g->proof == NULL) {
@@ -158,5 +161,19 @@ RESULT owner_home_attest(struct owner_home *g, const char *address, struct expla
     TRY(https_peer_parse(address, &g->cas.at, why));
     g->cas.at.key_hash = g->proof->binding.key_hash;
     TRY(cas_proof_ask(g->proof, address, OWNER_ANSWER_MS, why));
-    return judge(g->proof, why);
+    err = judge(g->proof, why);
+    emergency =
+        cas_policy_emergency(g->policy, CAS_ROLE_CAS, g->proof->in.kind, g->proof->in.now_s);
+    if (err == ERR_AUTH && emergency != NULL) {
+        g->proof->policy = *emergency;
+        return judge(g->proof, why);
+    }
+    if (err == ERR_AUTH && g->proof->verdict.verifies &&
+        attest_has_failed(&g->proof->verdict, ATTEST_RULE_TCB_STATUS)) {
+        const struct explain refusal = *why;
+
+        explain(why, "demoted firmware needs 'avocado owner emergency --offline': %s",
+                refusal.text);
+    }
+    return err;
 }

@@ -15,6 +15,7 @@
  *   bootstrap.c          hands keys and policy to an attested CAS, and stores its CA
  *   first_user.c         waits for nodes and gateways, and prints the URL
  *   accept.c             admits other programs
+ *   emergency.c          admits demoted firmware for a limited time
  */
 
 #include "admin/cas_link.h"
@@ -106,5 +107,6 @@ int owner_upgrade(struct cli *c, const struct owner_command *k, const char *list
 int owner_bootstrap(struct cli *c, const struct owner_command *k);
 int owner_accept(const struct cli *c, const struct owner_command *k, const char *const *paths,
                  size_t n);
+int owner_emergency(struct cli *c, int argc, char **argv);
 
 #endif

@@ -7,6 +7,7 @@
 #include "admin/gateways.h"
 #include "admin/protection.h"
 #include "admin/refusal.h"
+#include "admin/roster_report.h"
 #include "common/slots.h"
 #include "os/json_field.h"
 #include "trusted/attest/attest.h"
@@ -539,6 +540,20 @@ static void add_trust(json_t *list, const struct view *v)
     }
 }
 
+static void add_roster(json_t *list, const json_t *health)
+{
+    for (enum roster_topic topic = ROSTER_UNFIT; topic <= ROSTER_FIRMWARE_EXCUSED; topic++) {
+        json_t *text = roster_topic_text(health, topic);
+
+        if (text != NULL) {
+            add(list, roster_topic_name(topic),
+                topic == ROSTER_FIRMWARE_REFUSED ? critical : warning, NULL, "%s",
+                json_string_value(text));
+        }
+        json_decref(text);
+    }
+}
+
 json_t *view_alarms(const struct view *v)
 {
     json_t *list = json_array();
@@ -560,6 +575,7 @@ json_t *view_alarms(const struct view *v)
     add_lagging_gateways(list, v->survey->health);
     add_storage(list, v->survey);
     add_zones(list, v);
+    add_roster(list, v->survey->health);
     add_trust(list, v);
     add_redis_ca(list, v->survey->health);
     return list;

@@ -303,6 +303,8 @@ static enum err serve(const struct options *o, struct cas_home *home, struct exp
     cas_http_stop(http);
     if (err == ERR_POLICY) {
         cas_home_note_removal(home);
+    } else if (err == ERR_EPOCH) {
+        node_log("info", "%s; asking for a seat with new evidence", why->text);
     }
     return err;
 }
@@ -332,8 +334,10 @@ static enum err describe_self(const struct options *o, struct cas_home *home, st
     (void)snprintf(home->self.address, sizeof(home->self.address), "%s", address);
     if (home->evidence != NULL && home->evidence->kind == ATTEST_SOFTWARE) {
         measure_self(&home->self);
+        home->self.software_dir = home->evidence->path;
     }
-    home->self.tee = own_tee(home->evidence);
+    home->self.tee = own_tee(home->evidence, &home->own_evidence);
+    home->self.evidence = home->own_evidence.n > 0 ? &home->own_evidence : NULL;
     collateral_keeper_prepare(home->collateral, home->evidence);
     return OK;
 }
@@ -446,6 +450,7 @@ int main(int argc, char **argv)
     cas_guest_close(home->guest);
     cas_home_close(home);
     json_decref(home->founded_with);
+    evidence_free(&home->own_evidence);
     collateral_keeper_stop(home->collateral);
     OPENSSL_clear_free(home, sizeof(*home));
     explain(&line, "%s%s", why.text,

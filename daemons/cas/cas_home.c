@@ -393,7 +393,6 @@ RESULT cas_home_rejoin(struct cas_home *h, struct explain *why)
                      "to fetch; start this one with both");
         return ERR_USAGE;
     }
-    node_log("info", "the other members have a new root key; asking them for it");
     TRY(join(h, &others, why));
     cas_home_close(h);
     return cas_home_open(h, why);

@@ -23,6 +23,7 @@ struct cas_home {
     const struct evidence_source *evidence; /* may be NULL */
     struct collateral_keeper *collateral;
     struct cas_self self;
+    struct evidence own_evidence; /* which `self` borrows */
     struct secret seal_key;
     bool is_key_of_processor, is_guest;
     json_t *founded_with; /* CAS-2; NULL unless this process founded the cluster */

@@ -8,35 +8,35 @@
 #include <string.h>
 #include <time.h>
 
-struct cas_tee own_tee(const struct evidence_source *source)
+struct cas_tee own_tee(const struct evidence_source *source, struct evidence *e)
 {
     const uint8_t data[EVIDENCE_REPORT_DATA_LEN] = {0};
     struct attest_verdict *v = NULL;
     struct cas_tee tee = {{0}};
-    struct evidence e = {0};
     struct explain why = {{0}};
 
+    if (source != NULL && evidence_make(source, data, e, &why) != OK) {
+        node_log("error", "no evidence of ourselves: %s", why.text);
+        *e = (struct evidence){0};
+    }
     if (source == NULL || source->kind == ATTEST_SOFTWARE) {
         return cas_tee_of(ATTEST_SOFTWARE, ATTEST_VTPM_NONE, false);
     }
     v = calloc(1, sizeof(*v));
-    if (v != NULL && evidence_make(source, data, &e, &why) == OK) {
+    if (v != NULL && e->n > 0) {
         /* Whether it is genuine is for its owner to judge, with `avocado verify`. */
-        attest_verify(&(struct attest_input){.kind = e.kind,
-                                             .evidence = evidence_bytes(&e),
+        attest_verify(&(struct attest_input){.kind = e->kind,
+                                             .evidence = evidence_bytes(e),
                                              .now_s = (uint64_t)time(NULL)},
                       v);
-        tee = v->parsed ? cas_tee_of(e.kind, v->vtpm, v->debug) : tee;
+        tee = v->parsed ? cas_tee_of(e->kind, v->vtpm, v->debug) : tee;
         if (v->vtpm == ATTEST_VTPM_HOST) { /* The owner reads it on the provider's console. */
             char hex[2 * sizeof(v->vtpm_key) + 1];
 
             (void)hex_encode(v->vtpm_key, sizeof(v->vtpm_key), hex);
             node_log("info", "vtpm_key is %s", hex);
         }
-    } else {
-        node_log("error", "no evidence of ourselves: %s", why.text);
     }
-    evidence_free(&e);
     free(v);
     return tee;
 }

@@ -7,8 +7,8 @@
 #include "trusted/cas/cas_tee.h"
 #include "trusted/evidence/evidence.h"
 
-/* `source` may be NULL. Unknown if the platform makes none. */
-struct cas_tee own_tee(const struct evidence_source *source);
+/* `source` may be NULL. Unknown if the platform makes none. The caller frees *e, the evidence. */
+struct cas_tee own_tee(const struct evidence_source *source, struct evidence *e);
 void own_tee_log(const struct cas_tee *tee);
 
 #endif

@@ -46,6 +46,47 @@ static void add_cluster(const json_t *health, json_t *values)
     field_set_unsigned(values, "emergency", !field_is(health, "emergency_until", ""));
 }
 
+/* Writes a sample of 1 for each program of the list in this state, or else a single 0. Those that an emergency admits are left to its alert. */
+static void print_programs(const struct metrics *m, const char *name, const json_t *list,
+                           const char *state, const char *help)
+{
+    json_t *printed = json_object(); /* Gateways may share an address, and so their name. */
+    const json_t *entry;
+    size_t i;
+
+    (void)fprintf(m->to, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
+    json_array_foreach(list, i, entry)
+    {
+        char labels[METRICS_LABELS_MAX] = "";
+
+        if (field_is(entry, "state", state) && !field_flag(entry, "emergency") &&
+            metrics_add_label(labels, "program", field_text(entry, "name")) &&
+            !field_flag(printed, labels)) {
+            (void)json_object_set_new(printed, labels, json_true());
+            (void)fprintf(m->to, "%s{%s} 1\n", name, labels);
+        }
+    }
+    if (json_object_size(printed) == 0) {
+        (void)fprintf(m->to, "%s 0\n", name);
+    }
+    json_decref(printed);
+}
+
+static void print_roster(const struct metrics *m, const json_t *health)
+{
+    const json_t *firmware = json_object_get(health, "firmware");
+
+    if (firmware == NULL) {
+        return;
+    }
+    print_programs(m, "avocado_cas_firmware_announced", firmware, "announced",
+                   "1 for each program whose firmware Intel's early statements demote.");
+    print_programs(m, "avocado_cas_firmware_refused", firmware, "refused",
+                   "1 for each program whose firmware the policy refuses.");
+    print_programs(m, "avocado_cas_program_unfit", json_object_get(health, "unfit"), "",
+                   "1 for each program that is shut out, but still has access.");
+}
+
 void metrics_cas(const struct metrics *m, json_t *health)
 {
     /* The index is the value of avocado_cas_condition. */
@@ -67,6 +108,7 @@ void metrics_cas(const struct metrics *m, json_t *health)
         metrics_gauge(m, "avocado_gateways_attested", count_flags(attested, "live"),
                       "Attested gateways whose polls reach the CAS.");
     }
+    print_roster(m, health);
     metrics_protection(m, health);
     metrics_zones(m, health);
 }

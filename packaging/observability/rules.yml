@@ -313,3 +313,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Machines may join by wider rules.
+
+      - alert: AvocadoFirmwareAnnounced
+        expr: avocado_cas_firmware_announced == 1
+        labels: {severity: warning}
+        annotations:
+          summary: 'Intel will demote the firmware of {{ $labels.program }}.'
+
+      - alert: AvocadoFirmwareRefused
+        expr: avocado_cas_firmware_refused == 1
+        labels: {severity: critical}
+        annotations:
+          summary: 'The policy refuses the firmware of {{ $labels.program }}, which cannot restart.'
+
+      - alert: AvocadoProgramNotAccepted
+        expr: avocado_cas_program_unfit == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The policy no longer accepts {{ $labels.program }}, which still has access.'

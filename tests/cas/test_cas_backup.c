@@ -94,6 +94,19 @@ static void only_the_attested_program_gets_certificate_and_recipients(void **sta
     assert_string_equal(field_text(w.answer, "recipients"), public_pem);
     process_use_certificate(&program, &w);
     assert_int_equal(X509_check_private_key(program.cert, program.key), 1);
+
+    /* ROS-7: the certificate ends when its program is shut out, and not at any other policy. */
+    set_policy(&w, 5, backup_role);
+    world_ask(&w, &program, "GET", "/v1/config", NULL);
+    world_expect(&w, "OK", "");
+    set_policy(&w, 6, other_backup_role);
+    world_ask(&w, &program, "GET", "/v1/config", NULL);
+    world_expect(&w, "REVOKED", "");
+    set_policy(&w, 7, backup_role);
+    attest(&w, &program);
+    process_use_certificate(&program, &w);
+    world_ask(&w, &program, "GET", "/v1/config", NULL);
+    world_expect(&w, "OK", "");
     free(private_pem);
     free(public_pem);
     process_end(&host);

@@ -68,6 +68,7 @@ class Vendors:
 
     def __init__(self):
         self.day, self.evaluation, self.svn, self.qe_version = 0, 17, 5, 2
+        self.early_svn = 0
         self.is_pccs, self.revoked, self.chips = True, [], {}
         self.root = Holder("Intel SGX Root CA", ca=True)
         self.signer = Holder("Intel SGX TCB Signing", self.root)
@@ -89,10 +90,11 @@ class Vendors:
                     "tcbDate": "2024-03-13T00:00:00Z", "tcbStatus": status, "advisoryIDs": advisories}
 
         if what == "tcb":
+            newest = max(self.svn, self.early_svn) if query.get("update") == "early" else self.svn
             return self.statement("tcbInfo", "TCB-Info-Issuer-Chain", query, id=tee.upper(), version=3, tcbType=0,
                                   fmspc=query["fmspc"].upper(), pceId="0000",
                                   tdxModule={"mrsigner": "00" * 48, "attributes": "00" * 8},
-                                  tcbLevels=[level(self.svn, "UpToDate"), level(0, "OutOfDate", ADVISORY)])
+                                  tcbLevels=[level(newest, "UpToDate"), level(0, "OutOfDate", ADVISORY)])
         if what == "qe/identity":
             return self.statement("enclaveIdentity", "SGX-Enclave-Identity-Issuer-Chain", query,
                                   id="QE" if tee == "sgx" else "TD_QE", version=self.qe_version, miscselect="00" * 4,

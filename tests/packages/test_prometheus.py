@@ -53,6 +53,9 @@ TROUBLES = {
     "OldDiskServed": {"avocado_cas_disks_data_lost": "1"},
     "NotProtected": {'avocado_part_protected{part="gateways"}': "0", 'avocado_member_protected{member="1"}': "1",
                      'avocado_member_protected{member="2"}': "1"},
+    "FirmwareAnnounced": {'avocado_cas_firmware_announced{program="node 1"}': "1"},
+    "FirmwareRefused": {'avocado_cas_firmware_refused{program="node 1"}': "1"},
+    "ProgramNotAccepted": {'avocado_cas_program_unfit{program="node 1"}': "1"},
     "Emergency": {"avocado_cas_emergency": "1"},
 }
 

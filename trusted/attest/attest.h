@@ -43,6 +43,21 @@ enum {
     ATTEST_FIELDS_MAX = 24 + ATTEST_PCRS_N,
     ATTEST_NUMBERS_MAX = 16,
     ATTEST_ADVISORIES_MAX = 64,
+    ATTEST_COMPONENTS_N = 16,
+};
+
+/* Groups of a policy's rules that a verifier can leave out, ATT-70. */
+enum {
+    ATTEST_SKIP_FIRMWARE = 1 << 0,  /* status, advisories, flags and the platform's minimums */
+    ATTEST_SKIP_FRESHNESS = 1 << 1, /* the collateral's age and lists, and the report data */
+};
+
+/* The version numbers that Intel's statements rate. */
+struct attest_tcb_level {
+    uint8_t components[ATTEST_COMPONENTS_N];
+    uint16_t pcesvn, qe_svn;
+    bool is_tdx, has_running;
+    uint8_t launched[ATTEST_COMPONENTS_N], running[ATTEST_COMPONENTS_N]; /* of the TDX module */
 };
 
 /* SHA-256 over the SubjectPublicKeyInfo of each root that is trusted. ATT-3 */
@@ -66,6 +81,7 @@ struct attest_input {
     struct attest_roots roots;
     const struct attest_policy *policy; /* NULL: judge the evidence alone */
     uint64_t now_s;                     /* since 1970 */
+    unsigned skipped;                   /* ATTEST_SKIP_* */
     /* Hears of every rule of the policy, met or not; may be NULL. The texts last for the call. */
     void (*on_check)(void *ctx, const struct attest_check *check);
     void *ctx;
@@ -103,6 +119,7 @@ struct attest_verdict {
     enum attest_tcb tcb_status; /* Intel's kinds and software */
     char tcb_date[32];          /* RFC 3339, or empty */
     uint32_t tcb_evaluation;    /* generation of the older statement; 0: unknown */
+    struct attest_tcb_level tcb_level;
     uint32_t advisories_n;
     char advisory[ATTEST_ADVISORIES_MAX][ATTEST_ADVISORY_LEN + 1];
     uint32_t version; /* of quote or report */

@@ -18,6 +18,7 @@ struct attest_names {
     const char *pck[3], *tcb[2];
 };
 extern const struct attest_names attest_intel_names;
+const struct attest_names *attest_names_of(enum attest_kind kind);
 
 /* A signed statement; root is NULL when it is missing or does not hold. */
 struct attest_statement {

@@ -17,6 +17,11 @@ static const struct attest_names software_names = {
     .tcb = {"Avocado Software TCB Signing", "Avocado Software Root CA"},
 };
 
+const struct attest_names *attest_names_of(enum attest_kind kind)
+{
+    return kind == ATTEST_SOFTWARE ? &software_names : &attest_intel_names;
+}
+
 enum {
     SGX_DEBUG = 1 << 1,
     TD_UNDER_DEBUG = 0xff, /* the whole group, not only its first bit */
@@ -256,8 +261,7 @@ static void judge_collateral(const struct attest_input *in, const struct attest_
 
 void attest_intel_judge(const struct attest_input *in, struct attest_verdict *v)
 {
-    const struct attest_names *names =
-        in->kind == ATTEST_SOFTWARE ? &software_names : &attest_intel_names;
+    const struct attest_names *names = attest_names_of(in->kind);
     const struct attest_chain_rules rules = {
         .what = "PCK chain",
         .signature = ATTEST_RULE_PCK_CHAIN_SIGNATURE,

@@ -104,6 +104,11 @@ static void judge_minimum(struct judge *j, const char *name, uint32_t min)
     }
 }
 
+static bool is_skipped(const struct judge *j, unsigned group)
+{
+    return (j->in->skipped & group) != 0;
+}
+
 static void judge_numbers(struct judge *j)
 {
     const struct attest_minimums *m = &j->tcb->minimums[j->v->product];
@@ -111,7 +116,9 @@ static void judge_numbers(struct judge *j)
 
     j->v->is_evaluation_low = j->v->tcb_evaluation < m->min[ATTEST_EVALUATION];
     for (unsigned i = 0; i < ATTEST_SVNS_N; i++) {
-        if ((m->given >> i & 1) != 0) {
+        const bool is_of_program = (ATTEST_PROGRAM_SVNS >> i & 1) != 0;
+
+        if ((m->given >> i & 1) != 0 && (is_of_program || !is_skipped(j, ATTEST_SKIP_FIRMWARE))) {
             judge_minimum(j, attest_svn_name((enum attest_svn)i), m->min[i]);
         }
     }
@@ -134,7 +141,7 @@ static void judge_status(struct judge *j)
 {
     enum attest_tcb status = j->v->tcb_status;
 
-    if (j->v->kind == ATTEST_SNP) {
+    if (j->v->kind == ATTEST_SNP || is_skipped(j, ATTEST_SKIP_FIRMWARE)) {
         return;
     }
     for (unsigned i = 1; i < ATTEST_TCB_N; i++) {
@@ -310,9 +317,14 @@ void attest_policy_judge(const struct attest_input *in, struct attest_verdict *v
     }
     judge_product(&j);
     judge_numbers(&j);
-    judge_advisories(&j, &s->tcb.advisories_allowed, true);
-    judge_advisories(&j, &s->tcb.advisories_forbidden, false);
-    judge_platform(&j);
+    if (!is_skipped(&j, ATTEST_SKIP_FIRMWARE)) {
+        judge_advisories(&j, &s->tcb.advisories_allowed, true);
+        judge_advisories(&j, &s->tcb.advisories_forbidden, false);
+        judge_platform(&j);
+    }
+    if (is_skipped(&j, ATTEST_SKIP_FRESHNESS)) {
+        return;
+    }
     judge_freshness(&j);
     judge_report_data(&j);
     if (s->tcb.crl_required) {

@@ -6,8 +6,6 @@
 
 #include "trusted/attest/attest_x509.h"
 
-enum { ATTEST_COMPONENTS_N = 16 };
-
 struct attest_pck {
     uint8_t component[ATTEST_COMPONENTS_N]; /* what TCB levels are compared with, not the CPUSVN */
     uint16_t pcesvn;

@@ -42,6 +42,9 @@ enum attest_svn {
     ATTEST_SVNS_N
 };
 
+/* The numbers that a program's author sets. The others belong to the platform. */
+enum { ATTEST_PROGRAM_SVNS = 1 << ATTEST_ISVSVN | 1 << ATTEST_CONFIGSVN | 1 << ATTEST_GUEST_SVN };
+
 /* How a machine is set up, ATT-41. The first six are the bits of AMD's PLATFORM_INFO. The CAS
  * stores these numbers: only append. */
 enum attest_flag {

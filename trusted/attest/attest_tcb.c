@@ -281,6 +281,9 @@ static const json_t *find_module(const json_t *root, uint8_t major)
     const json_t *list = json_object_get(root, "tdxModuleIdentities");
     char wanted[8];
 
+    if (major == 0) {
+        return json_object_get(root, "tdxModule");
+    }
     (void)snprintf(wanted, sizeof(wanted), "TDX_%02X", (unsigned)major);
     for (size_t i = 0; i < json_array_size(list); i++) {
         const char *id = json_string_value(json_object_get(json_array_get(list, i), "id"));
@@ -292,13 +295,20 @@ static const json_t *find_module(const json_t *root, uint8_t major)
     return NULL;
 }
 
-/* ATT-17: who signed the module, and how it is configured. */
-static void judge_module(const json_t *module, const struct attest_td_body *td,
+/* ATT-17: who signed the launched module, and how it is configured. */
+static void judge_module(const json_t *root, const struct attest_td_body *td,
                          struct attest_verdict *v)
 {
+    const uint8_t major = td->tee_tcb_svn.p[1];
+    const json_t *module = find_module(root, major);
     uint8_t signer[48] = {0}, attributes[8] = {0}, zero[8] = {0};
     char found[100], wanted[100];
 
+    if (module == NULL) {
+        attest_fail(v, ATTEST_RULE_TDX_MODULE, "a module that the TCB info describes",
+                    "TDX module of major version %u", (unsigned)major);
+        return;
+    }
     if (!attest_json_hex(module, "mrsigner", (struct mbytes){signer, sizeof(signer)}) ||
         memcmp(signer, td->mrsignerseam.p, sizeof(signer)) != 0) {
         attest_fail(v, ATTEST_RULE_TDX_MODULE,
@@ -314,69 +324,52 @@ static void judge_module(const json_t *module, const struct attest_td_body *td,
 }
 
 /* Platform and module for one set of module SVNs, ATT-16 and ATT-17. */
-static enum attest_tcb tdx_status(const struct attest_platform *p, const struct attest_td_body *td,
-                                  struct bytes svn, bool is_launch, struct attest_verdict *v)
+static enum attest_tcb tdx_status(const struct attest_statement *info, const uint8_t *svn,
+                                  struct attest_verdict *v)
 {
-    const json_t *root = p->statements->tcb_info.root;
-    struct svns svns = {.sgx = p->pck->component, .pcesvn = p->pck->pcesvn, .tdx = svn.p};
-    const json_t *module = json_object_get(root, "tdxModule");
-    struct level platform, part;
-    uint8_t major = svn.p[1];
+    struct svns svns = {.sgx = v->tcb_level.components, .pcesvn = v->tcb_level.pcesvn, .tdx = svn};
+    struct level platform, part = {.status = ATTEST_TCB_UP_TO_DATE};
+    uint8_t major = svn[1];
 
     svns.tdx_from = major > 0 ? 2 : 0;
-    platform = platform_level(&p->statements->tcb_info, &svns);
-    part = (struct level){.status = ATTEST_TCB_UP_TO_DATE};
+    platform = platform_level(info, &svns);
     if (major > 0) {
-        module = find_module(root, major);
-        part = module == NULL ? (struct level){.status = ATTEST_TCB_NOT_SUPPORTED}
-                              : isv_level(module, svn.p[0]);
-    }
-    /* The quote names signer and attributes of the launched module only. */
-    if (is_launch && module == NULL) {
-        attest_fail(v, ATTEST_RULE_TDX_MODULE, "a module that the TCB info describes",
-                    "TDX module of major version %u", (unsigned)major);
-    } else if (is_launch) {
-        judge_module(module, td, v);
+        part = isv_level(find_module(info->root, major), svn[0]);
     }
     note_level(&platform, v);
     note_level(&part, v);
     return converge(platform.status, part.status);
 }
 
-static enum attest_tcb platform_status(const struct attest_platform *p, struct attest_verdict *v)
+static enum attest_tcb platform_status(const struct attest_statement *info,
+                                       struct attest_verdict *v)
 {
-    struct svns svns = {.sgx = p->pck->component, .pcesvn = p->pck->pcesvn};
-    struct attest_td_body td = {0};
+    const struct attest_tcb_level *level = &v->tcb_level;
+    struct svns svns = {.sgx = level->components, .pcesvn = level->pcesvn};
     enum attest_tcb status;
     struct level l;
 
-    if (!p->quote->is_tdx) {
-        l = platform_level(&p->statements->tcb_info, &svns);
+    if (!level->is_tdx) {
+        l = platform_level(info, &svns);
         note_level(&l, v);
         return l.status;
     }
-    attest_td_body_read(p->quote->body, &td);
-    status = tdx_status(p, &td, td.tee_tcb_svn, true, v);
-    if (td.tee_tcb_svn2.n > 0) {
-        status = relaunch(status, tdx_status(p, &td, td.tee_tcb_svn2, false, v));
+    status = tdx_status(info, level->launched, v);
+    if (level->has_running) {
+        status = relaunch(status, tdx_status(info, level->running, v));
     }
     return status;
 }
 
-void attest_tcb_judge(const struct attest_platform *p, struct attest_verdict *v)
+void attest_tcb_rate(const struct attest_statements *s, struct attest_verdict *v)
 {
-    const struct attest_statements *s = p->statements;
-    struct attest_sgx_body qe = {0};
     struct level qe_level = {.status = ATTEST_TCB_NONE};
-    bool same_family = s->tcb_info.root != NULL && judge_family(p, v);
 
-    attest_sgx_body_read(p->quote->qe_report, &qe);
     if (s->qe_identity.root != NULL) {
-        judge_qe(s->qe_identity.root, &qe, v);
-        qe_level = isv_level(s->qe_identity.root, qe.isvsvn);
+        qe_level = isv_level(s->qe_identity.root, v->tcb_level.qe_svn);
         note_level(&qe_level, v);
     }
-    if (!same_family) {
+    if (s->tcb_info.root == NULL) {
         return;
     }
     /* ATT-40: a prover may choose the format that names no advisories. */
@@ -389,5 +382,37 @@ void attest_tcb_judge(const struct attest_platform *p, struct attest_verdict *v)
     if (qe_level.status == ATTEST_TCB_NONE) {
         return;
     }
-    v->tcb_status = converge(platform_status(p, v), qe_level.status);
+    v->tcb_status = converge(platform_status(&s->tcb_info, v), qe_level.status);
+}
+
+void attest_tcb_judge(const struct attest_platform *p, struct attest_verdict *v)
+{
+    struct attest_statements s = *p->statements;
+    struct attest_tcb_level *level = &v->tcb_level;
+    struct attest_sgx_body qe = {0};
+    struct attest_td_body td = {0};
+
+    if (s.tcb_info.root != NULL && !judge_family(p, v)) {
+        s.tcb_info.root = NULL;
+    }
+    attest_sgx_body_read(p->quote->qe_report, &qe);
+    if (s.qe_identity.root != NULL) {
+        judge_qe(s.qe_identity.root, &qe, v);
+    }
+    memcpy(level->components, p->pck->component, sizeof(level->components));
+    level->pcesvn = p->pck->pcesvn;
+    level->qe_svn = qe.isvsvn;
+    level->is_tdx = p->quote->is_tdx;
+    if (level->is_tdx) {
+        attest_td_body_read(p->quote->body, &td);
+        memcpy(level->launched, td.tee_tcb_svn.p, sizeof(level->launched));
+        level->has_running = td.tee_tcb_svn2.n > 0;
+        if (level->has_running) {
+            memcpy(level->running, td.tee_tcb_svn2.p, sizeof(level->running));
+        }
+        if (s.tcb_info.root != NULL && s.qe_identity.root != NULL) {
+            judge_module(s.tcb_info.root, &td, v);
+        }
+    }
+    attest_tcb_rate(&s, v);
 }

@@ -17,5 +17,7 @@ struct attest_platform {
 /* Judges platform family, quoting enclave and TDX module; fills in status, date and advisories.
  * Statements that are missing are left out: without both there is no status. */
 void attest_tcb_judge(const struct attest_platform *p, struct attest_verdict *v);
+/* The part of that which rates v->tcb_level. The statements must be of its family. */
+void attest_tcb_rate(const struct attest_statements *s, struct attest_verdict *v);
 
 #endif

@@ -11,6 +11,7 @@ attest_lib = static_library('attest', files(
     'attest_policy.c',
     'attest_policy_schema.c',
     'attest_quote.c',
+    'attest_record.c',
     'attest_report_data.c',
     'attest_snp.c',
     'attest_snp_certs.c',

@@ -161,6 +161,7 @@ static void release(struct cas *c)
     free(c->cluster_signature);
     json_decref(c->pack);
     json_decref(c->capsule);
+    cas_roster_free(&c->roster);
 }
 
 void cas_free(struct cas *c)
@@ -184,6 +185,7 @@ RESULT cas_take_core(struct cas *c, const json_t *core, struct explain *why)
     }
     next->self = c->self;
     next->collateral = c->collateral;
+    cas_roster_inherit(&next->roster, &c->roster);
     release(c);
     *c = *next;
     OPENSSL_clear_free(next, sizeof(*next));
@@ -385,7 +387,7 @@ void cas_handle(struct cas *c, const struct cas_request *r, struct cas_response 
                      ? NULL
                      : json_loadb((const char *)r->body.p, r->body.n, JSON_REJECT_DUPLICATES, NULL);
     }
-    if (cas_missed_check(&t) && cas_redis_ca_ensure(&t)) {
+    if (cas_missed_check(&t) && cas_redis_ca_ensure(&t) && cas_roster_enforce(&t)) {
         cas_root_advance(&t); /* of an order that a crash has interrupted */
         dispatch(&t);
     }
@@ -393,6 +395,7 @@ void cas_handle(struct cas *c, const struct cas_request *r, struct cas_response 
         cas_capsule_attach(&t);
     }
     json_decref(t.body);
+    json_decref(t.record);
     if (c->broken && ret->status == 200) { /* what is in the answer may not be on disk */
         cas_refuse(&t, 503, "BROKEN", "%s", c->broken_why.text);
     }

@@ -97,6 +97,8 @@ struct cas_self {
     char address[CAS_SEAT_ADDRESS_MAX];
     char software[2 * MEASUREMENT_LEN + 1]; /* its measurement, if its evidence is software */
     struct cas_tee tee;                     /* of the evidence that its platform makes */
+    const struct evidence *evidence;        /* of itself; borrowed, and may be NULL */
+    const char *software_dir;               /* of its software platform; likewise */
     bool hides_root; /* QRM-14: the hardware gives the same key to other clusters */
 };
 struct cas_id cas_seat_of(const struct secret *seal_key);

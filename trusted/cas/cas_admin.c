@@ -143,6 +143,7 @@ static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char
     cas_answer(
         t, 200,
         json_pack("{s:I,s:s*}", "policy", (json_int_t)next->version, "at_restart", at_restart));
+    (void)cas_roster_describe(c, t->to->body);
 }
 
 void cas_on_policy(struct cas_turn *t)

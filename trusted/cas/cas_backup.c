@@ -191,6 +191,7 @@ void cas_on_backup_reader(struct cas_turn *t)
     t->is_backup_reader = true;
     if (cas_issue(t, &name, X509_get0_pubkey(t->r->peer), body)) {
         cas_batch_start(t->c, &b);
+        cas_roster_add(t->c, CAS_ROLE_BACKUP, CAS_BACKUP_CLIENT, "", t->record, &b);
         cas_batch_audit(&b, t->r->now_s, "backup", "backup", "attested by %s", by);
         if (cas_commit(t, &b)) {
             cas_answer(t, 200, json_incref(body));

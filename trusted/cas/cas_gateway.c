@@ -50,9 +50,10 @@ enum gateway_standing {
 static enum gateway_standing standing_of(struct cas_turn *t)
 {
     const json_t *row = cas_gateways_find(t);
+    const char *refusal = row == NULL ? NULL : cas_gateways_refusal(t);
 
-    if (row != NULL && !t->c->policy->role[CAS_ROLE_GATEWAY].given) {
-        cas_refuse(t, 403, "SHUT_OUT", "the policy no longer accepts this gateway");
+    if (refusal != NULL) {
+        cas_refuse(t, 403, "SHUT_OUT", "the policy no longer accepts this gateway: %s", refusal);
         return GATEWAY_SHUT_OUT;
     }
     return cas_gateways_attested_until(t->c, row) == 0 ? GATEWAY_UNPROVEN : GATEWAY_ATTESTED;

@@ -10,8 +10,6 @@
  */
 #include "trusted/cas/cas_internal.h"
 
-#include <stdlib.h>
-
 enum {
     ID_BYTES = 12,
     ID_SIZE = 2 * ID_BYTES + 1,
@@ -138,28 +136,15 @@ static const char *find_predecessor(const struct cas *c, const char *previous, c
     return found;
 }
 
-/* A digest of the rules for a gateway's evidence. NULL: no memory. */
-static json_t *rules_digest(const struct cas *c)
+/* The roster judges a gateway's record by new rules, but a record does not name its root. */
+static json_t *roots_digest(const struct cas *c)
 {
-    const struct cas_role *role = &c->policy->role[CAS_ROLE_GATEWAY];
     const struct attest_roots *roots = &c->policy->software_roots;
-    json_t *rules =
-        json_pack("[b,i,o]", role->given, (int)role->las, cas_evidence_rules_json(&role->evidence));
-    char *text = json_dumps(rules, JSON_COMPACT | JSON_SORT_KEYS), hex[2 * SHA256_LEN + 1];
-    const struct bytes parts[] = {
-        {(const uint8_t *)text, text == NULL ? 0 : strlen(text)},
-        {(const uint8_t *)role->executable, role->executables_n * sizeof(role->executable[0])},
-        {(const uint8_t *)roots->pin, roots->n * sizeof(roots->pin[0])}};
+    char hex[2 * SHA256_LEN + 1];
     uint8_t hash[SHA256_LEN];
 
-    json_decref(rules);
-    if (text == NULL) {
-        return NULL;
-    }
-    sha256(parts, 3, hash);
-    free(text);
-    (void)hex_encode(hash, sizeof(hash), hex);
-    return json_string(hex);
+    sha256(&(struct bytes){(const uint8_t *)roots->pin, roots->n * sizeof(roots->pin[0])}, 1, hash);
+    return json_string(hex_encode(hash, sizeof(hash), hex));
 }
 
 /* An attestation stands while these stay the same. Rotating the CA is meant to end stolen keys, so
@@ -171,8 +156,8 @@ static json_t *attestation_terms(const struct cas *c)
     for (uint32_t i = 0; i < c->las_n; i++) {
         las_revoked = cas_later(las_revoked, cas_record_of(c, c->las[i].name).since);
     }
-    return json_pack("[I,I,o]", (json_int_t)retiring_step(c), (json_int_t)las_revoked,
-                     rules_digest(c));
+    return json_pack("[I,I,i,o]", (json_int_t)retiring_step(c), (json_int_t)las_revoked,
+                     (int)c->policy->role[CAS_ROLE_GATEWAY].las, roots_digest(c));
 }
 
 uint64_t cas_gateways_attested_until(const struct cas *c, const json_t *row)
@@ -182,7 +167,8 @@ uint64_t cas_gateways_attested_until(const struct cas *c, const json_t *row)
     json_t *terms;
     bool stands;
 
-    if (until_s <= cas_clock_dated(&c->clock)) {
+    /* Below level 4 the roster has no record by which a new policy could refuse the gateway. */
+    if (until_s <= cas_clock_dated(&c->clock) || !field_flag(attested, "recorded")) {
         return 0;
     }
     terms = attestation_terms(c);
@@ -219,8 +205,9 @@ void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous, 
     field_set_unsigned(row, "acl", c->clients.version);
     /* Merging rows may extend "until", but not the attestation of this key. */
     (void)json_object_set_new(row, "attested",
-                              json_pack("{s:O,s:o}", "until", json_object_get(row, "until"),
-                                        "terms", attestation_terms(c)));
+                              json_pack("{s:O,s:b,s:o}", "until", json_object_get(row, "until"),
+                                        "recorded", c->cluster.level >= LEVEL_0_5, "terms",
+                                        attestation_terms(c)));
     if (cas_hash_key(previous, hash)) {
         (void)hex_encode(hash, ID_BYTES, previous_id);
     }
@@ -237,6 +224,19 @@ void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous, 
     b->failed |= !cas_gateways_read(c, id, row);
     store(c, b, id, row);
     json_decref(row);
+    cas_roster_add(c, CAS_ROLE_GATEWAY, id, host, t->record, b);
+}
+
+bool cas_gateways_is_live(const struct cas *c, const char *id)
+{
+    return is_live(c, json_object_get(c->gateways, id));
+}
+
+const char *cas_gateways_refusal(const struct cas_turn *t)
+{
+    char id[ID_SIZE];
+
+    return cas_roster_refusal(t->c, CAS_ROLE_GATEWAY, hex_encode(t->key_hash, ID_BYTES, id));
 }
 
 json_t *cas_gateways_find(const struct cas_turn *t)
@@ -294,8 +294,8 @@ void cas_gateways_describe(const struct cas *c, json_t *to)
         if (counts(c, row)) {
             const struct cas_tee tee = cas_tee_read(row);
             json_t *entry =
-                json_pack("{s:s,s:b,s:I}", "host", field_text(row, "host"), "live", is_live(c, row),
-                          "until", (json_int_t)field_number(row, "until"));
+                json_pack("{s:s,s:s,s:b,s:I}", "id", id, "host", field_text(row, "host"), "live",
+                          is_live(c, row), "until", (json_int_t)field_number(row, "until"));
 
             cas_tee_describe(&tee, entry);
             (void)json_array_append_new(list, entry);

@@ -15,6 +15,7 @@
 #include "trusted/cas/group/cas_box.h"
 #include "trusted/cas/keys/cas_keys.h"
 #include "trusted/cas/recovery/cas_missed.h"
+#include "trusted/cas/roster/cas_roster.h"
 #include "trusted/config/condition.h"
 #include "trusted/config/explain.h"
 #include "trusted/control/identity.h"
@@ -144,6 +145,7 @@ struct cas {
     uint64_t alone_from;                  /* QRM-26; 0: the line began with witnesses */
     uint64_t line_from;                   /* the version that was recovered; 0: none */
     struct cas_missed missed;
+    struct cas_roster roster;
     uint64_t audit_n;
     uint8_t audit_head[SHA256_LEN];
     struct secret nonce_key; /* dies with the process: nonces of a former one are void */
@@ -169,6 +171,7 @@ struct cas_turn {
     struct identity_name name;               /* in either */
     char program[2 * MEASUREMENT_LEN + 1]; /* what its proof measured, in hex; "": a whole guest */
     struct cas_tee tee;                    /* of its proof */
+    json_t *record;                        /* of its proof, for the roster */
     bool by_emergency;                     /* its evidence met only the emergency rules */
     bool is_recognized;                    /* has_name, by CAS-45 */
     bool is_operator;                      /* It was permitted by cas_operator_may. */
@@ -444,6 +447,9 @@ bool cas_gateways_have(const struct cas *c, uint64_t acl_version);
 void cas_gateways_hear(struct cas_turn *t);
 /* The row of the attested gateway that asks, or NULL. */
 json_t *cas_gateways_find(const struct cas_turn *t);
+bool cas_gateways_is_live(const struct cas *c, const char *id);
+/* ROS-7: why the policy no longer accepts the gateway that asks, or NULL. */
+const char *cas_gateways_refusal(const struct cas_turn *t);
 bool cas_gateways_read(struct cas *c, const char *id, json_t *row);
 void cas_gateways_describe(const struct cas *c, json_t *to);
 /* QRM-36: the key "gateway" of a node whose supervisor has no key, and so does not report. */

@@ -146,6 +146,7 @@ static bool take_place(struct cas_turn *t, const struct cluster_member *m, const
     memcpy(next.program, t->program, sizeof(next.program));
     cas_batch_start(t->c, &b);
     cas_put_claim(&b, &next);
+    cas_roster_add_replica(t->c, m, t->record, &b);
     cas_disks_create(t->c, m, &b);
     cas_batch_audit(&b, t->r->now_s, "join", "replica",
                     "node %u has incarnation %u of epoch %llu by %s", m->node, m->incarnation,
@@ -262,6 +263,7 @@ static bool keep_las(struct cas_turn *t, const char *name, enum attest_kind kind
         cas_batch_put(&b, "las", place->name, NULL);
     }
     cas_put_las(&b, &next);
+    cas_roster_add(t->c, CAS_ROLE_LAS, name, name, t->record, &b);
     cas_batch_audit(&b, t->r->now_s, "las", name, "attested for %u s by %s",
                     (unsigned)(next.until_s - cas_clock_dated(&t->c->clock)), by);
     if (next.spki == NULL || !cas_commit(t, &b)) {

@@ -3,6 +3,7 @@
 #include "trusted/cas/cas_internal.h"
 
 #include "common/hex.h"
+#include "trusted/attest/attest_record.h"
 #include "trusted/collateral/collateral_keeper.h"
 #include "trusted/las/las_token.h"
 
@@ -142,6 +143,7 @@ static bool judge_platform(struct cas_turn *t, struct attest_input *in, enum cas
         verify_by_role(t, in, role);
     }
     waits = collateral_keeper_notice(t->c->collateral, &found, in->evidence, v, &advice);
+    cas_roster_hear_statements(t->c, in, v);
     collateral_found_free(&found);
     if (!v->accepted || v->is_evaluation_low) {
         refuse_verdict(t, cas_role_name(role), waits, advice.text);
@@ -174,11 +176,7 @@ static bool judge_evidence(struct cas_turn *t, enum cas_role_kind role, enum att
     in.kind = e.kind;
     in.evidence = evidence_bytes(&e);
     in.collateral = e.collateral;
-    if (e.kind == ATTEST_SOFTWARE) {
-        in.roots = t->c->policy->software_roots;
-    } else {
-        attest_roots_vendor(e.kind, &in.roots);
-    }
+    cas_policy_roots(t->c->policy, e.kind, &in.roots);
     if (judge_platform(t, &in, role)) {
         const uint8_t *nonce = v->report_data.p + EVIDENCE_KEY_HASH_LEN;
 
@@ -186,6 +184,7 @@ static bool judge_evidence(struct cas_turn *t, enum cas_role_kind role, enum att
         if (good) {
             cas_nonce_use(t->c, t->c->clock.steady_s, nonce);
             note_program(t, v);
+            t->record = attest_record_make(v);
             cas_clock_learn(&t->c->clock, v);
         }
     }
@@ -202,30 +201,6 @@ static struct cas_las *find_las(struct cas *c, const char *name)
         }
     }
     return NULL;
-}
-
-/* The programs that a LAS may vouch for: those listed, or, for kinds whose measurement is the same
- * thing, those of the section. */
-static bool is_wanted(const struct cas_role *role, const struct las_claim *claim)
-{
-    const struct attest_section *s = &role->evidence.section[claim->kind];
-
-    for (uint32_t i = 0; claim->kind != ATTEST_SGX && i < role->executables_n; i++) {
-        if (memcmp(role->executable[i], claim->measurement, MEASUREMENT_LEN) == 0) {
-            return true;
-        }
-    }
-    if (claim->kind != ATTEST_SGX && claim->kind != ATTEST_SOFTWARE) {
-        return false;
-    }
-    for (uint32_t i = 0; i < s->registers_n; i++) {
-        for (uint32_t k = 0; strcmp(s->reg[i].name, "mrenclave") == 0 && k < s->reg[i].n; k++) {
-            if (memcmp(s->reg[i].allowed[k].b, claim->measurement, MEASUREMENT_LEN) == 0) {
-                return true;
-            }
-        }
-    }
-    return false;
 }
 
 static bool judge_claim(struct cas_turn *t, const struct cas_role *role, const char *who,
@@ -246,7 +221,7 @@ static bool judge_claim(struct cas_turn *t, const struct cas_role *role, const c
         return false;
     }
     (void)hex_encode(claim->measurement, MEASUREMENT_LEN, t->program);
-    if (!is_wanted(role, claim)) {
+    if (!cas_role_names_program(role, claim->kind, claim->measurement)) {
         cas_refuse(t, 403, "measurement",
                    "%s is refused by rule measurement: LAS '%s' measured %s, "
                    "which the policy does not name; " UPGRADE_ADVICE,
@@ -277,7 +252,8 @@ static bool judge_token(struct cas_turn *t, const struct cas_role *role, const c
         goto out;
     }
     las = find_las(t->c, ret->las);
-    if (las == NULL || las->until_s < t->c->clock.time_s || cas_is_revoked(t->c, ret->las)) {
+    if (las == NULL || las->until_s < t->c->clock.time_s || cas_is_revoked(t->c, ret->las) ||
+        cas_roster_refusal(t->c, CAS_ROLE_LAS, ret->las) != NULL) {
         cas_refuse(t, 403, "LAS",
                    "LAS '%s' is not attested here, or no longer; start it, and try "
                    "again",
@@ -339,6 +315,7 @@ bool cas_judge(struct cas_turn *t, enum cas_role_kind kind, enum attest_kind *re
         const struct cas_las *las = find_las(t->c, claim.las);
 
         *ret_kind = claim.kind;
+        t->record = cas_roster_hash_record(claim.kind, claim.debug, t->program);
         t->tee = cas_tee_of(claim.kind, las->vtpm, claim.debug || las->is_debug);
         (void)snprintf(ret_by, 96, "LAS '%s' (%s)", claim.las, t->tee.name);
         cas_nonce_use(t->c, t->c->clock.steady_s, claim.binding.nonce);

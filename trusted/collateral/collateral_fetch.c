@@ -10,6 +10,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -250,9 +251,8 @@ static enum err get_root_list(struct download *d)
     return err;
 }
 
-static enum err fetch_family(struct download *d)
+static enum err get_statements(struct download *d, const char *update)
 {
-    const char *update = d->f->sources.tcb_update == NULL ? "standard" : d->f->sources.tcb_update;
     const char *tee = attest_kind_name(d->set->kind);
     struct bytes signers;
 
@@ -264,14 +264,51 @@ static enum err fetch_family(struct download *d)
     }
     TRY(keep(d, "tcb_signing_chain.pem", signers));
     TRY(get(d, "/%s/certification/v4/qe/identity?update=%s", tee, update));
-    TRY(keep(d, "qe_identity.json", d->body));
+    return keep(d, "qe_identity.json", d->body);
+}
+
+static enum err store_early(struct download *d, const struct evidence *standard)
+{
+    TRY(get_statements(d, "early"));
+    TRY(keep(d, "pck_crl.der", standard->collateral.pck_crl));
+    TRY(keep(d, "root_ca_crl.der", standard->collateral.root_ca_crl));
+    TRY(keep(d, NULL, evidence_bytes(standard)));
+    return store(d);
+}
+
+/* A cache may not serve the early statements. That must not fail the set that admits machines. */
+static void fetch_early(const struct download *standard)
+{
+    struct collateral_fetcher fetcher = *standard->f;
+    struct explain why = {{0}};
+    struct download d = {
+        .f = &fetcher, .set = standard->set, .now_s = standard->now_s, .why = &why};
+    char dir[PATH_MAX];
+
+    (void)snprintf(dir, sizeof(dir), "%s/" COLLATERAL_EARLY, fetcher.folder.dir);
+    fetcher.folder.dir = dir;
+    if (store_early(&d, &standard->files) != OK) {
+        standard->f->early_trouble = why;
+    }
+    evidence_free(&d.files);
+}
+
+static enum err fetch_family(struct download *d)
+{
+    const char *update = d->f->sources.tcb_update == NULL ? "standard" : d->f->sources.tcb_update;
+
+    TRY(get_statements(d, update));
     TRY(get(d, "/sgx/certification/v4/pckcrl?ca=%s&encoding=der",
             d->set->is_platform_ca ? "platform" : "processor"));
     TRY(keep_list(d, "pck_crl.der"));
     TRY(keep(d, NULL, vendor_http_header(d->f->http, "SGX-PCK-CRL-Issuer-Chain")));
     TRY(get_root_list(d));
     TRY(keep_list(d, "root_ca_crl.der"));
-    return store(d);
+    TRY(store(d));
+    if (strcmp(update, "standard") == 0) {
+        fetch_early(d);
+    }
+    return OK;
 }
 
 /* ---- AMD ---- */
@@ -354,6 +391,7 @@ RESULT collateral_fetch(struct collateral_fetcher *f, const struct collateral_se
     enum err err;
 
     f->retry_after_s = 0;
+    f->early_trouble.text[0] = '\0';
     if (set->scope == COLLATERAL_FAMILY) {
         err = fetch_family(&d);
     } else if (set->scope == COLLATERAL_PRODUCT) {

@@ -23,7 +23,8 @@ struct collateral_fetcher {
     struct collateral_folder folder;
     struct collateral_sources sources;
     struct vendor_http *http;
-    uint32_t retry_after_s; /* the last fetch ended because the service asks for this pause */
+    uint32_t retry_after_s;       /* the last fetch ended because the service asks for this pause */
+    struct explain early_trouble; /* why the last fetch got no early statements; may be empty */
 };
 
 /* A chip's certificate holds for years and never changes its meaning; all else may change daily. */

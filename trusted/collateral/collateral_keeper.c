@@ -144,6 +144,10 @@ static enum err renew(struct collateral_keeper *k, struct entry *e, struct pause
     err = collateral_fetch(&k->fetcher, &e->set, e->tried_s, &e->trouble);
     *pause = (struct pause){clock_s(), k->fetcher.retry_after_s};
     e->failures = err == OK ? 0 : e->failures + 1;
+    if (k->fetcher.early_trouble.text[0] != '\0' && !atomic_load(&k->stop)) {
+        k->o.log("warning", "no early statements for %s, so a demotion will not be announced: %s",
+                 e->set.name, k->fetcher.early_trouble.text);
+    }
     if (err == OK) {
         e->stamp = 0;
         inspect(k, e);

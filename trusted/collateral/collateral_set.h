@@ -19,6 +19,10 @@ enum {
     COLLATERAL_WARN_DAYS = 14,
 };
 
+/* The subfolder that has Intel's sets again, with the early statements. They admit and refuse nobody,
+ * and only announce what the standard ones will say (ROS-3). */
+#define COLLATERAL_EARLY "early"
+
 enum collateral_scope {
     COLLATERAL_NONE,
     COLLATERAL_FAMILY,  /* sgx/FMSPC-platform, tdx/FMSPC-processor */

@@ -248,7 +248,49 @@ class Fleet(VendorCase):
                 self.assertIn("HTTP status 503", self.health()["collateral_trouble"])
             for m in fleet:
                 self.assertEqual(self.prove(m), 200, (day, self.answer))
-        self.assertLess(len(self.server.asked), (90 // DAYS_PER_STEP + 2) * 17)
+        self.assertLess(len(self.server.asked), (90 // DAYS_PER_STEP + 2) * 23)
+
+    def test_demotions_are_named_beforehand_and_an_emergency_admits_the_machines(self):
+        """ROS-3"""
+        v = self.vendors
+        fleet = [self.sgx, IntelMachine(v, "tdx", "00806f050000"), AmdMachine(v, "Milan"),
+                 IntelMachine(v, "sgx", "00606a000000"), AmdMachine(v, "Milan")]
+        for updated in fleet[3:]:
+            updated.update(6)
+        self.start(*self.sources, microcode_min=1)
+        for node, m in enumerate(fleet, 1):
+            self.admitted(m, "/v1/join", role="replica", node=node, levels=[0, newest_level()])
+        self.assertEqual(self.world.stop("cas"), OK)
+        self.run_cas(*self.sources)
+
+        def owner(*words):
+            return run("avocado", *words, "--cas", self.world.cas_address, "--ca", self.dir / "ca.pem",
+                       "--owner-key", self.dir / "owner.key")
+
+        def finds(wanted):
+            self.eventually(f"the CAS finds {wanted}", lambda: wanted == {
+                int(each["name"].split()[1]): each["state"] for each in self.health()["firmware"]}, 60)
+
+        finds({})
+        v.early_svn = 6
+        self.set_day(1)
+        finds({1: "announced", 2: "announced"})
+        v.evaluation, v.svn = 18, 6
+        self.set_day(2)
+        finds({1: "refused", 2: "refused"})
+        policy = self.dir / "policy.yaml"
+        policy.write_text(policy.read_text().replace('_min": 1', '_min": 6').replace("policy: 1", "policy: 2"))
+        self.expect(owner("policy", "set", policy), OK, "node 3 at", "microcode is 5")
+        finds({1: "refused", 2: "refused", 3: "refused"})
+        self.assertEqual([self.prove(m) for m in fleet], [403, 403, 403, 200, 200])
+
+        self.expect(owner("owner", "emergency", "--for", "7d", "--reason", "late"), OK)
+        self.assertEqual([self.prove(m) for m in fleet], [200] * 5)
+        fleet[4].update(4)
+        self.eventually("still older firmware is refused", lambda: self.prove(fleet[4]) == 403, 60)
+        self.assertIn("microcode is 4", self.answer["error"]["message"])
+        self.set_day(9)
+        self.assertEqual([self.prove(m) for m in fleet[:4]], [403, 403, 403, 200])
 
     def test_each_member_is_named_by_the_evidence_that_was_accepted(self):
         fleet = [self.sgx, IntelMachine(self.vendors, "tdx", "00806f050000"), *[AmdMachine(self.vendors, "Milan") for _ in "ab"]]
@@ -359,9 +401,10 @@ class Fleet(VendorCase):
         self.refused(IntelMachine(Vendors(), "sgx", "00707f000000"), 403, "untrusted_root")
         self.admitted(self.sgx)
         self.says("cas", "HTTP status 429")
-        self.assertEqual(len(self.server.asked), 1 + 4)
+        self.eventually("the early set is stored", (self.folder / "early" / FAMILY).exists)
+        self.assertEqual(len(self.server.asked), 1 + 4 + 2)
         self.server.answer = lambda url: end.wait() and (503, {}, b"")
         self.set_day(1)
-        self.eventually("it asks", lambda: self.health() and len(self.server.asked) > 5)
+        self.eventually("it asks", lambda: self.health() and len(self.server.asked) > 7)
         self.assertEqual(self.prove(self.sgx), 200)
         self.assertEqual(self.world.stop("cas"), OK)

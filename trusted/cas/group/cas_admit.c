@@ -154,9 +154,11 @@ static bool is_let_in(struct cas_turn *t, struct cas_seats *next, struct cas_fle
                       char ret_who[static 96])
 {
     const char *address = field_text(t->body, "address");
+    const struct cas_id id = cas_id_read(t->body, "seat");
     const struct cas *c = t->c;
 
-    if (!cas_policy_has_guest(c->policy, address) && !retire_former_seat(t, address, next)) {
+    if (!cas_policy_has_guest(c->policy, address) && !cas_roster_has_expelled(c, &id) &&
+        !retire_former_seat(t, address, next)) {
         if (c->policy->guests_n == 0 || !field_is(t->body, "invite", "")) {
             return cas_invite_use_for_cas(t, fleet, ret_who);
         }
@@ -199,11 +201,15 @@ static bool seat(struct cas_turn *t, const struct cas_id *id, const char *by)
         }
         next.at[place] = (struct cas_seat){.id = *id};
     }
+    if (cas_roster_has_expelled(c, id)) { /* ROS-6: it has shown other evidence now. */
+        next.at[place].leaves = false;
+    }
     next.at[place].tee = t->tee;
     (void)snprintf(next.at[place].address, CAS_SEAT_ADDRESS_MAX, "%s", address);
     (void)snprintf(t->to->log, sizeof(t->to->log), "the CAS at %.120s joins by %s", address, by);
     cas_batch_start(c, &b);
     cas_seats_put(&b, &next);
+    cas_roster_add(c, CAS_ROLE_CAS, id->hex, address, t->record, &b);
     cas_fleet_put(&b, &fleet);
     cas_batch_audit(&b, t->r->now_s, "seat", who, "%s", t->to->log);
     zones = cas_zones_take_seat(c, id, t->body, &b);

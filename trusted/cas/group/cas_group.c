@@ -179,7 +179,9 @@ static void on_probe(struct cas_group *g, const json_t *message, json_t *answer)
     } else if (place == CAS_NO_SEAT && lead_is_confirmed(g, g->seats_round) &&
                compare(g, message) < 0 &&
                (g->c->seats.is_bound || cas_id_read(message, "pact").hex[0] == '\0')) {
-        (void)json_object_set_new(answer, "removed", json_true());
+        const char *verdict = cas_roster_has_expelled(g->c, &from) ? "expelled" : "removed";
+
+        (void)json_object_set_new(answer, verdict, json_true());
     }
 }
 
@@ -317,6 +319,7 @@ static void on_push(struct cas_group *g, const json_t *message, json_t *answer)
     take_copy(g, message);
     group_note_acknowledged(g, json_object_get(message, "acknowledged"));
     (void)json_object_set_new(answer, "have", json_integer((json_int_t)g->arriving.n));
+    (void)json_object_set(answer, "record", cas_roster_own_update(g->c, g->now.unix_s));
 }
 
 /* ---- events ---- */
@@ -425,6 +428,7 @@ void cas_group_request(struct cas_group *g, const struct cas_request *r, void *r
 static void hear_peer(struct cas_group *g, struct group_peer *p, const json_t *answer)
 {
     g->is_removed |= json_is_true(json_object_get(answer, "removed"));
+    g->is_expelled |= field_flag(answer, "expelled");
     if (field_unsigned(answer, "term") > promised(g)) {
         (void)promise(g, field_unsigned(answer, "term"));
     } else if (g->role == GROUP_LEADS) {
@@ -478,6 +482,11 @@ RESULT cas_group_fate(const struct cas_group *g, struct explain *why)
         explain(why, "this member was removed from the CAS, or another has its place; to come "
                      "back, join with an invite and a new folder");
         return ERR_POLICY;
+    }
+    if (g->is_expelled) {
+        explain(why,
+                "this member has lost its seat, because the policy no longer accepted its program");
+        return ERR_EPOCH;
     }
     if (g->is_superseded) {
         explain(why, "the other members of the CAS have a new root key");

@@ -72,6 +72,7 @@ struct cas_group {
     struct cas_id arriving_id;
     struct group_job *jobs; /* oldest first */
     bool is_removed;
+    bool is_expelled;   /* ROS-6 */
     bool is_superseded; /* our root key, QRM-28 */
 };
 

@@ -145,6 +145,28 @@ static void push(struct cas_group *g, unsigned place)
         group_send(g, place, message, p->copy.n > PART_MAX ? LONG_COPY_MS : GROUP_ANSWER_MS);
 }
 
+/* ROS-2: a member that resumes from its disk may have another program or firmware than before. */
+static void store_record(struct cas_group *g, const struct cas_id *seat, json_t *record)
+{
+    const int place = cas_seats_find(&g->c->seats, seat);
+    struct explain why;
+    struct cas_batch b;
+
+    if (record == NULL || place == CAS_NO_SEAT || g->c->seats.at[place].leaves) {
+        return;
+    }
+    cas_batch_start(g->c, &b);
+    cas_roster_add(g->c, CAS_ROLE_CAS, seat->hex, g->c->seats.at[place].address, record, &b);
+    if (b.n == 0) {
+        return;
+    }
+    if (cas_batch_commit(g->c, &b, &why) == OK) {
+        g->round++;
+    } else {
+        group_become(g, GROUP_FOLLOWS);
+    }
+}
+
 void lead_hear(struct cas_group *g, struct group_peer *p, const json_t *answer)
 {
     const struct cas_id process = cas_id_read(answer, "process");
@@ -170,6 +192,7 @@ void lead_hear(struct cas_group *g, struct group_peer *p, const json_t *answer)
     memcpy(p->mark, mark, sizeof(mark));
     if (holds(g, p, p->sent_version)) {
         p->round = p->sent_round;
+        store_record(g, &p->seat, json_object_get(answer, "record"));
     } else if (was_known) {
         p->retry_ms = p->beat_ms;
     }

@@ -7,6 +7,8 @@
  */
 #include "trusted/cas/cas_internal.h"
 
+#include <stdio.h>
+
 static json_t *checked(json_t *value, int failed)
 {
     if (failed != 0) {
@@ -81,6 +83,12 @@ static int add_member(json_t *members, enum cas_role_kind role, json_t *name, co
                                            name, "tee", tee[0] == '\0' ? "unknown" : tee));
 }
 
+static int describe_last(struct cas *c, json_t *members, enum cas_role_kind role, const char *key)
+{
+    return cas_roster_describe_process(c, role, key,
+                                       json_array_get(members, json_array_size(members) - 1));
+}
+
 static int add_replicas(struct cas *c, json_t *members)
 {
     int failed = 0;
@@ -88,6 +96,7 @@ static int add_replicas(struct cas *c, json_t *members)
     for (uint32_t i = 0; i < c->cluster.members_n && failed == 0; i++) {
         const struct cluster_member *m = &c->cluster.members[i];
         const struct cas_claim *claim = cas_find_claim(c, m->incarnation);
+        char key[16];
 
         if (claim != NULL) {
             failed = add_member(members, CAS_ROLE_REPLICA, json_sprintf("node %u", m->node),
@@ -95,12 +104,14 @@ static int add_replicas(struct cas *c, json_t *members)
             failed |= json_object_update_new(json_array_get(members, json_array_size(members) - 1),
                                              json_pack("{s:s,s:I}", "program", claim->program,
                                                        "policy", (json_int_t)claim->policy));
+            (void)snprintf(key, sizeof(key), "%u", m->node);
+            failed |= describe_last(c, members, CAS_ROLE_REPLICA, key);
         }
     }
     return failed;
 }
 
-static int add_cas_members(const struct cas *c, json_t *members)
+static int add_cas_members(struct cas *c, json_t *members)
 {
     int failed = 0;
 
@@ -110,13 +121,14 @@ static int add_cas_members(const struct cas *c, json_t *members)
 
             failed |=
                 add_member(members, CAS_ROLE_CAS, json_sprintf("CAS %s", s->address), tee->name);
+            failed |= describe_last(c, members, CAS_ROLE_CAS, s->id.hex);
         }
     }
     return failed;
 }
 
 /* A LAS that an earlier policy has admitted can vouch until its registration ends. */
-static int add_las(const struct cas *c, json_t *members)
+static int add_las(struct cas *c, json_t *members)
 {
     bool may_vouch = false;
     int failed = 0;
@@ -130,6 +142,7 @@ static int add_las(const struct cas *c, json_t *members)
 
             failed |= add_member(members, CAS_ROLE_LAS, json_sprintf("LAS %td", las - c->las + 1),
                                  tee.name);
+            failed |= describe_last(c, members, CAS_ROLE_LAS, las->name);
         }
     }
     return failed;
@@ -151,6 +164,7 @@ static json_t *members_json(struct cas *c, const json_t *gateways)
         failed |= add_member(members, CAS_ROLE_GATEWAY,
                              json_sprintf("gateway %s", field_text(each, "host")),
                              field_text(each, "tee"));
+        failed |= describe_last(c, members, CAS_ROLE_GATEWAY, field_text(each, "id"));
     }
     return checked(members, failed);
 }
@@ -168,5 +182,5 @@ void cas_on_admission(struct cas_turn *t)
                      json_object_get(told, "gateways_unattested"));
     json_decref(told);
     cas_emergency_describe(c, body);
-    cas_answer(t, 200, body);
+    cas_answer(t, 200, checked(body, cas_roster_describe(c, body)));
 }

@@ -2,15 +2,15 @@
 /* An emergency is bounded, logged and shown to whoever watches the cluster. CAS-13 */
 #include "trusted/cas/cas_internal.h"
 
-enum { DAYS_MAX = 30, DAY_S = 86400 };
+enum { DAY_S = 86400 };
 
 RESULT cas_emergency_check(const struct cas *c, const struct cas_policy *next, struct explain *why)
 {
-    uint64_t latest_s = c->clock.time_s + (uint64_t)DAYS_MAX * DAY_S;
+    uint64_t latest_s = c->clock.time_s + (uint64_t)CAS_EMERGENCY_DAYS_MAX * DAY_S;
     char text[32];
 
     if (next->emergency.until_s > latest_s) {
-        explain(why, "an emergency lasts at most %d days: let it end by %s", DAYS_MAX,
+        explain(why, "an emergency lasts at most %d days: let it end by %s", CAS_EMERGENCY_DAYS_MAX,
                 attest_time_format(latest_s, text));
         return ERR_POLICY;
     }

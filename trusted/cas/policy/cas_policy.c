@@ -40,7 +40,8 @@ struct raw_secret {
     char *secret, *recipients, *value;
 };
 struct raw_emergency {
-    char *until, *reason, *replica_evidence, *las_evidence;
+    char *until, *reason, *evidence;
+    char *replica_evidence, *las_evidence, *cas_evidence, *gateway_evidence, *backup_evidence;
 };
 struct raw {
     char *version, *policy, *certificate_lifetime, *configuration, *gateway;
@@ -98,6 +99,10 @@ static const cyaml_schema_field_t emergency_fields[] = {
     TEXT(reason, 0, raw_emergency),
     TEXT(replica_evidence, CYAML_FLAG_OPTIONAL, raw_emergency),
     TEXT(las_evidence, CYAML_FLAG_OPTIONAL, raw_emergency),
+    TEXT(cas_evidence, CYAML_FLAG_OPTIONAL, raw_emergency),
+    TEXT(gateway_evidence, CYAML_FLAG_OPTIONAL, raw_emergency),
+    TEXT(backup_evidence, CYAML_FLAG_OPTIONAL, raw_emergency),
+    TEXT(evidence, CYAML_FLAG_OPTIONAL, raw_emergency),
     CYAML_FIELD_END,
 };
 static const cyaml_schema_value_t role_schema = {
@@ -411,10 +416,14 @@ static enum err get_secrets(struct schema *s, const struct raw *raw, struct cas_
 static enum err get_emergency(const struct schema *s, const struct raw_emergency *raw,
                               struct cas_policy *to)
 {
-    static const char *const keys[CAS_ROLES_N] = {"replica_evidence", "las_evidence"};
-    const char *const texts[CAS_ROLES_N] = {raw->replica_evidence, raw->las_evidence};
+    static const char *const keys[CAS_ROLES_N] = {
+        "replica_evidence", "las_evidence", "cas_evidence", "gateway_evidence", "backup_evidence"};
+    const char *const texts[CAS_ROLES_N] = {raw->replica_evidence, raw->las_evidence,
+                                            raw->cas_evidence, raw->gateway_evidence,
+                                            raw->backup_evidence};
     struct cas_emergency *e = &to->emergency;
     struct explain why = {0};
+    bool has_rules = false;
 
     if (attest_time_parse(raw->until, &e->until_s) != OK) {
         return schema_refuse(s, "until", raw->until, "a time in UTC, as 2026-03-01T12:00:00Z");
@@ -423,18 +432,27 @@ static enum err get_emergency(const struct schema *s, const struct raw_emergency
         return schema_refuse(s, "reason", raw->reason, "1 to 200 bytes for the audit log");
     }
     memcpy(e->reason, raw->reason, strlen(raw->reason) + 1);
-    if (raw->replica_evidence == NULL && raw->las_evidence == NULL) {
-        return schema_refuse(s, "emergency", "no rules", "replica_evidence, las_evidence or both");
-    }
     for (unsigned r = 0; r < CAS_ROLES_N; r++) {
-        if (texts[r] != NULL &&
-            attest_policy_amend(&to->role[r].evidence, texts[r], strlen(texts[r]), &e->evidence[r],
-                                &why) != OK) {
-            return inner(s, keys[r], &why);
+        const char *text = texts[r] == NULL && to->role[r].given ? raw->evidence : texts[r];
+
+        if (text == NULL) {
+            continue;
         }
+        if (attest_policy_amend(&to->role[r].evidence, text, strlen(text), &e->evidence[r], &why) !=
+            OK) {
+            if (texts[r] != NULL) {
+                return inner(s, keys[r], &why);
+            }
+            explain(s->why, "emergency: `evidence` does not suit the role %s: its %s",
+                    role_names[r], why.text);
+            return ERR_MALFORMED;
+        }
+        has_rules = true;
+        cas_policy_needs(to, r > CAS_ROLE_LAS || raw->evidence != NULL ? LEVEL_0_6 : LEVEL_0_2);
     }
-    cas_policy_needs(to, LEVEL_0_2);
-    return OK;
+    return has_rules ? OK
+                     : schema_refuse(s, "emergency", "no rules",
+                                     "evidence for all roles, or keys such as replica_evidence");
 }
 
 /* GW-16 */
@@ -530,15 +548,6 @@ RESULT cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, str
     }
     *ret = p;
     return OK;
-}
-
-const struct attest_policy *cas_policy_emergency(const struct cas_policy *p,
-                                                 enum cas_role_kind role, enum attest_kind kind,
-                                                 uint64_t now_s)
-{
-    const struct attest_policy *rules = &p->emergency.evidence[role];
-
-    return now_s < p->emergency.until_s && rules->section[kind].given ? rules : NULL;
 }
 
 const struct cas_client *cas_policy_find_client(const struct cas_policy *p, const char *name)

@@ -28,6 +28,7 @@ enum {
     CAS_BACKUP_TEXT_LEN = 1024,
     CAS_FLUSH_MIN_MS = 100,
     CAS_FLUSH_MAX_MS = 1000,
+    CAS_EMERGENCY_DAYS_MAX = 30,
     CAS_REASON_LEN = 200,
     CAS_NEW_EVIDENCE_LEN = 380,
     CAS_RULE_KEY_MAX = 40,
@@ -126,6 +127,16 @@ static inline void cas_policy_needs(struct cas_policy *p, uint32_t level)
  * MALFORMED; *why names line, key, what was found and what is permitted. */
 RESULT cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, struct explain *why);
 void cas_policy_free(struct cas_policy *p); /* NULL is allowed */
+
+/* "24h", "30d", "90s": from 10 seconds to 366 days. */
+bool cas_policy_read_time(const char *text, uint32_t *ret_s);
+
+/* The roots under which evidence of this kind must lie. */
+void cas_policy_roots(const struct cas_policy *p, enum attest_kind kind, struct attest_roots *ret);
+/* The programs that a LAS may vouch for: those listed, or, for kinds whose measurement is the same
+ * thing, those of the section. */
+bool cas_role_names_program(const struct cas_role *role, enum attest_kind kind,
+                            const uint8_t hash[static MEASUREMENT_LEN]);
 
 /* CAS-13: the emergency rules that are in force for such evidence at this time, or NULL. */
 const struct attest_policy *cas_policy_emergency(const struct cas_policy *p,

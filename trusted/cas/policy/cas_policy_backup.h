@@ -18,7 +18,5 @@ RESULT cas_policy_get_backup(const struct schema *s, const struct raw_backup *ra
 /* Either text may be NULL. MALFORMED */
 RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
                               struct cas_policy *to);
-/* "24h", "30d", "90s": from 10 seconds to 366 days. */
-bool cas_policy_read_time(const char *text, uint32_t *ret_s);
 
 #endif

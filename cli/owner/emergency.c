@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado owner emergency: admits demoted firmware in every role, for a limited time. CAS-13 */
+#include "cli/owner/owner_home.h"
+
+#include "admin/owner.h"
+#include "admin/policy_edit.h"
+#include "admin/roster_report.h"
+#include "cli/commands.h"
+#include "cli/owner/emergency_rules.h"
+#include "os/json_field.h"
+#include "os/replace.h"
+#include "trusted/config/explain.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+struct emergency {
+    struct cli *cli;
+    struct owner owner;
+    const char *duration, *reason;
+    bool ends, is_offline;
+    char until[32];
+    char file[OWNER_PATH_MAX]; /* the folder's policy.yaml; empty if there is no folder */
+
+    struct cas_link cas;
+    char *policy;
+    json_t *health, *rules, *answer;
+};
+
+static const char *check_options(struct emergency *e)
+{
+    uint32_t seconds = 0;
+
+    if (e->is_offline && owner_folder(&e->owner) == NULL) {
+        return "--offline changes the owner's folder; give --dir instead of --cas";
+    }
+    if (e->ends) {
+        return e->duration == NULL && e->reason == NULL ? NULL
+                                                        : "--end takes no --for and no --reason";
+    }
+    if (e->duration == NULL || e->reason == NULL) {
+        return "say how long and why, as in --for 7d --reason 'firmware comes on Friday'; or give "
+               "--end";
+    }
+    if (!cas_policy_read_time(e->duration, &seconds) ||
+        seconds > CAS_EMERGENCY_DAYS_MAX * UINT32_C(86400)) {
+        return "--for takes a number with s, m, h or d, from 10s to 30d; repeat the command to "
+               "extend an emergency";
+    }
+    if (e->reason[0] == '\0' || strlen(e->reason) > CAS_REASON_LEN) {
+        return "--reason takes 1 to 200 bytes, which go into the audit log";
+    }
+    (void)attest_time_format((uint64_t)time(NULL) + seconds, e->until);
+    return NULL;
+}
+
+static enum err ask(const struct emergency *e, const char *path, json_t *body, json_t **ret,
+                    struct explain *why)
+{
+    const uint32_t ms = e->cli->timeout_ms == 0 ? OWNER_ANSWER_MS : (uint32_t)e->cli->timeout_ms;
+    const struct cas_link_ask request = {body == NULL ? "GET" : "POST", path, body, ms};
+    struct explain flaw = {{0}};
+    const enum err err = cas_link_call(&e->cas, &request, ret, &flaw);
+
+    explain(why, "%s%s", flaw.text,
+            err == ERR_UNAVAILABLE ? "; to prepare 'avocado recover', add --offline" : "");
+    return err;
+}
+
+static enum err read_policy(struct emergency *e, struct explain *why)
+{
+    json_t *in_force = NULL;
+
+    if (e->is_offline) {
+        return owner_read_text(e->file, &e->policy, why);
+    }
+    TRY(ask(e, "/v1/health", NULL, &e->health, why));
+    TRY(ask(e, "/v1/policy", NULL, &in_force, why));
+    e->policy = policy_edit_next(field_text(in_force, "text"));
+    json_decref(in_force);
+    explain(why, "cannot raise the policy's version; use 'avocado policy edit'");
+    return e->policy == NULL ? ERR_USAGE : OK;
+}
+
+/* Sets e->rules, unless the emergency is to end. */
+static enum err choose_rules(struct emergency *e, struct explain *why)
+{
+    struct cas_policy *policy = NULL;
+    bool has_effect;
+
+    if (cas_policy_parse(e->policy, strlen(e->policy), &policy, why) != OK) {
+        return ERR_USAGE;
+    }
+    if (e->ends) {
+        has_effect = policy->emergency.until_s != 0;
+        explain(why, "the policy has no emergency");
+    } else {
+        e->rules = emergency_rules(policy, json_object_get(e->health, "firmware"));
+        has_effect = json_object_size(e->rules) > 0;
+        explain(why,
+                "no machine is known to be below the policy's minimums, so there is nothing to "
+                "relax; to admit another machine, write the emergency into the policy "
+                "(docs/reference/policy.md)");
+    }
+    cas_policy_free(policy);
+    return has_effect ? OK : ERR_POLICY;
+}
+
+/* JSON is YAML too, and quotes whatever the reason contains. */
+static int write_block(const struct emergency *e, FILE *f)
+{
+    json_t *reason = json_string(e->reason), *rules;
+    const char *key;
+    int failed;
+
+    (void)fprintf(f, "emergency:\n  until: %s\n  reason: ", e->until);
+    failed = json_dumpf(reason, f, JSON_ENCODE_ANY);
+    json_decref(reason);
+    json_object_foreach(e->rules, key, rules)
+    {
+        (void)fprintf(f, "\n  %s: |\n    ", key);
+        failed |= json_dumpf(rules, f, 0);
+    }
+    return fputc('\n', f) == EOF ? -1 : failed;
+}
+
+static enum err edit_policy(struct emergency *e, struct explain *why)
+{
+    char *rest = policy_edit_top(e->policy, "emergency", NULL), *text = NULL;
+    struct cas_policy *checked = NULL;
+    size_t n = 0;
+    FILE *f = rest == NULL ? NULL : open_memstream(&text, &n);
+    int failed = -1;
+
+    if (f != NULL) {
+        (void)fprintf(f, "%s%s", rest, rest[strlen(rest) - 1] == '\n' ? "" : "\n");
+        failed = e->ends ? 0 : write_block(e, f);
+        failed |= fclose(f);
+    }
+    free(rest);
+    free(e->policy);
+    e->policy = text;
+    explain(why, "cannot write the emergency; --reason must be text in UTF-8");
+    if (failed != 0 || cas_policy_parse(text, n, &checked, why) != OK) {
+        return ERR_USAGE;
+    }
+    cas_policy_free(checked);
+    return OK;
+}
+
+static enum err apply(struct emergency *e, struct explain *why)
+{
+    TRY(read_policy(e, why));
+    TRY(choose_rules(e, why));
+    TRY(edit_policy(e, why));
+    if (!e->is_offline) {
+        TRY(ask(e, "/v1/policy", json_pack("{s:s}", "policy", e->policy), &e->answer, why));
+    }
+    /* `avocado recover` judges a member of the CAS by this copy. */
+    if (access(e->file, F_OK) == 0 &&
+        !replace_file(AT_FDCWD, e->file, 0600, e->policy, strlen(e->policy))) {
+        explain(why, "cannot write %s: %s; repeat this command with --offline", e->file,
+                strerror(errno));
+        return ERR_IO;
+    }
+    return OK;
+}
+
+static void report(const struct emergency *e)
+{
+    if (e->cli->json) {
+        cli_json_print(json_pack("{s:s,s:b,s:O*,s:s?,s:O*,s:O*}", "status", "OK", "in_force",
+                                 !e->is_offline, "policy", json_object_get(e->answer, "policy"),
+                                 "emergency_until", e->ends ? NULL : e->until, "rules", e->rules,
+                                 "firmware", json_object_get(e->answer, "firmware")));
+        return;
+    }
+    if (e->is_offline) {
+        cli_print("%s is changed. After 'avocado recover', repeat this without --offline.\n",
+                  e->file);
+    } else if (e->ends) {
+        cli_print("The emergency has ended.\n");
+    } else {
+        cli_print("Until %s the cluster admits demoted firmware, which may have known flaws; "
+                  "'avocado policy show' has the rules.\n",
+                  e->until);
+    }
+    roster_print(e->answer, ROSTER_FIRMWARE_REFUSED, ROSTER_FIRMWARE_EXCUSED);
+}
+
+static int run(struct emergency *e)
+{
+    const char *mistake = check_options(e);
+    struct explain why = {{0}};
+    enum err err;
+    int code;
+
+    if (mistake != NULL) {
+        return cli_fail(e->cli, CLI_USAGE, "USAGE", "%s", mistake);
+    }
+    if (owner_folder(&e->owner) != NULL) {
+        (void)owner_home_path(owner_folder(&e->owner), "policy.yaml", e->file);
+    }
+    code = e->is_offline ? CLI_OK : owner_open(e->cli, &e->owner, &e->cas);
+    if (code != CLI_OK) {
+        return code;
+    }
+    err = apply(e, &why);
+    if (err == OK) {
+        report(e);
+    }
+    cas_link_close(&e->cas);
+    json_decref(e->health);
+    json_decref(e->rules);
+    json_decref(e->answer);
+    free(e->policy);
+    return err == OK ? CLI_OK : cli_fail_err(e->cli, err, why.text);
+}
+
+int owner_emergency(struct cli *c, int argc, char **argv)
+{
+    enum { OWN_OPTIONS = 4 };
+    struct emergency e = {.cli = c};
+    struct option_spec specs[OWN_OPTIONS + OWNER_OPTIONS + 1] = {
+        TEXT_OPTION("for", "TIME", &e.duration, "how long it lasts, such as 7d; at most 30d"),
+        TEXT_OPTION("reason", "TEXT", &e.reason, "why, for the audit log"),
+        FLAG_OPTION("end", &e.ends, "end the emergency now"),
+        FLAG_OPTION("offline", &e.is_offline, "change only the folder's policy, before a recovery"),
+    };
+    int rest, code;
+
+    owner_options(&e.owner, specs + OWN_OPTIONS);
+    if (!cli_parse(c, &(struct cli_line){"owner", specs, 0, 0}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    return run(&e);
+}
