@@ -32,6 +32,7 @@ avocadod_lib = static_library('avocadod', files(
     'replica/renewal_time.c',
     'replica/report.c',
     'replica/report_queue.c',
+    'replica/shard_memory.c',
     'replica/standing.c',
     'replica/streams.c',
     'replica/witness.c',

@@ -4,6 +4,7 @@
 #include "daemons/replica/admission.h"
 #include "daemons/replica/join.h"
 #include "daemons/replica/node.h"
+#include "daemons/replica/shard_memory.h"
 #include "os/address.h"
 #include "os/begin.h"
 #include "os/enclave.h"
@@ -265,20 +266,10 @@ static void log_memory(void)
     }
 }
 
-static enum err check_memory(const struct node_options *o, struct explain *why)
+static enum err map_memory(const struct node_options *o, struct explain *why)
 {
-    const struct cluster *c = o->cluster;
-    /* Programs, libraries and Gramine take 128 MiB, and the stack and buffers of a worker 4. */
-    const uint64_t least = c->enclave_memory + ((128 + UINT64_C(4) * c->shards) << 20);
-
-    if (enclave_size() != 0 && least > enclave_size()) {
-        explain(why,
-                "this replica needs at least %llu MiB of memory, and its enclave has "
-                "%llu; lower `enclave_memory`, or build the bundle with a larger --size",
-                (unsigned long long)least >> 20, (unsigned long long)enclave_size() >> 20);
-        return ERR_ENCLAVE_MEMORY;
-    }
-    return node_check_quota(o, why);
+    TRY(node_check_quota(o, why));
+    return shard_memory_map(o->memory, o->cluster->enclave_memory, o->cluster->shards, why);
 }
 
 static int run(const struct node_options *o)
@@ -286,7 +277,7 @@ static int run(const struct node_options *o)
     const struct cluster *c = o->cluster;
     struct explain why;
     struct node *node;
-    enum err err = check_memory(o, &why);
+    enum err err = map_memory(o, &why);
 
     if (err == OK) {
         err = node_start(o, &node, &why);
@@ -327,6 +318,7 @@ static int run_as(const struct options *o, const struct cluster *cluster,
                              .cas = o->join.cas,
                              .renewal = renewal,
                              .disk = o->join.disk,
+                             .memory = o->join.memory,
                              .bridge = bridge};
     struct explain why = {0};
 
@@ -396,6 +388,7 @@ static int open_rings_and_run(struct options *o)
 
 int main(int argc, char **argv)
 {
+    static struct shard_memory memory;
     struct options o = {.ring_fd = UINT32_MAX,
                         .sync_pages = SYNC_PAGES_DEFAULT,
                         .collect_rounds = COLLECT_ROUNDS_DEFAULT,
@@ -417,7 +410,9 @@ int main(int argc, char **argv)
     if (o.join.disk == NULL) {
         return fail(EXIT_UNAVAILABLE, "out of memory");
     }
+    o.join.memory = &memory;
     code = open_rings_and_run(&o);
+    shard_memory_unmap(&memory);
     disk_free(o.join.disk);
     return code;
 }

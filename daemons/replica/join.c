@@ -4,7 +4,9 @@
 #include "common/hex.h"
 #include "daemons/enroll/acl_json.h"
 #include "daemons/replica/admission.h"
+#include "daemons/replica/shard_memory.h"
 #include "host/net/handover.h"
+#include "os/enclave.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/net/probe.h"
@@ -166,8 +168,8 @@ RESULT join_check_rings(const struct handover *rings, uint32_t shards, struct ex
     return OK;
 }
 
-/* CAS-66: an incarnation is given once. If its ports were taken or its rings did not fit, it would
- * be lost with us. */
+/* CAS-66: an incarnation is given once. If its ports were taken or its rings or memory did not fit,
+ * it would be lost with us. */
 static enum err hold_ports(const struct join_options *o, const struct prove_options *p,
                            struct explain *why)
 {
@@ -188,6 +190,12 @@ static enum err hold_ports(const struct join_options *o, const struct prove_opti
                                     (uint32_t)shards};
 
         err = probe_hold(&ports, why->text, sizeof(why->text)) ? OK : ERR_IO;
+    }
+    if (err == OK && enclave_runs_us() && json_object_get(place, "memory") != NULL) {
+        const json_t *memory = json_object_get(place, "memory");
+
+        err = shard_memory_map(o->memory, field_unsigned(memory, "enclave"),
+                               (uint32_t)field_unsigned(memory, "shards"), why);
     }
     json_decref(place);
     TRY(o->rings != NULL ? join_check_rings(o->rings, (uint32_t)shards, why) : OK);

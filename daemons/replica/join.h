@@ -20,6 +20,7 @@ struct join_options {
     const char *las;          /* socket */
     const char *collateral;   /* folder, or NULL */
     struct disk *disk;
+    struct shard_memory *memory;  /* An enclave maps it before it joins. */
     const struct handover *rings; /* split mode; else NULL */
     uint32_t node;
     bool binds;           /* this process will open the ports itself, */

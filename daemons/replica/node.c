@@ -2,6 +2,7 @@
 #include "daemons/replica/node.h"
 
 #include "daemons/enroll/las_enclave.h"
+#include "daemons/replica/shard_memory.h"
 #include "host/net/index_gate.h"
 #include "os/clock.h"
 #include "os/quota.h"
@@ -75,16 +76,21 @@ static void poll_shard(void *shard, struct abi_poll *io)
     shard_poll(shard, io);
 }
 
-static RESULT open_memory(struct node_shard *s, const struct node_options *o, struct explain *why)
+static void set_memory(struct shard_config *to, const struct shard_share *share)
 {
-    const struct cluster *c = o->cluster;
+    to->memory = share->memory.p;
+    to->memory_bytes = share->memory.n;
+    to->pieces = share->pieces;
+    to->pieces_n = share->pieces_n;
+}
 
-    s->memory_bytes = (size_t)(c->enclave_memory / c->shards) & ~(size_t)4095;
-    s->memory = port_memory_map(s->memory_bytes);
+static RESULT open_stack(struct node_shard *s, struct explain *why)
+{
     s->stack = port_stack_map(STACK_BYTES);
-    if (s->memory == NULL || s->stack == NULL) {
-        explain(why, "cannot map %zu bytes of enclave memory: %s; lower `enclave_memory`%s%s",
-                s->memory_bytes, strerror(errno), port_memory_why() == NULL ? "" : "; ",
+    if (s->stack == NULL) {
+        explain(why,
+                "cannot map enclave memory for a worker's stack: %s; lower `enclave_memory`%s%s",
+                strerror(errno), port_memory_why() == NULL ? "" : "; ",
                 port_memory_why() == NULL ? "" : port_memory_why());
         return ERR_ENCLAVE_MEMORY;
     }
@@ -259,11 +265,10 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
 
     memcpy(config.cluster_id, c->id, sizeof(config.cluster_id));
     config.absence_key = n->absence_key;
-    TRY(open_memory(s, &n->options, why));
+    TRY(open_stack(s, why));
     TRY(open_arena(n, i, &config.arena_most, why));
     TRY(open_io(n, i, why));
-    config.memory = s->memory;
-    config.memory_bytes = s->memory_bytes;
+    set_memory(&config, &n->options.memory->shards[i]);
     config.regions = s->regions;
     config.reserve = arena_needs_reserving(&s->arena) ? arena_reserve : NULL;
     config.host = &s->arena;
@@ -273,7 +278,7 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
                 "cannot start shard %u: %s; it has %zu bytes of enclave memory: raise "
                 "`enclave_memory`, or "
                 "lower `host_memory` or `shards`",
-                i, err_text(err), s->memory_bytes);
+                i, err_text(err), n->options.memory->share);
         return err;
     }
     TRY(open_disk(n, i, why));
@@ -308,9 +313,6 @@ static void close_shard(struct node_shard *s)
     }
     if (s->arena.regions.arena != NULL) {
         arena_unmap(&s->arena);
-    }
-    if (s->memory != NULL) {
-        port_memory_unmap(s->memory, s->memory_bytes);
     }
     if (s->stack != NULL) {
         port_stack_unmap(s->stack, STACK_BYTES);

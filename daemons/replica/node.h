@@ -46,7 +46,8 @@ struct node_options {
     const char *cas;                      /* its address, for people who ask us */
     struct renewal *renewal;
     struct disk *disk;
-    struct cas_bridge *bridge; /* split mode: how the renewal reaches the CAS */
+    struct shard_memory *memory; /* mapped already */
+    struct cas_bridge *bridge;   /* split mode: how the renewal reaches the CAS */
 };
 
 struct node_shard {
@@ -55,8 +56,7 @@ struct node_shard {
     struct arena arena;
     struct abi_regions regions; /* the arena's, or with the ring for rx */
     struct pktio *io;
-    void *memory, *stack;
-    size_t memory_bytes;
+    void *stack;
     bool running;
     struct replica_report report;
     struct shard_host_counters host;
@@ -81,7 +81,7 @@ struct node {
 
 /* ENCLAVE_MEMORY: the machine or the container is too small. Lesser shortages are logged. */
 RESULT node_check_quota(const struct node_options *o, struct explain *why);
-/* Maps memory, opens sockets, starts threads. Whatever was opened is closed again on failure. */
+/* Maps host memory, opens sockets, starts threads. Whatever was opened is closed on failure. */
 RESULT node_start(const struct node_options *o, struct node **ret, struct explain *why);
 void node_stop(struct node *n); /* wipes; NULL is allowed */
 

@@ -310,6 +310,12 @@ bool cas_take_back(struct cas_turn *t, uint32_t node)
     return cas_register_commit(t, &next, &b);
 }
 
+static json_t *memory_json(const struct cluster *k)
+{
+    return json_pack("{s:I,s:i}", "enclave", (json_int_t)k->enclave_memory, "shards",
+                     (int)k->shards);
+}
+
 /* CAS-66 */
 void cas_on_place(struct cas_turn *t)
 {
@@ -322,12 +328,13 @@ void cas_on_place(struct cas_turn *t)
     /* A process whose predecessor still runs is to wait for it, and not to fail on its ports. */
     if ((m == NULL && absent == NULL) || cas_vacancies(t->c) > 0 ||
         (claim != NULL && !claim->leaves && !cas_is_silent(t, claim))) {
-        cas_answer(t, 200, json_object());
+        cas_answer(t, 200, json_pack("{s:o}", "memory", memory_json(&t->c->cluster)));
         return;
     }
     w = m != NULL ? place_of(m) : absent->place;
     answer = cas_place_json(&w);
     (void)json_object_set_new(answer, "absent", json_boolean(m == NULL));
+    (void)json_object_set_new(answer, "memory", memory_json(&t->c->cluster));
     (void)json_object_set_new(answer, "shards", json_integer(t->c->cluster.shards));
     cas_answer(t, 200, answer);
 }

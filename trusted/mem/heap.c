@@ -74,6 +74,14 @@ static void class_init(struct heap_class *k, uint32_t bytes)
     };
 }
 
+void heap_classes_init(struct heap *h)
+{
+    for (uint32_t c = 0; c < HEAP_CLASSES; c++) {
+        class_init(&h->classes[c], class_bytes(c));
+        class_init(&h->movable[c], class_bytes(c));
+    }
+}
+
 static struct heap *begin(void *region, size_t region_bytes)
 {
     struct heap *h = region;
@@ -93,10 +101,7 @@ static struct heap *begin(void *region, size_t region_bytes)
     h->pages_n = (uint32_t)pages_n;
     h->used = h->peak = h->gauge.held = h->overhead = head + table;
     h->gauge.limit = h->used + pages_n * HEAP_PAGE;
-    for (uint32_t c = 0; c < HEAP_CLASSES; c++) {
-        class_init(&h->classes[c], class_bytes(c));
-        class_init(&h->movable[c], class_bytes(c));
-    }
+    heap_classes_init(h);
     heap_runs_init(h);
     ASAN_POISON_MEMORY_REGION(h->base, pages_n * HEAP_PAGE);
     return h;

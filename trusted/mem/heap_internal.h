@@ -151,6 +151,7 @@ static inline const struct heap_shape *heap_slab_shape(const struct heap_class *
     return &k->shape[s->aux / HEAP_SHORT];
 }
 
+void heap_classes_init(struct heap *h);
 /* All pages become free. */
 void heap_runs_init(struct heap *h);
 /* The first page of the lowest free run of `len` pages, len >= 1, its entries all INNER; HEAP_NONE

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/copy_in.h"
 #include "trusted/crypto/entropy.h"
+#include "trusted/mem/heap_pieces.h"
 #include "trusted/replica/replica_access.h"
 #include "trusted/wire/rpc_wire.h"
 
@@ -405,16 +406,25 @@ static bool outside(const void *region, uint64_t region_bytes, const void *memor
     return a + region_bytes <= m || (a >= m && a - m >= n);
 }
 
+static bool all_outside(const struct abi_regions *r, const void *memory, size_t n)
+{
+    return outside(r->rx, r->rx_bytes, memory, n) && outside(r->tx, r->tx_bytes, memory, n) &&
+           outside(r->arena, r->arena_bytes, memory, n);
+}
+
 static bool regions_good(const struct shard_config *c)
 {
     const struct abi_regions *r = &c->regions;
     uint64_t packets = (uint64_t)ABI_PACKET_STRIDE * ABI_REGION_PACKETS;
 
+    for (size_t i = 0; i < c->pieces_n; i++) {
+        if (!all_outside(r, c->pieces[i].p, c->pieces[i].n)) {
+            return false;
+        }
+    }
     return r->rx_bytes >= packets && r->tx_bytes >= packets && (uintptr_t)r->rx % 64 == 0 &&
            (uintptr_t)r->tx % 64 == 0 && (uintptr_t)r->arena % 64 == 0 &&
-           outside(r->rx, r->rx_bytes, c->memory, c->memory_bytes) &&
-           outside(r->tx, r->tx_bytes, c->memory, c->memory_bytes) &&
-           outside(r->arena, r->arena_bytes, c->memory, c->memory_bytes);
+           all_outside(r, c->memory, c->memory_bytes);
 }
 
 static RESULT init_replica(struct shard *s, const struct shard_config *c)
@@ -471,7 +481,11 @@ RESULT shard_open(const struct shard_config *c, struct shard **ret)
     if (!regions_good(c)) {
         return ERR_BOUNDARY;
     }
-    TRY(heap_init(c->memory, c->memory_bytes, &heap));
+    if (c->pieces_n > 0) {
+        heap = heap_init_in_pieces(c->memory, c->pieces, c->pieces_n);
+    } else {
+        TRY(heap_init(c->memory, c->memory_bytes, &heap));
+    }
     /* Blocks are 16-byte aligned and a shard wants 64: round up inside a larger block. */
     uint8_t *block = heap_zalloc(heap, sizeof(*s) + 64);
     if (block == NULL) {

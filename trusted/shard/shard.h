@@ -38,6 +38,9 @@ struct shard_config {
     void *
         memory; /* enclave memory of this shard, 64-byte aligned, zero-filled; stays the caller's */
     size_t memory_bytes;
+    /* If there are any, these hold the blocks, and `memory` only the tables (heap_pieces.h). */
+    const struct mbytes *pieces;
+    size_t pieces_n;
     struct shard_pool *pool;    /* borrowed; NULL: the limit is the whole arena */
     uint64_t arena_most;        /* bytes of the pool that it may use; the rest is spare */
     struct abi_regions regions; /* host memory; must lie outside `memory` */
