@@ -202,6 +202,13 @@ class UnderGramine(Scenes, EnclaveCase):
                 abandon_transaction(self, c)
                 expect_resolved(self, c)
 
+    def test_more_memory_enlarges_only_the_enclave_of_the_replica(self):
+        bundle = self.folder() / "bundle"
+        self.expect(run("avocado-enclave", "build", "--enclave-memory", "lots", bundle), USAGE, "a size such as")
+        self.expect(run("avocado-enclave", "build", "--enclave-memory", "3G", bundle, timeout=SLOW_S), OK)
+        self.assertEqual([tomllib.loads((bundle / f"{name}.manifest").read_text())["sgx"]["enclave_size"]
+                          for name in ("avocadod", "avocado-gateway", "avocado-cas")], ["4096M", "2G", "512M"])
+
     def test_the_quickstart(self):
         d = self.folder()
         (d / "scripts").symlink_to(ROOT / "scripts")
