@@ -470,6 +470,13 @@ int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
         enum err err = run(&o, &why);
 
         code = err == OK ? owner_print_settings(c, o.dir) : cli_fail_err(c, err, why.text);
+        if (code == CLI_OK && o.backup_s3 != NULL && !c->json) {
+            cli_print("Backups need the bucket's endpoint and credentials %s; see "
+                      "docs/operate/buckets.md.\n",
+                      o.kubernetes != NULL
+                          ? "in the chart's value backup.s3"
+                          : "in avocado-data/cas-member/s3.env on each host of the CAS");
+        }
     }
     release(&o);
     return code;

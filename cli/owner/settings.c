@@ -36,7 +36,8 @@ static enum err describe(const struct owner_home *g, struct settings *s, struct 
         const char *platform = owner_home_is_emulated(g)
                                    ? "attestation.emulation.platformSecret=SECRET,"
                                      "attestation.emulation.seccompProfile=PROFILE"
-                                   : "attestation.aesmd.image=AESMD_IMAGE";
+                                   : "attestation.aesmd.image=AESMD_IMAGE,"
+                                     "attestation.aesmd.configMap=AESMD_CONFIG";
 
         TRY(kubernetes_names_read(field_text(g->settings, "kubernetes"), &names, why));
         TRY(kubernetes_values_write(g, s->owner, why));

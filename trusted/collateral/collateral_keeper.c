@@ -371,7 +371,9 @@ bool collateral_keeper_notice(struct collateral_keeper *k, const struct collater
     if (fetches) {
         tell_progress(k, set, advice);
     } else {
-        explain(advice, "run 'avocado attest fetch' on the CAS's collateral folder to get %.26s",
+        explain(advice,
+                "%.26s comes in seconds with --pcs; else run 'avocado attest fetch' on the CAS's "
+                "collateral folder",
                 set->name);
     }
     return fetches;

@@ -57,7 +57,7 @@ class InEnclaves(Lab):
         return super().follow(heading, PAGE, **words, **{
             "skopeo copy docker-archive:": f"load() {{ {ROOT}/scripts/kubernetes-lab load {self.folder} $1; }}; load ",
             "owner init": "owner init --software sw/root/root_ca.pem --host-memory 64M",
-            "attestation.aesmd.image=REGISTRY/aesmd":
+            "attestation.aesmd.image=REGISTRY/aesmd,attestation.aesmd.configMap=aesmd":
                 "attestation.emulation.platformSecret=platform,attestation.emulation.seccompProfile=gramine.json,"
                 "attestation.collateral.pcs=http://127.0.0.1:1,attestation.collateral.rootCrl=,service.type=NodePort,"
                 # Emulated system calls are slow, and with its small default share the CAS starves on a busy machine.
