@@ -86,7 +86,8 @@ static const struct cli_command cli_commands[] = {
      "confidential VMs or Kubernetes. 'init' makes keys and policy, 'settings' tells again how to "
      "start the hosts, 'bootstrap' verifies them and prints the URL for Redis clients, "
      "'upgrade' moves the machines to a new bundle one at a time, "
-     "'accept' replaces the programs that the cluster admits, and 'emergency' admits demoted firmware for a limited time.",
+     "'accept' replaces the programs that the cluster admits, and 'emergency' admits "
+     "demoted firmware for a limited time.",
      cmd_owner},
     {CLI_CLUSTER, "host", "CAS_LIST --owner HEX --bundle DIR [OPTION...]",
      "Runs this machine's enclaves for 'avocado owner'. It takes no key and no invite.", cmd_host},

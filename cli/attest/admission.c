@@ -352,16 +352,33 @@ static bool accepts_status(struct comparison *c, const json_t *entry)
            (c->accepted.section[kind].tcb.statuses >> status & 1) != 0;
 }
 
+/* Whether one of the first `n` reasons already is a member of this role. */
+static bool names_member_of(const struct comparison *c, const char *role, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const json_t *each = json_array_get(c->result->excess, i);
+
+        if (field_is(each, "rule", "member") && field_is(each, "role", role)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ROS-9: those that the cluster's own rules refuse by now, so that no comparison covers them. */
 static void compare_roster(struct comparison *c)
 {
+    const size_t reported = json_array_size(c->result->excess);
     const json_t *each;
     size_t i;
 
     json_array_foreach(json_object_get(c->admission, "unfit"), i, each)
     {
         c->role = field_text(each, "role");
-        add_excess(c, "shut_out", "%s is shut out, but still has access (%s)",
+        if (names_member_of(c, c->role, reported)) {
+            continue;
+        }
+        add_excess(c, "member", "%s is shut out, but still has access (%s)",
                    field_text(each, "name"), field_text(each, "reason"));
     }
     json_array_foreach(json_object_get(c->admission, "firmware"), i, each)

@@ -133,10 +133,10 @@ static enum err check_firmware(struct verify *v, struct explain *why)
     v->proof.refusal = v->firmware_rule;
     *why = v->firmware_refusal;
     if (until[0] != '\0') {
-        explain(
-            why,
-            "the owner has declared an emergency until %s, which --allow-emergency accepts; without it, %s",
-            until, v->firmware_refusal.text);
+        explain(why,
+                "the owner has declared an emergency until %s, which --allow-emergency accepts; "
+                "without it, %s",
+                until, v->firmware_refusal.text);
     }
     return ERR_AUTH;
 }

@@ -62,11 +62,10 @@ static int run(struct cli *c, bool is_guests, int argc, char **argv)
     if (strcmp(argv[rest], "settings") == 0 && k.via == NULL) {
         return owner_print_settings(c, k.dir);
     }
-    return cli_fail(
-        c, CLI_USAGE, "USAGE",
-        "the first word must be init, %s, upgrade, accept, emergency or settings, and settings takes no "
-        "--via; see avocado %s --help",
-        bootstrap, name);
+    return cli_fail(c, CLI_USAGE, "USAGE",
+                    "the first word must be init, %s, upgrade, accept, emergency or settings, "
+                    "and settings takes no --via; see avocado %s --help",
+                    bootstrap, name);
 }
 
 int cmd_owner(struct cli *c, int argc, char **argv)

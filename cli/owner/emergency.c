@@ -7,6 +7,7 @@
 #include "admin/roster_report.h"
 #include "cli/commands.h"
 #include "cli/owner/emergency_rules.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "trusted/config/explain.h"
@@ -15,6 +16,8 @@
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
+
+enum { RETRY_US = 250000 };
 
 struct emergency {
     struct cli *cli;
@@ -56,16 +59,33 @@ static const char *check_options(struct emergency *e)
     return NULL;
 }
 
+static uint32_t timeout_ms(const struct emergency *e)
+{
+    return e->cli->timeout_ms == 0 ? OWNER_ANSWER_MS : (uint32_t)e->cli->timeout_ms;
+}
+
 static enum err ask(const struct emergency *e, const char *path, json_t *body, json_t **ret,
                     struct explain *why)
 {
-    const uint32_t ms = e->cli->timeout_ms == 0 ? OWNER_ANSWER_MS : (uint32_t)e->cli->timeout_ms;
-    const struct cas_link_ask request = {body == NULL ? "GET" : "POST", path, body, ms};
+    const struct cas_link_ask request = {body == NULL ? "GET" : "POST", path, body, timeout_ms(e)};
     struct explain flaw = {{0}};
     const enum err err = cas_link_call(&e->cas, &request, ret, &flaw);
 
     explain(why, "%s%s", flaw.text,
             err == ERR_UNAVAILABLE ? "; to prepare 'avocado recover', add --offline" : "");
+    return err;
+}
+
+/* This command often follows a power cut or a recovery, while the CAS is still starting. */
+static enum err await_health(struct emergency *e, struct explain *why)
+{
+    const uint64_t deadline_ms = clock_now_ms() + timeout_ms(e);
+    enum err err;
+
+    while ((err = ask(e, "/v1/health", NULL, &e->health, why)) == ERR_UNAVAILABLE &&
+           clock_now_ms() < deadline_ms) {
+        (void)usleep(RETRY_US);
+    }
     return err;
 }
 
@@ -76,7 +96,7 @@ static enum err read_policy(struct emergency *e, struct explain *why)
     if (e->is_offline) {
         return owner_read_text(e->file, &e->policy, why);
     }
-    TRY(ask(e, "/v1/health", NULL, &e->health, why));
+    TRY(await_health(e, why));
     TRY(ask(e, "/v1/policy", NULL, &in_force, why));
     e->policy = policy_edit_next(field_text(in_force, "text"));
     json_decref(in_force);

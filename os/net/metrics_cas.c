@@ -46,7 +46,8 @@ static void add_cluster(const json_t *health, json_t *values)
     field_set_unsigned(values, "emergency", !field_is(health, "emergency_until", ""));
 }
 
-/* Writes a sample of 1 for each program of the list in this state, or else a single 0. Those that an emergency admits are left to its alert. */
+/* Writes a sample of 1 for each program of the list in this state, or else a single 0. Those that
+ * an emergency admits are left to its alert. */
 static void print_programs(const struct metrics *m, const char *name, const json_t *list,
                            const char *state, const char *help)
 {

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Plays the vendor of a software platform, which `avocado attest found` has made."""
+"""Demotes a software platform of `avocado attest found`, as its vendor would, and declares emergencies."""
 
 import datetime
 import json
+import re
+import time
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -37,3 +39,11 @@ def demote(software, early=False):
     folder.mkdir(exist_ok=True)
     for name, content in files.items():
         (folder / name).write_bytes(content)
+
+
+def emergency_policy(cluster, reason):
+    """The next policy of a new cluster. The reason stands between YAML's double quotes."""
+    until = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 3600))
+    text = re.sub(r"(?m)^policy: .*", "policy: 9", (cluster.dir / "policy.yaml").read_text())
+    return (f'{text}emergency:\n  until: {until}\n  reason: "{reason}"\n  replica_evidence: |\n'
+            "    version: 2\n    software: {tcb_statuses: [UpToDate, OutOfDate]}\n")

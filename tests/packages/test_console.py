@@ -3,7 +3,7 @@
 
 from browser import chromium
 from cluster import HANG_S, OK, Case, Cluster, run
-from emergency import emergency_policy
+from firmware import emergency_policy
 from gateway import Gateway
 from released import RELEASE
 from shared_keys import Load

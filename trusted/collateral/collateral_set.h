@@ -19,7 +19,7 @@ enum {
     COLLATERAL_WARN_DAYS = 14,
 };
 
-/* The subfolder that has Intel's sets again, with the early statements. They admit and refuse nobody,
+/* The subfolder that has Intel's sets again, with the early statements. They refuse nobody,
  * and only announce what the standard ones will say (ROS-3). */
 #define COLLATERAL_EARLY "early"
 

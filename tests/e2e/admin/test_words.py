@@ -10,7 +10,7 @@ import textwrap
 from pathlib import Path
 
 from cluster import BUILD, OK, ROOT, USAGE, Case, Cluster, ClusterCase, on_terminal, run
-from emergency import emergency_policy
+from firmware import emergency_policy
 
 COMMANDS = [line.split()[0] for line in run("avocado", "--help").stdout.decode().splitlines()
             if line.startswith("  ") and line[2].isalpha()]

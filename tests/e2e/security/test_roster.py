@@ -112,7 +112,8 @@ class Roster(SiteCase):
         s.running["node2"].send_signal(signal.SIGSTOP)
         self.expect(s.owner("owner", "accept", s.rules, "--timeout", 3), OK, f"the CAS at {s.cas[0]}", "the gateway at",
                     "Still has access: node 1")
-        self.expect(self.verify(), ADMITS_MORE, "node 1 at 127.0.0.1 is shut out, but still has access")
+        self.expect(self.verify(), ADMITS_MORE, "node 1 runs the program", "gateway at 127.0.0.1 is shut out, but still")
+        self.assertEqual(run("avocado", "verify", s.cas[1], "--accept", both).returncode, ADMITS_MORE)
         self.alarm_names("PROGRAM NOT ACCEPTED", "node 1")
         self.has_the_data()
 
