@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/cas_link.h"
 
+#include "admin/owner_key.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
-#include "trusted/pki/pki_cert.h"
-
-#include <openssl/crypto.h>
-#include <openssl/pem.h>
 
 #include <stdlib.h>
 #include <string.h>
@@ -24,24 +21,6 @@ void cas_link_address(int dir, char to[static CAS_ADDRESS_MAX])
         to[strcspn(to, "\n")] = '\0';
     }
     free(text);
-}
-
-static EVP_PKEY *read_key(int dir, const char *path)
-{
-    uint8_t *pem = NULL;
-    size_t n = 0;
-    BIO *bio = NULL;
-    EVP_PKEY *key = NULL;
-
-    if (slurp_at(dir, path, PEM_MAX, &pem, &n) != SLURP_OK) {
-        return NULL;
-    }
-    bio = BIO_new_mem_buf(pem, (int)n);
-    key = bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, pem_no_passphrase, NULL);
-    BIO_free(bio);
-    OPENSSL_cleanse(pem, n);
-    free(pem);
-    return key;
 }
 
 RESULT cas_link_peer(int dir, char address[static CAS_ADDRESS_MAX], struct https_peer *ret,
@@ -89,11 +68,10 @@ RESULT cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_l
         *ret = l;
         return OK;
     }
-    l.key = read_key(dir, f->key);
-    if (l.key == NULL) {
-        explain(why, "%s cannot be read, or is no private key", f->key);
+    err = owner_key_load(dir, f->key, &l.key, why);
+    if (err == ERR_USAGE) { /* For our callers that means a bad address. */
         err = ERR_IO;
-    } else {
+    } else if (err == OK) {
         err = https_show_key(l.key, &l.cert, why);
     }
     if (err != OK) {

@@ -201,6 +201,7 @@ int owner_open(const struct cli *c, const struct owner *o, struct cas_link *ret)
     struct owner_files found;
     const struct cas_link_files f = {found.address, found.ca, o->files.key};
     struct explain why = {{0}};
+    enum err err;
 
     replace_act_for_owner_of(dir != NULL ? dir : f.key != NULL ? f.key : "");
     if (dir != NULL) {
@@ -211,8 +212,9 @@ int owner_open(const struct cli *c, const struct owner *o, struct cas_link *ret)
                         "give --dir alone, or --owner-key with --cas and --ca, or with the "
                         "--cluster that 'avocado login' wrote");
     }
-    if (cas_link_open_files(AT_FDCWD, &f, ret, &why) != OK) {
-        return cli_fail_err(c, ERR_USAGE, why.text);
+    err = cas_link_open_files(AT_FDCWD, &f, ret, &why);
+    if (err != OK) {
+        return cli_fail_err(c, err == ERR_AUTH ? err : ERR_USAGE, why.text);
     }
     if (ca_kind_refuse_redis(ret->ca_pem, f.ca, &why) != OK) {
         cas_link_close(ret);

@@ -3,6 +3,7 @@
 
 #include "admin/cas_link.h"
 #include "admin/cli.h"
+#include "admin/owner_key.h"
 #include "client/login/client_yaml.h"
 #include "client/profile.h"
 #include "os/replace.h"
@@ -131,10 +132,9 @@ static enum err requested_key(const char *path, EVP_PKEY **ret, struct explain *
 
 /* ---- the certificate ---- */
 
-static enum err order(const struct verify_wishes *w, EVP_PKEY *client, json_t **ret,
-                      struct explain *why)
+static enum err order(const struct verify_wishes *w, const struct cas_link *link, EVP_PKEY *client,
+                      json_t **ret, struct explain *why)
 {
-    struct cas_link link = {.at = *w->peer};
     unsigned char *der = NULL;
     int n = i2d_PUBKEY(client, &der);
     char *text = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
@@ -144,26 +144,10 @@ static enum err order(const struct verify_wishes *w, EVP_PKEY *client, json_t **
                                          : json_pack("{s:s,s:s,s:b}", "name", w->client, "key",
                                                      text, "client_only", w->is_client_only),
                                      w->timeout_ms};
-    BIO *bio = BIO_new_file(w->owner_key, "r");
-    enum err err = ERR_USAGE;
 
-    link.key = bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, pem_no_passphrase, NULL);
-    if (link.key == NULL) {
-        explain(why, "%s is no private key in PEM", w->owner_key);
-        json_decref(ask.body);
-    } else {
-        err = https_show_key(link.key, &link.cert, why);
-        if (err == OK) {
-            err = cas_link_call(&link, &ask, ret, why);
-        } else {
-            json_decref(ask.body);
-        }
-    }
-    BIO_free(bio);
     OPENSSL_free(der);
     free(text);
-    cas_link_close(&link);
-    return err;
+    return cas_link_call(link, &ask, ret, why);
 }
 
 static enum err write_answer(const struct verify_wishes *w, const json_t *answer,
@@ -201,8 +185,8 @@ static enum err write_answer(const struct verify_wishes *w, const json_t *answer
     return err;
 }
 
-RESULT verify_files_write(const struct verify_wishes *w, struct verify_written *ret,
-                          struct explain *why)
+static enum err write_files(const struct verify_wishes *w, const struct cas_link *link,
+                            struct verify_written *ret, struct explain *why)
 {
     EVP_PKEY *key = NULL;
     json_t *answer = NULL;
@@ -212,7 +196,7 @@ RESULT verify_files_write(const struct verify_wishes *w, struct verify_written *
     TRY(write_text(ret->ca, 0644, w->ca_pem, why));
     err = w->request != NULL ? requested_key(w->request, &key, why) : new_key(w, ret, &key, why);
     if (err == OK && w->owner_key != NULL) {
-        err = order(w, key, &answer, why);
+        err = order(w, link, key, &answer, why);
         if (err == OK) {
             err = write_answer(w, answer, ret, why);
             https_members_write(json_string_value(json_object_get(answer, "cas_addresses")),
@@ -224,6 +208,25 @@ RESULT verify_files_write(const struct verify_wishes *w, struct verify_written *
         }
     }
     EVP_PKEY_free(key);
+    return err;
+}
+
+/* The owner's key comes first, so that a wrong passphrase leaves no files behind. */
+RESULT verify_files_write(const struct verify_wishes *w, struct verify_written *ret,
+                          struct explain *why)
+{
+    struct cas_link link = {0};
+    enum err err = OK;
+
+    if (w->owner_key != NULL) {
+        link.at = *w->peer;
+        TRY(owner_key_load(AT_FDCWD, w->owner_key, &link.key, why));
+        err = https_show_key(link.key, &link.cert, why);
+    }
+    if (err == OK) {
+        err = write_files(w, &link, ret, why);
+    }
+    cas_link_close(&link);
     return err;
 }
 

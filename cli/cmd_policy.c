@@ -6,6 +6,7 @@
 #include "admin/policy_edit.h"
 #include "admin/roster_report.h"
 #include "admin/supervisor/found.h"
+#include "admin/token.h"
 #include "admin/utf.h"
 #include "cli/access/client.h"
 #include "cli/commands.h"
@@ -158,6 +159,9 @@ static int edit_draft(const struct policy *p, const char *draft)
     size_t n = 0;
     int code = CLI_OK;
 
+    if (dir == NULL && token_is_uri(p->owner.files.key)) {
+        dir = ".";
+    }
     (void)snprintf(path, sizeof(path), dir != NULL ? "%s/policy-%d.yaml" : "%s.policy-%d.yaml",
                    dir != NULL ? dir : p->owner.files.key, (int)getpid());
     if (!replace_file(AT_FDCWD, path, 0600 | REPLACE_NEVER, draft, strlen(draft))) {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado recover: brings a lost CAS back, in a folder here or as a holder of a key elsewhere. */
 #include "admin/nearest.h"
+#include "admin/owner_key.h"
 #include "admin/supervisor/machine/recover.h"
+#include "admin/token.h"
 #include "cli/attest/cas_trust.h"
 #include "cli/commands.h"
 #include "cli/owner/owner_home.h"
@@ -55,8 +57,8 @@ static bool parse_code(struct recover *r, const char *text)
 
 static enum err show_key(struct recover *r, const char *path, struct explain *why)
 {
-    TRY(recover_read_key(path, &r->cas.key, why));
-    r->owner_key = realpath(path, r->owner_path);
+    TRY(owner_key_load(AT_FDCWD, path, &r->cas.key, why));
+    r->owner_key = token_is_uri(path) ? path : realpath(path, r->owner_path);
     return https_show_key(r->cas.key, &r->cas.cert, why);
 }
 

@@ -57,23 +57,27 @@ static bool ask_nodes(const struct renew *r, char to[static PROFILE_CAS_MAX],
 }
 
 /* In the folder of a cluster of ours its owner's key certifies everybody, also after the end. */
-static bool is_owners(struct renew *r)
+static enum err open_as_owner(struct renew *r, struct explain *why)
 {
     const char *slash = strrchr(r->yaml, '/');
-    struct explain why;
     char dir[PATH_MAX];
-    bool is_owner;
+    enum err err = OK;
     int fd;
 
     (void)snprintf(dir, sizeof(dir), "%.*s", slash == NULL ? 1 : (int)(slash - r->yaml + 1),
                    slash == NULL ? "." : r->yaml);
     fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
-        return false;
+        return OK;
     }
-    is_owner = faccessat(fd, "owner.key", R_OK, 0) == 0 && cas_link_open(fd, &r->owner, &why) == OK;
+    if (faccessat(fd, "owner.key", R_OK, 0) == 0) {
+        err = cas_link_open(fd, &r->owner, why);
+    }
+    if (err == ERR_IO) {
+        cli_error("warning: renewing without the owner's key: %s", why->text);
+    }
     (void)close(fd);
-    return is_owner;
+    return err == ERR_AUTH ? err : OK;
 }
 
 /* CLI-21: releases before 0.3 know only the comment, so client.yaml gets it in the place of a
@@ -147,7 +151,10 @@ static int go(struct renew *r, const char *cas)
             r->cli, CLI_USAGE, "USAGE",
             "--auto would have no effect: the key 'cas' of %s counts; edit or remove it", r->yaml);
     }
-    if (cas == NULL && is_owners(r)) {
+    if (cas == NULL && open_as_owner(r, &why) != OK) {
+        return cli_fail_err(r->cli, ERR_AUTH, why.text);
+    }
+    if (r->owner.key != NULL) {
         cas = r->owner.address;
         order.owner_key = r->owner.key;
         order.owner_cert = r->owner.cert;

@@ -12,6 +12,7 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 enum {
     HEADER_MAX = 32 << 10,
@@ -336,7 +337,7 @@ void backup_choice_retain(const struct cli *c, const struct backup_choice *b, js
     struct cas_link cas = {0};
     struct owner_files found;
     json_t *answer = NULL;
-    struct explain unused;
+    struct explain why;
 
     (void)backup_beside_profile(c, "owner.key", key);
     if (fnmatch(backup_name("*", 0, pattern), name, 0) != 0 ||
@@ -346,19 +347,20 @@ void backup_choice_retain(const struct cli *c, const struct backup_choice *b, js
         return;
     }
     if (cas_link_open_files(AT_FDCWD, &(struct cas_link_files){found.address, found.ca, key}, &cas,
-                            &unused) == OK) {
+                            &why) == OK) {
         /* Without "found", a CAS of release 0.4 would count this as an attempt. */
         const struct cas_link_ask ask = {
             "POST", "/v1/backup", json_pack("{s:i,s:s}", "found", 0, "verified", name), ANSWER_MS};
 
-        if (cas_link_call(&cas, &ask, &answer, &unused) == OK &&
-            field_is(answer, "verified", name)) {
+        if (cas_link_call(&cas, &ask, &answer, &why) == OK && field_is(answer, "verified", name)) {
             if (c->json) {
                 (void)json_object_set_new(object, "retained", json_true());
             } else {
                 cli_print("the schedule keeps this backup until a newer one is verified\n");
             }
         }
+    } else if (access(key, R_OK) == 0) {
+        cli_error("warning: the schedule was not told to keep this backup: %s", why.text);
     }
     json_decref(answer);
     cas_link_close(&cas);

@@ -3,6 +3,7 @@
 #include "admin/quorum.h"
 #include "cli/access/rotate.h"
 
+#include "admin/token.h"
 #include "cli/commands.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -23,6 +24,8 @@ static unsigned keys_named(const char *word)
 static const char *fault_of(const struct rotate *r, unsigned keys, const struct owner *o,
                             const char *out)
 {
+    const int choices = (r->next.source != NULL) + r->next.has_passphrase + r->wants_plain;
+
     if (keys == 0) {
         return "say which key: ca, owner, recovery or all; a client's is replaced by 'avocado "
                "client rotate NAME'";
@@ -32,6 +35,12 @@ static const char *fault_of(const struct rotate *r, unsigned keys, const struct 
     }
     if ((r->holders != NULL && (keys & RECOVERY) == 0) || (r->need != 0 && r->holders == NULL)) {
         return "--keys is for the recovery keys, and --need goes with it";
+    }
+    if (choices > 1 || (choices == 1 && (keys & OWNER) == 0)) {
+        return "--new-key, --passphrase and --no-passphrase are for the owner's key; give one";
+    }
+    if (out == NULL && keys != CA && o->files.key != NULL && token_is_uri(o->files.key)) {
+        return "with a URI as --owner-key, --out must name a folder for the new key's file";
     }
     if (out != NULL && (keys == CA || owner_folder(o) != NULL)) {
         return "--out is for new private keys, and goes with --owner-key: a cluster's folder needs "
@@ -48,6 +57,8 @@ static void find_files(struct rotate *r, const struct owner *o, const char *out)
     if (folder != NULL) {
         (void)snprintf(r->folder, sizeof(r->folder), "%s", folder);
         (void)snprintf(r->owner_key, sizeof(r->owner_key), "%s/owner.key", folder);
+    } else if (key != NULL && token_is_uri(key)) {
+        (void)snprintf(r->folder, sizeof(r->folder), ".");
     } else if (key != NULL) {
         (void)snprintf(r->folder, sizeof(r->folder), "%.*s", slash == NULL ? 1 : (int)(slash - key),
                        slash == NULL ? "." : key);
@@ -83,6 +94,10 @@ int cmd_rotate(struct cli *c, int argc, char **argv)
                     "public keys of the new recovery keys (default: one is made)"),
         {"need", "M", "how many of them a recovery needs", OPTION_NUMBER, &r.need, 1, HOLDERS_MAX,
          NULL},
+        TEXT_OPTION("new-key", "FILE|URI", &r.next.source,
+                    "the owner's next key, such as one in a PKCS #11 token"),
+        FLAG_OPTION("passphrase", &r.next.has_passphrase, "or make one with a new passphrase"),
+        FLAG_OPTION("no-passphrase", &r.wants_plain, "or make one in a plain file"),
         TEXT_OPTION("out", "FOLDER", &out, "for new key files (default: that of the owner's key)"),
         {0},
     };

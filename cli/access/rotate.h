@@ -5,6 +5,7 @@
 /* The parts of `avocado rotate`. Each can be interrupted anywhere and run again. */
 
 #include "admin/owner.h"
+#include "admin/owner_key.h"
 
 struct rotate {
     const struct cli *cli;
@@ -13,6 +14,8 @@ struct rotate {
     char owner_key[PATH_MAX]; /* where the owner's next key belongs */
     const char *holders;      /* --keys */
     uint64_t need;
+    struct owner_key_options next; /* --new-key and --passphrase */
+    bool wants_plain;              /* --no-passphrase */
     bool is_hurried;
     bool has_new_owner; /* An interrupted rotation of the owner's key was completed. */
     uint64_t until_ms;

@@ -6,8 +6,9 @@
 #include "cli/access/rotate.h"
 
 #include "admin/quorum.h"
-#include "admin/supervisor/machine/recover.h"
+#include "admin/supervisor/machine/machine.h"
 #include "common/level.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -15,6 +16,7 @@
 #include "trusted/evidence/evidence.h"
 #include "trusted/pki/pki_cert.h"
 #include "trusted/pki/pki_pem.h"
+#include "trusted/pki/wrap.h"
 
 #include <openssl/pem.h>
 
@@ -124,12 +126,19 @@ static enum err install_owner_key(struct rotate *r, struct explain *why)
 static enum err find_next_owner_key(struct rotate *r, struct explain *why)
 {
     char next[NAME_ROOM];
-    struct explain unused;
+    struct explain flaw;
     EVP_PKEY *key = NULL;
+    enum err err = owner_key_load_next(next_owner_key(r, next), &key, &flaw);
 
-    if (recover_read_key(next_owner_key(r, next), &key, &unused) != OK &&
-        recover_read_key(r->owner_key, &key, &unused) != OK) {
+    if (err == ERR_USAGE) {
+        err = owner_key_load_next(r->owner_key, &key, &flaw);
+    }
+    if (err == ERR_USAGE) {
         return ERR_POLICY;
+    }
+    if (err != OK) {
+        *why = flaw;
+        return err;
     }
     TRY(show_instead(r, key, why));
     return install_owner_key(r, why);
@@ -146,49 +155,97 @@ RESULT rotate_begin(struct rotate *r, struct explain *why)
     return err == ERR_POLICY ? find_next_owner_key(r, why) : err;
 }
 
-/* A key that is there stays: the CAS may yet carry out the order of an interrupted run. */
-static enum err make_owner_key(const struct rotate *r, json_t **ret_order, struct explain *why)
+/* Makes the key in owner.key.new the owner's. */
+static enum err switch_to_next(struct rotate *r, struct explain *why)
 {
-    char path[NAME_ROOM], *private = NULL, *public = NULL, *spki;
+    char path[NAME_ROOM], *spki;
     unsigned char *der = NULL;
+    struct explain refusal;
     EVP_PKEY *key = NULL;
-    enum err err = OK;
+    enum err err, found;
     int n;
 
-    if (access(next_owner_key(r, path), F_OK) != 0) {
-        TRY(wrap_make_key(&private, &public, why));
-        err = write_text(path, 0600, private, why);
-        free_secret(private);
-        free(public);
-    }
-    TRY(err == OK ? recover_read_key(path, &key, why) : err);
+    TRY(owner_key_load_next(next_owner_key(r, path), &key, why));
     n = i2d_PUBKEY(key, &der);
     spki = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
-    *ret_order = json_pack("{s:s}", "key", spki);
+    /* If an answer is lost, the repeated order is refused, but the new key is accepted. */
+    err = rotate_order(r, "/v1/owner", json_pack("{s:s}", "key", spki), &refusal);
     free(spki);
     OPENSSL_free(der);
     EVP_PKEY_free(key);
+    do {
+        found = find_next_owner_key(r, why);
+    } while (found == ERR_UNAVAILABLE && err != ERR_UNAVAILABLE && rotate_rest(r));
+    if (found == ERR_POLICY && err != OK) {
+        *why = refusal;
+    }
+    return found;
+}
+
+static bool has_choice(const struct rotate *r)
+{
+    return r->next.source != NULL || r->next.has_passphrase || r->wants_plain;
+}
+
+/* Unless an option says otherwise, the next key is protected like the present one. */
+static enum err prepare_next(struct rotate *r, struct new_owner_key *ret, struct explain *why)
+{
+    const enum owner_key_kind kind = owner_key_kind_of(r->cas.key);
+    const uint64_t began_ms = clock_now_ms();
+    struct owner_key_options o = r->next;
+    char path[NAME_ROOM];
+
+    if (!has_choice(r) && kind == OWNER_KEY_TOKEN) {
+        explain(why, "the owner's key is in a token; make another there and give --new-key URI, or "
+                     "move to a file with --passphrase or --no-passphrase");
+        return ERR_USAGE;
+    }
+    if (!has_choice(r) && kind == OWNER_KEY_ENCRYPTED) {
+        o = (struct owner_key_options){.has_passphrase = true, .sibling = r->cas.key};
+    }
+    o.is_next = true;
+    TRY(owner_key_prepare(&o, ret, why));
+    r->until_ms += clock_now_ms() - began_ms; /* Somebody may have been typing. */
+    if (owner_key_kind_of(ret->key) != OWNER_KEY_PLAIN && !machine_is_of_guests(r->folder) &&
+        access(in_folder(r, "cas/address", path), F_OK) == 0) {
+        explain(why,
+                "the supervisor in %.200s uses owner.key unattended, so it must be a plain "
+                "file; see docs/security/owner-key.md",
+                r->folder);
+        return ERR_USAGE;
+    }
     return OK;
+}
+
+/* The key of an interrupted run comes first, because the CAS may yet carry out that order. It
+ * suffices unless an option asks for a certain key. */
+static enum err replace_owner_key(struct rotate *r, struct new_owner_key *next, struct explain *why)
+{
+    char path[NAME_ROOM];
+    const bool is_pending = access(next_owner_key(r, path), F_OK) == 0;
+
+    if (!has_choice(r) && (is_pending || r->has_new_owner)) {
+        return is_pending ? switch_to_next(r, why) : OK;
+    }
+    TRY(prepare_next(r, next, why));
+    TRY(is_pending ? switch_to_next(r, why) : OK);
+    if (EVP_PKEY_eq(next->key, r->cas.key) == 1) {
+        return OK;
+    }
+    TRY(write_text(path, 0600, next->text, why));
+    return switch_to_next(r, why);
 }
 
 RESULT rotate_owner(struct rotate *r, struct explain *why)
 {
-    struct explain refusal;
-    json_t *order = NULL;
-    enum err err;
+    struct new_owner_key next = {0};
+    const enum err err = replace_owner_key(r, &next, why);
 
+    new_owner_key_free(&next);
+    TRY(err);
     if (!r->has_new_owner) {
-        TRY(make_owner_key(r, &order, why));
-        /* If an answer is lost, the repeated order is refused, but the new key is accepted. */
-        err = rotate_order(r, "/v1/owner", order, &refusal);
-        do {
-            enum err found = find_next_owner_key(r, why);
-
-            if (found != ERR_UNAVAILABLE || err == ERR_UNAVAILABLE || !rotate_rest(r)) {
-                *why = found == ERR_POLICY && err != OK ? refusal : *why;
-                TRY(found);
-            }
-        } while (!r->has_new_owner);
+        explain(why, "--new-key is the owner's key already, so nothing was replaced; name another");
+        return ERR_USAGE;
     }
     rotate_say(r, "The owner's key is replaced: %s. Replace its copies, which are refused.",
                r->owner_key);

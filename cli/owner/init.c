@@ -3,6 +3,7 @@
 #include "cli/owner/owner_home.h"
 
 #include "admin/gateways.h"
+#include "admin/owner_key.h"
 #include "admin/quorum.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
@@ -22,6 +23,7 @@ struct init {
     const char *dir, *machines, *kubernetes, *cas, *nodes, *accept, *software, *gateway, *holders;
     const char *zones, *backup_every, *backup_s3;
     uint64_t need;
+    struct owner_key_options key;
     struct found_wishes cluster;
     struct cluster first;
     char cas_list[LIST_MAX],
@@ -29,7 +31,8 @@ struct init {
     /* On the heap: */
     struct owner_rules rules;
     char *root_pem, *holders_pem, *policy, *settings;
-    char *owner_key, *owner_pub, *recovery_key, *recovery_pub;
+    struct new_owner_key owner;
+    char *recovery_key, *recovery_pub;
 };
 
 static const char *platform_of(const struct init *o)
@@ -313,8 +316,8 @@ static enum err write_folder(const struct init *o, struct explain *why)
     const size_t first_n = strcspn(o->cas, ",");
     const struct cluster_dir_file files[] = {
         file_of("machine.json", false, o->settings),
-        file_of("owner.key", true, o->owner_key),
-        file_of("owner.pub", false, o->owner_pub),
+        file_of("owner.key", true, o->owner.text),
+        file_of("owner.pub", false, o->owner.public_pem),
         file_of("recovery.key", true, o->recovery_key),
         file_of("recovery.pub", false, o->recovery_pub),
         file_of("holders.pub", false, o->holders == NULL ? o->recovery_pub : o->holders_pem),
@@ -383,6 +386,9 @@ static const char *misfit(const struct init *o)
     if (o->kubernetes != NULL && o->zones != NULL) {
         return "pods take their zones from Kubernetes; leave out --zones";
     }
+    if (o->key.source != NULL && o->key.has_passphrase) {
+        return "--passphrase is for a key that this command makes; --owner-key is taken as it is";
+    }
     if (o->backup_s3 != NULL && o->backup_every == NULL) {
         return "--backup-s3 has no effect without --backup-every, such as 1h";
     }
@@ -405,16 +411,21 @@ static enum err run(struct init *o, struct explain *why)
     }
     TRY(prepare_policy(o, why));
     TRY(o->holders == NULL ? OK : quorum_read_keys(o->holders, o->need, &o->holders_pem, why));
-    TRY(wrap_make_key(&o->owner_key, &o->owner_pub, why));
+    TRY(owner_key_prepare(&o->key, &o->owner, why));
     TRY(wrap_make_key(&o->recovery_key, &o->recovery_pub, why));
     TRY(make_settings(o, why));
-    return write_folder(o, why);
+    TRY(write_folder(o, why));
+    if (o->holders == NULL && owner_key_kind_of(o->owner.key) != OWNER_KEY_PLAIN) {
+        cli_error("note: %s/recovery.key has no passphrase, and can replace the owner's key; move "
+                  "it off this machine",
+                  o->dir);
+    }
+    return OK;
 }
 
 static void release(struct init *o)
 {
-    char *const texts[] = {o->root_pem,     o->holders_pem,  o->policy,
-                           o->settings,     o->owner_key,    o->owner_pub,
+    char *const texts[] = {o->root_pem,     o->holders_pem,  o->policy,    o->settings,
                            o->recovery_key, o->recovery_pub, o->rules.text};
 
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
@@ -423,6 +434,7 @@ static void release(struct init *o)
         }
         free(texts[i]);
     }
+    new_owner_key_free(&o->owner);
 }
 
 int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
@@ -446,6 +458,9 @@ int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
         TEXT_OPTION("backup-s3", "URL", &o.backup_s3, "s3://BUCKET/PREFIX (default: a folder)"),
         TEXT_OPTION("software", "FILE", &o.software,
                     "accept software evidence under this root: not protected"),
+        FLAG_OPTION("passphrase", &o.key.has_passphrase, "encrypt the owner's key"),
+        TEXT_OPTION("owner-key", "FILE|URI", &o.key.source,
+                    "take this key, such as one in a PKCS #11 token"),
         TEXT_OPTION("recovery-keys", "FILE", &o.holders,
                     "public keys that recover the CAS (default: D/recovery.pub)"),
         {"recovery-need", "M", "how many of them it takes", OPTION_NUMBER, &o.need, 1, HOLDERS_MAX,

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/owner/owner_home.h"
 
-#include "admin/supervisor/machine/recover.h"
+#include "admin/owner_key.h"
+#include "admin/supervisor/machine/machine.h"
 #include "admin/utf.h"
 #include "os/json_field.h"
 #include "os/replace.h"
@@ -68,7 +69,7 @@ RESULT owner_home_open(struct owner_home *g, const char *dir, struct explain *wh
     if (!field_flag(g->settings, "via")) { /* The owner may have edited the addresses. */
         (void)snprintf(g->address, sizeof(g->address), "%s", g->policy->guest[0]);
     }
-    TRY(recover_read_key(owner_home_path(dir, "owner.key", path), &g->cas.key, why));
+    TRY(owner_key_load(AT_FDCWD, owner_home_path(dir, "owner.key", path), &g->cas.key, why));
     return https_show_key(g->cas.key, &g->cas.cert, why);
 }
 

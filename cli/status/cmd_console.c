@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado console: the live state of a cluster as a page on loopback. It changes nothing. */
 #include "admin/cas_link.h"
+#include "admin/owner_key.h"
 #include "cli/commands.h"
 #include "cli/status/console/files.h"
 #include "cli/status/watch.h"
@@ -199,18 +200,25 @@ static int find_owner_key(const struct cli *c, struct console *k, const char *gi
     const char *path = k->watch.source.yaml, *slash = strrchr(path, '/');
 
     if (given != NULL) {
+        EVP_PKEY *key = NULL;
+        struct explain why;
+        const enum err err = owner_key_load(AT_FDCWD, given, &key, &why);
+
+        EVP_PKEY_free(key);
         (void)snprintf(k->owner_key, sizeof(k->owner_key), "%s", given);
-        return access(given, R_OK) == 0
-                   ? CLI_OK
-                   : cli_fail(c, CLI_USAGE, "USAGE", "--owner-key %s: %s", given, strerror(errno));
+        if (err != OK) {
+            return cli_fail(c, err == ERR_AUTH ? CLI_REFUSED : CLI_USAGE, err_name(err),
+                            "--owner-key: %s", why.text);
+        }
+        return CLI_OK;
     }
-    if (k->watch.source.owner_key[0] != '\0') {
+    if (source_owner_key(&k->watch.source) != NULL) {
         memcpy(k->owner_key, k->watch.source.owner_key, sizeof(k->owner_key));
         return CLI_OK;
     }
     (void)snprintf(k->owner_key, sizeof(k->owner_key), "%.*sowner.key",
                    slash == NULL ? 0 : (int)(slash - path + 1), path);
-    if (access(k->owner_key, R_OK) != 0) {
+    if (!owner_key_is_available(k->owner_key)) {
         k->owner_key[0] = '\0';
     }
     return CLI_OK;

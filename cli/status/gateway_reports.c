@@ -29,8 +29,7 @@ static enum err call_as_client(const struct cas_link *cas, const struct profile 
 static enum err fetch(const struct source *s, bool with_keys, json_t **ret, struct explain *why)
 {
     const char *path = with_keys ? "/v1/gateway-reports?keys=1" : "/v1/gateway-reports";
-    const struct cas_link_files files = {s->cas, s->ca,
-                                         s->owner_key[0] == '\0' ? NULL : s->owner_key};
+    const struct cas_link_files files = {s->cas, s->ca, source_owner_key(s)};
     struct cas_link cas;
     enum err err;
 

@@ -6,6 +6,7 @@
 #include "admin/durable.h"
 #include "admin/folder_space.h"
 #include "admin/owner_files.h"
+#include "admin/owner_key.h"
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/machine/machine.h"
 #include "cli/status/status_udp.h"
@@ -202,6 +203,11 @@ int source_needs_client(const struct cli *c, const struct source *s, const char 
         option, cas_name(s));
 }
 
+const char *source_owner_key(const struct source *s)
+{
+    return s->owner_key[0] != '\0' && owner_key_is_available(s->owner_key) ? s->owner_key : NULL;
+}
+
 void source_close(struct source *s)
 {
     avo_close(s->client);
@@ -375,8 +381,7 @@ static void drop_prefix(struct explain *why, const char *prefix)
 static void ask_cas(const struct source *s, uint32_t timeout_ms, struct survey *v)
 {
     const struct cas_link_ask ask = {"GET", "/v1/health", NULL, timeout_ms};
-    const struct cas_link_files files = {s->cas, s->ca,
-                                         s->owner_key[0] == '\0' ? NULL : s->owner_key};
+    const struct cas_link_files files = {s->cas, s->ca, source_owner_key(s)};
     const struct cas_link_files keyless = {s->cas, s->ca, NULL}; /* A key only adds figures. */
     struct cas_link cas;
 

@@ -37,6 +37,8 @@ void source_survey(struct source *s, const struct source_options *o, struct surv
 int source_health(const struct cli *c, const struct owner *o, json_t **ret);
 /* Fails a command that needs the nodes' own reports and has no client. Returns the exit code. */
 int source_needs_client(const struct cli *c, const struct source *s, const char *option);
+/* The path of the owner's key; NULL if there is none, or using it would need a prompt. */
+const char *source_owner_key(const struct source *s);
 void source_close(struct source *s);
 
 #endif
