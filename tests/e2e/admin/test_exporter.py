@@ -4,6 +4,7 @@
 import http.client
 import importlib.util
 import json
+import os
 import re
 import shutil
 import socket
@@ -25,8 +26,8 @@ ABSENT = re.compile(r"collateral|cas_backup_at")
 OF_OUTAGES = ("AvocadoClusterDown", "AvocadoDaemonDown")
 
 
-def exporter(yaml, port):
-    return running(BUILD / "avocado", "exporter", "--cluster", yaml, "--listen", port, "--interval", "500ms",
+def exporter(yaml, port, *options):
+    return running(BUILD / "avocado", "exporter", "--cluster", yaml, "--listen", port, "--interval", "500ms", *options,
                    stderr=subprocess.DEVNULL)
 
 
@@ -137,6 +138,15 @@ class Exporter(Case):
                 self.expect(run("avocado", "client", "revoke", "monitor", "--dir", c.dir), OK)
                 self.eventually("it says so", lambda: "\navocado_exporter_ok 0" in get(port, "/metrics")[1])
                 self.eventually("no old figure stays", lambda: not metric(port, "avocado_node_uptime_s"))
+
+    def test_a_stalled_survey_leaves_no_figures(self):
+        port = free_ports(1)
+        with Cluster(nodes=1) as c, exporter(yaml := self.add_client(c, "monitor", "status:"), port, "--timeout", 2):
+            self.eventually("it serves", lambda: metric(port, "avocado_up"))
+            os.mkfifo(c.base / "pipe")
+            (c.base / "pipe").rename(yaml.with_name("ca.crt"))  # Reading it blocks, as on a disk that hangs.
+            self.eventually("it is not ready", lambda: get(port, "/ready")[0] == 503)
+            self.assertEqual(re.findall(r"(?m)^avocado_(?!process_).*", get(port, "/metrics")[1]), ["avocado_exporter_ok 0"])
 
     def test_it_follows_the_members(self):
         port = free_ports(1)
