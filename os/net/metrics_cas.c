@@ -108,6 +108,9 @@ void metrics_cas(const struct metrics *m, json_t *health)
     if (attested != NULL) {
         metrics_gauge(m, "avocado_gateways_attested", count_flags(attested, "live"),
                       "Attested gateways whose polls reach the CAS.");
+        metrics_gauge(m, "avocado_cas_gateways_lagging",
+                      json_array_size(json_object_get(health, "gateways_lagging")),
+                      "Gateways that the nodes refuse for an old access list.");
     }
     print_roster(m, health);
     metrics_protection(m, health);

@@ -185,6 +185,13 @@ groups:
         annotations:
           summary: Only {{ $value }} of the cluster's gateways serve; avocado status says why.
 
+      - alert: AvocadoGatewayLagging
+        expr: avocado_cas_gateways_lagging > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The nodes refuse a gateway that has missed a change of access rights.
+
       - alert: AvocadoGatewayCommandsFail
         expr: >-
           rate(avocado_gateway_commands_unavailable_total[5m]) +

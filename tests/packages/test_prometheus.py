@@ -24,6 +24,7 @@ TROUBLES = {
     "GatewaySlow": {f'avocado_gateway_read_seconds_bucket{{le="{le}"}}': "0+9" for le in ("0.131072", "+Inf")},
     "NoGateway": {"avocado_cas_gateways": "3", "avocado_cas_gateways_serving": "0"},
     "GatewayDown": {"avocado_cas_gateways": "3", "avocado_cas_gateways_serving": "2"},
+    "GatewayLagging": {"avocado_cas_gateways_lagging": "1"},
     "GatewayFull": {"avocado_gateway_connections_refused_total": "0+1"},
     "GatewayClockWrong": {"avocado_gateway_clock_error_ms": "2000"},
     "GatewayOverloaded": {"avocado_gateway_commands_overloaded_total": "0+9"},
