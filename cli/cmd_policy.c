@@ -250,7 +250,7 @@ static int revoke_client(const struct policy *p, const char *name)
         return cli_fail(p->cli, CLI_USAGE, "USAGE",
                         "'%.80s' is no name of a client: " IDENTITY_NAME_RULE, name);
     }
-    a = ask(p, "POST", "/v1/revoke", json_pack("{s:s}", "name", name), &code);
+    a = ask(p, "POST", "/v1/revoke", json_pack("{s:s,s:b}", "name", name, "versions", true), &code);
     if (a != NULL) {
         client_confirm(&p->cas, name, a);
     }

@@ -356,6 +356,7 @@ void cas_on_revoke(struct cas_turn *t)
 {
     struct order o;
     bool was_known;
+    json_t *answer;
 
     if (!begin(t, &o)) {
         return;
@@ -364,8 +365,13 @@ void cas_on_revoke(struct cas_turn *t)
     if (was_known || t->c->policy->clients_n == 0) {
         (void)json_object_set_new(t->body, "force", json_true());
     }
-    if (o.record.is_revoked || (revoke_name(&o) && commit(&o, "revoke"))) {
-        answer_order(t, json_pack("{s:s,s:O*}", "revoked", o.name, "unused",
-                                  was_known ? NULL : json_true()));
+    if (!o.record.is_revoked && !(revoke_name(&o) && commit(&o, "revoke"))) {
+        return;
+    }
+    answer = json_pack("{s:s,s:O*}", "revoked", o.name, "unused", was_known ? NULL : json_true());
+    if (field_flag(t->body, "versions")) {
+        answer_order(t, answer);
+    } else {
+        cas_answer(t, 200, answer);
     }
 }
