@@ -82,6 +82,26 @@ static bool is_unhealthy(const json_t *health, int64_t node, struct explain *why
     return false;
 }
 
+static bool has_refused_firmware(const json_t *health, struct explain *why)
+{
+    const json_t *each;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "firmware"), i, each)
+    {
+        /* A LAS stays registered for a while after its machine was removed. */
+        if (field_is(each, "state", "refused") && !field_flag(each, "emergency") &&
+            !field_is(each, "role", "las")) {
+            explain(why,
+                    "%s would have to attest again, and the policy refuses its firmware; "
+                    "update that first, or see 'avocado owner emergency'",
+                    field_text(each, "name"));
+            return true;
+        }
+    }
+    return false;
+}
+
 enum stop_obstacle stop_rule(const json_t *health, int64_t node, unsigned considered,
                              struct explain *why)
 {
@@ -108,6 +128,11 @@ enum stop_obstacle stop_rule(const json_t *health, int64_t node, unsigned consid
         field_number(health, "cas_voters_live") < field_number(health, "cas_voters")) {
         explain(why, "a member of the CAS is away");
         return STOP_CAS_DEGRADED;
+    }
+    /* A single machine may stop, because that is how it gets new firmware. */
+    if ((considered & STOP_FIRMWARE) != 0 && node == STOP_ANY_NODE &&
+        has_refused_firmware(health, why)) {
+        return STOP_FIRMWARE;
     }
     return STOP_ALLOWED;
 }

@@ -19,7 +19,8 @@ enum stop_obstacle {
     STOP_UNHEALTHY = 1 << 1,    /* Another replica is missing, or may be. This passes by itself. */
     STOP_FEW_REPLICAS = 1 << 2, /* Even a healthy cluster has no majority without the node. */
     STOP_CAS_DEGRADED = 1 << 3, /* A member of the CAS does not answer. */
-    STOP_ALL_OBSTACLES = (1 << 4) - 1,
+    STOP_FIRMWARE = 1 << 4,     /* Some program could not attest again. */
+    STOP_ALL_OBSTACLES = (1 << 5) - 1,
 };
 
 /* Asks about each node in turn, as for a rolling restart. Nobody watches each step of that, so it

@@ -254,7 +254,7 @@ bool rollout_cas_runs(const struct rollout *r)
 /* The callers check the CAS themselves, because the pod that is to stop may be its member. */
 static RESULT check_members(const struct rollout *r, struct explain *why)
 {
-    const unsigned considered = STOP_LOST_KEYS | STOP_UNHEALTHY | STOP_FEW_REPLICAS;
+    const unsigned considered = STOP_LOST_KEYS | STOP_UNHEALTHY | STOP_FEW_REPLICAS | STOP_FIRMWARE;
     struct explain reason;
     const enum stop_obstacle obstacle = stop_rule(r->health, STOP_ANY_NODE, considered, &reason);
 

@@ -169,7 +169,7 @@ static bool check_settings(struct roll *r)
                          "this cluster was started with --restart no: a node that ends does not "
                          "come back");
     }
-    return check_lasting(r, STOP_FEW_REPLICAS);
+    return check_lasting(r, STOP_FEW_REPLICAS | STOP_FIRMWARE);
 }
 
 bool roll_check(struct roll *r)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado rotate: replaces the cluster's long-lived keys while it serves. */
 #include "admin/quorum.h"
+#include "admin/stop_rule.h"
 #include "cli/access/rotate.h"
 
 #include "admin/token.h"
@@ -70,6 +71,10 @@ static void find_files(struct rotate *r, const struct owner *o, const char *out)
 static enum err run(struct rotate *r, unsigned keys, struct explain *why)
 {
     TRY(rotate_begin(r, why));
+    /* Members of the CAS get a new root key, and gateways a new CA, only for new evidence. */
+    if (keys != OWNER && stop_rule(r->state, STOP_ANY_NODE, STOP_FIRMWARE, why) != STOP_ALLOWED) {
+        return ERR_POLICY;
+    }
     TRY((keys & RECOVERY) != 0 ? rotate_check_recovery(r, why) : OK);
     TRY((keys & OWNER) != 0 ? rotate_owner(r, why) : OK);
     TRY((keys & RECOVERY) != 0 ? rotate_recovery(r, why) : OK);

@@ -289,11 +289,11 @@ groups:
           summary: A scheduled backup cannot be taken, stored or checked.
 
       - alert: AvocadoCasDegraded
-        expr: avocado_cas_voters_live < avocado_cas_voters or avocado_cas_has_quorum == 0
+        expr: avocado_cas_voters_live < avocado_cas_voters or avocado_cas_voters == 2 or avocado_cas_has_quorum == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A member of the CAS is silent, or has no quorum.
+          summary: A member of the CAS is silent or was removed, or it has no quorum.
 
       - alert: AvocadoDiskRefused
         expr: avocado_cas_disks_refused > 0

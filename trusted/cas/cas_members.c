@@ -174,6 +174,7 @@ static json_t *standing_json(struct cas *c)
     cas_level_describe(c, o);
     cas_limits_describe(c, o);
     cas_seats_describe(c, o);
+    (void)cas_roster_describe(c, o);
     cas_describe_state(c, &reach, o);
     if (lacks_voter && register_health(r) == REGISTER_HEALTH_WHOLE) {
         (void)json_object_set(o, "health", json_object_get(o, "state"));

@@ -65,6 +65,9 @@ class Roster(SiteCase):
         self.expect(s.owner("client", "add", "web", "--prefix", "web:", "--password"), OK)
         self.expect(s.owner("owner", "accept", s.rules), OK, "FIRMWARE REFUSED")
         self.expect(self.verify("--allow-emergency"), REFUSED, "OutOfDate")
+        self.expect(s.owner("rotate", "all"), REFUSED, "would have to attest again")
+        self.expect(run("avocado", "restart", "--cas", s.cas[0], "--ca", s.laptop / "ca.crt", "--owner-key", s.laptop / "owner.key"),
+                    REFUSED, "would have to attest again")
         s.stop("cas2")
         s.boot_cas(2)
         self.says("cas2", "OutOfDate")

@@ -105,7 +105,7 @@ static bool has_las(const struct cas *c, const char *name)
 {
     for (const struct cas_las *las = c->las; las < c->las + c->las_n; las++) {
         if (strcmp(las->name, name) == 0) {
-            return las->until_s >= c->clock.time_s;
+            return las->until_s >= c->clock.time_s && !cas_is_revoked(c, name);
         }
     }
     return false;
