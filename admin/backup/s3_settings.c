@@ -2,6 +2,7 @@
 #include "admin/backup/s3_settings.h"
 
 #include "admin/backup/s3_text.h"
+#include "admin/utf.h"
 #include "os/slurp.h"
 
 #include <errno.h>
@@ -13,12 +14,15 @@
 
 enum { FILE_MAX = 32 << 10 };
 
+static const char blanks[] = " \t";
+
 const char *s3_setting_name(enum s3_setting setting)
 {
     static const char *const names[S3_SETTINGS] = {
         [S3_CREDENTIALS_DIR] = "AVOCADO_S3_CREDENTIALS_DIR",
         [S3_ENDPOINT] = "AWS_ENDPOINT_URL",
         [S3_REGION] = "AWS_REGION",
+        [S3_DEFAULT_REGION] = "AWS_DEFAULT_REGION",
         [S3_CA_BUNDLE] = "AWS_CA_BUNDLE",
         [S3_ACCESS_KEY] = "AWS_ACCESS_KEY_ID",
         [S3_SECRET_KEY] = "AWS_SECRET_ACCESS_KEY",
@@ -34,17 +38,83 @@ const char *s3_setting_name(enum s3_setting setting)
     return names[setting];
 }
 
-/* Finds a line NAME=VALUE, which may begin with "export". NULL: there is none. */
+/* Finds the last line NAME=VALUE, which may begin with "export". NULL: there is none. */
 static const char *find_in_file(const char *text, const char *name)
 {
-    for (; *text != '\0'; text += strcspn(text, "\n")) {
+    const char *value = NULL;
+
+    for (; *text != '\0'; text += strcspn(text, "\r\n")) {
         text += strspn(text, " \t\r\n");
-        text += strncmp(text, "export ", strlen("export ")) == 0 ? strlen("export ") : 0;
-        if (strncmp(text, name, strlen(name)) == 0 && text[strlen(name)] == '=') {
-            return text + strlen(name) + 1;
+        if (strncmp(text, "export", strlen("export")) == 0) {
+            text += strlen("export");
+            text += strspn(text, blanks);
+        }
+        if (strncmp(text, name, strlen(name)) == 0) {
+            text += strlen(name);
+            text += strspn(text, blanks);
+            value = *text == '=' ? text + 1 : value;
         }
     }
-    return NULL;
+    return value;
+}
+
+/* Copies the first line without its quotes, the blanks around it, and a comment after a blank. */
+static bool copy_value(const char *line, char to[static S3_SETTING_MAX])
+{
+    const char *begin = line + strspn(line, blanks), *end = begin + strcspn(begin, "\r\n");
+
+    if (*begin == '"' || *begin == '\'') {
+        const char *close = memrchr(begin, *begin, (size_t)(end - begin));
+
+        /* A comment may have quotes too. */
+        for (const char *at = close - 1; at > begin; at--) {
+            if (*at == *begin && strchr(blanks, at[1]) != NULL &&
+                at[1 + strspn(at + 1, blanks)] == '#') {
+                close = at;
+            }
+        }
+        if (close != begin) {
+            return s3_copy_printable(to, S3_SETTING_MAX, begin + 1, (size_t)(close - begin - 1));
+        }
+    }
+    for (const char *at = begin; at < end; at++) {
+        if (*at == '#' && at > line && strchr(blanks, at[-1]) != NULL) {
+            end = at;
+        }
+    }
+    while (end > begin && strchr(blanks, end[-1]) != NULL) {
+        end--;
+    }
+    return s3_copy_printable(to, S3_SETTING_MAX, begin, (size_t)(end - begin));
+}
+
+/* Reads text as editors save it. *ret is on the heap, or NULL if there is no such file. */
+static enum err read_text(const char *path, char **ret, struct explain *why)
+{
+    uint8_t *text = NULL;
+    struct explain flaw = {"it has zero bytes; save it as UTF-8"};
+    size_t n = 0;
+    const enum slurp_result result = slurp_at(AT_FDCWD, path, FILE_MAX, &text, &n);
+
+    *ret = NULL;
+    if (result == SLURP_TOO_BIG) {
+        explain(why, "%.300s has more than %d bytes; is it the right file?", path, FILE_MAX);
+        return ERR_USAGE;
+    }
+    if (result == SLURP_FAILED && errno == ENOENT) {
+        return OK;
+    }
+    if (result == SLURP_FAILED) {
+        explain(why, "%.300s: %s; make it readable for this user", path, strerror(errno));
+        return ERR_USAGE;
+    }
+    if (utf_decode(&text, &n, &flaw) != OK || strlen((char *)text) != n) {
+        explain(why, "%.300s: %s", path, flaw.text);
+        free(text);
+        return ERR_USAGE;
+    }
+    *ret = (char *)text;
+    return OK;
 }
 
 /* `file` is the text of the settings file, or NULL for the environment. The two are never mixed,
@@ -54,22 +124,17 @@ static enum err read_one(struct s3_settings *s, enum s3_setting i, const char *f
 {
     const char *name = s3_setting_name(i), *dir = s->text[S3_CREDENTIALS_DIR];
     const char *value = file != NULL ? find_in_file(file, name) : getenv(name);
-    char path[S3_SETTING_MAX + 64], own[S3_SETTING_MAX + 4];
-    size_t n, quotes;
+    char path[S3_SETTING_MAX + 64], *own = NULL;
+    bool is_valid;
 
     if (i != S3_CREDENTIALS_DIR && dir[0] != '\0') {
         (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
-        if (slurp_into(AT_FDCWD, path, own, sizeof(own)) >= 0) {
-            value = own;
-        } else if (errno != ENOENT) {
-            explain(why, "%.300s: %s; make it readable for this user", path, strerror(errno));
-            return ERR_USAGE;
-        }
+        TRY(read_text(path, &own, why));
+        value = own != NULL ? own : value;
     }
-    value = value != NULL ? value : "";
-    n = strcspn(value, "\r\n");
-    quotes = n > 1 && strchr("\"'", value[0]) != NULL && value[n - 1] == value[0];
-    if (!s3_copy_printable(s->text[i], S3_SETTING_MAX, value + quotes, n - 2 * quotes)) {
+    is_valid = copy_value(value != NULL ? value : "", s->text[i]);
+    free(own);
+    if (!is_valid) {
         explain(why, "%s must be printable ASCII, and shorter than %d bytes", name, S3_SETTING_MAX);
         return ERR_USAGE;
     }
@@ -136,16 +201,15 @@ static enum err complete_sts(struct s3_settings *s, struct explain *why)
 RESULT s3_settings_read(const char *path, struct s3_settings *ret, struct explain *why)
 {
     const char *dir = ret->text[S3_CREDENTIALS_DIR];
-    char file[FILE_MAX];
-    const bool has_file = slurp_into(AT_FDCWD, path, file, sizeof(file)) >= 0;
+    char *file = NULL;
+    enum err err = read_text(path, &file, why);
+    const bool has_file = file != NULL;
 
-    if (!has_file && errno != ENOENT) {
-        explain(why, "%s: %s", path, strerror(errno));
-        return ERR_USAGE;
+    for (enum s3_setting i = 0; err == OK && i < S3_SETTINGS; i++) {
+        err = read_one(ret, i, file, why);
     }
-    for (enum s3_setting i = 0; i < S3_SETTINGS; i++) {
-        TRY(read_one(ret, i, has_file ? file : NULL, why));
-    }
+    free(file);
+    TRY(err);
     if (find_missing(ret) != S3_SETTINGS) {
         explain(why, "S3 needs a valid %s; set it in %s%s%s%.200s",
                 s3_setting_name(find_missing(ret)), path,
@@ -153,6 +217,7 @@ RESULT s3_settings_read(const char *path, struct s3_settings *ret, struct explai
                 dir[0] == '\0' ? "" : ", or as a file in ", dir);
         return ERR_USAGE;
     }
+    set_default(ret, S3_REGION, ret->text[S3_DEFAULT_REGION]);
     set_default(ret, S3_REGION, "us-east-1");
     if (strpbrk(ret->text[S3_REGION], "/?#@:, ") != NULL) {
         explain(why, "AWS_REGION must be the name of a region, such as eu-west-1");

@@ -13,6 +13,7 @@ enum s3_setting {
     S3_CREDENTIALS_DIR, /* It comes first, because its files override the others. */
     S3_ENDPOINT,
     S3_REGION,
+    S3_DEFAULT_REGION,
     S3_CA_BUNDLE,
     S3_ACCESS_KEY,
     S3_SECRET_KEY,
