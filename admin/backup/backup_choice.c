@@ -2,6 +2,7 @@
 #include "admin/backup/backup_choice.h"
 
 #include "admin/backup/backup_scan.h"
+#include "admin/backup/backup_shrink.h"
 #include "admin/backup/s3_backups.h"
 #include "admin/backup/scratch.h"
 #include "admin/owner_files.h"
@@ -154,11 +155,15 @@ static enum err try_entry(struct search *s, const struct backup_entry *e, struct
 static void note_choice(const struct search *s, const struct backup_list *l, size_t chosen)
 {
     const struct backup_entry *e = &l->entry[chosen];
+    const char *larger = backup_shrink_predecessor(l, chosen, time(NULL));
     json_t *report = json_pack("{s:O}", "passed_over", s->passed_over);
 
     cli_json_bytes(report, "backup", e->name, strlen(e->name));
     if (e->version[0] != '\0') {
         (void)json_object_set_new(report, "hidden_version", json_string(e->version));
+    }
+    if (larger != NULL) {
+        cli_json_bytes(report, "before_shrink", larger, strlen(larger));
     }
     for (const struct backup_entry *older = e; older < l->entry + l->n; older++) {
         if (!backup_names_share_series(older->name, e->name)) {
@@ -300,6 +305,11 @@ void backup_choice_describe(const struct cli *c, const struct backup_choice *b, 
     if (json_array_size(passed) > PASSED_SHOWN) {
         cli_print("passed over %zu more, which --json lists\n",
                   json_array_size(passed) - PASSED_SHOWN);
+    }
+    if (!field_is(b->report, "before_shrink", "")) {
+        cli_print("IT IS LESS THAN HALF AS LARGE AS %s; "
+                  "if keys were deleted by mistake, restore that one\n",
+                  field_text(b->report, "before_shrink"));
     }
     if (!field_is(b->report, "earlier_series", "")) {
         cli_print("the last one from before a loss, or of another cluster, is %s\n",

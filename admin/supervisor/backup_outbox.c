@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/backup_outbox.h"
 
+#include "admin/backup/backup_shrink.h"
 #include "admin/backup/backup_take.h"
 #include "admin/backup/s3_backups.h"
 #include "os/json_field.h"
@@ -26,6 +27,7 @@ static const char state_file[] = BACKUP_OUTBOX "/state.json", note_file[] = BACK
 struct delivery {
     const json_t *order;
     struct s3_folder bucket;
+    char *before_shrink; /* of the outbox */
 };
 
 static enum err fail_file(const char *path, struct explain *why)
@@ -104,7 +106,7 @@ static void save(const struct backup_outbox *o)
 
 void backup_outbox_open(json_t *order, struct backup_outbox *ret)
 {
-    *ret = (struct backup_outbox){order, json_load_file(state_file, 0, NULL)};
+    *ret = (struct backup_outbox){.order = order, .state = json_load_file(state_file, 0, NULL)};
     if (!json_is_object(ret->state)) {
         json_decref(ret->state);
         ret->state = json_object();
@@ -263,6 +265,8 @@ static enum err remove_one(struct delivery *v, enum destination d, const char *n
 static enum err remove_old(struct delivery *v, enum destination d, const struct retention *r,
                            const struct backup_list *l, struct explain *why)
 {
+    const time_t now = field_number(v->order, "at");
+    const char *larger;
     size_t at = 0, refusals = 0;
     enum err err = OK;
 
@@ -273,13 +277,17 @@ static enum err remove_old(struct delivery *v, enum destination d, const struct 
         explain(why, "%s is not listed with its %" PRIu64 " bytes", r->newest, r->bytes);
         return ERR_NOT_FOUND;
     }
+    larger = backup_shrink_predecessor(l, at, now);
+    if (larger != NULL) {
+        (void)snprintf(v->before_shrink, BACKUP_NAME_MAX, "%s", larger);
+    }
     at += field_unsigned(v->order, "keep");
     for (size_t i = l->n; i-- > at && refusals < REFUSALS_MAX && err != ERR_UNAVAILABLE;) {
         const char *name = l->entry[i].name;
         struct explain reason;
 
         if (strcmp(name, r->last) != 0 && !field_is(v->order, "verified", name) &&
-            (err = remove_one(v, d, name, &reason)) != OK) {
+            !backup_shrink_spares(l, i, now) && (err = remove_one(v, d, name, &reason)) != OK) {
             *why = reason;
             refusals++;
         }
@@ -348,7 +356,7 @@ int64_t backup_outbox_deliver(struct backup_outbox *o, json_t *failures)
 {
     const json_t *taken = json_object_get(o->state, "order");
     struct retention r = {.bytes = field_unsigned(o->state, "bytes")};
-    struct delivery v = {.order = o->order};
+    struct delivery v = {.order = o->order, .before_shrink = o->before_shrink};
     const bool is_new = json_object_size(failures) == 0;
 
     (void)name_of(taken, "at", r.newest);

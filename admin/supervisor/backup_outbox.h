@@ -17,6 +17,8 @@ struct backup_outbox {
     /* "order" and "bytes" of the newest backup, and for each destination the names that it lacks,
      * the newest first. */
     json_t *state;
+    /* After a delivery: a kept backup that is far larger than the newest (BAK-17), or empty. */
+    char before_shrink[BACKUP_NAME_MAX];
 };
 
 void backup_outbox_open(json_t *order, struct backup_outbox *ret);

@@ -297,9 +297,10 @@ static enum err follow_order(const struct cas_link *cas, struct backup_job *j, j
     backup_outbox_close(&outbox);
     if (json_object_size(failures) == 0) {
         json_decref(failures);
-        return tell_cas(
-            cas, json_pack("{s:I,s:s}", "taken", (json_int_t)at, "s3", field_text(order, "s3")),
-            NULL, why);
+        return tell_cas(cas,
+                        json_pack("{s:I,s:s,s:s}", "taken", (json_int_t)at, "before_shrink",
+                                  outbox.before_shrink, "s3", field_text(order, "s3")),
+                        NULL, why);
     }
     if (err == OK) {
         explain_failures(failures, why);

@@ -420,6 +420,12 @@ static void add_backups(json_t *list, const json_t *health)
                     : field_text(f, "error"));
         }
     }
+    if (!field_is(health, "backup_before_shrink", "")) {
+        add(list, "BACKUP SHRANK", warning, NULL,
+            "the last backup is less than half as large as %s. If keys were deleted by mistake, "
+            "restore that one; it is kept for 7 days after the deletion.",
+            field_text(health, "backup_before_shrink"));
+    }
     if (!field_is(health, "backup_obstacle", "")) {
         add(list, "NO BACKUPS", warning, NULL, "%s.", field_text(health, "backup_obstacle"));
     } else if (field_flag(health, "backup_missing")) {

@@ -1,4 +1,4 @@
-foreach name : ['activity', 'backup', 'cluster_dir', 'incarnation', 'live_filter', 'node_process', 'owners_policy', 'policy_edit',
+foreach name : ['activity', 'backup', 'backup_shrink', 'cluster_dir', 'incarnation', 'live_filter', 'node_process', 'owners_policy', 'policy_edit',
         'rollout', 'room', 'snapshot_queue', 'stop_rule']
     test('admin-' + name, executable('test_' + name, 'test_@0@.c'.format(name),
         dependencies: [admin_dep, check_dep, cmocka]), suite: 'unit')

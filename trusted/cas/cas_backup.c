@@ -111,11 +111,13 @@ static void answer_order(struct cas_turn *t)
 /* False: the answer is given. */
 static bool store_last(struct cas_turn *t, uint64_t at_s, const char *verified)
 {
+    const char *larger = t->c->cluster.level >= LEVEL_0_6 ? t->c->backup_before_shrink : "";
     struct cas_batch b;
 
     cas_batch_start(t->c, &b);
     cas_batch_put(&b, "backup", "last",
-                  json_pack("{s:I,s:s*}", "at", (json_int_t)at_s, "verified",
+                  json_pack("{s:I,s:s*,s:s*}", "at", (json_int_t)at_s, "before_shrink",
+                            larger[0] == '\0' ? NULL : larger, "verified",
                             verified[0] == '\0' ? NULL : verified));
     return cas_commit(t, &b);
 }
@@ -200,6 +202,15 @@ void cas_on_backup_reader(struct cas_turn *t)
     json_decref(body);
 }
 
+/* BAK-17. A host chooses this name, and status shows it. */
+static void note_shrink(struct cas *c, const char *name)
+{
+    const bool is_name = strspn(name, "0123456789abcdefghijklmnopqrstuvwxyzTZ-.") == strlen(name);
+
+    (void)snprintf(c->backup_before_shrink, sizeof(c->backup_before_shrink), "%s",
+                   is_name ? name : "");
+}
+
 /* The schedule tells nothing of the data, so the supervisor of a CAS may follow it. */
 void cas_on_backup(struct cas_turn *t)
 {
@@ -240,6 +251,7 @@ void cas_on_backup(struct cas_turn *t)
         return;
     }
     at = (uint64_t)at > c->clock.time_s ? (json_int_t)c->clock.time_s : at;
+    note_shrink(c, field_text(t->body, "before_shrink"));
     if (store_last(t, (uint64_t)at, c->backup_verified)) {
         c->backup_at_s = (uint64_t)at;
         c->backup_seen_s = c->clock.steady_s;
@@ -293,6 +305,9 @@ void cas_backup_describe(const struct cas_turn *t, bool is_owner, json_t *to)
     describe_failures(t, is_owner, is_unchecked, to);
     if (obstacle(c) != NULL) {
         (void)json_object_set_new(to, "backup_obstacle", json_string(obstacle(c)));
+    }
+    if (c->backup_before_shrink[0] != '\0') {
+        (void)json_object_set_new(to, "backup_before_shrink", json_string(c->backup_before_shrink));
     }
     if (c->backup_broken != 0) {
         field_set_unsigned(to, "backup_broken", c->backup_broken);

@@ -129,7 +129,8 @@ struct cas {
     uint64_t backup_at_s, backup_tried_s; /* clock.time_s; only the first is stored */
     uint64_t backup_seen_s; /* clock.steady_s when the last one was found in place; not stored */
     uint64_t backup_broken; /* objects that the last attempt has found broken; not stored */
-    char backup_verified[CAS_BACKUP_NAME_MAX]; /* BAK-15; stored with backup_at_s */
+    char backup_verified[CAS_BACKUP_NAME_MAX];      /* BAK-15; stored with backup_at_s */
+    char backup_before_shrink[CAS_BACKUP_NAME_MAX]; /* BAK-17; likewise */
     struct cas_backup_failure backup_failures[CAS_BACKUP_STEPS]; /* not stored */
     uint8_t owner_hash[EVIDENCE_KEY_HASH_LEN];
     uint32_t las_n;

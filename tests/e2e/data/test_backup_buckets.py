@@ -195,6 +195,38 @@ class Destinations(BucketCase):
         self.expect(self.take(), OK)
         self.assertNotIn(verified, os.listdir(self.folder) + self.s3.names(self.bucket))
 
+    def test_retention_spares_the_backup_from_before_a_flush(self):
+        self.schedule(folder=str(self.folder), keep=1)
+        self.fill(1)
+        self.take_newer()
+        full = max(os.listdir(self.folder))
+        self.expect(self.c.avocado("del", "--prefix", "", "--yes"), OK)
+        self.take_newer()
+        self.expect(self.c.avocado("restore", "--rehearse", self.folder), OK, f"HALF AS LARGE AS {full}")
+        self.take_newer()
+        self.take_newer()
+        self.assertIn(full, set(os.listdir(self.folder)) & set(self.s3.names(self.bucket)))
+        self.expect(self.c.avocado("status"), OK, "BACKUP SHRANK", full)
+        self.expect(self.c.avocado("restore", self.url), OK, "0 records", full)
+        self.expect(self.c.avocado("restore", f"{self.url}/{full}"), OK)
+        self.take_newer()
+        self.assertNotIn(b"SHRANK", self.c.avocado("status").stdout)
+
+    def test_settings_are_read_as_people_save_them(self):
+        self.schedule()
+        self.expect(self.take(), OK)
+        file = self.c.dir / "s3.env"
+        pairs = [line.split("=", 1) for line in file.read_text().split()]
+        for form, encoding in (("{0}={1}\r\n", "utf-8-sig"), ("{0}={1}\r\n", "utf-16"), ("{0} = {1} \t\n", "utf-8"),
+                               ("{0}={1}  # new\n", "utf-8"), ("export  {0}='{1}' # it's new\n", "utf-8"),
+                               ("{0}=old\n#{0}=older\n{0}={1}\n", "utf-8")):
+            with self.subTest(form=form, encoding=encoding):
+                file.write_bytes("".join(form.format(*pair) for pair in pairs).encode(encoding))
+                self.expect(self.verify(), OK)
+        file.write_text(file.read_text() + "AWS_REGION=\nAWS_DEFAULT_REGION=eu-north-1\n")
+        self.verify()
+        self.assertTrue(any("/eu-north-1/" in r.headers["Authorization"] for r in self.s3.requests))
+
     def test_an_upload_that_gets_lost_removes_no_older_backup(self):
         self.schedule(keep=1)
         self.expect(self.take(), OK)

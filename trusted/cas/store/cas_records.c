@@ -229,6 +229,8 @@ static enum err read_one(struct load *l, const struct cas_row *row, json_t *j)
         l->c->backup_at_s = (uint64_t)field_number(j, "at");
         (void)snprintf(l->c->backup_verified, sizeof(l->c->backup_verified), "%s",
                        field_text(j, "verified"));
+        (void)snprintf(l->c->backup_before_shrink, sizeof(l->c->backup_before_shrink), "%s",
+                       field_text(j, "before_shrink"));
         return OK;
     }
     if (strcmp(row->table, "disks") == 0) {
