@@ -14,7 +14,6 @@ enum {
     ID_BYTES = 12,
     ID_SIZE = 2 * ID_BYTES + 1,
     REMOVED_MAX = 4,   /* with each attestation: more than it adds */
-    LIVE_S = 10,       /* Gateways ask every 2 s, and a request may take 5 s. */
     ROTATION_STEPS = 3 /* add, switch, retire */
 };
 
@@ -34,12 +33,6 @@ static bool counts(const struct cas *c, const json_t *row)
 {
     return c->clock.time_s <= field_unsigned(row, "until") &&
            c->ca_step.n < field_unsigned(row, "ca_ends");
-}
-
-static bool is_live(const struct cas *c, const json_t *row)
-{
-    return json_object_get(row, "heard") != NULL &&
-           c->clock.steady_s <= field_unsigned(row, "heard") + LIVE_S;
 }
 
 static bool have_same(const json_t *a, const json_t *b, const char *key)
@@ -129,7 +122,7 @@ static const char *find_predecessor(const struct cas *c, const char *previous, c
     json_object_foreach(c->gateways, id, row)
     {
         if (have_same(row, next, "host") && have_same(row, next, "tee") &&
-            (strcmp(id, previous) == 0 || (found == NULL && !is_live(c, row)))) {
+            (strcmp(id, previous) == 0 || (found == NULL && !cas_gateways_is_live(c, row)))) {
             found = id;
         }
     }
@@ -177,20 +170,6 @@ uint64_t cas_gateways_attested_until(const struct cas *c, const json_t *row)
     return stands ? until_s : 0;
 }
 
-bool cas_gateways_have(const struct cas *c, uint64_t acl_version)
-{
-    const char *id;
-    json_t *row;
-
-    json_object_foreach(c->gateways, id, row)
-    {
-        if (is_live(c, row) && field_unsigned(row, "acl") < acl_version) {
-            return false;
-        }
-    }
-    return true;
-}
-
 void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous, struct cas_batch *b)
 {
     struct cas *c = t->c;
@@ -225,11 +204,6 @@ void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous, 
     store(c, b, id, row);
     json_decref(row);
     cas_roster_add(c, CAS_ROLE_GATEWAY, id, host, t->record, b);
-}
-
-bool cas_gateways_is_live(const struct cas *c, const char *id)
-{
-    return is_live(c, json_object_get(c->gateways, id));
 }
 
 const char *cas_gateways_refusal(const struct cas_turn *t)
@@ -275,7 +249,7 @@ void cas_gateways_describe_node(const struct cas *c, const struct cluster_member
     }
     json_object_foreach(c->gateways, id, row)
     {
-        if (field_is(row, "host", m->address) && is_live(c, row)) {
+        if (field_is(row, "host", m->address) && cas_gateways_is_live(c, row)) {
             state = "serving";
         }
     }
@@ -293,9 +267,9 @@ void cas_gateways_describe(const struct cas *c, json_t *to)
     {
         if (counts(c, row)) {
             const struct cas_tee tee = cas_tee_read(row);
-            json_t *entry =
-                json_pack("{s:s,s:s,s:b,s:I}", "id", id, "host", field_text(row, "host"), "live",
-                          is_live(c, row), "until", (json_int_t)field_number(row, "until"));
+            json_t *entry = json_pack("{s:s,s:s,s:b,s:I}", "id", id, "host",
+                                      field_text(row, "host"), "live", cas_gateways_is_live(c, row),
+                                      "until", (json_int_t)field_number(row, "until"));
 
             cas_tee_describe(&tee, entry);
             (void)json_array_append_new(list, entry);

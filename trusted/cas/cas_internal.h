@@ -448,7 +448,7 @@ bool cas_gateways_have(const struct cas *c, uint64_t acl_version);
 void cas_gateways_hear(struct cas_turn *t);
 /* The row of the attested gateway that asks, or NULL. */
 json_t *cas_gateways_find(const struct cas_turn *t);
-bool cas_gateways_is_live(const struct cas *c, const char *id);
+bool cas_gateways_is_live(const struct cas *c, const json_t *row);
 /* ROS-7: why the policy no longer accepts the gateway that asks, or NULL. */
 const char *cas_gateways_refusal(const struct cas_turn *t);
 bool cas_gateways_read(struct cas *c, const char *id, json_t *row);

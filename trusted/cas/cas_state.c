@@ -6,6 +6,7 @@
 #include <string.h>
 
 enum { SIGNATURE_MAX = 80 };
+enum { GATEWAY_LIVE_S = 10 }; /* Gateways ask every 2 s, and a request may take 5 s. */
 
 RESULT cas_sign_cluster(const struct pki_pair *ca, const struct cluster *cluster, char **ret_yaml,
                         char **ret_signature, struct explain *why)
@@ -132,4 +133,24 @@ const struct cas_machine *cas_machine_of_key(const struct cas_turn *t)
         }
     }
     return NULL;
+}
+
+bool cas_gateways_is_live(const struct cas *c, const json_t *row)
+{
+    return json_object_get(row, "heard") != NULL &&
+           c->clock.steady_s <= field_unsigned(row, "heard") + GATEWAY_LIVE_S;
+}
+
+bool cas_gateways_have(const struct cas *c, uint64_t acl_version)
+{
+    const char *id;
+    json_t *row;
+
+    json_object_foreach(c->gateways, id, row)
+    {
+        if (cas_gateways_is_live(c, row) && field_unsigned(row, "acl") < acl_version) {
+            return false;
+        }
+    }
+    return true;
 }

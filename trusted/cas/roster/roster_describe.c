@@ -61,7 +61,8 @@ static bool has_access(const struct cas *c, const json_t *row)
 /* A gateway stays listed long after it has stopped, and its firmware then matters to nobody. */
 static bool is_expected_to_run(const struct cas *c, const json_t *row)
 {
-    return roster_role(row) != CAS_ROLE_GATEWAY || cas_gateways_is_live(c, field_text(row, "key"));
+    return roster_role(row) != CAS_ROLE_GATEWAY ||
+           cas_gateways_is_live(c, json_object_get(c->gateways, field_text(row, "key")));
 }
 
 static int add_firmware(const struct cas *c, json_t *list, const json_t *row, json_t *finding)
