@@ -67,7 +67,9 @@ def main() -> int:
     except KeyboardInterrupt:
         run.stop()
         print("\nscripts/test: interrupted; --resume continues with the stages that have not passed", file=sys.stderr)
-        return 130
+        # The threads of stages may still be printing, on which a normal exit of Python aborts.
+        sys.stdout.flush()
+        os._exit(130)
     if is_strict:
         skips.fail_required(run.finished)
     covered = omitted + [job.stage for job in run.finished]
