@@ -247,7 +247,7 @@ static void await_expulsions(const struct cli *c, const struct cas_link *cas, st
         (void)fflush(stdout);
     }
     o->health = json_incref(o->answer);
-    while (count_unfit(o->health) > 0 && clock_now_ms() < deadline_ms) {
+    do {
         struct explain why; /* An expelled leader interrupts the CAS for a moment. */
         json_t *health = NULL;
 
@@ -256,7 +256,7 @@ static void await_expulsions(const struct cli *c, const struct cas_link *cas, st
             json_decref(o->health);
             o->health = health;
         }
-    }
+    } while (count_unfit(o->health) > 0 && clock_now_ms() < deadline_ms);
 }
 
 static void print_outcome(const struct outcome *o)
@@ -264,8 +264,8 @@ static void print_outcome(const struct outcome *o)
     const json_t *entry;
     size_t i;
 
-    if (json_object_get(o->answer, "unfit") == NULL) {
-        cli_print("A CAS before release 0.6 checks programs only when they next start.\n");
+    if (json_object_get(o->health, "unfit") == NULL) {
+        cli_print("The CAS does not say which programs run; see 'avocado status'.\n");
     } else if (count_unfit(o->answer) > 0 && count_unfit(o->health) == 0) {
         cli_print("All of them have lost their access.\n");
     }

@@ -106,6 +106,22 @@ void cas_on_config(struct cas_turn *t)
     }
 }
 
+/* ROS-9. Empty lists are left out, so that the usual answer stays that of earlier releases. */
+static void add_findings(struct cas *c, json_t *answer)
+{
+    json_t *findings = json_object(), *list;
+    const char *name;
+
+    (void)cas_roster_describe(c, findings);
+    json_object_foreach(findings, name, list)
+    {
+        if (json_array_size(list) > 0) {
+            (void)json_object_set(answer, name, list);
+        }
+    }
+    json_decref(findings);
+}
+
 /* Takes `next` over, with a text of its own, and commits `reg` with it. */
 static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char *text,
                          const char *is_new, struct config_register *reg)
@@ -143,7 +159,7 @@ static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char
     cas_answer(
         t, 200,
         json_pack("{s:I,s:s*}", "policy", (json_int_t)next->version, "at_restart", at_restart));
-    (void)cas_roster_describe(c, t->to->body);
+    add_findings(c, t->to->body);
 }
 
 void cas_on_policy(struct cas_turn *t)
