@@ -58,34 +58,30 @@ static const char *find_in_file(const char *text, const char *name)
     return value;
 }
 
-/* Copies the first line without its quotes, the blanks around it, and a comment after a blank. */
+/* Whether the line has only blanks from here on, or a comment after a blank. */
+static bool ends_value(const char *at)
+{
+    const size_t n = strspn(at, blanks);
+
+    return strcspn(at + n, n == 0 ? "\r\n" : "\r\n#") == 0;
+}
+
+/* Copies the first line without its quotes, the blanks around it, and its comment. */
 static bool copy_value(const char *line, char to[static S3_SETTING_MAX])
 {
-    const char *begin = line + strspn(line, blanks), *end = begin + strcspn(begin, "\r\n");
+    const char *begin = ends_value(line) ? "" : line + strspn(line, blanks);
+    const size_t length = strcspn(begin, "\r\n");
+    size_t n = 0;
 
-    if (*begin == '"' || *begin == '\'') {
-        const char *close = memrchr(begin, *begin, (size_t)(end - begin));
-
-        /* A comment may have quotes too. */
-        for (const char *at = close - 1; at > begin; at--) {
-            if (*at == *begin && strchr(blanks, at[1]) != NULL &&
-                at[1 + strspn(at + 1, blanks)] == '#') {
-                close = at;
-            }
-        }
-        if (close != begin) {
-            return s3_copy_printable(to, S3_SETTING_MAX, begin + 1, (size_t)(close - begin - 1));
+    for (size_t close = 1; strspn(begin, "\"'") > 0 && close < length; close++) {
+        if (strncmp(begin + close, begin, 1) == 0 && ends_value(begin + close + 1)) {
+            return s3_copy_printable(to, S3_SETTING_MAX, begin + 1, close - 1);
         }
     }
-    for (const char *at = begin; at < end; at++) {
-        if (*at == '#' && at > line && strchr(blanks, at[-1]) != NULL) {
-            end = at;
-        }
+    while (!ends_value(begin + n)) {
+        n++;
     }
-    while (end > begin && strchr(blanks, end[-1]) != NULL) {
-        end--;
-    }
-    return s3_copy_printable(to, S3_SETTING_MAX, begin, (size_t)(end - begin));
+    return s3_copy_printable(to, S3_SETTING_MAX, begin, n);
 }
 
 /* Reads text as editors save it. *ret is on the heap, or NULL if there is no such file. */
