@@ -244,6 +244,12 @@ static int run_elsewhere(struct upgrade *u, const struct owner *o, const struct 
         return cli_fail(r->cli, CLI_USAGE, "USAGE",
                         "on several machines, name the former programs with --back --to FOLDER");
     }
+    if (w->to != NULL && !w->no_wait && r->dir != NULL && machine_is_of_guests(r->dir) &&
+        machine_has_node_gateways(r->dir)) {
+        return cli_fail(r->cli, CLI_REFUSED, "POLICY",
+                        "this cluster admits programs by a list of measurements, and not by a "
+                        "folder; use 'avocado owner upgrade LIST'");
+    }
     if (r->dir == NULL || cluster_dir_probe(r->dir) == CLUSTER_DIR_PRESENT) {
         int code = roll_open_remote(r, o);
 

@@ -78,6 +78,7 @@ class ConfidentialCase(Deployment):
     """The procedure of docs/operate/confidential.md: under gramine-direct if that is in PATH, or else its stand-in."""
 
     cas_members = 3
+    is_durable = True
 
     def tool(self, host, *words):
         return host.run("env", *STAND_IN, *words, timeout=SLOW_S)
@@ -100,6 +101,9 @@ class ConfidentialCase(Deployment):
             page = page.replace(f"192.0.2.{number}", host.ip)
         (_, init), (who, host_line), (_, bootstrap) = re.findall(r"(?m)^(you|each)\$ +(.*)", page)
         self.assertEqual(who, "each")
+        self.assertIn("--durable", init)
+        if not self.is_durable:
+            init = init.replace("--durable", "")
         self.owner.output("avocado", "attest", "found", "sw")
         self.make_bundle("bundle")
         shutil.copy(self.owner.dir / "bundle.txt", self.owner.dir / "measurements.txt")

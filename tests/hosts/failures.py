@@ -52,7 +52,7 @@ class Failures:
     def new_replica_on(self, host):
         known = []
         self.eventually("the CAS answers", lambda: known.append(self.incarnation(host)) or known[-1])
-        yield
+        yield known[-1]
         self.eventually("a new replica joins", lambda: self.incarnation(host) > known[-1], SLOW_S)
         self.serves()
 
@@ -64,10 +64,11 @@ class Failures:
         """Each loses power as soon as the cluster is healthy."""
         with self.restarts_only(hosts):
             for host in hosts:
-                with self.new_replica_on(host):
+                with self.new_replica_on(host) as former:
                     host.power_off()
                     host.boot()
-                    self.expect(self.start(host), OK)
+                    self.expect(self.start(host), OK, "votes")
+                    self.assertNotEqual(self.incarnation(host), former, "the command spoke of the dead replica")
 
     def slow_start(self, host):
         """The replica stops in order, and its successor is paused as soon as it has left the supervisor's code."""

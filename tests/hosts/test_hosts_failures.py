@@ -48,4 +48,4 @@ class Software(Cases, SoftwareCase):
 
 @HOSTS
 class Confidential(Cases, ConfidentialCase):
-    pass
+    is_durable = False

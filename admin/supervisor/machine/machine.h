@@ -182,6 +182,8 @@ bool machine_is_listed(const struct machine *m);
 bool machine_has_address(const char *host, const char *given);
 /* What machine_enroll is for other machines. After OK the replica may start. */
 RESULT machine_find_place(struct machine *m, struct explain *why);
+/* As machine_in_health, but NULL while the entry describes a replica that has ended here. */
+const json_t *machine_replica_in_health(const struct machine *m, const json_t *health);
 /* As machine_cas_announce and machine_node_announce, but waiting for the owner is a success. */
 RESULT machine_listed_cas_announce(const struct machine *m, struct explain *why);
 RESULT machine_listed_node_announce(const struct machine *m, struct explain *why);

@@ -57,11 +57,17 @@ RESULT machine_switch_bundle(struct machine *m, const char *next, struct explain
 static bool is_same_bundle(const char *given, const char *stored)
 {
     char path[PATH_MAX];
+    ssize_t target_n;
 
     if (realpath(given, path) != NULL) {
         return strcmp(path, stored) == 0;
     }
-    (void)snprintf(path, sizeof(path), "%s", given);
+    target_n = readlink(given, path, sizeof(path) - 1);
+    if (target_n > 0) {
+        path[target_n] = '\0';
+    } else {
+        (void)snprintf(path, sizeof(path), "%s", given);
+    }
     for (size_t n = strlen(path); n > 0 && path[n - 1] == '/'; n--) {
         path[n - 1] = '\0';
     }

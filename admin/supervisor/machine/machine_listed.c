@@ -6,6 +6,7 @@
  */
 #include "admin/supervisor/machine/machine.h"
 
+#include "common/decimal.h"
 #include "os/address.h"
 #include "os/json_field.h"
 #include "os/net/probe.h"
@@ -13,6 +14,8 @@
 #include "trusted/config/explain.h"
 
 #include <stdlib.h>
+
+static const char ended_file[] = "run/ended-incarnation";
 
 bool machine_is_listed(const struct machine *m)
 {
@@ -156,6 +159,31 @@ static enum err find_own_node(struct machine *m, const json_t *health, struct ex
     return machine_save(m, why);
 }
 
+/* The CAS takes seconds to miss a replica. Until then its successor must not count as ready. */
+static void note_ended_replica(const struct machine *m, const json_t *node)
+{
+    char text[24];
+    const int n =
+        snprintf(text, sizeof(text), "%lld\n",
+                 field_flag(node, "joined") ? (long long)field_number(node, "incarnation") : 0);
+
+    if (node_process_peek(m->fd, machine_number(m)).state != NODE_ALIVE) {
+        (void)!machine_write(m, ended_file, text, (size_t)n, &(struct explain){{0}});
+    }
+}
+
+const json_t *machine_replica_in_health(const struct machine *m, const json_t *health)
+{
+    const json_t *node = machine_in_health(m, health);
+    char ended[24];
+
+    if (slurp_into(m->fd, ended_file, ended, sizeof(ended)) > 0 &&
+        decimal_after(ended, "") == field_unsigned(node, "incarnation")) {
+        return NULL;
+    }
+    return node;
+}
+
 RESULT machine_find_place(struct machine *m, struct explain *why)
 {
     json_t *health = NULL;
@@ -173,6 +201,7 @@ RESULT machine_find_place(struct machine *m, struct explain *why)
             err = find_own_node(m, health, why);
         }
         incarnation_note_predecessor(&m->incarnation, machine_in_health(m, health));
+        note_ended_replica(m, machine_in_health(m, health));
     }
     json_decref(health);
     /* A replica waits for the CAS by itself, and meanwhile offers its disk to a recovery. */

@@ -337,7 +337,7 @@ RESULT machine_node_announce(const struct machine *m, struct explain *why)
     char last[256];
 
     TRY(machine_health(m, &health, why));
-    node = machine_in_health(m, health);
+    node = machine_replica_in_health(m, health);
     if (field_number(health, "vacancies") > 0) {
         print_node(m, health, "is registered, and will start automatically");
     } else if (runs && field_flag(node, "live") && !field_flag(node, "copying") &&

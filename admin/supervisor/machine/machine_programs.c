@@ -174,6 +174,7 @@ RESULT machine_programs_step(struct supervision *v, void *machine, struct explai
     struct machine *m = machine;
     struct machine_programs *p = &m->programs;
     json_t *answer = NULL;
+    uint64_t began_ms;
     enum err err;
 
     if (p->run[0] == '\0') {
@@ -182,6 +183,7 @@ RESULT machine_programs_step(struct supervision *v, void *machine, struct explai
     if (clock_now_ms() < p->ask_at_ms || machine_number(m) == 0) {
         return OK;
     }
+    began_ms = clock_now_ms();
     err = report(m, &answer, why); /* other duties say so if the CAS is away */
     if (err == OK) {
         m->gateway.is_known = true;
@@ -193,6 +195,9 @@ RESULT machine_programs_step(struct supervision *v, void *machine, struct explai
         p->is_awaited = true;
     }
     p->ask_at_ms = clock_now_ms() + (p->is_awaited || !m->gateway.is_known ? SOON_MS : CALM_MS);
+    if (err != OK && clock_now_ms() - began_ms > SOON_MS) { /* The CAS may be overloaded. */
+        p->ask_at_ms = clock_now_ms() + CALM_MS;
+    }
     p->trouble.text[0] = '\0';
     if (json_object_get(answer, "check") != NULL) {
         answer_check(m, json_object_get(answer, "check"));

@@ -37,7 +37,7 @@ bool machine_is_ready(const struct machine *m, struct explain *why)
     if (machine_health(m, &health, why) != OK) {
         return false;
     }
-    node = machine_in_health(m, health);
+    node = machine_replica_in_health(m, health);
     ready = runs && ((m->is_cas && machine_seat(m, health) != NULL) || field_flag(node, "ready") ||
                      (field_flag(node, "live") && !field_flag(node, "copying") &&
                       !field_is(node, "role", "voter") && field_is(health, "state", "whole")));
