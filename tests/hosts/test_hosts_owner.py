@@ -5,10 +5,12 @@ import json
 import os
 import shutil
 import socket
+import time
 
 from cluster import OK, REFUSED, USAGE
 from deployments import SLOW_S, STAND_IN, ConfidentialCase
 from failures import Failures
+from firmware import demote
 from hosts import HOSTS, LONG
 
 
@@ -40,6 +42,7 @@ class Refusals(OwnerCase):
         owner.sh("cat bundle.txt new.txt >both.txt; sed s/software:// new.txt >real.txt; grep -v gateway new.txt >part.txt")
         for name in "both.txt", "real.txt", "part.txt":
             self.expect(self.owner_upgrade(name), USAGE, "exactly one emulated")
+        self.expect(owner.avocado("upgrade", "--to", self.switch.dir / "next"), REFUSED, "avocado owner upgrade")
         new = owner.dir / "new"
         c.sh(f"mount -t tmpfs none {new}")
         self.expect(self.owner_upgrade("new.txt"), REFUSED, f"node 3 at {c.ip}", "put the new one there")
@@ -75,7 +78,8 @@ class Upgrades(OwnerCase):
         self.stage_next_bundle()
         with self.restarts_only(self.hosts):
             with owner.start("sh", "-c", "echo $$ >upgrade.pid; exec avocado owner upgrade new.txt") as first:
-                self.assertTrue(any(f"node 2 at {b.ip} restarts" in line.decode() for line in first.stdout))
+                if not any(f"node 2 at {b.ip} restarts" in line.decode() for line in first.stdout):
+                    self.fail(first.stderr.read())
                 owner.sh("kill -KILL $(cat upgrade.pid)")
             self.expect(self.owner_upgrade("new.txt", "--hold"), OK, f"node 1 at {a.ip} runs these programs already")
         self.assertEqual((self.old_programs_in_policy(), self.members()["level_held"]), ([], True))
@@ -89,3 +93,39 @@ class Upgrades(OwnerCase):
         self.expect(self.tool(owner, "avocado", "restart"), OK, "all 4 nodes are restarted")
         self.assertIsNone(unit.poll())
         self.writer.check()
+
+
+@HOSTS
+class FirstYear(OwnerCase):
+    def demotion(self):
+        demote(self.owner.dir / "sw")
+        with self.restarts_only():
+            added = self.owner.output("avocado", "client", "add", "web", "--prefix", "web:", "--password", "--json")
+            self.web_password = json.loads(added)["password"]
+            self.eventually("status names the firmware", lambda: b"FIRMWARE REFUSED" in self.owner.avocado("status").stdout)
+            self.expect(self.owner.avocado("restart"), REFUSED, "avocado owner emergency")
+            self.expect(self.owner.avocado("owner", "emergency", "--for", "7d", "--reason", "no new firmware yet"), OK)
+
+    def revocation(self):
+        def logins():
+            return [self.redis(host, "auth", "web", self.web_password) == "OK" for host in self.hosts[1:]]
+
+        with self.restarts_only():
+            self.assertEqual(logins(), [True] * 3)
+            self.expect(self.owner.avocado("client", "revoke", "web"), OK)
+            self.eventually("no gateway takes the password", lambda: not any(logins()), 10)
+
+    @LONG
+    def test_long_no_acknowledged_write_is_lost(self):
+        self.machines(3)
+        self.begin("--backup-every", "1m")
+        phases = {"rolling reboot": lambda: self.reset(*self.hosts[1:]), "demotion": self.demotion,
+                  "upgrade": self.rolling_upgrade, "revocation": self.revocation, "more memory": self.more_memory}
+        self.addCleanup(self.writer.report)
+        for name, phase in phases.items():
+            self.writer.phase = name
+            phase()
+        self.writer.check()
+        ended = time.time()
+        self.eventually("the new bundle takes a backup", lambda: self.health().get("backup_at", 0) > ended - 60, SLOW_S)
+        print("under", "Gramine's stand-in" if STAND_IN else "gramine-direct", end=" ")
