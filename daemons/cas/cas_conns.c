@@ -30,6 +30,7 @@ struct conn {
 
 struct cas_conns {
     struct evconnlistener *listener; /* evhttp's; NULL once it may be gone */
+    struct event *resume;            /* enables the listener in the next turn of the loop */
     struct conn *oldest, *newest;
     unsigned n;
     bool is_full; /* nobody is accepted */
@@ -113,6 +114,26 @@ static bool keep(struct cas_conns *c, struct event_base *base, struct buffereven
     return true;
 }
 
+static void on_resume(evutil_socket_t fd, short what, void *arg)
+{
+    const struct cas_conns *c = arg;
+
+    (void)fd;
+    (void)what;
+    if (!c->is_full) {
+        (void)evconnlistener_enable(c->listener);
+    }
+}
+
+/* Without a leader all clients reconnect again and again. If one turn of the loop took all their
+ * handshakes, the votes on the members' open connections would come too late to elect one. */
+static void accept_no_more_this_turn(const struct cas_conns *c)
+{
+    if (evtimer_add(c->resume, &(struct timeval){0}) == 0) {
+        (void)evconnlistener_disable(c->listener);
+    }
+}
+
 struct bufferevent *cas_conns_add(struct cas_conns *c, struct event_base *base, SSL *tls)
 {
     struct bufferevent *b =
@@ -128,6 +149,7 @@ struct bufferevent *cas_conns_add(struct cas_conns *c, struct event_base *base, 
         return NULL;
     }
     bufferevent_openssl_set_allow_dirty_shutdown(b, 1);
+    accept_no_more_this_turn(c);
     if (c->n >= CAS_CONNS_MAX && evconnlistener_disable(c->listener) == 0) {
         c->is_full = true;
         end(c->oldest);
@@ -184,9 +206,11 @@ RESULT cas_conns_open(struct evhttp *http, struct event_base *base, const char *
         free(c);
         return ERR_UNAVAILABLE;
     }
-    if (evhttp_bind_listener(http, c->listener) == NULL) {
+    c->resume = evtimer_new(base, on_resume, c);
+    if (c->resume == NULL || evhttp_bind_listener(http, c->listener) == NULL) {
         explain(why, "out of memory");
         evconnlistener_free(c->listener);
+        cas_conns_stop(c);
         free(c);
         return ERR_UNAVAILABLE;
     }
@@ -196,7 +220,9 @@ RESULT cas_conns_open(struct evhttp *http, struct event_base *base, const char *
 
 void cas_conns_stop(struct cas_conns *c)
 {
-    if (c != NULL) {
+    if (c != NULL && c->resume != NULL) {
+        event_free(c->resume);
+        c->resume = NULL;
         c->listener = NULL;
     }
 }

@@ -8,6 +8,7 @@
 #include <openssl/pem.h>
 
 #include <stdlib.h>
+#include <sys/socket.h>
 
 enum { CERTIFICATES_MAX = 8 << 10 };
 
@@ -19,6 +20,14 @@ static int take_any(int preverified, X509_STORE_CTX *ctx)
     return 1;
 }
 
+/* An overloaded CAS would otherwise spend all its time on clients that have timed out. */
+static bool has_hung_up(const SSL *tls)
+{
+    char next;
+
+    return recv(SSL_get_fd(tls), &next, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
+}
+
 /* CAS-68: browsers and curl name a host or a protocol in their hello. Our programs name neither,
  * and
  * would refuse a certificate with a host name in it (CTL-1). */
@@ -28,6 +37,10 @@ static int on_hello(SSL *tls, int *alert, void *arg)
     const unsigned char *p;
     size_t n;
 
+    if (has_hung_up(tls)) {
+        *alert = SSL_AD_HANDSHAKE_FAILURE;
+        return SSL_CLIENT_HELLO_ERROR;
+    }
     if (t->named != NULL && SSL_get_SSL_CTX(tls) == t->ctx &&
         (SSL_client_hello_get0_ext(tls, TLSEXT_TYPE_server_name, &p, &n) == 1 ||
          SSL_client_hello_get0_ext(tls, TLSEXT_TYPE_application_layer_protocol_negotiation, &p,
