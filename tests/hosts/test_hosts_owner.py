@@ -86,7 +86,7 @@ class Upgrades(OwnerCase):
 
         shutil.move(owner.dir / "bundle", owner.dir / "former")
         self.expect(self.tool(a, "avocado", "down"), OK)
-        self.expect(self.start(a), OK, f"upgraded this machine to the bundle {owner.dir}/new", "votes")
+        self.expect(self.start(a), OK, f"upgraded this machine to the bundle {owner.dir}/new", "Node 1 ")
         self.assertEqual(json.loads(self.expect(self.owner_upgrade("bundle.txt", "--json"), OK).stdout)["status"], "OK")
         for member in self.members()["members"]:
             self.assertIn(f"{member['program']}  avocadod\n", (owner.dir / "bundle.txt").read_text())
