@@ -107,11 +107,16 @@ class Job:
         return [{"name": t.id(), "result": "ERROR", "stdout": why, "duration": 0} for t in self.tests]
 
 
+def weight(tests):
+    """A cluster on several machines has about twice the processes of another test, and its CAS holds elections."""
+    return 1.5 if tests[0].id().startswith("test_hosts_") else 1
+
+
 def run_side_by_side(tests, jobs):
     waiting = [list(group) for _, group in itertools.groupby(tests, type)]
     running, lines = {}, []
     while waiting or running:
-        while waiting and len(running) < jobs:
+        while waiting and sum(weight(job.tests) for job in running.values()) < jobs:
             job = Job(waiting.pop(0))
             running[job.process.sentinel] = job
         for ended in multiprocessing.connection.wait(running):
