@@ -33,6 +33,8 @@ static uint32_t level_of(const struct run *r, enum peer_ask_kind kind)
     case PEER_SPREAD:
     case PEER_FETCH:
         return LEVEL_0_5;
+    case PEER_COPY_DIFF:
+        return LEVEL_0_6;
     case PEER_QUERY:
     case PEER_READ:
     case PEER_APPLY:

@@ -124,6 +124,9 @@ struct replica_report {
     uint64_t epoch;
     bool votes, copying, copied;        /* in some group; in some; all that copies is done */
     uint64_t copied_keys, copied_bytes; /* taken over so far */
+    uint64_t reused_keys;               /* those of copied_keys that its disk had (DUR-30) */
+    uint64_t compared_keys;             /* as in struct copy, of all copies so far */
+    uint64_t finished_keys;             /* its keys, counting those of a copy by its progress */
     enum err copy_err;                  /* why copying stands still */
     /* Bit = group: here, and as a voter; here, and copied from a majority in `epoch`; wanted here,
      * and not complete. */

@@ -54,7 +54,7 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
     }
     if (group >= GROUPS_MAX || m == NULL ||
         (m->value.n > r->value_max && !m->headed && m->kind != PEER_VERDICT &&
-         m->kind != PEER_PREPARE && m->kind != PEER_COPY_RANGE && !peer_ask_is_batch(m->kind)) ||
+         m->kind != PEER_PREPARE && !peer_ask_is_copy(m->kind) && !peer_ask_is_batch(m->kind)) ||
         (to->bundle != NULL && !bundle_takes(m->kind))) {
         r->requests_refused++;
         refuse(r, to, ERR_MALFORMED);

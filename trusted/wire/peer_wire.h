@@ -41,6 +41,7 @@
  *   STAGE    kind 27 | tag 16 | body (commit_wire.h)    STG-2; the commit's tag must be above this
  *   SPREAD   kind 28 | flags u8 | tag 16 | body         STG-8; DECIDES: the asker has applied it
  *   FETCH    kind 29 | the same as READ
+ *   COPY_DIFF kind 30 | as COPY_RANGE, with fingerprints for its list (copy_diff_wire.h)
  *
  *   answers
  *   TAG      kind 1 | tag 16                                        to QUERY; to OFFER: no, this
@@ -99,7 +100,8 @@ enum peer_ask_kind {
     PEER_APPLY_PATCH,
     PEER_STAGE, /* From LEVEL_0_5 on. This and the next are of several keys. */
     PEER_SPREAD,
-    PEER_FETCH, /* Like READ, but it passes holds and is no vote (STG-8). */
+    PEER_FETCH,     /* Like READ, but it passes holds and is no vote (STG-8). */
+    PEER_COPY_DIFF, /* from LEVEL_0_6 on */
 };
 
 enum peer_answer_kind {
@@ -136,7 +138,7 @@ static inline bool peer_ask_is_batch(enum peer_ask_kind kind)
 
 static inline bool peer_ask_is_copy(enum peer_ask_kind kind)
 {
-    return kind >= PEER_COPY && kind <= PEER_COPY_RANGE;
+    return (kind >= PEER_COPY && kind <= PEER_COPY_RANGE) || kind == PEER_COPY_DIFF;
 }
 
 /* From LEVEL_0_3 on, in the kind: what the answer rests on must be on the disk first (DUR-20). */
