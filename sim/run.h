@@ -120,7 +120,7 @@ struct swarm {
     bool paged;            /* The same with a paged index and spare memory (paged.h). */
     uint32_t failing_site; /* The n-th allocation site that is reached fails (allocations.h). */
     bool is_cache;         /* Stores are full and paged from the start (cache.h). */
-    bool bad_disks;        /* Disks fill and stall (disks.h). */
+    uint8_t bad_disks;     /* enum disk_faults (disks.h) */
     bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
     bool outages;          /* Whole zones are lost (outage.h). */
     bool upgrades;         /* Members are of different releases (releases.h). */

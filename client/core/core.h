@@ -250,6 +250,7 @@ enum core_plant {
     CORE_PLANT_COUNT_ONE_REPLICA,
     CORE_PLANT_SENDS_LATE,
     CORE_PLANT_TIMERS_FIRST,
+    CORE_PLANT_WAITS_FOR_DISK,
 };
 void core_plant(struct core *c, unsigned plants);
 

@@ -11,6 +11,8 @@
 void abd_stages_forbid_until(struct abd *a, uint64_t at_ns);
 /* Whether a commit is staged here, or is not known to be applied at a majority. */
 bool abd_stages_are_open(const struct abd *a);
+/* For how long the oldest of them has been open, or 0. */
+uint64_t abd_stages_oldest_ms(const struct abd *a, uint64_t now_ns);
 /* STG-10: whether that holds for a commit of an earlier configuration. */
 bool abd_stages_stop_copies(const struct abd *a);
 

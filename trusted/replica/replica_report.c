@@ -111,6 +111,8 @@ static void add_group(struct replica_report *ret, const struct replica_group *g)
     uint64_t bit = UINT64_C(1) << g->number;
 
     add_abd(&ret->abd, g);
+    /* Only a single group stages commits. */
+    ret->abd.oldest_stage_ms += abd_stages_oldest_ms(g->abd, g->replica->now_ns);
     if (g->store != g->replica->store) {
         add_store(&ret->store, g);
     }

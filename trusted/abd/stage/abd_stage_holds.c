@@ -115,6 +115,13 @@ bool abd_stages_are_open(const struct abd *a)
     return a->once.stages.oldest != NULL;
 }
 
+uint64_t abd_stages_oldest_ms(const struct abd *a, uint64_t now_ns)
+{
+    const struct abd_stage *oldest = (struct abd_stage *)a->once.stages.oldest;
+
+    return oldest == NULL ? 0 : (now_ns - oldest->staged_ns) / ABD_MS;
+}
+
 uint64_t abd_stages_unapplied_bytes(const struct abd *a, uint64_t overhead)
 {
     uint64_t sum = 0;
