@@ -68,6 +68,7 @@ enum {
     ROW(PEER_CLOCK, TAG, 0, 0)                                                                     \
     ROW(PEER_COPY_NOTES, TAG | KEY, 0, 0)                                                          \
     ROW(PEER_COPY_RANGE, TAG | KEY | BODY, 0, 0)                                                   \
+    ROW(PEER_COPY_DIFF, TAG | KEY | BODY, 0, 0)                                                    \
     ROW(PEER_COPY, TAG | KEY, 0, 0)                                                                \
     ROW(PEER_COPY_ABSENT, TAG | KEY, 0, 0)                                                         \
     ROW(PEER_COPY_GC, TAG | KEY, 0, 0)
@@ -135,7 +136,7 @@ static bool cursor_is_legal(const struct peer_ask *m)
     if (m->key.n == 0) {
         return tag_is_zero(m->tag) || m->kind == PEER_COPY_NOTES;
     }
-    return m->kind == PEER_COPY || m->kind == PEER_COPY_RANGE ||
+    return m->kind == PEER_COPY || m->kind == PEER_COPY_RANGE || m->kind == PEER_COPY_DIFF ||
            (m->kind == PEER_COPY_ABSENT && tag_is_zero(m->tag));
 }
 
