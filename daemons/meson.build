@@ -19,6 +19,7 @@ avocadod_lib = static_library('avocadod', files(
     'replica/disk_files.c',
     'replica/disk_health.c',
     'replica/disk_marks.c',
+    'replica/disk_writer.c',
     'replica/join.c',
     'replica/leave.c',
     'replica/mesh.c',

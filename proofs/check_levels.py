@@ -15,6 +15,7 @@ from pathlib import Path
 SOURCE = Path(__file__).resolve().with_name(sys.argv[1] if len(sys.argv) > 1 else "levels.pml")
 MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_DUE", "WRITES_BLIND", "WITNESS"],
              "busy.pml": ["ANY_PROOF", "LEFT_TO_FAILED", "PASSES_FIRST", "PASSES_OTHER_KEY", "WITNESS"],
+             "held.pml": ["RELEASES_ALL", "READS_EARLY", "ONE_FILTER", "SKIPS_RUNNING", "WITNESS"],
              "fences.pml": ["NO_FENCE", "TRUSTS_FENCE", "OWNERS_WAIT", "NEVER_ENDS", "WITNESS"],
              "early_read.pml": ["TRUSTED", "WITNESS"],
              "revocation.pml": ["NO_DEADLINE", "AFTER_HELLO", "COUNTS_OUTAGE", "WITNESS"],
@@ -55,7 +56,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 # These take longer to compile than to search.
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
-                "patches", "fences", "readers", "revocation")
+                "patches", "fences", "held", "readers", "revocation")
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"
 
 

@@ -52,6 +52,9 @@ static void send_all(struct run *r, struct replicas *c, uint8_t end)
     struct abi_addr addr;
     size_t n;
 
+    if (e->replica != NULL) {
+        power_poll(r, end);
+    }
     while (transmit(r, e, replicas_clock(r, end), &addr, &n)) {
         uint8_t to = (uint8_t)addr.port;
 
@@ -70,8 +73,8 @@ static void set_timer(struct run *r, uint8_t end)
     uint64_t deadline =
         e->replica != NULL ? run_due(r, e->host, shards_deadline(e)) : core_deadline(e->core);
 
-    if (e->flushing_until_ns > r->world.now_ns) {
-        deadline = e->flushing_until_ns;
+    if (e->replica != NULL) {
+        deadline = lesser(deadline, power_deadline(r, end));
     }
     if (deadline < e->timer_at_ns) {
         e->timer_at_ns = deadline;
@@ -158,7 +161,6 @@ bool replicas_awake(struct run *r, uint8_t end, struct event *e)
     if (is_process(end)) {
         until = at->is_ghost ? 0 : r->paused_until_ns[at->host];
         until = at->asleep_until_ns > until ? at->asleep_until_ns : until;
-        until = greater(until, at->flushing_until_ns);
     } else {
         until = at->proxy == NULL ? 0 : proxy_paused_until(at->proxy);
     }

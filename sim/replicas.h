@@ -92,7 +92,6 @@ struct end {
     uint32_t incarnation, boot;
     uint64_t epoch; /* of a client: of its map */
     uint64_t asleep_until_ns;
-    uint64_t flushing_until_ns;      /* It has sent a hint, and its flush has not ended (STG-17). */
     uint64_t flushed_at_ns;          /* All that it had recorded by then is on its disk. */
     uint32_t pins[INCARNATIONS_MAX]; /* boot id by incarnation; 0: never met */
 };

@@ -62,19 +62,11 @@ void shards_receive(struct end *e, uint64_t now_ns, struct bytes datagram, struc
 bool shards_transmit(struct run *r, struct end *e, uint64_t now_ns, struct mbytes to,
                      struct abi_addr *ret_addr, size_t *ret_len)
 {
-    if (e->flushing_until_ns > r->world.now_ns) {
-        return r->plants == SIM_PLANT_ANSWERS_WITH_HINT &&
-               replica_transmit(e->replica, now_ns, to, ret_addr, ret_len);
-    }
     if (r->swarm.durable && replica_disk_transmit_hint(e->replica, to, ret_addr, ret_len)) {
-        e->flushing_until_ns = r->world.now_ns + ambush_draw_flush_ns(r);
         return true;
     }
     for (uint32_t s = 0; shards_at(e, s) != NULL; s++) {
         if (replica_transmit(shards_at(e, s), now_ns, to, ret_addr, ret_len)) {
-            if (r->swarm.durable) {
-                replica_disk_commit(shards_at(e, s));
-            }
             return true;
         }
     }

@@ -38,7 +38,6 @@ struct replica *shards_of_group(const struct run *r, const struct end *e, uint32
 void shards_init(const struct run *r, struct end *e, const struct replica_config *config);
 void shards_fini(struct end *e);
 void shards_receive(struct end *e, uint64_t now_ns, struct bytes datagram, struct abi_addr from);
-/* In a durable run the shard first flushes what it must (DUR-4). */
 bool shards_transmit(struct run *r, struct end *e, uint64_t now_ns, struct mbytes to,
                      struct abi_addr *ret_addr, size_t *ret_len);
 void shards_tick(struct end *e, uint64_t now_ns);

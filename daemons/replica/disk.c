@@ -4,6 +4,7 @@
 #include "daemons/replica/disk_files.h"
 #include "daemons/replica/disk_health.h"
 #include "daemons/replica/disk_marks.h"
+#include "daemons/replica/disk_writer.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
@@ -22,7 +23,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MARK_PAUSE_US = 200, GROWTH_BYTES = 32 << 20, PAGE = 4096, UNIT_SPARE = 256 << 10 };
+enum { MARK_PAUSE_US = 1000, GROWTH_BYTES = 32 << 20, PAGE = 4096, UNIT_SPARE = 256 << 10 };
 /* Between two marks: in synchronous mode, and while the replica stops. */
 enum { MARK_MS = 250, LEAVING_MARK_MS = 50 };
 enum { EXIT_UNAVAILABLE = 3 };
@@ -39,6 +40,7 @@ struct disk {
     int marks_fd;
     struct disk_user users[SHARDS_MAX];
     struct disk_files files[SHARDS_MAX];
+    struct disk_writer *writers[SHARDS_MAX];
     struct disk_health health;
     pthread_t thread;
 
@@ -78,6 +80,7 @@ const char *disk_folder(const struct disk *d)
 void disk_free(struct disk *d)
 {
     for (uint32_t i = 0; i < d->shards_n; i++) {
+        disk_writer_free(d->writers[i]);
         disk_files_close(&d->files[i]);
     }
     if (d->marks_fd >= 0) {
@@ -112,7 +115,6 @@ static void flush_all(struct disk *d)
         while (shard_disk_mark(d->users[i].shard) != d->mark) {
             (void)usleep(MARK_PAUSE_US);
         }
-        disk_files_flush(&d->files[i]);
     }
     disk_marks_merge(&d->marks, &(struct marks){.node = {d->node}, .mark = {d->mark}});
 }
@@ -146,6 +148,7 @@ static void set_running(struct disk *d, bool runs)
 RESULT disk_start(struct disk *d, struct explain *why)
 {
     sigset_t all, before;
+    bool has_writers = true;
 
     if (d->key == NULL) {
         return OK;
@@ -157,15 +160,22 @@ RESULT disk_start(struct disk *d, struct explain *why)
     node_log("info", "durable in %s, with a flush interval of %u ms", d->folder, d->flush_ms);
     (void)sigfillset(&all); /* signals are for the thread that serves */
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    d->has_thread = pthread_create(&d->thread, NULL, keep_flushing, d) == 0;
+    for (uint32_t i = 0; i < d->shards_n && has_writers; i++) {
+        has_writers = disk_writer_start(d->writers[i], d->shards_n);
+    }
+    d->has_thread = has_writers && pthread_create(&d->thread, NULL, keep_flushing, d) == 0;
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    explain(why, "cannot start the thread that flushes; check the limit on processes (ulimit -u)");
+    explain(why, "cannot start the threads that write to the disk; check the limits on memory "
+                 "and processes (ulimit -u)");
     return d->has_thread ? OK : ERR_IO;
 }
 
 void disk_stop(struct disk *d)
 {
     set_running(d, false);
+    for (uint32_t i = 0; i < d->shards_n && d->writers[i] != NULL; i++) {
+        disk_writer_stop(d->writers[i]);
+    }
     if (!d->has_thread) {
         return;
     }
@@ -221,7 +231,7 @@ static enum err refuse(struct disk *d, enum err err, struct explain *why)
 static enum err open_journal(struct disk *d, const struct disk_user *user)
 {
     struct replica_disk_config c = {
-        .journal = {.disk = disk_files_calls(&d->files[user->number]), .shard = user->number},
+        .journal = {.disk = disk_writer_calls(d->writers[user->number]), .shard = user->number},
         .is_synchronous = d->flush_ms == 0,
         .is_inherited = d->is_inherited,
         .mark_least = d->mark_least,
@@ -247,8 +257,8 @@ static enum err open_journal(struct disk *d, const struct disk_user *user)
 
 static enum err open_space(struct disk *d, const struct disk_user *user)
 {
-    const struct replica_space_config c = {.ctx = &d->files[user->number],
-                                           .reserve = disk_files_reserve,
+    const struct replica_space_config c = {.ctx = d->writers[user->number],
+                                           .reserve = disk_writer_reserve,
                                            .unit_bytes = (uint64_t)user->value_max + UNIT_SPARE};
 
     d->health.files = d->files;
@@ -287,7 +297,9 @@ RESULT disk_attach(struct disk *d, const struct disk_user *user, struct explain 
     }
     if (d->shards_n > 0 || open_folder(d)) {
         d->users[d->shards_n++] = *user;
-        if (disk_files_open(d->folder, user->number, &d->files[user->number])) {
+        d->writers[user->number] = disk_writer_new(&d->files[user->number], user->wake, user->ctx);
+        if (disk_files_open(d->folder, user->number, &d->files[user->number]) &&
+            d->writers[user->number] != NULL) {
             err = open_journal(d, user);
             err = err == OK ? open_space(d, user) : err;
         }

@@ -16,8 +16,11 @@
 
 enum { EXIT_UNAVAILABLE = 3, ALLOCATE_STEP = 1 << 20, SURPLUS_LEAST = 4 << 20, STAT_BLOCK = 512 };
 
-/* A shard stands still during its calls. The flush of a whole interval holds nobody up. */
-static const uint64_t STALL_NS = UINT64_C(20000000), BACKGROUND_STALL_NS = UINT64_C(250000000);
+/* On a disk with ample space, a file is kept from half of this to all of it ahead of its needs. */
+enum { AHEAD_BYTES = SURPLUS_LEAST, AMPLE_BYTES = 64 * AHEAD_BYTES };
+
+/* A call has stalled if it takes this long, and longer than its bytes take at 50 MB/s. */
+static const uint64_t STALL_NS = UINT64_C(20000000), STALL_NS_PER_BYTE = 20;
 static const uint64_t SURPLUS_KEPT_NS = UINT64_C(2000000000);
 
 /* After a failed flush the kernel may have dropped the pages, so trying again proves nothing. */
@@ -98,6 +101,7 @@ bool disk_files_open(const char *folder, uint32_t shard, struct disk_files *ret)
         char name[32];
 
         (void)snprintf(name, sizeof(name), "shard-%u.%c", shard, 'a' + i);
+        (void)pthread_mutex_init(&ret->lock[i], NULL);
         ret->fd[i] = open_in(folder, name, O_RDWR | O_CREAT | O_APPEND);
         good = good && ret->fd[i] >= 0;
         /* What the predecessor has reserved is still there, however full the disk is now. */
@@ -178,7 +182,7 @@ void disk_files_remove(const char *folder)
 }
 
 /* An error must not pass for the end of the file, which would then be cut there. */
-static bool read_at(void *files, unsigned file, uint64_t at, struct mbytes to)
+bool disk_files_read(void *files, unsigned file, uint64_t at, struct mbytes to)
 {
     const struct disk_files *f = files;
     ssize_t n = 1;
@@ -220,29 +224,50 @@ static void shrink(struct disk_files *f, unsigned file, uint64_t length, uint64_
     (void)allocate(f, file, kept);
 }
 
-static void free_surplus(struct disk_files *f, unsigned file, uint64_t size)
+static bool has_old_surplus(const struct disk_files *f, unsigned file)
 {
-    uint64_t now_ns = clock_now_ns();
+    const uint64_t needed_at_ns = f->needed_at_ns[file];
 
-    if (f->allocated[file] <= size + size / 8 + SURPLUS_LEAST) {
-        f->needed_at_ns[file] = now_ns;
-    } else if (now_ns - f->needed_at_ns[file] > SURPLUS_KEPT_NS) {
-        shrink(f, file, (uint64_t)stat_of(f, file).st_size, size);
-    }
+    return clock_now_ns() - needed_at_ns > SURPLUS_KEPT_NS;
 }
 
-uint64_t disk_files_reserve(void *files, unsigned file, uint64_t size)
+static bool has_surplus(const struct disk_files *f, unsigned file)
 {
-    struct disk_files *f = files;
+    const uint64_t wanted = f->wanted[file];
+
+    return f->allocated[file] > wanted + wanted / 8 + SURPLUS_LEAST;
+}
+
+bool disk_files_needs_adjusting(const struct disk_files *f, unsigned file)
+{
+    return !f->cannot_allocate &&
+           (f->allocated[file] < f->wanted[file] + AHEAD_BYTES / 2 || has_old_surplus(f, file));
+}
+
+void disk_files_adjust(struct disk_files *f, unsigned file)
+{
+    (void)pthread_mutex_lock(&f->lock[file]);
+    if (has_surplus(f, file) && has_old_surplus(f, file)) {
+        shrink(f, file, (uint64_t)stat_of(f, file).st_size, f->wanted[file]);
+    }
+    if (disk_usage_of(f->fd[file]).free_bytes >= AMPLE_BYTES) {
+        (void)allocate(f, file, f->wanted[file] + AHEAD_BYTES);
+    }
+    (void)pthread_mutex_unlock(&f->lock[file]);
+}
+
+uint64_t disk_files_reserve(struct disk_files *f, unsigned file, uint64_t size)
+{
     struct disk_usage usage;
-    uint64_t available, most;
+    uint64_t allocated, available, most;
 
     f->wanted[file] = size;
-    if (!f->cannot_allocate) {
-        free_surplus(f, file, size);
-        if (size <= f->allocated[file]) {
-            return f->allocated[file];
-        }
+    allocated = f->allocated[file];
+    if (!f->cannot_allocate && !has_surplus(f, file)) {
+        f->needed_at_ns[file] = clock_now_ns();
+    }
+    if (!f->cannot_allocate && size <= allocated) {
+        return allocated;
     }
     usage = disk_usage_of(f->fd[file]);
     available = usage.free_bytes > DISK_LEFT_TO_OTHERS ? usage.free_bytes - DISK_LEFT_TO_OTHERS : 0;
@@ -250,9 +275,14 @@ uint64_t disk_files_reserve(void *files, unsigned file, uint64_t size)
     most = f->allocated[file] + available;
     /* Larger steps save calls. The last of the space goes only to those that need it. */
     size += most / 8 > size / 8 + ALLOCATE_STEP ? ALLOCATE_STEP : 0;
-    (void)allocate(f, file, size < most ? size : most);
     if (!f->cannot_allocate) {
-        return f->allocated[file];
+        (void)pthread_mutex_lock(&f->lock[file]);
+        (void)allocate(f, file, size < most ? size : most);
+        allocated = f->allocated[file];
+        (void)pthread_mutex_unlock(&f->lock[file]);
+    }
+    if (!f->cannot_allocate) {
+        return allocated;
     }
     /* Both files then count on the same free space. */
     f->allocated[file] = (uint64_t)stat_of(f, file).st_size;
@@ -268,65 +298,51 @@ static uint64_t begin_call(struct disk_files *f)
 }
 
 /* Returns how long the call took. */
-static uint64_t end_call(struct disk_files *f, uint64_t began_ns, uint64_t stall_ns)
+static uint64_t end_call(struct disk_files *f, uint64_t began_ns, uint64_t bytes)
 {
     uint64_t took_ns = clock_now_ns() - began_ns;
 
     f->calls_ended++;
-    if (took_ns >= stall_ns) {
+    if (took_ns >= STALL_NS && took_ns >= bytes * STALL_NS_PER_BYTE) {
         f->stalled_ns += took_ns;
     }
     return took_ns;
 }
 
-static void append(void *files, unsigned file, struct bytes block)
+void disk_files_append(struct disk_files *f, unsigned file, struct bytes blocks)
 {
-    struct disk_files *f = files;
     uint64_t began_ns = begin_call(f);
 
-    require(write_fully(f->fd[file], block.p, block.n), f->folder);
-    (void)end_call(f, began_ns, STALL_NS);
+    (void)pthread_mutex_lock(&f->lock[file]);
+    require(write_fully(f->fd[file], blocks.p, blocks.n), f->folder);
+    (void)pthread_mutex_unlock(&f->lock[file]);
+    f->unflushed_bytes += blocks.n;
+    (void)end_call(f, began_ns, blocks.n);
 }
 
-/* The file that a snapshot empties will need what the other one has needed. */
-static void cut(void *files, unsigned file, uint64_t size)
+/* The file that a snapshot empties will need what the other one has needed. It is truncated in one
+ * call, because the beginning of that file alone would pass for the whole journal (DUR-2). */
+void disk_files_cut(struct disk_files *f, unsigned file, uint64_t size)
 {
-    struct disk_files *f = files;
     uint64_t had = f->allocated[file], wanted = f->wanted[1 - file];
 
+    (void)pthread_mutex_lock(&f->lock[file]);
     if ((uint64_t)stat_of(f, file).st_size != size) {
         shrink(f, file, size, wanted != 0 && wanted < had ? wanted : had);
     }
+    (void)pthread_mutex_unlock(&f->lock[file]);
+    require(TEMP_FAILURE_RETRY(fdatasync(f->fd[file])) == 0, f->folder);
 }
 
-static void count_flush(struct disk_files *f, uint64_t took_ns)
+void disk_files_flush(struct disk_files *f, unsigned file)
 {
-    f->flushes[latency_bucket(took_ns / 1000)]++;
-    f->flush_us += took_ns / 1000;
-}
-
-static void flush(void *files, unsigned file)
-{
-    struct disk_files *f = files;
-    uint64_t began_ns = begin_call(f);
+    uint64_t began_ns = begin_call(f), took_us;
 
     require(TEMP_FAILURE_RETRY(fdatasync(f->fd[file])) == 0, f->folder);
-    count_flush(f, end_call(f, began_ns, STALL_NS));
-}
-
-struct journal_disk disk_files_calls(struct disk_files *f)
-{
-    return (struct journal_disk){f, read_at, append, cut, flush};
-}
-
-void disk_files_flush(struct disk_files *f)
-{
-    uint64_t began_ns = begin_call(f);
-
-    for (unsigned i = 0; i < JOURNAL_FILES; i++) {
-        require(TEMP_FAILURE_RETRY(fdatasync(f->fd[i])) == 0, f->folder);
-    }
-    count_flush(f, end_call(f, began_ns, BACKGROUND_STALL_NS));
+    took_us = end_call(f, began_ns, f->unflushed_bytes) / 1000;
+    f->unflushed_bytes = 0;
+    f->flushes[latency_bucket(took_us)]++;
+    f->flush_us += took_us;
 }
 
 void disk_files_read_marks(const char *folder, char to[static DISK_MARKS_MAX])

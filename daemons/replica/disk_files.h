@@ -9,16 +9,19 @@
 #include "trusted/config/cluster.h"
 #include "trusted/shard/shard.h"
 
+#include <pthread.h>
+
 enum { DISK_MARKS_MAX = 1024 };
 
 struct disk_files {
     const char *folder;
     int fd[JOURNAL_FILES];
-    /* The shard's thread changes these. */
+    pthread_mutex_t lock[JOURNAL_FILES]; /* over each change of a file's length or allocation */
     _Atomic uint64_t allocated[JOURNAL_FILES]; /* bytes that belong to a file, also past its end */
-    uint64_t wanted[JOURNAL_FILES];
-    uint64_t needed_at_ns[JOURNAL_FILES]; /* when a file last had no great surplus */
-    bool cannot_allocate;                 /* The file system allocates nothing ahead. */
+    _Atomic uint64_t wanted[JOURNAL_FILES];
+    _Atomic uint64_t needed_at_ns[JOURNAL_FILES]; /* when a file last had no great surplus */
+    _Atomic bool cannot_allocate;                 /* The file system allocates nothing ahead. */
+    uint64_t unflushed_bytes;
     /* Any thread adds to these. */
     _Atomic uint64_t flushes[LATENCY_BUCKETS], flush_us; /* as in struct latency */
     _Atomic uint64_t calls_begun, calls_ended;           /* writes and flushes */
@@ -32,10 +35,18 @@ int disk_files_lock(const char *folder);
 /* False: see errno. Close them in any case. */
 bool disk_files_open(const char *folder, uint32_t shard, struct disk_files *ret);
 void disk_files_close(const struct disk_files *f);
-struct journal_disk disk_files_calls(struct disk_files *f);
-void disk_files_flush(struct disk_files *f);
-/* As replica_space_config.reserve. */
-uint64_t disk_files_reserve(void *files, unsigned file, uint64_t size);
+
+/* As those of journal_disk, but they return when they are done. One thread appends and flushes. */
+bool disk_files_read(void *files, unsigned file, uint64_t at, struct mbytes to);
+void disk_files_append(struct disk_files *f, unsigned file, struct bytes blocks);
+void disk_files_flush(struct disk_files *f, unsigned file);
+void disk_files_cut(struct disk_files *f, unsigned file, uint64_t size);
+
+/* As replica_space_config.reserve. It makes no system call while the file has that much. */
+uint64_t disk_files_reserve(struct disk_files *f, unsigned file, uint64_t size);
+/* After a reservation: whether to allocate ahead of the next one, or to free a surplus. */
+bool disk_files_needs_adjusting(const struct disk_files *f, unsigned file);
+void disk_files_adjust(struct disk_files *f, unsigned file);
 
 /* Moves the journals into the folder kept-ID, unless that was done before. The caller holds the
  * lock. *ret_is_kept is false if there were none. False: see errno. */

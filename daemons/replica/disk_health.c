@@ -116,8 +116,8 @@ void disk_health_check_hang(struct disk_health *h)
     }
     if (hangs && !h->hangs) {
         node_log("error",
-                 "SLOW DISK: a write or flush in %s has not returned for seconds; this node is "
-                 "silent until it does",
+                 "SLOW DISK: a write or flush in %s has not returned for seconds; this node "
+                 "confirms no write until it does",
                  h->files[0].folder);
     }
     h->hangs = hangs;

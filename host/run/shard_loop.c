@@ -97,7 +97,8 @@ static void idle(struct shard_loop *l, uint64_t since_ns)
             courtesy_waited(&l->courtesy, now - since_ns);
             return;
         }
-        if (l->polling == SHARD_LOOP_BUSY) {
+        if (l->polling == SHARD_LOOP_BUSY ||
+            atomic_load_explicit(&l->is_woken, memory_order_relaxed)) {
             return; /* commands and timers are looked at in every turn */
         }
         if (yields && patience > 0) {
@@ -152,6 +153,7 @@ static void *run(void *self)
     (void)prctl(PR_SET_NAME, "shard");
     b->rx_n = 0;
     while (!atomic_load_explicit(&l->stop, memory_order_relaxed)) {
+        atomic_store_explicit(&l->is_woken, false, memory_order_relaxed);
         b->now_ns = now_ns(l);
         if (l->arena != NULL) {
             look_after_arena(l);
@@ -229,6 +231,7 @@ void shard_loop_wake(struct shard_loop *l)
 {
     uint64_t one = 1;
 
+    atomic_store_explicit(&l->is_woken, true, memory_order_relaxed);
     if (l->io->ops->wake != NULL) {
         l->io->ops->wake(l->io);
     } else {

@@ -39,6 +39,7 @@ struct shard_loop {
     pthread_t thread;
     int wake_fd, epoll_fd;
     _Atomic bool stop;
+    _Atomic bool is_woken; /* ends a spin, as wake_fd ends a sleep */
     atomic_bool is_coarse; /* patience.h */
     struct courtesy courtesy;
     _Atomic uint64_t sleeps, spin_hits;

@@ -15,7 +15,8 @@ void aim_disks(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
     aims_crowd(s, p);
-    s->durable = s->dynamic = s->bad_disks = true;
+    s->durable = s->dynamic = true;
+    s->bad_disks = 1;
     s->scattered = prng_chance(p, 1, 2);
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
     s->restart = (uint32_t)PICK(p, 0, 2);
@@ -72,7 +73,6 @@ void disks_watch(struct run *r, uint8_t process)
     struct replicas *c = replicas_of(r);
     const struct end *e = &c->ends[process];
     struct bad_disk *d = &c->bad_disks.of[e->host];
-    uint64_t flushed;
 
     if (!r->swarm.bad_disks) {
         return;
@@ -93,11 +93,6 @@ void disks_watch(struct run *r, uint8_t process)
         CHECK(replica_space_open(e->replica, &(struct replica_space_config){d, reserve, UNIT}) ==
               OK);
     }
-    flushed = files_of(r, e->host)[0].flushed + files_of(r, e->host)[1].flushed;
-    if (flushed != d->flushed && r->paused_until_ns[e->host] < r->world.now_ns + d->flush_ns) {
-        r->paused_until_ns[e->host] = r->world.now_ns + d->flush_ns;
-    }
-    d->flushed = flushed;
 }
 
 void disks_check_outcome(struct run *r, enum client_op op, enum err status)

@@ -9,8 +9,7 @@
 struct bad_disk {
     uint32_t boot;     /* of the process that reserves space on it */
     uint64_t file_max; /* that a file may grow to; 0: any */
-    uint64_t flush_ns; /* that its host stands still after a flush */
-    uint64_t flushed;  /* tells that there was one */
+    uint64_t flush_ns; /* that a flush takes */
 };
 
 struct bad_disks {

@@ -192,6 +192,12 @@ const struct plant plants[] = {
      0, false, true},
     {"get-unflushed", "a transaction reads a put that is not flushed", ABD_PLANT_GET_UNFLUSHED, 0,
      false, true},
+    {"look-unflushed", "a quorum read shows a write whose flush has not ended",
+     REPLICA_PLANT_LOOK_UNFLUSHED, 0, false, true},
+    {"commit-unflushed", "the home speaks of a commit before its flush has ended",
+     REPLICA_PLANT_COMMIT_UNFLUSHED, 0, false, true},
+    {"flush-releases-all", "a flush also releases the messages that need the next one",
+     REPLICA_PLANT_FLUSH_RELEASES_ALL, 0, false, true},
     {"scan-unflushed", "a range or a sweep rests on a put that is not flushed",
      ABD_PLANT_SCAN_UNFLUSHED, 0, false, true},
     {"commit-unflushed", "a commit counts a newer put that is not flushed",
@@ -488,7 +494,7 @@ const struct plant plants[] = {
     {"stage-votes-unflushed", "the partner says that it has applied a commit before its flush",
      ABD_PLANT_STAGE_VOTES_UNFLUSHED, 0, false, true},
     {"stage-answers-early", "the partner's answer leaves with its hint, before the flush",
-     SIM_PLANT_ANSWERS_WITH_HINT, 0, false, true},
+     REPLICA_PLANT_ANSWERS_WITH_HINT, 0, false, true},
 };
 
 const size_t plants_n = sizeof(plants) / sizeof(plants[0]);

@@ -19,7 +19,6 @@ enum sim_plant {
     SIM_PLANT_SHORT_BLOCKS,
     SIM_PLANT_ZONES_IGNORED,
     SIM_PLANT_TAKES_REPEATED,
-    SIM_PLANT_ANSWERS_WITH_HINT,
 };
 
 struct plant {

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/faults/power.h"
 
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "sim/faults/plants.h"
 #include "sim/grow.h"
 #include "sim/pick.h"
 #include "sim/replicas.h"
-#include "trusted/replica/replica_disk.h"
+#include "trusted/replica/replica_disk_internal.h"
 
 #include <stdlib.h>
 
@@ -43,23 +44,57 @@ static void append(void *disk, unsigned file, struct bytes block)
     f->n += block.n;
 }
 
+static void persist(struct power_journal *j)
+{
+    for (unsigned file = 0; file < JOURNAL_FILES; file++) {
+        j->file[file].flushed = greater(j->file[file].flushed, j->flushing[file]);
+        j->flushing[file] = 0;
+    }
+}
+
+static void complete(struct power_journal *j)
+{
+    persist(j);
+    if (j->completed.cuts != j->begun.cuts) {
+        j->file[j->cut_file].n = j->file[j->cut_file].flushed = j->cut_size;
+    }
+    j->completed = j->begun;
+    j->complete_at_ns = 0;
+}
+
 static void cut(void *disk, unsigned file, uint64_t size)
 {
-    struct power_file *f = file_of(disk, file);
+    struct power_journal *j = disk;
 
-    CHECK(size <= f->n);
-    f->n = size;
-    f->flushed = f->flushed < size ? f->flushed : size;
+    CHECK(size <= j->file[file].n && j->begun.cuts == j->completed.cuts);
+    j->cut_file = file;
+    j->cut_size = size;
+    j->begun.cuts++;
+    if (!j->is_asynchronous) {
+        complete(j);
+    }
 }
 
 static void flush(void *disk, unsigned file)
 {
-    file_of(disk, file)->flushed = file_of(disk, file)->n;
+    struct power_journal *j = disk;
+
+    j->flushing[file] = j->file[file].n;
+    j->begun.flushes++;
+    if (!j->is_asynchronous) {
+        complete(j);
+    }
+}
+
+static struct journal_calls completed(void *disk)
+{
+    return ((struct power_journal *)disk)->completed;
 }
 
 struct journal_disk power_calls(struct power_journal *j)
 {
-    return (struct journal_disk){j, read_at, append, cut, flush};
+    *j = (struct power_journal){.file = {j->file[0], j->file[1]}};
+    return (struct journal_disk){j, read_at, append, cut, flush, completed};
 }
 
 void power_tear(struct power_file *f, struct prng *p)
@@ -106,6 +141,7 @@ bool power_attach(struct run *r, uint8_t process)
         config.journal.shard = s;
         opened = replica_disk_open(shards_at(e, s), replicas_clock(r, process), &config);
         err = err == OK ? opened : err;
+        d->journal[s].is_asynchronous = true;
     }
     free(config.room.p);
     if (!returns_loaded(r, process, err)) {
@@ -136,6 +172,63 @@ void power_detach(struct run *r, uint8_t process)
     }
 }
 
+/* In half of the runs a flush takes about as long as a message, and sometimes much longer. */
+static uint64_t draw_flush_ns(struct run *r, uint8_t host)
+{
+    if (r->swarm.bad_disks != 0) {
+        return replicas_of(r)->bad_disks.of[host].flush_ns;
+    }
+    if (r->healed || r->seed / 2 % 2 == 0) {
+        return 0;
+    }
+    return PICK(&r->faults, 0, 0, 1, 1, 1, 4, 4, 20) * lesser(r->swarm.delay_max_ns, 1000000);
+}
+
+void power_poll(struct run *r, uint8_t process)
+{
+    const struct end *e = &replicas_of(r)->ends[process];
+
+    for (uint32_t s = 0; r->swarm.durable && s < run_shards(r); s++) {
+        struct power_journal *j = &replicas_of(r)->disks[e->host].journal[s];
+
+        for (;;) {
+            const bool has_hint = shards_at(e, s)->disk->hints[0].len != 0;
+
+            replica_disk_poll(shards_at(e, s), replicas_clock(r, process));
+            if (j->begun.flushes == j->completed.flushes) {
+                break;
+            }
+            if (j->complete_at_ns == 0) {
+                j->complete_at_ns = r->world.now_ns + draw_flush_ns(r, e->host);
+                j->complete_at_ns += has_hint ? ambush_draw_flush_ns(r) : 0;
+            }
+            if (j->complete_at_ns > r->world.now_ns) {
+                break;
+            }
+            complete(j);
+        }
+    }
+}
+
+uint64_t power_deadline(const struct run *r, uint8_t process)
+{
+    const struct replicas *c = replicas_of(r);
+    uint64_t at_ns = UINT64_MAX;
+
+    for (uint32_t s = 0; r->swarm.durable && s < run_shards(r); s++) {
+        const struct power_journal *j = &c->disks[c->ends[process].host].journal[s];
+
+        at_ns = j->complete_at_ns == 0 ? at_ns : lesser(at_ns, j->complete_at_ns);
+    }
+    return at_ns;
+}
+
+static bool has_news(const struct run *r, const struct replica *shard)
+{
+    return replica_disk_has_news(shard) || shard->disk->flush.next->is_wanted ||
+           r->swarm.ttl_ms_max != 0;
+}
+
 void power_flush(struct run *r, uint8_t process)
 {
     struct end *e = &replicas_of(r)->ends[process];
@@ -145,8 +238,16 @@ void power_flush(struct run *r, uint8_t process)
     }
     timers_read(r, process, &replicas_of(r)->timers_at_flush[e->host]);
     for (uint32_t s = 0; s < run_shards(r); s++) {
-        (replica_disk_has_news(shards_at(e, s)) ? replica_disk_flush
-                                                : replica_disk_commit)(shards_at(e, s));
+        struct power_journal *j = &replicas_of(r)->disks[e->host].journal[s];
+        const bool was_idle = j->begun.flushes == j->completed.flushes;
+
+        if (has_news(r, shards_at(e, s))) {
+            replica_disk_flush(shards_at(e, s));
+        }
+        persist(j);
+        if (was_idle) {
+            complete(j);
+        }
     }
     e->flushed_at_ns = r->world.now_ns;
 }
@@ -193,7 +294,7 @@ void power_cut(struct run *r, uint8_t host)
         for (uint32_t s = 0; s < run_shards(r); s++) {
             struct replica *shard = shards_at(&c->ends[c->runs[h]], s);
 
-            replica_disk_mark(shard, replica_disk_last_mark(shard)); /* a write under way */
+            replica_disk_flush(shard); /* a write under way */
             for (unsigned f = 0; f < JOURNAL_FILES; f++) {
                 power_tear(&c->disks[h].journal[s].file[f], &r->faults);
             }

@@ -15,6 +15,12 @@ struct power_file {
 
 struct power_journal {
     struct power_file file[JOURNAL_FILES];
+    bool is_asynchronous; /* Flushes and cuts are not complete when their calls return. */
+    struct journal_calls begun, completed;
+    size_t flushing[JOURNAL_FILES]; /* the lengths that the flushes under way cover */
+    unsigned cut_file;
+    size_t cut_size;
+    uint64_t complete_at_ns; /* of the calls under way; 0: it is not drawn yet */
 };
 
 enum { POWER_SHARDS = 2 };
@@ -31,6 +37,7 @@ struct power_gaps {
     size_t n, cap;
 };
 
+/* For a new process. What the former one had under way is lost. */
 struct journal_disk power_calls(struct power_journal *j);
 /* What a power cut leaves of a file: all that was flushed, and some of the rest. The disk rewrites
  * whole sectors of 4,096 bytes, so one that it was adding to may be lost altogether. */
@@ -39,7 +46,11 @@ void power_tear(struct power_file *f, struct prng *p);
 /* These do nothing unless the run is durable. */
 bool power_attach(struct run *r, uint8_t process); /* False: its disk is refused. */
 void power_detach(struct run *r, uint8_t process);
-/* Flushes all shards of a process, plain writes too. */
+/* Begins and completes the flushes of a process that are due. */
+void power_poll(struct run *r, uint8_t process);
+uint64_t power_deadline(const struct run *r, uint8_t process);
+/* Puts all records of a process on its disk at once, plain writes too. A flush that is under way
+ * still takes its time. */
 void power_flush(struct run *r, uint8_t process);
 void power_on_interval(struct run *r, struct event *e);
 /* DUR-4: whether a plain operation of this time may rest on something that no majority flushed. */

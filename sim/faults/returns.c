@@ -215,8 +215,8 @@ static void write_mark(struct run *r, const struct end *e, uint64_t mark)
 {
     for (uint32_t s = 0; s < run_shards(r); s++) {
         replica_disk_mark(shards_at(e, s), mark);
-        replica_disk_flush(shards_at(e, s));
     }
+    power_flush(r, (uint8_t)(e - replicas_of(r)->ends));
 }
 
 static void copy_disk(struct power_disk *to, const struct power_disk *from)

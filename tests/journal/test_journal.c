@@ -28,6 +28,7 @@ static enum err load(uint64_t mark_least)
 {
     journal_fini(&journal);
     config.salt[0]++;
+    config.disk = power_calls(&disk);
     journal_init(&journal, aead, &config);
     memset(seen, 0, sizeof(seen));
     return journal_load(&journal,
@@ -50,6 +51,7 @@ static int write_abc(void **state)
     for (unsigned i = 0; i < 3; i++) {
         put((char)('a' + i), 10);
         journal_mark(&journal, i + 1);
+        journal_flush(&journal);
     }
     return 0;
 }
@@ -112,6 +114,7 @@ static void half_a_snapshot_needs_the_former_file(void **state)
     journal_begin_snapshot(&journal);
     put('s', 10);
     journal_mark(&journal, 4);
+    journal_flush(&journal);
     disk.file[0].n = 0;
     assert_int_equal(load(0), ERR_INTEGRITY);
     disk.file[0].n = disk.file[0].flushed;
@@ -136,7 +139,8 @@ static unsigned count_losses(void)
         put('a', 10);
         journal_flush(&journal);
         put('b', 10);
-        journal_mark(&journal, 1);
+        disk.is_asynchronous = true;
+        journal_flush(&journal);
         power_tear(&disk.file[0], &prng);
         losses += load(0) != OK || seen[0] != 'a';
     }

@@ -2,8 +2,7 @@
 #ifndef TESTS_REPLICA_DISK_WORLD_H
 #define TESTS_REPLICA_DISK_WORLD_H
 
-/* txn_world.h with durable replicas. A disk has a size, and a flush takes virtual time, during
- * which its shard stands still and what it has to send waits. */
+/* txn_world.h with durable replicas. A disk has a size, and a flush takes virtual time. */
 
 #include "tests/replica/txn_world.h"
 #include "trusted/replica/replica_disk.h"
@@ -26,8 +25,9 @@ struct test_disk {
     uint64_t flush_ns, flushes_n;
     uint64_t frozen_ns, period_ns; /* No call returns in the first part of each period. */
     uint64_t busy_until_ns;
+    struct journal_calls begun, completed;
     bool loses_hints;
-    struct waiting in, out;
+    struct waiting in;
 };
 
 struct disk_world {
@@ -69,13 +69,25 @@ static inline void disk_append(void *disk, unsigned file, struct bytes block)
 static inline void disk_cut(void *disk, unsigned file, uint64_t size)
 {
     ((struct test_disk *)disk)->length[file] = size;
+    ((struct test_disk *)disk)->begun.cuts++;
 }
 
 static inline void disk_flush(void *disk, unsigned file)
 {
     (void)file;
     ((struct test_disk *)disk)->flushes_n++;
+    ((struct test_disk *)disk)->begun.flushes++;
     disk_wait(disk, ((struct test_disk *)disk)->flush_ns);
+}
+
+static inline struct journal_calls disk_completed(void *disk)
+{
+    struct test_disk *d = disk;
+
+    if (d->busy_until_ns <= *d->now_ns) {
+        d->completed = d->begun;
+    }
+    return d->completed;
 }
 
 static inline struct disk_world *disk_world_open(const uint64_t capacity[static CLUSTER_NODES],
@@ -89,17 +101,19 @@ static inline struct disk_world *disk_world_open(const uint64_t capacity[static 
     for (unsigned i = 0; i < CLUSTER_NODES; i++) {
         struct test_disk *d = &x->disks[i];
         const struct cluster_node *n = &x->w->c.nodes[i];
-        const struct replica_disk_config disk = {
-            .aead = n->aead,
-            .journal.disk = {.ctx = d, .append = disk_append, .cut = disk_cut, .flush = disk_flush},
-            .is_synchronous = true,
-            .growth_bytes = 32 << 20};
+        const struct replica_disk_config disk = {.aead = n->aead,
+                                                 .journal.disk = {.ctx = d,
+                                                                  .append = disk_append,
+                                                                  .cut = disk_cut,
+                                                                  .flush = disk_flush,
+                                                                  .completed = disk_completed},
+                                                 .is_synchronous = true,
+                                                 .growth_bytes = 32 << 20};
 
         *d = (struct test_disk){.now_ns = &x->w->c.now_ns,
                                 .capacity = capacity[i],
                                 .flush_ns = flush_ns,
-                                .in.at = cluster_map(WAITING_MAX * sizeof(*d->in.at)),
-                                .out.at = cluster_map(WAITING_MAX * sizeof(*d->out.at))};
+                                .in.at = cluster_map(WAITING_MAX * sizeof(*d->in.at))};
         replica_plant(n->replica, plant);
         CHECK(replica_disk_open(n->replica, *d->now_ns, &disk) == OK);
         CHECK(replica_space_open(n->replica,
@@ -113,7 +127,6 @@ static inline void disk_world_close(struct disk_world *x)
     world_close(x->w);
     for (struct test_disk *d = x->disks; d < x->disks + CLUSTER_NODES; d++) {
         (void)munmap(d->in.at, WAITING_MAX * sizeof(*d->in.at));
-        (void)munmap(d->out.at, WAITING_MAX * sizeof(*d->out.at));
     }
     free(x);
 }
@@ -132,15 +145,14 @@ static inline bool disk_node_collect_hint(struct test_cluster *c, struct test_di
     struct abi_addr to;
     size_t len;
 
-    if (d->loses_hints ||
-        !replica_disk_transmit_hint(c->nodes[node].replica, (struct mbytes){p->bytes, DATAGRAM_MAX},
+    if (!replica_disk_transmit_hint(c->nodes[node].replica, (struct mbytes){p->bytes, DATAGRAM_MAX},
                                     &to, &len)) {
         return false;
     }
     p->from = node;
     p->to = (uint8_t)(to.port - 1);
     p->len = (uint16_t)len;
-    waiting_add(&d->out, p);
+    c->tail += !d->loses_hints;
     return true;
 }
 
@@ -148,7 +160,6 @@ static inline bool disk_node_collect_hint(struct test_cluster *c, struct test_di
 static inline void disk_node_poll(struct test_cluster *c, struct test_disk *d, uint8_t node)
 {
     struct replica *r = c->nodes[node].replica;
-    const uint64_t first = c->tail;
 
     for (size_t i = 0; i < d->in.n; i++) {
         cluster_deliver(c, &d->in.at[i]);
@@ -157,28 +168,10 @@ static inline void disk_node_poll(struct test_cluster *c, struct test_disk *d, u
     if (replica_deadline(r) <= c->now_ns) {
         replica_tick(r, c->now_ns);
     }
-    if (disk_node_collect_hint(c, d, node)) {
-        return;
+    replica_disk_poll(r, c->now_ns);
+    while (disk_node_collect_hint(c, d, node)) {
     }
     cluster_collect(c, node);
-    if (c->tail != first) {
-        replica_disk_commit(r);
-    }
-    for (uint64_t i = first; i < c->tail; i++) {
-        waiting_add(&d->out, &c->queue[i]);
-    }
-    c->tail = first;
-}
-
-static inline void disk_node_send(struct test_cluster *c, struct test_disk *d)
-{
-    for (size_t i = 0; i < d->out.n; i++) {
-        const struct cluster_packet *p = &d->out.at[i];
-
-        CHECK(c->tail < CLUSTER_QUEUE);
-        memcpy(&c->queue[c->tail++], p, offsetof(struct cluster_packet, bytes) + p->len);
-    }
-    d->out.n = 0;
 }
 
 /* As world_hop. */
@@ -189,15 +182,7 @@ static inline void disk_world_hop(struct disk_world *x)
 
     c->head = c->tail = 0;
     for (uint8_t i = 0; i < (uint8_t)CLUSTER_NODES; i++) {
-        struct test_disk *d = &x->disks[i];
-
-        if (d->busy_until_ns <= c->now_ns) {
-            disk_node_send(c, d);
-            disk_node_poll(c, d, i);
-        }
-        if (d->busy_until_ns <= c->now_ns) {
-            disk_node_send(c, d);
-        }
+        disk_node_poll(c, &x->disks[i], i);
     }
     for (uint8_t i = 0; i < w->users_n; i++) {
         user_turn(&w->users[i]);

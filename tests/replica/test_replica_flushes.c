@@ -128,16 +128,16 @@ static void test_the_answer_waits_for_both_disks(void **state)
 {
     (void)state;
     for (unsigned is_home_slow = 0; is_home_slow < 2; is_home_slow++) {
-        unsigned home, partner;
+        unsigned home;
         uint64_t began_ns;
 
         begin(0);
         began_ns = x->w->c.now_ns;
         begin_commit();
         home = await_stage(CLUSTER_NODES);
-        partner = await_stage(home);
-        x->disks[home].flush_ns = is_home_slow ? 10 * MS : 0;
-        x->disks[partner].flush_ns = is_home_slow ? 0 : 10 * MS;
+        for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+            x->disks[node].flush_ns = (node == home) == is_home_slow ? 10 * MS : 0;
+        }
         await_commit();
         assert_in_range(x->w->c.now_ns - began_ns, 10 * MS, 11 * MS);
         disk_world_close(x);
@@ -153,7 +153,7 @@ static unsigned apply_at_partner(bool is_third_stalled)
     home = await_stage(CLUSTER_NODES);
     partner = await_stage(home);
     if (is_third_stalled) {
-        x->disks[0 + 1 + 2 - home - partner].busy_until_ns = UINT64_MAX;
+        x->disks[0 + 1 + 2 - home - partner].busy_until_ns = UINT64_MAX / 2;
     }
     await_commit();
     while (holds_keys(partner)) {
@@ -209,7 +209,7 @@ static void test_the_partner_flushes_for_a_new_configuration(void **state)
     next = replica_at(partner)->members;
     next.epoch++;
     replica_reconfigure(replica_at(partner), x->w->c.now_ns, &next);
-    replica_disk_commit(replica_at(partner));
+    replica_disk_poll(replica_at(partner), x->w->c.now_ns);
     assert_int_equal(x->disks[partner].flushes_n, 1);
     disk_world_close(x);
 }
@@ -237,8 +237,8 @@ static void test_only_the_partner_can_hint(void **state)
     begin_commit();
     home = await_stage(CLUSTER_NODES);
     partner = await_stage(home);
-    sent = &replica_at(partner)->disk->hint;
-    body = (struct bytes){sent->body, sent->len};
+    sent = &replica_at(partner)->disk->hints[0];
+    body = (struct bytes){sent->body, TAG_WIRE_LEN + COMMIT_NAME_LEN};
     untagged = *sent;
     memset(untagged.body, 0, TAG_WIRE_LEN);
     assert_false(takes_hint(home, REPLICA_PEER_CLIENT, partner, body));

@@ -39,12 +39,12 @@ void journal_fini(struct journal *j)
     wipe(j, sizeof(*j));
 }
 
-static void cut(const struct journal *j, unsigned file)
+static void cut(struct journal *j, unsigned file)
 {
     const struct journal_disk *d = &j->config.disk;
 
     d->cut(d->ctx, file, j->size[file]);
-    d->flush(d->ctx, file);
+    j->begun.cuts++;
 }
 
 /* Blocks end where sectors end, so that a write that is torn harms no earlier block (DUR-1). */
@@ -117,18 +117,23 @@ void journal_put(struct journal *j, const struct bytes *parts, size_t n)
 void journal_mark(struct journal *j, uint64_t mark)
 {
     j->next.mark = mark;
-    append(j);
 }
 
 void journal_flush(struct journal *j)
 {
     append(j);
     j->config.disk.flush(j->config.disk.ctx, j->file);
+    j->begun.flushes++;
+}
+
+struct journal_calls journal_completed(const struct journal *j)
+{
+    return j->config.disk.completed(j->config.disk.ctx);
 }
 
 void journal_begin_snapshot(struct journal *j)
 {
-    CHECK(j->next.has_snapshot);
+    CHECK(j->next.has_snapshot && journal_completed(j).cuts == j->begun.cuts);
     journal_flush(j);
     j->file = 1 - j->file;
     j->next.begins_file = true;

@@ -18,7 +18,14 @@ enum {
     JOURNAL_SECTOR = 4096,   /* Disks and page caches rewrite so much to add one byte. */
 };
 
-/* The functions that change a file do not return if they fail. */
+/* Numbers of calls since journal_init. */
+struct journal_calls {
+    uint64_t flushes, cuts;
+};
+
+/* The functions that change a file may return before they are done, and the process ends if they
+ * fail. They take effect in the order of the calls, except that a cut may end after later calls
+ * for the other file. A cut includes its own flush. */
 struct journal_disk {
     void *ctx;
     /* Fills all of `to`, which is private memory. False: the file ends before. */
@@ -26,6 +33,7 @@ struct journal_disk {
     void (*append)(void *ctx, unsigned file, struct bytes block);
     void (*cut)(void *ctx, unsigned file, uint64_t size);
     void (*flush)(void *ctx, unsigned file);
+    struct journal_calls (*completed)(void *ctx);
 };
 
 struct journal_config {
@@ -59,6 +67,7 @@ struct journal {
     unsigned file;            /* that is appended to */
     uint64_t size[JOURNAL_FILES];
     uint64_t snapshot_end; /* where the last complete snapshot ended in its file */
+    struct journal_calls begun;
     uint8_t block[JOURNAL_BLOCK];
 };
 
@@ -76,17 +85,20 @@ struct journal_replay {
  * there. INTEGRITY: no snapshot is complete. REPLAY: it ends below mark_least. TOO_BIG. Or what
  * `each` returned. */
 RESULT journal_load(struct journal *j, const struct journal_replay *replay);
-/* Before the first record: cuts off all that was not loaded. */
+/* Before the first record: cuts off all that was not loaded. The disk must complete these calls
+ * before they return. */
 void journal_start(struct journal *j);
 
 /* One record, the concatenation of n parts, which is not empty. */
 void journal_put(struct journal *j, const struct bytes *parts, size_t n);
-/* Appends what waits, with this mark (DUR-6). The caller flushes. */
+/* The next blocks carry this mark (DUR-6). */
 void journal_mark(struct journal *j, uint64_t mark);
-/* Appends what waits, and flushes. */
+/* Appends what waits, and begins the flush with the number `begun.flushes`. */
 void journal_flush(struct journal *j);
+struct journal_calls journal_completed(const struct journal *j);
 
-/* Goes on in the other file. Once the records there describe everything, the former one goes. */
+/* Goes on in the other file. Once the records there describe everything, the former one goes.
+ * That cut must be complete before the next snapshot begins. */
 void journal_begin_snapshot(struct journal *j);
 void journal_end_snapshot(struct journal *j);
 

@@ -15,6 +15,7 @@ replica_sources = files(
     'replica_prefetch.c',
     'replica_errand.c',
     'replica_fence.c',
+    'replica_flush.c',
     'replica_follow.c',
     'replica_forward.c',
     'replica_group.c',

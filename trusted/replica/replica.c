@@ -73,6 +73,18 @@ void replica_on_request(struct replica *r, const struct rpc_event *e)
     }
 }
 
+/* Tunnels and channels record nothing, so their messages wait for no flush (DUR-23). */
+static NOINLINE void on_pushed(struct replica *r, const struct rpc_event *e)
+{
+    replica_hold_for_nothing(r);
+    if ((e->cookie & TUNNELS_COOKIE) != 0) {
+        tunnels_pushed(r->tunnels, e->cookie);
+    } else {
+        replica_channels_answered(r, e);
+    }
+    replica_hold_for_all(r);
+}
+
 static void on_event(struct replica *r, const struct rpc_event *e)
 {
     switch (e->kind) {
@@ -88,10 +100,8 @@ static void on_event(struct replica *r, const struct rpc_event *e)
             replica_on_member_answer(r, e);
         } else if ((e->cookie & REPLICA_WATCH_COOKIE) != 0) {
             replica_watches_pushed(r, e);
-        } else if ((e->cookie & TUNNELS_COOKIE) != 0) {
-            tunnels_pushed(r->tunnels, e->cookie);
         } else {
-            replica_channels_answered(r, e);
+            on_pushed(r, e);
         }
         break;
     case RPC_EVENT_DOWN:
@@ -274,8 +284,8 @@ void replica_tick(struct replica *r, uint64_t now_ns)
         replica_absence_tell(r);
     }
     if (r->disk != NULL) {
-        if (r->disk->flush_at_ns <= now_ns) {
-            replica_disk_flush(r);
+        if (replica_disk_time_deadline(r) <= now_ns) {
+            r->disk->flush.next->is_wanted = true;
         }
         replica_space_tick(r);
         replica_snapshot_tick(r);
@@ -284,7 +294,7 @@ void replica_tick(struct replica *r, uint64_t now_ns)
 
 static NOINLINE uint64_t disk_deadline(const struct replica *r, uint64_t at_ns)
 {
-    return lesser(lesser(at_ns, r->disk->flush_at_ns),
+    return lesser(lesser(at_ns, replica_disk_time_deadline(r)),
                   lesser(replica_snapshot_deadline(r), replica_space_deadline(r)));
 }
 

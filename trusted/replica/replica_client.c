@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Requests of clients: decodes them, checks their rights, and hands them to their group. */
 #include "common/check.h"
+#include "trusted/replica/replica_flush.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/store/store_sample.h"
 #include "trusted/wire/batch_wire.h"
@@ -190,6 +191,10 @@ static ALWAYS_INLINE void coordinate(struct replica_group *g, const struct rpc_e
     if (err == OK && !pending_take(r, &p, &in.user)) {
         err = ERR_BUSY;
     }
+    if (err == OK && r->disk != NULL && m->rmw == CLIENT_RMW_COMMIT && m->name.claim == 0) {
+        r->pending[in.user].is_logged_commit = true;
+        r->pending[in.user].name_hash = replica_flush_name_hash(&m->name);
+    }
     if (err == OK) {
         replica_step(g, &in);
     } else if (err == ERR_HOST_MEMORY) {
@@ -287,7 +292,9 @@ static ALWAYS_INLINE void serve(struct replica_group *g, const struct rpc_event 
     } else if (m->op == CLIENT_WATCH) {
         replica_on_watch(g, e, m);
     } else if (m->op == CLIENT_CHANNEL) {
+        replica_hold_for_nothing(r);
         replica_on_channels(r, e, m);
+        replica_hold_for_all(r);
     } else if (r->views.is_paused || /* SNAP-8, SNAP-10 */
                (m->rmw == CLIENT_RMW_DELETE && replica_views_delay_delete(g, m->key))) {
         replica_respond(r, e->request, &(struct client_response){.status = ERR_BUSY});
@@ -339,7 +346,9 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
         return;
     }
     if (m.op == CLIENT_TUNNEL) {
+        replica_hold_for_nothing(r);
         replica_on_tunnel(r, e, &m);
+        replica_hold_for_all(r);
         return;
     }
     g = admit(r, e, &m);

@@ -4,6 +4,8 @@
 #include "trusted/replica/replica_disk_internal.h"
 
 static const uint64_t MS_NS = 1000000;
+/* An idle shard with timers records the time so often. Each record costs a sector. */
+static const uint64_t IDLE_TIME_NS = 2500 * UINT64_C(1000000);
 
 void replica_disk_put(struct replica_group *g, enum disk_record kind, struct bytes head,
                       struct bytes rest)
@@ -13,50 +15,6 @@ void replica_disk_put(struct replica_group *g, enum disk_record kind, struct byt
 
     journal_put(&d->journal, (struct bytes[]){{label, sizeof(label)}, head, rest}, 3);
     d->has_news = true;
-}
-
-/* ---- plain writes that are not flushed (DUR-20) ---- */
-
-/* Every put pays for this hash. It needs no secret, for keys that collide only cause a flush. */
-static uint32_t filter_bit(struct bytes key)
-{
-    uint64_t hash = key.n;
-
-    for (size_t at = 0; at < key.n; at += sizeof(hash)) {
-        uint64_t word = 0;
-
-        if (key.n - at >= sizeof(word)) {
-            memcpy(&word, key.p + at, sizeof(word));
-        } else {
-            for (size_t i = at; i < key.n; i++) {
-                word = word << 8 | key.p[i];
-            }
-        }
-        hash = (hash ^ hash >> 32 ^ word) * UINT64_C(0x9e3779b97f4a7c15);
-    }
-    return (uint32_t)(hash >> (64 - DISK_FILTER_LOG));
-}
-
-static void note_unflushed(struct replica_disk *d, struct bytes key)
-{
-    uint32_t bit = filter_bit(key);
-
-    d->unflushed[bit / 8] |= (uint8_t)(1U << bit % 8);
-    d->has_unflushed = true;
-}
-
-static bool may_be_unflushed(const struct replica_disk *d, struct bytes key)
-{
-    uint32_t bit = filter_bit(key);
-
-    return key.n == 0 || (d->unflushed[bit / 8] >> bit % 8 & 1) != 0;
-}
-
-void replica_disk_need_flush(void *group, struct bytes key)
-{
-    struct replica_disk *d = ((struct replica_group *)group)->replica->disk;
-
-    d->must_flush = d->must_flush || (d->has_unflushed && may_be_unflushed(d, key));
 }
 
 /* ---- time (DUR-21) ---- */
@@ -92,6 +50,14 @@ static void put_time_for_timers(struct replica *r)
     }
 }
 
+uint64_t replica_disk_time_deadline(const struct replica *r)
+{
+    if (r->disk->flush.next->is_wanted || !has_timers(r)) {
+        return UINT64_MAX;
+    }
+    return greater(r->disk->flushed_at_ns + IDLE_TIME_NS, r->now_ns);
+}
+
 /* ---- changes ---- */
 
 static void put_entry(struct replica_group *g, enum disk_record kind, const struct copy_entry *e)
@@ -106,12 +72,9 @@ static void put_entry(struct replica_group *g, enum disk_record kind, const stru
     replica_disk_put(g, kind, (struct bytes){w.to.p, w.len}, e->value);
     /* DUR-4: only a plain write may be spoken of before it is on the disk, and only at a level at
      * which members and clients say when they need it there. */
-    if (d->is_synchronous || kind == DISK_DROP || e->accepted || tag_may_be_of_rmw(e->tag) ||
-        g->replica->members.level < LEVEL_0_3) {
-        d->must_flush = true;
-    } else {
-        note_unflushed(d, e->key);
-    }
+    replica_flush_add_key(&d->flush, e->key,
+                          d->is_synchronous || kind == DISK_DROP || e->accepted ||
+                              tag_may_be_of_rmw(e->tag) || g->replica->members.level < LEVEL_0_3);
 }
 
 static void on_stored(void *group, const struct store_change *c)
@@ -155,13 +118,18 @@ static void on_commit(void *group, enum disk_record kind, struct bytes head, str
                       struct bytes flush_key)
 {
     struct replica_group *g = group;
+    struct replica_flush *f = &g->replica->disk->flush;
 
     replica_disk_put_time(g->replica);
     replica_disk_put(g, kind, head, rest);
-    if (flush_key.n == 0) {
-        g->replica->disk->must_flush = true;
+    if (is_commit_key(flush_key)) {
+        replica_flush_add_key(f, flush_key, false);
+    } else if (kind == DISK_NOTES) {
+        replica_flush_add_commit(f, rest, (struct bytes){0}); /* Its keys are still held. */
+    } else if (rest.n == 0) {
+        replica_flush_barrier(g->replica); /* An abort releases keys that it does not name. */
     } else {
-        note_unflushed(g->replica->disk, flush_key);
+        replica_flush_add_commit(f, (struct bytes){head.p + TAG_WIRE_LEN, COMMIT_NAME_LEN}, rest);
     }
 }
 
@@ -175,10 +143,10 @@ void replica_disk_put_gc(struct replica_group *g)
     d->gc[g->number] = abd_disk_gc_summary(g->abd);
     replica_disk_put(g, d->gc[g->number].is_sealed != 0 ? DISK_GC_SEALED : DISK_GC,
                      (struct bytes){w.to.p, w.len}, (struct bytes){0});
-    d->must_flush = true;
+    d->flush.next->has_required = d->flush.next->has_collection = true;
 }
 
-static void put_gc_changes(struct replica *r)
+void replica_disk_put_gc_changes(struct replica *r)
 {
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {
         if (r->groups[i] != NULL) {
@@ -191,33 +159,17 @@ static void put_gc_changes(struct replica *r)
     }
 }
 
-void replica_disk_commit(struct replica *r)
-{
-    struct replica_disk *d = r->disk;
-
-    put_gc_changes(r);
-    if (!d->must_flush) {
-        return;
-    }
-    put_time_for_timers(r);
-    journal_flush(&d->journal);
-    if (d->has_unflushed) {
-        memset(d->unflushed, 0, sizeof(d->unflushed));
-    }
-    d->must_flush = d->has_unflushed = d->hint.is_sent = false;
-    d->hint.len = 0;
-    d->flush_at_ns = UINT64_MAX;
-}
-
 void replica_disk_flush(struct replica *r)
 {
-    r->disk->must_flush = true;
-    replica_disk_commit(r);
+    replica_disk_put_gc_changes(r);
+    put_time_for_timers(r);
+    journal_flush(&r->disk->journal);
+    r->disk->flushed_at_ns = r->now_ns;
 }
 
 bool replica_disk_has_news(const struct replica *r)
 {
-    return r->disk->has_news || has_timers(r);
+    return r->disk->has_news;
 }
 
 uint64_t replica_disk_last_mark(const struct replica *r)
@@ -227,41 +179,46 @@ uint64_t replica_disk_last_mark(const struct replica *r)
 
 void replica_disk_mark(struct replica *r, uint64_t mark)
 {
-    put_gc_changes(r);
-    put_time_for_timers(r);
+    replica_disk_put_gc_changes(r);
     journal_mark(&r->disk->journal, mark);
+    r->disk->flush.next->is_wanted = true;
     r->disk->has_news = false;
 }
 
 /* ---- hints, by which home and partner flush at the same time (STG-17) ---- */
 
-/* A commit that gets no place in the hint only takes longer. */
+/* A commit that gets no place in a hint only takes longer. */
 static void add_hint(void *group, uint8_t home, struct tag tag, const struct write_name *name)
 {
     const struct replica_group *g = group;
     const uint32_t session = g->replica->member_session[g->member_at[home]];
-    struct disk_hint *h = &g->replica->disk->hint;
-    struct writer w = {.to = {h->body, sizeof(h->body)}, .len = h->len};
+    struct disk_hint *hints = g->replica->disk->hints;
 
-    if (h->len == 0 || h->session == session) {
-        put_tag(&w, tag);
-        commit_name_put(&w, name);
-        h->session = session;
-        h->len = (uint32_t)w.len;
+    for (struct disk_hint *h = hints; h < hints + HINT_HOMES; h++) {
+        struct writer w = {.to = {h->body, sizeof(h->body)}, .len = h->len};
+
+        if (h->len == 0 || h->session == session) {
+            put_tag(&w, tag);
+            commit_name_put(&w, name);
+            h->session = session;
+            h->len = (uint32_t)w.len;
+            return;
+        }
     }
 }
 
 bool replica_disk_transmit_hint(struct replica *r, struct mbytes to, struct abi_addr *ret_addr,
                                 size_t *ret_len)
 {
-    struct disk_hint *h = &r->disk->hint;
+    for (struct disk_hint *h = r->disk->hints; h < r->disk->hints + HINT_HOMES; h++) {
+        const struct bytes body = {h->body, h->len};
 
-    if (h->len == 0 || h->is_sent) {
-        return false;
+        h->len = 0;
+        if (body.n != 0 && rpc_transmit_hint(r->rpc, h->session, body, to, ret_addr, ret_len)) {
+            return true;
+        }
     }
-    h->is_sent = true;
-    return rpc_transmit_hint(r->rpc, h->session, (struct bytes){h->body, h->len}, to, ret_addr,
-                             ret_len);
+    return false;
 }
 
 void replica_disk_on_hint(struct replica *r, const struct rpc_event *e)
@@ -270,9 +227,8 @@ void replica_disk_on_hint(struct replica *r, const struct rpc_event *e)
     const bool is_expected = r->disk != NULL && g != NULL && replica_is_member(e->user);
     const uint8_t peer = is_expected ? g->place_of[replica_member_of(e->user)] : REPLICA_NOWHERE;
 
-    if (peer != REPLICA_NOWHERE && abd_disk_on_hint(g->abd, peer, e->body)) {
-        /* The flush follows in the next poll, so that this poll's answers do not wait. */
-        r->disk->flush_at_ns = lesser(r->disk->flush_at_ns, r->now_ns + 1);
+    if (peer != REPLICA_NOWHERE) {
+        (void)abd_disk_on_hint(g->abd, peer, e->body);
     }
 }
 
@@ -280,7 +236,7 @@ void replica_disk_on_hint(struct replica *r, const struct rpc_event *e)
 
 static void watch(struct replica_group *g)
 {
-    static const struct abd_disk_calls calls = {on_accepted, replica_disk_need_flush, on_timer_set,
+    static const struct abd_disk_calls calls = {on_accepted, replica_flush_require, on_timer_set,
                                                 on_commit, add_hint};
 
     store_watch(g->store, on_stored, g);
@@ -325,7 +281,8 @@ static RESULT start(struct replica *r, const struct disk_replay *loaded)
             replica_disk_add_group(g);
         }
     }
-    replica_disk_flush(r);
+    replica_flush_barrier(r);
+    replica_disk_poll(r, r->now_ns);
     return OK;
 }
 
@@ -352,6 +309,7 @@ RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replic
             &d->journal, &(struct journal_replay){c->mark_least, c->room, replica_replay, &replay});
     }
     r->disk = d; /* only now, because what is replayed must not be recorded again */
+    replica_flush_init(r);
     if (err == OK) {
         err = start(r, c->is_inherited ? &replay : NULL);
     }

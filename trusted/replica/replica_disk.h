@@ -28,19 +28,21 @@ static inline size_t replica_disk_room(uint32_t value_max)
  * journal_load does, or for lack of memory; then only replica_fini may follow. */
 RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replica_disk_config *c);
 
-/* STG-17: like replica_transmit, for the one datagram that may leave before the next flush. The
- * caller sends it alone, and then goes on with replica_transmit. */
+/* Begins the next flush if one is due, and releases the messages whose records are flushed (DUR-4).
+ * Call it before replica_transmit, and whenever the disk has completed a call. */
+void replica_disk_poll(struct replica *r, uint64_t now_ns);
+/* STG-17: like replica_transmit, for hints. */
 bool replica_disk_transmit_hint(struct replica *r, struct mbytes to, struct abi_addr *ret_addr,
                                 size_t *ret_len);
-/* DUR-4: must be called after replica_transmit, before its datagrams leave. */
-void replica_disk_commit(struct replica *r);
-/* The same for plain writes too, whatever the mode. */
+/* Hands all records to the disk and begins a flush, even if another one runs. */
 void replica_disk_flush(struct replica *r);
-/* Whether something was recorded since the last mark, or time is to be (DUR-21). */
+/* Whether something was recorded since the last mark. */
 bool replica_disk_has_news(const struct replica *r);
 /* The mark that was written last, or that the loaded journal ended with. */
 uint64_t replica_disk_last_mark(const struct replica *r);
-/* As journal_mark. */
+/* The last mark whose flush replica_disk_poll has seen complete. */
+uint64_t replica_disk_flushed_mark(const struct replica *r);
+/* DUR-6: asks for a flush, which carries this mark. */
 void replica_disk_mark(struct replica *r, uint64_t mark);
 /* Simulator only: the milliseconds that this replica's timer of a lease has left. */
 uint64_t replica_disk_time_left(struct replica *r, uint64_t now_ns, uint32_t group,

@@ -6,16 +6,16 @@
 
 #include "trusted/abd/abd_disk.h"
 #include "trusted/replica/replica_disk.h"
+#include "trusted/replica/replica_flush.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/disk_wire.h"
 
-enum { DISK_FILTER_LOG = 16, HINT_MAX = 32 * (TAG_WIRE_LEN + COMMIT_NAME_LEN) };
+enum { HINT_HOMES = 2, HINT_MAX = 32 * (TAG_WIRE_LEN + COMMIT_NAME_LEN) };
 
-/* STG-17: the commits of one home that this replica has accepted since its last flush. */
+/* STG-17: the commits of one home that this replica has accepted in this poll. */
 struct disk_hint {
     uint32_t session, len;
-    bool is_sent;
     uint8_t body[HINT_MAX];
 };
 
@@ -29,16 +29,16 @@ struct disk_snapshot {
 
 struct replica_disk {
     struct journal journal;
-    bool is_synchronous, must_flush, has_news;
-    bool has_unflushed;   /* Some bit of `unflushed` is set. */
-    bool is_timed;        /* It writes the records of DUR-21. */
-    uint64_t timed_at_ns; /* The time up to here is recorded. */
-    uint64_t flush_at_ns; /* of results that were written ahead (STG-17), or UINT64_MAX */
+    bool is_synchronous, has_news;
+    bool is_truncating;     /* The file that the last snapshot has replaced is not empty yet. */
+    bool is_timed;          /* It writes the records of DUR-21. */
+    uint64_t timed_at_ns;   /* The time up to here is recorded. */
+    uint64_t flushed_at_ns; /* when the last flush began */
     uint64_t growth_bytes;
-    struct disk_hint hint;
+    struct disk_hint hints[HINT_HOMES];
     struct abd_gc_summary gc[GROUPS_MAX]; /* as recorded last */
     struct disk_snapshot snapshot;
-    uint8_t unflushed[(1 << DISK_FILTER_LOG) / 8]; /* by hash of the key, since our last flush */
+    struct replica_flush flush;
     uint8_t scratch[JOURNAL_BLOCK]; /* a change must be recorded even when the heap is full */
 };
 
@@ -47,8 +47,9 @@ void replica_disk_put(struct replica_group *g, enum disk_record kind, struct byt
                       struct bytes rest);
 void replica_disk_put_gc(struct replica_group *g);
 void replica_disk_put_time(struct replica *r);
-/* As needs_flush in abd_disk.h. */
-void replica_disk_need_flush(void *group, struct bytes key);
+void replica_disk_put_gc_changes(struct replica *r);
+/* When a flush is wanted that only records the time (DUR-21). */
+uint64_t replica_disk_time_deadline(const struct replica *r);
 void replica_disk_on_hint(struct replica *r, const struct rpc_event *e);
 /* A group begins here without keys. */
 void replica_disk_add_group(struct replica_group *g);

@@ -50,6 +50,14 @@ static NOINLINE void ask_alone(struct replica_group *g, const struct abd_call *c
     call->cookie = c->cookie;
 }
 
+static NOINLINE void ask_with_disk(struct replica_group *g, const struct abd_call *c,
+                                   struct replica_call *call, uint32_t session)
+{
+    replica_hold_for_question(g->replica, &c->ask);
+    ask_alone(g, c, call, session);
+    replica_hold_for_all(g->replica);
+}
+
 static void ask(struct replica_group *g, const struct abd_call *c)
 {
     struct replica_call *call =
@@ -58,6 +66,8 @@ static void ask(struct replica_group *g, const struct abd_call *c)
 
     if (session != 0 && call != NULL && replica_bundle_add(g, c, call)) {
         call->cookie = c->cookie;
+    } else if (g->replica->disk != NULL) {
+        ask_with_disk(g, c, call, session);
     } else {
         ask_alone(g, c, call, session);
     }

@@ -177,6 +177,18 @@ static NOINLINE void fence(struct replica_group *g, const struct rpc_event *e, u
     replica_respond(r, e->request, &(struct client_response){.value = {&(uint8_t){0}, 1}});
 }
 
+static NOINLINE void hold_answer(struct replica_group *g, const struct client_request *m)
+{
+    struct replica *r = g->replica;
+
+    if (m->needs_flush && !planted(r->plants, ABD_PLANT_GET_UNFLUSHED)) {
+        for (uint32_t i = 0; i < r->look_ask.n; i++) {
+            replica_flush_require(group_of_key(g, i), r->look_ask.keys[i]);
+        }
+    }
+    replica_hold_for_look(r, !m->needs_flush);
+}
+
 void replica_on_look(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m)
 {
@@ -200,7 +212,9 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
         fence(g, e, m->timeout_ms);
         return;
     } else if (r->look_ask.relay && r->relayed.n == 0) {
+        replica_hold_for_nothing(r);
         replica_relay(g, e);
+        replica_hold_for_all(r);
         return;
     }
     abd_set_time(g->abd, r->now_ns);
@@ -208,10 +222,8 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
     for (uint32_t i = 0; r->hot.is_on && r->look_ask.values && i < r->look_ask.n; i++) {
         hot_keys_count(&r->hot, r->look_ask.keys[i]);
     }
-    if (m->needs_flush && r->disk != NULL && !planted(r->plants, ABD_PLANT_GET_UNFLUSHED)) {
-        for (uint32_t i = 0; i < r->look_ask.n; i++) {
-            replica_disk_need_flush(group_of_key(g, i), r->look_ask.keys[i]);
-        }
+    if (r->disk != NULL) {
+        hold_answer(g, m);
     }
     if (r->crowd.mean > LOOK_CROWD_ONE + LOOK_CROWD_ONE / 8) {
         answer.tag.rmwc = replica_relay_crowd(g);
@@ -221,5 +233,8 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
     if (last != LOOK_ASK || !r->look_ask.may_be_long || !r->look_ask.values ||
         !answer_long(g, e, m, answer)) {
         replica_respond(r, e->request, &answer);
+    }
+    if (r->disk != NULL) {
+        replica_hold_for_all(r);
     }
 }

@@ -233,8 +233,8 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
             replica_watches_end(r->groups[i]); /* WCH-6 */
         }
     }
-    if (r->disk != NULL && r->groups[0] != NULL) {
-        replica_disk_need_flush(r->groups[0], commit_key()); /* STG-18 */
+    if (r->disk != NULL) {
+        replica_flush_barrier(r); /* STG-18 */
     }
     if (m->groups_n > r->members.groups_n) {
         replica_split(r, m);
@@ -304,6 +304,7 @@ void replica_copy_on(struct replica_group *g)
     struct copy_question m;
 
     g->copy->level = r->members.level;
+    replica_hold_for_nothing(r); /* A copy is flushed before its report (DUR-6). */
     while (copy_next(g->copy, r->now_ns, &m)) {
         uint32_t session = r->member_session[g->member_at[m.peer]];
         struct rpc_question q = {.cookie = REPLICA_COPY_COOKIE | replica_wire_cookie(g, m.ticket),
@@ -317,6 +318,7 @@ void replica_copy_on(struct replica_group *g)
             copy_on_answer(g->copy, r->now_ns, m.peer, m.ticket, NULL);
         }
     }
+    replica_hold_for_all(r);
 }
 
 void replica_on_page(struct replica_group *g, uint8_t place, uint64_t wire,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What members ask, and what they answer. */
 #include "common/check.h"
+#include "trusted/replica/replica_flush.h"
 #include "trusted/replica/replica_internal.h"
 
 static NOINLINE void answer_alone(struct replica *r, const struct replica_asker *to,
@@ -79,7 +80,14 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
         return;
     }
     abd_step(g->abd, &in, &r->out);
-    replica_answer(r, to, &out->answer);
+    if (to->bundle == NULL && m->kind == PEER_STAGE && r->disk != NULL &&
+        out->answer.kind == PEER_TAG) {
+        replica_hold_for_question(r, m);
+        replica_answer(r, to, &out->answer);
+        replica_hold_for_all(r);
+    } else {
+        replica_answer(r, to, &out->answer);
+    }
     /* Nearly always the answer is all. */
     if ((out->calls_n | out->cancels_n) != 0 || out->have_reply || out->have_lazy || out->again ||
         r->hosted_n > 1) {

@@ -165,7 +165,7 @@ void replica_report(const struct replica *r, struct replica_report *ret)
         .requests_refused = r->requests_refused,
         .requests_joining = r->requests_joining,
         .requests_leaving = r->requests_leaving,
-        .pending = r->pending_n,
+        .pending = r->pending_n + (r->is_leaving && rpc_has_held(r->rpc)),
         .intents_blocking = r->intents_blocking,
         .requests_forbidden = r->requests_forbidden,
         .requests_strayed = r->requests_strayed,

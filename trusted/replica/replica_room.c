@@ -2,6 +2,7 @@
 /* Answers to clients, and room for them. ABD-10: what was done is never called refused, so room for
  * what a write answers is there before anything is done. */
 #include "common/check.h"
+#include "trusted/replica/replica_flush.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/wire/batch_wire.h"
 
@@ -183,6 +184,10 @@ static NOINLINE void respond_pending(struct replica *r, const struct abd_out *ou
     } else if (m->kind != 0 && !p->knows_kinds) { /* KND-3 */
         respond(r, to, &(struct client_response){.status = ERR_USAGE, .is_verdict = m->is_verdict},
                 false);
+    } else if (m->status == OK && p->is_logged_commit) {
+        replica_hold_for_commit(r, p->name_hash);
+        respond(r, to, m, wrote);
+        replica_hold_for_all(r);
     } else if (m->status == OK && p->omits_value) { /* CLI-41 */
         respond(r, to,
                 &(struct client_response){.kind = m->kind, .tag = m->tag, .ttl_ms = m->ttl_ms},

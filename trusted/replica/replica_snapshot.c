@@ -2,7 +2,10 @@
 /* Keeps a journal short: copies the shard into it page by page, between the changes (DUR-5). */
 #include "trusted/replica/replica_disk_internal.h"
 
-enum { PAGES_AT_ONCE = 16 };
+enum {
+    PAGES_AT_ONCE = 16,
+    BYTES_PER_FLUSH = 1 << 20, /* A snapshot adds so much to a flush that clients may wait for. */
+};
 static const uint64_t PAGE_PAUSE_NS = 1000000, RETRY_NS = 200000000;
 
 static uint64_t file_size(const struct replica_disk *d)
@@ -10,11 +13,24 @@ static uint64_t file_size(const struct replica_disk *d)
     return d->journal.size[d->journal.file];
 }
 
+/* To come to an end, a snapshot writes at least twice as much as the clients do meanwhile. */
+static bool is_behind(const struct replica_disk *d)
+{
+    return file_size(d) > d->snapshot.bytes + d->snapshot.bytes / 2 + JOURNAL_BLOCK;
+}
+
 uint64_t replica_snapshot_deadline(const struct replica *r)
 {
     const struct replica_disk *d = r->disk;
 
+    if (d->is_truncating) {
+        return journal_completed(&d->journal).cuts == d->journal.begun.cuts ? r->now_ns
+                                                                            : UINT64_MAX;
+    }
     if (!d->journal.next.has_snapshot) {
+        if (d->flush.next->snapshot_bytes >= BYTES_PER_FLUSH && !is_behind(d)) {
+            return UINT64_MAX;
+        }
         return d->snapshot.at_ns > r->now_ns ? d->snapshot.at_ns : r->now_ns;
     }
     /* When the level has risen, a snapshot records what the timers have left (DUR-21). */
@@ -48,6 +64,7 @@ static void move_behind(struct disk_snapshot *s, const struct copy_page *page)
 static bool put_page(struct replica_group *g, struct disk_snapshot *s)
 {
     const struct copy_member from = {.heap = g->replica->heap, .store = g->store, .abd = g->abd};
+    struct flush_batch *batch = g->replica->disk->flush.next;
     struct copy_page page;
 
     abd_set_time(g->abd, g->replica->now_ns);
@@ -61,6 +78,8 @@ static bool put_page(struct replica_group *g, struct disk_snapshot *s)
         replica_disk_put_time(g->replica);
         replica_disk_put(g, is_timed ? DISK_PAGE : DISK_ENTRIES, page.entries, (struct bytes){0});
         s->bytes += page.entries.n;
+        batch->snapshot_bytes += page.entries.n;
+        batch->is_wanted |= batch->snapshot_bytes >= BYTES_PER_FLUSH;
         move_behind(s, &page);
     } else if (g->members_n > 1) {
         replica_repair(g, g->self == 0 ? 1 : 0, page.damaged);
@@ -79,7 +98,7 @@ static bool step(struct replica *r, struct disk_snapshot *s)
     }
     if (s->group == r->groups_end) {
         journal_end_snapshot(&r->disk->journal);
-        replica_space_check(r);
+        r->disk->is_truncating = true;
         return true;
     }
     if (s->ask.kind == PEER_COPY_GC) {
@@ -101,9 +120,14 @@ void replica_snapshot_tick(struct replica *r)
 {
     struct replica_disk *d = r->disk;
     struct disk_snapshot *s = &d->snapshot;
-    bool is_behind = true;
+    bool is_urgent = true;
 
     if (replica_snapshot_deadline(r) > r->now_ns) {
+        return;
+    }
+    if (d->is_truncating) {
+        d->is_truncating = false;
+        replica_space_check(r);
         return;
     }
     if (d->journal.next.has_snapshot) {
@@ -116,14 +140,12 @@ void replica_snapshot_tick(struct replica *r)
         replica_snapshot_rewind(d);
         replica_space_check(r);
     }
-    /* To come to an end, a snapshot writes at least twice as much as the clients do meanwhile. */
-    for (int i = 0; i < PAGES_AT_ONCE && is_behind && !d->journal.next.has_snapshot; i++) {
+    for (int i = 0; i < PAGES_AT_ONCE && is_urgent && !d->journal.next.has_snapshot; i++) {
         if (!step(r, s)) {
             s->at_ns = r->now_ns + RETRY_NS;
             return;
         }
-        is_behind =
-            file_size(d) > s->bytes + s->bytes / 2 + JOURNAL_BLOCK || replica_space_is_short(r);
+        is_urgent = is_behind(d) || replica_space_is_short(r);
     }
-    s->at_ns = r->now_ns + (is_behind ? 0 : PAGE_PAUSE_NS);
+    s->at_ns = r->now_ns + (is_urgent ? 0 : PAGE_PAUSE_NS);
 }

@@ -77,7 +77,7 @@ static int64_t reserve(const struct replica_space *s, unsigned file, uint64_t ne
 
 static bool is_in_snapshot(const struct replica *r)
 {
-    return !r->disk->journal.next.has_snapshot;
+    return !r->disk->journal.next.has_snapshot || r->disk->is_truncating;
 }
 
 /* SYNC-7: the replica lacks the writes that it refused while its disk was full. */

@@ -408,7 +408,7 @@ void replica_on_view(struct replica_group *g, const struct rpc_event *e,
     }
     if (q.step == VIEW_FLUSH) { /* The answer leaves after the flush (DUR-4). */
         if (g->replica->disk != NULL) {
-            replica_disk_need_flush(g, (struct bytes){0});
+            replica_flush_require(g, (struct bytes){0});
         }
         body[0] = OK;
         replica_respond(g->replica, e->request, &answer);

@@ -4,6 +4,7 @@ rpc_sources = files(
     'rpc_client.c',
     'rpc_congestion.c',
     'rpc_frag.c',
+    'rpc_hold.c',
     'rpc_mtu.c',
     'rpc_packet.c',
     'rpc_path.c',

@@ -37,6 +37,7 @@ RESULT rpc_init(const struct rpc_config *c, struct rpc **ret)
     link_init(&r->notices);
     link_init(&r->closing);
     link_init(&r->former);
+    link_init(&r->holding);
     r->sessions = (struct rpc_session **)(void *)(r + 1);
     *ret = r;
     return OK;

@@ -206,6 +206,14 @@ void rpc_reply_send(struct rpc *r, struct rpc_request q, size_t n);
  * next call. NULL: nothing was done, take the two steps. */
 uint8_t *rpc_reply_small(struct rpc *r, struct rpc_request q, size_t n);
 
+/* RPC-33: further requests and answers get this ticket, and are not sent until it is released.
+ * 0: they are not held. Tickets wrap as sequence numbers do. */
+void rpc_hold(struct rpc *r, uint32_t ticket);
+/* Releases the messages that are held now with this ticket or an earlier one. */
+void rpc_release(struct rpc *r, uint64_t now_ns, uint32_t ticket);
+/* Whether a message may be held. */
+bool rpc_has_held(const struct rpc *r);
+
 /* Seals the next datagram into `to` (private memory, at least datagram_bytes). False: nothing due.
  */
 bool rpc_transmit(struct rpc *r, uint64_t now_ns, struct mbytes to, struct abi_addr *ret_addr,

@@ -9,6 +9,7 @@
  *       |                                   +---- too late ---+
  *       +--rpc_call, long--> SENDING --all fragments acknowledged--> WAITING
  *
+ * A call with a ticket is HELD before it is QUEUED or SENDING (RPC-33).
  * rpc_cancel leads from anywhere to FREE. The next call in the slot carries the next seq.
  */
 
@@ -40,6 +41,31 @@ static NOINLINE void send_long(struct rpc *r, struct rpc_session *s, struct rpc_
     a->state = RPC_ASK_SENDING;
     a->flags |= RPC_ASK_LONG;
     rpc_out_start(r, s, a->out, a->total);
+}
+
+static ALWAYS_INLINE void send(struct rpc *r, struct rpc_session *s, struct rpc_ask *a,
+                               uint16_t slot)
+{
+    if (a->out != NULL) {
+        send_long(r, s, a);
+    } else {
+        a->state = RPC_ASK_QUEUED;
+        rpc_ask_enqueue(s, &s->tosend, a, slot);
+    }
+    rpc_session_dirty(r, s);
+}
+
+void rpc_ask_send(struct rpc *r, struct rpc_session *s, uint16_t slot)
+{
+    send(r, s, ask_at(s, slot), slot);
+}
+
+static NOINLINE void hold(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, uint16_t slot)
+{
+    a->state = RPC_ASK_HELD;
+    a->ticket = r->ticket;
+    rpc_ask_enqueue(s, &s->held_asks, a, slot);
+    rpc_session_holds(r, s);
 }
 
 RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct rpc_question *q,
@@ -79,6 +105,7 @@ RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct r
     a->seq++;
     a->total = (uint32_t)total;
     a->tries = 0;
+    a->waits = 0;
     a->flags &= (uint8_t) ~(RPC_ASK_WORKING | RPC_ASK_LONG);
     a->key = q->key;
     a->value = q->value;
@@ -86,13 +113,11 @@ RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct r
     memcpy(a->head, q->head, sizeof(a->head)); /* whole: a fixed size is a few moves */
     a->out = out;
     rpc_session_busy(r, s);
-    if (out != NULL) {
-        send_long(r, s, a);
+    if (r->ticket != 0) {
+        hold(r, s, a, slot);
     } else {
-        a->state = RPC_ASK_QUEUED;
-        rpc_ask_enqueue(s, &s->tosend, a, slot);
+        send(r, s, a, slot);
     }
-    rpc_session_dirty(r, s);
     r->counters.requests_out++;
     *ret = (struct rpc_call){.session = session, .seq = a->seq, .slot = slot};
     return OK;
@@ -137,6 +162,8 @@ static void leave_queue(struct rpc_session *s, struct rpc_ask *a)
         rpc_ask_dequeue(s, &s->waiting, a);
     } else if (a->state == RPC_ASK_QUEUED) {
         rpc_ask_dequeue(s, &s->tosend, a);
+    } else if (a->state == RPC_ASK_HELD) {
+        rpc_ask_dequeue(s, &s->held_asks, a);
     }
 }
 
@@ -240,7 +267,7 @@ static struct rpc_ask *find(struct rpc *r, struct rpc_session *s, const struct r
         return NULL;
     }
     a = ask_at(s, f->slot);
-    if (a->state != RPC_ASK_FREE && a->seq == f->seq) {
+    if (a->state != RPC_ASK_FREE && a->state != RPC_ASK_HELD && a->seq == f->seq) {
         return a;
     }
     if (seq_newer(f->seq, a->seq)) {

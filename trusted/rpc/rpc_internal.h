@@ -12,6 +12,7 @@
  *   rpc_replay.c    packet numbers seen
  *   rpc_call.c      slots of the asking end
  *   rpc_serve.c     slots of the answering end
+ *   rpc_hold.c      messages that may not leave yet
  *   rpc_frag.c      long messages, out
  *   rpc_reassembly.c  long messages, in
  *   rpc_ranges.c    which bytes of one have arrived
@@ -68,6 +69,7 @@ enum rpc_ask_state {
     RPC_ASK_QUEUED,  /* in tosend */
     RPC_ASK_WAITING, /* in waiting */
     RPC_ASK_SENDING, /* `out` has fragments to send or to be acknowledged */
+    RPC_ASK_HELD,    /* in held_asks */
 };
 
 enum {
@@ -89,6 +91,8 @@ struct rpc_ask {
     uint8_t state, flags, tries, head_len;
     uint32_t ack_seq, ack_total;
     uint16_t ack_next;
+    uint16_t waits;  /* time-outs since the peer has said WORKING */
+    uint32_t ticket; /* while it is held */
     struct rpc_out *out;
     struct rpc_in *in;
     struct bytes key, value;
@@ -99,6 +103,7 @@ enum rpc_answer_state {
     RPC_ANSWER_NONE,      /* nothing was ever asked in this slot */
     RPC_ANSWER_RECEIVING, /* `in` collects the request */
     RPC_ANSWER_EXECUTING,
+    RPC_ANSWER_HELD, /* answered, but the answer may not leave yet */
     RPC_ANSWER_KEPT, /* answered; the answer is kept */
     RPC_ANSWER_DONE, /* answered, and the long answer arrived: nothing is kept */
 };
@@ -118,6 +123,9 @@ struct rpc_answer {
     uint32_t request_total; /* of a request that came in fragments, else 0 */
     uint16_t next;
     uint8_t state, flags;
+    uint32_t ticket; /* while it is held */
+    uint16_t held_next;
+    bool is_in_held_queue;
     union {
         uint8_t small[RPC_SMALL_REPLY];
         struct {
@@ -128,7 +136,7 @@ struct rpc_answer {
         struct rpc_in *in;
     } u;
 };
-_Static_assert(sizeof(struct rpc_answer) == 56, "a slot of the answering end stays small");
+_Static_assert(sizeof(struct rpc_answer) == 64, "a slot of the answering end stays small");
 
 enum {
     RPC_NOTICE_DOWN = 1,
@@ -173,10 +181,11 @@ struct rpc_keys {
 };
 
 struct rpc_session {
-    struct rpc_link dirty;  /* in rpc.dirty: something may be ready to send */
-    struct rpc_link active; /* in rpc.active: a timer may run */
-    struct rpc_link notice; /* in rpc.notices or, once closed, rpc.closing */
-    struct rpc_link former; /* in rpc.former, by keys->before_ns, while there is a former key */
+    struct rpc_link dirty;   /* in rpc.dirty: something may be ready to send */
+    struct rpc_link active;  /* in rpc.active: a timer may run */
+    struct rpc_link notice;  /* in rpc.notices or, once closed, rpc.closing */
+    struct rpc_link former;  /* in rpc.former, by keys->before_ns, while there is a former key */
+    struct rpc_link holding; /* in rpc.holding: a message may be held */
     uint64_t user;
     uint32_t index, peer_index;
     uint32_t slots, chunks;
@@ -197,6 +206,7 @@ struct rpc_session {
     struct rpc_fifo tosend, waiting, acks;
     struct rpc_answer **answers; /* chunks */
     struct rpc_fifo answering;
+    struct rpc_fifo held_asks, held_answers;
 
     uint32_t flight, window; /* bytes under way; how many may be (RPC-25) */
     uint32_t flight_top;     /* the most since the last sample */
@@ -236,7 +246,8 @@ struct rpc {
     uint64_t now_ns;
     struct prng prng;
     uint32_t small_max; /* largest message that is not fragmented, if the path allows */
-    struct rpc_link dirty, active, notices, closing, former;
+    struct rpc_link dirty, active, notices, closing, former, holding;
+    uint32_t ticket; /* of rpc_hold */
     struct rpc_counters counters;
     unsigned plants;
     uint8_t token_key[SIPHASH_KEY_LEN];
@@ -297,6 +308,13 @@ static inline void rpc_session_dirty(struct rpc *r, struct rpc_session *s)
 {
     if (link_empty(&s->dirty)) {
         link_put(&r->dirty, &s->dirty);
+    }
+}
+
+static inline void rpc_session_holds(struct rpc *r, struct rpc_session *s)
+{
+    if (link_empty(&s->holding)) {
+        link_put(&r->holding, &s->holding);
     }
 }
 
@@ -442,6 +460,8 @@ bool rpc_ask_fragment(struct rpc *r, struct rpc_session *s, const struct rpc_fra
                       struct rpc_event *ret);
 void rpc_ask_acked(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f);
 void rpc_ask_working(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f);
+/* Starts to send a request that is in no queue. */
+void rpc_ask_send(struct rpc *r, struct rpc_session *s, uint16_t slot);
 void rpc_ask_send_again(struct rpc *r, struct rpc_session *s, uint16_t slot);
 /* Takes a queued request that is too long for the path out of its queue, to go in fragments. */
 void rpc_ask_split(struct rpc *r, struct rpc_session *s, uint16_t slot);
@@ -456,6 +476,8 @@ bool rpc_answer_fragment(struct rpc *r, struct rpc_session *s, const struct rpc_
                          struct rpc_event *ret);
 void rpc_answer_acked(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f);
 void rpc_answer_cancelled(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f);
+/* Starts to send the answer that the slot has. */
+void rpc_answer_send(struct rpc *r, struct rpc_session *s, uint16_t slot);
 /* A kept answer is too long for the path, and goes in fragments. */
 void rpc_answer_split(struct rpc *r, struct rpc_session *s, uint16_t slot);
 void rpc_answer_release(struct rpc *r, struct rpc_session *s, struct rpc_answer *a);

@@ -10,6 +10,7 @@
  *                                                                                    |
  *     a newer seq leads from anywhere back to RECEIVING or EXECUTING                DONE
  *
+ * An answer with a ticket is HELD before it is KEPT (RPC-33).
  * Only the step into EXECUTING makes an event, and no seq is entered twice: at most once.
  */
 
@@ -117,7 +118,7 @@ static bool request_event(struct rpc *r, struct rpc_session *s, const struct rpc
 static NOINLINE void repeat(struct rpc *r, struct rpc_session *s, struct rpc_answer *a,
                             uint16_t slot)
 {
-    if (a->state == RPC_ANSWER_EXECUTING) {
+    if (a->state == RPC_ANSWER_EXECUTING || a->state == RPC_ANSWER_HELD) {
         want(r, s, a, slot, RPC_WANT_WORKING);
     } else if (a->state == RPC_ANSWER_KEPT) {
         bool is_long = (a->flags & RPC_ANSWER_BLOCK) != 0 && a->u.block.out != NULL;
@@ -447,19 +448,65 @@ static void trim_block(struct rpc *r, struct rpc_answer *a)
     heap_free(r->heap, from, had);
 }
 
+static bool is_begun_long(const struct rpc_answer *a)
+{
+    return (a->flags & RPC_ANSWER_BLOCK) != 0 && a->u.block.out != NULL;
+}
+
+static void shorten_if_small(struct rpc *r, struct rpc_session *s, struct rpc_answer *a)
+{
+    if (is_begun_long(a) && a->len <= r->small_max) {
+        drop_out(r, s, a);
+        trim_block(r, a);
+    }
+}
+
 static NOINLINE void send_begun_long(struct rpc *r, struct rpc_session *s, struct rpc_answer *a,
                                      uint16_t slot)
 {
-    if (a->len <= r->small_max) {
-        drop_out(r, s, a);
-        trim_block(r, a);
-        want(r, s, a, slot, RPC_WANT_ANSWER);
-    } else {
+    shorten_if_small(r, s, a);
+    if (is_begun_long(a)) {
         rpc_session_busy(r, s);
         rpc_out_start(r, s, a->u.block.out, a->len);
         rpc_session_dirty(r, s);
+    } else {
+        want(r, s, a, slot, RPC_WANT_ANSWER);
     }
     a->state = RPC_ANSWER_KEPT;
+}
+
+static ALWAYS_INLINE void send(struct rpc *r, struct rpc_session *s, struct rpc_answer *a,
+                               uint16_t slot)
+{
+    if (is_begun_long(a)) {
+        send_begun_long(r, s, a, slot);
+        return;
+    }
+    a->state = RPC_ANSWER_KEPT;
+    want(r, s, a, slot, RPC_WANT_ANSWER);
+}
+
+void rpc_answer_send(struct rpc *r, struct rpc_session *s, uint16_t slot)
+{
+    send(r, s, answer_at(s, slot), slot);
+}
+
+static NOINLINE void hold(struct rpc *r, struct rpc_session *s, struct rpc_answer *a, uint16_t slot)
+{
+    shorten_if_small(r, s, a);
+    a->state = RPC_ANSWER_HELD;
+    a->ticket = r->ticket;
+    if (!a->is_in_held_queue) {
+        a->is_in_held_queue = true;
+        a->held_next = RPC_NIL;
+        if (s->held_answers.tail == RPC_NIL) {
+            s->held_answers.head = slot;
+        } else {
+            answer_at(s, s->held_answers.tail)->held_next = slot;
+        }
+        s->held_answers.tail = slot;
+    }
+    rpc_session_holds(r, s);
 }
 
 void rpc_reply_send(struct rpc *r, struct rpc_request q, size_t n)
@@ -472,12 +519,11 @@ void rpc_reply_send(struct rpc *r, struct rpc_request q, size_t n)
     a->flags &= (uint8_t) ~(RPC_WANT_WORKING | RPC_ANSWER_RESERVED);
     r->counters.responses_out++;
     CHECK(n <= ((a->flags & RPC_ANSWER_BLOCK) != 0 ? a->u.block.n : RPC_SMALL_REPLY));
-    if ((a->flags & RPC_ANSWER_BLOCK) != 0 && a->u.block.out != NULL) {
-        send_begun_long(r, s, a, q.slot);
-        return;
+    if (r->ticket != 0) {
+        hold(r, s, a, q.slot);
+    } else {
+        send(r, s, a, q.slot);
     }
-    a->state = RPC_ANSWER_KEPT;
-    want(r, s, a, q.slot, RPC_WANT_ANSWER);
 }
 
 FLATTEN uint8_t *rpc_reply_small(struct rpc *r, struct rpc_request q, size_t n)
@@ -486,7 +532,7 @@ FLATTEN uint8_t *rpc_reply_small(struct rpc *r, struct rpc_request q, size_t n)
     struct rpc_answer *a = find(r, q, &s);
 
     if (a == NULL || n > RPC_SMALL_REPLY || n > r->config.message_max ||
-        (a->flags & RPC_ANSWER_BLOCK) != 0) {
+        (a->flags & RPC_ANSWER_BLOCK) != 0 || r->ticket != 0) {
         return NULL;
     }
     a->len = (uint32_t)n;

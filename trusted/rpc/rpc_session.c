@@ -16,6 +16,7 @@ void rpc_session_end(struct rpc *r, struct rpc_session *s)
         s->ended = true;
         link_take(&s->dirty);
         link_take(&s->active);
+        link_take(&s->holding);
         rpc_session_notice(r, s, RPC_NOTICE_CLOSED);
     }
     if (r->rx_session == s) {
@@ -29,8 +30,9 @@ static void session_links(struct rpc_session *s)
     link_init(&s->active);
     link_init(&s->notice);
     link_init(&s->former);
+    link_init(&s->holding);
     rpc_sending_init(&s->sending);
-    s->tosend = s->waiting = s->acks = s->answering =
+    s->tosend = s->waiting = s->acks = s->answering = s->held_asks = s->held_answers =
         (struct rpc_fifo){.head = RPC_NIL, .tail = RPC_NIL};
     s->free = s->abandoned = RPC_NIL;
 }
@@ -193,6 +195,7 @@ void rpc_session_close(struct rpc *r, uint32_t index, bool say)
     free_answers(r, s);
     link_take(&s->dirty);
     link_take(&s->active);
+    link_take(&s->holding);
     link_take(&s->notice);
     if (s->busy == 0 && !s->farewell_due) {
         free_session(r, s);

@@ -125,17 +125,36 @@ static void on_silence(struct rpc *r, struct rpc_session *s, const struct rpc_as
     }
 }
 
+/* RPC-15: a request that the peer works on is repeated only in case its answer is lost. So the
+ * intervals double, for as long as they stay short. */
+static bool skips_repetition(struct rpc_ask *a, uint64_t patience)
+{
+    static const uint64_t INTERVAL_MAX_NS = 32 * UINT64_C(1000000);
+    uint32_t interval = 1;
+
+    a->waits++;
+    while (2 * interval <= a->waits && 2 * patience * interval <= INTERVAL_MAX_NS) {
+        interval *= 2;
+    }
+    return a->waits % interval != 0;
+}
+
 static void tick_requests(struct rpc *r, struct rpc_session *s, uint64_t patience)
 {
     while (s->waiting.head != RPC_NIL) {
         uint16_t slot = s->waiting.head;
-        const struct rpc_ask *a = ask_at(s, slot);
+        struct rpc_ask *a = ask_at(s, slot);
 
         if (r->now_ns < a->sent_ns + patience) {
             return;
         }
         if ((a->flags & RPC_ASK_WORKING) == 0) {
             on_silence(r, s, a);
+        } else if (skips_repetition(a, patience)) {
+            rpc_ask_pop(s, &s->waiting, a);
+            a->sent_ns = r->now_ns;
+            rpc_ask_enqueue(s, &s->waiting, a, slot);
+            continue;
         }
         rpc_ask_send_again(r, s, slot);
     }

@@ -149,20 +149,18 @@ static void take_packets(struct shard *s, const struct abi_poll *io)
 }
 
 /* Sealed in private memory first: an implementation of AES-GCM may read its output back for the
- * tag, and the host must not get a tag under bytes of its choice. Returns whether the packets have
- * to wait for the journal (DUR-4). A hint does not, and so it gets a poll of its own (STG-17). */
-static bool give_packets(struct shard *s, struct abi_poll *io)
+ * tag, and the host must not get a tag under bytes of its choice. */
+static void give_packets(struct shard *s, struct abi_poll *io)
 {
     const struct mbytes to = {s->tx_private, sizeof(s->tx_private)};
-    bool is_hint = false;
     uint32_t n = 0;
 
-    while (n < BURST_MAX && !is_hint) {
+    while (n < BURST_MAX) {
         struct abi_packet p = {.off = n * ABI_PACKET_STRIDE};
         size_t len;
+        const bool is_hint =
+            s->has_disk && replica_disk_transmit_hint(s->replica, to, &p.addr, &len);
 
-        is_hint =
-            s->has_disk && n == 0 && replica_disk_transmit_hint(s->replica, to, &p.addr, &len);
         if (!is_hint && !replica_transmit(s->replica, s->now_ns, to, &p.addr, &len)) {
             break;
         }
@@ -172,8 +170,7 @@ static bool give_packets(struct shard *s, struct abi_poll *io)
         io->tx[n++] = p;
     }
     io->tx_n = n;
-    io->more = n == BURST_MAX || is_hint;
-    return n > 0 && !is_hint;
+    io->more = n == BURST_MAX;
 }
 
 /* Times may be added to without wrapping: 2^62 ns are 146 years. */
@@ -277,18 +274,16 @@ static uint64_t give_memory(struct shard *s, struct abi_poll *io)
     return again;
 }
 
-/* The host sends nothing before the poll returns. What arrives during a flush shares the next. */
-static void serve_disk(struct shard *s, bool sends)
+static void serve_disk(struct shard *s)
 {
     uint64_t mark = atomic_load(&s->mark_asked);
 
-    if (mark != atomic_load(&s->mark_written)) {
+    if (mark != replica_disk_last_mark(s->replica)) {
         replica_disk_mark(s->replica, mark);
-        atomic_store(&s->mark_written, mark);
     }
-    if (sends) {
-        replica_disk_commit(s->replica);
-    }
+    replica_disk_poll(s->replica, s->now_ns);
+    atomic_store_explicit(&s->mark_written, replica_disk_flushed_mark(s->replica),
+                          memory_order_release);
     atomic_store_explicit(&s->disk_has_news, replica_disk_has_news(s->replica),
                           memory_order_release);
 }
@@ -330,7 +325,6 @@ uint64_t shard_disk_mark(const struct shard *s)
 void shard_poll(struct shard *s, struct abi_poll *io)
 {
     uint64_t again;
-    bool sends;
 
     advance_clock(s, *(const volatile uint64_t *)&io->now_ns);
     store_may_grow(replica_store(s->replica), *(const volatile uint32_t *)&io->no_growth == 0);
@@ -342,10 +336,10 @@ void shard_poll(struct shard *s, struct abi_poll *io)
     if (replica_deadline(s->replica) <= s->now_ns) {
         replica_tick(s->replica, s->now_ns);
     }
-    sends = give_packets(s, io);
     if (s->has_disk) {
-        serve_disk(s, sends);
+        serve_disk(s);
     }
+    give_packets(s, io);
     again = give_memory(s, io);
     io->wake_at_ns = to_host_time(s, lesser(again, replica_deadline(s->replica)));
     io->notify = s->notify;

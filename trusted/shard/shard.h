@@ -96,8 +96,8 @@ bool shard_report(struct shard *s, struct replica_report *ret,
 RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c);
 /* Right after that. As replica_space_open. */
 RESULT shard_space_open(struct shard *s, const struct replica_space_config *c);
-/* Any thread. The next poll appends all that waits with the mark that was asked for, and
- * shard_disk_mark then returns that. */
+/* Any thread. The next flush carries the mark that was asked for, and shard_disk_mark returns
+ * that mark once the flush is complete. */
 bool shard_disk_has_news(const struct shard *s);
 void shard_disk_ask_mark(struct shard *s, uint64_t mark);
 uint64_t shard_disk_mark(const struct shard *s); /* at first that of the journal that was loaded */

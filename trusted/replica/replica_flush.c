@@ -1,0 +1,265 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * One flush runs at a time, and the next one covers all that was recorded meanwhile. The transport
+ * holds each message under a ticket. A ticket stays open until the end of a poll at which all
+ * required records are flushed or being flushed, so a message may be created before its record.
+ */
+#include "trusted/replica/replica_flush.h"
+
+#include "common/check.h"
+#include "trusted/replica/replica_disk_internal.h"
+
+enum { TICKET_STEP = 2 }; /* Tickets are odd, so none is 0 when they wrap. */
+
+/* ---- the filters ---- */
+
+/* Every put pays for this hash. It needs no secret, for keys that collide only cause a flush. */
+static uint16_t key_hash(struct bytes key)
+{
+    uint64_t hash = key.n;
+
+    for (size_t at = 0; at < key.n; at += sizeof(hash)) {
+        uint64_t word = 0;
+
+        if (key.n - at >= sizeof(word)) {
+            memcpy(&word, key.p + at, sizeof(word));
+        } else {
+            for (size_t i = at; i < key.n; i++) {
+                word = word << 8 | key.p[i];
+            }
+        }
+        hash = (hash ^ hash >> 32 ^ word) * UINT64_C(0x9e3779b97f4a7c15);
+    }
+    return (uint16_t)(hash >> (64 - FLUSH_FILTER_LOG));
+}
+
+uint16_t replica_flush_name_hash(const struct write_name *name)
+{
+    const uint64_t words[] = {name->lane, name->number};
+
+    return key_hash((struct bytes){(const uint8_t *)words, sizeof(words)});
+}
+
+static bool filter_has(const uint8_t *filter, uint16_t hash)
+{
+    return (filter[hash / 8] >> hash % 8 & 1) != 0;
+}
+
+static void filter_add(uint8_t *filter, uint16_t hash)
+{
+    filter[hash / 8] |= (uint8_t)(1U << hash % 8);
+}
+
+static void add_required(struct flush_batch *b, uint16_t hash)
+{
+    filter_add(b->required, hash);
+    b->has_required = true;
+}
+
+void replica_flush_add_key(struct replica_flush *f, struct bytes key, bool is_required)
+{
+    if (is_required) {
+        add_required(f->next, key_hash(key));
+    } else {
+        filter_add(f->next->optional, key_hash(key));
+        f->next->has_optional = true;
+    }
+}
+
+void replica_flush_add_commit(struct replica_flush *f, struct bytes name, struct bytes results)
+{
+    const struct write_name decoded = commit_name_get(&(struct reader){.rest = name});
+    struct reader items = {.rest = results};
+
+    f->next->has_required = true;
+    if (is_named(&decoded)) {
+        add_required(f->next, replica_flush_name_hash(&decoded));
+    }
+    for (struct commit_item item; commit_item_next(&items, &item);) {
+        add_required(f->next, key_hash(item.key));
+    }
+}
+
+static void require(struct flush_batch *b, struct bytes key)
+{
+    if (b->has_optional && key.n == 0) {
+        b->has_required = true;
+    } else if (b->has_optional && filter_has(b->optional, key_hash(key))) {
+        add_required(b, key_hash(key));
+    }
+}
+
+void replica_flush_require(void *group, struct bytes key)
+{
+    const struct replica_flush *f = &((struct replica_group *)group)->replica->disk->flush;
+
+    require(f->running, key);
+    require(f->next, key);
+}
+
+void replica_flush_barrier(struct replica *r)
+{
+    r->disk->flush.next->has_required = r->disk->flush.next->concerns_all_keys = true;
+}
+
+/* ---- messages that wait for less (DUR-23) ---- */
+
+struct dependency {
+    bool on_running, on_next;
+};
+
+static void depend_on(const struct replica_flush *f, uint16_t hash, struct dependency *d)
+{
+    d->on_running |= filter_has(f->running->required, hash);
+    d->on_next |= filter_has(f->next->required, hash);
+}
+
+static void depend_on_collection(struct replica *r, struct dependency *d)
+{
+    replica_disk_put_gc_changes(r);
+    d->on_running |= r->disk->flush.running->has_collection;
+    d->on_next |= r->disk->flush.next->has_collection;
+}
+
+static void hold_for(struct replica *r, struct dependency d)
+{
+    const struct replica_flush *f = &r->disk->flush;
+
+    if (d.on_next || f->next->concerns_all_keys) {
+        CHECK(f->next->has_required);
+        rpc_hold(r->rpc, f->next_ticket);
+    } else if (d.on_running || f->running->concerns_all_keys) {
+        CHECK(f->running->has_required && f->running_number != 0);
+        rpc_hold(r->rpc, f->running_ticket);
+    } else {
+        rpc_hold(r->rpc, 0);
+    }
+}
+
+void replica_hold_for_nothing(struct replica *r)
+{
+    rpc_hold(r->rpc, 0);
+}
+
+void replica_hold_for_look(struct replica *r, bool is_plain)
+{
+    struct dependency d = {0};
+
+    for (uint32_t i = 0; i < r->look_ask.n; i++) {
+        depend_on(&r->disk->flush, key_hash(r->look_ask.keys[i]), &d);
+    }
+    if (!is_plain) {
+        depend_on_collection(r, &d);
+    }
+    hold_for(r, planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED) ? (struct dependency){0} : d);
+}
+
+void replica_hold_for_question(struct replica *r, const struct peer_ask *ask)
+{
+    struct reader body = {.rest = ask->value};
+    const struct write_name name = commit_name_get(&body);
+    struct dependency d = {0};
+
+    if (ask->kind == PEER_SPREAD && ask->decides) {
+        replica_hold_for_commit(r, replica_flush_name_hash(&name));
+    } else if (ask->kind == PEER_STAGE) {
+        if (!planted(r->plants, REPLICA_PLANT_ANSWERS_WITH_HINT)) {
+            depend_on(&r->disk->flush, replica_flush_name_hash(&name), &d);
+        }
+        for (struct commit_item item; commit_item_next(&body, &item);) {
+            depend_on(&r->disk->flush, key_hash(item.key), &d);
+        }
+        depend_on_collection(r, &d);
+        hold_for(r, d);
+    }
+}
+
+void replica_hold_for_commit(struct replica *r, uint16_t name_hash)
+{
+    struct dependency d = {0};
+
+    if (!planted(r->plants, REPLICA_PLANT_COMMIT_UNFLUSHED)) {
+        depend_on(&r->disk->flush, name_hash, &d);
+    }
+    hold_for(r, d);
+}
+
+void replica_hold_for_all(struct replica *r)
+{
+    if (r->disk != NULL) {
+        rpc_hold(r->rpc, r->disk->flush.next_ticket);
+    }
+}
+
+/* ---- flushes ---- */
+
+static void begin_flush(struct replica *r)
+{
+    struct replica_flush *f = &r->disk->flush;
+    struct flush_batch *empty = f->running;
+
+    CHECK(f->running_number == 0 && !empty->has_required && !empty->has_optional);
+    replica_disk_flush(r);
+    f->running_number = r->disk->journal.begun.flushes;
+    f->running = f->next;
+    f->running->mark = r->disk->journal.next.mark;
+    f->next = empty;
+}
+
+static void end_flush_if_complete(struct replica *r)
+{
+    struct replica_flush *f = &r->disk->flush;
+
+    if (f->running_number == 0 ||
+        journal_completed(&r->disk->journal).flushes < f->running_number) {
+        return;
+    }
+    f->running_number = 0;
+    f->flushed_mark = f->running->mark;
+    memset(f->running, 0, sizeof(*f->running));
+    rpc_release(r->rpc, r->now_ns,
+                planted(r->plants, REPLICA_PLANT_FLUSH_RELEASES_ALL) ? f->next_ticket
+                                                                     : f->running_ticket);
+}
+
+void replica_disk_poll(struct replica *r, uint64_t now_ns)
+{
+    struct replica_flush *f = &r->disk->flush;
+
+    CHECK(now_ns >= r->now_ns);
+    r->now_ns = now_ns;
+    replica_bundles_send(r);
+    replica_disk_put_gc_changes(r);
+    end_flush_if_complete(r);
+    if (f->running_number == 0 && (f->next->has_required || f->next->is_wanted)) {
+        begin_flush(r);
+        end_flush_if_complete(r);
+    }
+    if (!f->next->has_required) {
+        f->running_ticket = f->next_ticket;
+        f->next_ticket += TICKET_STEP;
+        if (!f->running->has_required) {
+            rpc_release(r->rpc, now_ns, f->running_ticket);
+        }
+    }
+    replica_hold_for_all(r);
+    /* Otherwise nothing would cause the poll that releases them. */
+    CHECK(!rpc_has_held(r->rpc) || f->running_number != 0);
+}
+
+uint64_t replica_disk_flushed_mark(const struct replica *r)
+{
+    return r->disk->flush.flushed_mark;
+}
+
+void replica_flush_init(struct replica *r)
+{
+    struct replica_flush *f = &r->disk->flush;
+
+    f->next = &f->batches[0];
+    f->running = &f->batches[1];
+    f->running_ticket = 1;
+    f->next_ticket = 1 + TICKET_STEP;
+    f->flushed_mark = r->disk->journal.next.mark;
+    replica_hold_for_all(r);
+}

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_REPLICA_REPLICA_FLUSH_H
+#define TRUSTED_REPLICA_REPLICA_FLUSH_H
+
+/* Group commit in durable mode: when a flush begins, and which messages wait for it (DUR-4). */
+
+#include "trusted/replica/replica_internal.h"
+
+enum { FLUSH_FILTER_LOG = 16, FLUSH_FILTER_BYTES = (1 << FLUSH_FILTER_LOG) / 8 };
+
+/* The records that one flush covers. Messages wait for the required ones. An optional record
+ * becomes required when an operation depends on it (DUR-20). */
+struct flush_batch {
+    bool has_required, has_optional;
+    bool concerns_all_keys; /* A required record may change what any key shows. */
+    bool has_collection;    /* A required record has changed the state of garbage collection. */
+    bool is_wanted;         /* It is flushed even if nothing is required. */
+    uint64_t mark;
+    uint64_t snapshot_bytes;
+    /* Filters of the records' keys, and of the names of their commits. */
+    uint8_t required[FLUSH_FILTER_BYTES], optional[FLUSH_FILTER_BYTES];
+};
+
+struct replica_flush {
+    struct flush_batch *next;    /* takes the new records */
+    struct flush_batch *running; /* is empty unless a flush runs */
+    uint64_t running_number;     /* of that flush, as the journal counts; 0: none runs */
+    uint32_t next_ticket;        /* of the messages that are created now */
+    uint32_t running_ticket;     /* Messages up to this one need only the running flush. */
+    uint64_t flushed_mark;
+    struct flush_batch batches[2];
+};
+
+void replica_flush_init(struct replica *r);
+
+/* ---- new records ---- */
+
+void replica_flush_add_key(struct replica_flush *f, struct bytes key, bool is_required);
+/* A required record about a staged commit. `name` is encoded; either argument may be empty. */
+void replica_flush_add_commit(struct replica_flush *f, struct bytes name, struct bytes results);
+/* As needs_flush in abd_disk.h. */
+void replica_flush_require(void *group, struct bytes key);
+/* Every further message about keys waits for all that is recorded up to the next flush. */
+void replica_flush_barrier(struct replica *r);
+
+/*
+ * ---- messages that wait for less than all required records (DUR-23) ----
+ *
+ * Each of these sets what the next messages wait for, until replica_hold_for_all. Only the first and
+ * the last may be called for a replica without a disk.
+ */
+
+void replica_hold_for_nothing(struct replica *r);
+/* For a quorum read of the keys in r->look_ask. */
+void replica_hold_for_look(struct replica *r, bool is_plain);
+/* For this question, or for a partner's agreement to it. Only STAGE and SPREAD wait for less. */
+void replica_hold_for_question(struct replica *r, const struct peer_ask *ask);
+/* For the answer that the commit with this replica_flush_name_hash has succeeded. */
+void replica_hold_for_commit(struct replica *r, uint16_t name_hash);
+void replica_hold_for_all(struct replica *r);
+
+uint16_t replica_flush_name_hash(const struct write_name *name);
+
+#endif
