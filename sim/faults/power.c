@@ -139,6 +139,7 @@ bool power_attach(struct run *r, uint8_t process)
     for (uint32_t s = 0; s < run_shards(r); s++) {
         config.journal.disk = power_calls(&d->journal[s]);
         config.journal.shard = s;
+        returns_load_cache(r, process, &config);
         opened = replica_disk_open(shards_at(e, s), replicas_clock(r, process), &config);
         err = err == OK ? opened : err;
         d->journal[s].is_asynchronous = true;

@@ -6,6 +6,7 @@
 #include "sim/faults/splits.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
+#include "trusted/replica/replica_cache.h"
 
 #include <stdlib.h>
 
@@ -297,6 +298,25 @@ void returns_join(struct run *r, uint8_t process, struct replica_disk_config *c)
     h->mark = mark_first(e->incarnation);
     h->has_marked = false;
     h->heard_ns = 0;
+}
+
+/* All simulated disks have one key, so any of them opens. That is more than a host can forge. */
+void returns_load_cache(struct run *r, uint8_t process, const struct replica_disk_config *c)
+{
+    struct replicas *all = replicas_of(r);
+    const struct end *e = &all->ends[process];
+    struct replica_disk_config former = *c;
+    struct returns *t = returns_of(r);
+    struct power_disk *disk = &all->disks[e->host];
+
+    if (c->is_inherited || ledger_find_cache(&t->ledger, registrar_node(e->host)) == NULL) {
+        return;
+    }
+    if ((r->seed + e->incarnation) % 4 == 0) {
+        disk = r->swarm.late_ns != 0 ? &t->copy : &all->disks[(e->host + 1) % all->hosts_n];
+    }
+    former.journal.disk = power_calls(&disk->journal[c->journal.shard]);
+    (void)replica_cache_load(shards_at(e, c->journal.shard), &former);
 }
 
 bool returns_loaded(struct run *r, uint8_t process, enum err err)

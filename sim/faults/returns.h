@@ -75,6 +75,8 @@ void returns_close(struct run *r);
 
 /* The process joins: fills in what the CAS grants. */
 void returns_join(struct run *r, uint8_t process, struct replica_disk_config *c);
+/* DUR-30, for one shard. Some processes find an old disk, or that of another host. */
+void returns_load_cache(struct run *r, uint8_t process, const struct replica_disk_config *c);
 /* False: the disk is refused, and the process must end. */
 bool returns_loaded(struct run *r, uint8_t process, enum err err);
 

@@ -42,6 +42,9 @@ void cas_disks_create(struct cas *c, const struct cluster_member *m, struct cas_
         entropy_fill(ledger_add(&all->ledger, &c->reg, m, c->policy->flush_ms)->key,
                      LEDGER_KEY_LEN);
     }
+    if (!c->policy->is_durable) {
+        ledger_forget_cache(&all->ledger, m->node);
+    }
     cas_disks_put(c, &c->reg, b);
 }
 
@@ -49,6 +52,7 @@ void cas_disks_grant(struct cas *c, uint32_t incarnation, json_t *to)
 {
     struct ledger *l = &c->disks.ledger;
     const struct ledger_disk *d = ledger_find(l, incarnation);
+    const struct ledger_cache *cache;
 
     if (d == NULL) {
         return;
@@ -63,6 +67,11 @@ void cas_disks_grant(struct cas *c, uint32_t incarnation, json_t *to)
                       (json_int_t)(d->is_inherited ? 0 : ledger_to_keep(l, d->node)), "marks_key",
                       cas_disks_key_json(c->disks.marks_key.b))) != 0) {
         (void)json_object_clear(to);
+    }
+    cache = ledger_find_cache(l, d->node);
+    if (cache != NULL && !d->is_inherited) {
+        (void)json_object_set_new(json_object_get(to, "disk"), "cache_key",
+                                  cas_disks_key_json(cache->key));
     }
 }
 

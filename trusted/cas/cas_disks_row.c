@@ -58,6 +58,19 @@ static bool read_kept(struct ledger *l, const json_t *o)
     return read_key(o, "key", k->key);
 }
 
+static bool read_caches(struct ledger *l, const json_t *caches)
+{
+    bool good = json_array_size(caches) <= CLUSTER_MAX;
+
+    for (; good && l->caches_n < json_array_size(caches); l->caches_n++) {
+        const json_t *o = json_array_get(caches, l->caches_n);
+
+        l->cache[l->caches_n].node = cas_number(o, "node");
+        good = read_key(o, "key", l->cache[l->caches_n].key);
+    }
+    return good;
+}
+
 bool cas_disks_read(struct cas_disks *d, const json_t *row)
 {
     const json_t *disks = json_object_get(row, "disks"), *kept = json_object_get(row, "kept");
@@ -85,7 +98,7 @@ bool cas_disks_read(struct cas_disks *d, const json_t *row)
                                        .old_disk_epoch = field_unsigned(losses, "old_disk_epoch"),
                                        .old_disk_node = cas_number(losses, "old_disk_node"),
                                        .is_unannounced = field_flag(losses, "unannounced")};
-    return good;
+    return good && read_caches(l, json_object_get(row, "caches"));
 }
 
 /* ---- writing ---- */
@@ -125,6 +138,17 @@ static json_t *row_json(const struct cas_disks *all, bool *failed)
                      "marks_key", cas_disks_key_json(all->marks_key.b));
 }
 
+static json_t *caches_json(const struct ledger *l, bool *failed)
+{
+    json_t *caches = json_array();
+
+    for (const struct ledger_cache *k = l->cache; k < l->cache + l->caches_n; k++) {
+        *failed |= json_array_append_new(caches, json_pack("{s:I,s:o}", "node", (json_int_t)k->node,
+                                                           "key", cas_disks_key_json(k->key))) != 0;
+    }
+    return caches;
+}
+
 void cas_disks_put(struct cas *c, const struct config_register *next, struct cas_batch *b)
 {
     struct ledger *l = &c->disks.ledger;
@@ -136,6 +160,9 @@ void cas_disks_put(struct cas *c, const struct config_register *next, struct cas
     }
     row = row_json(&c->disks, &b->failed);
     b->failed |= row == NULL;
+    if (l->caches_n != 0 && json_object_set_new(row, "caches", caches_json(l, &b->failed)) != 0) {
+        b->failed = true;
+    }
     cas_batch_put(b, "disks", "all", row);
     l->has_changed = false;
 }

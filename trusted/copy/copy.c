@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The member that copies: the phases of its streams, and taking their pages over. */
+#include "common/check.h"
 #include "trusted/copy/copy_internal.h"
 
 enum { LIST_KEYS_MIN = 16 };
@@ -37,6 +38,17 @@ void copy_from_all(struct copy *c, uint8_t places)
 bool copy_is_complete(const struct copy *c)
 {
     return c->complete_n >= c->need;
+}
+
+/* The first stream brings the values, and so weighs more than those that only compare. */
+uint64_t copy_finished_keys(const struct copy *c)
+{
+    uint64_t most = 0;
+
+    for (const struct copy_stream *s = c->streams; s < c->streams + NODES_MAX; s++) {
+        most = s->compared > most ? s->compared : most;
+    }
+    return c->need == 0 ? 0 : lesser(most, (most + c->compared / c->need) / 2);
 }
 
 void copy_swap(struct copy *c, uint8_t a, uint8_t b)
@@ -111,7 +123,7 @@ bool copy_next(struct copy *c, uint64_t now_ns, struct copy_question *ret)
             ret->peer = i;
             return true;
         }
-        if (err == ERR_ENCLAVE_MEMORY && s->asked_n == 0) {
+        if (err != ERR_BUSY && s->asked_n == 0) {
             c->err = err;
             s->not_before_ns = now_ns + COPY_RETRY_NS;
         }
@@ -164,7 +176,13 @@ static RESULT take_accepted(struct copy *c, const struct copy_entry *e)
     return abd_rmw_import(c->own.abd, &item);
 }
 
-static RESULT take_value(struct copy *c, const struct copy_stream *s, const struct copy_entry *e)
+static void count_compared(struct copy *c, struct copy_stream *s, bool counts)
+{
+    s->compared += counts;
+    c->compared += counts;
+}
+
+static RESULT take_value(struct copy *c, struct copy_stream *s, const struct copy_entry *e)
 {
     const struct abd_copied copied = {.tag = e->tag,
                                       .tombstone = e->tombstone,
@@ -184,8 +202,19 @@ static RESULT take_value(struct copy *c, const struct copy_stream *s, const stru
     }
     err = abd_copy_in(c->own.abd, &copied, &applied);
     c->keys += applied;
-    c->bytes += e->value.n;
+    count_compared(c, s, applied);
     return err;
+}
+
+/* DUR-32: an entry never meets the cached value of its key, and the cache gives way if both do not
+ * fit. */
+static RESULT make_way(struct copy *c, const struct copy_entry *e)
+{
+    TRY(copy_cache_drop(c->own.cache, c->own.store, e->key));
+    if (store_admit(c->own.store, e->key, STORE_NEED_PEER, e->value.n) != OK) {
+        copy_cache_clear(c->own.cache, c->own.store);
+    }
+    return OK;
 }
 
 /* An error means that the entry must come again. */
@@ -195,6 +224,9 @@ static RESULT take(struct copy *c, struct copy_stream *s, const struct copy_rang
     struct store_entry own = {0};
     enum err err;
 
+    if (copy_has_cache(c)) {
+        TRY(make_way(c, e));
+    }
     if (e->damaged) {
         if (store_find(c->own.store, e->key, &own) != OK || tag_compare(own.tag, e->tag) < 0) {
             come_back(s, r);
@@ -202,12 +234,129 @@ static RESULT take(struct copy *c, struct copy_stream *s, const struct copy_rang
         return OK;
     }
     err = e->accepted ? take_accepted(c, e) : take_value(c, s, e);
+    c->bytes += e->accepted || e->is_timer ? 0 : e->value.n;
     if (e->accepted && err == ERR_MISMATCH) { /* The base is damaged there. */
         come_back(s, r);
         err = OK;
     }
     c->err = err;
     return err;
+}
+
+/* ---- what the voter says of the listed keys (MEM-34) ---- */
+
+struct list_cursor {
+    struct reader rest;
+    struct copy_held item; /* that was read last */
+};
+
+static struct bytes key_at(const struct list_cursor *l)
+{
+    return (struct bytes){l->item.key, l->item.key_len};
+}
+
+/* DUR-31: the voter has passed this item without confirming it. */
+static RESULT pass_item(struct copy *c, struct copy_stream *s, const struct list_cursor *l)
+{
+    if (!copy_tag_is_cached(l->item.tag)) {
+        count_compared(c, s, true);
+        return OK;
+    }
+    if (planted(c->own.plants, ABD_PLANT_CACHE_STAYS)) {
+        return OK;
+    }
+    c->dropped++;
+    return copy_cache_drop(c->own.cache, c->own.store, key_at(l));
+}
+
+/* An empty `high` is above all keys. */
+static RESULT pass_items(struct copy *c, struct copy_stream *s, struct list_cursor *l,
+                         struct bytes high)
+{
+    while (copy_held_get(&l->rest, &l->item) &&
+           (high.n == 0 || bytes_compare(key_at(l), high) <= 0)) {
+        TRY(pass_item(c, s, l));
+    }
+    return OK;
+}
+
+/* Takes the entry as if the voter had sent it in full. Its value so far is the voter's head. */
+static RESULT confirm(struct copy *c, struct copy_stream *s, struct copy_entry e,
+                      struct mbytes value)
+{
+    /* Writing over the cached value is cheaper than removing it first. But a name is compared with
+     * the tag that is held, and a tag without a timestamp would lose. */
+    const bool overwrites = !is_named(&e.name) && e.tag.ts != 0;
+    const uint64_t keys = c->keys;
+
+    TRY(store_read(c->own.store, e.key, value, &(struct store_entry){0}));
+    if (e.headed) {
+        TRY(value_head_is_legal((struct bytes){value.p, value.n}) ? OK : ERR_MALFORMED);
+        memcpy(value.p, e.value.p, VALUE_STOPWATCH_LEN);
+    }
+    e.value = (struct bytes){value.p, value.n};
+    if (!overwrites) {
+        TRY(copy_cache_drop(c->own.cache, c->own.store, e.key));
+    }
+    TRY(take_value(c, s, &e));
+    if (c->keys == keys) {
+        return copy_cache_drop(c->own.cache, c->own.store, e.key);
+    }
+    c->own.cache->n -= overwrites && copy_has_cache(c);
+    c->reused++;
+    return OK;
+}
+
+/* BUSY: the value has left the cache since it was listed, so the page must come again. */
+static RESULT take_matched(struct copy *c, struct copy_stream *s, struct tag listed,
+                           struct copy_entry e)
+{
+    struct store_entry own = {.tag = listed};
+    struct mbytes value;
+
+    if (copy_tag_is_cached(listed) && store_find(c->own.store, e.key, &own) != OK) {
+        return ERR_BUSY;
+    }
+    if (!copy_tag_is_cached(own.tag)) {
+        TRY(tag_compare(own.tag, e.tag) >= 0 ? OK : ERR_BUSY);
+        count_compared(c, s, true);
+        e.is_timer = true;
+        return e.headed ? take_value(c, s, &e) : OK;
+    }
+    CHECK(tag_compare(own.tag, listed) == 0);
+    value = (struct mbytes){heap_alloc_brief(c->own.heap, own.value_len + 1U), own.value_len};
+    c->err = value.p == NULL ? ERR_ENCLAVE_MEMORY : confirm(c, s, e, value);
+    heap_free(c->own.heap, value.p, value.n + 1);
+    return c->err;
+}
+
+/* *ret gets what moves the range on: key, tag and `follows`. */
+static RESULT take_match(struct copy *c, struct copy_stream *s, struct list_cursor *l,
+                         struct reader *from, struct copy_entry *ret)
+{
+    uint8_t head[VALUE_HEAD_LEN];
+    struct copy_entry e;
+    struct copy_match m;
+
+    TRY(c->secret != NULL && copy_match_get(from, &m) ? OK : ERR_MALFORMED);
+    for (uint32_t i = 0; i < m.skipped; i++) {
+        TRY(copy_held_get(&l->rest, &l->item) ? pass_item(c, s, l) : ERR_MALFORMED);
+    }
+    if (!copy_held_get(&l->rest, &l->item) || copy_tag_is_cached(m.tag) ||
+        tag_is_zero(m.tag) == copy_tag_is_cached(l->item.tag)) {
+        return ERR_MALFORMED;
+    }
+    *ret = (struct copy_entry){.key = key_at(l),
+                               .tag = tag_is_zero(m.tag) ? l->item.tag : m.tag,
+                               .headed = m.headed,
+                               .follows = m.follows,
+                               .name = m.name};
+    value_head_encode(&(struct value_head){.watch = {.ends_ms = m.left_ms, .heard_ms = m.age_ms},
+                                           .since = m.since},
+                      head);
+    e = *ret;
+    e.value = (struct bytes){head, sizeof(head)};
+    return take_matched(c, s, l->item.tag, e);
 }
 
 /* ---- pages ---- */
@@ -228,21 +377,33 @@ static RESULT take_entries(struct copy *c, struct copy_stream *s, struct copy_ra
                            const struct peer_answer *m, struct bytes *ret_middle, bool *ret_done)
 {
     struct copy_range_page page = {.entries = m->value};
+    struct list_cursor list = {.rest.rest = r->held};
     struct copy_entry e = {0};
+    struct copy_bound end;
 
     if (r->body.n > 0) {
         TRY(copy_range_page_decode(m->value, &page));
         adapt_list(c, s, r, m->last);
     }
     for (struct reader from = {.rest = page.entries}; from.rest.n > 0;) {
-        TRY(copy_entry_get(&from, &e) ? take(c, s, r, &e) : ERR_MALFORMED);
+        if (copy_match_is_next(&from)) {
+            TRY(take_match(c, s, &list, &from, &e));
+        } else if (copy_entry_get(&from, &e) && !copy_tag_is_cached(e.tag)) {
+            TRY(take(c, s, r, &e));
+        } else {
+            return ERR_MALFORMED;
+        }
     }
     if (page.need > MESSAGE_MAX || (!m->last && e.key.n == 0 && page.need <= r->need)) {
         return ERR_MALFORMED; /* Such a page leads nowhere. */
     }
     r->need = page.need;
-    if (m->last ? r->reach.n > 0 : e.key.n > 0) {
-        copy_bound_set(&r->after, m->last ? r->reach : e.key);
+    copy_bound_set(&end, m->last ? r->reach : e.key);
+    if (m->last || end.n > 0) {
+        TRY(pass_items(c, s, &list, copy_bound_bytes(&end)));
+    }
+    if (end.n > 0) {
+        r->after = end;
         r->again = !m->last && e.follows ? e.tag : (struct tag){0};
     }
     *ret_middle = page.middle;
@@ -269,6 +430,9 @@ static RESULT take_page(struct copy *c, struct copy_stream *s, struct copy_range
 /* The next phase; or the keys again, if values are missing that the voter is about to repair. */
 static void end_phase(struct copy *c, struct copy_stream *s, uint64_t now_ns)
 {
+    if (s->phase == COPY_KEYS && copy_has_cache(c)) {
+        c->own.cache->n = 0; /* Its pages have confirmed or dropped every cached value. */
+    }
     if (s->phase == COPY_KEYS && s->behind) {
         s->not_before_ns = now_ns + COPY_WAIT_NS;
         c->err = ERR_INTEGRITY;
@@ -300,6 +464,9 @@ void copy_on_answer(struct copy *c, uint64_t now_ns, uint8_t peer, uint32_t tick
     s->has_failed = !is_page || take_page(c, s, r, m, &middle, &is_done) != OK;
     copy_range_end_question(c, s, r);
     if (s->has_failed) {
+        if (is_page && c->err != OK && copy_has_cache(c)) { /* DUR-32 */
+            copy_cache_clear(c->own.cache, c->own.store);
+        }
         s->not_before_ns = now_ns + (is_page ? COPY_WAIT_NS : COPY_RETRY_NS);
         return;
     }

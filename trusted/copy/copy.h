@@ -12,11 +12,13 @@
  *
  * From LEVEL_0_3 on a question lists what the asker holds, so that no value comes twice (MEM-31).
  * The keys are copied in many ranges at once (MEM-32), from one voter after the other (MEM-33).
+ * From LEVEL_0_6 on a durable member lists fingerprints instead (MEM-34).
  *
  * Pure: no clock, no socket; the driver makes the calls and feeds the answers.
  */
 
 #include "trusted/abd/abd.h"
+#include "trusted/copy/copy_cache.h"
 #include "trusted/mem/heap.h"
 #include "trusted/store/store.h"
 #include "trusted/wire/copy_wire.h"
@@ -31,6 +33,7 @@ struct copy_member {
     struct abd *abd;
     const struct abd_limits *limits; /* NULL: ABD_LIMITS */
     uint64_t plants;
+    struct copy_cache *cache; /* of the member that copies; may be NULL */
 };
 
 /* ---- the voter that is copied from ---- */
@@ -71,6 +74,7 @@ struct copy_stream {
     uint64_t not_before_ns;
     uint64_t rtt_ns, answer_ns; /* the shortest time of an answer, and a moving average */
     uint64_t progress_ns;       /* when it took its last page, or the lead */
+    uint64_t compared;          /* keys that its pages have brought, or found to be here */
     uint32_t list_keys;         /* that its next question may list */
     uint8_t ranges_n, asked_n;
     struct copy_range *ranges[COPY_RANGES_MAX]; /* what is left of its phase; none: all of it */
@@ -81,12 +85,16 @@ struct copy_stream {
 struct copy {
     struct copy_member own;
     struct copy_budget *budget;
-    uint32_t level;   /* in force; the driver keeps it so */
-    uint8_t need;     /* complete streams that make a majority */
-    uint8_t majority; /* of the voters, without counting ourselves for one */
+    const uint8_t *secret; /* for fingerprints; the driver sets it. NULL: keys are listed */
+    uint32_t level;        /* in force; the driver keeps it so */
+    uint8_t need;          /* complete streams that make a majority */
+    uint8_t majority;      /* of the voters, without counting ourselves for one */
     uint16_t number;
     uint8_t complete_n;
     uint64_t keys, bytes; /* taken over, of all streams; for people */
+    uint64_t reused;      /* those of `keys` whose values were cached */
+    uint64_t dropped;     /* cached values that the voters do not hold */
+    uint64_t compared;    /* the sum of all streams */
     enum err err;         /* why it stands still: ENCLAVE_MEMORY, HOST_MEMORY, INTEGRITY; else OK */
     struct copy_stream streams[NODES_MAX];
 };
@@ -105,6 +113,8 @@ void copy_begin(struct copy *c, const struct copy_member *own, struct copy_budge
 /* Right after copy_begin: from every one of these places instead, learners too. */
 void copy_from_all(struct copy *c, uint8_t places);
 bool copy_is_complete(const struct copy *c);
+/* Rises from 0 to about the number of keys, roughly in step with the time that the copy takes. */
+uint64_t copy_finished_keys(const struct copy *c);
 /* copy_stop, and gives all memory back. */
 void copy_end(struct copy *c);
 

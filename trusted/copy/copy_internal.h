@@ -6,6 +6,7 @@
  *   copy.c         the phases of a stream, and taking pages over
  *   copy_range.c   the ranges of a stream, their questions and their memory
  *   copy_lead.c    which stream copies keys
+ *   copy_cache.c   values from a former disk
  *   copy_page.c    the voter's side
  */
 
@@ -31,7 +32,8 @@ struct copy_range {
     uint32_t ticket, stamp;
     uint64_t asked_ns;
     size_t cost;
-    struct mbytes body; /* empty unless it is COPY_RANGE */
+    struct mbytes body; /* empty unless it is COPY_RANGE or COPY_DIFF */
+    struct bytes held;  /* in `body`: the listed keys. COPY_DIFF sends their fingerprints. */
     struct bytes reach; /* in `body`: the question ends here, before the range; or empty */
 };
 
@@ -54,6 +56,11 @@ static inline const struct abd_limits *copy_limits(const struct copy_member *m)
 static inline bool copy_is_by_ranges(const struct copy *c, const struct copy_stream *s)
 {
     return s->phase == COPY_KEYS && c->level >= LEVEL_0_3;
+}
+
+static inline bool copy_has_cache(const struct copy *c)
+{
+    return c->own.cache != NULL && c->own.cache->n != 0;
 }
 
 /* ---- copy_range.c ---- */

@@ -19,6 +19,8 @@ struct maker {
     struct reader list;
     struct copy_held held; /* the first listed key that the walk has not passed, if has_held */
     bool has_held;
+    const uint8_t *secret; /* Not NULL: `list` has fingerprints (MEM-34). */
+    uint32_t skipped;      /* items that were taken off it since the last match in the page */
 };
 
 static RESULT open_block(struct maker *m, size_t n)
@@ -141,6 +143,93 @@ static bool is_held(struct maker *m, struct bytes key, struct tag tag)
     return false;
 }
 
+/* MEM-34: whether the key that the walk stands at has a value with this fingerprint. Without memory
+ * to read it, it is sent like any other. */
+static bool has_value(struct maker *m, struct store_walk *at, struct copy_hash h,
+                      uint64_t fingerprint)
+{
+    const size_t n = at->entry.value_len;
+    uint8_t *value = at->entry.tombstone ? NULL : heap_alloc_brief(m->from->heap, n + 1);
+    const bool has =
+        value != NULL && store_walk_read(m->from->store, at, (struct mbytes){value, n}) == OK &&
+        (copy_fingerprint_value(h, at->entry.headed, (struct bytes){value, n}) == fingerprint ||
+         planted(m->from->plants, ABD_PLANT_CACHE_ANY_VALUE));
+
+    heap_free(m->from->heap, value, n + 1);
+    return has;
+}
+
+enum listed { LISTED_NOT, LISTED_BY_TAG, LISTED_BY_VALUE };
+
+/* Both sides go through their keys in order, so the item is usually the next one. */
+static enum listed find_fingerprint(struct maker *m, struct store_walk *at)
+{
+    const struct copy_hash h = copy_hash_key(m->secret, at->key);
+    struct reader list = m->list;
+
+    for (uint32_t taken = 1; list.rest.n > 0; taken++) {
+        const uint32_t hash = get_u32(&list);
+        const uint64_t fingerprint = get_u64(&list);
+        const bool is_by_value = hash == (copy_short_hash(h) | COPY_BY_VALUE);
+
+        if (!is_by_value && hash != copy_short_hash(h)) {
+            continue;
+        }
+        if (is_by_value ? !has_value(m, at, h, fingerprint)
+                        : fingerprint != copy_fingerprint_tag(h, at->entry.tag) &&
+                              !planted(m->from->plants, ABD_PLANT_COPY_ANY_TAG)) {
+            break;
+        }
+        m->list = list;
+        m->skipped += taken;
+        return is_by_value ? LISTED_BY_VALUE : LISTED_BY_TAG;
+    }
+    return LISTED_NOT;
+}
+
+static enum listed find_listed(struct maker *m, struct store_walk *at)
+{
+    if (m->secret != NULL) {
+        return find_fingerprint(m, at);
+    }
+    return is_held(m, at->key, at->entry.tag) ? LISTED_BY_TAG : LISTED_NOT;
+}
+
+static RESULT add_match(struct maker *m, struct store_walk *at, enum listed listed, bool follows,
+                        bool *ret_fits)
+{
+    struct copy_match match = {.skipped = m->skipped - 1,
+                               .left_ms = COPY_NO_LEASE,
+                               .headed = at->entry.headed,
+                               .follows = follows};
+    uint8_t bytes[COPY_MATCH_MAX];
+    struct writer w = {.to = {bytes, sizeof(bytes)}};
+
+    if (listed == LISTED_BY_VALUE) {
+        match.tag = at->entry.tag;
+        match.name = abd_origin(m->from->abd, at->key, at->entry.tag);
+    }
+    if (match.headed) {
+        struct value_head head;
+
+        if (!read_value(m, at, &(struct copy_entry){.is_timer = true}, bytes)) {
+            return add_entry(m, at, false, follows, ret_fits); /* That reports the damage. */
+        }
+        head = value_head_decode(bytes);
+        match.left_ms = head.ttl_ms == 0 ? COPY_NO_LEASE : head.watch.ends_ms;
+        match.since = head.since;
+        match.age_ms = head.watch.heard_ms;
+    }
+    copy_match_put(&w, &match);
+    CHECK(!w.failed);
+    TRY(make_room(m, w.len, ret_fits));
+    if (*ret_fits) {
+        put_bytes(&m->w, (struct bytes){bytes, w.len});
+        m->skipped = 0;
+    }
+    return OK;
+}
+
 /* Adds what the asker lacks of the key that the walk stands at. *ret_goes_on: the page does.
  *
  * Where something was accepted for a key the page ends, for the two together could be too long; the
@@ -151,8 +240,12 @@ static RESULT add_key(struct maker *m, const struct peer_ask *ask, struct store_
                       bool *ret_goes_on)
 {
     struct abd_rmw_item item;
-    bool follows = abd_rmw_accepted(m->from->abd, at->key, at->entry.tag, &item), holds;
+    bool follows = abd_rmw_accepted(m->from->abd, at->key, at->entry.tag, &item);
+    enum listed listed;
 
+    if (copy_tag_is_cached(at->entry.tag)) {
+        return OK; /* DUR-31: neither a copy nor a snapshot may contain it. */
+    }
     if (m->w.len == 0 && bytes_equal(at->key, ask->key)) {
         if (tag_is_zero(ask->tag)) {
             return OK;
@@ -161,11 +254,16 @@ static RESULT add_key(struct maker *m, const struct peer_ask *ask, struct store_
             return follows ? add_accepted(m, &item, ret_goes_on) : OK;
         }
     }
-    holds = is_held(m, at->key, at->entry.tag);
-    if (holds && (!at->entry.headed || planted(m->from->plants, ABD_PLANT_COPY_NO_TIMERS))) {
+    listed = find_listed(m, at);
+    if (listed == LISTED_BY_TAG &&
+        (!at->entry.headed || planted(m->from->plants, ABD_PLANT_COPY_NO_TIMERS))) {
         return follows ? add_accepted(m, &item, ret_goes_on) : OK;
     }
-    TRY(add_entry(m, at, holds, follows, ret_goes_on));
+    if (listed != LISTED_NOT && m->secret != NULL) {
+        TRY(add_match(m, at, listed, follows, ret_goes_on));
+    } else {
+        TRY(add_entry(m, at, listed != LISTED_NOT, follows, ret_goes_on));
+    }
     *ret_goes_on = *ret_goes_on && !follows;
     return OK;
 }
@@ -193,7 +291,12 @@ static RESULT add_range(struct maker *m, const struct peer_ask *ask)
 
     TRY(copy_range_ask_decode(ask->value, &m->range));
     m->list.rest = m->range.held;
-    m->has_held = copy_held_get(&m->list, &m->held);
+    if (ask->kind == PEER_COPY_DIFF) {
+        m->secret = get_bytes(&m->list, SIPHASH_KEY_LEN).p;
+        TRY(m->list.failed || m->list.rest.n % COPY_FINGERPRINT_LEN != 0 ? ERR_MALFORMED : OK);
+    } else {
+        m->has_held = copy_held_get(&m->list, &m->held);
+    }
     TRY(add_keys(m, ask));
     if (m->list.failed) {
         return ERR_MALFORMED;
@@ -250,7 +353,7 @@ RESULT copy_page_make(const struct copy_member *from, const struct peer_ask *ask
         err = add_gc(&m);
     } else if (ask->kind == PEER_COPY_NOTES) {
         err = add_notes(&m, ask->tag.ts);
-    } else if (ask->kind == PEER_COPY_RANGE) {
+    } else if (ask->kind == PEER_COPY_RANGE || ask->kind == PEER_COPY_DIFF) {
         err = add_range(&m, ask);
     } else {
         err = ask->kind == PEER_COPY ? add_keys(&m, ask) : add_absent(&m, ask);

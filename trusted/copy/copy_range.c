@@ -9,6 +9,7 @@ enum {
     WINDOW_NS_PER_BYTE = 5, /* Beyond them the round trip is filled for 200 MB/s. */
     LIST_ITEM_BYTES = 32,   /* that are set aside for each key of a list */
     LIST_END_BYTES = COPY_HELD_HEAD_LEN + 2 * KEY_MAX + COPY_TRAILER_LEN,
+    LIST_CACHED_PAGES = 16, /* The voter hashes so many pages of values for one list. */
 };
 
 /* ---- the budget ---- */
@@ -94,43 +95,94 @@ bool copy_range_split(struct copy *c, struct copy_stream *s, struct copy_range *
 
 /* ---- questions ---- */
 
-/* MEM-31. Returns true if the list has no room for all keys of the range. What is lost here
- * (ABD-20) is not listed, and the page that brings it cannot be taken. */
-static bool list_held(struct copy *c, const struct copy_stream *s, const struct copy_range *r,
-                      struct writer *w, struct copy_held *last)
+/* MEM-31. Sets is_list_full if the list has no room for all keys of the range. What is lost here
+ * (ABD-20) is not listed, and the page that brings it cannot be taken. But cached values must all
+ * be listed, so with a cache that is the error LOST. */
+static RESULT list_held(struct copy *c, const struct copy_stream *s, struct copy_range *r,
+                        struct writer *w, struct copy_held *last)
 {
     const struct bytes after = copy_bound_bytes(&r->after);
     uint8_t end[KEY_MAX + 1];
     struct store_walk walk;
+    size_t cached_bytes = 0;
     uint32_t n = 0;
+    enum err err;
 
     bytes_copy(end, copy_bound_bytes(&r->high));
     end[r->high.n] = 0; /* the first key above it */
     store_walk_begin(after, (struct bytes){end, r->high.n == 0 ? 0U : r->high.n + 1U}, false,
                      &walk);
-    while (store_walk_next(c->own.store, &walk) == OK) {
-        if (n == s->list_keys || w->to.n - w->len < LIST_END_BYTES) {
-            return true;
+    while ((err = store_walk_next(c->own.store, &walk)) == OK) {
+        if (n == s->list_keys || w->to.n - w->len < LIST_END_BYTES ||
+            cached_bytes > (size_t)LIST_CACHED_PAGES * copy_limits(&c->own)->copy_bytes) {
+            r->is_list_full = true;
+            return OK;
         }
         if (n > 0 || !bytes_equal(walk.key, after)) {
             copy_held_put(w, last, walk.key, walk.entry.tag);
+            cached_bytes += copy_tag_is_cached(walk.entry.tag) ? walk.entry.value_len : 0;
             n++;
         }
     }
-    return false;
+    return err == ERR_LOST && copy_has_cache(c) ? err : OK;
+}
+
+/* MEM-34 */
+static void put_fingerprints(const struct copy *c, struct bytes held, struct writer *w)
+{
+    struct copy_held item = {0};
+
+    CHECK(c->level >= LEVEL_0_6);
+    put_bytes(w, (struct bytes){c->secret, SIPHASH_KEY_LEN});
+    for (struct reader list = {.rest = held}; copy_held_get(&list, &item);) {
+        const struct copy_hash h = copy_hash_key(c->secret, (struct bytes){item.key, item.key_len});
+
+        if (copy_tag_is_cached(item.tag)) {
+            CHECK(copy_has_cache(c) || planted(c->own.plants, ABD_PLANT_CACHE_STAYS));
+            put_u32(w, copy_short_hash(h) | COPY_BY_VALUE);
+            put_u64(w, copy_cached_fingerprint(item.tag));
+        } else {
+            put_u32(w, copy_short_hash(h));
+            put_u64(w, copy_fingerprint_tag(h, item.tag));
+        }
+    }
+}
+
+static size_t list_bytes(const struct copy_stream *s)
+{
+    return (size_t)s->list_keys * LIST_ITEM_BYTES + LIST_END_BYTES;
+}
+
+static size_t body_bytes(const struct copy *c, const struct copy_stream *s)
+{
+    if (c->secret == NULL) {
+        return list_bytes(s);
+    }
+    return list_bytes(s) + SIPHASH_KEY_LEN + (size_t)s->list_keys * COPY_FINGERPRINT_LEN;
 }
 
 static RESULT write_body(struct copy *c, struct copy_stream *s, struct copy_range *r, size_t body_n,
                          struct peer_ask *ask)
 {
-    struct writer w = {.to = {heap_alloc_brief(c->own.heap, body_n), body_n}};
+    struct writer w = {.to = {heap_alloc_brief(c->own.heap, body_n), list_bytes(s)}};
     struct copy_range_ask m = {.room = room_of(c, r), .high = copy_bound_bytes(&r->high)};
     struct copy_held last = {0};
+    size_t unsent = 0;
 
     if (w.to.p == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
-    r->is_list_full = list_held(c, s, r, &w, &last);
+    if (list_held(c, s, r, &w, &last) != OK) {
+        heap_free(c->own.heap, w.to.p, body_n);
+        return ERR_LOST;
+    }
+    w.to.n = body_n;
+    r->held = (struct bytes){w.to.p, w.len};
+    CHECK(c->secret != NULL || !copy_has_cache(c));
+    if (c->secret != NULL) {
+        unsent = w.len;
+        put_fingerprints(c, r->held, &w);
+    }
     if (r->is_list_full) {
         m.high = (struct bytes){last.key, last.key_len};
         if (planted(c->own.plants, ABD_PLANT_COPY_ENDS_AT_LIST)) {
@@ -142,8 +194,8 @@ static RESULT write_body(struct copy *c, struct copy_stream *s, struct copy_rang
     copy_range_ask_put_end(&w, &m);
     CHECK(!w.failed);
     r->body = w.to;
-    ask->kind = PEER_COPY_RANGE;
-    ask->value = (struct bytes){w.to.p, w.len};
+    ask->kind = c->secret != NULL ? PEER_COPY_DIFF : PEER_COPY_RANGE;
+    ask->value = (struct bytes){w.to.p + unsent, w.len - unsent};
     return OK;
 }
 
@@ -154,8 +206,7 @@ RESULT copy_range_ask(struct copy *c, struct copy_stream *s, uint64_t now_ns,
                                                [COPY_ABSENT] = PEER_COPY_ABSENT,
                                                [COPY_KEYS] = PEER_COPY,
                                                [COPY_NOTES] = PEER_COPY_NOTES};
-    size_t body_n =
-        copy_is_by_ranges(c, s) ? (size_t)s->list_keys * LIST_ITEM_BYTES + LIST_END_BYTES : 0;
+    size_t body_n = copy_is_by_ranges(c, s) ? body_bytes(c, s) : 0;
     struct copy_range *r = NULL;
 
     for (unsigned i = 0; i < s->ranges_n && (r == NULL || r->is_asked); i++) {
@@ -197,7 +248,7 @@ void copy_range_end_question(struct copy *c, struct copy_stream *s, struct copy_
     abd_copy_ended(c->own.abd, r->stamp);
     heap_free(c->own.heap, r->body.p, r->body.n);
     r->body = (struct mbytes){0};
-    r->reach = (struct bytes){0};
+    r->held = r->reach = (struct bytes){0};
     r->is_asked = r->is_list_full = false;
     s->asked_n--;
     c->budget->used -= r->cost;

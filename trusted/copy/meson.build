@@ -1,5 +1,6 @@
 copy_sources = files(
     'copy.c',
+    'copy_cache.c',
     'copy_lead.c',
     'copy_page.c',
     'copy_range.c',

@@ -15,6 +15,37 @@ static void remove_at(void *array, size_t size, uint32_t *n, size_t at)
     memset(p + *n * size, 0, size);
 }
 
+/* ---- former journals, DUR-30 ---- */
+
+const struct ledger_cache *ledger_find_cache(const struct ledger *l, uint32_t node)
+{
+    for (uint32_t i = 0; i < l->caches_n; i++) {
+        if (l->cache[i].node == node) {
+            return &l->cache[i];
+        }
+    }
+    return NULL;
+}
+
+void ledger_forget_cache(struct ledger *l, uint32_t node)
+{
+    const struct ledger_cache *cache = ledger_find_cache(l, node);
+
+    if (cache != NULL) {
+        remove_at(l->cache, sizeof(*cache), &l->caches_n, (size_t)(cache - l->cache));
+        l->has_changed = true;
+    }
+}
+
+/* A process that ends while it loads leaves its predecessor's journal, so that key stays. */
+static void add_cache(struct ledger *l, const struct ledger_disk *d)
+{
+    if (ledger_find_cache(l, d->node) == NULL && l->caches_n < CLUSTER_MAX) {
+        l->cache[l->caches_n].node = d->node;
+        memcpy(l->cache[l->caches_n++].key, d->key, sizeof(d->key));
+    }
+}
+
 /* ---- disks ---- */
 
 struct ledger_disk *ledger_find(struct ledger *l, uint32_t incarnation)
@@ -47,6 +78,7 @@ void ledger_remove(struct ledger *l, struct ledger_disk *d, bool keeps)
         l->kept[l->kept_n] = (struct ledger_kept){.node = d->node, .id = d->incarnation};
         memcpy(l->kept[l->kept_n++].key, d->key, sizeof(d->key));
     }
+    add_cache(l, d);
     remove_at(l->disk, sizeof(*d), &l->disks_n, (size_t)(d - l->disk));
     l->has_changed = true;
 }
@@ -56,6 +88,12 @@ void ledger_forget_former(struct ledger *l, const struct config_register *r)
     for (uint32_t i = l->disks_n; i-- > 0;) {
         if (keeping_place(register_latest(r), l->disk[i].incarnation) < 0) {
             ledger_remove(l, &l->disk[i], l->disk[i].is_given_up);
+        }
+    }
+    for (uint32_t i = l->caches_n; i-- > 0;) {
+        if (register_wish_find(r, l->cache[i].node) == NULL ||
+            register_latest(r)->level < LEVEL_0_6) {
+            ledger_forget_cache(l, l->cache[i].node);
         }
     }
 }
@@ -104,6 +142,7 @@ void ledger_hear(struct ledger *l, struct ledger_disk *d, uint64_t mark, uint64_
 {
     d->is_loaded = true;
     d->ended = ended;
+    ledger_forget_cache(l, d->node);
     ledger_take_marks(l, &(struct marks){.node = {d->node}, .mark = {mark}});
 }
 
@@ -144,6 +183,9 @@ struct ledger_kept *ledger_find_kept(struct ledger *l, uint32_t id)
 
 void ledger_discard(struct ledger *l, struct ledger_kept *k)
 {
+    if (!k->is_aside) {
+        ledger_forget_cache(l, k->node);
+    }
     remove_at(l->kept, sizeof(*k), &l->kept_n, (size_t)(k - l->kept));
     l->has_changed = true;
 }

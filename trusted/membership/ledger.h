@@ -33,6 +33,12 @@ struct ledger_kept {
     uint8_t key[LEDGER_KEY_LEN];
 };
 
+/* The key of the journal that a node's next process will find, and may use as a cache (DUR-30). */
+struct ledger_cache {
+    uint32_t node;
+    uint8_t key[LEDGER_KEY_LEN];
+};
+
 /* The marks between the end of a loaded journal and its heir's first. None was ever written,
  * unless the disk was old (DUR-13). */
 struct ledger_gap {
@@ -48,10 +54,11 @@ struct ledger_losses {
 };
 
 struct ledger {
-    uint32_t disks_n, kept_n, gaps_n;
+    uint32_t disks_n, kept_n, gaps_n, caches_n;
     struct ledger_disk disk[CLUSTER_MAX];
     struct ledger_kept kept[LEDGER_KEPT_MAX]; /* oldest first */
     struct ledger_gap gap[LEDGER_GAPS_MAX];   /* oldest first */
+    struct ledger_cache cache[CLUSTER_MAX];
     struct ledger_losses losses;
     struct marks marks;
     /* What the keeper must store, and then clear, before it answers anybody. */
@@ -76,6 +83,8 @@ struct ledger_member {
     bool is_ready;       /* it reports, and can be copied from */
     bool is_quiet;       /* it has not been heard for some time */
     bool is_unreachable; /* quiet, and the members that report miss it too */
+    bool is_advancing;   /* it has lately loaded or copied something */
+    uint64_t left_ms;    /* an estimate for that work; 0: there is none */
 };
 
 struct ledger_view {
@@ -83,7 +92,8 @@ struct ledger_view {
     /* How long a majority waits for the rest: for members that are quiet or have not joined, and
      * for those that are seen to load or copy. */
     uint64_t absent_ms, busy_ms;
-    uint32_t flush_ms; /* of the policy */
+    uint64_t advancing_ms; /* It waits on for a member that advances, and will be done by then. */
+    uint32_t flush_ms;     /* of the policy */
     uint32_t members_n;
     struct ledger_member member[CLUSTER_MAX];
 };
@@ -106,6 +116,10 @@ void ledger_take_marks(struct ledger *l, const struct marks *shown);
 /* A member's report: its last mark, and where its journal ended if it has loaded one. */
 void ledger_hear(struct ledger *l, struct ledger_disk *d, uint64_t mark, uint64_t ended);
 
+/* NULL: the node has no former journal. */
+const struct ledger_cache *ledger_find_cache(const struct ledger *l, uint32_t node);
+void ledger_forget_cache(struct ledger *l, uint32_t node);
+
 /* The id under which the node is to set its journal aside before it writes a new one; 0: none. */
 uint32_t ledger_to_keep(const struct ledger *l, uint32_t node);
 /* The node writes a new journal, and has kept that with this id; 0: it had none. */
@@ -118,7 +132,7 @@ struct ledger_events ledger_step(struct ledger *l, struct config_register *r,
                                  const struct ledger_view *v);
 /* Before register_accept_loss: heirs that have not joined count as lost. */
 void ledger_give_up(struct ledger *l, struct config_register *r, const struct ledger_view *v);
-/* After the register has changed. With its key gone, nobody can read a former member's disk. */
+/* After the register has changed. With its key gone, nobody can read a removed node's disk. */
 void ledger_forget_former(struct ledger *l, const struct config_register *r);
 
 /* For ledger_return.c. */

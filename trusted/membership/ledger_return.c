@@ -76,6 +76,24 @@ static void survey(struct step *s)
     }
 }
 
+/* Whether one of these members is worth a longer wait. The bound keeps one slow disk from holding
+ * the cluster down. */
+static bool will_finish(const struct step *s, uint32_t places)
+{
+    const uint64_t until_ms = s->l->waiting_since_ms + s->v->advancing_ms;
+    const struct cluster *c = &s->r->current;
+
+    for (uint32_t i = 0; i < c->members_n; i++) {
+        const struct ledger_member *m = find_member(s->v, c->members[i].incarnation);
+
+        if ((places >> i & 1) != 0 && m != NULL && m->is_advancing &&
+            s->v->now_ms + m->left_ms < until_ms) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* True once `present` are a majority of every group and have waited for the rest of `wanted`. */
 static bool may_go_on(struct step *s, uint32_t present, uint32_t wanted)
 {
@@ -88,7 +106,8 @@ static bool may_go_on(struct step *s, uint32_t present, uint32_t wanted)
         return false;
     }
     l->waiting_since_ms = l->is_waiting ? l->waiting_since_ms : s->v->now_ms;
-    l->is_waiting = missing != 0 && s->v->now_ms < l->waiting_since_ms + timeout_ms;
+    l->is_waiting = missing != 0 && (s->v->now_ms < l->waiting_since_ms + timeout_ms ||
+                                     will_finish(s, missing & s->busy));
     return !l->is_waiting;
 }
 

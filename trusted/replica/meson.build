@@ -4,6 +4,7 @@ replica_sources = files(
     'replica_absence.c',
     'replica_access.c',
     'replica_bundle.c',
+    'replica_cache.c',
     'replica_channels.c',
     'replica_client.c',
     'replica_disk.c',

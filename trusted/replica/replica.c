@@ -2,6 +2,7 @@
 #include "trusted/replica/replica.h"
 
 #include "common/check.h"
+#include "trusted/crypto/kdf.h"
 #include "trusted/replica/replica_disk_internal.h"
 #include "trusted/replica/replica_internal.h"
 
@@ -416,6 +417,8 @@ RESULT replica_init(const struct replica_config *c, struct replica **ret)
     r->lazy.delay_ns = c->lazy_ns;
     r->lazy.due_ns = r->views.due_ns = r->waiters.due_ns = UINT64_MAX;
     r->errands.bytes_max = c->lazy_ns == 0 ? 0 : heap_limit(r->heap) / 64;
+    kdf_expand(&c->store_master, "avocado copy key",
+               (struct mbytes){r->copy_secret, sizeof(r->copy_secret)});
     replica_absence_init(r, c->absence_key);
     replica_watches_init(r, c->absence_key);
     take_members(r, c);

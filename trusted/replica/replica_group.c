@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "trusted/abd/abd_return.h"
 #include "trusted/abd/abd_stages.h"
+#include "trusted/replica/replica_cache.h"
 #include "trusted/replica/replica_disk_internal.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/store/store_slice.h"
@@ -191,7 +192,7 @@ void replica_group_peer(struct replica_group *g, uint8_t member, bool up)
         return;
     }
     /* DUR-10: without peers, nothing that a paused member begins can count its own vote. */
-    if (!g->is_paused) {
+    if (!g->is_paused && !g->is_hidden) {
         replica_step(g, &in);
     }
     if (g->copy != NULL) {
@@ -410,6 +411,10 @@ static RESULT prepare(struct replica_group *g, const struct replica_layout *l)
     const struct replica *r = g->replica;
     const bool is_child = r->parents[g->number] != NULL;
 
+    if (is_child) {
+        g->cache = r->parents[g->number]->cache;
+        g->is_hidden = r->parents[g->number]->is_hidden;
+    }
     TRY(open_abd(g, l));
     TRY(is_child ? replica_inherit_state(g) : OK);
     TRY(replica_copy_begin(g));
@@ -460,6 +465,7 @@ static RESULT open_group(struct replica *r, uint32_t number, const struct replic
         replica_release_parent(r, number);
     }
     recount(r);
+    (void)replica_cache_review(g);
     for (uint8_t m = 0; m < r->members.members_n; m++) {
         if (r->member_up[m]) {
             replica_group_peer(g, m, true);

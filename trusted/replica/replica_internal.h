@@ -95,8 +95,10 @@ struct replica_group {
     struct replica_call *calls[NODES_MAX]; /* places_n each; NULL before the first session */
     bool copies;
     bool is_paused;    /* by a return from disks (DUR-10) */
+    bool is_hidden;    /* Its store may have cached values (DUR-31). */
     bool ends_writes;  /* That return has paused all members of the group. */
     struct copy *copy; /* NULL: there is nothing to copy, or, if `copies`, no memory for it yet */
+    struct copy_cache cache;
     struct view *views[VIEWS_MAX]; /* NULL: free */
     struct group_watches watches;
     uint32_t failed_n;
@@ -195,7 +197,8 @@ struct replica {
     uint32_t value_max, sessions_max;
     struct replica_access **access; /* of clients with rules, by slot; NULL: there was none yet */
     struct replica_totals left;
-    uint64_t copied_keys, copied_bytes; /* by copies that ended */
+    uint64_t copied_keys, copied_bytes, reused_keys, compared_keys; /* by copies that ended */
+    uint8_t copy_secret[SIPHASH_KEY_LEN];                           /* MEM-34 */
     struct copy_budget copy_budget;
     struct abd_out out; /* of the step under way; here because it is large for a stack */
     uint32_t datagram_bytes;
@@ -257,7 +260,7 @@ static inline bool replica_group_votes(const struct replica_group *g)
 /* The member answers nothing in this group, but can be copied from. */
 static inline bool replica_holds_back(const struct replica_group *g)
 {
-    return g->is_paused ||
+    return g->is_paused || g->is_hidden ||
            (planted(g->replica->plants, REPLICA_PLANT_SYNC_THEN_VOTE) && replica_group_votes(g) &&
             g->copy != NULL && !copy_is_complete(g->copy));
 }

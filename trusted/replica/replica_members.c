@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "trusted/abd/abd_return.h"
 #include "trusted/abd/abd_stages.h"
+#include "trusted/replica/replica_cache.h"
 #include "trusted/replica/replica_disk_internal.h"
 
 /* ---- who is in a group ---- */
@@ -75,11 +76,12 @@ static void copy_from_sources(struct replica_group *g)
     copy_from_all(g->copy, sources);
 }
 
-static struct copy_member copy_member_of(const struct replica_group *g)
+static struct copy_member copy_member_of(struct replica_group *g)
 {
     const struct replica *r = g->replica;
 
-    return (struct copy_member){r->heap, g->store, g->abd, r->abd_config.limits, r->plants};
+    return (struct copy_member){r->heap,   g->store, g->abd, r->abd_config.limits,
+                                r->plants, &g->cache};
 }
 
 RESULT replica_copy_begin(struct replica_group *g)
@@ -116,6 +118,8 @@ void replica_copy_end(struct replica_group *g)
         copy_end(g->copy);
         g->replica->copied_keys += g->copy->keys;
         g->replica->copied_bytes += g->copy->bytes;
+        g->replica->reused_keys += g->copy->reused;
+        g->replica->compared_keys += g->copy->compared + g->copy->dropped;
         heap_free(g->replica->heap, g->copy, sizeof(*g->copy));
         g->copy = NULL;
     }
@@ -188,6 +192,7 @@ static void change_group(struct replica_group *g, const struct replica_layout *l
     abd_set_eviction(g->abd, &r->members.eviction);
     carry_copy(g, l);
     replica_group_place(g, l);
+    (void)replica_cache_review(g);
     if (l->is_paused) {
         abd_return_end_operations(g->abd);
     }
@@ -305,6 +310,7 @@ void replica_copy_on(struct replica_group *g)
 
     g->copy->level = r->members.level;
     replica_hold_for_nothing(r); /* A copy is flushed before its report (DUR-6). */
+    g->copy->secret = r->disk != NULL && r->members.level >= LEVEL_0_6 ? r->copy_secret : NULL;
     while (copy_next(g->copy, r->now_ns, &m)) {
         uint32_t session = r->member_session[g->member_at[m.peer]];
         struct rpc_question q = {.cookie = REPLICA_COPY_COOKIE | replica_wire_cookie(g, m.ticket),
@@ -321,12 +327,25 @@ void replica_copy_on(struct replica_group *g)
     replica_hold_for_all(r);
 }
 
+/* The register of a hidden group was not told of its peers. */
+static void announce_peers(struct replica_group *g)
+{
+    for (uint8_t member = 0; member < g->replica->members.members_n; member++) {
+        if (g->replica->member_up[member]) {
+            replica_group_peer(g, member, true);
+        }
+    }
+}
+
 void replica_on_page(struct replica_group *g, uint8_t place, uint64_t wire,
                      const struct peer_answer *m)
 {
     if (g->copy != NULL) {
         abd_set_time(g->abd, g->replica->now_ns);
         copy_on_answer(g->copy, g->replica->now_ns, place, (uint32_t)wire, m);
+        if (replica_cache_review(g)) {
+            announce_peers(g);
+        }
         replica_copy_on(g);
     }
 }

@@ -106,11 +106,23 @@ static bool is_asked_to_split(const struct replica_group *g)
     return m->is_split_due && replica_group_votes(g) && m->returning.heirs == 0 && !g->is_paused;
 }
 
+static uint64_t finished_keys(const struct replica_group *g)
+{
+    struct store_stats s;
+
+    store_stats(g->store, &s);
+    if (g->copy == NULL || copy_is_complete(g->copy)) {
+        return s.keys;
+    }
+    return lesser(s.keys, copy_finished_keys(g->copy));
+}
+
 static void add_group(struct replica_report *ret, const struct replica_group *g)
 {
     uint64_t bit = UINT64_C(1) << g->number;
 
     add_abd(&ret->abd, g);
+    ret->finished_keys += finished_keys(g);
     /* Only a single group stages commits. */
     ret->abd.oldest_stage_ms += abd_stages_oldest_ms(g->abd, g->replica->now_ns);
     if (g->store != g->replica->store) {
@@ -127,6 +139,8 @@ static void add_group(struct replica_report *ret, const struct replica_group *g)
     }
     ret->copied_keys += g->copy->keys;
     ret->copied_bytes += g->copy->bytes;
+    ret->reused_keys += g->copy->reused;
+    ret->compared_keys += g->copy->compared + g->copy->dropped;
     if (copy_is_complete(g->copy) || planted(g->replica->plants, REPLICA_PLANT_VOTE_UNFINISHED)) {
         ret->groups_copied |= bit;
     } else {
@@ -183,6 +197,8 @@ void replica_report(const struct replica *r, struct replica_report *ret)
         .epoch = r->members.epoch,
         .copied_keys = r->copied_keys,
         .copied_bytes = r->copied_bytes,
+        .reused_keys = r->reused_keys,
+        .compared_keys = r->compared_keys,
     };
     store_stats(r->store, &ret->store);
     ret->store.integrity_failures += r->left.integrity_failures;

@@ -6,6 +6,7 @@
 #include "trusted/crypto/entropy.h"
 #include "trusted/mem/heap_pieces.h"
 #include "trusted/replica/replica_access.h"
+#include "trusted/replica/replica_cache.h"
 #include "trusted/wire/rpc_wire.h"
 
 #include <stdatomic.h>
@@ -295,6 +296,12 @@ RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c)
     s->has_disk = true;
     s->mark_asked = s->mark_written = replica_disk_last_mark(s->replica);
     return OK;
+}
+
+uint64_t shard_cache_load(struct shard *s, struct replica_disk_config *c)
+{
+    c->aead = s->aead;
+    return replica_cache_load(s->replica, c);
 }
 
 RESULT shard_space_open(struct shard *s, const struct replica_space_config *c)

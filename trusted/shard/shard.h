@@ -92,6 +92,8 @@ const struct rpc_heard *shard_unopened(const struct shard *s);
 bool shard_report(struct shard *s, struct replica_report *ret,
                   struct shard_host_counters *ret_host);
 
+/* Before shard_disk_open: replica_cache_load with our own `aead`. */
+uint64_t shard_cache_load(struct shard *s, struct replica_disk_config *c);
 /* Makes the shard durable, before its first poll: replica_disk_open with our own `aead`. */
 RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c);
 /* Right after that. As replica_space_open. */

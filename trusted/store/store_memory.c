@@ -3,6 +3,7 @@
  */
 #include "common/check.h"
 #include "trusted/store/store_core.h"
+#include "trusted/store/store_discard.h"
 
 /* The host may have less memory than the arena has room (STORE-24, STORE-33). */
 static bool is_host_in_doubt(const struct store_arena *a)
@@ -149,6 +150,11 @@ void store_limit(struct store *s, uint64_t bytes)
     const uint64_t most = s->arena->pages_n - s->arena->pages_spare;
 
     store_arena_limit(s->arena, bytes / STORE_PAGE < most ? bytes / STORE_PAGE : most);
+}
+
+RESULT store_discard(struct store *s, struct bytes key)
+{
+    return store_forget(s, store_in_index(s, key)) ? OK : ERR_LOST;
 }
 
 void store_balance(struct store *s)
