@@ -2,6 +2,7 @@
 /* avocado member: who belongs to a cluster, and orders to change that. */
 #include "admin/cluster_dir.h"
 #include "admin/owner.h"
+#include "admin/progress_wait.h"
 #include "admin/status_health.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/supervisor_call.h"
@@ -139,7 +140,7 @@ static void repair_objects(const struct member *m, json_t *a)
 /* Shows how far it is until nothing changes any more. */
 static int follow(struct member *m, json_t *a)
 {
-    uint64_t until = clock_now_ms() + (m->cli->timeout_ms == 0 ? WAIT_MS : m->cli->timeout_ms);
+    struct progress_wait wait = progress_wait_begin(m->cli->timeout_ms, WAIT_MS);
     int code = CLI_OK;
 
     while (a != NULL && !m->no_wait && is_under_way(m, a)) {
@@ -148,7 +149,8 @@ static int follow(struct member *m, json_t *a)
             (void)printf("%s\n", m->told);
             (void)fflush(stdout);
         }
-        if (clock_now_ms() > until) {
+        (void)progress_wait_note(&wait, a);
+        if (progress_wait_is_over(&wait)) {
             repair_objects(m, a);
             json_decref(a);
             return cli_fail(m->cli, CLI_UNAVAILABLE, "TIMEOUT",

@@ -40,6 +40,7 @@ enum {
     READY_TIMEOUT_MS = 30000,
     ENCLAVE_READY_TIMEOUT_MS = 120000, /* Each start hashes all of an enclave's files. */
     PAUSE_MS = 20,
+    MENTION_MS = 5000,
     STOP_MS = 5000,
     DISK_LEAST = 1 << 20,
 };
@@ -271,7 +272,7 @@ static json_t *ask_supervisor(struct up *u, const char *what)
 {
     json_t *a = NULL;
 
-    while (a == NULL && clock_now_ms() < u->until_ms && !up_is_interrupted()) {
+    while (a == NULL && !progress_wait_is_over(&u->wait) && !up_is_interrupted()) {
         a = supervisor_call(u->folder.fd, json_pack("{s:s}", "do", what));
         if (a == NULL) {
             (void)usleep(PAUSE_MS * 1000);
@@ -284,6 +285,7 @@ static json_t *ask_supervisor(struct up *u, const char *what)
 static int wait_whole(struct up *u)
 {
     char health[32] = "changing", what[512] = "the supervisor does not answer";
+    uint64_t told_ms = clock_now_ms();
     bool has_lost = false;
     json_t *a;
 
@@ -293,6 +295,11 @@ static int wait_whole(struct up *u)
         a = ask_supervisor(u, "status");
         if (a == NULL) {
             break;
+        }
+        if (progress_wait_note(&u->wait, a) && clock_now_ms() - told_ms >= MENTION_MS &&
+            !u->cli->json && isatty(STDOUT_FILENO)) {
+            (void)puts(field_text(a, "what"));
+            told_ms = clock_now_ms();
         }
         now = json_string_value(json_object_get(a, "health"));
         text = json_string_value(json_object_get(a, now == NULL ? "why" : "what"));
@@ -499,7 +506,7 @@ static int go(struct up *u)
     u->gateway.timeout_ms = u->cli->timeout_ms != 0 ? u->cli->timeout_ms
                             : u->in_enclave         ? ENCLAVE_READY_TIMEOUT_MS
                                                     : READY_TIMEOUT_MS;
-    u->until_ms = clock_now_ms() + u->gateway.timeout_ms;
+    u->wait = progress_wait_begin(u->cli->timeout_ms, u->gateway.timeout_ms);
     switch (cluster_dir_probe(u->dir)) {
     case CLUSTER_DIR_ABSENT:
         return up_absent(u);

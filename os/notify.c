@@ -41,6 +41,14 @@ void notify_stopping(void)
     notify("STOPPING=1");
 }
 
+void notify_extend_timeout(unsigned seconds)
+{
+    char message[48];
+
+    (void)snprintf(message, sizeof(message), "EXTEND_TIMEOUT_USEC=%u000000", seconds);
+    notify(message);
+}
+
 void notify_status(const char *text)
 {
     char message[512];

@@ -7,6 +7,8 @@
 
 void notify_ready(void);
 void notify_stopping(void);
+/* The start or stop that is under way may take so much longer, from now. */
+void notify_extend_timeout(unsigned seconds);
 /* A line for `systemctl status`. */
 void notify_status(const char *text);
 

@@ -42,6 +42,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "readers.pml": ["ROOT_FIRST", "ROOTED_EARLY", "RETAINS_ALL", "LEASE_FIRST", "READER_STAYS", "OOM_AT_ONCE",
                              "LEASE_OUTRANKS_KEYS", "WITNESS"],
              "reap.pml": ["UNJUDGED", "OVERRULES", "WITHDRAWS_ANY", "WITNESS"],
+             "restart.pml": ["STAYS", "BY_TAG", "DISKS_TAG", "SHOWN", "SKIPS_GONE", "WITNESS"],
              "roster.pml": ["COUNTS_UNFIT", "COUNTS_SILENT", "COUNTS_DAMAGED", "WITNESS"],
              "shares.pml": ["NO_RESERVE", "ONE_ACCOUNT", "IDS_SHARE_POOL", "DROPS_NAME", "WITNESS"],
              "snapshot.pml": ["CONFIRMS_CHANGED", "CONFIRMS_EARLY", "LAST_ENTRY", "LIVE_RECORDS", "READS_ONE",
@@ -56,7 +57,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 # These take longer to compile than to search.
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
-                "patches", "fences", "held", "readers", "revocation")
+                "patches", "fences", "held", "readers", "restart", "revocation")
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"
 
 

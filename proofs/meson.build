@@ -24,6 +24,7 @@ if not sanitized
     test('model-readers', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'readers.pml'])
     test('model-shares', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'shares.pml'])
     test('model-reap', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'reap.pml'])
+    test('model-restart', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'restart.pml'])
     test('model-revocation', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'revocation.pml'])
     test('model-rmw', python, suite: 'proof', timeout: 300, args: [files('check_rmw.py')])
     test('model-quorum', python, suite: 'proof', timeout: 300, args: [files('check_quorum.py')])

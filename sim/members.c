@@ -89,7 +89,7 @@ void members_restart(struct run *r, uint8_t host)
     uint8_t process = c->runs[host];
 
     if (r->swarm.durable && process != NOBODY && !is_worn(c, process) &&
-        prng_chance(&r->faults, 3, 4)) {
+        prng_chance(&r->faults, 3, r->swarm.restarts_alone ? 24 : 4)) {
         power_cut(r, host);
         return;
     }

@@ -202,7 +202,8 @@ static RESULT check_ordinal(const struct rollout *r, int set, int64_t ordinal, s
         return ERR_POLICY;
     }
     if (member != NULL &&
-        (field_number(member, "copied_percent") > 0 || !status_health_serves(r->health))) {
+        (field_number(member, "copied_percent") > 0 || field_number(member, "loaded_percent") > 0 ||
+         !status_health_serves(r->health))) {
         explain(why, "waiting for pod %s: %s", name_of(pod), field_text(r->health, "advice"));
     }
     return err;

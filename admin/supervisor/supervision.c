@@ -256,7 +256,7 @@ int supervision_run(struct supervision *v)
     return heard;
 }
 
-bool supervision_stop(struct supervision *v, bool in_order)
+bool supervision_stop(struct supervision *v, bool in_order, void (*waiting)(void *ctx), void *ctx)
 {
     node_log("info", "stopping");
     for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
@@ -266,6 +266,7 @@ bool supervision_stop(struct supervision *v, bool in_order)
             replica->is_leaving = true;
             service_signal(replica, SIGTERM);
             while (in_order && service_runs(replica)) {
+                waiting(ctx);
                 in_order = wait_for_turn(v) == 0;
             }
         }

@@ -55,8 +55,9 @@ void supervision_add(struct supervision *v, supervision_duty step, void *ctx);
 /* Returns the signal that asked us to end, or 0 if a duty did. */
 int supervision_run(struct supervision *v);
 /* Ends all children. `in_order`: replicas may first wait until the others can do without them
- * (MEM-14), unless a further signal arrives. False: not in order. */
-bool supervision_stop(struct supervision *v, bool in_order);
+ * (MEM-14), unless a further signal arrives. `waiting` is called in each turn of that wait. False:
+ * not in order. */
+bool supervision_stop(struct supervision *v, bool in_order, void (*waiting)(void *ctx), void *ctx);
 
 /* The child of this number (node_process.h), valid until service_close. IO: no such program. */
 RESULT supervision_service(struct supervision *v, uint32_t number, struct service **ret,

@@ -4,6 +4,7 @@
 #include "admin/certificates.h"
 #include "admin/node_link.h"
 #include "admin/owner_identity.h"
+#include "admin/progress_wait.h"
 #include "admin/stop_rule.h"
 #include "admin/supervisor/comeback.h"
 #include "admin/supervisor/supervision.h"
@@ -250,6 +251,7 @@ bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
     uint64_t moved_ms = clock_now_ms(), told_ms = moved_ms, copying_ms = 0;
     struct explain why = {{0}}, told = {{0}};
     int64_t copied = 0;
+    struct progress_wait work = {0};
 
     for (bool is_first = true; r->poll(r, is_first, &why); is_first = false) {
         bool is_reached = r->status != NULL && goal(r, ctx, &why);
@@ -261,9 +263,13 @@ bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
         if (is_reached) {
             return true;
         }
+        if (progress_wait_note(&work, r->status)) {
+            moved_ms = clock_now_ms();
+        }
         if (keys_copied(r) != copied) {
-            /* Afterwards the keys are compared with each further voter, and no count rises
-             * (MEM-33). That takes less than copying them did. */
+            /* Before release 0.6 this is the only sign of progress. Afterwards the keys are
+             * compared with each further voter, and no count rises (MEM-33). That takes less than
+             * copying them did. */
             copying_ms = copied == 0 ? 0 : copying_ms + (clock_now_ms() - moved_ms);
             copied = keys_copied(r);
             moved_ms = clock_now_ms();

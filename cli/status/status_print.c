@@ -4,6 +4,7 @@
 #include "admin/protection.h"
 #include "common/slots.h"
 #include "os/json_field.h"
+#include "trusted/config/time_left.h"
 
 #include <inttypes.h>
 
@@ -13,6 +14,10 @@ enum { CELL_MAX = 80, COLUMNS = 8, ZONE_COLUMN = 2, FIRST_NUMBER_COLUMN = 4 };
 
 const char *status_node_state(const json_t *node, char to[static 32])
 {
+    if (json_object_get(node, "loaded_percent") != NULL) {
+        (void)snprintf(to, 32, "loading %d%%", (int)field_number(node, "loaded_percent"));
+        return to;
+    }
     (void)snprintf(to, 32, json_object_get(node, "copied_percent") == NULL ? "%.16s" : "%.16s %d%%",
                    field_text(node, "state"), (int)field_number(node, "copied_percent"));
     return to;
@@ -66,7 +71,8 @@ static void fill_row(const json_t *n, char row[static COLUMNS][CELL_MAX])
     if (!field_is(n, "zone", "")) {
         (void)snprintf(row[ZONE_COLUMN], CELL_MAX, "%s", field_text(n, "zone"));
     }
-    (void)status_node_state(n, row[3]);
+    (void)snprintf(row[3], CELL_MAX, "%s%s", status_node_state(n, (char[32]){0}),
+                   time_left_text(field_unsigned(n, "time_left_s"), (char[TIME_LEFT_TEXT]){0}));
     if (json_object_get(n, "slots") != NULL) {
         (void)snprintf(row[4], CELL_MAX,
                        field_number(n, "slots_joining") == 0 ? "%" PRId64

@@ -174,10 +174,13 @@ static const char *state_of(const struct survey *s, const struct view_node *n,
 /* A node's own report is newer than what it last told the CAS. */
 static void add_report(const struct survey *s, const struct node_report *r, json_t *to)
 {
-    static const char *const replaced[] = {"copied_percent", "memory_short_percent", "disk",
-                                           "copy_waits_for", "groups_lacking"};
+    static const char *const replaced[] = {"copied_percent", "memory_short_percent",
+                                           "disk",           "copy_waits_for",
+                                           "groups_lacking", "loaded_percent"};
     const json_t *disk = json_object_get(r->json, "disk");
     bool stands_by = node_report_stands_by(r);
+    const bool has_estimate = json_object_get(to, "copied_percent") != NULL;
+    const uint64_t estimate = field_unsigned(to, "copied_percent");
 
     for (size_t i = 0; i < sizeof(replaced) / sizeof(replaced[0]); i++) {
         (void)json_object_del(to, replaced[i]);
@@ -193,9 +196,18 @@ static void add_report(const struct survey *s, const struct node_report *r, json
     field_set_unsigned(to, "host_limit", r->host_limit);
     (void)json_object_set(to, "copy_waits_for", json_object_get(r->json, "copy_waits_for"));
     if (field_flag(r->json, "copying") && r->slots_joining != 0 && !stands_by) {
+        /* Keys from its disk count only once they are compared. Release 0.5 has none. */
+        const uint64_t keys = json_object_get(r->json, "finished_keys") != NULL
+                                  ? field_unsigned(r->json, "finished_keys")
+                                  : r->keys;
+
         field_set_unsigned(to, "copied_percent",
-                           (uint64_t)condition_copied_percent(r->keys, view_keys_per_slot(s, true),
+                           (uint64_t)condition_copied_percent(keys, view_keys_per_slot(s, true),
                                                               r->slots, r->slots_joining));
+    } else if (field_flag(r->json, "copying") && has_estimate && !stands_by) { /* in a return */
+        field_set_unsigned(to, "copied_percent", estimate);
+    } else {
+        (void)json_object_del(to, "time_left_s");
     }
     if (node_report_is_short_of_host_memory(r)) {
         field_set_unsigned(to, "memory_short_percent",
@@ -424,10 +436,12 @@ static struct verdict judge_by_cas(const struct view *v)
     }
     for (size_t i = 0; i < v->nodes_n; i++) {
         const json_t *m = v->nodes[i].member;
+        const bool is_loading = json_object_get(m, "loaded_percent") != NULL;
 
         if (field_is(m, "role", "voter") && !field_flag(m, "live")) {
-            *(field_flag(m, "starting") && field_flag(m, "joined") ? &awaits_reports
-                                                                   : &has_silent) = true;
+            *(field_flag(m, "starting") && field_flag(m, "joined") && !is_loading ? &awaits_reports
+                                                                                  : &has_silent) =
+                true;
         }
     }
     if (strcmp(j.state, "no_majority") == 0 && awaits_reports && !has_silent) {

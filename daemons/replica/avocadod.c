@@ -119,7 +119,8 @@ static int read_options(int argc, char **argv, struct options *o)
                    "tombstone collection: N rounds (1,024 keys) a second in each shard, while "
                    "all members are up (default 50; 0: never)"),
         U32_OPTION("leave", "SECONDS", &o->leave_s, 0, LEAVE_MAX_S,
-                   "how long SIGTERM waits until the other members can do without this one "
+                   "SIGTERM waits until the other members can do without this one, or have "
+                   "made no progress in loading or copying for so long "
                    "(default 60; 0: not at all); a second SIGTERM ends it at once"),
         CHOICE_OPTION("memory", "auto|huge|secret", &o->memory,
                       "kind of enclave memory: the best available (default), "

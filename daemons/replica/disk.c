@@ -3,6 +3,7 @@
 
 #include "daemons/replica/disk_files.h"
 #include "daemons/replica/disk_health.h"
+#include "daemons/replica/disk_load.h"
 #include "daemons/replica/disk_marks.h"
 #include "daemons/replica/disk_writer.h"
 #include "os/clock.h"
@@ -10,7 +11,6 @@
 #include "os/log.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/entropy.h"
-#include "trusted/port/port.h"
 
 #include <openssl/crypto.h>
 
@@ -23,14 +23,16 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MARK_PAUSE_US = 1000, GROWTH_BYTES = 32 << 20, PAGE = 4096, UNIT_SPARE = 256 << 10 };
+enum { MARK_PAUSE_US = 1000, GROWTH_BYTES = 32 << 20, UNIT_SPARE = 256 << 10 };
 /* Between two marks: in synchronous mode, and while the replica stops. */
 enum { MARK_MS = 250, LEAVING_MARK_MS = 50 };
 enum { EXIT_UNAVAILABLE = 3 };
 
 struct disk {
     char folder[PATH_MAX];
-    struct secret *key; /* in OpenSSL's heap, which is private; NULL: no disk was granted */
+    struct secret *key;       /* in OpenSSL's heap, which is private; NULL: no disk was granted */
+    struct secret *cache_key; /* of the former journal, until that is read; may be NULL */
+    _Atomic uint64_t load_bytes, cache_read_bytes;
     bool is_inherited, has_thread;
     uint64_t mark_least, ended; /* ended: the least mark of the journals that were loaded */
     uint32_t node, flush_ms, shards_n;
@@ -87,6 +89,7 @@ void disk_free(struct disk *d)
         (void)close(d->marks_fd);
     }
     OPENSSL_clear_free(d->key, sizeof(*d->key));
+    OPENSSL_clear_free(d->cache_key, sizeof(*d->cache_key));
     OPENSSL_clear_free(d->marks.key, sizeof(*d->marks.key));
     free(d);
 }
@@ -228,29 +231,22 @@ static enum err refuse(struct disk *d, enum err err, struct explain *why)
     return err;
 }
 
-static enum err open_journal(struct disk *d, const struct disk_user *user)
+static enum err open_journal(void *disk, const struct disk_user *user, struct mbytes room)
 {
+    struct disk *d = disk;
     struct replica_disk_config c = {
         .journal = {.disk = disk_writer_calls(d->writers[user->number]), .shard = user->number},
         .is_synchronous = d->flush_ms == 0,
         .is_inherited = d->is_inherited,
         .mark_least = d->mark_least,
-        .room.n = (replica_disk_room(user->value_max) / PAGE + 1) * PAGE};
+        .room = room};
     enum err err;
 
-    c.room.p = port_memory_map(c.room.n);
-    if (c.room.p == NULL) {
-        return ERR_ENCLAVE_MEMORY;
-    }
     c.journal.key = *d->key;
     entropy_fill(c.journal.salt, sizeof(c.journal.salt));
     /* Replicas get the same writes, and should not all take their snapshots at the same time. */
     c.growth_bytes = GROWTH_BYTES + (uint64_t)GROWTH_BYTES * c.journal.salt[0] / 256;
     err = shard_disk_open(user->shard, &c);
-    if (user->number == 0 || shard_disk_mark(user->shard) < d->ended) {
-        d->ended = shard_disk_mark(user->shard);
-    }
-    port_memory_unmap(c.room.p, c.room.n);
     wipe(&c, sizeof(c));
     return err;
 }
@@ -285,26 +281,63 @@ static bool open_folder(struct disk *d)
     return true;
 }
 
-RESULT disk_attach(struct disk *d, const struct disk_user *user, struct explain *why)
+static void begin_loading(struct disk *d, const char *folder)
 {
-    enum err err = ERR_IO;
+    d->load_bytes = disk_load_bytes(folder, d->shards_n);
+    node_log("info", "loading %llu bytes from %s", (unsigned long long)d->load_bytes, folder);
+}
 
-    if (d->key == NULL) {
-        return OK;
+/* DUR-30. No journal is emptied before all are read, so a restart meanwhile loses nothing. */
+static void load_caches(struct disk *d)
+{
+    char kept[sizeof(d->folder) + 32];
+    const char *folder = d->kept != 0 ? kept : d->folder;
+
+    (void)snprintf(kept, sizeof(kept), "%s/kept-%u", d->folder, d->kept);
+    begin_loading(d, folder);
+    disk_load_caches(folder, d->cache_key, d->users, d->shards_n, &d->cache_read_bytes);
+    OPENSSL_clear_free(d->cache_key, sizeof(*d->cache_key));
+    d->cache_key = NULL;
+}
+
+static enum err attach(struct disk *d, const struct disk_user *users, uint32_t n)
+{
+    TRY(open_folder(d) ? OK : ERR_IO);
+    for (uint32_t i = 0; i < n; i++) {
+        d->users[d->shards_n++] = users[i];
+        d->writers[i] = disk_writer_new(&d->files[i], users[i].wake, users[i].ctx);
+        TRY(disk_files_open(d->folder, i, &d->files[i]) && d->writers[i] != NULL ? OK : ERR_IO);
     }
     if (d->is_inherited) {
-        node_log("info", "loading shard %u from %s", user->number, d->folder);
+        begin_loading(d, d->folder);
+    } else if (d->cache_key != NULL) {
+        load_caches(d);
     }
-    if (d->shards_n > 0 || open_folder(d)) {
-        d->users[d->shards_n++] = *user;
-        d->writers[user->number] = disk_writer_new(&d->files[user->number], user->wake, user->ctx);
-        if (disk_files_open(d->folder, user->number, &d->files[user->number]) &&
-            d->writers[user->number] != NULL) {
-            err = open_journal(d, user);
-            err = err == OK ? open_space(d, user) : err;
-        }
+    TRY(disk_load_each(users, n, open_journal, d));
+    d->load_bytes = 0;
+    d->ended = UINT64_MAX;
+    for (uint32_t i = 0; i < n; i++) {
+        d->ended = lesser(d->ended, shard_disk_mark(users[i].shard));
+        TRY(open_space(d, &users[i]));
     }
+    return OK;
+}
+
+RESULT disk_attach(struct disk *d, const struct disk_user *users, uint32_t n, struct explain *why)
+{
+    const enum err err = d->key == NULL ? OK : attach(d, users, n);
+
     return err == OK ? OK : refuse(d, err, why);
+}
+
+struct disk_progress disk_progress(const struct disk *d)
+{
+    struct disk_progress p = {d->cache_read_bytes, d->load_bytes};
+
+    for (uint32_t i = 0; i < SHARDS_MAX; i++) {
+        p.read += d->files[i].read_bytes;
+    }
+    return p;
 }
 
 struct disk_health *disk_health_of(struct disk *d)
@@ -361,6 +394,7 @@ RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why
     d->flush_ms = (uint32_t)flush_ms;
     d->kept = (uint32_t)field_unsigned(grant, "keep");
     d->mark = mark_first((uint32_t)field_unsigned(answer, "incarnation"));
+    d->cache_key = take_key(grant, "cache_key");
     d->marks.key = take_key(grant, "marks_key");
     disk_marks_take(&d->marks, json_string_value(json_object_get(answer, "disk_marks")));
     return OK;

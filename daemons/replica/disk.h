@@ -28,6 +28,11 @@ void disk_add_to_join(const struct disk *d, json_t *request);
 RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why);
 bool disk_is_in_use(const struct disk *d);
 bool disk_is_inherited(const struct disk *d);
+/* Any thread. `total` is 0 unless journals are being read. */
+struct disk_progress {
+    uint64_t read, total; /* bytes */
+};
+struct disk_progress disk_progress(const struct disk *d);
 /* Flushes first, so that nothing is reported as copied which is not on the disk (DUR-6). */
 void disk_add_to_report(struct disk *d, json_t *request);
 void disk_take_answer(struct disk *d, const json_t *answer);
@@ -36,14 +41,16 @@ bool disk_has_untold_refusal(struct disk *d);
 
 /* ---- with the shards; all of these do nothing unless the CAS has granted a disk ---- */
 
-/* Before the shard's thread starts. `wake` makes that thread poll. IO, or as replica_disk_open. */
+/* For all shards, before their threads start. `wake` makes such a thread poll. IO, or as
+ * replica_disk_open. */
 struct disk_user {
     uint32_t number, value_max;
     struct shard *shard;
     void (*wake)(void *ctx);
     void *ctx;
+    struct mbytes stack; /* private; a thread that loads the shard borrows it */
 };
-RESULT disk_attach(struct disk *d, const struct disk_user *user, struct explain *why);
+RESULT disk_attach(struct disk *d, const struct disk_user *users, uint32_t n, struct explain *why);
 /* Once all shards run. IO */
 RESULT disk_start(struct disk *d, struct explain *why);
 /* While they still run. They write a final mark when they are closed. */

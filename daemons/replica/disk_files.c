@@ -184,12 +184,13 @@ void disk_files_remove(const char *folder)
 /* An error must not pass for the end of the file, which would then be cut there. */
 bool disk_files_read(void *files, unsigned file, uint64_t at, struct mbytes to)
 {
-    const struct disk_files *f = files;
+    struct disk_files *f = files;
     ssize_t n = 1;
 
     for (size_t done = 0; done < to.n && n > 0; done += (size_t)n) {
         n = TEMP_FAILURE_RETRY(pread(f->fd[file], to.p + done, to.n - done, (off_t)(at + done)));
         require(n >= 0, f->folder);
+        f->read_bytes += (uint64_t)n;
     }
     return n > 0;
 }

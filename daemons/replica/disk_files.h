@@ -23,6 +23,7 @@ struct disk_files {
     _Atomic bool cannot_allocate;                 /* The file system allocates nothing ahead. */
     uint64_t unflushed_bytes;
     /* Any thread adds to these. */
+    _Atomic uint64_t read_bytes;
     _Atomic uint64_t flushes[LATENCY_BUCKETS], flush_us; /* as in struct latency */
     _Atomic uint64_t calls_begun, calls_ended;           /* writes and flushes */
     _Atomic uint64_t stalled_ns;                         /* in calls that took long */

@@ -47,7 +47,7 @@ void leave_begin(struct leave *l, struct node *n, int sig)
         return;
     }
     if (sig == SIGTERM && n->options.leave_s > 0 && may_be_replaced(&n->cluster)) {
-        l->asked_ns = clock_now_ns();
+        l->asked_ns = l->progress_ns = clock_now_ns();
     } else {
         go(l, n, sig == SIGTERM ? "SIGTERM" : "SIGINT");
     }
@@ -110,7 +110,7 @@ static void say(struct leave *l, const struct node *n, uint32_t whom)
     l->said = true;
     node_log("warning",
              "SIGTERM: without this node a majority would be %s. It serves on "
-             "and waits for %s, %u s at most; %s ends it at once",
+             "and waits for %s, %u s at most without progress; %s ends it at once",
              disk_is_in_use(n->options.disk) ? "down" : "lost, and with it data", text,
              n->options.leave_s,
              n->rings != NULL && n->rings->is_enclave ? "SIGINT" : "a second SIGTERM");
@@ -121,14 +121,21 @@ static void wait_for_others(struct leave *l, struct node *n, uint32_t up)
 {
     uint32_t whom = missing(n, up);
     enum renewal_leave answer = renewal_leave(n->options.renewal);
+    const struct renewal_others others = renewal_await_others(n->options.renewal);
 
-    if (waits_in_vain(l, n, whom, up) || (whom == 0 && l->wants && answer == RENEWAL_MAY_LEAVE)) {
+    if (others.progress != l->progress) {
+        l->progress = others.progress;
+        l->progress_ns = clock_now_ns();
+    }
+    if (waits_in_vain(l, n, whom, up | others.starting) ||
+        (whom == 0 && l->wants && answer == RENEWAL_MAY_LEAVE)) {
         go(l, n, "SIGTERM");
         return;
     }
     l->wants = whom == 0;
-    if (clock_now_ns() - l->asked_ns >= n->options.leave_s * SECOND_NS) {
-        node_log("error", "%u s are over: this node ends although a majority is %s with it",
+    if (clock_now_ns() - l->progress_ns >= n->options.leave_s * SECOND_NS) {
+        node_log("error",
+                 "%u s are over without progress: this node ends although a majority is %s with it",
                  n->options.leave_s, disk_is_in_use(n->options.disk) ? "down" : "lost");
         go(l, n, "SIGTERM");
     } else if (!l->said && (whom != 0 || answer == RENEWAL_MUST_STAY)) {

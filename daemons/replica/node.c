@@ -228,12 +228,22 @@ static void wake_shard(void *loop)
 }
 
 /* The CAS must hear of a disk that is of no use, or it would call for it again and again. */
-static RESULT open_disk(struct node *n, uint32_t i, struct explain *why)
+static RESULT open_disk(struct node *n, struct explain *why)
 {
-    struct node_shard *s = &n->shards[i];
-    const struct disk_user user = {i, n->cluster.value_max, s->shard, wake_shard, &s->loop};
-    enum err err = disk_attach(n->options.disk, &user, why);
+    struct disk_user users[SHARDS_MAX];
+    enum err err;
 
+    for (uint32_t i = 0; i < n->shards_n; i++) {
+        struct node_shard *s = &n->shards[i];
+
+        users[i] = (struct disk_user){.number = i,
+                                      .value_max = n->cluster.value_max,
+                                      .shard = s->shard,
+                                      .wake = wake_shard,
+                                      .ctx = &s->loop,
+                                      .stack = {s->stack, STACK_BYTES}};
+    }
+    err = disk_attach(n->options.disk, users, n->shards_n, why);
     for (int k = 0; k < REFUSAL_LOOKS && disk_has_untold_refusal(n->options.disk); k++) {
         renewal_report(n->options.renewal,
                        &(struct renewal_standing){.installed = n->cluster.epoch}, &n->cluster);
@@ -260,7 +270,6 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
         .level_may_rise = n->options.renewal != NULL,
         .sync_ns = n->options.sync_pages == 0 ? 0 : SECOND_NS / n->options.sync_pages,
         .collect_ns = n->options.collect_rounds == 0 ? 0 : SECOND_NS / n->options.collect_rounds};
-    bool has_place = n->options.cpus != NULL && n->options.cpus->n > 0;
     enum err err;
 
     memcpy(config.cluster_id, c->id, sizeof(config.cluster_id));
@@ -279,9 +288,16 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
                 "`enclave_memory`, or "
                 "lower `host_memory` or `shards`",
                 i, err_text(err), n->options.memory->share);
-        return err;
     }
-    TRY(open_disk(n, i, why));
+    return err;
+}
+
+static RESULT start_shard(struct node *n, uint32_t i, struct explain *why)
+{
+    const struct cluster *c = &n->cluster;
+    struct node_shard *s = &n->shards[i];
+    bool has_place = n->options.cpus != NULL && n->options.cpus->n > 0;
+
     s->loop = (struct shard_loop){
         .shard = s->shard,
         .poll = poll_shard,
@@ -370,6 +386,12 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
         err = open_shard(n, i, why);
     }
     wipe(n->absence_key, sizeof(n->absence_key));
+    if (err == OK) {
+        err = open_disk(n, why);
+    }
+    for (uint32_t i = 0; i < n->shards_n && err == OK; i++) {
+        err = start_shard(n, i, why);
+    }
     disk_follow(o->disk, &n->cluster, n->self);
     err = err == OK ? disk_start(o->disk, why) : err;
     if (err != OK) {

@@ -105,7 +105,7 @@ RESULT node_serve(struct node *n, struct explain *why);
 
 /* How far the node is in its epoch, by the last reports of its shards. */
 struct node_standing {
-    uint64_t installed, keys, compared_keys;
+    uint64_t installed, keys, compared_keys, finished_keys;
     uint64_t groups_copied;  /* bits: in every shard that has a part of the group */
     uint64_t groups_lacking; /* bits: it is a voter there, and has no memory for the group */
     uint64_t shedding;       /* keys of groups that it left */

@@ -20,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 2000, PATH_MAX_LEN = 256, POLL_MAX_S = 30, RETRY_MS = 500 };
+enum { TIMEOUT_MS = 2000, PATH_MAX_LEN = 320, POLL_MAX_S = 30, RETRY_MS = 500 };
 
 enum { STACK_BYTES = 1 << 20, JOIN_PAUSE_US = 500 };
 
@@ -48,6 +48,8 @@ struct renewal {
     struct renewal_standing standing; /* to be told */
     struct cluster cluster;           /* in force then */
     enum renewal_leave leave;
+    struct renewal_others others;
+    _Atomic bool are_others_awaited;
 };
 
 static uint64_t now_s(void)
@@ -131,11 +133,16 @@ static enum err ask(struct renewal *k, const struct prove_ask *with, json_t **re
 {
     struct prove_options o = {.cas = k->from.cas, .timeout_ms = TIMEOUT_MS};
     struct prove_ask a = *with;
-    char path[PATH_MAX_LEN];
+    const struct disk_progress load = disk_progress(k->from.disk);
+    char path[PATH_MAX_LEN], loaded[64] = "";
 
+    if (load.total != 0) { /* A member that loads cannot report yet. */
+        (void)snprintf(loaded, sizeof(loaded), "loaded=%llu&journal=%llu&",
+                       (unsigned long long)load.read, (unsigned long long)load.total);
+    }
     /* CAS-23, QRM-23: every request shows the mark, which must come last. */
-    (void)snprintf(path, sizeof(path), "%s?ca=%llu&time=%llu&capsule=%llu&seen=%llu&mark=%s",
-                   with->path, (unsigned long long)k->from.ca_step,
+    (void)snprintf(path, sizeof(path), "%s?%sca=%llu&time=%llu&capsule=%llu&seen=%llu&mark=%s",
+                   with->path, loaded, (unsigned long long)k->from.ca_step,
                    (unsigned long long)k->time.cas_time_s,
                    (unsigned long long)witness_version(&k->witness),
                    (unsigned long long)k->from.state_version, k->from.state_mark);
@@ -213,61 +220,6 @@ static bool update_acl(struct renewal *k, const json_t *news)
     return is_taken;
 }
 
-/* A set of groups as the list of their numbers. */
-static json_t *group_list(uint64_t groups)
-{
-    json_t *list = json_array();
-
-    for (; groups != 0; groups &= groups - 1) {
-        (void)json_array_append_new(list, json_integer(__builtin_ctzll(groups)));
-    }
-    return list;
-}
-
-static json_t *store_json(const struct renewal_standing *s)
-{
-    json_t *o = json_pack("{s:b,s:s*}", "eviction_blocked", s->is_eviction_blocked,
-                          "copy_waits_for", s->copy_err == OK ? NULL : err_name(s->copy_err));
-
-    field_set_unsigned(o, "keys", s->keys);
-    field_set_unsigned(o, "internal_keys", s->internal_keys);
-    field_set_unsigned(o, "keys_lost", s->keys_lost);
-    field_set_unsigned(o, "copied_keys", s->copied_keys);
-    field_set_unsigned(o, "tombstones", s->tombstones);
-    field_set_unsigned(o, "host_used", s->host_used);
-    field_set_unsigned(o, "host_limit", s->host_limit);
-    field_set_unsigned(o, "enclave_used", s->enclave_used);
-    field_set_unsigned(o, "enclave_limit", s->enclave_limit);
-    field_set_unsigned(o, "groups_lacking", s->groups_lacking);
-    return o;
-}
-
-static json_t *memory_json(const struct node_memory *m)
-{
-    return json_pack("{s:I,s:I,s:I,s:I}", "enclave", (json_int_t)m->enclave, "host",
-                     (json_int_t)m->host, "enclave_max", (json_int_t)m->enclave_max, "sum_max",
-                     (json_int_t)m->sum_max);
-}
-
-static json_t *floor_json(struct acl_floor f)
-{
-    return json_pack("{s:I,s:I}", "list", (json_int_t)f.list, "certificate",
-                     (json_int_t)f.certificate);
-}
-
-static json_t *gateways_json(const struct acl_gateways *g)
-{
-    json_t *lagging = json_array();
-
-    for (size_t i = 0; i < ACL_LAGGING_MAX; i++) {
-        if (g->lagging[i][0] != '\0') {
-            (void)json_array_append_new(lagging, json_string(g->lagging[i]));
-        }
-    }
-    return json_pack("{s:I,s:o,s:o,s:o}", "acl", (json_int_t)g->version, "floor",
-                     floor_json(g->floor), "oldest", floor_json(g->oldest), "lagging", lagging);
-}
-
 /* The answer to a member that wants to end: CAS-55. */
 static void take_leave(struct renewal *k, const json_t *answer)
 {
@@ -279,6 +231,10 @@ static void take_leave(struct renewal *k, const json_t *answer)
     }
     (void)pthread_mutex_lock(&k->lock);
     k->leave = leave;
+    if (answer != NULL) {
+        k->others.progress = field_unsigned(answer, "progress");
+        k->others.starting = (uint32_t)field_unsigned(answer, "starting");
+    }
     (void)pthread_mutex_unlock(&k->lock);
 }
 
@@ -310,18 +266,8 @@ static struct polled poll_cas(struct renewal *k)
     if (k->tried.installed != 0) {
         with.method = "POST";
         with.path = "/v1/report";
-        with.body =
-            json_pack("{s:I,s:o,s:[i,i]}", "installed", (json_int_t)k->tried.installed, "copied",
-                      group_list(k->tried.copied), "levels", LEVEL_OLDEST, LEVEL_NEWEST);
-        (void)json_object_set_new(with.body, "misses", json_integer(k->tried.misses));
+        with.body = renewal_standing_json(&k->tried);
         field_set_unsigned(with.body, "acl", k->acl_version);
-        if (k->tried.has_records || k->tried.is_blocked) {
-            (void)json_object_set_new(with.body, "has_records", json_boolean(k->tried.has_records));
-            (void)json_object_set_new(with.body, "is_blocked", json_boolean(k->tried.is_blocked));
-        }
-        (void)json_object_set_new(with.body, "store", store_json(&k->tried));
-        (void)json_object_set_new(with.body, "memory", memory_json(&k->tried.memory));
-        (void)json_object_set_new(with.body, "gateways", gateways_json(&k->tried.gateways));
         disk_add_to_report(k->from.disk, with.body);
         if (k->tried.leaves) {
             (void)json_object_set_new(with.body, "leaves", json_true());
@@ -450,7 +396,8 @@ static void *keep(void *arg)
             found = poll_cas(k); /* The owner's command waits to hear of it. */
         }
         left_s = renewal_pause_s(&k->time.schedule, now_s(), found.changes ? 1 : calm_s);
-        is_calm = found.was_heard && !k->tried.leaves && !found.is_floor_rising;
+        is_calm =
+            found.was_heard && !k->tried.leaves && !k->are_others_awaited && !found.is_floor_rising;
     } while (!wait_for_stop(k, is_calm ? left_s * 1000 : RETRY_MS));
     https_line_close(&k->line);
     return NULL;
@@ -570,6 +517,17 @@ enum renewal_leave renewal_leave(struct renewal *k)
     leave = k->standing.leaves && is_tried(k) ? k->leave : RENEWAL_UNASKED;
     (void)pthread_mutex_unlock(&k->lock);
     return leave;
+}
+
+struct renewal_others renewal_await_others(struct renewal *k)
+{
+    struct renewal_others others;
+
+    k->are_others_awaited = true;
+    (void)pthread_mutex_lock(&k->lock);
+    others = k->others;
+    (void)pthread_mutex_unlock(&k->lock);
+    return others;
 }
 
 void renewal_stop(struct renewal *k)

@@ -27,10 +27,19 @@ struct renewal_standing {
         host_limit; /* CAS-70 */
     /* For the status that the CAS gives, CAS-64. */
     uint64_t enclave_used, enclave_limit, groups_lacking;
+    uint64_t compared_keys, finished_keys;
     enum err copy_err;
     bool is_eviction_blocked;
     struct node_memory memory;    /* GROW-2 */
     struct acl_gateways gateways; /* ACL-17 */
+};
+
+json_t *renewal_standing_json(const struct renewal_standing *s);
+
+/* What the CAS has last said of the other members (MEM-35). */
+struct renewal_others {
+    uint64_t progress; /* changes while one of them loads or copies */
+    uint32_t starting; /* places of those that have joined, and have no connections yet */
 };
 
 /* What the CAS says to a member that wants to end. */
@@ -72,6 +81,8 @@ void renewal_report(struct renewal *k, const struct renewal_standing *now,
 /* Since the last report that said `leaves`; a member that must stay is asked for again and again.
  */
 enum renewal_leave renewal_leave(struct renewal *k);
+/* From the first call on, the CAS is asked more often. */
+struct renewal_others renewal_await_others(struct renewal *k);
 /* Waits for a request under way: two seconds at most. NULL is allowed. */
 void renewal_stop(struct renewal *k);
 

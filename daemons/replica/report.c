@@ -216,6 +216,7 @@ struct node_standing node_standing(const struct node *n)
         }
         t.shedding += r->shedding;
         t.keys += r->copied_keys;
+        t.finished_keys += r->finished_keys;
         t.compared_keys += r->compared_keys;
         t.err = r->copy_err != OK ? r->copy_err : t.err;
     }
@@ -306,8 +307,8 @@ json_t *node_report(const struct node *n, const struct control *control)
                {"installed", t.installed}, {"members", c->members_n},
                {"voters", (uint64_t)__builtin_popcount(cluster_voters(c))},
                {"members_up", (uint64_t)__builtin_popcount(up)}, {"copied_keys", t.keys},
-               {"compared_keys", t.compared_keys}, {"shedding", t.shedding},
-               {"groups_copied", t.groups_copied},
+               {"compared_keys", t.compared_keys}, {"finished_keys", t.finished_keys},
+               {"shedding", t.shedding}, {"groups_copied", t.groups_copied},
                {"uptime_s", (clock_now_ns() - n->started_ns) / 1000000000U});
     (void)json_object_set_new(o, "cluster", json_string(c->name));
     (void)json_object_set_new(o, "eviction", json_string(eviction_format(&c->eviction, eviction)));

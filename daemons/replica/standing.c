@@ -33,6 +33,8 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
                                    .leaves = leaves,
                                    .leaving_mark = disk_leaving_mark(n->options.disk),
                                    .copied_keys = t.keys,
+                                   .finished_keys = t.finished_keys,
+                                   .compared_keys = t.compared_keys,
                                    .groups_lacking = t.groups_lacking,
                                    .copy_err = t.err,
                                    .memory = n->memory};

@@ -77,6 +77,19 @@ static void range(struct bytes in)
     }
 }
 
+static void match(struct bytes in)
+{
+    uint8_t to[COPY_MATCH_MAX];
+    struct writer w = {.to = {to, sizeof(to)}};
+    struct copy_match m, again;
+
+    if (copy_match_get(&(struct reader){.rest = in}, &m)) {
+        copy_match_put(&w, &m);
+        CHECK(!w.failed && copy_match_get(&(struct reader){.rest = {to, w.len}}, &again));
+        CHECK(tag_compare(m.tag, again.tag) == 0 && m.left_ms == again.left_ms);
+    }
+}
+
 static void note(struct bytes in)
 {
     static uint8_t to[1 << 16];
@@ -95,6 +108,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ask((struct bytes){data, size});
     answer((struct bytes){data, size});
     page((struct bytes){data, size});
+    match((struct bytes){data, size});
     range((struct bytes){data, size});
     return 0;
 }

@@ -145,7 +145,9 @@ groups:
           summary: The disk of node {{ $labels.node }} stalls in writes and flushes.
 
       - alert: AvocadoCopyStalled
-        expr: avocado_node_copying == 1 and rate(avocado_node_copied_keys_total[5m]) == 0
+        expr: >-
+          avocado_node_copying == 1 and rate(avocado_node_copied_keys_total[5m]) == 0
+          unless rate(avocado_node_compared_keys_total[5m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

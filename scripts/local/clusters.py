@@ -10,7 +10,7 @@ import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
@@ -167,6 +167,17 @@ class Cluster(Deployment):
     def kill(self, node: int) -> None:
         """SIGKILL, and waits until the process is gone."""
         self.kill_pid(self.pid(node))
+
+    @contextlib.contextmanager
+    def crashed(self, node: int) -> Iterator[None]:
+        """Kills a node, and keeps its supervisor from starting it again until the block ends."""
+        supervisor = self.supervisor_pid()
+        pause(supervisor)
+        try:
+            self.kill(node)
+            yield
+        finally:
+            os.kill(supervisor, signal.SIGCONT)
 
     def daemon(self, node: int, *options: str) -> list[str]:
         """The words of an avocadod that joins this cluster, started by hand."""

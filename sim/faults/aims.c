@@ -467,6 +467,8 @@ const struct aim aims[] = {
      aim_tears},
     {"timers", "keys with a time to live return from disks while clocks jump and stop", true,
      aim_timers},
+    {"restarts", "single members restart, and use their disks or old ones as caches", true,
+     aim_restarts},
     {"journals", "members copy intents on keys with a time to live, and return from disks", true,
      aim_journals},
     {"outages", "whole zones are lost while members change", true, aim_outages},

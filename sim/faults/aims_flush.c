@@ -109,3 +109,24 @@ void aim_journals(struct swarm *s, struct prng *p, enum level level)
     s->txn.plain_chance = s->txn.replace_chance = 300;
     s->txn.vanish_chance = 30;
 }
+
+/* DUR-30: single members restart from their disks, some of which are old. */
+void aim_restarts(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const worlds[] = {"power",    "power",  "timers",
+                                         "journals", "splits", "commit-power"};
+    const char *world = worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))];
+
+    aim_find(world)->draw(s, p, level);
+    if (strcmp(world, "power") == 0) {
+        aims_short_lives(s, p);
+        s->keys_n = KEYS_MAX;
+        s->delete_chance = s->get_chance = 500;
+        s->rmw_chance = 200;
+        s->loss = s->partition = s->pause = s->reset = s->change =
+            0; /* so that keys are collected */
+    }
+    s->durable = s->dynamic = s->restarts_alone = true;
+    s->restart = 6;
+    s->away = 0; /* With this fault no write may end unknown, which a power cut causes. */
+}

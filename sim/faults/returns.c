@@ -235,6 +235,11 @@ static void copy_disk(struct power_disk *to, const struct power_disk *from)
     }
 }
 
+static bool has_old_disk(const struct run *r)
+{
+    return r->swarm.late_ns != 0 || r->swarm.restarts_alone;
+}
+
 void *returns_report(struct run *r, uint8_t process)
 {
     struct replicas *c = replicas_of(r);
@@ -253,8 +258,8 @@ void *returns_report(struct run *r, uint8_t process)
     if (has_news && !is_closed(r, e)) {
         write_mark(r, e, ++h->mark);
         h->has_marked = true;
-        if (r->swarm.late_ns != 0 && e->host == COPIED && !r->healed &&
-            prng_chance(&r->faults, 1, 3)) {
+        if (has_old_disk(r) && e->host == COPIED && !r->healed &&
+            prng_chance(&r->faults, 1, r->swarm.restarts_alone ? 6 : 3)) {
             copy_disk(&t->copy, &c->disks[e->host]);
             t->copy_of = *h;
         }
@@ -312,8 +317,8 @@ void returns_load_cache(struct run *r, uint8_t process, const struct replica_dis
     if (c->is_inherited || ledger_find_cache(&t->ledger, registrar_node(e->host)) == NULL) {
         return;
     }
-    if ((r->seed + e->incarnation) % 4 == 0) {
-        disk = r->swarm.late_ns != 0 ? &t->copy : &all->disks[(e->host + 1) % all->hosts_n];
+    if ((r->seed + e->incarnation) % 2 == 0) {
+        disk = has_old_disk(r) ? &t->copy : &all->disks[(e->host + 1) % all->hosts_n];
     }
     former.journal.disk = power_calls(&disk->journal[c->journal.shard]);
     (void)replica_cache_load(shards_at(e, c->journal.shard), &former);

@@ -27,6 +27,7 @@ struct rebuild {
     uint8_t self;
     struct copy copy;
     struct copy_budget budget;
+    struct copy_cache cache;
     struct prng prng;
     uint32_t loss_percent;
     uint64_t now_ns, rtt_ns[NODES_MAX], jitter_ns;
@@ -314,6 +315,110 @@ static void test_random_copies_are_complete(void **state)
     }
 }
 
+/* ---- with values from a former disk (DUR-30 to DUR-32) ---- */
+
+/* The value is that which put() writes for `ts`. */
+static void cache(struct rebuild *r, uint32_t i, uint64_t ts, size_t len)
+{
+    static const uint8_t secret[SIPHASH_KEY_LEN] = {1};
+    static uint8_t value[PAGE];
+    char key[17];
+
+    r->copy.level = LEVEL_0_6;
+    r->copy.secret = secret;
+    r->copy.own.cache = &r->cache;
+    memset(value, (int)ts, len);
+    copy_cache_put(&r->cache, r->copy.own.store, secret,
+                   &(struct copy_entry){.key = key_of(i, key), .value = {value, len}});
+}
+
+static void complete_exactly(struct rebuild *r, uint32_t n)
+{
+    complete(r, n);
+    assert_int_equal(r->cache.n, 0);
+    for (uint32_t i = 0; i < n; i++) {
+        const uint64_t a = ts_at(r->w, 0, i), b = ts_at(r->w, 1, i);
+
+        assert_int_equal(ts_at(r->w, r->self, i), a > b ? a : b);
+    }
+}
+
+static void test_cached_values_are_not_fetched(void **state)
+{
+    enum { N = 20000 };
+    struct rebuild *r = begin(open_world(3, 94), ms, NULL);
+
+    (void)state;
+    fill(r->w, 0x3, N, VALUE);
+    for (uint32_t i = 0; i < N + 100; i++) {
+        cache(r, i, i % 100 == 0 ? 2 : 1, VALUE);
+    }
+    complete_exactly(r, N + 100);
+    assert_int_equal(r->copy.reused, N - N / 100);
+    assert_int_equal(copy_finished_keys(&r->copy), N);
+    assert_in_range(r->bytes_from[0] + r->bytes_from[1], 0, N * 6);
+    assert_in_range(r->bytes_asked, 0, N * 25);
+    end(r);
+}
+
+/* The stale keys fill the memory, and lie behind all others, so no page drops them in time. */
+static void test_a_cache_gives_way_when_memory_is_short(void **state)
+{
+    enum { N = 1000, LEN = 16000 };
+    struct rebuild *r = begin(open_world(3, 16), ms, NULL);
+
+    (void)state;
+    for (uint32_t i = 0; i < 4 * N; i++) {
+        if (i * 2654435761U < UINT32_MAX / 4) {
+            put(r->w->nodes[0].store, i, 1, LEN);
+        } else {
+            cache(r, i, 1, LEN);
+        }
+    }
+    assert_in_range(r->cache.n, N, 2 * N);
+    complete_exactly(r, 4 * N);
+    end(r);
+}
+
+static void test_no_cache_changes_the_result(void **state)
+{
+    enum { N = 1000 };
+
+    (void)state;
+    for (uint64_t seed = 1; seed <= 30; seed++) {
+        struct world *w = world_open(&(struct world_options){
+            .n = 3, .heap_bytes = 2 << 20, .leaves = seed % 3 == 0 ? 300000 : 0});
+        struct abd_limits limits = ABD_LIMITS;
+        struct prng p = {.state = seed};
+        struct rebuild *r;
+
+        limits.copy_bytes = (uint32_t)(100 + prng_below(&p, 4000));
+        limits.copy_keys = (uint32_t)(1 + prng_below(&p, 100));
+        r = begin(w, ms, &limits);
+        for (uint32_t n = 0; n < 3 * N; n++) {
+            const uint32_t i = (uint32_t)prng_below(&p, N);
+
+            if (n % 3 == r->self) {
+                cache(r, i, 1 + prng_below(&p, 3), 1 + i % 300);
+            } else {
+                put(w->nodes[n % 3].store, i, 1 + prng_below(&p, 2), 1 + i % 300);
+            }
+        }
+        r->prng = p;
+        r->jitter_ns = seed % 2 * 100 * ms;
+        r->loss_percent = (uint32_t)prng_below(&p, 20);
+        while (r->copy.reused == 0) {
+            step(r);
+        }
+        if (seed % 5 == 0) {
+            copy_cache_clear(&r->cache, r->copy.own.store);
+        }
+        r->rtt_ns[r->copy.streams[1].leads] *= seed % 4 == 0 ? 200 : 1; /* The other takes over. */
+        complete_exactly(r, N);
+        end(r);
+    }
+}
+
 /* With several groups, each is a part of one index. */
 static void test_middle_of_a_part(void **state)
 {
@@ -355,6 +460,9 @@ int main(void)
         cmocka_unit_test(test_values_come_from_the_near_voter),
         cmocka_unit_test(test_memory_is_bounded),
         cmocka_unit_test(test_random_copies_are_complete),
+        cmocka_unit_test(test_cached_values_are_not_fetched),
+        cmocka_unit_test(test_a_cache_gives_way_when_memory_is_short),
+        cmocka_unit_test(test_no_cache_changes_the_result),
         cmocka_unit_test(test_middle_of_a_part),
     };
 

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* In front of libc (LD_PRELOAD): gives the journal of each node a disk of its own, which can be
  * small, slow or broken. The file that AVOCADO_FAKE_DISK names has a struct disk for each node from
- * 0 on, and may change at any time. The module hands itself on to the programs that are started. */
+ * 0 on, and may change at any time. From byte 1024 on it has an int64_t for each node: the
+ * microseconds that reading a KiB takes. The module hands itself on to the programs that are
+ * started. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
@@ -14,6 +16,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+enum { READ_TIMES_AT = 1024, KIB = 1024, NAP_US = 10000 };
 enum { NODES = 8, FDS = 1024, BLOCK = 4096, STAT_BLOCK = 512, ENVIRONMENT_MAX = 512 };
 
 struct disk {
@@ -22,7 +25,8 @@ struct disk {
 };
 
 static const volatile struct disk *disks, *own;
-static char is_journal[FDS];
+static const volatile int64_t *read_us;
+static char is_journal[FDS], is_read_slowly[FDS];
 
 __attribute__((constructor)) static void begin(void)
 {
@@ -30,7 +34,7 @@ __attribute__((constructor)) static void begin(void)
     int fd = path == NULL ? -1 : openat(AT_FDCWD, path, O_RDONLY | O_CLOEXEC);
 
     if (fd >= 0) {
-        disks = mmap(NULL, NODES * sizeof(*disks), PROT_READ, MAP_SHARED, fd, 0);
+        disks = mmap(NULL, BLOCK, PROT_READ, MAP_SHARED, fd, 0);
         (void)close(fd);
     }
 }
@@ -55,10 +59,12 @@ int open(const char *file, int oflag, ...)
     va_start(rest, oflag);
     fd = openat(AT_FDCWD, file, oflag, (oflag & O_CREAT) != 0 ? va_arg(rest, mode_t) : 0);
     va_end(rest);
-    if (fd >= 0 && fd < FDS && disks != NULL && node != NULL && strstr(node, "/shard-") != NULL &&
-        (oflag & O_APPEND) != 0) {
+    if (fd >= 0 && fd < FDS && disks != NULL && node != NULL && strstr(node, "/shard-") != NULL) {
         own = &disks[strtoul(node + strlen("disk/node-"), NULL, 10) % NODES];
-        is_journal[fd] = 1;
+        read_us =
+            (const volatile int64_t *)disks + READ_TIMES_AT / sizeof(*read_us) + (own - disks);
+        is_journal[fd] = (char)((oflag & O_APPEND) != 0);
+        is_read_slowly[fd] = 1;
     }
     return fd;
 }
@@ -70,8 +76,8 @@ static int is_ours(int fd)
 
 int close(int fd)
 {
-    if (is_ours(fd)) {
-        is_journal[fd] = 0;
+    if (fd >= 0 && fd < FDS) {
+        is_journal[fd] = is_read_slowly[fd] = 0;
     }
     return (int)syscall(SYS_close, fd);
 }
@@ -131,15 +137,30 @@ ssize_t write(int fd, const void *buf, size_t n)
                : syscall(SYS_write, fd, buf, n);
 }
 
+/* A test can end the wait by lowering *us. */
+static void wait_for(const volatile int64_t *us, int64_t times)
+{
+    for (int64_t waited_us = 0, left_us; (left_us = *us * times - waited_us) > 0;
+         waited_us += NAP_US) {
+        (void)usleep((useconds_t)(left_us < NAP_US ? left_us : NAP_US));
+    }
+}
+
+ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset)
+{
+    if (fd >= 0 && fd < FDS && is_read_slowly[fd] != 0) {
+        wait_for(read_us, (int64_t)nbytes / KIB);
+    }
+    return syscall(SYS_pread64, fd, buf, nbytes, offset);
+}
+
 /* The real flush is left out: no test here cuts the power, and the machine's disk may be busy. */
 int fdatasync(int fildes)
 {
     if (!is_ours(fildes)) {
         return (int)syscall(SYS_fdatasync, fildes);
     }
-    for (int64_t waited_us = 0; waited_us < own->flush_us; waited_us += 10000) {
-        (void)usleep(10000);
-    }
+    wait_for(&own->flush_us, 1);
     errno = (int)own->flush_errno;
     return errno == 0 ? 0 : -1;
 }

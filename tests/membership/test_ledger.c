@@ -182,9 +182,35 @@ static void test_a_full_table_of_marks_forgets_the_oldest(void **state)
     }
 }
 
+/* DUR-33 */
+static void test_a_return_waits_for_a_disk_that_will_be_loaded_in_time(void **state)
+{
+    static struct keeper k;
+
+    (void)state;
+    for (int stalls = 0; stalls < 2; stalls++) {
+        found(&k, LEVEL_0_6);
+        k.v.advancing_ms = UINT64_C(100) * WAIT_MS;
+        cut_power(&k);
+        load(&k, 1);
+        load(&k, 2);
+        k.v.member[2] = (struct ledger_member){incarnation(&k, 3), .is_advancing = true};
+        run(&k);
+        assert_false(register_is_lost(&k.r, incarnation(&k, 3)));
+        k.v.member[2].is_advancing = !stalls;
+        k.v.member[2].left_ms = stalls ? 0 : k.v.advancing_ms;
+        run(&k);
+        assert_true(register_is_lost(&k.r, incarnation(&k, 3)));
+        assert_non_null(ledger_find_cache(&k.l, 3));
+        ledger_discard(&k.l, &k.l.kept[0]);
+        assert_null(ledger_find_cache(&k.l, 3));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_return_waits_for_a_disk_that_will_be_loaded_in_time),
         cmocka_unit_test(test_at_every_level_a_late_heir_is_lost_and_its_witness_counts),
         cmocka_unit_test(test_an_accepted_loss_keeps_the_journals_and_ends_the_return),
         cmocka_unit_test(test_a_disk_is_read_only_if_the_silent_voter_is_unreachable),

@@ -133,9 +133,30 @@ static void test_range(void **state)
     }
 }
 
+static void test_match(void **state)
+{
+    static const uint8_t golden[] = {0x16, 0x17, 2, 0xac, 0x02, 7, 100};
+    static const uint8_t too_far[] = {0x06, 0x01, 0x80, 0x80, 0x80, 0x80, 0x10};
+    struct copy_match m = {.skipped = 2, .tag = {300, 7, 0}, .left_ms = 99, .headed = true};
+    uint8_t to[COPY_MATCH_MAX];
+    struct writer w = {.to = {to, sizeof(to)}};
+
+    (void)state;
+    copy_match_put(&w, &m);
+    assert_int_equal(w.len, sizeof(golden));
+    assert_memory_equal(to, golden, sizeof(golden));
+    assert_false(copy_match_get(&(struct reader){.rest = {too_far, sizeof(too_far)}}, &m));
+    for (size_t n = 0; n <= sizeof(golden); n++) {
+        assert_int_equal(copy_match_get(&(struct reader){.rest = {golden, n}}, &m),
+                         n == sizeof(golden));
+    }
+    assert_true(m.skipped == 2 && m.tag.ts == 300 && m.tag.writer == 7 && m.left_ms == 99);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_match),
         cmocka_unit_test(test_page_entries),
         cmocka_unit_test(test_range),
         cmocka_unit_test(test_page_entries_refused),

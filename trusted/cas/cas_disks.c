@@ -8,8 +8,8 @@
 
 #include <stdio.h>
 
-/* DUR-10. A member that is left out has to copy everything, which takes longer than this. */
-enum { ABSENT_MS = 3000, BUSY_MS = 15000 };
+/* DUR-10, DUR-33. A member that is left out has to start again, and to load its disk once more. */
+enum { ABSENT_MS = 3000, BUSY_MS = 15000, ADVANCING_MS = 120000 };
 
 /* ---- joins and reports ---- */
 
@@ -133,6 +133,23 @@ static uint32_t worst_connected(const struct reach *r)
     return worst;
 }
 
+/* How long the members that are ready have taken, from the last one's join to the present wait. */
+static uint64_t ready_after_ms(struct cas *c, uint32_t ready)
+{
+    const uint64_t waited_ms = c->clock.steady_s * 1000 - c->disks.ledger.waiting_since_ms;
+    uint64_t joined_s = 0, since_ms;
+
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        const struct cas_claim *m = cas_find_claim(c, c->cluster.members[i].incarnation);
+
+        if (m != NULL && ((ready & c->cluster.returning.heirs) >> i & 1) != 0) {
+            joined_s = cas_later(joined_s, m->at_s);
+        }
+    }
+    since_ms = (cas_later(c->clock.time_s, joined_s) - joined_s) * 1000;
+    return joined_s != 0 && since_ms > waited_ms ? since_ms - waited_ms : 0;
+}
+
 static void take_view(struct cas *c, struct ledger_view *ret)
 {
     const struct reach r = cas_reach(c);
@@ -145,6 +162,7 @@ static void take_view(struct cas *c, struct ledger_view *ret)
     *ret = (struct ledger_view){.now_ms = c->clock.steady_s * 1000,
                                 .absent_ms = ABSENT_MS,
                                 .busy_ms = BUSY_MS,
+                                .advancing_ms = ADVANCING_MS + ready_after_ms(c, ready),
                                 .flush_ms = c->policy->flush_ms};
     for (const struct cas_claim *m = c->claim; m < c->claim + c->claims_n; m++) {
         int place = keeping_place(&c->cluster, m->incarnation);
@@ -156,6 +174,9 @@ static void take_view(struct cas *c, struct ledger_view *ret)
                                    .is_ready = (ready & bit) != 0,
                                    .is_quiet = is_gone || m->seen_s == 0,
                                    .is_unreachable = is_gone && (missed & bit) != 0};
+        if (place >= 0) {
+            cas_troubles_estimate(c, (uint32_t)place, &ret->member[ret->members_n - 1]);
+        }
     }
 }
 

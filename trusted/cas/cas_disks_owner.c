@@ -47,7 +47,8 @@ void cas_disks_advise(struct cas *c, json_t *to)
     char nodes[12 * CLUSTER_MAX];
     unsigned awaited = list_awaited(c, nodes);
     bool is_lost = register_moves(&c->reg).lost > 0, has_refused = false;
-    struct explain advice;
+    const struct reach reach = cas_reach(c);
+    struct explain advice, progress;
 
     for (uint32_t i = 0; i < l->disks_n; i++) {
         has_refused |= l->disk[i].is_refused;
@@ -56,6 +57,11 @@ void cas_disks_advise(struct cas *c, json_t *to)
         explain(&advice,
                 "the nodes that have returned from their disks are comparing their data, and serve "
                 "when that is done; each needs memory and disk space for what it lacks");
+    } else if (awaited != 0 && cas_troubles_progress(c, &reach, &progress)) {
+        explain(&advice,
+                "%s; the cluster returns from its disks, so start the machines that are off",
+                progress.text);
+        correct(to, "health", "changing");
     } else if (awaited != 0) {
         explain(&advice,
                 awaited == 1

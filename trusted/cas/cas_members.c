@@ -112,6 +112,7 @@ void cas_on_report(struct cas_turn *t)
     }
     answer = cas_public(t->c);
     cas_disks_answer(t, answer);
+    cas_troubles_answer(t->c, answer);
     claim = cas_find_claim(t->c, t->name.incarnation); /* they may have moved */
     if (claim != NULL) {
         claim->leaves = field_flag(t->body, "leaves") && may_leave(t->c, claim);

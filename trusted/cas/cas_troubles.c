@@ -2,14 +2,17 @@
 #include "trusted/cas/cas_troubles.h"
 
 #include "common/check.h"
+#include "common/decimal.h"
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
+#include "trusted/config/time_left.h"
 #include "trusted/membership/keeping.h"
 
 #include <stdio.h>
 
 enum { AGO_MAX_S = 86400, RECENT_S = 120 /* Supervisors pause for up to 32 s. */ };
 enum { START_S = 30, CONNECT_S = 5, SHORT_PERCENT = 80 };
+enum { STALLED_S = 15, ESTIMATE_AFTER_S = 2, LEFT_MAX_S = 30 * 86400 };
 
 static struct cas_trouble *find(struct cas *c, uint32_t node)
 {
@@ -49,9 +52,112 @@ static struct cas_trouble *of_member(struct cas *c, uint32_t place)
         t->incarnation = m->incarnation;
         t->since_s = c->clock.steady_s;
         t->usage = (struct cas_usage){0};
+        t->progress = (struct cas_progress){0};
     }
     return t;
 }
+
+/* ---- progress (MEM-35) ---- */
+
+/* An estimate from the members that hold just the slots that they vote on. Below 0: the member does
+ * not copy. */
+static double copied_share(struct cas *c, const struct reach *r, uint32_t place)
+{
+    const struct cas_usage *own = &of_member(c, place)->usage;
+    double keys = 0, slots = 0, share;
+    uint32_t voting, joining;
+
+    if ((r->live >> place & 1) == 0) {
+        return -1;
+    }
+    if ((c->cluster.returning.sources >> place & 1) != 0 && own->finished_keys < own->keys) {
+        return (double)own->finished_keys / (double)own->keys;
+    }
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        register_slots(&c->reg, i, &voting, &joining);
+        if ((r->live >> i & 1) != 0 && joining == 0) {
+            keys += (double)of_member(c, i)->usage.keys;
+            slots += voting;
+        }
+    }
+    register_slots(&c->reg, place, &voting, &joining);
+    if (joining == 0) {
+        return -1;
+    }
+    share = keys > 0 ? ((double)own->finished_keys * slots / keys - voting) / joining : 0;
+    return share > 0 ? share : 0;
+}
+
+/* Work that is under way never shows as 100 %. */
+static int percent_of(double share)
+{
+    if (share < 0) {
+        return -1;
+    }
+    return share < 1 ? (int)(100 * share) : 99;
+}
+
+static void note_progress(struct cas *c, uint32_t place, bool is_loading, uint64_t work,
+                          double done)
+{
+    struct cas_trouble *t = of_member(c, place);
+    struct cas_progress *p = &t->progress;
+
+    if (p->first_s == 0 || p->is_loading != is_loading || p->done < 0 || done <= p->done / 2) {
+        p->first_s = c->clock.steady_s;
+        p->first_done = done;
+    }
+    if (work != p->work) {
+        p->advanced_s = c->clock.steady_s;
+        t->advances++;
+    }
+    p->is_loading = is_loading;
+    p->work = work;
+    p->done = done;
+}
+
+static bool is_advancing(const struct cas *c, const struct cas_progress *p)
+{
+    return p->advanced_s != 0 && c->clock.steady_s <= p->advanced_s + STALLED_S;
+}
+
+/* At the average speed so far. 0: there is no estimate. */
+static uint64_t seconds_left(const struct cas *c, const struct cas_progress *p)
+{
+    double left_s;
+
+    if (!is_advancing(c, p) || p->advanced_s < p->first_s + ESTIMATE_AFTER_S ||
+        p->done <= p->first_done || p->done >= 1) {
+        return 0;
+    }
+    left_s = (1 - p->done) * (double)(p->advanced_s - p->first_s) / (p->done - p->first_done);
+    return left_s < LEFT_MAX_S ? (uint64_t)left_s + 1 : LEFT_MAX_S;
+}
+
+void cas_troubles_hear_load(struct cas *c, uint32_t incarnation, const char *query)
+{
+    const uint64_t read = decimal_after(query, "loaded="), total = decimal_after(query, "journal=");
+    const int place = keeping_place(&c->cluster, incarnation);
+
+    if (place >= 0 && total != 0) {
+        note_progress(c, (uint32_t)place, true, read, (double)read / (double)total);
+    }
+}
+
+/* Releases before 0.6 report only `keys` and `copied_keys`. */
+static void hear_copy(struct cas *c, uint32_t place, const json_t *store)
+{
+    const bool is_detailed = json_object_get(store, "finished_keys") != NULL;
+    const struct reach r = cas_reach(c);
+
+    of_member(c, place)->usage.finished_keys =
+        field_unsigned(store, is_detailed ? "finished_keys" : "keys");
+    note_progress(c, place, false,
+                  field_unsigned(store, is_detailed ? "compared_keys" : "copied_keys"),
+                  copied_share(c, &r, place));
+}
+
+/* ---- reports and advice ---- */
 
 static const char *one_of(const json_t *report, const char *name, const char *const *words)
 {
@@ -80,6 +186,7 @@ void cas_troubles_hear_report(struct cas *c, uint32_t incarnation, const json_t 
                                .enclave_limit = field_unsigned(store, "enclave_limit"),
                                .groups_lacking = (uint64_t)field_number(store, "groups_lacking"),
                                .is_eviction_blocked = field_flag(store, "eviction_blocked")};
+        hear_copy(c, (uint32_t)place, store);
     }
 }
 
@@ -131,26 +238,61 @@ uint32_t cas_troubles_misses(struct cas *c, const struct reach *r, uint32_t plac
     return (settled >> place & 1) != 0 ? r->misses[place] & r->live & settled : 0;
 }
 
-/* An estimate from the members that hold just the slots that they vote on. Below 0: the member does
- * not copy. */
-static int copied_percent(struct cas *c, const struct reach *r, uint32_t place)
+/* Below 0: the member does not load. */
+static int loaded_percent(struct cas *c, uint32_t place)
 {
-    double keys = 0, slots = 0;
-    uint32_t voting, joining;
+    const struct cas_progress *p = &of_member(c, place)->progress;
+
+    return p->is_loading && cas_troubles_is_starting(c, place) ? percent_of(p->done) : -1;
+}
+
+void cas_troubles_estimate(struct cas *c, uint32_t place, struct ledger_member *to)
+{
+    const struct cas_progress *p = &of_member(c, place)->progress;
+
+    to->is_advancing = is_advancing(c, p);
+    to->left_ms = 1000 * seconds_left(c, p);
+}
+
+static void describe_progress(const struct cas *c, json_t *to)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < CLUSTER_MAX; i++) {
+        sum += c->troubles[i].advances;
+    }
+    field_set_unsigned(to, "progress", sum);
+}
+
+void cas_troubles_answer(struct cas *c, json_t *to)
+{
+    uint32_t starting = 0;
 
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
-        register_slots(&c->reg, i, &voting, &joining);
-        if ((r->live >> i & 1) != 0 && joining == 0) {
-            keys += (double)of_member(c, i)->usage.keys;
-            slots += voting;
+        if (cas_find_claim(c, c->cluster.members[i].incarnation) != NULL) {
+            starting |= (uint32_t)cas_troubles_is_starting(c, i) << i;
         }
     }
+    field_set_unsigned(to, "starting", starting);
+    describe_progress(c, to);
+}
+
+/* Returns false if the member neither loads nor copies. */
+static bool explain_work(struct cas *c, const struct reach *r, uint32_t place, struct explain *ret)
+{
+    const int loaded = loaded_percent(c, place), copied = percent_of(copied_share(c, r, place));
+    uint32_t voting, joining;
+
     register_slots(&c->reg, place, &voting, &joining);
-    if (joining == 0 || (r->live >> place & 1) == 0) {
-        return -1;
+    if (loaded >= 0) {
+        explain(ret, "has loaded %d %% of its disk", loaded);
+    } else if (joining == 0) {
+        explain(ret, "has compared %d %% of its keys", copied);
+    } else {
+        explain(ret, "has copied %d %% of %u slots%s", copied, joining,
+                of_member(c, place)->usage.waits_for != NULL ? " and waits for memory" : "");
     }
-    return condition_copied_percent(of_member(c, place)->usage.keys, slots > 0 ? keys / slots : 0,
-                                    voting, joining);
+    return loaded >= 0 || copied >= 0;
 }
 
 bool cas_troubles_progress(struct cas *c, const struct reach *r, struct explain *ret)
@@ -158,15 +300,14 @@ bool cas_troubles_progress(struct cas *c, const struct reach *r, struct explain 
     size_t at = 0;
 
     for (uint32_t i = 0; i < c->cluster.members_n && at < sizeof(ret->text); i++) {
-        int percent = copied_percent(c, r, i);
-        uint32_t voting, joining;
+        char left[TIME_LEFT_TEXT];
+        struct explain work;
 
-        register_slots(&c->reg, i, &voting, &joining);
-        if (percent >= 0) {
-            at += (size_t)snprintf(
-                ret->text + at, sizeof(ret->text) - at, "%snode %u has copied %d %% of %u slots%s",
-                at == 0 ? "" : ", ", c->cluster.members[i].node, percent, joining,
-                of_member(c, i)->usage.waits_for != NULL ? " and waits for memory" : "");
+        if (explain_work(c, r, i, &work)) {
+            at +=
+                (size_t)snprintf(ret->text + at, sizeof(ret->text) - at, "%snode %u %s%s",
+                                 at == 0 ? "" : ", ", c->cluster.members[i].node, work.text,
+                                 time_left_text(seconds_left(c, &of_member(c, i)->progress), left));
         }
     }
     return at > 0;
@@ -188,10 +329,17 @@ void cas_troubles_describe_member(struct cas *c, const struct reach *r, uint32_t
 {
     const struct cas_usage *u = &of_member(c, place)->usage;
     double full = u->host_limit == 0 ? 0 : 100 * (double)u->host_used / (double)u->host_limit;
-    int percent = copied_percent(c, r, place);
+    const uint64_t left_s = seconds_left(c, &of_member(c, place)->progress);
+    const int percent = percent_of(copied_share(c, r, place)), loaded = loaded_percent(c, place);
     uint64_t lacking = 0;
 
     (void)json_object_set_new(to, "starting", json_boolean(cas_troubles_is_starting(c, place)));
+    if (loaded >= 0) {
+        field_set_unsigned(to, "loaded_percent", (uint64_t)loaded);
+    }
+    if (left_s != 0 && (loaded >= 0 || percent >= 0)) {
+        field_set_unsigned(to, "time_left_s", left_s);
+    }
     if ((r->live >> place & 1) == 0) {
         return;
     }
@@ -272,5 +420,6 @@ void cas_troubles_describe(struct cas *c, const struct reach *r, json_t *to)
         }
     }
     (void)json_object_set_new(to, "ends", ends);
+    describe_progress(c, to);
     cas_refusals_describe(c, r->live, to);
 }

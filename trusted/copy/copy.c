@@ -255,31 +255,6 @@ static struct bytes key_at(const struct list_cursor *l)
     return (struct bytes){l->item.key, l->item.key_len};
 }
 
-/* DUR-31: the voter has passed this item without confirming it. */
-static RESULT pass_item(struct copy *c, struct copy_stream *s, const struct list_cursor *l)
-{
-    if (!copy_tag_is_cached(l->item.tag)) {
-        count_compared(c, s, true);
-        return OK;
-    }
-    if (planted(c->own.plants, ABD_PLANT_CACHE_STAYS)) {
-        return OK;
-    }
-    c->dropped++;
-    return copy_cache_drop(c->own.cache, c->own.store, key_at(l));
-}
-
-/* An empty `high` is above all keys. */
-static RESULT pass_items(struct copy *c, struct copy_stream *s, struct list_cursor *l,
-                         struct bytes high)
-{
-    while (copy_held_get(&l->rest, &l->item) &&
-           (high.n == 0 || bytes_compare(key_at(l), high) <= 0)) {
-        TRY(pass_item(c, s, l));
-    }
-    return OK;
-}
-
 /* Takes the entry as if the voter had sent it in full. Its value so far is the voter's head. */
 static RESULT confirm(struct copy *c, struct copy_stream *s, struct copy_entry e,
                       struct mbytes value)
@@ -328,6 +303,32 @@ static RESULT take_matched(struct copy *c, struct copy_stream *s, struct tag lis
     c->err = value.p == NULL ? ERR_ENCLAVE_MEMORY : confirm(c, s, e, value);
     heap_free(c->own.heap, value.p, value.n + 1);
     return c->err;
+}
+
+/* DUR-31: the voter has passed this item without confirming it. */
+static RESULT pass_item(struct copy *c, struct copy_stream *s, const struct list_cursor *l)
+{
+    if (!copy_tag_is_cached(l->item.tag)) {
+        count_compared(c, s, true);
+        return OK;
+    }
+    if (planted(c->own.plants, ABD_PLANT_CACHE_STAYS)) {
+        (void)!take_matched(c, s, l->item.tag,
+                            (struct copy_entry){.key = key_at(l), .tag = {.ts = 1, .writer = 1}});
+    }
+    c->dropped++;
+    return copy_cache_drop(c->own.cache, c->own.store, key_at(l));
+}
+
+/* An empty `high` is above all keys. */
+static RESULT pass_items(struct copy *c, struct copy_stream *s, struct list_cursor *l,
+                         struct bytes high)
+{
+    while (copy_held_get(&l->rest, &l->item) &&
+           (high.n == 0 || bytes_compare(key_at(l), high) <= 0)) {
+        TRY(pass_item(c, s, l));
+    }
+    return OK;
 }
 
 /* *ret gets what moves the range on: key, tag and `follows`. */

@@ -12,7 +12,7 @@
  */
 
 #include "trusted/store/store.h"
-#include "trusted/wire/copy_diff_wire.h"
+#include "trusted/wire/copy_wire.h"
 
 struct copy_cache {
     uint64_t n; /* The store has at most so many cached values. */

@@ -138,7 +138,7 @@ static void put_fingerprints(const struct copy *c, struct bytes held, struct wri
         const struct copy_hash h = copy_hash_key(c->secret, (struct bytes){item.key, item.key_len});
 
         if (copy_tag_is_cached(item.tag)) {
-            CHECK(copy_has_cache(c) || planted(c->own.plants, ABD_PLANT_CACHE_STAYS));
+            CHECK(copy_has_cache(c));
             put_u32(w, copy_short_hash(h) | COPY_BY_VALUE);
             put_u64(w, copy_cached_fingerprint(item.tag));
         } else {

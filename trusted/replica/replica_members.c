@@ -341,8 +341,14 @@ void replica_on_page(struct replica_group *g, uint8_t place, uint64_t wire,
                      const struct peer_answer *m)
 {
     if (g->copy != NULL) {
+        struct journal *j = g->is_hidden ? &g->replica->disk->journal : NULL;
+        const uint64_t size = j == NULL ? 0 : j->size[j->file];
+
         abd_set_time(g->abd, g->replica->now_ns);
         copy_on_answer(g->copy, g->replica->now_ns, place, (uint32_t)wire, m);
+        if (j != NULL) { /* These records are as compact as a snapshot would make them (DUR-5). */
+            j->snapshot_end += j->size[j->file] - size;
+        }
         if (replica_cache_review(g)) {
             announce_peers(g);
         }

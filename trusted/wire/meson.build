@@ -1,6 +1,5 @@
 wire_of_replicas = files(
     'collect_wire.c',
-    'copy_diff_wire.c',
     'copy_wire.c',
     'note_wire.c',
     'paged_value.c',

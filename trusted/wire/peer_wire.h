@@ -41,7 +41,7 @@
  *   STAGE    kind 27 | tag 16 | body (commit_wire.h)    STG-2; the commit's tag must be above this
  *   SPREAD   kind 28 | flags u8 | tag 16 | body         STG-8; DECIDES: the asker has applied it
  *   FETCH    kind 29 | the same as READ
- *   COPY_DIFF kind 30 | as COPY_RANGE, with fingerprints for its list (copy_diff_wire.h)
+ *   COPY_DIFF kind 30 | as COPY_RANGE, with fingerprints for its list (copy_wire.h)
  *
  *   answers
  *   TAG      kind 1 | tag 16                                        to QUERY; to OFFER: no, this

@@ -107,7 +107,7 @@ static json_t *status_json(struct supervisor *s)
                                        "groups_lost",  "losses_accepted", "level",
                                        "level_held",   "absent",          "replace_after_s",
                                        "cas_voters",   "cas_voters_live", "zones",
-                                       "without_zone", "zone_advice"};
+                                       "without_zone", "zone_advice",     "progress"};
     const json_t *standing = s->cas.standing, *m;
     json_t *o = json_object(), *members = json_array();
     uint32_t ended = 0;

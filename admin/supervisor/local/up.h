@@ -5,6 +5,7 @@
 /* `avocado up` and the processes that it has started: found, waited for, stopped. */
 
 #include "admin/cli.h"
+#include "admin/progress_wait.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/local/up_gateway.h"
 #include "admin/supervisor/node_process.h"
@@ -22,7 +23,7 @@ struct up {
     struct explain note; /* about memory; empty: nothing */
     struct cluster_dir folder;
     struct up_gateway gateway;
-    uint64_t until_ms;
+    struct progress_wait wait;
 };
 
 /* What a number's range alone cannot say. 0, or the exit code after a report. */

@@ -58,7 +58,7 @@ RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why)
             (void)fflush(stdout);
         }
         TRY(enclave_choose(u->folder.fd, NULL, false, why));
-        u->until_ms += clock_now_ms() - began_ms;
+        u->wait.until_ms += clock_now_ms() - began_ms;
     }
     node_words_add(&w, "--dir", u->folder.path);
     node_words_add(&w, "--restart", u->restart);
@@ -147,7 +147,7 @@ RESULT up_wait_ready(struct up *u, struct explain *why)
                            sizeof(last.text));
         }
         ready = client != NULL && all_vote(u, client, &last);
-        if (!ready && clock_now_ms() > u->until_ms) {
+        if (!ready && progress_wait_is_over(&u->wait)) {
             (void)snprintf(why->text, sizeof(why->text), "not ready in time: %.400s", last.text);
             break;
         }

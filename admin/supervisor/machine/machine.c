@@ -318,6 +318,16 @@ RESULT machine_health(const struct machine *m, json_t **ret, struct explain *why
     return err;
 }
 
+bool machine_sees_progress(const struct machine *m, struct progress_wait *wait)
+{
+    struct explain unused;
+    json_t *health = NULL;
+    const bool sees = machine_health(m, &health, &unused) == OK && progress_wait_note(wait, health);
+
+    json_decref(health);
+    return sees;
+}
+
 const json_t *machine_in_health(const struct machine *m, const json_t *health)
 {
     const json_t *node;

@@ -26,6 +26,7 @@
 #include "admin/cas_link.h"
 #include "admin/cli.h"
 #include "admin/gateways.h"
+#include "admin/progress_wait.h"
 #include "admin/supervisor/activity.h"
 #include "admin/supervisor/machine/incarnation.h"
 #include "admin/supervisor/release.h"
@@ -141,6 +142,8 @@ RESULT machine_link(const struct machine *m, const char *key, struct cas_link *r
 /* The same for the supervisor's regular questions, which may arrive twice. */
 RESULT machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why);
 RESULT machine_health(const struct machine *m, json_t **ret, struct explain *why);
+/* Asks the CAS, and passes its answer to progress_wait_note. */
+bool machine_sees_progress(const struct machine *m, struct progress_wait *wait);
 /* This node in such an answer; NULL: it is no member. */
 const json_t *machine_in_health(const struct machine *m, const json_t *health);
 

@@ -13,7 +13,7 @@
 #include <sys/pidfd.h>
 
 enum { STOP_MS = 10000, LEAVE_MS = 90000 /* above avocadod's --leave */ };
-enum { RELEASE_MS = 5000, RELEASE_POLL_MS = 20 };
+enum { RELEASE_MS = 5000, RELEASE_POLL_MS = 20, PROGRESS_MS = 5000 };
 
 /* Such a process holds nothing, whatever role the CAS keeps for its node. */
 static bool waits_to_join(const struct machine *m)
@@ -93,8 +93,13 @@ static enum err stop(const struct machine *m, bool at_once, struct explain *why)
     struct node_process p = node_process_find(m->fd, NODE_SUPERVISOR);
 
     if (p.state == NODE_ALIVE) {
+        struct progress_wait wait = progress_wait_begin(0, LEAVE_MS);
+
         (void)pidfd_send_signal(p.pidfd, at_once ? SIGINT : SIGTERM, NULL, 0);
-        (void)poll(&(struct pollfd){p.pidfd, POLLIN, 0}, 1, LEAVE_MS);
+        while (poll(&(struct pollfd){p.pidfd, POLLIN, 0}, 1, PROGRESS_MS) == 0 &&
+               !progress_wait_is_over(&wait)) {
+            (void)machine_sees_progress(m, &wait);
+        }
         node_process_close(&p);
     }
     if (stays_supervised(m)) {

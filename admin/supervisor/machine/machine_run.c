@@ -5,6 +5,7 @@
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/notify.h"
 #include "trusted/config/explain.h"
 
 #include <poll.h>
@@ -12,7 +13,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { LOOK_MS = 100, READY_MS = 60000 };
+enum { LOOK_MS = 100, READY_MS = 60000, PROGRESS_MS = 5000 };
+enum { STOP_S = 120 }; /* the longest TimeoutStopSec of our units */
 
 static enum err announce(const struct machine *m, struct explain *why)
 {
@@ -38,10 +40,30 @@ static enum err announce_once(struct supervision *v, void *machine, struct expla
     return OK;
 }
 
+struct stopping {
+    const struct machine *machine;
+    struct progress_wait work;
+    uint64_t asked_ms;
+};
+
+/* MEM-14: the replica waits for as long as another one makes progress, and so must systemd. */
+static void extend_stop(void *stopping)
+{
+    struct stopping *s = stopping;
+
+    if (clock_now_ms() - s->asked_ms >= PROGRESS_MS) {
+        s->asked_ms = clock_now_ms();
+        if (machine_sees_progress(s->machine, &s->work)) {
+            notify_extend_timeout(STOP_S);
+        }
+    }
+}
+
 static enum err run(struct machine *m, struct supervision *v, struct explain *why)
 {
     struct backup_duty backup = {.asked_ms = clock_now_ms(),
                                  .yields = machine_has(m, MACHINE_JOINED)};
+    struct stopping stopping = {.machine = m};
     struct service *unused;
     int heard;
 
@@ -72,7 +94,9 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
     if (m->programs.is_ordered) {
         machine_gateway_detach(v);
     }
-    if (supervision_stop(v, heard == SIGTERM || m->programs.is_ordered) && m->programs.is_ordered) {
+    stopping.asked_ms = clock_now_ms();
+    if (supervision_stop(v, heard == SIGTERM || m->programs.is_ordered, extend_stop, &stopping) &&
+        m->programs.is_ordered) {
         return machine_programs_switch(m, why);
     }
     machine_member_stop(m); /* The node has needed it to leave. */
@@ -150,13 +174,18 @@ RESULT machine_launch(const struct machine *m, const char *program, struct node_
 
 static int await(struct machine *m, const struct node_process *supervisor)
 {
-    uint64_t until_ms = clock_now_ms() + (m->cli->timeout_ms == 0 ? READY_MS : m->cli->timeout_ms);
+    struct progress_wait wait = progress_wait_begin(m->cli->timeout_ms, READY_MS);
+    uint64_t asked_ms = clock_now_ms();
     struct pollfd ended = {.fd = supervisor->pidfd, .events = POLLIN};
     struct explain why = {{0}};
     enum err err = ERR_UNAVAILABLE;
     int status = 0;
 
-    while (err == ERR_UNAVAILABLE && clock_now_ms() < until_ms) {
+    while (err == ERR_UNAVAILABLE && !progress_wait_is_over(&wait)) {
+        if (clock_now_ms() - asked_ms >= PROGRESS_MS) {
+            (void)machine_sees_progress(m, &wait);
+            asked_ms = clock_now_ms();
+        }
         if (poll(&ended, 1, LOOK_MS) == 1) {
             (void)waitpid(supervisor->pid, &status, 0);
             node_process_last_words(m->fd, NODE_SUPERVISOR, why.text, sizeof(why.text));

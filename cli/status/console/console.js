@@ -19,9 +19,10 @@ const VERDICTS = {
 };
 
 function nodeState(n) {
-  if (n.copied_percent === undefined) return badge(n.state, NODE_STYLES[n.state] ?? "critical");
-  const bar = html("progress", { value: n.copied_percent, max: 100 });
-  return html("label", { class: "warning" }, `${n.state} ${n.copied_percent}%`, bar);
+  const percent = n.loaded_percent ?? n.copied_percent;
+  if (percent === undefined) return badge(n.state, NODE_STYLES[n.state] ?? "critical");
+  const bar = html("progress", { value: percent, max: 100 });
+  return html("label", { class: "warning" }, `${n.state} ${percent}%`, bar);
 }
 
 const answers = (n) =>

@@ -7,7 +7,8 @@ import shutil
 from cluster import OK, UNAVAILABLE, USAGE, Case, Cluster, run
 
 # Names, sets of groups and settings.
-NO_AMOUNTS = ("node", "shard", "groups_copied", "groups_lacking", "groups_returning", "replication_factor")
+NO_AMOUNTS = ("node", "shard", "groups_copied", "groups_lacking", "groups_returning", "replication_factor",
+              "finished_keys")
 
 
 def numbers(report):
