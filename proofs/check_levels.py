@@ -52,12 +52,13 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "long_steps.pml": ["NO_VALIDATION", "READS_MORE", "WRITES", "WITNESS"],
              "fields.pml": ["ONLY_HIDES", "TRUSTS_PURGE", "PURGES_BLIND", "WITNESS"],
              "patches.pml": ["ANY_BASE", "NO_RESEND", "ANY_VERSION", "WITNESS"],
+             "unseal.pml": ["FINAL_UNSEALS", "LEADER_GOES_FIRST", "ONE_FINAL_SUFFICES", "FINISHES_AFTER_UNSEAL", "WITNESS"],
              "versions.pml": ["SEEN_LATE", "ONE_IS_NEW", "WITNESS"],
              "watch.pml": ["NO_FIRST_NOTICE", "TRUSTS_ONE", "NO_PROBE", "PROBES_ANYWHERE", "NO_RESCAN", "NO_SYNC", "WITNESS"],
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 # These take longer to compile than to search.
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
-                "patches", "fences", "held", "readers", "restart", "revocation")
+                "patches", "unseal", "fences", "held", "readers", "restart", "revocation")
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"
 
 

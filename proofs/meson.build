@@ -9,6 +9,7 @@ if not sanitized
     test('model-forwarding', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'forwarding.pml'])
     test('model-blocking', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'blocking.pml'])
     test('model-channels', python, suite: 'proof', timeout: 600, args: [files('check_levels.py'), 'channels.pml'])
+    test('model-unseal', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'unseal.pml'])
     test('model-levels', python, suite: 'proof', timeout: 120, args: [files('check_levels.py')])
     # No code follows this model, so CI leaves it out.
     test('model-locks', python, suite: 'slow', timeout: 120, args: [files('check_levels.py'), 'locks.pml'])

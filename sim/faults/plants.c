@@ -38,6 +38,8 @@ const struct plant plants[] = {
      ABD_PLANT_NO_BARRIER, 0, true, true},
     {"missing-floor", "after a collection keys begin at zero again", ABD_PLANT_MISSING_FLOOR, 0,
      true, true},
+    {"unseals-alone", "a sealed member goes back from a round without asking the others",
+     ABD_PLANT_UNSEALS_ALONE, 0, true, true},
     {"rejoin-round", "who has gone back from a round of collection is let in again",
      ABD_PLANT_REJOIN_ROUND, 0, true, true},
     {"offer-unchecked", "an offered write is said to be taken whatever the replica holds",

@@ -6,6 +6,7 @@ abd_sources = files(
     'core/abd_round.c',
     'gc/abd_dropped.c',
     'gc/abd_listed.c',
+    'gc/abd_resolve.c',
     'expiry/abd_stopwatch.c',
     'reclaim/abd_throttle.c',
     'expiry/abd_timers.c',

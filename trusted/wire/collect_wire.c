@@ -65,7 +65,9 @@ RESULT collect_answer_decode(struct bytes from, enum collect_step step, struct c
 
     m.gc = get_u32(&r);
     if (m.status != OK && m.status != ERR_BUSY && m.status != ERR_EPOCH &&
-        m.status != ERR_ENCLAVE_MEMORY) {
+        m.status != ERR_ENCLAVE_MEMORY &&
+        !(collect_step_resolves(step) &&
+          (m.status == COLLECT_WENT_BACK || m.status == COLLECT_FINISHED))) {
         return ERR_MALFORMED;
     }
     if (collect_step_lists(step)) {

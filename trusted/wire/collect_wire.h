@@ -33,6 +33,9 @@ enum collect_step {
     COLLECT_SEAL,      /* whoever says yes does not go back on its own any more (COL-8) */
     COLLECT_FINISH,    /* what is older than `gc` is refused; the list is empty */
     COLLECT_CANCEL,    /* back to before LIST, unless it is sealed */
+    /* From level 5 on, by a sealed member whose round does not end (COL-14). */
+    COLLECT_UNSEAL,  /* The leader will never send FINISH. */
+    COLLECT_INQUIRE, /* Another member asks what has become of the round. */
     COLLECT_STEPS_END,
 };
 
@@ -40,6 +43,15 @@ static inline bool collect_step_lists(enum collect_step step)
 {
     return step == COLLECT_LIST || step == COLLECT_RELIST;
 }
+
+static inline bool collect_step_resolves(enum collect_step step)
+{
+    return step == COLLECT_UNSEAL || step == COLLECT_INQUIRE;
+}
+
+/* Further answers to those two steps. OK says that the member's seal is final. */
+static const enum err COLLECT_WENT_BACK = ERR_MISMATCH;
+static const enum err COLLECT_FINISHED = ERR_CLOSED;
 
 /* What a member holds of a listed key. */
 enum collect_state {

@@ -177,8 +177,8 @@ static NOINLINE uint64_t rare_deadline(const struct abd *a, uint64_t at)
 
         at = due < at ? due : at;
     }
-    if (a->config.collect_ns != 0 && a->gc.collect.at_ns < at && abd_collect_deadline(a) < at) {
-        at = a->gc.collect.at_ns;
+    if (a->config.collect_ns != 0 && a->gc.collect.at_ns < at) {
+        at = lesser(at, abd_collect_deadline(a));
     }
     return a->sweeping && a->now_ns < at ? a->now_ns : at;
 }

@@ -49,18 +49,18 @@ void abd_collect_forget(struct abd *a)
     a->gc.collect.forgotten = true; /* COL-8: there is nobody left to tell */
 }
 
-static uint8_t lowest_voter(const struct abd *a)
-{
-    return (uint8_t)(a->quorum.voters & (~(unsigned)a->quorum.voters + 1));
-}
-
 uint64_t abd_collect_deadline(const struct abd *a)
 {
-    if (a->config.collect_ns == 0 || a->gc.collect.active || a->self_bit != lowest_voter(a) ||
-        !abd_all_are_up(a)) {
+    const struct abd_collect *c = &a->gc.collect;
+    uint64_t at_ns = c->at_ns;
+
+    if (a->config.collect_ns == 0 || c->is_resolving) {
         return ABD_NEVER;
     }
-    return a->gc.collect.at_ns;
+    if (c->active || a->self_bit != abd_gc_leader(a) || !abd_all_are_up(a)) {
+        raise_to(&at_ns, a->gc.listed_n == 0 ? ABD_NEVER : abd_gc_gives_up_at(a));
+    }
+    return at_ns;
 }
 
 /* The most keys that a round of this level can have. */
@@ -88,7 +88,7 @@ static uint64_t catch_up_ns(const struct abd *a)
 
 static void next_round_at(struct abd *a, uint64_t after_ns)
 {
-    a->gc.collect.active = false;
+    a->gc.collect.active = a->gc.collect.is_resolving = false;
     a->gc.collect.at_ns = a->now_ns + after_ns;
 }
 
@@ -395,6 +395,8 @@ static void next_step(struct abd *a, struct abd_batch *b, struct abd_out *out)
         finished(a, b, out);
         return;
     case COLLECT_CANCEL:
+    case COLLECT_UNSEAL:
+    case COLLECT_INQUIRE:
     case COLLECT_STEPS_END:
     default:
         CHECK(false);
@@ -404,6 +406,9 @@ static void next_step(struct abd *a, struct abd_batch *b, struct abd_out *out)
 bool abd_collect_answer(struct abd *a, struct abd_batch *b, uint8_t bit,
                         const struct peer_answer *m, struct abd_out *out)
 {
+    if (a->gc.collect.is_resolving) {
+        return abd_resolve_answer(a, b, bit, m->value, out);
+    }
     return take(a, b, bit, m->value, out);
 }
 
@@ -419,7 +424,8 @@ void abd_collect_poll(struct abd *a, struct abd_batch *b, struct abd_out *out)
 /* COL-8: there is no way back from here, or there may be none. */
 static bool is_sealing(const struct abd_collect *c)
 {
-    return c->step == COLLECT_SEAL || c->step == COLLECT_FINISH || c->step == COLLECT_RELIST;
+    return c->step == COLLECT_SEAL || c->step == COLLECT_FINISH || c->step == COLLECT_RELIST ||
+           collect_step_resolves(c->step);
 }
 
 bool abd_collect_is_cut(const struct abd *a, const struct abd_batch *b)
@@ -507,6 +513,10 @@ void abd_collect_begin(struct abd *a, struct abd_out *out)
     struct abd_batch *b;
     enum err err;
 
+    if (abd_gc_gives_up_at(a) <= a->now_ns) {
+        abd_resolve_begin(a, out);
+        return;
+    }
     store_stats(a->store, &stats);
     c->rests = stats.tombstones == 0 && !c->resolve;
     next_round_at(a, (c->rests ? REST : 1) * a->config.collect_ns);

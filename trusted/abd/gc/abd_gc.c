@@ -74,6 +74,13 @@ static void raise_floor(struct abd *a, uint64_t ts)
 
 /* ---- the list (COL-5) ---- */
 
+/* COL-13: a healthy round keeps its list for four round trips and a drain. Two of these waits must
+ * fit into the timeout of a write. */
+static uint64_t list_timeout_ns(const struct abd *a)
+{
+    return 150 * ABD_MS + 8 * a->pace.round_trip_ns;
+}
+
 static void clear_list(struct abd *a)
 {
     heap_free(a->heap, a->gc.listed, a->gc.listed_bytes);
@@ -82,6 +89,9 @@ static void clear_list(struct abd *a)
     a->gc.listed_n = 0;
     a->gc.listed_round = 0;
     a->gc.sealed = false;
+    a->gc.is_awaited = false;
+    a->gc.seal = SEAL_INHERITED;
+    a->gc.final_ns = 0;
     a->counters.listed = 0;
 }
 
@@ -203,6 +213,7 @@ static enum err list(struct abd *a, const struct collect_ask *m)
         abd_dropped_note(a, i.key);
     }
     a->gc.listed_round = m->round;
+    a->gc.overdue_ns = a->now_ns + list_timeout_ns(a);
     a->gc.sealed = m->step == COLLECT_RELIST;
     return OK;
 }
@@ -232,6 +243,7 @@ static enum err drop(struct abd *a, struct batch_list list)
         a->gc.listed[kept++] = a->gc.listed[at++];
     }
     a->gc.listed_n = kept;
+    a->gc.is_awaited = false; /* A write whose key is still listed will say so again. */
     a->gc.sealed = a->gc.sealed && kept != 0;
     a->counters.listed = kept;
     return OK;
@@ -274,6 +286,98 @@ void abd_gc_restore(struct abd *a, struct abd_out *out)
     clear_list(a);
 }
 
+/* ---- a round that does not end (COL-13, COL-14) ---- */
+
+static void seal(struct abd *a)
+{
+    if (!a->gc.sealed && a->config.level >= LEVEL_0_6) {
+        a->gc.seal = SEAL_REVOCABLE;
+    }
+    a->gc.sealed = true;
+}
+
+bool abd_gc_is_undecided(const struct abd *a, uint64_t round)
+{
+    const struct abd_gc_state *g = &a->gc;
+
+    return g->listed_n != 0 && g->seal != SEAL_INHERITED && round != 0 && g->round == round &&
+           g->listed_round == round;
+}
+
+uint64_t abd_gc_gives_up_at(const struct abd *a)
+{
+    const struct abd_gc_state *g = &a->gc;
+
+    if (g->listed_n == 0 || (g->sealed && !abd_gc_is_undecided(a, g->round))) {
+        return ABD_NEVER;
+    }
+    /* The next configuration would inherit the list, so this does not wait for a write. */
+    if (g->sealed && !abd_all_are_up(a)) {
+        return a->now_ns;
+    }
+    return g->is_awaited ? g->overdue_ns : ABD_NEVER;
+}
+
+void abd_gc_decide(struct abd *a, enum err outcome, struct abd_out *out)
+{
+    CHECK(a->gc.sealed && abd_gc_is_undecided(a, a->gc.round));
+    CHECK(outcome == COLLECT_FINISHED || outcome == COLLECT_WENT_BACK);
+    if (outcome == COLLECT_FINISHED) {
+        raise_gc(a, a->flight.stamp);
+        clear_list(a);
+        return;
+    }
+    a->gc.sealed = false;
+    a->gc.seal = SEAL_INHERITED;
+    abd_gc_restore(a, out);
+}
+
+/* A leader that is alive gets the time to call the round off, which takes only one other member. */
+static void note_inquiry(struct abd *a)
+{
+    struct abd_gc_state *g = &a->gc;
+
+    if (abd_gc_leader(a) == a->self_bit) {
+        g->overdue_ns = a->now_ns;
+        abd_gc_note_waiter(a);
+        return;
+    }
+    if (g->final_ns == 0) {
+        g->final_ns = a->now_ns + list_timeout_ns(a);
+    }
+    if (a->now_ns >= g->final_ns || (a->up & abd_gc_leader(a)) == 0) {
+        g->seal = SEAL_FINAL;
+    }
+}
+
+/* Answers UNSEAL and INQUIRE. */
+static enum err tell_outcome(struct abd *a, const struct collect_ask *m, struct abd_out *out)
+{
+    struct abd_gc_state *g = &a->gc;
+
+    if (m->round == g->round && m->gc == g->gc) {
+        return COLLECT_FINISHED;
+    }
+    if (m->round == g->round && !g->sealed) {
+        abd_gc_restore(a, out);
+    } else if (abd_gc_is_undecided(a, m->round) && g->seal == SEAL_REVOCABLE) {
+        if (m->step == COLLECT_UNSEAL) {
+            abd_gc_decide(a, COLLECT_WENT_BACK, out);
+        } else {
+            note_inquiry(a);
+        }
+    }
+    if (m->round == g->left_round) {
+        return COLLECT_WENT_BACK;
+    }
+    if (!abd_gc_is_undecided(a, m->round)) {
+        return ERR_EPOCH;
+    }
+    return g->seal == SEAL_FINAL ? OK : ERR_BUSY;
+}
+
+/* ---- any step ---- */
+
 enum err abd_gc_step(struct abd *a, const struct collect_ask *m, struct abd_out *out)
 {
     struct abd_gc_state *g = &a->gc;
@@ -281,6 +385,9 @@ enum err abd_gc_step(struct abd *a, const struct collect_ask *m, struct abd_out 
 
     if (m->step == COLLECT_DRAIN) {
         return drain(a, m);
+    }
+    if (collect_step_resolves(m->step)) {
+        return tell_outcome(a, m, out);
     }
     if (m->step == COLLECT_CANCEL && m->round == g->round) {
         abd_gc_restore(a, out);
@@ -298,11 +405,15 @@ enum err abd_gc_step(struct abd *a, const struct collect_ask *m, struct abd_out 
     case COLLECT_DROP:
         return g->gc == m->gc ? drop(a, m->list) : ERR_EPOCH;
     case COLLECT_SEAL:
-        g->sealed = drained;
+        if (drained) {
+            seal(a);
+        }
         return drained ? OK : ERR_BUSY;
     case COLLECT_FINISH:
         return drained ? finish(a, m) : ERR_BUSY;
     case COLLECT_CANCEL:
+    case COLLECT_UNSEAL:
+    case COLLECT_INQUIRE:
     case COLLECT_DRAIN:
     case COLLECT_STEPS_END:
     default:

@@ -21,6 +21,17 @@ enum err abd_gc_step(struct abd *a, const struct collect_ask *m, struct abd_out 
 /* The same, and the answer's body, the caller's to free. ENCLAVE_MEMORY: no room for it. */
 RESULT abd_gc_answer(struct abd *a, const struct collect_ask *m, struct abd_out *out,
                      struct mbytes *ret);
+/* COL-4: the bit of the member that leads the rounds. */
+static inline uint8_t abd_gc_leader(const struct abd *a)
+{
+    return (uint8_t)(a->quorum.voters & (~(unsigned)a->quorum.voters + 1));
+}
+/* COL-13: when this member stops waiting for the end of its round, or ABD_NEVER. */
+uint64_t abd_gc_gives_up_at(const struct abd *a);
+/* COL-14: whether it is sealed in this round, and may learn the outcome from other members. */
+bool abd_gc_is_undecided(const struct abd *a, uint64_t round);
+/* Ends such a round here, with the outcome COLLECT_FINISHED or COLLECT_WENT_BACK. */
+void abd_gc_decide(struct abd *a, enum err outcome, struct abd_out *out);
 
 /* ---- abd_collect.c: the collector ---- */
 
@@ -35,5 +46,13 @@ bool abd_collect_answer(struct abd *a, struct abd_batch *b, uint8_t bit,
 void abd_collect_poll(struct abd *a, struct abd_batch *b, struct abd_out *out);
 /* Somebody went down before the round was sealed: it goes back. */
 bool abd_collect_is_cut(const struct abd *a, const struct abd_batch *b);
+
+/* ---- abd_resolve.c: a round that does not end ---- */
+
+/* For a member whose time abd_gc_gives_up_at has come. */
+void abd_resolve_begin(struct abd *a, struct abd_out *out);
+/* False: the member has to be asked again. */
+bool abd_resolve_answer(struct abd *a, struct abd_batch *b, uint8_t bit, struct bytes body,
+                        struct abd_out *out);
 
 #endif

@@ -41,3 +41,11 @@ void abd_collect_wake(struct abd *a)
         a->gc.collect.at_ns = a->now_ns + a->config.collect_ns;
     }
 }
+
+void abd_gc_note_waiter(struct abd *a)
+{
+    if (!a->gc.is_awaited) {
+        a->gc.is_awaited = true;
+        a->gc.collect.at_ns = lesser(a->gc.collect.at_ns, a->gc.overdue_ns);
+    }
+}

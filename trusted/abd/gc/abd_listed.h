@@ -28,6 +28,8 @@ static inline bool abd_gc_is_listed(const struct abd *a, struct bytes key)
     return a->gc.listed_n != 0 && abd_listed_find(a, key) != NULL;
 }
 
+/* COL-13: a write has to wait because its key is listed. */
+void abd_gc_note_waiter(struct abd *a);
 /* COL-5: this is the tombstone that is being collected: acknowledged, not kept. */
 bool abd_gc_is_dead(const struct abd *a, struct bytes key, struct tag tag);
 void abd_collect_wake(struct abd *a); /* A tombstone is about to be stored. */

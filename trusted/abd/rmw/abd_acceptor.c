@@ -149,6 +149,7 @@ static RESULT on_question(struct abd *a, uint8_t from, const struct peer_ask *as
         return ERR_REPLAY;
     }
     if (abd_gc_is_listed(a, ask->key)) {
+        abd_gc_note_waiter(a);
         return ERR_BUSY; /* COL-5 */
     }
     TRY(abd_find(a, ask->key, &e));

@@ -230,6 +230,7 @@ static void prepare(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct peer_answer self;
 
     if (abd_gc_is_listed(a, abd_key(op))) {
+        abd_gc_note_waiter(a);
         abd_rmw_pause(a, op, out); /* COL-5 */
         return;
     }

@@ -123,6 +123,7 @@ static RESULT check_base(struct abd *a, struct commit_item *m, enum stage_role r
     struct abd_rmw_item proposal;
 
     if (abd_gc_is_listed(a, m->key)) {
+        abd_gc_note_waiter(a);
         return ERR_BUSY; /* COL-5 */
     }
     if (role == STAGE_PARTNER && tag_compare(b->entry.tag, m->base) != 0 &&

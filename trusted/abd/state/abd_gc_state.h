@@ -25,15 +25,24 @@ struct abd_collect {
     uint32_t serial;
     enum collect_step step;
     bool active;
-    bool second;    /* the barrier behind the drop */
-    bool adopted;   /* the list is not of this round */
-    bool forgotten; /* it is of a former configuration */
-    bool resolve;   /* something may still be listed somewhere */
-    bool rests;     /* there was nothing to do last time */
-    uint8_t barren; /* rounds in a row that dropped nothing (COL-4) */
-    uint16_t keys;  /* of the next round, at most */
+    bool is_resolving; /* Its batch is no round, and asks for the outcome of one (COL-14). */
+    uint8_t final;     /* Members that have answered it that their seal is final. */
+    bool second;       /* the barrier behind the drop */
+    bool adopted;      /* the list is not of this round */
+    bool forgotten;    /* it is of a former configuration */
+    bool resolve;      /* something may still be listed somewhere */
+    bool rests;        /* there was nothing to do last time */
+    uint8_t barren;    /* rounds in a row that dropped nothing (COL-4) */
+    uint16_t keys;     /* of the next round, at most */
     uint16_t low_n;
     uint8_t low[BOUND_MAX]; /* where the next walk begins */
+};
+
+/* COL-14: what a sealed member can do about a round that does not end. */
+enum abd_seal {
+    SEAL_INHERITED, /* The list is not sealed by its own round. Only another round can end it. */
+    SEAL_REVOCABLE, /* The leader may still call the round off. */
+    SEAL_FINAL,     /* The member has promised another one to ignore that call. */
 };
 
 struct abd_gc_state {
@@ -46,7 +55,11 @@ struct abd_gc_state {
     struct abd_listed *listed;       /* in the order of keys, and behind them the keys' bytes */
     size_t listed_bytes;
     uint16_t listed_n;
-    bool sealed; /* somebody may have finished (COL-8) */
+    bool sealed;     /* somebody may have finished (COL-8) */
+    bool is_awaited; /* A write waits for a listed key (COL-13). */
+    enum abd_seal seal;
+    uint64_t overdue_ns; /* From then on such a write ends the round. */
+    uint64_t final_ns;   /* From then on an INQUIRE makes the seal final; 0 until the first one. */
     /* COL-12: barriers that this replica has passed, and that count when the two newest sessions
      * with each member began. */
     uint64_t barriers, session_began[NODES_MAX], former_began[NODES_MAX];
