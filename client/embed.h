@@ -34,6 +34,9 @@ enum avo_status client_start(struct avo_client *c, const struct avo_request *req
                              uint64_t user);
 /* TXN-27: whether the nearest replica may answer the next gets of this life alone. */
 void client_txn_read_near(struct avo_txn *t, bool is_allowed);
+/* STG-30: whether this life only bundles plain reads and writes, which a power cut may undo. If it
+ * is a single put, it ends AVO_CONFLICT unless it can be staged at once. */
+void client_txn_set_plain(struct avo_txn *t, bool is_plain);
 
 /* No node is connected, and some refuse this identity: it is revoked, or has expired. */
 bool client_is_refused(const struct avo_client *c);
@@ -47,6 +50,8 @@ uint64_t client_nearest_ns(const struct avo_client *c);
 bool client_stages_commits(const struct avo_client *c);
 /* STG-19: whether a transaction is faster than a conditional write of its one key. */
 bool client_stages_single_keys(const struct avo_client *c);
+/* Whether it is even faster than a plain put. */
+bool client_stages_puts(const struct avo_client *c);
 /* As txns_take_fallbacks (txn.h). */
 bool client_take_fallbacks(struct avo_client *c, struct txn_fallbacks *ret);
 

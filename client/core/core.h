@@ -159,6 +159,10 @@ bool core_has_kinds(const struct core *c);
 bool core_stages_commits(const struct core *c);
 /* STG-19: whether that is also the fastest way to update one key. */
 bool core_stages_single_keys(const struct core *c);
+/* The same for a plain put, which waits for two flushes if there is no flush interval. */
+bool core_stages_puts(const struct core *c);
+/* STG-30: whether a commit of plain reads and writes can do without a flush. */
+bool core_has_plain_commits(const struct core *c);
 /* KND-3: it no longer tells the replicas that it knows kinds, and is answered like release 0.2. */
 void core_disown_kinds(struct core *c);
 /* CLI-43: operations leave a silent replica after a few round trips instead of a second. */

@@ -138,7 +138,7 @@ void core_cache_add_commit(struct core *c, const struct op *o)
     struct reader r = {.rest = {o->block + o->key_len, o->value_len}};
 
     for (struct commit_item m; commit_item_next(&r, &m);) {
-        if (m.form != 0 && commit_item_has(&m, COMMIT_IF_VERSION)) {
+        if ((m.form & VALUE_KIND_MAX) != 0 && commit_item_has(&m, COMMIT_IF_VERSION)) {
             add(c, m.key, tag_after(m.base, 1), m.value, o->calls[0].began_ns);
         }
     }

@@ -16,6 +16,7 @@ struct core_rank {
     bool is_of_proxy;        /* TXN-25 */
     bool is_fenced;          /* It aborts younger ones at once, too (TXN-25). */
     bool gives_way;          /* FWD-1: it ends CONFLICT instead of contending. */
+    bool is_plain;           /* STG-30: it only bundles plain reads and writes. */
     bool is_large;           /* TXN-21: its steps take turns with other operations. */
     bool is_given_up;        /* Its operations end CONFLICT instead of waiting. */
 };

@@ -84,6 +84,7 @@ struct core {
     bool has_map, has_names;
     bool knows_kinds, disowns_kinds;
     bool is_durable;       /* The replica that last told the time has a journal. */
+    bool is_synchronous;   /* It has said that it flushes plain writes too. */
     bool names_all;        /* LEVEL_0_3: steps too, and when the replicas are short of memory */
     bool are_disks_full;   /* as the last answer HOST_MEMORY said */
     bool asks_for_flushes; /* DUR-20 */
@@ -271,6 +272,19 @@ static inline void core_speed_note_look(struct core *c, const struct look *l, ui
                     core_speed_clock(c) - l->began_ns);
 }
 
+/* STG-30. The commit confirms a near read, and flushes it then if it has to. */
+static inline bool core_is_plain_read(const struct core *c, const struct op *o)
+{
+    return o->is_near && o->inner != NULL && o->inner->rank != NULL && o->inner->rank->is_plain &&
+           core_has_plain_commits(c);
+}
+
+/* How long one round of Paxos takes. */
+static inline uint64_t core_paxos_round_ns(const struct core *c, uint32_t group)
+{
+    return c->speed.near[group].majority_ns + c->speed.flush_ns;
+}
+
 /* Long messages take their time everywhere, and so do pages of keys. */
 static inline void core_speed_note_call(struct core *c, const struct op *o,
                                         const struct op_call *call, size_t answer_len)
@@ -281,7 +295,7 @@ static inline void core_speed_note_call(struct core *c, const struct op *o,
     uint64_t took_ns = core_speed_clock(c) - call->began_ns;
 
     if (o->is_contended) { /* It waits for its turn, and would wait longer elsewhere. */
-        const uint64_t turn_ns = RIVAL_TRIPS * c->speed.near[o->group].majority_ns;
+        const uint64_t turn_ns = RIVAL_TRIPS * core_paxos_round_ns(c, o->group);
 
         kind = SPEED_CONTENDED;
         took_ns = took_ns > turn_ns ? took_ns - turn_ns : 0;

@@ -155,7 +155,7 @@ static void take_keys(struct core *c, struct look *l, struct op_list *from)
         l->ops[i] = o;
         l->wants_values |= !op_omits_value(o); /* CLI-41 */
         l->wants_times |= (o->terms.flags & CLIENT_RETURN_TTL) != 0;
-        if (o->needs_flush) {
+        if (o->needs_flush && !core_is_plain_read(c, o)) {
             l->needs_flush = c->asks_for_flushes;
         }
         l->ends_at_ns = o->deadline_at_ns < l->ends_at_ns ? o->deadline_at_ns : l->ends_at_ns;

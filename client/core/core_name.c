@@ -42,6 +42,16 @@ bool core_stages_single_keys(const struct core *c)
     return c->is_durable && core_stages_commits(c);
 }
 
+bool core_stages_puts(const struct core *c)
+{
+    return c->is_synchronous && core_stages_single_keys(c);
+}
+
+bool core_has_plain_commits(const struct core *c)
+{
+    return c->level >= LEVEL_0_6 && !c->is_synchronous && core_stages_single_keys(c);
+}
+
 bool core_steps_end(const struct core *c)
 {
     return c->names_all && !planted(c->plants, CORE_PLANT_TXN_ENDLESS);
@@ -369,6 +379,7 @@ static void note_reading(struct core *c, const struct op *o, const struct client
     struct part_names *names = names_of(c, o);
 
     c->is_durable = m->tag.writer == 1;
+    c->is_synchronous = m->tag.rmwc == 1;
     names->clock_ms = m->tag.ts;
     names->read_at_ns = c->now_ns;
     names->good_until_ns = c->now_ns + READING_LASTS_NS;

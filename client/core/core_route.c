@@ -89,7 +89,7 @@ static NOINLINE void route_by_slot(struct core *c, struct op *o)
         return;
     }
     near = &c->speed.near[o->group]; /* If its majority is within the slack, no voter is far. */
-    if (near->majority_ns > ROUND_TRIP_SLACK_NS && may_meet(o)) {
+    if ((near->majority_ns > ROUND_TRIP_SLACK_NS || c->is_durable) && may_meet(o)) {
         o->key_hash = hash;
         o->is_contended = core_is_contended(c, o);
     }

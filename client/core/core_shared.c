@@ -5,6 +5,7 @@
  * writes were not this client's, so replicas need not say anything.
  */
 #include "client/core/core_internal.h"
+#include "common/arithmetic.h"
 #include "common/slots.h"
 
 /* Two coordinators that meet at a key lose many round trips, and the detour that avoids it costs
@@ -63,7 +64,7 @@ static bool note_version(struct core *c, const struct op *o, const struct client
         step = k->life != life || step > INT32_MAX ? 0 : step < INT16_MAX ? step : INT16_MAX;
         k->life = life;
         count(c, k, (int32_t)step - (m->status == OK),
-              CONTENDED_TRIPS * c->speed.near[o->group].majority_ns);
+              CONTENDED_TRIPS * core_paxos_round_ns(c, o->group));
     }
     return !o->is_contended && core_is_contended(c, o);
 }
@@ -72,7 +73,7 @@ static bool note_version(struct core *c, const struct op *o, const struct client
  * avoided its own. So those are readmitted whose ejection rivals can explain. */
 static void excuse(struct core *c, const struct op *o)
 {
-    const uint64_t rival_ns = HEDGE_MAX_NS + RIVAL_TRIPS * c->speed.near[o->group].majority_ns;
+    const uint64_t rival_ns = HEDGE_MAX_NS + RIVAL_TRIPS * core_paxos_round_ns(c, o->group);
 
     for (uint32_t left = c->map.at[o->group]; left != 0; left &= left - 1) {
         const uint32_t place = (uint32_t)__builtin_ctz(left);
@@ -86,12 +87,28 @@ static void excuse(struct core *c, const struct op *o)
     }
 }
 
+/* RMW-31: a write waits for at least three flushes. Waiting for rivals is no part of that, so the
+ * estimate follows the fastest writes, and rises slowly. */
+static void note_flushes(struct core *c, const struct op *o)
+{
+    enum { FLUSHES = 3, RISE = 16, FLUSH_NS_MAX = 100000000 };
+    const uint64_t took_ns = core_speed_clock(c) - o->calls[0].began_ns;
+    const uint64_t trip_ns = lesser(c->speed.near[o->group].majority_ns, took_ns);
+    const uint64_t ns = lesser((took_ns - trip_ns) / FLUSHES, FLUSH_NS_MAX);
+    uint64_t *flush_ns = &c->speed.flush_ns;
+
+    *flush_ns = *flush_ns == 0 || ns < *flush_ns ? ns : *flush_ns + (ns - *flush_ns) / RISE;
+}
+
 bool core_has_met_rival(struct core *c, const struct op *o, const struct client_response *m)
 {
     const bool has_zones = c->speed.near[o->group].majority_ns > ROUND_TRIP_SLACK_NS;
     const bool is_stale = m->status == ERR_MISMATCH &&
                           (o->terms.when == CLIENT_IF_VERSION || o->rmw == CLIENT_RMW_COMMIT);
 
+    if (c->is_durable && o->key_hash != 0 && m->status == OK) {
+        note_flushes(c, o);
+    }
     if (o->key_hash != 0 ? !note_version(c, o, m) : !(is_stale && has_zones)) {
         return false;
     }

@@ -46,6 +46,7 @@ struct speed {
     uint64_t absent_ns; /* that the application has let pass when the core was due to be called */
     uint64_t called_at; /* core.sent + 1 while a call has not left */
     uint64_t probe_at_ns, probe_pause_ns;
+    uint64_t flush_ns;   /* what flushes add to one round of a read-modify-write (RMW-31) */
     uint64_t rotated_at; /* counters.submitted at the last rotation */
     uint32_t rotations;
     uint32_t probed; /* places with a probe under way */

@@ -37,6 +37,10 @@ static bool make_item(const struct txn *t, const struct txn_key *k, struct commi
         ret->ttl_ms = k->write.ttl_ms;
         ret->value = k->write.value;
     }
+    if (t->rank.is_plain && core_has_plain_commits(t->txns->config.core) &&
+        !(k->is_written && (flags & COMMIT_HAS_BASE) != 0)) {
+        ret->form |= COMMIT_IS_PLAIN;
+    }
     ret->flags = (uint8_t)flags;
     return flags != 0;
 }
@@ -176,7 +180,7 @@ static void was_staged(struct txns *x, struct job *j, const struct core_completi
     } else if (t->has_receipt) { /* FWD-7: it covers no other attempt. */
         x->avoids_staged_receipt = !may_succeed;
         txn_fail(t, ERR_CONFLICT, 0);
-    } else if (is_conflict && has_reads(t)) {
+    } else if (has_reads(t) ? is_conflict : t->rank.is_plain && t->keys_n == 1) {
         txn_fail(t, ERR_CONFLICT, 0);
     } else if (!may_succeed || ++t->stages_n == ATTEMPTS_MAX) {
         note_fallback(t, may_succeed ? FALLBACK_ABORTED : FALLBACK_DECLINED);

@@ -67,6 +67,7 @@ static enum avo_status open_txn(const struct driver_user *d, struct store_txn *t
         txn->handle = handle;
         client_txn_serve_proxy(handle);
         client_txn_give_way(handle, txn->gives_way);
+        client_txn_set_plain(handle, txn->is_plain);
         client_txn_read_near(handle, txn->reads_near);
         if (txn->is_long) {
             client_txn_declare_long(handle);
@@ -231,6 +232,7 @@ static void collect(struct driver_user *d)
         }
         d->user.stages_commits = client_stages_commits(d->client);
         d->user.stages_single_keys = client_stages_single_keys(d->client);
+        d->user.stages_puts = d->user.stages_single_keys && client_stages_puts(d->client);
         d->user.eviction = client_eviction(d->client, &d->user.host_memory);
     } else {
         d->user.wait_text = client_wait_text(d->client);

@@ -245,10 +245,9 @@ struct plan attempt_plan(const struct batch *b)
                                 b->user->may_forward && batch_count_remote_steps(b) == 0};
     const struct call *c;
 
-    in.stages_single_keys =
-        b->user->stages_single_keys && !b->engine->commands->observer.needs_versions(b->engine);
-    in.reads_first_key =
-        b->opens || (b->copies != NULL && (b->copies->need & (NEED_VALUE | NEED_VERSION)) != 0);
+    in.stages_single_keys = stages_single_keys(b->engine, b->user);
+    in.stages_put = b->user->stages_puts && step_prefers_commit(TAILQ_FIRST(&b->steps));
+    in.reads_first_key = b->opens || (b->copies != NULL && b->copies->need != NEED_NOTHING);
     TAILQ_FOREACH (c, &b->steps, step_link) {
         in.watches_absent_key |= transaction_needs_quorum_reads(c);
     }
@@ -327,6 +326,15 @@ static void conclude_objects(struct batch *b, bool has_committed)
     }
 }
 
+/* SPC-3, STORE-29: a commit sets a time to live by writing the value again, which a full store
+ * refuses. It admits the request that changes only the time. */
+static bool needs_expire_request(const struct batch *b)
+{
+    return status_is_full_store(b->failure.status) && b->plan.is_transaction && b->copies_n == 1 &&
+           b->copies->cell.has_new_ttl && !b->copies->cell.has_new_value &&
+           !b->history.avoids_single_stage;
+}
+
 static void conclude(struct batch *b)
 {
     const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
@@ -389,6 +397,19 @@ void attempt_evaluate_again(struct batch *b)
 
 /* ---- from state to state ---- */
 
+/* STG-30: whether each step would be a plain get or put by itself. */
+static bool has_only_plain_steps(const struct batch *b)
+{
+    const struct call *c;
+
+    TAILQ_FOREACH (c, &b->steps, step_link) {
+        if (!c->is_direct || (c->writes && c->uses->need != NEED_NOTHING)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void begin_reading(struct batch *b)
 {
     struct engine *e = b->engine;
@@ -401,6 +422,7 @@ static void begin_reading(struct batch *b)
     b->txn.reads_near = b->plan.reads == READS_NEAR;
     b->txn.is_long = b->plan.holds == HOLDS_WITH_HEARTBEATS;
     b->txn.gives_way = b->plan.gives_way;
+    b->txn.is_plain = b->user->stages_single_keys && has_only_plain_steps(b);
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_RESTART);
     }
@@ -457,6 +479,11 @@ static void advance(struct batch *b)
         commit_claimed(b);
         break;
     case BATCH_COMMITTING:
+        if (needs_expire_request(b)) {
+            b->history.avoids_single_stage = true;
+            batch_clear_failure(b);
+            batch_interrupt(b);
+        }
         if (!status_is_full_store(b->failure.status) || !pager_of(b->engine)->await_room(b)) {
             conclude(b);
         }

@@ -156,6 +156,9 @@ static enum batch_purpose purpose_of(const struct call *c, const struct sequence
     if (c->writes ? !c->is_direct : !c->has_one_key) {
         return PURPOSE_ATOMIC;
     }
+    if (q->keys_n == 1 && c->is_direct && c->uses->need != NEED_NOTHING && step_prefers_commit(c)) {
+        return PURPOSE_ATOMIC; /* STG-19 */
+    }
     return c->is_direct && q->n == 1 ? PURPOSE_SAVES_REQUESTS : PURPOSE_KEEPS_ORDER;
 }
 

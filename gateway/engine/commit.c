@@ -300,5 +300,6 @@ void commit_evaluate(struct batch *b, struct fiber *fiber)
     }
     prepare_writes(b);
     b->evaluation = NULL;
+    b->txn.is_plain &= b->objects == NULL; /* A root must not outlast its pages. */
     write_keys(b);
 }

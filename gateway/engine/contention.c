@@ -5,14 +5,17 @@
 #include "gateway/engine/hooks.h"
 
 enum { SLOTS = 8192, WAYS = 2 };
-enum { SHARED_MS = 2000, WRITER_MS = 1000 };                                 /* FWD-1 */
-enum { QUIET_COMMITS = 3, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };             /* GW-38 */
-enum { GATHER_TRIPS_MAX = 4, GATHER_SKIPS = 16, GATHER_BYTES_PER_US = 256 }; /* GW-39 */
+enum { SHARED_MS = 2000, WRITER_MS = 1000 };                                  /* FWD-1 */
+enum { QUIET_COMMITS = 3, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };              /* GW-38 */
+enum { GATHER_TRIPS_MAX = 4, GATHER_SKIPS = 16, GATHER_BYTES_PER_US = 256 };  /* GW-39 */
+enum { REQUESTS_CONFLICTS = 3, REQUESTS_AFTER_MS = 300, REQUESTS_MS = 4000 }; /* STG-19 */
 enum { SCRIPT_BYTES_HASHED = 256 };
 
 struct key_state {
     uint64_t hash; /* 0: the slot is free */
     uint64_t used_ms, shared_until_ms;
+    /* Until then its blind writes, and its other writes, are not staged (STG-19). */
+    uint64_t puts_until_ms, updates_until_ms;
 
     /* At the executor: the last gateway that has written it, and when another one did before. */
     uint64_t writer, written_ms, other_written_ms;
@@ -132,6 +135,10 @@ bool contention_is_shared(const struct call *step)
     if (!step->writes && step->has_one_key && !step->has_met_rival) {
         return false;
     }
+    if (step->is_direct && step->session->user->stages_single_keys &&
+        contention_prefers_requests(step)) {
+        return false;
+    }
     for (size_t i = 0; i < step->uses_n; i++) {
         if (is_marked(e, siphash(e->secret, step->uses[i].key))) {
             return true;
@@ -229,8 +236,78 @@ static void mark_steps(const struct batch *b)
     b->engine->commands->forwarder->conflicted(b->user, b->engine);
 }
 
+/* ---- keys whose writes go as single requests, STG-19 ---- */
+
+/* Requests of one gateway make the commits of the others fail. So all try commits again at the same
+ * moment, by their wall clocks. */
+static void prefer_requests(const struct batch *b)
+{
+    struct engine *e = b->engine;
+    struct key_state *k = keep(e, b->copies->lock->node.hash);
+
+    if (k == NULL) {
+        return;
+    }
+    k->puts_until_ms = e->now_ms + REQUESTS_MS - (uint64_t)e->unix_us / 1000 % REQUESTS_MS;
+    if (b->copies->need != NEED_NOTHING) {
+        k->updates_until_ms = k->puts_until_ms;
+    }
+}
+
+bool contention_prefers_requests(const struct call *step)
+{
+    const struct engine *e = step->session->engine;
+    const struct key_state *k = find(e, siphash(e->secret, step->uses->key));
+
+    return k != NULL &&
+           e->now_ms < (step->uses->need == NEED_NOTHING ? k->puts_until_ms : k->updates_until_ms);
+}
+
+static bool could_be_requests(const struct batch *b)
+{
+    const struct call *c = TAILQ_FIRST(&b->steps);
+
+    if (!b->user->stages_single_keys || !b->writes || b->copies_n != 1 || b->objects != NULL) {
+        return false;
+    }
+    while (c != NULL && c->is_direct) {
+        c = TAILQ_NEXT(c, step_link);
+    }
+    return c == NULL;
+}
+
+/* Plain puts run side by side, so a blind write gives up at once. Other writes wait for the
+ * gateways to find their executor. They do not lock the key against read-modify-writes, with which
+ * the replicas can combine them. Against puts, which change the timestamp, only a fence helps. */
+static bool gives_up_commits(struct batch *b)
+{
+    struct plan_history *h = &b->history;
+    const bool has_met_put = h->lost_ts != b->copies->cell.version.ts;
+
+    if (b->copies->need == NEED_NOTHING) {
+        return true;
+    }
+    h->lost_ts = b->copies->cell.version.ts;
+    if (has_met_put || h->conflicts != REQUESTS_CONFLICTS) {
+        return false;
+    }
+    if (b->engine->now_ms - b->began_ms >= REQUESTS_AFTER_MS + 8 * b->user->round_trip_us / 1000 ||
+        TAILQ_FIRST(&b->steps)->route == ROUTE_LOCAL) {
+        return true;
+    }
+    h->conflicts--;
+    return false;
+}
+
+/* ---- conflicts ---- */
+
 void contention_note_conflict(struct batch *b)
 {
+    if (could_be_requests(b) && gives_up_commits(b)) {
+        prefer_requests(b);
+        b->purpose = PURPOSE_SAVES_REQUESTS; /* GW-19 splits it. */
+        return;
+    }
     if (b->attempt.has_local_rival || b->attempt.has_early_read || b->ranges != NULL ||
         !gains_by_forwarding(b)) {
         return;
@@ -363,9 +440,10 @@ void contention_note_commit(const struct batch *b)
 {
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
         const bool is_awaited = b->plan.is_transaction && !TAILQ_EMPTY(&copy->lock->waiters);
-        struct key_state *k = !copy->cell.has_new_value ? NULL
-                              : is_awaited              ? keep(b->engine, copy->lock->node.hash)
-                                                        : find(b->engine, copy->lock->node.hash);
+        const bool has_changed = copy->cell.has_new_value || copy->cell.has_new_ttl;
+        struct key_state *k = !has_changed ? NULL
+                              : is_awaited ? keep(b->engine, copy->lock->node.hash)
+                                           : find(b->engine, copy->lock->node.hash);
 
         if (k != NULL && k->quiet_left > 0) {
             leave_turn_to_rivals(b, k, &copy->cell);

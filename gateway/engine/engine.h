@@ -106,6 +106,7 @@ struct store_txn {
     bool only_removes; /* Its puts may use the reserve of a full store (OBJ-7). */
     bool is_long;      /* It holds the keys that it reads, and gets heartbeats (TXN-26). */
     bool gives_way;    /* Its steps can go to an executor, so it does not contend (FWD-1). */
+    bool is_plain;     /* Each of its steps would be a plain read or write by itself (STG-30). */
     bool reads_near;   /* The nearest replica may answer its gets alone (TXN-27). */
 };
 
@@ -247,6 +248,7 @@ struct user {
     bool has_message_backlog;        /* Its writes wait until messages have left (PUB-16). */
     bool stages_commits;             /* A transaction commits in one round trip (STG-1). */
     bool stages_single_keys;         /* It is also faster than a conditional write (STG-19). */
+    bool stages_puts;                /* It is even faster than a plain put. */
     bool may_forward;                /* The level has tunnels, and the program allows it. */
     bool has_no_watches;             /* The cluster is below level 2. */
     bool is_leaving;       /* It is being closed, and starts no further work in the background. */
@@ -256,6 +258,8 @@ struct user {
     uint64_t heartbeat_ms; /* when a request last waited on for a live transaction (TXN-22) */
     uint64_t key_cost_ns, key_cost_ms; /* of transactions, and when it was measured (GW-17) */
     size_t busy_n;                     /* scripts that have passed its busy-reply-threshold */
+    size_t flushes_n;                  /* FLUSHALL and FLUSHDB that are running */
+    uint64_t flushed_keys;             /* that those have deleted so far */
     size_t references;                 /* by sessions and batches */
     size_t connections_n, fibers_n, streams_n; /* that it holds */
     struct admission_queue queues[RESOURCES_N];
@@ -344,6 +348,7 @@ struct engine {
     size_t background_n; /* internal calls and other work that must end before engine_fini */
     LIST_HEAD(, lease) leases;
     LIST_HEAD(, sweep_waiter) sweep_waiters;
+    LIST_HEAD(, walk_pause) walk_pauses;
     size_t streams_n;                    /* replies that are being sent in parts */
     size_t memory_reserved;              /* for steps that have waited for it */
     uint64_t last_admitted[RESOURCES_N]; /* ids of users */

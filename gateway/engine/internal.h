@@ -207,6 +207,10 @@ bool pipeline_start(struct session *s);
 void pipeline_split(struct steps *steps);
 /* Measures the cost of keys in transactions by a batch that has committed one (GW-17). */
 void pipeline_note_transaction(const struct batch *b);
+/* STG-19: whether a commit of one key waits for fewer flushes than a conditional write. */
+bool stages_single_keys(const struct engine *e, const struct user *u);
+/* The same for a step that could go to the store as one request. */
+bool step_prefers_commit(const struct call *c);
 /* FWD-1: whether the step has a shared key, and can be forwarded now. */
 bool step_goes_to_executor(struct call *c);
 

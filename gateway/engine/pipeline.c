@@ -288,12 +288,32 @@ void pipeline_refuse(struct session *s, enum avo_status status)
     }
 }
 
+bool stages_single_keys(const struct engine *e, const struct user *u)
+{
+    return u->stages_single_keys && !e->commands->observer.needs_versions(e);
+}
+
+/* A step that has left a batch, for conflicts or a full store, goes as its own request. */
+bool step_prefers_commit(const struct call *c)
+{
+    const struct user *u = c->session->user;
+
+    if (!stages_single_keys(c->session->engine, u) || !c->writes || !c->is_direct ||
+        c->company != COMPANY_ANY || contention_prefers_requests(c)) {
+        return false;
+    }
+    if (c->uses->need != NEED_NOTHING) {
+        return true;
+    }
+    return u->stages_puts && c->request_bytes <= batch_bytes_max(u) / 2;
+}
+
 /* A write by itself may return the old value, which could not be dropped any more (GW-53). */
 static bool may_write_alone(struct call *c)
 {
     return !c->session->is_remote && /* FWD-8: its write needs a claim. */
-           (c->company != COMPANY_ANY ||
-            (!batch_is_ahead(c) && !memory_is_short(c->session->engine)));
+           (c->company != COMPANY_ANY || (!step_prefers_commit(c) && !batch_is_ahead(c) &&
+                                          !memory_is_short(c->session->engine)));
 }
 
 bool step_goes_to_executor(struct call *c)

@@ -19,6 +19,15 @@ static bool is_expected_to_read_only(const struct plan_input *in)
     return in->history.footprint == FOOTPRINT_READS;
 }
 
+/* STG-19. A plain put cannot conflict, so it follows if the commit of a blind write has. */
+static bool stages_its_key(const struct plan_input *in)
+{
+    if (!in->stages_single_keys || !in->writes || in->history.avoids_single_stage) {
+        return false;
+    }
+    return in->reads_first_key || (in->stages_put && in->history.conflicts == 0);
+}
+
 struct plan plan_choose(const struct plan_input *in)
 {
     const struct plan_history *h = &in->history;
@@ -46,8 +55,7 @@ struct plan plan_choose(const struct plan_input *in)
     }
 
     p.is_transaction = in->keys_n > 1 || h->needs_transaction || !plan_is_optimistic(&p) ||
-                       h->conflicts >= CONFLICTS_BEFORE_TRANSACTION ||
-                       (in->stages_single_keys && in->writes && in->reads_first_key);
+                       h->conflicts >= CONFLICTS_BEFORE_TRANSACTION || stages_its_key(in);
     p.gives_way = in->can_forward && in->writes && h->conflicts == 0;
     return p;
 }

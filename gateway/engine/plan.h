@@ -11,6 +11,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 enum plan_reads {
     READS_QUORUM,
@@ -50,10 +51,12 @@ enum footprint {
 struct plan_history {
     unsigned conflicts;
     enum footprint footprint;
-    bool is_long;           /* An evaluation or a whole attempt has taken long. */
-    bool needs_transaction; /* even for one key: it scans, or uses the reserve of a full store */
-    bool avoids_near_reads; /* The nearest replica lags, or its timer disagrees. */
-    bool avoids_read_ahead; /* Reading ahead has made an attempt fail (LUA-8). */
+    bool is_long;             /* An evaluation or a whole attempt has taken long. */
+    bool needs_transaction;   /* even for one key: it scans, or uses the reserve of a full store */
+    bool avoids_near_reads;   /* The nearest replica lags, or its timer disagrees. */
+    bool avoids_read_ahead;   /* Reading ahead has made an attempt fail (LUA-8). */
+    bool avoids_single_stage; /* A full store takes a new time to live only as such. */
+    uint64_t lost_ts;         /* of the version that its only key had at the last conflict */
 };
 
 struct plan_input {
@@ -67,6 +70,7 @@ struct plan_input {
     bool can_forward;
     bool stages_commits;     /* STG-1 */
     bool stages_single_keys; /* STG-19 */
+    bool stages_put;         /* Its key is only overwritten, and that is worth staging too. */
 };
 
 struct plan plan_choose(const struct plan_input *in);

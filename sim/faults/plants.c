@@ -497,6 +497,8 @@ const struct plant plants[] = {
      ABD_PLANT_STAGE_APPLIES_ALONE, 0, false, true},
     {"stage-abort-returns", "a return from disks applies a commit that was aborted",
      ABD_PLANT_STAGE_ABORT_RETURNS, 0, false, true},
+    {"stage-plain-unnoted", "a transaction reads a write of a plain commit without flushing it",
+     ABD_PLANT_PLAIN_COMMIT_UNNOTED, 0, false, true},
     {"stage-votes-unflushed", "the partner says that it has applied a commit before its flush",
      ABD_PLANT_STAGE_VOTES_UNFLUSHED, 0, false, true},
     {"stage-answers-early", "the partner's answer leaves with its hint, before the flush",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* STG-17 to STG-19: the flushes that a staged commit waits for, in virtual time. */
+#include "client/txn/txn_internal.h"
 #include "sim/faults/replica_plants.h"
 #include "tests/replica/disk_world.h"
 #include "trusted/replica/replica_disk_internal.h"
@@ -16,6 +17,7 @@ static struct disk_world *x;
 static struct user *user;
 static struct txn *txn;
 static unsigned keys_n; /* of each commit */
+static bool is_plain;
 
 static struct replica *replica_at(unsigned node)
 {
@@ -30,6 +32,7 @@ static bool holds_keys(unsigned node)
 static void begin_commit(void)
 {
     txn = user_begin(user, NULL);
+    txn->rank.is_plain = is_plain;
     for (unsigned i = 0; i < keys_n; i++) {
         const struct txn_write w = {.key = text(i == 0 ? "a" : "b"), .value = text("value")};
 
@@ -56,6 +59,7 @@ static void begin(uint64_t plant)
     disk_world_pass(x, 1100 * MS); /* The replicas agree on the time. */
     x->hop_ns = 10 * US;
     keys_n = 2;
+    is_plain = false;
     begin_commit();
     await_commit();
     disk_world_pass(x, 20 * MS);
@@ -111,6 +115,69 @@ static void test_so_does_a_commit_of_one_key(void **state)
     keys_n = 1;
     assert_in_range(count_commits_that_take(1), COMMITS * 9 / 10, COMMITS);
     disk_world_close(x);
+}
+
+/* STG-30. A client learns of the flush interval when it first reads the replicas' clock. */
+static void begin_with_interval(uint64_t plant)
+{
+    begin(plant);
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        replica_at(node)->disk->is_synchronous = false;
+    }
+    user = world_user(x->w, LEVEL_NEWEST, NULL);
+    assert_in_range(count_commits_that_take(1), COMMITS * 9 / 10, COMMITS);
+    disk_world_pass(x, 20 * MS);
+    is_plain = true;
+}
+
+static unsigned take_flushes(void)
+{
+    unsigned n = 0;
+
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        n += (unsigned)x->disks[node].flushes_n;
+        x->disks[node].flushes_n = 0;
+    }
+    return n;
+}
+
+static void test_plain_commits_are_flushed_only_without_an_interval(void **state)
+{
+    (void)state;
+    begin_with_interval(0);
+    (void)take_flushes();
+    assert_in_range(count_commits_that_take(0), COMMITS * 9 / 10, COMMITS);
+    assert_in_range(take_flushes(), 0, CLUSTER_NODES);
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        replica_at(node)->disk->is_synchronous = true; /* The client does not know. */
+    }
+    assert_int_equal(count_commits_that_take(0), 0);
+    disk_world_close(x);
+}
+
+static unsigned flushes_for_a_read_of_a_plain_commit(uint64_t plant)
+{
+    const struct core_request get = {
+        .op = CLIENT_GET, .key = text("b"), .timeout_ms = 1000, .needs_flush = true};
+    unsigned n;
+
+    begin_with_interval(plant);
+    begin_commit();
+    await_commit();
+    disk_world_pass(x, 1 * MS);
+    (void)take_flushes();
+    assert_int_equal(core_submit(user->core, x->w->c.now_ns, &get), OK);
+    disk_world_pass(x, 10 * MS);
+    n = take_flushes();
+    disk_world_close(x);
+    return n;
+}
+
+static void test_what_rests_on_a_plain_commit_flushes_it(void **state)
+{
+    (void)state;
+    assert_in_range(flushes_for_a_read_of_a_plain_commit(0), 2, CLUSTER_NODES);
+    assert_int_equal(flushes_for_a_read_of_a_plain_commit(ABD_PLANT_PLAIN_COMMIT_UNNOTED), 0);
 }
 
 static void test_a_lost_hint_costs_a_second_flush(void **state)
@@ -259,6 +326,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_commit_waits_for_one_flush),
         cmocka_unit_test(test_so_does_a_commit_of_one_key),
+        cmocka_unit_test(test_plain_commits_are_flushed_only_without_an_interval),
+        cmocka_unit_test(test_what_rests_on_a_plain_commit_flushes_it),
         cmocka_unit_test(test_a_lost_hint_costs_a_second_flush),
         cmocka_unit_test(test_the_answer_waits_for_both_disks),
         cmocka_unit_test(test_the_partner_flushes_before_it_votes),

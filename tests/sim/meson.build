@@ -268,7 +268,8 @@ foreach aimed : [
     endforeach
 endforeach
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
-# tests/replica/test_replica_flushes.c finds stage-votes-unflushed.
+# tests/replica/test_replica_flushes.c finds stage-votes-unflushed and stage-plain-unnoted.
+# tests/abd/test_abd_collect_loss.c finds unseals-alone.
 foreach aimed : [
     ['races', ['held-read', 'held-written', 'reads-unchecked', 'reads-unheld', 'ignores-proposals']],
     ['doubts', ['held-scanned', 'ignores-promise', 'gives-up', 'copied']],

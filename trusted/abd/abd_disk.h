@@ -23,6 +23,10 @@ struct abd_disk_calls {
                    struct bytes flush_key);
     /* This replica has accepted a commit, and may tell its home before the flush (STG-17). */
     void (*hint)(void *ctx, uint8_t home, struct tag tag, const struct write_name *name);
+    /* Whether even plain writes are flushed before they are answered. */
+    bool (*is_synchronous)(const void *ctx);
+    /* The last record has a plain write of this key, which needs_flush has to find (STG-30). */
+    void (*note_plain)(void *ctx, struct bytes key);
 };
 /* `calls` must outlive the register. */
 void abd_disk_watch(struct abd *a, const struct abd_disk_calls *calls, void *ctx);

@@ -234,10 +234,21 @@ void replica_disk_on_hint(struct replica *r, const struct rpc_event *e)
 
 /* ---- life ---- */
 
+static bool is_synchronous(const void *group)
+{
+    return ((const struct replica_group *)group)->replica->disk->is_synchronous;
+}
+
+static void on_plain_write(void *group, struct bytes key)
+{
+    replica_flush_add_key(&((struct replica_group *)group)->replica->disk->flush, key, false);
+}
+
 static void watch(struct replica_group *g)
 {
-    static const struct abd_disk_calls calls = {on_accepted, replica_flush_require, on_timer_set,
-                                                on_commit, add_hint};
+    static const struct abd_disk_calls calls = {
+        on_accepted, replica_flush_require, on_timer_set,  on_commit,
+        add_hint,    is_synchronous,        on_plain_write};
 
     store_watch(g->store, on_stored, g);
     abd_disk_watch(g->abd, &calls, g);

@@ -31,7 +31,12 @@ static bool is_legal(const struct commit_item *m)
     if (!has_value && (commit_item_has(m, value_flags) || m->value.n != 0)) {
         return false;
     }
-    return (m->form & ~(VALUE_KIND_MAX | COMMIT_IS_RESULT | COMMIT_HAS_HEAD)) == 0 &&
+    if ((m->form & COMMIT_IS_PLAIN) != 0 && commit_item_has(m, COMMIT_WRITES) &&
+        commit_item_has(m, COMMIT_HAS_BASE)) {
+        return false; /* STG-30: a successor of a tag must never be forgotten. */
+    }
+    return (m->form & ~(VALUE_KIND_MAX | COMMIT_IS_RESULT | COMMIT_HAS_HEAD | COMMIT_IS_PLAIN)) ==
+               0 &&
            (commit_item_has(m, COMMIT_IF_VERSION) ||
             !commit_item_has(m, COMMIT_IS_PATCH | COMMIT_CHECKS_TTL));
 }

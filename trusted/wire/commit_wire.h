@@ -35,10 +35,11 @@ enum commit_flag {
     COMMIT_HAS_BASE = COMMIT_IF_VERSION | COMMIT_IF_ABSENT | COMMIT_KEEPS_TTL,
 };
 
-/* Only replicas set these bits of `form`. */
+/* Further bits of `form`. Only replicas set the first two. */
 enum commit_form {
     COMMIT_IS_RESULT = 0x10, /* The value is what is to be stored. */
     COMMIT_HAS_HEAD = 0x20,  /* That result begins with a head (value_head.h). */
+    COMMIT_IS_PLAIN = 0x40,  /* From level 5 on: a read or blind write that needs no flush. */
 };
 
 enum {

@@ -120,6 +120,7 @@ struct abd_pace {
     struct answer_time times[NODES_MAX];
     struct peer_speed peers[NODES_MAX];
     uint64_t round_trip_ns; /* to the nearest majority; 0: unknown */
+    uint64_t flush_ns;      /* what flushes add to a round of Paxos (RMW-31) */
     uint8_t far;            /* voters that are not needed for that */
 };
 
@@ -369,7 +370,8 @@ void abd_pace_probed(struct abd *a, uint8_t peer, uint64_t took_ns);
 static inline uint64_t abd_pace_pause_bound(const struct abd *a, uint64_t first_ns,
                                             uint32_t doublings)
 {
-    return (first_ns << doublings) + (doublings < 4 ? doublings : 4) * a->pace.round_trip_ns;
+    return (first_ns << doublings) +
+           (doublings < 4 ? doublings : 4) * (a->pace.round_trip_ns + a->pace.flush_ns);
 }
 
 /* How long a round waits for these peers before it asks the others. */

@@ -100,7 +100,7 @@ void abd_on_verdict(struct abd *a, const struct abd_in *in, struct abd_out *out)
 
 enum { PAGE_HEAD_LEN = CLOCK_MARKS_LEN + 8, PAGE_LANES = 1024 };
 
-void abd_log_commit_note(struct abd *a, struct write_note *m)
+void abd_log_commit_note(struct abd *a, struct write_note *m, struct bytes flush_key)
 {
     uint8_t head[PAGE_HEAD_LEN + NOTE_HEAD_LEN + TXN_RECORD_KEY_LEN];
     struct writer w = {.to = {head, sizeof(head)}};
@@ -116,7 +116,7 @@ void abd_log_commit_note(struct abd *a, struct write_note *m)
         put_note_head(&w, m);
     }
     a->disk->commit(a->disk_ctx, DISK_NOTES, (struct bytes){head, w.len},
-                    m != NULL ? m->data : (struct bytes){0}, (struct bytes){0});
+                    m != NULL ? m->data : (struct bytes){0}, flush_key);
 }
 
 void abd_log_commit_plan(struct abd *a, const struct abd_note *n)
@@ -124,7 +124,8 @@ void abd_log_commit_plan(struct abd *a, const struct abd_note *n)
     if ((n->plan.claim != 0 || is_convoy(&n->name)) && is_commit_key(note_key(n))) {
         abd_log_commit_note(
             a,
-            &(struct write_note){.name = n->name, .plan = n->plan, .data = {n->data, n->data_len}});
+            &(struct write_note){.name = n->name, .plan = n->plan, .data = {n->data, n->data_len}},
+            (struct bytes){0});
     }
 }
 
@@ -249,7 +250,8 @@ RESULT abd_notes_import(struct abd *a, struct bytes page, uint64_t *ret_end)
         return ERR_MALFORMED;
     }
     abd_clock_import(a, &marks);
-    abd_log_commit_note(a, NULL); /* The verdicts of names that have ended are not copied. */
+    /* The verdicts of names that have ended are not copied. */
+    abd_log_commit_note(a, NULL, (struct bytes){0});
     while (r.rest.n != 0) {
         struct write_note m;
 

@@ -37,7 +37,11 @@ static ALWAYS_INLINE bool answer_by_name(struct abd *a, const struct abd_in *in,
         return false;
     }
     abd_reply_now(a, in->user, err, out);
-    out->reply.response.tag = (struct tag){.ts = abd_clock_now(a), .writer = a->disk != NULL};
+    out->reply.response.tag =
+        (struct tag){.ts = abd_clock_now(a),
+                     .writer = a->disk != NULL,
+                     .rmwc = a->disk != NULL && a->config.level >= LEVEL_0_6 &&
+                             a->disk->is_synchronous(a->disk_ctx)};
     return true;
 }
 
@@ -234,7 +238,7 @@ void abd_attempt_leave_if_stuck(struct abd *a, struct abd_op *op, struct abd_out
         abd_finish(a, op, ERR_INDETERMINATE, out);
     } else if (op->round.alarm == ABD_ALARM_NONE && depends_on_late_peers(a, op) &&
                !abd_has_plant(a, ABD_PLANT_WAITS_FOR_SILENT)) {
-        abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK, abd_stuck_ns(a));
+        abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK, abd_stuck_ns(a) + 2 * a->pace.flush_ns);
     }
 }
 

@@ -216,6 +216,9 @@ void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
 
     (void)m;
     a->counters.rmw_direct++;
+    if (a->disk != NULL) {
+        abd_rmw_note_flushes(a, op);
+    }
     op->vote.tag = w.tag;
     if (!complete(a, op, &w, out)) {
         rmw->ballot = abd_first_ballot(a); /* COMMIT takes no direct one. */

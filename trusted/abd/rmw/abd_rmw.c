@@ -422,6 +422,9 @@ void abd_rmw_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct 
         abd_no_vote(a, op, bit, out);
         return;
     }
+    if (a->disk != NULL && op->phase == ABD_PHASE_ACCEPT) {
+        abd_rmw_note_flushes(a, op);
+    }
     switch (m->instance) {
     case PEER_PROMISED:
         on_promised(a, op, bit, m, out);

@@ -355,6 +355,9 @@ bool abd_rmw_is_first(const struct abd *a, const struct abd_op *op);
 void abd_rmw_note_rival(struct abd *a, struct bytes key, enum peer_instance answer);
 /* RMW-30: whether another coordinator is trying to write the key. */
 bool abd_rmw_has_rival(const struct abd *a, struct bytes key);
+/* STG-31: an operation has failed, perhaps because a commit has taken its key since it began. */
+void abd_rmw_note_failure(struct abd *a, const struct abd_op *op, enum err status);
+bool abd_rmw_was_thwarted(const struct abd *a, struct bytes key);
 /* RMW-30: its turn in the line has come. Returns true if it pauses for a rival first. */
 bool abd_rmw_yields(struct abd *a, struct abd_op *op);
 /* RMW-14: whether it has not begun, and needs a version that this replica has seen replaced. */
@@ -368,5 +371,7 @@ void abd_rmw_leave(struct abd *a, struct abd_op *op);
 void abd_convoy_free(struct abd *a, struct abd_convoy *c);
 /* After abd_pool_fini. */
 void abd_rmw_fini(struct abd *a);
+/* In durable mode: a peer has answered a proposal, which it and this replica had to flush. */
+void abd_rmw_note_flushes(struct abd *a, const struct abd_op *op);
 
 #endif

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
 #include "trusted/abd/rmw/abd_rmw.h"
+#include "trusted/store/store_holds.h"
 
 /* Who waits for whom, and the memory of read-modify-writes. */
 
@@ -134,7 +135,22 @@ enum { RIVAL_TRIPS = 4, PROMISE_TRIPS = 2, YIELDS_MAX = 20 };
 
 static uint64_t trip_ns(const struct abd *a)
 {
-    return a->pace.round_trip_ns + ABD_PAUSE_NS;
+    enum { UNMEASURED_MS = 20 }; /* This replica may have coordinated nothing but commits. */
+    const bool is_unmeasured = a->disk != NULL && a->pace.flush_ns == 0;
+
+    return a->pace.round_trip_ns + ABD_PAUSE_NS +
+           (is_unmeasured ? UNMEASURED_MS * ABD_MS : a->pace.flush_ns);
+}
+
+/* RMW-31. The bound keeps one stall of a disk from lengthening the pauses for long. */
+void abd_rmw_note_flushes(struct abd *a, const struct abd_op *op)
+{
+    enum { SMOOTHING = 4, FLUSH_MS_MAX = 100 };
+    struct abd_pace *p = &a->pace;
+    const uint64_t took_ns = a->now_ns - lesser(op->round.began_ns, a->now_ns);
+    const uint64_t ns = lesser(took_ns - lesser(p->round_trip_ns, took_ns), FLUSH_MS_MAX * ABD_MS);
+
+    p->flush_ns = 1 + (p->flush_ns == 0 ? ns : ((SMOOTHING - 1) * p->flush_ns + ns) / SMOOTHING);
 }
 
 static bool is_active(const struct abd *a, const struct abd_rival *r)
@@ -167,6 +183,32 @@ bool abd_rmw_has_rival(const struct abd *a, struct bytes key)
     const struct abd_rival *r = &a->rmw.rivals[hash % ABD_RIVALS];
 
     return r->hash == hash && is_active(a, r) && !abd_has_plant(a, ABD_PLANT_NEVER_YIELDS);
+}
+
+void abd_rmw_note_failure(struct abd *a, const struct abd_op *op, enum err status)
+{
+    const bool may_be_for_hold = status == ERR_HELD || status == ERR_LOST ||
+                                 status == ERR_UNAVAILABLE || status == ERR_INDETERMINATE;
+
+    if (may_be_for_hold && store_has_holds(a->store) &&
+        store_holder(a->store, abd_key(op), true) != 0) {
+        const uint32_t hash = abd_key_hash(a, abd_key(op));
+        struct abd_rival *r = &a->rmw.rivals[hash % ABD_RIVALS];
+
+        if (r->hash != hash) {
+            *r = (struct abd_rival){.hash = hash};
+        }
+        r->thwarted_until_ns = a->now_ns + RIVAL_TRIPS * trip_ns(a);
+    }
+}
+
+bool abd_rmw_was_thwarted(const struct abd *a, struct bytes key)
+{
+    const uint32_t hash = abd_key_hash(a, key);
+    const struct abd_rival *r = &a->rmw.rivals[hash % ABD_RIVALS];
+
+    return r->hash == hash && a->now_ns < r->thwarted_until_ns &&
+           !abd_has_plant(a, ABD_PLANT_NEVER_YIELDS);
 }
 
 /* No rival can write there, and the owner of the intent must not be delayed. */

@@ -459,7 +459,7 @@ void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out)
     op->stage->tag = tag;
     abd_op_remove_deadline(a, op);
     abd_stage_log_accepted(a, op->stage);
-    if (a->disk != NULL) {
+    if (a->disk != NULL && !abd_stage_is_plain(a, abd_stage_results(op))) {
         a->disk->hint(a->disk_ctx, in->peer, tag, &op->name);
     }
     await_other_replica(a, op);
@@ -508,7 +508,7 @@ static RESULT apply_staged(struct abd *a, struct abd_stage *s, const struct abd_
     if (abd_stage_is_logged_as_accepted(s)) {
         abd_stage_enter_log(s, is_confirmation ? STAGE_LOG_CONFIRMED : STAGE_LOG_ACCEPTED);
         /* STG-18: without a flush this is no vote. The home asks again if it needs one. */
-        is_vote = !is_confirmation;
+        is_vote = !is_confirmation || abd_stage_is_plain(a, abd_stage_results(s->op));
     }
     if (s->state == STAGE_APPLYING) {
         apply(a, s->op, out);
@@ -523,6 +523,7 @@ void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out)
     struct reader r = {.rest = in->ask->value};
     const struct write_name name = commit_name_get(&r);
     struct abd_stage *s = abd_stage_find(a, &name);
+    const bool is_plain = abd_stage_is_plain(a, s != NULL ? abd_stage_results(s->op) : r.rest);
     enum err err = OK;
 
     if (r.failed || tag_is_zero(in->ask->tag) ||
@@ -533,7 +534,7 @@ void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out)
     } else if (r.rest.n != 0) { /* A partner without its stage knows a majority to have applied. */
         err = apply_unstaged(a, &name, in->ask->tag, r.rest, out);
     }
-    if (err == OK && !abd_has_plant(a, ABD_PLANT_STAGE_VOTES_UNFLUSHED)) {
+    if (err == OK && !is_plain && !abd_has_plant(a, ABD_PLANT_STAGE_VOTES_UNFLUSHED)) {
         abd_need_flush(a, commit_key());
     }
     out->answer = (struct peer_answer){.kind = err == OK ? PEER_APPLIED : PEER_REFUSED, .err = err};

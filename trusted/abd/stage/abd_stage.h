@@ -170,6 +170,8 @@ struct abd_stage *abd_stage_find(const struct abd *a, const struct write_name *n
 
 /* HOST_MEMORY: the journal has no space for so many bytes of results. */
 RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_deletes);
+/* STG-30: whether a commit of these items or results may be answered before it is flushed. */
+bool abd_stage_is_plain(const struct abd *a, struct bytes items);
 /* STG-12: records that this replica has accepted the commit. */
 void abd_stage_log_accepted(struct abd *a, struct abd_stage *s);
 /* Records that these results were applied. With a name, that also ends its stage. */

@@ -46,13 +46,42 @@ RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_delete
 
 /* ---- recording ---- */
 
+bool abd_stage_is_plain(const struct abd *a, struct bytes items)
+{
+    struct reader r = {.rest = items};
+    struct commit_item m;
+
+    if (a->disk == NULL || items.n == 0) {
+        return false;
+    }
+    while (commit_item_next(&r, &m)) {
+        if ((m.form & COMMIT_IS_PLAIN) == 0) {
+            return false;
+        }
+    }
+    return !a->disk->is_synchronous(a->disk_ctx);
+}
+
+/* DUR-20: whatever comes to rest on one of these writes flushes it first. */
+static void note_plain_writes(const struct abd *a, struct bytes results)
+{
+    struct reader r = {.rest = results};
+
+    for (struct commit_item m; commit_item_next(&r, &m);) {
+        CHECK(!commit_item_has(&m, COMMIT_HAS_BASE));
+        a->disk->note_plain(a->disk_ctx, m.key);
+    }
+}
+
 void abd_stage_log_accepted(struct abd *a, struct abd_stage *s)
 {
     if (a->disk != NULL && !abd_stage_is_logged_as_accepted(s) &&
         !abd_has_plant(a, ABD_PLANT_STAGE_UNLOGGED)) {
         struct write_note m = note_of(s);
+        const bool may_wait =
+            !abd_stage_is_decided(s) && abd_stage_is_plain(a, abd_stage_results(s->op));
 
-        abd_log_commit_note(a, &m);
+        abd_log_commit_note(a, &m, may_wait ? commit_key() : (struct bytes){0});
         abd_stage_enter_log(s, STAGE_LOG_ACCEPTED);
     }
 }
@@ -64,9 +93,15 @@ static void log_results(struct abd *a, const struct write_name *name, struct tag
     struct writer w = {.to = {head, sizeof(head)}};
 
     if (a->disk != NULL && (is_named(name) || results.n != 0)) {
+        const bool is_plain = !a->once.stages.are_paused && abd_stage_is_plain(a, results);
+
         put_tag(&w, tag);
         commit_name_put(&w, name);
-        a->disk->commit(a->disk_ctx, DISK_COMMIT, (struct bytes){head, w.len}, results, flush_key);
+        a->disk->commit(a->disk_ctx, DISK_COMMIT, (struct bytes){head, w.len}, results,
+                        is_plain ? commit_key() : flush_key);
+        if (is_plain && !abd_has_plant(a, ABD_PLANT_PLAIN_COMMIT_UNNOTED)) {
+            note_plain_writes(a, results);
+        }
     }
 }
 
@@ -119,7 +154,7 @@ void abd_disk_put_commits(struct abd *a)
 {
     uint64_t cursor = 0;
 
-    abd_log_commit_note(a, NULL);
+    abd_log_commit_note(a, NULL, (struct bytes){0});
     for (struct abd_note *n; (n = notes_next_lane(&a->once.notes, &cursor)) != NULL;) {
         abd_log_commit_plan(a, n);
     }
@@ -131,7 +166,7 @@ void abd_disk_put_commits(struct abd *a)
         } else if (abd_stage_is_logged_as_accepted(s)) {
             struct write_note m = note_of(s);
 
-            abd_log_commit_note(a, &m);
+            abd_log_commit_note(a, &m, (struct bytes){0});
         }
     }
 }

@@ -21,6 +21,7 @@ static size_t body_len(const struct commit_item *m)
 RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
                          struct stage_size *ret)
 {
+    const unsigned plain_bit = a->config.level >= LEVEL_0_6 ? COMMIT_IS_PLAIN : 0U;
     struct reader r = {.rest = items};
     struct commit_item m;
 
@@ -29,13 +30,14 @@ RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_rol
         const bool is_result = (m.form & COMMIT_IS_RESULT) != 0;
 
         if (is_result ? role != STAGE_OTHER || (m.flags & ~RESULT_FLAGS) != 0
-                      : m.form > VALUE_KIND_MAX) {
+                      : (m.form & ~plain_bit) > VALUE_KIND_MAX) {
             return ERR_MALFORMED;
         }
         ret->keys_n++;
         if (commit_item_has(&m, COMMIT_WRITES)) {
             const bool has_base = commit_item_has(&m, COMMIT_HAS_BASE);
-            const bool may_get_head = !is_result && (has_base || m.ttl_ms != 0 || m.form != 0);
+            const bool may_get_head =
+                !is_result && (has_base || m.ttl_ms != 0 || (m.form & VALUE_KIND_MAX) != 0);
 
             ret->writes_n++;
             ret->deletes_n += commit_item_has(&m, COMMIT_DELETES);
@@ -135,7 +137,9 @@ static RESULT check_base(struct abd *a, struct commit_item *m, enum stage_role r
         return abd_stage_decline(&a->counters.declined_contended);
     }
     TRY(role == STAGE_HOME ? compare_version(a, m, b) : OK);
-    abd_need_flush(a, m->key); /* DUR-20 */
+    if ((m->form & COMMIT_IS_PLAIN) == 0) {
+        abd_need_flush(a, m->key); /* DUR-20 */
+    }
     if (!confirms_lease(a, m, b)) {
         return abd_stage_decline(&a->counters.declined_expiry);
     }
@@ -153,7 +157,7 @@ static RESULT check_base(struct abd *a, struct commit_item *m, enum stage_role r
 /* EXP-5 */
 static struct value_head next_head(const struct commit_item *m, const struct base *b)
 {
-    struct value_head h = {.ttl_ms = m->ttl_ms, .kind = m->form};
+    struct value_head h = {.ttl_ms = m->ttl_ms, .kind = m->form & VALUE_KIND_MAX};
 
     if (commit_item_has(m, COMMIT_KEEPS_TTL)) {
         h.ttl_ms = b->head.ttl_ms;
@@ -188,7 +192,8 @@ static RESULT put_result(struct abd *a, const struct commit_item *m, enum stage_
     const struct commit_item result = {
         .flags = (uint8_t)((m->flags & (COMMIT_WRITES | COMMIT_DELETES)) |
                            (has_base ? COMMIT_IF_VERSION : 0)),
-        .form = (uint8_t)(COMMIT_IS_RESULT | (has_head ? COMMIT_HAS_HEAD : 0)),
+        .form = (uint8_t)(COMMIT_IS_RESULT | (m->form & COMMIT_IS_PLAIN) |
+                          (has_head ? COMMIT_HAS_HEAD : 0)),
         .base = m->base,
         .key = m->key,
         .value.n = (has_head ? VALUE_HEAD_LEN : 0U) + body_len(m)};
@@ -262,12 +267,29 @@ static RESULT evaluate(struct abd *a, struct commit_item *m, enum stage_role rol
     return writes ? put_result(a, m, role, b, w) : OK;
 }
 
+/* STG-31: commits that follow each other hold a busy key nearly all the time, since they hold it
+ * during their flushes. After a conflict, a gateway sends its blind writes as plain puts. */
+static RESULT yield_key(const struct abd *a, struct bytes items)
+{
+    struct reader r = {.rest = items};
+    struct commit_item m;
+
+    if (!commit_item_next(&r, &m) || r.rest.n != 0 || !commit_item_has(&m, COMMIT_WRITES) ||
+        !abd_rmw_was_thwarted(a, m.key)) {
+        return OK;
+    }
+    return commit_item_has(&m, COMMIT_HAS_BASE) ? ERR_BUSY : ERR_MISMATCH;
+}
+
 RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role,
                           struct writer *results, struct writer *request)
 {
     struct reader r = {.rest = items};
     struct commit_item m;
 
+    if (a->disk != NULL && role != STAGE_OTHER) {
+        TRY(yield_key(a, items));
+    }
     while (commit_item_next(&r, &m)) {
         struct base b = {0};
         const enum err err = evaluate(a, &m, role, &b, results);

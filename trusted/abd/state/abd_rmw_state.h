@@ -12,6 +12,7 @@ enum { ABD_LANES_KEPT = 32, ABD_RIVALS = 64 };
 struct abd_rival {
     uint64_t loses_until_ns;    /* It has lost a round, and will prepare again by then. */
     uint64_t promised_until_ns; /* It has this replica's promise, and will have used it by then. */
+    uint64_t thwarted_until_ns; /* A hold has made an operation fail, which will be sent again. */
     uint32_t hash;
 };
 
