@@ -229,7 +229,8 @@ static bool is_stuck(const struct abd *a, const struct abd_op *op, uint8_t up)
 
 static bool depends_on_late_peers(const struct abd *a, const struct abd_op *op)
 {
-    return op->name.claim == 0 && is_stuck(a, op, a->up & (uint8_t)~op->round.outstanding);
+    return (!is_named(&op->name) || op->name.claim == 0) &&
+           is_stuck(a, op, a->up & (uint8_t)~op->round.outstanding);
 }
 
 void abd_attempt_leave_if_stuck(struct abd *a, struct abd_op *op, struct abd_out *out)
