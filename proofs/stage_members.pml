@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * STG-1, STG-10 and GROW-13: one staged commit, while four nodes go through any number of
+ * STG-1, STG-10, STG-20 and GROW-13: one staged commit, while four nodes go through any number of
  * configurations with two to four voters (MEM-6). A node that loses its vote may lose its memory
  * too. The name may end, and the group may be split. All members go over to a configuration in one
  * step; avocado.pml has members that lag.
  *
  * Once any replica has applied the commit, it may have been answered or read. From then on every
  * majority must have a member that has applied it or holds its keys, and no verdict may abort it.
+ * Once a voter has applied it, every majority must also have it on a disk.
  */
 #define PLANT_WITNESS 1          /* fails if a stage can be settled after a vote has moved */
 #define PLANT_ANY_MAJORITY 2     /* STG-1: commits are staged among four voters too */
@@ -16,6 +17,9 @@
 #define PLANT_NOTES_UNCOPIED 6   /* ONCE-12 */
 #define PLANT_SPLITS_OPEN 7      /* GROW-13: a voter reports although it has an open stage */
 #define PLANT_STAGES_ANNOUNCED 8 /* GROW-13: commits are staged after the announcement */
+#define PLANT_APPLIED_COPIED 9   /* STG-20: its rule for copies holds for any number of voters */
+#define PLANT_ALONE_AT_ONCE 10   /* STG-20: one of two voters applies any decided commit alone */
+#define PLANT_FULL_WITNESS 11    /* fails if a successor can copy while a voter lacks the commit */
 
 #define NODES 4
 #define NOBODY 4
@@ -37,6 +41,7 @@ byte copier = NOBODY, sources; /* One member copies at a time. */
 
 byte home = NOBODY, partner = NOBODY;
 bool is_begun, is_old; /* The commit began in an earlier configuration. */
+bool have_voters_changed; /* since it began */
 bool is_stage_sent, is_answer_sent, is_late;
 byte stage[NODES], applied;
 
@@ -69,7 +74,19 @@ c_code {
 #define VOTES(r) HAS(voters, r)
 #define HOLDS(r) (stage[r] == STAGED || stage[r] == DECIDED)
 #define OPEN ((stage[0] != 0) | (stage[1] != 0) << 1 | (stage[2] != 0) << 2 | (stage[3] != 0) << 3)
-#define IS_SPREAD (stage[0] >= DECIDED || stage[1] >= DECIDED || stage[3] >= DECIDED)
+#define SPREADERS ((stage[0] >= DECIDED) | (stage[1] >= DECIDED) << 1 | (stage[3] >= DECIDED) << 3)
+/* The home, which is node 0, records nothing before the decision. */
+#define ON_DISK (applied | SPREADERS | (OPEN & ~1))
+/* STG-13, STG-20 */
+#define MAY_APPLY(r) \
+    ((SPREADERS & ~(1 << r)) != 0 || \
+     (stage[r] == DECIDED && \
+      (IS_MAJORITY(applied | 1 << r) || \
+       (COUNT(voters) == 2 && (have_voters_changed || plant == PLANT_ALONE_AT_ONCE)))))
+/* STG-20 */
+#define ALLOWS_COPY(r) \
+    (stage[r] >= DECIDED && (COUNT(voters) == 2 || plant == PLANT_APPLIED_COPIED) && \
+     COUNT(applied & (voters | 1 << copier)) >= 2)
 /* What is left then is a completed write, or nothing. */
 #define IS_OVER (is_begun && OPEN == 0 && !is_stage_sent && (!is_seen || IS_MAJORITY(applied)))
 #define MAY_STAGE(r) \
@@ -78,7 +95,8 @@ c_code {
 
 inline judge()
 {
-    assert(!is_seen || !(is_aborted || IS_MAJORITY(~(applied | OPEN))))
+    assert(!is_seen || !(is_aborted || IS_MAJORITY(~(applied | OPEN))));
+    assert((applied & voters) == 0 || !IS_MAJORITY(~ON_DISK))
 }
 
 inline need_note(r)
@@ -150,6 +168,7 @@ inline take_vote(is_lost)
     d_step {
         VOTES(r) && is_settled && COUNT(voters) > 2 && !is_split;
         voters = voters & ~(1 << r); is_settled = COUNT(voters) % 2;
+        have_voters_changed = is_begun;
         go_over();
         if
         :: is_lost ->
@@ -187,7 +206,7 @@ proctype node(byte r) provided (!IS_OVER)
        }
     :: d_step { stage[r] == STAGED && verdict == DONE; stage[r] = DECIDED }
     :: d_step { stage[r] == STAGED && verdict == NOTHING; stage[r] = 0; judge() }
-    :: d_step { IS_SPREAD && (!HAS(applied, r) || HOLDS(r)); apply(r) }
+    :: d_step { MAY_APPLY(r) && (!HAS(applied, r) || HOLDS(r)); apply(r) }
     :: d_step { /* STG-8 */
            stage[r] >= DECIDED &&
            (IS_MAJORITY(applied) || (plant == PLANT_OLD_ANSWERS && COUNT(applied) >= 2));
@@ -196,6 +215,7 @@ proctype node(byte r) provided (!IS_OVER)
        }
     :: d_step { /* ONCE-11. The fetch of STG-8 is for reads under way, which stage.pml has. */
            stage[r] != 0 && is_late && IS_MAJORITY(~OPEN);
+           assert(!is_seen || COUNT(voters) != 3 || IS_MAJORITY(applied));
            stage[r] = 0;
            judge()
        }
@@ -207,7 +227,8 @@ proctype node(byte r) provided (!IS_OVER)
        }
     :: d_step {
            copier != NOBODY && VOTES(r) && !HAS(sources, r) &&
-           (stage[r] == 0 || !is_old || plant == PLANT_COPIED);
+           (stage[r] == 0 || !is_old || ALLOWS_COPY(r) || plant == PLANT_COPIED);
+           assert(plant != PLANT_FULL_WITNESS || !is_old || stage[r] == 0 || IS_MAJORITY(applied));
            applied = applied | HAS(applied, r) << copier;
            if
            :: HAS(old_notes, r) && plant != PLANT_NOTES_UNCOPIED ->
@@ -227,6 +248,7 @@ proctype node(byte r) provided (!IS_OVER)
     :: d_step {
            !VOTES(r) && HAS(copied, r);
            voters = voters | 1 << r; is_settled = COUNT(voters) % 2;
+           have_voters_changed = is_begun;
            go_over()
        }
     :: take_vote(false)

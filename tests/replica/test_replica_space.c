@@ -2,6 +2,10 @@
 /* SPC-1 to SPC-6: disks that fill with data. Stories also run with bugs that they must notice. */
 #include "sim/faults/replica_plants.h"
 #include "tests/replica/disk_world.h"
+#include "trusted/abd/abd_return.h"
+#include "trusted/replica/replica_internal.h"
+#include "trusted/wire/commit_wire.h"
+#include "trusted/wire/note_wire.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -269,6 +273,41 @@ static void test_a_majority_decides(void **state)
     assert_false(holds);
 }
 
+/* SPC-7: a paused member is sent more accepted commits than its disk can hold. */
+static bool copied_commits_fit(uint64_t plant)
+{
+    static uint8_t page[2 * VALUE_BYTES];
+    struct abd *abd;
+    enum err err = OK;
+
+    begin(SMALL, LARGE, LARGE, plant);
+    abd = x->w->c.nodes[0].replica->groups[0]->abd;
+    abd_return_end_operations(abd);
+    for (uint64_t i = 1; i <= KEYS_MOST && err == OK; i++) {
+        const struct write_note note = {
+            .name = {.lane = i << 2 | 2, .end_ms = UINT64_C(1) << 46},
+            .plan = {.kind = PLAN_DONE, .tag = {.ts = i, .writer = 1}, .has_data = true},
+            .key = commit_key(),
+            .data = {value, VALUE_BYTES}};
+        struct writer w = {.to = {page, sizeof(page)}};
+        uint64_t page_end;
+
+        put_clock_marks(&w, &(struct clock_marks){0});
+        put_u64(&w, i);
+        put_note(&w, &note);
+        err = abd_notes_import(abd, (struct bytes){page, w.len}, &page_end);
+    }
+    assert_int_equal(err, plant == 0 ? ERR_HOST_MEMORY : OK);
+    return end();
+}
+
+static void test_a_return_copies_only_the_commits_that_fit(void **state)
+{
+    (void)state;
+    assert_true(copied_commits_fit(0));
+    assert_false(copied_commits_fit(ABD_PLANT_NOTES_IGNORE_SPACE));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -278,6 +317,7 @@ int main(void)
         cmocka_unit_test(test_one_full_disk_stops_nothing),
         cmocka_unit_test(test_staged_commits_stay_within_the_reserved_space),
         cmocka_unit_test(test_a_majority_decides),
+        cmocka_unit_test(test_a_return_copies_only_the_commits_that_fit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,8 +13,10 @@ void abd_stages_forbid_until(struct abd *a, uint64_t at_ns);
 bool abd_stages_are_open(const struct abd *a);
 /* For how long the oldest of them has been open, or 0. */
 uint64_t abd_stages_oldest_ms(const struct abd *a, uint64_t now_ns);
-/* STG-10: whether that holds for a commit of an earlier configuration. */
-bool abd_stages_stop_copies(const struct abd *a);
+/* STG-10, STG-20: whether a commit of an earlier configuration keeps this member from copying. */
+bool abd_stages_stop_copy(const struct abd *a, uint8_t copier);
+/* SPC-8: this member lacks disk space or memory, so others are asked first for a second. */
+void abd_pace_note_full(struct abd *a, uint8_t peer);
 
 /* SPC-7: a journal may get the results of a stage as accepted, as decided and as applied. */
 enum { STAGE_RECORDS_MAX = 3 };

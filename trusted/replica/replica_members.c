@@ -287,7 +287,7 @@ void replica_on_copy(struct replica_group *g, uint8_t place, const struct peer_a
     enum err err;
 
     abd_set_time(g->abd, r->now_ns);
-    err = abd_stages_stop_copies(g->abd) ? ERR_BUSY : copy_page_make(&from, ask, &page);
+    err = abd_stages_stop_copy(g->abd, place) ? ERR_BUSY : copy_page_make(&from, ask, &page);
     if (err != OK) {
         a = (struct peer_answer){.kind = PEER_REFUSED, .err = err};
     } else {

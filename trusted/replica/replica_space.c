@@ -37,6 +37,8 @@ struct replica_space {
     uint64_t promised_bytes;                 /* to open stages, out of both margins (SPC-7) */
     uint64_t check_at_ns;
     uint64_t full_until_ns[CLUSTER_MAX];
+    uint64_t up_until_ns[CLUSTER_MAX]; /* A member that is down may only be reconnecting. */
+    uint64_t epoch;                    /* whose members those are */
     uint64_t refused;
     bool is_full;
 };
@@ -195,6 +197,27 @@ static bool may_store(void *replica, const struct store_write *w)
 
 /* ---- what the members know of each other (SPC-4) ---- */
 
+static void note_members_up(struct replica *r, bool is_all)
+{
+    for (uint8_t member = 0; member < r->members.members_n; member++) {
+        if (is_all || r->member_up[member]) {
+            r->space->up_until_ns[member] = r->now_ns + NOTICES_MISSED * CHECK_NS;
+        }
+    }
+}
+
+/* A configuration numbers its members anew, and ends all sessions between them. */
+static void follow_epoch(struct replica *r)
+{
+    struct replica_space *s = r->space;
+
+    if (s->epoch != r->members.epoch) {
+        s->epoch = r->members.epoch;
+        memset(s->full_until_ns, 0, sizeof(s->full_until_ns));
+        note_members_up(r, true);
+    }
+}
+
 static void tell_members(struct replica *r)
 {
     for (uint8_t member = 0; member < r->members.members_n; member++) {
@@ -209,8 +232,20 @@ static void tell_members(struct replica *r)
 
 void replica_space_on_notice(struct replica *r, const struct rpc_event *e)
 {
+    const uint8_t member = replica_member_of(e->user);
+
     if (r->space != NULL) {
-        r->space->full_until_ns[replica_member_of(e->user)] = r->now_ns + NOTICES_MISSED * CHECK_NS;
+        follow_epoch(r);
+        note_members_up(r, false);
+        r->space->full_until_ns[member] = r->now_ns + NOTICES_MISSED * CHECK_NS;
+    }
+    for (uint32_t i = r->first_group; i < r->groups_end; i++) {
+        const struct replica_group *g = r->groups[i];
+
+        if (g != NULL && g->place_of[member] != REPLICA_NOWHERE) {
+            abd_set_time(g->abd, r->now_ns);
+            abd_pace_note_full(g->abd, g->place_of[member]);
+        }
     }
     replica_respond(r, e->request, &(struct client_response){.status = OK});
 }
@@ -232,7 +267,8 @@ static bool is_group_full(const struct replica_group *g)
 
         if ((g->voters >> place & 1) != 0) {
             voters_n++;
-            able_n += !is_full && (is_self || r->member_up[member]);
+            able_n += !is_full && (is_self || r->member_up[member] ||
+                                   r->space->up_until_ns[member] > r->now_ns);
             is_any_full |= is_full;
         }
     }
@@ -274,6 +310,13 @@ static bool adds_data(const struct client_request *m)
            m->rmw != CLIENT_RMW_EXPIRE;
 }
 
+/* SPC-3: a full replica lacks values, and a delete may have to store its base first. */
+static bool leaves_write_to_others(const struct replica_group *g, const struct client_request *m)
+{
+    return g->replica->space->is_full && !is_group_full(g) &&
+           (m->op == CLIENT_RMW || m->op == CLIENT_DELETE);
+}
+
 static enum err judge(struct replica_group *g)
 {
     struct replica *r = g->replica;
@@ -297,8 +340,10 @@ RESULT replica_space_admit(struct replica_group *g, struct client_request *m)
 {
     bool is_judged = adds_data(m) || (m->op == CLIENT_DELETE &&
                                       planted(g->replica->plants, REPLICA_PLANT_SPACE_NO_DELETES));
-    enum err err = is_judged ? judge(g) : OK;
+    enum err err;
 
+    follow_epoch(g->replica);
+    err = is_judged || leaves_write_to_others(g, m) ? judge(g) : OK;
     g->replica->space->refused += err == ERR_HOST_MEMORY;
     if (err == ERR_HOST_MEMORY && m->name.claim != 0) {
         m->has_no_space = true; /* ONCE-7: an earlier attempt may have succeeded. */
@@ -327,6 +372,8 @@ void replica_space_tick(struct replica *r)
     if (s == NULL || r->now_ns < s->check_at_ns) {
         return;
     }
+    follow_epoch(r);
+    note_members_up(r, false);
     check(r, 0);
     s->check_at_ns = r->now_ns + CHECK_NS;
     if (s->is_full && r->members.level >= LEVEL_0_3) {

@@ -122,6 +122,9 @@ struct abd_pace {
     uint64_t round_trip_ns; /* to the nearest majority; 0: unknown */
     uint64_t flush_ns;      /* what flushes add to a round of Paxos (RMW-31) */
     uint8_t far;            /* voters that are not needed for that */
+    uint8_t full;           /* members that lack space (SPC-8) */
+    uint8_t stalled;        /* the member whose disk has stalled last (SPC-9) */
+    uint64_t full_until_ns[NODES_MAX];
 };
 
 /* COL-3: the work that a barrier of collection waits for. */
@@ -363,6 +366,8 @@ void abd_pace_forget(struct abd *a);
 void abd_pace_answered(struct abd *a, const struct abd_round *r, uint8_t peer);
 /* The chosen ones have not answered in time. */
 void abd_pace_late(struct abd *a, const struct abd_round *r, uint8_t answered);
+/* SPC-9: the round has gone on without a peer that it asked first, and that has not answered. */
+void abd_pace_note_stall(struct abd *a, const struct abd_round *r);
 /* A peer has answered a question that takes it no time (CLI-34). */
 void abd_pace_probed(struct abd *a, uint8_t peer, uint64_t took_ns);
 
@@ -376,7 +381,7 @@ static inline uint64_t abd_pace_pause_bound(const struct abd *a, uint64_t first_
 
 /* How long a round waits for these peers before it asks the others. */
 uint64_t abd_pace_patience(const struct abd *a, uint8_t chosen);
-/* The voters that are up, near and not ejected; others too if those are too few. */
+/* The voters that are up, near, not full and not ejected; others too if those are too few. */
 uint8_t abd_pace_preferred(struct abd *a);
 
 #endif

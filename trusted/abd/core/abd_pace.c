@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
+#include "trusted/abd/abd_stages.h"
 #include "trusted/abd/core/abd_core.h"
 
 /*
@@ -83,11 +84,55 @@ void abd_pace_late(struct abd *a, const struct abd_round *r, uint8_t answered)
     hedge_window(&a->pace.hedge, a->now_ns);
 }
 
+void abd_pace_note_full(struct abd *a, uint8_t peer)
+{
+    enum { FULL_MS = 1000 };
+
+    CHECK(peer < a->config.members_n);
+    if (!abd_has_plant(a, ABD_PLANT_KEEPS_FULL_PARTNER)) {
+        a->pace.full |= abd_bit(peer);
+        a->pace.full_until_ns[peer] = a->now_ns + FULL_MS * ABD_MS;
+    }
+}
+
+/* Means do not show a stalled disk: its node still answers reads, and a hedge ends the wait for a
+ * write before its time is known. */
+NOINLINE void abd_pace_note_stall(struct abd *a, const struct abd_round *r)
+{
+    enum { KIND_STALL = 1 }; /* No comparison of means ends such an ejection. */
+    const uint8_t late = r->first & r->outstanding & a->quorum.voters;
+    const uint64_t waited_ns = a->now_ns - r->began_ns;
+
+    if (a->disk == NULL || abd_set_n(late) != 1 || waited_ns < HEDGE_MAX_NS ||
+        abd_has_plant(a, ABD_PLANT_KEEPS_STALLED_PARTNER) ||
+        abd_has_plant(a, ABD_PLANT_KEEPS_SLOW)) {
+        return;
+    }
+    a->pace.stalled = late;
+    outliers_eject(&a->pace.outliers, a->pace.peers, (uint32_t)__builtin_ctz(late),
+                   (struct excess){waited_ns, waited_ns, KIND_STALL}, a->now_ns);
+}
+
+/* Leaves the avoided ones out, unless a majority needs them. */
+static uint8_t without(const struct abd *a, uint8_t set, uint8_t avoided)
+{
+    const uint8_t rest = set & (uint8_t)~avoided;
+
+    return rest != 0 && abd_is_quorum(a->quorum, rest | a->self_bit) ? rest : set;
+}
+
 static NOINLINE uint8_t without_outliers(struct abd *a, uint8_t up)
 {
     struct abd_pace *p = &a->pace;
 
     outliers_advance(&p->outliers, p->peers, a->now_ns);
+    for (uint8_t peer = 0; p->full >> peer != 0; peer++) {
+        if (p->full_until_ns[peer] <= a->now_ns) {
+            p->full &= (uint8_t)~abd_bit(peer);
+        }
+    }
+    p->stalled &= (uint8_t)p->outliers.ejected;
+    up = without(a, without(a, up, p->full), p->stalled);
     return (uint8_t)outliers_prefer(&p->outliers, p->peers, up, a->quorum.need - 1U);
 }
 
@@ -95,5 +140,6 @@ uint8_t abd_pace_preferred(struct abd *a)
 {
     uint8_t up = a->up & a->quorum.voters;
 
-    return (a->pace.outliers.ejected | a->pace.far) == 0 ? up : without_outliers(a, up);
+    return (a->pace.outliers.ejected | a->pace.far | a->pace.full) == 0 ? up
+                                                                        : without_outliers(a, up);
 }

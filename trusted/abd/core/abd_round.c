@@ -295,6 +295,9 @@ bool abd_round_call_ended(struct abd *a, struct abd_round *r, const struct abd_i
     }
     if (!abd_round_is_tail(r)) {
         abd_pace_answered(a, r, in->peer);
+        if ((r->first & bit) == 0 && in->answer->kind != PEER_REFUSED) {
+            abd_pace_note_stall(a, r);
+        }
     }
     return true;
 }

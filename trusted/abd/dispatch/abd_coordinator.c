@@ -118,6 +118,12 @@ static void count_duplicate(struct abd *a, struct abd_op *op, const struct abd_i
     }
 }
 
+static bool lacks_space(const struct abd_in *in)
+{
+    return in->kind == ABD_IN_ANSWER && in->answer->kind == PEER_REFUSED &&
+           (in->answer->err == ERR_HOST_MEMORY || in->answer->err == ERR_ENCLAVE_MEMORY);
+}
+
 void abd_on_call_ended(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     uint32_t place = abd_cookie_op(in->cookie);
@@ -136,6 +142,9 @@ void abd_on_call_ended(struct abd *a, const struct abd_in *in, struct abd_out *o
             count_duplicate(a, op, in, out);
         }
     } else if (op->stage != NULL) {
+        if (lacks_space(in)) {
+            abd_pace_note_full(a, in->peer);
+        }
         abd_stage_on_answer(a, op, abd_bit(in->peer), in->kind == ABD_IN_ANSWER ? in->answer : NULL,
                             out);
     } else if (abd_round_is_tail(&op->round)) {

@@ -5,12 +5,12 @@
 #include "trusted/abd/once/abd_plan.h"
 
 /* LOST (ABD-20), HELD. */
-static RESULT describe(struct abd *a, const struct abd_note *n, struct write_note *ret,
-                       struct tag *ret_held)
+static RESULT describe(struct abd *a, const struct abd_note *n, enum hold_rule holds,
+                       struct write_note *ret, struct tag *ret_held)
 {
     struct store_entry e;
 
-    TRY(abd_find(a, note_key(n), &e));
+    TRY(abd_find_with(a, note_key(n), holds, &e));
     *ret_held = e.tag;
     ret->name = n->name;
     ret->plan = n->plan;
@@ -40,7 +40,7 @@ RESULT abd_promise(struct abd *a, const struct write_name *name, struct bytes ke
     n->is_urgent = false;
     n->age = 0;
     abd_note_changed(a, n);
-    TRY(describe(a, n, ret, ret_held));
+    TRY(describe(a, n, HOLDS_RESPECTED, ret, ret_held));
     if (name->end_ms <= a->once.clock.barred && n->plan.claim < CLAIM_LATE) { /* ONCE-11 */
         ret->plan = (struct write_plan){.kind = PLAN_NOTHING, .claim = CLAIM_LATE};
         ret->data.n = 0;
@@ -171,7 +171,7 @@ RESULT abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct
             struct tag held;
 
             if (is_copied(a, n)) {
-                TRY(abd_status_for_peer(describe(a, n, &m, &held)));
+                TRY(describe(a, n, HOLDS_BYPASSED, &m, &held));
                 m.key = note_key(n);
                 put_note(w, &m);
             }
@@ -181,12 +181,25 @@ RESULT abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct
     return OK;
 }
 
+/* SPC-7: a return records the commits that others have accepted. It may use the space that is
+ * left for deletions. */
+static bool fits_journal(const struct abd *a, const struct write_note *m)
+{
+    const struct store_write w = {.key = m->key, .value.n = m->data.n, .form = VALUE_TOMBSTONE};
+
+    return a->disk == NULL || !is_commit_key(m->key) || store_allows(a->store, &w) ||
+           abd_has_plant(a, ABD_PLANT_NOTES_IGNORE_SPACE);
+}
+
 static RESULT import_plan(struct abd *a, struct abd_note *n, const struct write_note *m)
 {
     struct mbytes copy = {.n = m->data.n};
 
     if (plan_compare(&m->plan, &n->plan) < (m->plan.has_data && !n->plan.has_data ? 0 : 1)) {
         return OK;
+    }
+    if (!fits_journal(a, m)) {
+        return ERR_HOST_MEMORY;
     }
     if (copy.n != 0) {
         copy.p = heap_alloc(a->heap, copy.n);

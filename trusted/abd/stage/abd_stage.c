@@ -105,8 +105,7 @@ static void spread(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_stage *s = op->stage;
 
-    if (s->state == STAGE_DECIDED && (abd_is_quorum(a->quorum, op->vote.holders | a->self_bit) ||
-                                      abd_has_plant(a, ABD_PLANT_STAGE_APPLIES_ALONE))) {
+    if (s->state == STAGE_DECIDED && abd_stage_is_durable(a, s)) {
         abd_stage_enter(s, STAGE_APPLYING);
     }
     if (s->state == STAGE_APPLYING && op->round.alarm != ABD_ALARM_RETRY) {
@@ -321,7 +320,7 @@ static RESULT stage(struct abd *a, struct abd_op *op, struct bytes items, enum s
     if (size.writes_n > 1 &&
         (size.result_bytes + abd_stages_unapplied_bytes(a, 0)) * a->config.members_n >
             store_headroom(a->store)) {
-        return abd_stage_decline(&a->counters.declined_space);
+        return ERR_HOST_MEMORY;
     }
     TRY(abd_stage_open(a, op, &size, role == STAGE_HOME ? COMMIT_NAME_LEN + items.n : 0, out));
     s = op->stage;
@@ -573,6 +572,7 @@ void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
     if (op->round.alarm == ABD_ALARM_STUCK && op->stage->role == STAGE_HOME) {
         abd_pace_late(a, &op->round, 0);
+        abd_pace_note_stall(a, &op->round);
     }
     if (is_named(&op->name)) {
         seek_verdict(a, op, out);
@@ -587,6 +587,7 @@ void abd_stage_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct abd_stage *s = op->stage;
 
     abd_stage_check(s);
+    s->voters_n = s->voters_n == abd_set_n(a->quorum.voters) ? s->voters_n : 0;
     if (a->once.stages.are_paused && is_named(&op->name)) {
         abd_stage_keep_for_return(a, s);
         drop(a, op, ERR_INDETERMINATE, out);

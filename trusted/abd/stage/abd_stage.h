@@ -98,6 +98,7 @@ struct abd_stage {
     uint32_t holds_n;
     uint8_t partner;       /* a set; it has the results, and needs only the name */
     uint8_t needs_results; /* These members lack a base. */
+    uint8_t voters_n;      /* when it began; 0: that number has changed since (STG-20) */
     enum stage_role role;
     enum stage_state state;
     enum stage_log log;
@@ -163,6 +164,8 @@ RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items);
 void abd_stage_release(struct abd *a, struct abd_stage *s);
 /* Releases the keys, and takes the stage off the list of open ones. */
 void abd_stage_close(struct abd *a, struct abd_stage *s);
+/* STG-13, STG-20: whether every majority has this decided commit on a disk. */
+bool abd_stage_is_durable(const struct abd *a, const struct abd_stage *s);
 /* The open stage with this name, or NULL. */
 struct abd_stage *abd_stage_find(const struct abd *a, const struct write_name *name);
 

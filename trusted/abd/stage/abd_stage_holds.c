@@ -20,6 +20,7 @@ RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size 
                             .number = ++a->once.stages.opened * OPS_MAX + abd_place(a, op),
                             .staged_ns = a->now_ns,
                             .epoch = a->config.epoch,
+                            .voters_n = abd_set_n(a->quorum.voters),
                             .request = {(uint8_t *)s->holds + holds_len, request_len},
                             .bytes = bytes};
     op->stage = s;
@@ -103,6 +104,37 @@ struct abd_stage *abd_stage_find(const struct abd *a, const struct write_name *n
     return (struct abd_stage *)l;
 }
 
+/* ---- while only two voters are left (STG-20) ---- */
+
+static bool has_two_voters(const struct abd *a)
+{
+    return abd_set_n(a->quorum.voters) == 2 && !abd_has_plant(a, ABD_PLANT_STAGE_BLOCKS_SUCCESSOR);
+}
+
+/* Each of two voters is in every majority. The next voter copies from both, and its copy begins
+ * after a stage that is older than this set of voters. */
+bool abd_stage_is_durable(const struct abd *a, const struct abd_stage *s)
+{
+    CHECK(s->state == STAGE_DECIDED && (a->quorum.voters & a->self_bit) != 0);
+    CHECK(s->voters_n != 0 || s->epoch != a->config.epoch);
+    return abd_is_quorum(a->quorum, s->op->vote.holders | a->self_bit) ||
+           (has_two_voters(a) && s->voters_n == 0) ||
+           abd_has_plant(a, ABD_PLANT_STAGE_APPLIES_ALONE);
+}
+
+/* Whether a majority of the two voters and the copier is known to have applied the commit. */
+static bool allows_copy(const struct abd *a, const struct abd_stage *s, uint8_t copier)
+{
+    if (!has_two_voters(a) || s->op->stale) {
+        return false;
+    }
+    if (s->state == STAGE_FETCHING) {
+        return true; /* A majority had applied it before its name ended. */
+    }
+    return abd_stage_is_decided(s) &&
+           abd_set_n(s->op->vote.holders & (a->quorum.voters | abd_bit(copier))) >= 2;
+}
+
 /* ---- for the driver ---- */
 
 void abd_stages_forbid_until(struct abd *a, uint64_t at_ns)
@@ -134,12 +166,17 @@ uint64_t abd_stages_unapplied_bytes(const struct abd *a, uint64_t overhead)
     return sum;
 }
 
-bool abd_stages_stop_copies(const struct abd *a)
+bool abd_stages_stop_copy(const struct abd *a, uint8_t copier)
 {
-    const struct abd_stage *oldest = (struct abd_stage *)a->once.stages.oldest;
+    for (const struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
+        const struct abd_stage *s = (const struct abd_stage *)l;
 
-    return a->once.stages.has_lost_one || (oldest != NULL && oldest->epoch != a->config.epoch &&
-                                           !abd_has_plant(a, ABD_PLANT_STAGE_COPIED));
+        if (s->epoch != a->config.epoch && !allows_copy(a, s, copier) &&
+            !abd_has_plant(a, ABD_PLANT_STAGE_COPIED)) {
+            return true;
+        }
+    }
+    return a->once.stages.has_lost_one;
 }
 
 uint64_t abd_stages_latest(const struct abd *a)
