@@ -22,6 +22,7 @@ client_core_sources = files(
     'core/core_shared.c',
     'core/core_silence.c',
     'core/core_speed.c',
+    'core/core_stall.c',
     'core/core_submit.c',
     'core/core_take.c',
     'core/core_tunnels.c',

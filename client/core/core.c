@@ -75,7 +75,7 @@ RESULT core_init(const struct core_config *k, struct core **ret)
     CHECK(k->in_flight_max > 0 && k->in_flight_max <= CORE_IN_FLIGHT_MAX);
     CHECK(k->prefer <= k->nodes_n && k->value_max <= VALUE_MAX);
     c->config = *k;
-    c->watches_due_ns = c->silence.due_ns = UINT64_MAX;
+    c->watches_due_ns = c->silence.due_ns = c->stall.due_ns = UINT64_MAX;
     c->prng = (struct prng){.state = k->seed};
     c->spill = k->prefer == 0;
     first_n = k->first_n == 0 ? k->nodes_n : k->first_n;
@@ -446,6 +446,9 @@ void core_tick(struct core *c, uint64_t now_ns)
     }
     if (c->silence.is_enabled) {
         core_silence_check(c);
+    }
+    if (c->stall.due_ns <= c->now_ns) {
+        core_stall_check(c);
     }
     core_look_tick(c);
     for (;;) {

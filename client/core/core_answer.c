@@ -271,6 +271,9 @@ void core_ended(struct core *c, const struct rpc_event *e)
         if ((m.status == OK || !note_refusal(c, o, call->place, &m)) && !has_met_rival) {
             core_speed_note_call(c, o, call, m.value.n);
         }
+        if (c->is_durable && m.status == OK && !op_is_read(o) && o->naming != OP_ASKS_CLOCK) {
+            core_stall_note_write(c, o, call);
+        }
         if (o->naming == OP_UNNAMED || !core_name_takes(c, o, &m)) {
             on_answer(c, o, &m);
         }

@@ -162,6 +162,9 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     o->state = OP_CALLED;
     s->in_rpc++;
     s->called_at = c->speed.called_at = c->sent + 1;
+    if (c->is_durable) {
+        core_stall_watch(c);
+    }
     return OK;
 }
 
@@ -385,9 +388,12 @@ static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
     enum { BUSY_PAUSES = 12 }; /* about a third of a second (CLI-8) */
     const bool is_briefly_busy = o->cause == ERR_BUSY && o->attempts < BUSY_PAUSES;
     const bool is_bound = core_op_has_place(o->op) || (o->inner != NULL && o->inner->only_at != 0);
-    const uint32_t silent = is_bound ? 0 : c->silence.avoided; /* CLI-43 */
+    uint32_t silent = is_bound ? 0 : c->silence.avoided; /* CLI-43 */
     uint32_t place;
 
+    if (!is_bound && silent == 0 && o->attempts < BUSY_PAUSES) {
+        silent = core_stalled(c); /* CLI-45 */
+    }
     /* A coordinator that has only said "not yet" is still better than a slow or far one. But one
      * that has lost its vote says so for good. */
     if ((o->cause == OK || is_briefly_busy || o->cause == ERR_INTENT) &&

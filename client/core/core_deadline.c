@@ -15,6 +15,7 @@ uint64_t core_deadline(const struct core *c)
     }
     at = looks < at ? looks : at;
     at = c->silence.due_ns < at ? c->silence.due_ns : at;
+    at = c->stall.due_ns < at ? c->stall.due_ns : at;
     at = c->watches_due_ns < at ? c->watches_due_ns : at;
     return first != NULL && first->at_ns < at ? first->at_ns : at;
 }

@@ -34,6 +34,7 @@ struct session {
     bool leaving; /* it said so (CLI-7), or we (CLI-17): asked only where nobody else can be */
     struct op_list waiting;
     struct silence silence;
+    uint64_t wrote_ns; /* by core_speed_clock: when it last completed a write (CLI-45) */
 };
 
 /* Memory of a value that was handed out and is freed by core_release. */
@@ -109,6 +110,11 @@ struct core {
         uint64_t checked_ns, due_ns;
         uint64_t listens_until_ns; /* CLI-44; 0 once the timers have run again */
     } silence;
+    struct {
+        uint32_t last;     /* a set with the place that has stalled last */
+        uint64_t write_ns; /* the mean time of recent writes */
+        uint64_t due_ns;
+    } stall;
     uint64_t late_writes_at_ns; /* when core_drop_late_writes is due */
     struct part_names names[PARTS_MAX];
     uint32_t in_flight, inner_n, helps_n;
@@ -237,6 +243,20 @@ void core_silence_check(struct core *c);
 bool core_listens_after_stall(struct core *c);
 /* In core.c: the operations that wait for this session, or for its answers, go elsewhere. */
 void core_move_operations(struct core *c, struct session *s);
+
+/* core_stall.c: CLI-45, in durable mode */
+
+/* A call has begun. */
+void core_stall_watch(struct core *c);
+void core_stall_note_write(struct core *c, const struct op *o, const struct op_call *call);
+/* Call at stall.due_ns. */
+void core_stall_check(struct core *c);
+
+/* The set of places that are asked only if the others do not help. */
+static inline uint32_t core_stalled(const struct core *c)
+{
+    return c->stall.last & c->speed.outliers.ejected;
+}
 
 /* core_speed.c */
 

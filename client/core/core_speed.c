@@ -47,6 +47,10 @@ uint32_t core_speed_prefer(struct core *c, uint32_t places, uint32_t need)
         places &= ~c->silence.avoided; /* CLI-43: even an ejected replica is better. */
     }
     outliers_advance(&c->speed.outliers, c->speed.peers, c->now_ns);
+    c->stall.last = core_stalled(c);
+    if (c->stall.last != 0 && (uint32_t)__builtin_popcount(places & ~c->stall.last) >= need) {
+        places &= ~c->stall.last; /* CLI-45: one that was ejected earlier may be fast again. */
+    }
     return outliers_prefer(&c->speed.outliers, c->speed.peers, places, need);
 }
 

@@ -23,6 +23,7 @@ static bool tries_all;
 struct story {
     unsigned node;
     uint64_t flush_ns, frozen_ns; /* of that node; frozen of every 500 ms */
+    bool moves;                   /* Every two seconds another node is slow, for one and a half. */
     uint64_t replica_plant;
     unsigned client_plant;
 };
@@ -91,11 +92,28 @@ static void load_for(struct disk_world *x, struct client *clients, uint64_t ns)
     }
 }
 
+static uint64_t healthy_flush_ns(const struct story *s)
+{
+    return s->moves ? 5 * MS : MS;
+}
+
+static void move_stall(struct disk_world *x, struct client *clients, const struct story *s)
+{
+    for (unsigned turn = 0; turn < SECONDS / 2; turn++) {
+        struct test_disk *d = &x->disks[(s->node + turn) % CLUSTER_NODES];
+
+        d->flush_ns = s->flush_ns;
+        load_for(x, clients, 1500 * MS);
+        d->flush_ns = healthy_flush_ns(s);
+        load_for(x, clients, 500 * MS);
+    }
+}
+
 /* The disk turns slow under a running load. */
 static void measure(const struct story *s, uint64_t ret[static LOADS])
 {
-    struct disk_world *x =
-        disk_world_open((const uint64_t[]){1 << 30, 1 << 30, 1 << 30}, MS, s->replica_plant);
+    struct disk_world *x = disk_world_open((const uint64_t[]){1 << 30, 1 << 30, 1 << 30},
+                                           healthy_flush_ns(s), s->replica_plant);
     struct client clients[CLIENTS] = {0};
 
     x->hop_ns = 250 * US;
@@ -111,7 +129,11 @@ static void measure(const struct story *s, uint64_t ret[static LOADS])
     for (unsigned i = 0; i < CLIENTS; i++) {
         ret[i % LOADS] -= clients[i].done_n;
     }
-    load_for(x, clients, 1000 * MS * SECONDS);
+    if (s->moves) {
+        move_stall(x, clients, s);
+    } else {
+        load_for(x, clients, 1000 * MS * SECONDS);
+    }
     for (unsigned i = 0; i < CLIENTS; i++) {
         ret[i % LOADS] += clients[i].done_n;
     }
@@ -175,11 +197,35 @@ static void test_clients_and_replicas_must_both_leave_it(void **state)
                                             .replica_plant = ABD_PLANT_KEEPS_SLOW}) < 80);
 }
 
+static uint64_t count_commits(uint64_t flush_ns, uint64_t replica_plant, unsigned client_plant)
+{
+    const struct story s = {.flush_ns = flush_ns,
+                            .moves = true,
+                            .replica_plant = replica_plant,
+                            .client_plant = client_plant};
+    uint64_t done[LOADS];
+
+    measure(&s, done);
+    return done[TRANSACTIONS];
+}
+
+/* SPC-9, CLI-45: the node that was slow before is still ejected when the next one stalls. */
+static void test_a_stall_that_moves_is_followed(void **state)
+{
+    const uint64_t enough = count_commits(5 * MS, 0, 0) * 3 / 4;
+
+    (void)state;
+    assert_in_range(count_commits(400 * MS, 0, 0), enough, UINT32_MAX);
+    assert_in_range(count_commits(400 * MS, ABD_PLANT_KEEPS_STALLED_PARTNER, 0), 0, enough);
+    assert_in_range(count_commits(400 * MS, 0, CORE_PLANT_WAITS_FOR_DISK), 0, enough);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_one_slow_disk_costs_at_most_a_fifth),
         cmocka_unit_test(test_clients_and_replicas_must_both_leave_it),
+        cmocka_unit_test(test_a_stall_that_moves_is_followed),
     };
 
     tries_all = argc == 2 && strcmp(argv[1], "all") == 0;
