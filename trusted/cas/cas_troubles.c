@@ -250,6 +250,7 @@ void cas_troubles_estimate(struct cas *c, uint32_t place, struct ledger_member *
 {
     const struct cas_progress *p = &of_member(c, place)->progress;
 
+    to->lacks_space = of_member(c, place)->usage.waits_for != NULL;
     to->is_advancing = is_advancing(c, p);
     to->left_ms = 1000 * seconds_left(c, p);
 }
@@ -277,6 +278,18 @@ void cas_troubles_answer(struct cas *c, json_t *to)
     describe_progress(c, to);
 }
 
+/* A full disk refuses a write with the same error as full host memory (SPC-5). */
+static const char *copy_obstacle(const struct cas_usage *u)
+{
+    if (u->waits_for == NULL) {
+        return "";
+    }
+    if (u->disk != NULL && strcmp(u->disk, "full") == 0) {
+        return " and waits for disk space";
+    }
+    return " and waits for memory";
+}
+
 /* Returns false if the member neither loads nor copies. */
 static bool explain_work(struct cas *c, const struct reach *r, uint32_t place, struct explain *ret)
 {
@@ -290,7 +303,7 @@ static bool explain_work(struct cas *c, const struct reach *r, uint32_t place, s
         explain(ret, "has compared %d %% of its keys", copied);
     } else {
         explain(ret, "has copied %d %% of %u slots%s", copied, joining,
-                of_member(c, place)->usage.waits_for != NULL ? " and waits for memory" : "");
+                copy_obstacle(&of_member(c, place)->usage));
     }
     return loaded >= 0 || copied >= 0;
 }

@@ -75,11 +75,13 @@ enum ledger_plant {
     LEDGER_PLANT_LATE_LOADS,
     LEDGER_PLANT_LATE_ERASED,
     LEDGER_PLANT_CUT_UNTOLD,
+    LEDGER_PLANT_WAITS_FOR_FULL,
 };
 
 /* A member that has joined, as the keeper sees it. */
 struct ledger_member {
     uint32_t incarnation;
+    bool lacks_space;    /* its copy waits for disk space or memory */
     bool is_ready;       /* it reports, and can be copied from */
     bool is_quiet;       /* it has not been heard for some time */
     bool is_unreachable; /* quiet, and the members that report miss it too */

@@ -11,6 +11,7 @@ struct step {
     struct ledger_disk *disk[CLUSTER_MAX]; /* NULL: it has none */
     uint32_t alive;                        /* not lost */
     uint32_t usable, closed, ready, busy, unreachable;
+    uint32_t stuck; /* These cannot finish their copies (SPC-10). */
     struct ledger_events events;
 };
 
@@ -71,6 +72,9 @@ static void survey(struct step *s)
         s->usable |= d != NULL && !d->is_refused ? bit : 0;
         s->closed |= is_closed ? bit : 0;
         s->ready |= m != NULL && m->is_ready && (!is_closed || d->is_loaded) ? bit & s->alive : 0;
+        if (m != NULL && m->lacks_space && !planted(s->l->plants, LEDGER_PLANT_WAITS_FOR_FULL)) {
+            s->stuck |= bit;
+        }
         s->busy |= m != NULL && !m->is_quiet ? bit : 0;
         s->unreachable |= m != NULL && m->is_unreachable ? bit : 0;
     }
@@ -181,7 +185,7 @@ static bool advance_return(struct step *s)
     }
     /* Sources only become fewer while they suffice, so a member that keeps failing cannot make the
      * others start over for ever. */
-    if (register_has_majorities(s->r, s->ready & sources)) {
+    if (register_has_majorities(s->r, s->ready & sources & ~s->stuck)) {
         present &= sources;
         wanted = sources & s->alive;
     }
@@ -217,7 +221,7 @@ static bool name_heirs(struct step *s)
     uint32_t heirs;
 
     /* A new heir makes the sources start over, so none is named while they are heard. */
-    if (register_has_majorities(s->r, s->busy & state->sources)) {
+    if (register_has_majorities(s->r, s->busy & state->sources & ~s->stuck)) {
         return false;
     }
     heirs = register_return(s->r, s->usable,
