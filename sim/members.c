@@ -88,6 +88,9 @@ void members_restart(struct run *r, uint8_t host)
     struct replicas *c = replicas_of(r);
     uint8_t process = c->runs[host];
 
+    if (disks_take_restart(r)) {
+        return;
+    }
     if (r->swarm.durable && process != NOBODY && !is_worn(c, process) &&
         prng_chance(&r->faults, 3, r->swarm.restarts_alone ? 24 : 4)) {
         power_cut(r, host);

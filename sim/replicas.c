@@ -109,7 +109,7 @@ void replicas_pump(struct run *r, uint8_t end)
     greed_serve(r, end);
     if (e->core != NULL) {
         while (core_take(e->core, &done)) {
-            disks_check_outcome(r, done.op, done.status);
+            disks_check_outcome(r, (size_t)done.user, done.status);
             history_note_tag(&r->history, done.user, done.tag);
             run_answer(r, (size_t)done.user, done.status, done.value);
         }

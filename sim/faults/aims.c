@@ -515,6 +515,9 @@ const struct aim aims[] = {
     {"commit-splits", "the group is split while commits are staged", true, aim_commit_splits},
     {"commit-timers", "staged commits read and set times to live", true, aim_commit_timers},
     {"commit-snapshots", "snapshots begin while commits are staged", true, aim_commit_snapshots},
+    {"slow-disks", "one disk after another stalls, and no command may fail", true, aim_slow_disks},
+    {"full-disk", "members are replaced while one disk stays full", true, aim_full_disk},
+    {"busy-disks", "clients share a counter while each flush takes 10 ms", true, aim_busy_disks},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -43,6 +43,9 @@ void aim_near_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_forwarding(struct swarm *s, struct prng *p, enum level level);
 void aim_machines(struct swarm *s, struct prng *p, enum level level);
 void aim_subscribers(struct swarm *s, struct prng *p, enum level level);
+void aim_slow_disks(struct swarm *s, struct prng *p, enum level level);
+void aim_full_disk(struct swarm *s, struct prng *p, enum level level);
+void aim_busy_disks(struct swarm *s, struct prng *p, enum level level);
 void aim_revocations(struct swarm *s, struct prng *p, enum level level);
 
 void aim_answers(struct swarm *s, struct prng *p, enum level level);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The aims whose load is that of redis/load.h. */
 #include "sim/faults/aims_internal.h"
+#include "sim/faults/disks.h"
 #include "sim/pick.h"
 #include "sim/redis/request.h"
 
@@ -264,4 +265,63 @@ void aim_subscribers(struct swarm *s, struct prng *p, enum level level)
     s->redis.pipelines_n = 0;
     s->redis.shares_database = false;
     s->redis.has_subscribers = true;
+}
+
+/* Three durable nodes, whose disks are the only fault. Clients have a gateway's default timeout. */
+static void draw_disks(struct swarm *s, struct prng *p, enum disk_faults faults)
+{
+    enum { TIMEOUT_MS = 900 };
+    const uint32_t ops_n = s->ops_n;
+    struct redis_swarm *d = &s->redis;
+
+    draw_calm_cluster(s, p);
+    s->groups_n = 1;
+    s->durable = s->dynamic = s->looks = s->all_named = true;
+    s->bad_disks = (uint8_t)faults;
+    s->hedge_ns = 1 * ms;
+    s->collect_ns = PICK(p, 0, 1000 * ms);
+    s->think_ns = 200 * ms;
+    draw_clients(s, p);
+    forbid_failures(s);
+    s->timeout_ms_min = s->timeout_ms_max = TIMEOUT_MS;
+    s->clients_n = s->keys_n = 2;
+    s->ops_n = ops_n;
+    s->rmw_chance = 500;
+    d->think_ns = 4 * s->think_ns;
+    d->keys_n = MODEL_KEYS;
+    d->page_bytes = d->probe_chance = d->second_database_chance = 0;
+    d->sweep_ms = 1000;
+    d->favored = 0;
+    d->avoided = FORM_SCANS | FORM_BY_KEY | FORM_SLOW | FORM_TOO_BIG;
+    d->writes_often = true;
+}
+
+void aim_slow_disks(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    draw_disks(s, p, DISKS_ONE_SLOW);
+}
+
+void aim_full_disk(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    draw_disks(s, p, DISKS_ONE_FULL);
+    s->hosts_n = 4;
+    s->restart = (uint32_t)PICK(p, 0, 0, 1);
+    s->fault_ns = 6000 * ms;
+}
+
+/* Clients increment one counter without a pause, through different coordinators. */
+void aim_busy_disks(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    draw_disks(s, p, DISKS_RENTED);
+    s->redis = (struct redis_swarm){0};
+    s->clients_n = 8;
+    s->keys_n = 1;
+    s->flavours[0] = HISTORY_COUNTER;
+    s->get_chance = 0;
+    s->rmw_chance = 1000;
+    s->scattered = true;
+    s->think_ns = 1 * ms;
 }

@@ -6,6 +6,7 @@
 #include "sim/pick.h"
 #include "sim/replicas.h"
 #include "trusted/replica/replica_space.h"
+#include "trusted/store/store_holds.h"
 
 enum { UNIT = 32 * JOURNAL_SECTOR };
 
@@ -16,7 +17,7 @@ void aim_disks(struct swarm *s, struct prng *p, enum level level)
     (void)level;
     aims_crowd(s, p);
     s->durable = s->dynamic = true;
-    s->bad_disks = 1;
+    s->bad_disks = DISKS_ANY;
     s->scattered = prng_chance(p, 1, 2);
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
     s->restart = (uint32_t)PICK(p, 0, 2);
@@ -33,7 +34,7 @@ static uint64_t reserve(void *disk, unsigned file, uint64_t size)
     const struct bad_disk *d = disk;
 
     (void)file;
-    return d->file_max == 0 ? size : d->file_max;
+    return d->file_max == 0 ? size - d->shortfall : d->file_max;
 }
 
 static const struct power_file *files_of(const struct run *r, uint8_t host)
@@ -49,7 +50,7 @@ static uint64_t longer_file(const struct run *r, uint8_t host)
 }
 
 /* A disk that fills leaves from two and a half to five units, and stays so until it is emptied. */
-static void change(struct run *r, struct bad_disks *all)
+static void change_any(struct run *r, struct bad_disks *all)
 {
     const bool is_all = prng_chance(&r->faults, 1, 2);
 
@@ -68,6 +69,194 @@ static void change(struct run *r, struct bad_disks *all)
     all->change_at_ns = r->world.now_ns + prng_below(&r->faults, 1000 * ms);
 }
 
+/* ---- one bad disk ---- */
+
+static void enter(struct run *r, struct bad_disks *all, enum disk_phase phase, uint64_t for_ns)
+{
+    all->phase = phase;
+    all->phase_began_ns = r->world.now_ns;
+    all->change_at_ns = r->world.now_ns + for_ns;
+    trace_event(&r->trace, r->world.now_ns, "disk phase", phase, all->bad_host,
+                all->of[all->bad_host].flush_ns);
+}
+
+static void set_all_flushes(struct bad_disks *all, uint64_t flush_ns)
+{
+    for (uint8_t host = 0; host < NODES_MAX; host++) {
+        all->of[host].flush_ns = flush_ns;
+    }
+}
+
+static uint8_t draw_voter(struct run *r)
+{
+    uint8_t host = (uint8_t)prng_below(&r->faults, r->swarm.hosts_n);
+
+    for (uint8_t i = 0; i < r->swarm.hosts_n && !members_serve(r, host, 0); i++) {
+        host = (uint8_t)((host + 1) % r->swarm.hosts_n);
+    }
+    return host;
+}
+
+/* The next disk becomes slow only after the last slow flush has ended. */
+static void move_stall(struct run *r, struct bad_disks *all)
+{
+    const uint64_t last_flush_ns = all->of[all->bad_host].flush_ns;
+
+    set_all_flushes(all, PICK(&r->faults, 0, 1 * ms, 2 * ms));
+    if (all->phase == DISK_PHASE_BAD) {
+        enter(r, all, DISK_PHASE_HEALTHY, last_flush_ns + PICK(&r->faults, 500, 1500) * ms);
+        return;
+    }
+    all->bad_host = draw_voter(r);
+    all->of[all->bad_host].flush_ns = PICK(&r->faults, 100, 400, 400, 400, 3000) * ms;
+    enter(r, all, DISK_PHASE_BAD, PICK(&r->faults, 500, 2000) * ms);
+}
+
+/* The margin is half a unit, with which a shard stores only deletions, or two units (SPC-5). */
+static void fill_one(struct run *r, struct bad_disks *all)
+{
+    set_all_flushes(all, PICK(&r->faults, 0, 1 * ms, 2 * ms));
+    all->bad_host = draw_voter(r);
+    all->of[all->bad_host].shortfall = PICK(&r->faults, 7, 7, 7, 4) * UNIT / 2;
+    enter(r, all, DISK_PHASE_BAD, PICK(&r->faults, 100, 1500) * ms);
+}
+
+static bool replace_full_node(struct run *r, const struct bad_disks *all)
+{
+    struct explain why;
+
+    for (uint8_t host = 0; host < r->swarm.hosts_n; host++) {
+        const struct register_wish wish = registrar_wish(host);
+
+        if (register_wish_replace(&replicas_of(r)->keeper.reg, registrar_node(all->bad_host), &wish,
+                                  &why) == OK) {
+            registrar_progress(r);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* This waits until `process` holds keys, because random times would miss most stages. */
+static void lose_member(struct run *r, struct bad_disks *all, uint8_t process)
+{
+    const struct replicas *c = replicas_of(r);
+    const struct store *store = r->ops->store(r, c->ends[process].host, 0);
+    const uint8_t victim = c->runs[draw_voter(r)];
+
+    if (store == NULL || !store_has_holds(store) || victim == process ||
+        !members_has_room_for_ghost(c, victim)) {
+        return;
+    }
+    if (prng_chance(&r->faults, 1, 6) && replace_full_node(r, all)) {
+        enter(r, all, DISK_PHASE_REPLACING, 0);
+        return;
+    }
+    if (c->ends[victim].host != all->bad_host) {
+        all->excused_until_ns = UINT64_MAX;
+    }
+    members_end(r, victim, prng_chance(&r->faults, 1, 2));
+    enter(r, all, DISK_PHASE_RECOVERING, 0);
+}
+
+bool disks_take_restart(struct run *r)
+{
+    struct replicas *c = replicas_of(r);
+    struct bad_disks *all = &c->bad_disks;
+
+    if (r->swarm.bad_disks != DISKS_ONE_FULL) {
+        return false;
+    }
+    if (all->phase == DISK_PHASE_BAD && members_want(r) == NULL &&
+        members_has_room_for_ghost(c, c->runs[all->bad_host])) {
+        all->excused_until_ns = UINT64_MAX;
+        enter(r, all, DISK_PHASE_RECOVERING, 0);
+        power_cut(r, all->bad_host);
+    }
+    return true;
+}
+
+static unsigned healthy_voters(struct run *r, const struct bad_disks *all)
+{
+    unsigned n = 0;
+
+    for (uint8_t host = 0; host < r->swarm.hosts_n; host++) {
+        n += host != all->bad_host && members_serve(r, host, 0);
+    }
+    return n;
+}
+
+static void await_members(struct run *r, struct bad_disks *all)
+{
+    const bool is_full_one_voter = members_serve(r, all->bad_host, 0);
+
+    if (healthy_voters(r, all) < 2 || (all->phase == DISK_PHASE_REPLACING && is_full_one_voter)) {
+        if (r->world.now_ns > all->phase_began_ns + 30000 * ms) {
+            run_fault(r, VERDICT_NOT_LIVE, "no member is replaced while host %u has a full disk",
+                      all->bad_host);
+        }
+        all->change_at_ns = r->world.now_ns + 20 * ms;
+        return;
+    }
+    if (all->excused_until_ns == UINT64_MAX) { /* Clients have yet to learn of the new member. */
+        all->excused_until_ns = r->world.now_ns + 1000 * ms;
+    }
+    if (is_full_one_voter) {
+        enter(r, all, DISK_PHASE_BAD, 2500 * ms);
+    } else {
+        all->of[all->bad_host].shortfall = 0;
+        enter(r, all, DISK_PHASE_HEALTHY, 2000 * ms);
+    }
+}
+
+static bool awaits_members(const struct bad_disks *all)
+{
+    return all->phase == DISK_PHASE_RECOVERING || all->phase == DISK_PHASE_REPLACING;
+}
+
+/* SPC-8: once they know of the full disk, the two healthy nodes stage commits with each other. */
+static void check_partners(struct run *r, struct bad_disks *all, const struct end *e)
+{
+    struct replica_report report;
+
+    replica_report(e->replica, &report);
+    if (all->phase == DISK_PHASE_BAD && r->world.now_ns > all->phase_began_ns + 1000 * ms &&
+        e->host != all->bad_host && report.abd.declined_space > all->of[e->host].declined) {
+        run_fault(r, VERDICT_NOT_LIVE, "host %u has chosen a partner with a full disk", e->host);
+    }
+    all->of[e->host].declined = report.abd.declined_space;
+}
+
+/* ---- every run with bad disks ---- */
+
+static void change(struct run *r, struct bad_disks *all, uint8_t process)
+{
+    switch ((enum disk_faults)r->swarm.bad_disks) {
+    case DISKS_PERFECT:
+        break;
+    case DISKS_ANY:
+        change_any(r, all);
+        break;
+    case DISKS_RENTED:
+        set_all_flushes(all, 10 * ms);
+        break;
+    case DISKS_ONE_SLOW:
+        move_stall(r, all);
+        break;
+    case DISKS_ONE_FULL:
+        if (awaits_members(all)) {
+            await_members(r, all);
+        } else if (members_want(r) != NULL) {
+            all->change_at_ns = r->world.now_ns + 1000 * ms;
+        } else if (all->phase == DISK_PHASE_HEALTHY) {
+            fill_one(r, all);
+        } else {
+            lose_member(r, all, process);
+        }
+        break;
+    }
+}
+
 void disks_watch(struct run *r, uint8_t process)
 {
     struct replicas *c = replicas_of(r);
@@ -77,8 +266,8 @@ void disks_watch(struct run *r, uint8_t process)
     if (!r->swarm.bad_disks) {
         return;
     }
-    if (r->healed) {
-        d->file_max = d->flush_ns = 0;
+    if (r->healed && !awaits_members(&c->bad_disks)) {
+        d->shortfall = d->file_max = d->flush_ns = 0;
         return;
     }
     r->all_here_ns = r->world.now_ns + 3000 * ms; /* until no member counts as full (SPC-4) */
@@ -86,7 +275,10 @@ void disks_watch(struct run *r, uint8_t process)
         run_fault(r, VERDICT_WRONG, "the journal of host %u has outgrown its disk", e->host);
     }
     if (r->world.now_ns >= c->bad_disks.change_at_ns) {
-        change(r, &c->bad_disks);
+        change(r, &c->bad_disks, process);
+    }
+    if (r->swarm.bad_disks == DISKS_ONE_FULL) {
+        check_partners(r, &c->bad_disks, e);
     }
     if (d->boot != e->boot) {
         d->boot = e->boot;
@@ -95,9 +287,40 @@ void disks_watch(struct run *r, uint8_t process)
     }
 }
 
-void disks_check_outcome(struct run *r, enum client_op op, enum err status)
+bool disks_stop_copy(const struct run *r, uint32_t incarnation)
 {
-    if (r->swarm.bad_disks && op == CLIENT_DELETE && status == ERR_HOST_MEMORY) {
+    const uint8_t process = process_find(replicas_of(r), incarnation);
+    struct replica_report report;
+
+    if (r->swarm.bad_disks == DISKS_PERFECT || process == NOBODY) {
+        return false;
+    }
+    shards_report(&replicas_of(r)->ends[process], &report);
+    return report.copy_err == ERR_HOST_MEMORY;
+}
+
+bool disks_excuse_failure(const struct run *r, uint64_t began_ns)
+{
+    return began_ns < replicas_of(r)->bad_disks.excused_until_ns;
+}
+
+void disks_check_outcome(struct run *r, size_t op, enum err status)
+{
+    const struct history_op *o;
+
+    if (r->swarm.bad_disks == DISKS_PERFECT) {
+        return;
+    }
+    o = &r->history.ops[op];
+    if (o->op == CLIENT_DELETE && status == ERR_HOST_MEMORY) {
         run_fault(r, VERDICT_WRONG, "a delete was refused for lack of disk space");
+    }
+    if (r->swarm.bad_disks != DISKS_ANY && !disks_excuse_failure(r, o->call_at_ns) &&
+        status != OK && status != ERR_NOT_FOUND && status != ERR_MISMATCH) {
+        run_fault(r, VERDICT_NOT_LIVE, "operation #%zu ended %s while two nodes were healthy",
+                  op + 1, err_name(status));
+    }
+    if (r->swarm.bad_disks == DISKS_ONE_SLOW && r->world.now_ns > o->call_at_ns + 550 * ms) {
+        run_fault(r, VERDICT_NOT_LIVE, "operation #%zu has waited for a slow disk", op + 1);
     }
 }

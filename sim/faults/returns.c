@@ -85,6 +85,7 @@ static void take_view(const struct run *r, struct ledger_view *ret)
 
         ret->member[ret->members_n++] =
             (struct ledger_member){.incarnation = h->incarnation,
+                                   .lacks_space = disks_stop_copy(r, h->incarnation),
                                    .is_ready = is_heard,
                                    .is_quiet = !is_heard && !is_starting};
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* One connection of a simulated Redis client: it sends pipelines, and records their replies. */
+#include "sim/faults/disks.h"
 #include "sim/redis/internal.h"
 #include "sim/redis/resp.h"
 #include "sim/redis/script.h"
@@ -143,6 +144,7 @@ static void conclude(struct redis_load *l, struct redis_connection *c, struct by
                   resp_describe(reply, SIZE_MAX, line));
     }
     if (l->swarm->is_calm && q->sent_ns >= l->cut_until_ns[c->gateway] &&
+        !disks_excuse_failure(l->run, q->sent_ns) &&
         (q->outcome == OUTCOME_FAILED || q->outcome == OUTCOME_UNKNOWN)) {
         run_fault(l->run, VERDICT_NOT_LIVE, "R%zu failed on a healthy machine: %.*s", c->next,
                   REPORTED_REPLY_MAX, resp_describe(reply, SIZE_MAX, line));

@@ -258,6 +258,8 @@ foreach aimed : [
     ['commit-splits', '20', []],
     ['commit-timers', '10', []],
     ['commit-snapshots', '10', []],
+    ['slow-disks', '6', []],
+    ['full-disk', '5', []],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aimed[0], '--seeds', aimed[1], '--twice', '15'])
@@ -266,6 +268,15 @@ foreach aimed : [
             args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', 'txn-' + plant,
                 '--seeds', '5000'])
     endforeach
+endforeach
+foreach aimed : [
+    ['full-disk', 'stage-blocks-successor'],
+    ['full-disk', 'keeps-full-partner'],
+    ['full-disk', 'return-waits-for-full'],
+    ['slow-disks', 'waits-for-disk'],
+]
+    test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
+        args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1], '--seeds', '300'])
 endforeach
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
 # tests/replica/test_replica_flushes.c finds stage-votes-unflushed and stage-plain-unnoted.
