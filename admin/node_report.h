@@ -28,8 +28,9 @@ struct node_report {
         host_limit, ops;
     uint64_t tombstones;                            /* deleted keys that it still knows */
     uint64_t certificate_issued, certificate_until; /* Unix time */
-    uint64_t keys_lost;              /* that it held in pages which its host destroyed (STORE-18) */
-    uint64_t evicted, overdue;       /* keys that it has had evicted; that have expired and wait */
+    uint64_t keys_lost;        /* that it held in pages which its host destroyed (STORE-18) */
+    uint64_t evicted, overdue; /* keys that it has had evicted; that have expired and wait */
+    uint64_t oldest_stage_ms;
     uint64_t gateway_clock_error_ms; /* the worst that a connected gateway has reported */
     uint64_t divergences;            /* keys that were met with other values under equal tags */
     char diverged_from[64];          /* nodes, with commas between */

@@ -15,7 +15,7 @@
 
 #include <stdarg.h>
 
-enum { OVERDUE_MANY = 100000, MEMORY_FULL_PERCENT = 95 };
+enum { OVERDUE_MANY = 100000, MEMORY_FULL_PERCENT = 95, STUCK_STAGE_MS = 5000 };
 
 static const char critical[] = "critical", warning[] = "warning", notice[] = "notice";
 
@@ -114,6 +114,7 @@ NODE_TEST(is_short_of_memory,
 NODE_TEST(cannot_copy, (says(n, "copy_waits_for", "ENCLAVE_MEMORY") ||
                         says(n, "copy_waits_for", "HOST_MEMORY")) &&
                            !has_full_disk(v, n) && !lacks_groups(v, n))
+NODE_TEST(has_stuck_stage, n->report->oldest_stage_ms >= STUCK_STAGE_MS)
 NODE_TEST(keeps_tombstones,
           node_report_is_held_up(n->report) && n->report->members_up < n->report->members)
 NODE_TEST(is_behind_expiry,
@@ -156,6 +157,9 @@ static const struct {
     {"SLOW DISK", warning, has_slow_disk,
      "writes and flushes stall, and faster nodes are preferred; look for other load on the disk, "
      "or replace it."},
+    {"OPEN COMMIT", warning, has_stuck_stage,
+     "a staged commit has waited over 5 s for a majority to store it, and may block its keys and "
+     "new members; look for nodes that are down, or lack disk space or memory."},
     {"NOT REPLACED YET", warning, cannot_copy,
      "the rebuild waits for memory; delete keys, and it resumes automatically."},
     {"DELETED KEYS", warning, keeps_tombstones,

@@ -144,6 +144,13 @@ groups:
         annotations:
           summary: The disk of node {{ $labels.node }} stalls in writes and flushes.
 
+      - alert: AvocadoOpenCommit
+        expr: avocado_abd_oldest_stage_ms > 5000
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A commit at node {{ $labels.node }} waits for a majority to store it.
+
       - alert: AvocadoCopyStalled
         expr: >-
           avocado_node_copying == 1 and rate(avocado_node_copied_keys_total[5m]) == 0

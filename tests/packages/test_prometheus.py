@@ -40,6 +40,7 @@ TROUBLES = {
     "MemoryShort": {"avocado_store_host_used": "81", "avocado_store_host_limit": "100"},
     "DiskFilling": {"avocado_disk_left_bytes": "19", "avocado_disk_size_bytes": "100"},
     "DiskFull": {"avocado_disk_full": "1"},
+    "OpenCommit": {"avocado_abd_oldest_stage_ms": "6000"},
     "DiskSlow": {"avocado_disk_slow": "1"},
     "CopyStalled": {"avocado_node_copying": "1", "avocado_node_copied_keys_total": "5"},
     "OperationsFail": {f"avocado_abd_{how}_total": "0+9" for how in ("unavailable", "indeterminate", "busy")},

@@ -8,7 +8,9 @@ import random
 import socket
 import struct
 import tempfile
+import threading
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager
 from pathlib import Path
 
 from cluster import OK, UNAVAILABLE, Case, Cluster, kill_all, preload, run, total
@@ -53,6 +55,63 @@ class Disks(Case):
 
         self.expect(c.avocado("import", "-", stdin=records(0, 3000)), UNAVAILABLE, "disks are full")
         return self.eventually("it stays full", full_majority, 60)
+
+    @contextmanager
+    def commits(self, c):
+        """Four clients commit to keys of their own meanwhile. Yields the list of their replies."""
+        def write(number):
+            with Connection(socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())))) as r:
+                while not stop.is_set():
+                    replies.append(r("MSET", f"a{number}", "v" * 2000, f"b{number}", "v"))
+
+        replies, stop = [], threading.Event()
+        with ThreadPoolExecutor(4) as pool:
+            clients = [pool.submit(write, number) for number in range(4)]
+            try:
+                yield replies
+            finally:
+                stop.set()
+            for client in clients:
+                client.result()
+
+    def more_succeed(self, replies, n=40):
+        before = replies.count("OK")
+        self.eventually("commits succeed", lambda: replies.count("OK") >= before + n, 60)
+
+    def test_nodes_commit_and_restart_beside_a_full_disk(self):
+        def declined():
+            return sum(total(c.shards(node), "declined_space") for node in (1, 2))
+
+        self.set_disks(3, size=16 * MIB)
+        with Cluster("--durable", "--redis", "any", env=self.env, restart=True) as c:
+            self.expect(c.avocado("import", "-", stdin=records(0, 800)), OK)
+            self.status_says(c, "DISK FULL (node 3)")
+            self.set_disks(1, 2, flush_us=10000)
+            with self.commits(c) as replies:
+                before = declined()
+                self.more_succeed(replies, 100)
+                self.assertLess(declined() - before, 10, "the full node is no partner")
+                for node in (1, 2):
+                    former = c.pid(node)
+                    c.kill(node)
+                    self.eventually("it votes again", lambda node=node, former=former: (
+                        c.pid(node) != former and c.whole()), 120)
+                    self.more_succeed(replies)
+
+    def test_commits_pass_one_stalled_disk_and_status_names_those_that_two_stop(self):
+        with Cluster("--durable", "--redis", "any", env=self.env) as c:
+            self.set_disks(1, 2, 3, flush_us=5000)
+            with self.commits(c) as replies:
+                for node in (1, 2, 3):
+                    self.more_succeed(replies)
+                    self.set_disks(node, flush_us=600_000_000)
+                    self.more_succeed(replies)
+                    self.set_disks(node, flush_us=5000)
+                self.set_disks(1, 2, flush_us=600_000_000)
+                self.status_says(c, "OPEN COMMIT (node")
+                self.assertRegex(c.avocado("status", "--metrics").stdout, rb"avocado_abd_oldest_stage_ms{.*} \d{4}")
+                self.set_disks(1, 2, flush_us=5000)
+                self.status_says(c, "OPEN COMMIT", says=False)
 
     def test_full_disks_refuse_writers_until_keys_are_deleted(self):
         self.set_disks(1, 2, 3, size=48 * MIB)
@@ -161,6 +220,12 @@ class Disks(Case):
                             f.write(bytes(piece))
                 os.fsync(f.fileno())
 
+        def is_refused_and_named():
+            """The nodes share the disk. Two seconds after a burst they release what they had reserved
+            for it, and a node that was full can then have space again."""
+            self.expect(c.avocado("import", "-", stdin=records(300, 1000)), UNAVAILABLE, "disks are full")
+            return b"DISK FULL (node" in run("avocado", "status", "--dir", c.dir).stdout
+
         disk = Disk(self.base / "mnt", megabytes=160)
         self.addCleanup(disk.close)
         if not disk.is_real:
@@ -176,7 +241,6 @@ class Disks(Case):
             self.expect(run("avocado", "doctor", "--dir", c.dir), OK, "the disk is full")
             self.expect(c.up("--timeout", 55), OK)
             self.expect(c.avocado("get", "k00299"), OK, "vvvv")
-            self.expect(c.avocado("import", "-", stdin=records(300, 1000)), UNAVAILABLE, "disks are full")
-            self.status_says(c, "DISK FULL (node")
+            self.eventually("status names a full node", is_refused_and_named, 120)
             self.expect(c.avocado("del", "--prefix", "k", "--yes"), OK)
             self.eventually("writes resume", lambda: c.avocado("put", "k", "v").returncode == OK)
