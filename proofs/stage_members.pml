@@ -86,7 +86,7 @@ c_code {
 /* STG-20 */
 #define ALLOWS_COPY(r) \
     (stage[r] >= DECIDED && (COUNT(voters) == 2 || plant == PLANT_APPLIED_COPIED) && \
-     COUNT(applied & (voters | 1 << copier)) >= 2)
+     (stage[r] == APPLIED || COUNT(applied & (voters | 1 << copier)) >= 2))
 /* What is left then is a completed write, or nothing. */
 #define IS_OVER (is_begun && OPEN == 0 && !is_stage_sent && (!is_seen || IS_MAJORITY(applied)))
 #define MAY_STAGE(r) \

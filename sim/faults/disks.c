@@ -112,12 +112,21 @@ static void move_stall(struct run *r, struct bad_disks *all)
     enter(r, all, DISK_PHASE_BAD, PICK(&r->faults, 500, 2000) * ms);
 }
 
+/* In these runs the host's memory is full instead. Such a coordinator refuses writes (ABD-10), so
+ * only the changes of members are judged. */
+static bool is_about_memory(const struct run *r)
+{
+    return r->swarm.bad_disks == DISKS_ONE_FULL && r->seed % 5 == 0;
+}
+
 /* The margin is half a unit, with which a shard stores only deletions, or two units (SPC-5). */
 static void fill_one(struct run *r, struct bad_disks *all)
 {
     set_all_flushes(all, PICK(&r->faults, 0, 1 * ms, 2 * ms));
     all->bad_host = draw_voter(r);
-    all->of[all->bad_host].shortfall = PICK(&r->faults, 7, 7, 7, 4) * UNIT / 2;
+    if (!is_about_memory(r)) {
+        all->of[all->bad_host].shortfall = PICK(&r->faults, 7, 7, 7, 4) * UNIT / 2;
+    }
     enter(r, all, DISK_PHASE_BAD, PICK(&r->faults, 100, 1500) * ms);
 }
 
@@ -192,7 +201,7 @@ static void await_members(struct run *r, struct bad_disks *all)
 
     if (healthy_voters(r, all) < 2 || (all->phase == DISK_PHASE_REPLACING && is_full_one_voter)) {
         if (r->world.now_ns > all->phase_began_ns + 30000 * ms) {
-            run_fault(r, VERDICT_NOT_LIVE, "no member is replaced while host %u has a full disk",
+            run_fault(r, VERDICT_NOT_LIVE, "no member is replaced while host %u is full",
                       all->bad_host);
         }
         all->change_at_ns = r->world.now_ns + 20 * ms;
@@ -212,6 +221,14 @@ static void await_members(struct run *r, struct bad_disks *all)
 static bool awaits_members(const struct bad_disks *all)
 {
     return all->phase == DISK_PHASE_RECOVERING || all->phase == DISK_PHASE_REPLACING;
+}
+
+static void limit_memory(const struct run *r, const struct bad_disks *all, const struct end *e)
+{
+    const bool is_full = e->host == all->bad_host && all->phase != DISK_PHASE_HEALTHY &&
+                         (!r->healed || awaits_members(all));
+
+    store_limit(replica_store(e->replica), is_full ? 0 : r->swarm.arena_bytes);
 }
 
 /* SPC-8: once they know of the full disk, the two healthy nodes stage commits with each other. */
@@ -266,6 +283,9 @@ void disks_watch(struct run *r, uint8_t process)
     if (!r->swarm.bad_disks) {
         return;
     }
+    if (is_about_memory(r)) {
+        limit_memory(r, &c->bad_disks, e);
+    }
     if (r->healed && !awaits_members(&c->bad_disks)) {
         d->shortfall = d->file_max = d->flush_ns = 0;
         return;
@@ -277,7 +297,7 @@ void disks_watch(struct run *r, uint8_t process)
     if (r->world.now_ns >= c->bad_disks.change_at_ns) {
         change(r, &c->bad_disks, process);
     }
-    if (r->swarm.bad_disks == DISKS_ONE_FULL) {
+    if (r->swarm.bad_disks == DISKS_ONE_FULL && !is_about_memory(r)) {
         check_partners(r, &c->bad_disks, e);
     }
     if (d->boot != e->boot) {
@@ -301,14 +321,14 @@ bool disks_stop_copy(const struct run *r, uint32_t incarnation)
 
 bool disks_excuse_failure(const struct run *r, uint64_t began_ns)
 {
-    return began_ns < replicas_of(r)->bad_disks.excused_until_ns;
+    return is_about_memory(r) || began_ns < replicas_of(r)->bad_disks.excused_until_ns;
 }
 
 void disks_check_outcome(struct run *r, size_t op, enum err status)
 {
     const struct history_op *o;
 
-    if (r->swarm.bad_disks == DISKS_PERFECT) {
+    if (r->swarm.bad_disks == DISKS_PERFECT || is_about_memory(r)) {
         return;
     }
     o = &r->history.ops[op];

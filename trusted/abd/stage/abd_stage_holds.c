@@ -122,11 +122,14 @@ bool abd_stage_is_durable(const struct abd *a, const struct abd_stage *s)
            abd_has_plant(a, ABD_PLANT_STAGE_APPLIES_ALONE);
 }
 
-/* Whether a majority of the two voters and the copier is known to have applied the commit. */
+/* Whether a majority of the two voters and the copier will have the commit after the copy. */
 static bool allows_copy(const struct abd *a, const struct abd_stage *s, uint8_t copier)
 {
     if (!has_two_voters(a) || s->op->stale) {
         return false;
+    }
+    if (s->state == STAGE_APPLIED) {
+        return true; /* The copy carries it. */
     }
     if (s->state == STAGE_FETCHING) {
         return true; /* A majority had applied it before its name ended. */
