@@ -314,6 +314,7 @@ void returns_load_cache(struct run *r, uint8_t process, const struct replica_dis
     struct replica_disk_config former = *c;
     struct returns *t = returns_of(r);
     struct power_disk *disk = &all->disks[e->host];
+    struct power_journal journal;
 
     if (c->is_inherited || ledger_find_cache(&t->ledger, registrar_node(e->host)) == NULL) {
         return;
@@ -321,7 +322,8 @@ void returns_load_cache(struct run *r, uint8_t process, const struct replica_dis
     if ((r->seed + e->incarnation) % 2 == 0) {
         disk = has_old_disk(r) ? &t->copy : &all->disks[(e->host + 1) % all->hosts_n];
     }
-    former.journal.disk = power_calls(&disk->journal[c->journal.shard]);
+    journal = disk->journal[c->journal.shard]; /* Its own process may have calls under way. */
+    former.journal.disk = power_calls(&journal);
     (void)replica_cache_load(shards_at(e, c->journal.shard), &former);
 }
 
