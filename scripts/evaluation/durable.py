@@ -3,14 +3,18 @@
 
 import json
 import shutil
+import struct
 import subprocess
 import threading
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .experiments import BesideDefault, Context, Experiment, middle
-from .systems import Avocado, Etcd, Redis
+from .experiments import BesideDefault, Context, Experiment, middle, repeat, spread
+from .gateway import Gateway
+from .gateway_batches import Figures, always, race
+from .systems import Avocado, Etcd, InLab, Redis
 from .tables import Table
 
 
@@ -51,6 +55,86 @@ class Durable(BesideDefault):
 
     def factories(self, c: Context) -> list[type]:
         return [Avocado, AvocadoEverySecond, AvocadoSynchronous, RedisEverySecond, RedisAlways, EtcdOnDisk]
+
+
+def set_flush_ms(system: InLab, ms: int) -> None:
+    """Writes the table of tests/e2e/fake_disk.c in place, because the servers have mapped it."""
+    for host in system.servers:
+        with open(host.dir / "fake-disks", "r+b") as table:
+            table.write(struct.pack("4q", 1 << 40, 0, 1000 * ms, 0) * (1 + len(system.servers)))
+
+
+def imitate_disks(system: InLab, *environment: str) -> None:
+    if not (module := system.build / "tests/e2e/fake_disk.so").exists():
+        raise RuntimeError(f"{module} is not built; leave out --no-build")
+    for host in system.servers:
+        (host.dir / "fake-disks").write_bytes(bytes(4096))
+        host.environment += [f"LD_LIBRARY_PATH={module.parent}", f"LD_PRELOAD={module.name}",
+                             f"AVOCADO_FAKE_DISK={host.dir}/fake-disks", *environment]
+    set_flush_ms(system, 0)
+
+
+class GatewayOnSlowDisks(Gateway):
+    def __init__(self, build: Path, folder: Path, interval: str) -> None:
+        super().__init__(build, folder, init=("--durable", "--flush-interval", interval))
+
+    def deploy(self) -> None:
+        imitate_disks(self)
+        super().deploy()
+
+
+class RedisOnSlowDisks(Redis):
+    name = "Redis TLS, AOF"
+
+    def __init__(self, build: Path, folder: Path, appendfsync: str) -> None:
+        super().__init__(build, folder)
+        self.disk = ["--appendonly", "yes", "--appendfsync", appendfsync]
+
+    def deploy(self) -> None:
+        imitate_disks(self, "AVOCADO_FAKE_DISK_ALL=1")
+        super().deploy()
+
+
+class SlowDisks(Experiment):
+    name, title = "slow_disks", "Redis clients on slow disks"
+    text = ("A preloaded library replaces each flush by a fixed delay, and the network has none. Avocado is reached through a "
+            "gateway, and waits for the disks of two nodes. Redis has two replicas, but waits for neither. There are 10,000 "
+            "keys. A rate is measured for half of a round, and a time for a sixth.")
+    targets = ("tests/e2e/fake_disk.so",)
+    flushes_ms = (2, 10)
+    systems = {"interval 0": (GatewayOnSlowDisks, "0"), "Redis, always": (RedisOnSlowDisks, "always"),
+               "interval 1 s": (GatewayOnSlowDisks, "1s"), "Redis, everysec": (RedisOnSlowDisks, "everysec")}
+    points = ("one SET, ms", "one INCR, ms", "GET beside 8 INCRs, ms", "INCR/s of one key, 50 × 1", "SET/s, 50 × 16")
+
+    def runs(self, c: Context) -> int:
+        return int(len(self.systems) * len(self.flushes_ms) * len(self.points) * c.repetitions)
+
+    def run(self, c: Context, system: InLab, flush_ms: int, point: str) -> Figures:
+        def client(*words: str) -> Any:
+            return 0, always([words], 1)
+
+        loads = (partial(race, system, c.seconds / 6, [client("SET", "text", 64 * "v")]),
+                 partial(race, system, c.seconds / 6, [client("INCR", "count")]),
+                 partial(race, system, c.seconds / 6, [client("GET", "absent")], [client("INCR", f"count:{i}") for i in range(8)]),
+                 partial(race, system, c.seconds / 2, 50 * [client("INCR", "count")]),
+                 partial(c.bench, system, "put", 10_000, clients=50, depth=16, seconds=c.seconds / 2))
+        set_flush_ms(system, flush_ms)
+        return dict(loads[self.points.index(point)]())
+
+    def measure(self, c: Context) -> Figures:
+        with ExitStack() as stack:
+            systems = {name: s for name, how in self.systems.items() if (s := c.up(stack, *how))}
+            for s in systems.values():
+                c.bench(s, "get", 10_000, seconds=0.05)
+            return dict(repeat(c, self.title, [(name, f"{ms} ms: {x}", partial(self.run, c, s, ms, x))
+                                               for ms in self.flushes_ms for x in self.points for name, s in systems.items()]))
+
+    def tables(self, data: Figures) -> list[Table]:
+        def cells(x: str) -> list[str]:
+            return [spread(runs[x], "p50_us", 1000) if x.endswith("ms") else spread(runs[x]) for runs in data.values()]
+
+        return [Table([f"a flush takes {ms} ms", *data], [[x, *cells(f"{ms} ms: {x}")] for x in self.points])
+                for ms in self.flushes_ms]
 
 
 class Backup(Experiment):
@@ -99,4 +183,4 @@ class Backup(Experiment):
         return [Table(["records", *self.columns], [[n, *(middle(runs, k) for k in self.columns)] for n, runs in data.items()])]
 
 
-ALL = [Durable, Backup]
+ALL = [Durable, SlowDisks, Backup]

@@ -59,6 +59,7 @@ class Box:
 
     def __init__(self, folder: Path, build: Path) -> None:
         self.dir, self.build = folder, build
+        self.environment: list[str] = []  # NAME=VALUE, for all its commands
         self.holder: subprocess.Popen[bytes] | None = None
         self.spawned: list[subprocess.Popen[bytes]] = []
 
@@ -87,7 +88,7 @@ class Box:
         pid = self.holder_pid
         return ["nsenter", f"--target={pid}", "--net", "--mount", "--wd", f"--pid=/proc/{pid}/ns/pid_for_children",
                 "env", "-i", f"PATH={self.build}:{os.environ['PATH']}", f"AVOCADO_CLOCK_STEP={self.dir}/clock",
-                *map(str, words)]
+                *self.environment, *map(str, words)]
 
     def run(self, *words: object, stdin: bytes = b"", timeout: float = 2 * PATIENCE_S) -> subprocess.CompletedProcess[bytes]:
         return subprocess.run(self.words(*words), input=stdin, capture_output=True, timeout=timeout)

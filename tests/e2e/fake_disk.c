@@ -157,7 +157,9 @@ ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset)
 /* The real flush is left out: no test here cuts the power, and the machine's disk may be busy. */
 int fdatasync(int fildes)
 {
-    if (!is_ours(fildes)) {
+    if (getenv("AVOCADO_FAKE_DISK_ALL") != NULL) { /* for other stores, which get disk 0 */
+        own = disks;
+    } else if (!is_ours(fildes)) {
         return (int)syscall(SYS_fdatasync, fildes);
     }
     wait_for(&own->flush_us, 1);

@@ -120,6 +120,7 @@ def made_up(name):
             **{k: {"client": 1, "coordinator": 2, "members": 1.5} for k in ("messages", "datagrams", "bytes")}}}}
     points = {"deep": [0, 50, 95, 100], "deepest": [0, 50, 95, 100], "read_ratio": [0, 50, 95, 100], "unloaded": ["get", "put"], "value_size": [16, 1024],
               "working_set": [10000, 1000000], "latency_curve": [1000, 2000],
+              "slow_disks": [f"{ms} ms: {x}" for ms in durable.SlowDisks.flushes_ms for x in durable.SlowDisks.points],
               "durable": [0, 95]}.get(name, ["one", "two"])
     series = ["get", "put"] if name in (*CLUSTERS, "working_set") else ["Avocado", "etcd TLS"]
     figures = {s: {str(x): [run(31415 * (i + 1), rate=1000)] for x in points} for i, s in enumerate(series)}
