@@ -248,8 +248,14 @@ static void on_answer(void *owner, uint32_t which, const struct core_completion 
                list.n != k->n) {
         end_chunk(b, k, b->is_put ? AVO_INDETERMINATE : AVO_UNAVAILABLE);
     } else {
+        bool has_advanced = false;
+
         for (uint32_t i = 0; batch_list_next(&list, &m); i++) {
+            has_advanced |= m.state == OK || m.state == ERR_NOT_FOUND;
             take_item(b, k->items[i], &m);
+        }
+        if (has_advanced) { /* The timeout bounds a stall, and not the size of the batch. */
+            b->until_ns = clock_now_ns() + b->client->options.timeout_ms * UINT64_C(1000000);
         }
     }
     k->n = 0;

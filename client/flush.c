@@ -66,12 +66,14 @@ static void serve_for(struct avo_client *c, uint64_t ms)
 static bool flush_all_parts(struct avo_client *c)
 {
     const uint64_t began_ms = clock_now_ms();
+    uint64_t advanced_ms = began_ms;
     uint32_t parts_n = core_parts(c->core);
 
     for (uint32_t part = 0; part < parts_n;) {
         if (flush_part(c, part, began_ms)) {
             part++;
-        } else if (clock_now_ms() - began_ms > SELF_FLUSH_MS + c->options.timeout_ms) {
+            advanced_ms = clock_now_ms();
+        } else if (clock_now_ms() - advanced_ms > SELF_FLUSH_MS + c->options.timeout_ms) {
             return false;
         } else {
             serve_for(c, RETRY_MS);
