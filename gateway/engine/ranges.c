@@ -315,7 +315,7 @@ static bool scan_store(struct listing *l, uint64_t limit)
 }
 
 /* A command that is a step by itself scans key by key, unless it reads values too, as SWAPDB. */
-static bool is_atomic(const struct call *c)
+bool call_scans_atomically(const struct call *c)
 {
     return c != c->batch->evaluation->step || (c->command->flags & COMMAND_READ) != 0;
 }
@@ -328,7 +328,7 @@ bool call_scan(struct call *c, const struct key_scan *wanted)
         .call = c,
         .wanted = wanted,
         .left = wanted->limit,
-        .is_merged = is_atomic(c) && !wanted->is_reversed,
+        .is_merged = call_scans_atomically(c) && !wanted->is_reversed,
         .changed.memory = &b->memory};
     uint64_t limit;
     bool is_good;
@@ -340,7 +340,7 @@ bool call_scan(struct call *c, const struct key_scan *wanted)
     if (l.prefix.n > KEY_MAX || call_has_failed(c)) {
         return !call_has_failed(c);
     }
-    if (is_atomic(c) && !batch_has_plant(b, GATEWAY_PLANT_SCAN_UNCHECKED)) {
+    if (call_scans_atomically(c) && !batch_has_plant(b, GATEWAY_PLANT_SCAN_UNCHECKED)) {
         if (!join_transaction(b, l.prefix)) {
             return false;
         }
@@ -350,7 +350,7 @@ bool call_scan(struct call *c, const struct key_scan *wanted)
         gather_changes(&l);
     }
     l.needs_names = !wanted->is_reversed &&
-                    (is_atomic(c) || (c->command->flags & COMMAND_NO_VALUE) == 0) &&
+                    (call_scans_atomically(c) || (c->command->flags & COMMAND_NO_VALUE) == 0) &&
                     access_lacks_key(&b->user->access, ACCESS_READ, l.prefix) == 0;
     limit = l.left + l.skips_start;
     while ((is_good = scan_store(&l, limit)) && l.left > 0 &&

@@ -26,6 +26,8 @@ struct key_scan {
 /* Reports the keys of a range in order. In MULTI, in a script and in SWAPDB it sees the changes of
  * the batch, whose commit validates the range. False: the batch has failed. */
 bool call_scan(struct call *c, const struct key_scan *wanted);
+/* Whether its scans are a part of its batch's transaction. */
+bool call_scans_atomically(const struct call *c);
 
 void key_list_add(struct buffer *list, struct bytes key);
 /* Takes the first key off the bytes of a list. False: there is none. */

@@ -46,11 +46,30 @@ TEST(a_flush_that_fails_halfway_does_not_say_that_nothing_was_done)
     say(me, "flushdb");
     rig_answer(rig, AVO_ENCLAVE_MEMORY); /* Single deletes follow a refused multi-put. */
     rig_answer(rig, AVO_OK);
-    rig_answer(rig, AVO_UNAVAILABLE);
+    for (unsigned second = 0; second < 60 && rig_asks(rig) > 0; second++) {
+        rig_answer(rig, AVO_UNAVAILABLE);
+        rig_pass_time(rig, 1000);
+    }
     HEARS(me, "-INDETERMINATE");
+}
+
+TEST(a_flush_goes_on_for_as_long_as_it_advances)
+{
+    TALK(me, "mset a 1 b 2 c 3 d 4 e 5", "+OK");
     say(me, "flushdb");
     rig_answer(rig, AVO_INDETERMINATE);
-    HEARS(me, "-INDETERMINATE");
+    for (unsigned left = 5; left > 1; left--) {
+        assert_int_equal(rig->user.flushed_keys, 5 - left);
+        rig_pass_time(rig, 8000);
+        for (unsigned i = 0; i < left; i++) {
+            rig_answer(rig, i == 0 ? AVO_OK : AVO_INDETERMINATE);
+        }
+    }
+    rig_answer(rig, AVO_OK);
+    HEARS(me, ""); /* One of the earlier deletes could still arrive. */
+    rig_pass_time(rig, 1000);
+    HEARS(me, "+OK");
+    TALK(me, "dbsize", ":0");
 }
 
 TEST(commands_in_multi_see_the_changes_before_them)
@@ -94,6 +113,7 @@ int main(void)
         CASE(databases_keep_keys_apart),
         CASE(keys_move_and_are_copied_with_their_time_to_live),
         CASE(a_flush_empties_its_own_database),
+        CASE(a_flush_goes_on_for_as_long_as_it_advances),
         CASE(a_flush_touches_only_what_its_user_may_write),
         CASE(a_flush_that_fails_halfway_does_not_say_that_nothing_was_done),
         CASE(commands_in_multi_see_the_changes_before_them),

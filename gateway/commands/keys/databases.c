@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-22: commands that list, count, empty and exchange whole databases. */
+#include "common/arithmetic.h"
 #include "gateway/commands/keys/count.h"
 #include "gateway/commands/keys/keys.h"
 #include "gateway/commands/keys/keyspace.h"
@@ -7,7 +8,8 @@
 #include "gateway/engine/dates.h"
 #include "gateway/pubsub/events.h"
 
-enum { SINGLE_DELETES_MAX = 512 }; /* under way at a time */
+enum { SINGLE_DELETES_MIN = 8, SINGLE_DELETES_MAX = 512 }; /* under way at a time */
+enum { NAME_ENDS_MS = 1000 }; /* after the deadline of its write (ONCE-2) */
 
 /* ---- KEYS and DBSIZE ---- */
 
@@ -78,52 +80,111 @@ struct flush {
     struct multi_put put; /* first */
     struct batch *batch;
     struct buffer keys, items; /* a list of stored keys, and their struct avo_item */
+    struct call *call;
+    struct walk_progress progress;
+    uint64_t deleted_n;
+    uint64_t doubts_end_ms; /* Until then a delete of unknown outcome may still begin. */
+    size_t singles_max;
     bool has_sent;
+};
+
+struct single_delete {
+    struct side_ask ask; /* first */
+    struct avo_item *item;
 };
 
 static void on_multi_put(struct ask *a, const struct avo_result *result)
 {
-    batch_note_answer(((struct flush *)a)->batch, result->status);
+    const struct flush *f = (struct flush *)a;
+
+    for (size_t i = 0; result->status != AVO_OK && i < f->put.n; i++) {
+        f->put.items[i].status = result->status;
+    }
+    batch_note_answer(f->batch, AVO_OK);
 }
 
 static enum avo_status on_deleted(struct side_ask *a, const struct avo_result *result)
 {
-    (void)a;
-    return result->status;
+    ((struct single_delete *)a)->item->status = result->status;
+    return AVO_OK;
 }
 
-/* Waits for the multi-put. A full or busy store refuses those sooner than single deletes, so the
- * keys that are left get one each. False: the batch has failed. */
-static bool finish_deletes(struct flush *f)
+/* Takes the results of the last `n` items. Those that have failed stay, and trade places with the
+ * first ones, so that others get their turn. Returns the status of one of them, or AVO_OK. */
+static enum avo_status take_results(struct flush *f, size_t n)
 {
-    struct batch *b = f->batch;
-    struct side_ask *asks = NULL;
-    bool is_ok = evaluation_wait(b);
+    const struct session *s = f->call->session;
+    struct avo_item *items = f->put.items;
+    enum avo_status status = AVO_OK;
+    size_t kept = f->put.n - n;
 
-    for (size_t i = 0, n = 0; is_ok && i < f->put.n; i++) {
-        const struct avo_item *item = &f->put.items[i];
+    for (size_t i = kept, front = 0; i < f->put.n; i++) {
+        const struct avo_item item = items[i];
 
-        if (item->status == AVO_OK) {
+        if (item.status == AVO_OK) {
+            f->deleted_n++;
+            s->user->flushed_keys++;
+            walk_note_progress(f->call, &f->progress);
             continue;
         }
-        asks =
-            asks != NULL ? asks : memory_take(batch_memory(b), SINGLE_DELETES_MAX * sizeof(*asks));
-        is_ok = asks != NULL && item->status != AVO_INDETERMINATE;
-        if (is_ok) {
-            asks[n].ask.request =
-                (struct avo_request){.op = AVO_DELETE, .key = item->key, .key_len = item->key_len};
-            asks[n].done = on_deleted;
-            evaluation_send(b, &asks[n]);
-            n = (n + 1) % SINGLE_DELETES_MAX;
-            is_ok = n > 0 || evaluation_wait(b);
+        if (item.status == AVO_INDETERMINATE) {
+            f->doubts_end_ms = s->engine->now_ms + NAME_ENDS_MS;
         }
+        status = item.status;
+        items[kept++] = items[front];
+        items[front++] = item;
     }
-    is_ok = evaluation_wait(b) && is_ok;
-    memory_give(batch_memory(b), asks, SINGLE_DELETES_MAX * sizeof(*asks));
+    f->put.n = kept;
+    return status;
+}
+
+/* A full or busy store refuses a multi-put sooner than single deletes, and many of those sooner
+ * than a few. */
+static void delete_singly(struct flush *f, struct single_delete *asks)
+{
+    const size_t n = lesser(f->put.n, f->singles_max), left_n = f->put.n;
+    enum avo_status status;
+
+    batch_restart_timeout(f->batch);
+    for (size_t i = 0; i < n; i++) {
+        struct avo_item *item = &f->put.items[left_n - n + i];
+
+        asks[i].item = item;
+        asks[i].ask.ask.request =
+            (struct avo_request){.op = AVO_DELETE, .key = item->key, .key_len = item->key_len};
+        asks[i].ask.done = on_deleted;
+        evaluation_send(f->batch, &asks[i].ask);
+    }
+    (void)evaluation_wait(f->batch);
+    status = take_results(f, n);
+    if (status == AVO_OK) {
+        f->singles_max = lesser(2 * f->singles_max, SINGLE_DELETES_MAX);
+        return;
+    }
+    f->singles_max = SINGLE_DELETES_MIN;
+    if (!walk_may_retry(f->call, &f->progress, status)) {
+        batch_fail(f->batch, status);
+    } else if (f->put.n == left_n) {
+        walk_pause_until(f->call, f->call->session->engine->now_ms + WALK_PAUSE_MS);
+    }
+}
+
+/* Waits for the multi-put, and deletes the keys that it has left. False: the batch has failed. */
+static bool finish_deletes(struct flush *f)
+{
+    if (evaluation_wait(f->batch) && take_results(f, f->put.n) != AVO_OK) {
+        struct single_delete *asks =
+            memory_take(batch_memory(f->batch), SINGLE_DELETES_MAX * sizeof(*asks));
+
+        while (asks != NULL && f->put.n > 0 && !call_has_failed(f->call)) {
+            delete_singly(f, asks);
+        }
+        memory_give(batch_memory(f->batch), asks, SINGLE_DELETES_MAX * sizeof(*asks));
+    }
     buffer_clear(&f->keys);
     buffer_clear(&f->items);
     f->put.n = 0;
-    return is_ok;
+    return !call_has_failed(f->call);
 }
 
 static bool delete_in_store(struct call *c, unsigned database, struct bytes list, void *arg)
@@ -211,7 +272,11 @@ static void cmd_flush(struct call *c)
     const bool is_all = (c->command->flags & COMMAND_VARIANT_A) != 0;
     const unsigned end = is_all ? KEY_SPACE_DATABASES : c->database + 1U;
     const bool is_alone = c->state == CALL_BATCHED;
+    struct user *user = c->session->user;
     struct flush f = {.batch = c->batch,
+                      .call = c,
+                      .progress.advanced_ms = c->session->engine->now_ms,
+                      .singles_max = SINGLE_DELETES_MAX,
                       .keys.memory = batch_memory(c->batch),
                       .items.memory = batch_memory(c->batch)};
     bool goes_on = true;
@@ -223,15 +288,19 @@ static void cmd_flush(struct call *c)
     }
     observer_of(c)->audit(c, AUDIT_FLUSH, (struct bytes){0});
     tracking_note_flush(c);
+    user->flushes_n++;
     for (unsigned database = is_all ? 0 : c->database; goes_on && database < end; database++) {
-        goes_on = walk_keys(c, database, (struct bytes){0},
-                            is_alone ? delete_in_store : delete_copies, &f);
+        goes_on = walk_keys_with(c, (struct key_scan){.database = database}, &f.progress,
+                                 is_alone ? delete_in_store : delete_copies, &f);
     }
     if ((!is_alone || finish_deletes(&f)) && goes_on) {
+        walk_pause_until(c, f.doubts_end_ms); /* It must not delete what is written after OK. */
         reply_ok(&c->reply);
     } else if (f.has_sent) {
         batch_replace_failure(c->batch, AVO_INDETERMINATE); /* GW-6 */
     }
+    user->flushes_n--;
+    user->flushed_keys -= f.deleted_n;
 }
 
 /* ---- SWAPDB ---- */
@@ -362,6 +431,7 @@ static const struct command rows[] = {
 
 const struct family databases_family = {.group = "generic",
                                         FAMILY_COMMANDS(rows),
+                                        .tick = walks_tick,
                                         .end_user = count_end_user,
                                         .end_engine = cursors_fini,
                                         .admits = admits};

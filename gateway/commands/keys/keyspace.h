@@ -41,4 +41,23 @@ typedef bool key_visitor(struct call *c, unsigned database, struct bytes list, v
 bool walk_keys(struct call *c, unsigned database, struct bytes wanted, key_visitor *visit,
                void *arg);
 
+/* A walk that is no transaction outlasts failures of the store while it advances (GW-22). */
+struct walk_progress {
+    bool has_advanced;
+    uint64_t advanced_ms; /* or when it began */
+};
+
+/* walk_keys as a part of longer work. */
+bool walk_keys_with(struct call *c, struct key_scan range, struct walk_progress *progress,
+                    key_visitor *visit, void *arg);
+void walk_note_progress(const struct call *c, struct walk_progress *progress);
+/* Whether a request that has ended with this status should be sent again. */
+bool walk_may_retry(const struct call *c, const struct walk_progress *progress,
+                    enum avo_status status);
+/* Suspends the call until that time, and until its requests are answered. */
+void walk_pause_until(struct call *c, uint64_t ms);
+void walks_tick(struct engine *e);
+
+enum { WALK_PAUSE_MS = 100 };
+
 #endif

@@ -193,6 +193,8 @@ static void put_all_stats(struct buffer *to, const struct session *s)
 {
     put_stats(to, s);
     put_census(to, s);
+    put_number(to, "avocado_flushes_in_progress", s->user->flushes_n);
+    put_number(to, "avocado_flush_deleted_keys", s->user->flushed_keys);
     if (session_may_see_status(s)) {
         pubsub_put_info(to, s);
     }
