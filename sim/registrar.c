@@ -255,7 +255,7 @@ static void speak(struct run *r, struct registrar *k)
 
         if (p == NOBODY || r->paused_until_ns[c->ends[p].host] > r->world.now_ns ||
             c->ends[p].asleep_until_ns > r->world.now_ns ||
-            evictions_is_silent(r, c->ends[p].host) ||
+            evictions_is_silent(r, c->ends[p].host) || power_delays_report(r, p) ||
             (!r->healed && prng_chance(&r->faults, 1, 8))) {
             continue;
         }

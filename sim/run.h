@@ -140,6 +140,7 @@ struct swarm {
     bool two_shards;             /* If the number of groups is even (shards.h). */
     uint64_t late_ns;            /* Disks may be old, and return so late (returns.h). */
     uint64_t flush_ns;           /* The flush interval of a durable run; 0: it is synchronous. */
+    uint64_t flush_takes_ns;     /* Every flush takes up to so long; 0: see power.c. */
     /* The aim draws and runs a cluster of its own, and the other options do not count. */
     void (*play)(const struct run_spec *spec, struct run_result *ret);
 };

@@ -471,6 +471,7 @@ const struct aim aims[] = {
      aim_restarts},
     {"journals", "members copy intents on keys with a time to live, and return from disks", true,
      aim_journals},
+    {"held-answers", "the power fails while answers wait for slow flushes", true, aim_held_answers},
     {"outages", "whole zones are lost while members change", true, aim_outages},
     {"paths", "long values cross bottlenecks, and paths whose MTU changes", true, aim_paths},
     {"splits", "groups are split beside the faults of other aims", true, aim_splits},

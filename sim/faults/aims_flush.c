@@ -78,6 +78,29 @@ void aim_tears(struct swarm *s, struct prng *p, enum level level)
     t->has_old_client = false;
 }
 
+/* DUR-4, DUR-23: at nearly every cut, writes are unflushed while others read their keys. */
+void aim_held_answers(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    cuts_in_a_quiet_cluster(s, p);
+    s->nodes_n = s->hosts_n = 3;
+    s->groups_n = 0;
+    s->two_shards = s->scattered = false;
+    s->flush_ns = s->partition = 0;
+    s->flush_takes_ns = PICK(p, 30 * ms, 100 * ms);
+    s->hedge_ns = PICK(p, 1 * ms, 5 * ms);
+    s->looks = true;
+    s->keys_n = (uint32_t)PICK(p, 2, 4, 8);
+    s->clients_n = 8;
+    s->get_chance = (uint32_t)PICK(p, 600, 850, 930);
+    s->rmw_chance = (uint32_t)PICK(p, 0, 300);
+    s->delete_chance = (uint32_t)PICK(p, 0, 300);
+    s->collect_ns = PICK(p, 0, 20 * ms);
+    s->think_ns = 10 * ms;
+    s->ops_n *= 2;
+    memset(s->flavours, 0, sizeof(s->flavours));
+}
+
 void aim_timers(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;

@@ -59,6 +59,7 @@ void aim_flushes(struct swarm *s, struct prng *p, enum level level);
 void aim_tears(struct swarm *s, struct prng *p, enum level level);
 void aim_timers(struct swarm *s, struct prng *p, enum level level);
 void aim_restarts(struct swarm *s, struct prng *p, enum level level);
+void aim_held_answers(struct swarm *s, struct prng *p, enum level level);
 void aim_journals(struct swarm *s, struct prng *p, enum level level);
 
 void aim_commits(struct swarm *s, struct prng *p, enum level level);

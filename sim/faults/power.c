@@ -179,6 +179,9 @@ static uint64_t draw_flush_ns(struct run *r, uint8_t host)
     if (r->swarm.bad_disks != 0) {
         return replicas_of(r)->bad_disks.of[host].flush_ns;
     }
+    if (!r->healed && r->swarm.flush_takes_ns != 0) {
+        return prng_below(&r->faults, r->swarm.flush_takes_ns);
+    }
     if (r->healed || r->seed / 2 % 2 == 0) {
         return 0;
     }
@@ -222,6 +225,12 @@ uint64_t power_deadline(const struct run *r, uint8_t process)
         at_ns = j->complete_at_ns == 0 ? at_ns : lesser(at_ns, j->complete_at_ns);
     }
     return at_ns;
+}
+
+bool power_delays_report(struct run *r, uint8_t process)
+{
+    return r->swarm.flush_takes_ns != 0 && power_deadline(r, process) != UINT64_MAX &&
+           prng_chance(&r->faults, 7, 8);
 }
 
 static bool has_news(const struct run *r, const struct replica *shard)
@@ -297,7 +306,13 @@ void power_cut(struct run *r, uint8_t host)
 
             replica_disk_flush(shard); /* a write under way */
             for (unsigned f = 0; f < JOURNAL_FILES; f++) {
-                power_tear(&c->disks[h].journal[s].file[f], &r->faults);
+                struct power_file *file = &c->disks[h].journal[s].file[f];
+
+                if (r->swarm.flush_takes_ns != 0) {
+                    file->n =
+                        file->flushed; /* One disk that keeps more would hide an early answer. */
+                }
+                power_tear(file, &r->faults);
             }
         }
         process_end(r, c->runs[h], false);

@@ -48,6 +48,8 @@ bool power_attach(struct run *r, uint8_t process); /* False: its disk is refused
 void power_detach(struct run *r, uint8_t process);
 /* Begins and completes the flushes of a process that are due. */
 void power_poll(struct run *r, uint8_t process);
+/* DUR-6: a report waits for a slow flush. Most are skipped then, as they would complete it. */
+bool power_delays_report(struct run *r, uint8_t process);
 uint64_t power_deadline(const struct run *r, uint8_t process);
 /* Puts all records of a process on its disk at once, plain writes too. A flush that is under way
  * still takes its time. */

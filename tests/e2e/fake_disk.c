@@ -154,6 +154,16 @@ ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset)
     return syscall(SYS_pread64, fd, buf, nbytes, offset);
 }
 
+/* The byte behind the disks stops every call that would empty a journal, while it is set. */
+int ftruncate(int fd, off_t length)
+{
+    while (is_ours(fd) && length == 0 && stat_of(fd).st_size != 0 &&
+           *(const volatile char *)&disks[NODES] != 0) {
+        (void)usleep(10000);
+    }
+    return (int)syscall(SYS_ftruncate, fd, length);
+}
+
 /* The real flush is left out: no test here cuts the power, and the machine's disk may be busy. */
 int fdatasync(int fildes)
 {

@@ -321,6 +321,52 @@ static void test_only_the_partner_can_hint(void **state)
     disk_world_close(x);
 }
 
+static bool is_read_at_once(struct user *reader, const char *key)
+{
+    const struct core_request get = {.op = CLIENT_GET, .key = text(key), .timeout_ms = 5000};
+    struct core_completion done;
+    bool is_answered;
+
+    assert_int_equal(core_submit(reader->core, x->w->c.now_ns, &get), OK);
+    disk_world_pass(x, FLUSH_NS);
+    is_answered = core_take(reader->core, &done) && done.status == OK;
+    core_release(reader->core);
+    return is_answered;
+}
+
+/* DUR-23: every replica stores a value whose flush does not end. It is either in the running flush,
+ * or behind another write. */
+static bool shows_unflushed_value(uint64_t plant, bool is_behind_another)
+{
+    bool is_shown;
+
+    begin(plant);
+    for (unsigned i = is_behind_another ? 0 : 1; i < 2; i++) {
+        const struct abd_copied write = {.tag = {.ts = 1000, .writer = 1},
+                                         .key = text(i == 0 ? "first" : "new"),
+                                         .value = text("v")};
+
+        for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+            x->disks[node].flush_ns = 1000 * MS;
+            assert_int_equal(abd_copy_in(replica_at(node)->groups[0]->abd, &write, &(bool){false}),
+                             OK);
+        }
+        disk_world_hop(x);
+    }
+    assert_true(is_read_at_once(user, "a"));
+    is_shown = is_read_at_once(user, "new");
+    disk_world_close(x);
+    return is_shown;
+}
+
+static void test_a_read_waits_only_for_the_flush_of_its_key(void **state)
+{
+    (void)state;
+    assert_false(shows_unflushed_value(0, false));
+    assert_false(shows_unflushed_value(0, true));
+    assert_true(shows_unflushed_value(REPLICA_PLANT_LOOK_UNFLUSHED, true));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -333,6 +379,7 @@ int main(void)
         cmocka_unit_test(test_the_partner_flushes_before_it_votes),
         cmocka_unit_test(test_the_partner_flushes_before_the_name_can_end),
         cmocka_unit_test(test_the_partner_flushes_for_a_new_configuration),
+        cmocka_unit_test(test_a_read_waits_only_for_the_flush_of_its_key),
         cmocka_unit_test(test_only_the_partner_can_hint),
     };
 

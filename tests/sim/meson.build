@@ -154,6 +154,8 @@ foreach aimed : [
     ['returns', 'return-keeps-proposals', 'replica', '3000'],
     ['flushes', 'rmw-unflushed', 'replica', '3000'],
     ['flushes', 'own-vote-unflushed', 'replica', '3000'],
+    ['held-answers', 'flush-releases-all', 'replica', '3000'],
+    ['commit-power', 'commit-unflushed', 'replica', '3000'],
     ['tears', 'step-unflushed', 'replica', '3000'],
     ['tears', 'get-unflushed', 'replica', '3000'],
     ['tears', 'scan-unflushed', 'replica', '3000'],
@@ -220,6 +222,7 @@ foreach aimed : [
     ['tears', '6', []],
     ['timers', '20', []],
     ['journals', '6', []],
+    ['held-answers', '20', []],
     ['splits', '20', []],
     ['duels', '10', []],
     ['rights', '10', ['orphans-stay', 'absence-unbound', 'readers-force', 'endless']],
@@ -279,7 +282,7 @@ foreach aimed : [
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1], '--seeds', '300'])
 endforeach
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
-# tests/replica/test_replica_flushes.c finds stage-votes-unflushed and stage-plain-unnoted.
+# tests/replica/test_replica_flushes.c finds look-unflushed, stage-votes-unflushed and stage-plain-unnoted.
 # tests/abd/test_abd_collect_loss.c finds unseals-alone.
 foreach aimed : [
     ['races', ['held-read', 'held-written', 'reads-unchecked', 'reads-unheld', 'ignores-proposals']],

@@ -46,8 +46,8 @@ void replica_flush_barrier(struct replica *r);
 /*
  * ---- messages that wait for less than all required records (DUR-23) ----
  *
- * Each of these sets what the next messages wait for, until replica_hold_for_all. Only the first and
- * the last may be called for a replica without a disk.
+ * Each of these sets what the next messages wait for, until replica_hold_for_all. Only the first
+ * and the last may be called for a replica without a disk.
  */
 
 void replica_hold_for_nothing(struct replica *r);
