@@ -34,7 +34,7 @@ struct session {
     bool leaving; /* it said so (CLI-7), or we (CLI-17): asked only where nobody else can be */
     struct op_list waiting;
     struct silence silence;
-    uint64_t wrote_ns; /* by core_speed_clock: when it last completed a write (CLI-45) */
+    uint64_t progress_ns; /* by core_speed_clock: when its disk was last seen to work (CLI-45) */
 };
 
 /* Memory of a value that was handed out and is freed by core_release. */
@@ -111,8 +111,9 @@ struct core {
         uint64_t listens_until_ns; /* CLI-44; 0 once the timers have run again */
     } silence;
     struct {
-        uint32_t last;     /* a set with the place that has stalled last */
-        uint64_t write_ns; /* the mean time of recent writes */
+        uint32_t last;                             /* a set with the place that has stalled last */
+        uint64_t write_ns;                         /* the mean time of recent writes */
+        uint64_t tolerated_ns, tolerated_until_ns; /* No operation moves sooner, until then. */
         uint64_t due_ns;
     } stall;
     uint64_t late_writes_at_ns; /* when core_drop_late_writes is due */
@@ -221,6 +222,8 @@ bool core_look_relays(struct core *c, uint32_t shard, const uint8_t places[stati
 void core_find_near(struct core *c);
 /* Call when an operation is submitted after speed.probe_at_ns. */
 void core_probe_all(struct core *c);
+/* Sends a probe unless one is under way, and returns its age. UINT64_MAX: none can be sent. */
+uint64_t core_probe_wait_ns(struct core *c, uint32_t place, uint32_t shard, uint32_t group);
 /* A RESPONSE or FAILED event whose cookie has PROBE_COOKIE. */
 void core_probe_ended(struct core *c, const struct rpc_event *e);
 /* The session went silent. */

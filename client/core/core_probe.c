@@ -2,6 +2,7 @@
 /* Measures the round trip to each node while the client is in use (CLI-34). A probe reads the
  * group's clock, which a replica answers at once and to any client. */
 #include "client/core/core_internal.h"
+#include "common/arithmetic.h"
 
 /* The first samples are taken beside handshakes and may be too long, so more follow soon. */
 static const uint64_t PAUSE_MIN_NS = UINT64_C(4000000), PAUSE_MAX_NS = UINT64_C(1000000000);
@@ -65,12 +66,27 @@ void core_probe_all(struct core *c)
     core_find_near(c);
 }
 
+uint64_t core_probe_wait_ns(struct core *c, uint32_t place, uint32_t shard, uint32_t group)
+{
+    const struct probe *p = &c->speed.probes[place];
+
+    if (c->config.probes && (c->speed.probed >> place & 1) == 0) {
+        probe(c, place, shard, group);
+    }
+    if ((c->speed.probed >> place & 1) == 0) {
+        return UINT64_MAX;
+    }
+    return core_speed_clock(c) - (p->sent_at_ns - p->absent_ns);
+}
+
 static void end_probe(struct core *c, uint32_t place)
 {
-    const uint32_t index = c->speed.probes[place].call.session;
+    const struct probe *p = &c->speed.probes[place];
+    const uint32_t index = p->call.session;
     struct session *s = &c->sessions[index & ((1U << 20) - 1)];
 
     c->speed.probed &= ~(UINT32_C(1) << place);
+    s->progress_ns = greater(s->progress_ns, p->sent_at_ns - p->absent_ns);
     if (s->index == index && s->in_rpc > 0) {
         s->in_rpc--;
         core_pump(c, s);

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Leaves a coordinator whose disk stalls (CLI-45). Such a replica still acknowledges datagrams and
- * answers quorum reads, so it is neither silent nor down. It only completes no writes.
+ * answers quorum reads, so it is neither silent nor down. It only completes no writes. A write may
+ * also wait for a busy key, so a probe decides: its answer waits for nothing but the next flush.
  *
  * New operations avoid it early, which costs nothing if the suspicion is wrong. Those under way
  * move later, because repeating a write takes several flushes, and all disks may have become slow.
@@ -35,7 +36,7 @@ void core_stall_watch(struct core *c)
     if (c->stall.due_ns == UINT64_MAX && c->spill &&
         !planted(c->plants, CORE_PLANT_WAITS_FOR_DISK) &&
         !planted(c->plants, CORE_PLANT_KEEPS_SLOW)) {
-        c->stall.due_ns = c->now_ns + STALL_NS;
+        c->stall.due_ns = c->now_ns + STALL_NS / 2;
     }
 }
 
@@ -44,17 +45,17 @@ void core_stall_note_write(struct core *c, const struct op *o, const struct op_c
     const uint64_t took_ns = core_speed_clock(c) - call->began_ns;
     uint64_t *mean_ns = &c->stall.write_ns;
 
-    core_session(c, call->place, o->shard)->wrote_ns = core_speed_clock(c);
+    core_session(c, call->place, o->shard)->progress_ns = core_speed_clock(c);
     *mean_ns = ((SMOOTHING - 1) * *mean_ns + lesser(took_ns, limit_ns(c))) / SMOOTHING;
 }
 
-/* For how long the operation's coordinator has completed neither it nor any write. */
+/* For how long the operation's coordinator has completed neither it, nor a write or probe. */
 static uint64_t stalled_ns(const struct core *c, const struct op *o)
 {
     const struct op_call *call = &o->calls[0];
 
     return core_speed_clock(c) -
-           greater(call->began_ns, core_session(c, call->place, o->shard)->wrote_ns);
+           greater(call->began_ns, core_session(c, call->place, o->shard)->progress_ns);
 }
 
 static const struct op *find_longest_wait(const struct core *c)
@@ -76,6 +77,7 @@ static void leave(struct core *c, const struct op *o, uint64_t waited_ns)
 {
     const uint32_t place = o->calls[0].place, bit = UINT32_C(1) << place;
     const uint32_t others = core_places_able(c, o->shard, o->group) & ~bit;
+    const uint64_t timeout_ns = o->share_ns * CORE_CALLS_MAX;
 
     if ((uint32_t)__builtin_popcount(others) < core_majority(c, o->group)) {
         return; /* Every coordinator needs that disk. */
@@ -83,9 +85,11 @@ static void leave(struct core *c, const struct op *o, uint64_t waited_ns)
     c->stall.last = bit;
     outliers_eject(&c->speed.outliers, c->speed.peers, place,
                    (struct excess){waited_ns, waited_ns, SPEED_KINDS}, c->now_ns);
-    if (waited_ns >= o->share_ns * CORE_CALLS_MAX / TIMEOUT_SHARE) {
+    if (waited_ns >= timeout_ns / TIMEOUT_SHARE &&
+        (waited_ns >= c->stall.tolerated_ns || c->now_ns >= c->stall.tolerated_until_ns)) {
         /* The next coordinator gets twice as long, so that writes do not move in circles. */
-        c->stall.write_ns = 2 * waited_ns / STALL_WRITES;
+        c->stall.tolerated_ns = 2 * waited_ns;
+        c->stall.tolerated_until_ns = c->now_ns + timeout_ns;
         core_move_operations(c, core_session(c, place, o->shard));
     }
 }
@@ -100,7 +104,11 @@ void core_stall_check(struct core *c)
     if (transfer_ns != 0 && c->now_ns < transfer_ns + limit_ns(c)) {
         return; /* The request may be queued behind a long value. */
     }
-    if (o != NULL && stalled_ns(c, o) >= limit_ns(c)) {
+    if (o == NULL || stalled_ns(c, o) < limit_ns(c) / 2) {
+        return;
+    }
+    if (core_probe_wait_ns(c, o->calls[0].place, o->shard, o->group) >= limit_ns(c) &&
+        stalled_ns(c, o) >= limit_ns(c)) {
         leave(c, o, stalled_ns(c, o));
     }
 }

@@ -263,6 +263,7 @@ foreach aimed : [
     ['commit-snapshots', '10', []],
     ['slow-disks', '6', []],
     ['full-disk', '5', []],
+    ['busy-disks', '10', []],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aimed[0], '--seeds', aimed[1], '--twice', '15'])

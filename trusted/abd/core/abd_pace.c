@@ -49,10 +49,16 @@ void abd_pace_probed(struct abd *a, uint8_t peer, uint64_t took_ns)
 uint64_t abd_pace_patience(const struct abd *a, uint8_t chosen)
 {
     const uint64_t delay_ns = a->pace.hedge.delay_ns;
+    uint64_t trip_ns;
 
-    return delay_ns == HEDGE_NEVER
-               ? delay_ns
-               : hedge_floor_ns(outliers_farthest(a->pace.peers, chosen)) + delay_ns;
+    if (delay_ns == HEDGE_NEVER) {
+        return delay_ns;
+    }
+    trip_ns = outliers_farthest(a->pace.peers, chosen);
+    if (a->disk != NULL) { /* SPC-9: the probes of a peer also wait for its disk. */
+        trip_ns = lesser(trip_ns, 2 * a->pace.round_trip_ns + HEDGE_MAX_NS);
+    }
+    return hedge_floor_ns(trip_ns) + delay_ns;
 }
 
 static void note_time(struct abd *a, const struct abd_round *r, uint8_t peer)
