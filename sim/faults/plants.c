@@ -200,7 +200,7 @@ const struct plant plants[] = {
      false, true},
     {"look-unflushed", "a quorum read shows a write whose flush has not ended",
      REPLICA_PLANT_LOOK_UNFLUSHED, 0, false, true},
-    {"commit-unflushed", "the home speaks of a commit before its flush has ended",
+    {"success-unflushed", "a coordinator reports success before its own flush has ended",
      REPLICA_PLANT_COMMIT_UNFLUSHED, 0, false, true},
     {"flush-releases-all", "a flush also releases the messages that need the next one",
      REPLICA_PLANT_FLUSH_RELEASES_ALL, 0, false, true},

@@ -120,6 +120,8 @@ static void measure(const struct story *s, uint64_t ret[static LOADS])
     for (unsigned i = 0; i < CLIENTS; i++) {
         clients[i].user = world_user(x->w, LEVEL_NEWEST, NULL);
         core_plant(clients[i].user->core, s->client_plant);
+        /* Puts would reveal a stalled partner before any commit has to. */
+        clients[i].is_waiting = s->moves && i % LOADS == PUTS;
     }
     load_for(x, clients, 1500 * MS);
     x->disks[s->node].flush_ns = s->flush_ns;
@@ -206,6 +208,8 @@ static uint64_t count_commits(uint64_t flush_ns, uint64_t replica_plant, unsigne
     uint64_t done[LOADS];
 
     measure(&s, done);
+    print_message("a stall of %u ms that moves: %u commits\n", (unsigned)(flush_ns / MS),
+                  (unsigned)done[TRANSACTIONS]);
     return done[TRANSACTIONS];
 }
 

@@ -155,7 +155,7 @@ foreach aimed : [
     ['flushes', 'rmw-unflushed', 'replica', '3000'],
     ['flushes', 'own-vote-unflushed', 'replica', '3000'],
     ['held-answers', 'flush-releases-all', 'replica', '3000'],
-    ['commit-power', 'commit-unflushed', 'replica', '3000'],
+    ['commit-power', 'success-unflushed', 'replica', '3000'],
     ['tears', 'step-unflushed', 'replica', '3000'],
     ['tears', 'get-unflushed', 'replica', '3000'],
     ['tears', 'scan-unflushed', 'replica', '3000'],

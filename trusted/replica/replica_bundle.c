@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Questions to one member that share an RPC. ABD-23, bundle_wire.h */
 #include "common/check.h"
+#include "trusted/replica/replica_flush.h"
 #include "trusted/replica/replica_internal.h"
 
 /*
@@ -15,6 +16,8 @@
 struct single {
     uint64_t cookie;
     uint8_t group, head_n;
+    bool needs_flush;
+    enum peer_ask_kind kind;
     uint8_t head[PEER_ASK_HEAD_MAX];
     struct bytes key, value;
 };
@@ -78,6 +81,11 @@ static RESULT send_single(struct replica *r, uint8_t member, const struct single
     }
     q.head[0] = one->group;
     memcpy(q.head + 1, one->head, one->head_n);
+    if (r->disk != NULL) {
+        replica_hold_for_question(r, &(struct peer_ask){.kind = one->kind,
+                                                        .needs_flush = one->needs_flush,
+                                                        .key = one->key});
+    }
     TRY(rpc_call(r->rpc, r->now_ns, r->member_session[member], &q, &call->u.call));
     call->way = REPLICA_CALL_ALONE;
     return OK;
@@ -113,6 +121,9 @@ static RESULT send_bundle(struct replica *r, uint8_t member, const struct replic
         return ERR_ENCLAVE_MEMORY;
     }
     q.value = (struct bytes){.p = (uint8_t *)&b->cookies[b->n], .n = s->len};
+    if (r->disk != NULL) {
+        replica_hold_for_bundle(r, q.value);
+    }
     err = rpc_call(r->rpc, r->now_ns, r->member_session[member], &q, &b->call);
     for (uint32_t i = 0; err == OK && i < b->n; i++) {
         struct replica_group *g;
@@ -136,10 +147,14 @@ static RESULT send_bundle(struct replica *r, uint8_t member, const struct replic
 
 static NOINLINE RESULT send(struct replica *r, uint8_t member, const struct replica_stage *s)
 {
+    enum err err;
+
     if (r->member_session[member] == 0) {
         return ERR_CLOSED;
     }
-    return s->n == 0 ? send_single(r, member, &s->single) : send_bundle(r, member, s);
+    err = s->n == 0 ? send_single(r, member, &s->single) : send_bundle(r, member, s);
+    replica_hold_for_all(r);
+    return err;
 }
 
 /* The item's head of `head_n` bytes stands in its place already. */
@@ -207,6 +222,8 @@ bool replica_bundle_add(struct replica_group *g, const struct abd_call *c,
     s->n = 0;
     s->single.cookie = cookie;
     s->single.group = g->number;
+    s->single.kind = c->ask.kind;
+    s->single.needs_flush = c->ask.needs_flush;
     s->single.head_n = (uint8_t)peer_ask_encode_head(&c->ask, s->single.head);
     s->single.key = c->ask.key;
     s->single.value = c->ask.value;

@@ -191,9 +191,8 @@ static ALWAYS_INLINE void coordinate(struct replica_group *g, const struct rpc_e
     if (err == OK && !pending_take(r, &p, &in.user)) {
         err = ERR_BUSY;
     }
-    if (err == OK && r->disk != NULL && m->rmw == CLIENT_RMW_COMMIT && m->name.claim == 0) {
-        r->pending[in.user].is_logged_commit = true;
-        r->pending[in.user].name_hash = replica_flush_name_hash(&m->name);
+    if (err == OK && r->disk != NULL) {
+        replica_flush_note_request(m, &r->pending[in.user]);
     }
     if (err == OK) {
         replica_step(g, &in);

@@ -33,7 +33,7 @@ static uint16_t key_hash(struct bytes key)
     return (uint16_t)(hash >> (64 - FLUSH_FILTER_LOG));
 }
 
-uint16_t replica_flush_name_hash(const struct write_name *name)
+static uint16_t name_hash(const struct write_name *name)
 {
     const uint64_t words[] = {name->lane, name->number};
 
@@ -73,7 +73,7 @@ void replica_flush_add_commit(struct replica_flush *f, struct bytes name, struct
 
     f->next->has_required = true;
     if (is_named(&decoded)) {
-        add_required(f->next, replica_flush_name_hash(&decoded));
+        add_required(f->next, name_hash(&decoded));
     }
     for (struct commit_item item; commit_item_next(&items, &item);) {
         add_required(f->next, key_hash(item.key));
@@ -154,34 +154,104 @@ void replica_hold_for_look(struct replica *r, bool is_plain)
     hold_for(r, planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED) ? (struct dependency){0} : d);
 }
 
-void replica_hold_for_question(struct replica *r, const struct peer_ask *ask)
+/* Whether the question belongs to a plain read or write of one key (DUR-20). */
+static bool is_plain_question(const struct peer_ask *ask)
 {
-    struct reader body = {.rest = ask->value};
-    const struct write_name name = commit_name_get(&body);
-    struct dependency d = {0};
-
-    if (ask->kind == PEER_SPREAD && ask->decides) {
-        replica_hold_for_commit(r, replica_flush_name_hash(&name));
-    } else if (ask->kind == PEER_STAGE) {
-        if (!planted(r->plants, REPLICA_PLANT_ANSWERS_WITH_HINT)) {
-            depend_on(&r->disk->flush, replica_flush_name_hash(&name), &d);
-        }
-        for (struct commit_item item; commit_item_next(&body, &item);) {
-            depend_on(&r->disk->flush, key_hash(item.key), &d);
-        }
-        depend_on_collection(r, &d);
-        hold_for(r, d);
-    }
+    return !ask->needs_flush &&
+           (ask->kind == PEER_QUERY || ask->kind == PEER_READ || peer_ask_is_write(ask->kind));
 }
 
-void replica_hold_for_commit(struct replica *r, uint16_t name_hash)
+static void hold_for_hash(struct replica *r, uint16_t hash)
 {
     struct dependency d = {0};
 
     if (!planted(r->plants, REPLICA_PLANT_COMMIT_UNFLUSHED)) {
-        depend_on(&r->disk->flush, name_hash, &d);
+        depend_on(&r->disk->flush, hash, &d);
     }
     hold_for(r, d);
+}
+
+static void hold_for_stage(struct replica *r, struct bytes request)
+{
+    struct reader body = {.rest = request};
+    const struct write_name name = commit_name_get(&body);
+    struct dependency d = {0};
+
+    if (!planted(r->plants, REPLICA_PLANT_ANSWERS_WITH_HINT)) {
+        depend_on(&r->disk->flush, name_hash(&name), &d);
+    }
+    for (struct commit_item item; commit_item_next(&body, &item);) {
+        depend_on(&r->disk->flush, key_hash(item.key), &d);
+    }
+    depend_on_collection(r, &d);
+    hold_for(r, d);
+}
+
+void replica_hold_for_question(struct replica *r, const struct peer_ask *ask)
+{
+    if (is_plain_question(ask)) {
+        struct dependency d = {0};
+
+        depend_on(&r->disk->flush, key_hash(ask->key), &d);
+        depend_on_collection(r, &d);
+        hold_for(r, d);
+    } else if (ask->kind == PEER_STAGE) {
+        hold_for_stage(r, ask->value);
+    } else if (ask->kind == PEER_SPREAD && ask->decides) {
+        const struct write_name name = commit_name_get(&(struct reader){.rest = ask->value});
+
+        hold_for_hash(r, name_hash(&name));
+    }
+}
+
+void replica_hold_for_answer(struct replica *r, const struct peer_ask *ask,
+                             const struct peer_answer *answer)
+{
+    if (is_plain_question(ask) || (ask->kind == PEER_STAGE && answer->kind == PEER_TAG)) {
+        replica_hold_for_question(r, ask);
+    }
+}
+
+void replica_hold_for_bundle(struct replica *r, struct bytes bundle)
+{
+    const struct replica_flush *f = &r->disk->flush;
+    struct reader items = {.rest = {bundle.p + 1, bundle.n - 1}};
+    struct dependency d = {0};
+    struct peer_ask ask;
+    struct bytes body;
+
+    if (!f->running->has_required && !f->next->has_required) {
+        return; /* It will hardly wait, so it is not worth decoding. */
+    }
+    for (uint8_t group; bundle_next(&items, &group, &body);) {
+        if (peer_ask_decode(body, &ask) != OK || !is_plain_question(&ask)) {
+            return;
+        }
+        depend_on(f, key_hash(ask.key), &d);
+    }
+    depend_on_collection(r, &d);
+    hold_for(r, d);
+}
+
+void replica_flush_note_request(const struct client_request *m, struct replica_pending *to)
+{
+    if (is_named(&m->name) && m->name.claim != 0) {
+        return; /* The answer to a repetition may rest on a verdict. */
+    }
+    if (m->rmw == CLIENT_RMW_COMMIT) {
+        to->has_flush_hash = true;
+        to->flush_hash = name_hash(is_named(&m->name) ? &m->name : &(struct write_name){0});
+    } else if (!m->needs_flush &&
+               (m->op == CLIENT_GET || m->op == CLIENT_PUT || m->op == CLIENT_DELETE)) {
+        to->has_flush_hash = true;
+        to->flush_hash = key_hash(m->key);
+    }
+}
+
+void replica_hold_for_success(struct replica *r, const struct replica_pending *p)
+{
+    CHECK(p->has_flush_hash);
+    hold_for_hash(r, p->flush_hash);
 }
 
 void replica_hold_for_all(struct replica *r)

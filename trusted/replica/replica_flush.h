@@ -53,12 +53,16 @@ void replica_flush_barrier(struct replica *r);
 void replica_hold_for_nothing(struct replica *r);
 /* For a quorum read of the keys in r->look_ask. */
 void replica_hold_for_look(struct replica *r, bool is_plain);
-/* For this question, or for a partner's agreement to it. Only STAGE and SPREAD wait for less. */
 void replica_hold_for_question(struct replica *r, const struct peer_ask *ask);
-/* For the answer that the commit with this replica_flush_name_hash has succeeded. */
-void replica_hold_for_commit(struct replica *r, uint16_t name_hash);
+void replica_hold_for_answer(struct replica *r, const struct peer_ask *ask,
+                             const struct peer_answer *answer);
+/* For a bundle of questions, or for their answers. */
+void replica_hold_for_bundle(struct replica *r, struct bytes bundle);
+/* For the answer that a client's request has succeeded. */
+void replica_hold_for_success(struct replica *r, const struct replica_pending *p);
 void replica_hold_for_all(struct replica *r);
 
-uint16_t replica_flush_name_hash(const struct write_name *name);
+/* Notes what the success of this request will depend on. */
+void replica_flush_note_request(const struct client_request *m, struct replica_pending *to);
 
 #endif

@@ -54,8 +54,8 @@ struct replica_pending {
     uint32_t bytes;    /* of the request */
     uint8_t group;     /* GROUPS_MAX: free */
     bool is_read : 1, knows_intents : 1, knows_kinds : 1, omits_value : 1, is_clock : 1;
-    bool is_logged_commit : 1; /* Its success waits only for the records of its name (DUR-23). */
-    uint16_t name_hash;
+    bool has_flush_hash : 1; /* Its success waits only for the records of that hash (DUR-23). */
+    uint16_t flush_hash;
 };
 
 /* The rules of one session; a later one in the same slot has another index. */

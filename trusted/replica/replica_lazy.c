@@ -2,6 +2,7 @@
 /* ABD-25: copies of writes that a majority holds already. They gather for a moment, and leave as a
  * bundle whose answers nobody reads. */
 #include "common/check.h"
+#include "trusted/replica/replica_flush.h"
 #include "trusted/replica/replica_internal.h"
 
 _Static_assert(1 + BUNDLE_ITEM_HEAD + PEER_ASK_HEAD_MAX + ABD_LAZY_MAX <=
@@ -10,7 +11,13 @@ _Static_assert(1 + BUNDLE_ITEM_HEAD + PEER_ASK_HEAD_MAX + ABD_LAZY_MAX <=
 
 static void send(struct replica *r, uint8_t member)
 {
-    replica_errand_send(r, r->lazy.filling[member]);
+    struct replica_errand *b = r->lazy.filling[member];
+
+    if (r->disk != NULL) {
+        replica_hold_for_bundle(r, (struct bytes){b->body, b->len});
+    }
+    replica_errand_send(r, b);
+    replica_hold_for_all(r);
     r->lazy.filling[member] = NULL;
     if (--r->lazy.filling_n == 0) {
         r->lazy.due_ns = UINT64_MAX;

@@ -80,9 +80,8 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
         return;
     }
     abd_step(g->abd, &in, &r->out);
-    if (to->bundle == NULL && m->kind == PEER_STAGE && r->disk != NULL &&
-        out->answer.kind == PEER_TAG) {
-        replica_hold_for_question(r, m);
+    if (to->bundle == NULL && r->disk != NULL) {
+        replica_hold_for_answer(r, m, &out->answer);
         replica_answer(r, to, &out->answer);
         replica_hold_for_all(r);
     } else {
@@ -167,7 +166,11 @@ static NOINLINE void on_bundle(struct replica *r, const struct rpc_event *e)
     }
     if (err == OK) {
         memcpy(room.p, r->bundle_answers, w.len);
+        if (r->disk != NULL) {
+            replica_hold_for_bundle(r, e->body);
+        }
         rpc_reply_send(r->rpc, e->request, w.len);
+        replica_hold_for_all(r);
     }
 }
 

@@ -184,10 +184,6 @@ static NOINLINE void respond_pending(struct replica *r, const struct abd_out *ou
     } else if (m->kind != 0 && !p->knows_kinds) { /* KND-3 */
         respond(r, to, &(struct client_response){.status = ERR_USAGE, .is_verdict = m->is_verdict},
                 false);
-    } else if (m->status == OK && p->is_logged_commit) {
-        replica_hold_for_commit(r, p->name_hash);
-        respond(r, to, m, wrote);
-        replica_hold_for_all(r);
     } else if (m->status == OK && p->omits_value) { /* CLI-41 */
         respond(r, to,
                 &(struct client_response){.kind = m->kind, .tag = m->tag, .ttl_ms = m->ttl_ms},
@@ -207,6 +203,10 @@ void replica_respond_pending(struct replica *r, const struct abd_out *out)
 
     if (head != NULL) {
         client_response_encode_head(m, head);
+    } else if (m->status == OK && r->pending[out->reply.user].has_flush_hash) {
+        replica_hold_for_success(r, &r->pending[out->reply.user]);
+        respond_pending(r, out, to, group);
+        replica_hold_for_all(r);
     } else {
         respond_pending(r, out, to, group);
     }

@@ -58,6 +58,22 @@ class DiskThreads(Case):
     def test_so_it_does_with_rings(self):
         self.serves_other_keys_while_no_flush_ends("--io", "ring")
 
+    def test_with_an_interval_plain_writes_do_not_wait_for_the_flushes_of_others(self):
+        def writes_beside_a_stalled_increment():
+            self.set_disks(flush_us=FOR_EVER_US)
+            increment, replies = pool.submit(self.connect(c), "INCR", "n"), set()
+            while not increment.done():
+                replies.add(str(r("SET", "plain", "v")))
+            self.set_disks()
+            self.assertNotIsInstance(increment.result(), int, "it was acknowledged without a flush")
+            self.eventually("increments resume", lambda: isinstance(r("INCR", "n"), int))
+            return replies == {"OK"}
+
+        with Cluster("--durable", "--redis", "any", env=self.env) as c, ThreadPoolExecutor() as pool:
+            r = self.connect(c)
+            self.eventually("the first commands", lambda: isinstance(r("INCR", "n"), int))
+            self.eventually("every SET is answered", writes_beside_a_stalled_increment, 30)
+
     def test_writes_go_on_while_a_truncation_hangs_and_survive_a_crash(self):
         def overwrite():
             for _ in range(10):
