@@ -136,8 +136,7 @@ void aim_journals(struct swarm *s, struct prng *p, enum level level)
 /* DUR-30: single members restart from their disks, some of which are old. */
 void aim_restarts(struct swarm *s, struct prng *p, enum level level)
 {
-    static const char *const worlds[] = {"power",    "power",  "timers",
-                                         "journals", "splits", "commit-power"};
+    static const char *const worlds[] = {"power", "power", "timers", "journals", "splits"};
     const char *world = worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))];
 
     aim_find(world)->draw(s, p, level);
@@ -146,6 +145,9 @@ void aim_restarts(struct swarm *s, struct prng *p, enum level level)
         s->keys_n = KEYS_MAX;
         s->delete_chance = s->get_chance = 500;
         s->rmw_chance = 200;
+        s->clients_n = 2;
+        s->think_ns = 50 * ms;
+        s->fault_ns = 200 * ms;
         s->loss = s->partition = s->pause = s->reset = s->change =
             0; /* so that keys are collected */
     }

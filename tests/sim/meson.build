@@ -150,6 +150,7 @@ foreach aimed : [
     ['returns', 'cut-untold', 'replica', '3000'],
     ['returns', 'return-from-majority', 'replica', '3000'],
     ['restarts', 'cache-any-value', 'replica', '1000'],
+    ['restarts', 'cache-stays', 'replica', '1000'],
     ['returns', 'copy-any-tag', 'replica', '3000'],
     ['returns', 'return-keeps-proposals', 'replica', '3000'],
     ['flushes', 'rmw-unflushed', 'replica', '3000'],
