@@ -220,12 +220,28 @@ static void audit_events(struct cas_turn *t, struct cas_batch *b, const struct l
     }
 }
 
+/* DUR-30. With its key gone, nobody can read a removed node's disk. One that was evicted for its
+ * silence is still in the fleet, and may come back. */
+static void forget_removed(struct cas *c)
+{
+    struct ledger *l = &c->disks.ledger;
+
+    for (uint32_t i = l->caches_n; i-- > 0;) {
+        const uint32_t node = l->cache[i].node;
+
+        if (register_wish_find(&c->reg, node) == NULL && cas_fleet_find(&c->fleet, node) == NULL) {
+            ledger_forget_cache(l, node);
+        }
+    }
+}
+
 void cas_disks_return(struct cas_turn *t, struct config_register *next, struct cas_batch *b)
 {
     struct ledger_events events;
     struct ledger_view view;
 
     note_losses(t->c, next);
+    forget_removed(t->c);
     if (t->c->disks.has_marks_key) {
         take_view(t->c, &view);
         events = ledger_step(&t->c->disks.ledger, next, &view);

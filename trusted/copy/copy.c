@@ -7,6 +7,8 @@ enum { LIST_KEYS_MIN = 16 };
 
 static const uint64_t COPY_RETRY_NS = UINT64_C(5000000);
 static const uint64_t COPY_WAIT_NS = UINT64_C(200000000); /* for memory, or for a repair there */
+/* The host takes 2 s to free the space that a former journal had reserved. */
+static const uint64_t CACHE_WAIT_NS = UINT64_C(3000000000);
 
 void copy_begin(struct copy *c, const struct copy_member *own, struct copy_budget *budget,
                 uint8_t voters, uint8_t self)
@@ -451,6 +453,17 @@ static void end_phase(struct copy *c, struct copy_stream *s, uint64_t now_ns)
     }
 }
 
+/* DUR-32, after a page that could not be taken. A shortage may pass by itself. */
+static void review_cache(struct copy *c, uint64_t now_ns)
+{
+    if (c->short_until_ns == 0) {
+        c->short_until_ns = now_ns + CACHE_WAIT_NS;
+    }
+    if (c->err == ERR_INTEGRITY || now_ns >= c->short_until_ns) {
+        copy_cache_clear(c->own.cache, c->own.store);
+    }
+}
+
 void copy_on_answer(struct copy *c, uint64_t now_ns, uint8_t peer, uint32_t ticket,
                     const struct peer_answer *m)
 {
@@ -465,13 +478,14 @@ void copy_on_answer(struct copy *c, uint64_t now_ns, uint8_t peer, uint32_t tick
     s->has_failed = !is_page || take_page(c, s, r, m, &middle, &is_done) != OK;
     copy_range_end_question(c, s, r);
     if (s->has_failed) {
-        if (is_page && c->err != OK && copy_has_cache(c)) { /* DUR-32 */
-            copy_cache_clear(c->own.cache, c->own.store);
+        if (is_page && c->err != OK && copy_has_cache(c)) {
+            review_cache(c, now_ns);
         }
         s->not_before_ns = now_ns + (is_page ? COPY_WAIT_NS : COPY_RETRY_NS);
         return;
     }
     s->progress_ns = now_ns;
+    c->short_until_ns = 0;
     copy_lead_note_answer(s, now_ns - r->asked_ns);
     if (!is_done) {
         (void)copy_range_split(c, s, r, middle);

@@ -91,11 +91,12 @@ struct copy {
     uint8_t majority;      /* of the voters, without counting ourselves for one */
     uint16_t number;
     uint8_t complete_n;
-    uint64_t keys, bytes; /* taken over, of all streams; for people */
-    uint64_t reused;      /* those of `keys` whose values were cached */
-    uint64_t dropped;     /* cached values that the voters do not hold */
-    uint64_t compared;    /* the sum of all streams */
-    enum err err;         /* why it stands still: ENCLAVE_MEMORY, HOST_MEMORY, INTEGRITY; else OK */
+    uint64_t keys, bytes;    /* taken over, of all streams; for people */
+    uint64_t reused;         /* those of `keys` whose values were cached */
+    uint64_t dropped;        /* cached values that the voters do not hold */
+    uint64_t compared;       /* the sum of all streams */
+    uint64_t short_until_ns; /* If no page is taken by then, the cache is given up. 0: not set */
+    enum err err; /* why it stands still: ENCLAVE_MEMORY, HOST_MEMORY, INTEGRITY; else OK */
     struct copy_stream streams[NODES_MAX];
 };
 

@@ -40,7 +40,10 @@ void ledger_forget_cache(struct ledger *l, uint32_t node)
 /* A process that ends while it loads leaves its predecessor's journal, so that key stays. */
 static void add_cache(struct ledger *l, const struct ledger_disk *d)
 {
-    if (ledger_find_cache(l, d->node) == NULL && l->caches_n < CLUSTER_MAX) {
+    if (ledger_find_cache(l, d->node) == NULL) {
+        if (l->caches_n == CLUSTER_MAX) {
+            ledger_forget_cache(l, l->cache[0].node);
+        }
         l->cache[l->caches_n].node = d->node;
         memcpy(l->cache[l->caches_n++].key, d->key, sizeof(d->key));
     }
@@ -90,11 +93,8 @@ void ledger_forget_former(struct ledger *l, const struct config_register *r)
             ledger_remove(l, &l->disk[i], l->disk[i].is_given_up);
         }
     }
-    for (uint32_t i = l->caches_n; i-- > 0;) {
-        if (register_wish_find(r, l->cache[i].node) == NULL ||
-            register_latest(r)->level < LEVEL_0_6) {
-            ledger_forget_cache(l, l->cache[i].node);
-        }
+    while (l->caches_n > 0 && register_latest(r)->level < LEVEL_0_6) {
+        ledger_forget_cache(l, l->cache[0].node);
     }
 }
 

@@ -134,7 +134,7 @@ struct ledger_events ledger_step(struct ledger *l, struct config_register *r,
                                  const struct ledger_view *v);
 /* Before register_accept_loss: heirs that have not joined count as lost. */
 void ledger_give_up(struct ledger *l, struct config_register *r, const struct ledger_view *v);
-/* After the register has changed. With its key gone, nobody can read a removed node's disk. */
+/* After the register has changed. A former member's disk is no more than a cache from then on. */
 void ledger_forget_former(struct ledger *l, const struct config_register *r);
 
 /* For ledger_return.c. */

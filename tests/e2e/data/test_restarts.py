@@ -22,8 +22,8 @@ class Restarts(Case):
         self.disks = Path(self.enterContext(tempfile.TemporaryDirectory())) / "disks"
         self.disks.write_bytes((struct.pack("4q", 1 << 32, 0, 0, 0) * 8).ljust(4096, b"\0"))
 
-    def cluster(self, *options):
-        c = self.enterContext(Cluster("--flush-interval", 0, *options, restart=True,
+    def cluster(self, *options, nodes=3):
+        c = self.enterContext(Cluster("--flush-interval", 0, *options, nodes=nodes, restart=True,
                                       env={**preload("fake_disk.so"), "AVOCADO_FAKE_DISK": str(self.disks)}))
         load(c, RECORDS)
         self.eventually("all nodes have all keys", lambda: all(n.get("keys") == KEYS for n in c.status()[1]["nodes"]))
@@ -102,6 +102,13 @@ class Restarts(Case):
         self.let_loading_take(c, 3, 0)
         self.eventually("it is back", c.whole)
         self.assertGreater(self.counter(c, 3, "reused_keys"), 0.9 * KEYS)
+
+    def test_a_node_that_a_standby_has_replaced_still_uses_its_disk(self):
+        c = self.cluster("--groups", 1, nodes=4)
+        self.expect(c.member("replace-after", 8), OK)
+        with c.crashed(3):
+            self.eventually("the standby votes", lambda: "the others take over" in (c.dir / "log/cas.log").read_text())
+        self.eventually("it is back", lambda: total(self.row(c, 3), "reused_keys") > 0.9 * KEYS)
 
     def test_a_return_and_up_wait_for_a_disk_that_loads_slowly(self):
         c = self.cluster()
