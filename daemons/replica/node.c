@@ -318,11 +318,16 @@ static RESULT start_shard(struct node *n, uint32_t i, struct explain *why)
     return OK;
 }
 
-static void close_shard(struct node_shard *s)
+static void stop_shard(struct node_shard *s)
 {
     if (s->running) {
         shard_loop_stop(&s->loop);
     }
+    shard_disk_close(s->shard);
+}
+
+static void close_shard(struct node_shard *s)
+{
     shard_close(s->shard);
     if (s->io != NULL) {
         s->io->ops->close(s->io);
@@ -408,6 +413,10 @@ void node_stop(struct node *n)
         return;
     }
     disk_stop(n->options.disk);
+    /* Freeing a large store may take longer than a supervisor waits, so the journals come first. */
+    for (uint32_t i = 0; i < n->shards_n; i++) {
+        stop_shard(&n->shards[i]);
+    }
     for (uint32_t i = 0; i < n->shards_n; i++) {
         close_shard(&n->shards[i]);
     }

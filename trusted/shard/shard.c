@@ -507,18 +507,25 @@ RESULT shard_open(const struct shard_config *c, struct shard **ret)
     return OK;
 }
 
+void shard_disk_close(struct shard *s)
+{
+    if (s == NULL || !s->has_disk) {
+        return;
+    }
+    if (s->mark_at_close != 0) {
+        replica_disk_mark(s->replica, s->mark_at_close);
+    }
+    replica_disk_flush(s->replica);
+    s->has_disk = false;
+}
+
 void shard_close(struct shard *s)
 {
     struct heap *heap;
 
     if (s != NULL) {
         heap = s->heap;
-        if (s->mark_at_close != 0) {
-            replica_disk_mark(s->replica, s->mark_at_close);
-        }
-        if (s->has_disk) {
-            replica_disk_flush(s->replica);
-        }
+        shard_disk_close(s);
         replica_fini(s->replica);
         aead_close_impl(s->aead);
         wipe(s, sizeof(*s));

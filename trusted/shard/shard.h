@@ -105,6 +105,8 @@ void shard_disk_ask_mark(struct shard *s, uint64_t mark);
 uint64_t shard_disk_mark(const struct shard *s); /* at first that of the journal that was loaded */
 /* By the thread that will call shard_close, which then writes this mark behind all records. */
 void shard_disk_mark_at_close(struct shard *s, uint64_t mark);
+/* The first part of shard_close, which alone may follow: writes that mark, and flushes. */
+void shard_disk_close(struct shard *s);
 
 /* "ipsec-mb avx512-vaes", ...; static storage. */
 const char *shard_aead_name(const struct shard *s);
