@@ -274,6 +274,8 @@ static void add_node(struct view *v, uint32_t node, const struct survey_node *as
     set_flag(n->json, "standby", strcmp(state, "standby") == 0);
     if (n->report->is_up) {
         add_report(s, n->report, n->json);
+    } else if (json_object_get(n->json, "loaded_percent") != NULL) {
+        set_text(n->json, "error", "the node is reading its disk");
     } else if (s->has_client) {
         set_text(n->json, "error", n->report->why);
     }

@@ -378,6 +378,9 @@ void cas_handle(struct cas *c, const struct cas_request *r, struct cas_response 
     cas_look_at_peer(&t);
     cas_watch(c);
     cas_seen(&t);
+    if (t.has_name && t.name.role == ROLE_REPLICA) {
+        cas_troubles_hear_load(t.c, t.name.incarnation, t.r->query);
+    }
     if (!cas_check_seen(&t)) { /* first of all: a state that was set back must judge nobody */
         return;
     }

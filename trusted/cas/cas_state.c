@@ -88,7 +88,6 @@ void cas_seen(struct cas_turn *t)
     }
     if (claim != NULL) {
         claim->seen_s = t->c->clock.steady_s;
-        cas_troubles_hear_load(t->c, claim->incarnation, t->r->query);
     }
 }
 
