@@ -83,6 +83,15 @@ static bool is_worn(const struct replicas *c, uint8_t process)
     return c->ends[process].incarnation >= INCARNATIONS_MAX / 2;
 }
 
+/* A return cannot end if a host destroys a value that only its own node has loaded. */
+static bool draws_power_cut(struct run *r)
+{
+    if (r->swarm.restarts_alone) {
+        return r->swarm.tamper == 0 && prng_chance(&r->faults, 3, 24);
+    }
+    return prng_chance(&r->faults, 3, 4);
+}
+
 void members_restart(struct run *r, uint8_t host)
 {
     struct replicas *c = replicas_of(r);
@@ -91,8 +100,7 @@ void members_restart(struct run *r, uint8_t host)
     if (disks_take_restart(r)) {
         return;
     }
-    if (r->swarm.durable && process != NOBODY && !is_worn(c, process) &&
-        prng_chance(&r->faults, 3, r->swarm.restarts_alone ? 24 : 4)) {
+    if (r->swarm.durable && process != NOBODY && !is_worn(c, process) && draws_power_cut(r)) {
         power_cut(r, host);
         return;
     }
