@@ -49,7 +49,7 @@ static NOINLINE bool choose(struct core *c, const struct op *o, uint32_t shard, 
                              !core_has_room(core_session(c, (uint32_t)__builtin_ctz(best), shard));
 
         left &= ~able | best |
-                (is_full || o->is_contended
+                (is_full || core_meets_rivals(c, o)
                      ? c->speed.near[o->group].majority & ~c->speed.outliers.ejected
                      : 0);
     }

@@ -302,6 +302,15 @@ static inline bool core_is_plain_read(const struct core *c, const struct op *o)
            core_has_plain_commits(c);
 }
 
+/* CLI-35: whether it goes to the coordinator that clients of all zones choose. Beside slow flushes
+ * that detour costs little, and rivals would lose much before they noticed each other (RMW-31). */
+static inline bool core_meets_rivals(const struct core *c, const struct op *o)
+{
+    return o->is_contended || (o->key_hash != 0 && c->is_durable &&
+                               (c->speed.flush_ns == 0 ||
+                                c->speed.flush_ns > 2 * c->speed.near[o->group].majority_ns));
+}
+
 /* How long one round of Paxos takes. */
 static inline uint64_t core_paxos_round_ns(const struct core *c, uint32_t group)
 {

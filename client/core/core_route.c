@@ -93,7 +93,8 @@ static NOINLINE void route_by_slot(struct core *c, struct op *o)
         o->key_hash = hash;
         o->is_contended = core_is_contended(c, o);
     }
-    o->start = hashed_place(c, o->group, slot, o->is_contended ? near->majority : near->one);
+    o->start =
+        hashed_place(c, o->group, slot, core_meets_rivals(c, o) ? near->majority : near->one);
 }
 
 void core_route(struct core *c, struct op *o)
