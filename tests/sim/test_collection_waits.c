@@ -12,7 +12,8 @@
 
 static const uint64_t US = UINT64_C(1000), MS = UINT64_C(1000000);
 
-enum { CLIENTS = 3, REQUESTS = 1500, SEEDS = 3, SEARCH_SEEDS_MAX = 100, WAIT_MS_MAX = 1000 };
+enum { CLIENTS = 3, REQUESTS = 1500, SEEDS = 3, SEARCH_SEEDS_MAX = 100 };
+enum { WAIT_MS_MAX = 140 }; /* COL-13 ends a round that is stuck after 150 ms. */
 
 struct client {
     uint64_t began_ns, due_ns;
