@@ -2,7 +2,6 @@
 #include "client/forwarding/rivals.h"
 
 #include "client/client.h"
-#include "client/embed.h"
 #include "client/txn/transaction.h"
 #include "client/txn/txn_internal.h"
 
@@ -31,9 +30,4 @@ bool client_take_contended_key(struct avo_client *c, struct bytes *ret)
 void client_txn_give_way(struct avo_txn *t, bool gives_way)
 {
     t->life->rank.gives_way = gives_way;
-}
-
-void client_txn_set_plain(struct avo_txn *t, bool is_plain)
-{
-    t->life->rank.is_plain = is_plain;
 }

@@ -231,6 +231,11 @@ void client_txn_read_near(struct avo_txn *t, bool is_allowed)
     txn_read_near(t->life, is_allowed);
 }
 
+void client_txn_set_plain(struct avo_txn *t, bool is_plain)
+{
+    txn_set_plain(t->life, is_plain);
+}
+
 void client_txn_declare_long(struct avo_txn *t)
 {
     txn_declare_long(t->life);

@@ -91,6 +91,11 @@ void txn_serve_proxy(struct txn *t)
     t->rank.is_of_proxy = true;
 }
 
+void txn_set_plain(struct txn *t, bool is_plain)
+{
+    t->rank.is_plain = is_plain;
+}
+
 void txn_read_near(struct txn *t, bool is_allowed)
 {
     t->reads_near = is_allowed;

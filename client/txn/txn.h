@@ -113,6 +113,8 @@ RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user);
 void txn_serve_proxy(struct txn *t);
 /* TXN-27: whether one replica may answer its next gets alone. The commit confirms them. */
 void txn_read_near(struct txn *t, bool is_allowed);
+/* STG-30: whether it only bundles plain reads and writes. */
+void txn_set_plain(struct txn *t, bool is_plain);
 /* TXN-26, for it and its later lives. If it has named a key already, only for the later ones. */
 void txn_declare_long(struct txn *t);
 /* TXN-26: tells those who wait for its keys that its owner is working. */

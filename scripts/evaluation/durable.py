@@ -126,8 +126,10 @@ class SlowDisks(Experiment):
             systems = {name: s for name, how in self.systems.items() if (s := c.up(stack, *how))}
             for s in systems.values():
                 c.bench(s, "get", 10_000, seconds=0.05)
-            return dict(repeat(c, self.title, [(name, f"{ms} ms: {x}", partial(self.run, c, s, ms, x))
-                                               for ms in self.flushes_ms for x in self.points for name, s in systems.items()]))
+            figures: Figures = repeat(c, self.title, [
+                (name, f"{ms} ms: {x}", partial(self.run, c, s, ms, x))
+                for ms in self.flushes_ms for x in self.points for name, s in systems.items()])
+        return figures
 
     def tables(self, data: Figures) -> list[Table]:
         def cells(x: str) -> list[str]:

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* STG-17 to STG-19: the flushes that a staged commit waits for, in virtual time. */
-#include "client/txn/txn_internal.h"
 #include "sim/faults/replica_plants.h"
 #include "tests/replica/disk_world.h"
 #include "trusted/replica/replica_disk_internal.h"
@@ -32,7 +31,7 @@ static bool holds_keys(unsigned node)
 static void begin_commit(void)
 {
     txn = user_begin(user, NULL);
-    txn->rank.is_plain = is_plain;
+    txn_set_plain(txn, is_plain);
     for (unsigned i = 0; i < keys_n; i++) {
         const struct txn_write w = {.key = text(i == 0 ? "a" : "b"), .value = text("value")};
 
