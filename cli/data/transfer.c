@@ -25,6 +25,7 @@ enum {
     /* Where commits are staged (STG-1), one of them writes so many records. */
     COMMIT_RECORDS_MAX = 1024,
     COMMIT_BYTES_MAX = 256 << 10,
+    SINGLES_AFTER_FAILURE = 4 * SLOTS,
     PROGRESS_MS = 500,
 };
 
@@ -37,6 +38,8 @@ struct slot {
     uint16_t next;          /* in its bucket, or among the free ones */
     uint16_t next_together; /* in its commit, or among those that are to be sent again */
     struct avo_txn *commit; /* Only the first record of a commit has it. */
+    uint16_t reads_n;       /* that this commit waits for */
+    bool are_absent;        /* None of its reads has found a key, or failed. */
 };
 
 struct transfer {
@@ -49,8 +52,9 @@ struct transfer {
     uint16_t again;                /* Their commit has failed, so they are sent one by one. */
     size_t gathered_bytes;
     size_t entered_n; /* records that are in flight, gathered or to be sent again */
-    bool at_end, avoids_commits;
-    size_t bytes; /* in flight */
+    bool at_end;
+    uint64_t commits_from_n; /* Records go one by one until so many are done. */
+    size_t bytes;            /* in flight */
     struct odd_keys odd;
     struct tool_client tool;
     struct record_spool objects; /* They wait for the end of the file. */
@@ -214,12 +218,14 @@ static void send_later(struct transfer *t, uint16_t place)
     t->again = place;
 }
 
-/* After a failure all records go one by one, so that each gets its own result. */
+/* After a failure records go one by one for a while, so that each gets its own result. */
 static void end_commit(struct transfer *t, uint16_t first, enum avo_status status)
 {
     avo_txn_free(t->slots[first].commit);
     t->slots[first].commit = NULL;
-    t->avoids_commits |= status != AVO_OK;
+    if (status != AVO_OK) {
+        t->commits_from_n = t->result->done_n + SINGLES_AFTER_FAILURE;
+    }
     for (uint16_t i = first, next; i != NONE; i = next) {
         next = t->slots[i].next_together;
         if (status == AVO_OK) {
@@ -231,23 +237,69 @@ static void end_commit(struct transfer *t, uint16_t first, enum avo_status statu
     }
 }
 
+static enum avo_status write_and_commit(struct transfer *t, uint16_t first)
+{
+    struct avo_txn *commit = t->slots[first].commit;
+    enum avo_status status = AVO_OK;
+
+    for (uint16_t i = first; i != NONE && status == AVO_OK; i = t->slots[i].next_together) {
+        struct avo_request r = request_of(t, &t->slots[i]);
+
+        r.when = AVO_ALWAYS; /* The reads of the transaction are its conditions. */
+        status = avo_txn_request(commit, &r, NULL);
+    }
+    return status == AVO_OK ? avo_txn_start_commit(commit, first) : status;
+}
+
+/* A commit that must keep existing keys first reads them all. */
+static enum avo_status start_reads(struct transfer *t, uint16_t first)
+{
+    struct slot *head = &t->slots[first];
+    enum avo_status status = AVO_OK;
+
+    head->are_absent = true;
+    for (uint16_t i = first; i != NONE && status == AVO_OK; i = t->slots[i].next_together) {
+        const struct avo_request r = {.op = AVO_GET,
+                                      .flags = AVO_NO_VALUE,
+                                      .key = t->slots[i].bytes,
+                                      .key_len = t->slots[i].key_len};
+
+        status = avo_txn_start_get(head->commit, &r, first);
+        head->reads_n++;
+    }
+    return status;
+}
+
+static void on_commit_result(struct transfer *t, uint16_t first, enum avo_status status)
+{
+    struct slot *head = &t->slots[first];
+
+    if (head->reads_n == 0) {
+        end_commit(t, first, status);
+        return;
+    }
+    head->are_absent &= status == AVO_NOT_FOUND;
+    if (--head->reads_n == 0) {
+        status = head->are_absent ? write_and_commit(t, first) : AVO_MISMATCH;
+        if (status != AVO_OK) {
+            end_commit(t, first, status);
+        }
+    }
+}
+
 static void start_commit(struct transfer *t)
 {
     const uint16_t first = t->gathered;
-    struct avo_txn **commit;
     enum avo_status status;
 
     if (first == NONE) {
         return;
     }
-    commit = &t->slots[first].commit;
-    status = avo_txn_begin(t->order->client, 0, commit);
-    for (uint16_t i = first; i != NONE && status == AVO_OK; i = t->slots[i].next_together) {
-        const struct avo_request r = request_of(t, &t->slots[i]);
-
-        status = avo_txn_request(*commit, &r, NULL);
+    t->slots[first].reads_n = 0;
+    status = avo_txn_begin(t->order->client, 0, &t->slots[first].commit);
+    if (status == AVO_OK) {
+        status = t->order->keeps_existing ? start_reads(t, first) : write_and_commit(t, first);
     }
-    status = status == AVO_OK ? avo_txn_start_commit(*commit, first) : status;
     if (status != AVO_OK) {
         end_commit(t, first, status);
     }
@@ -264,7 +316,8 @@ static bool gather(struct transfer *t, uint16_t place)
     struct slot *s = &t->slots[place];
     const size_t bytes = s->key_len + s->value_len + RECORD_OVERHEAD;
 
-    if (t->avoids_commits || bytes > most / 2 || !client_stages_commits(t->order->client)) {
+    if (t->order->is_check || t->result->done_n < t->commits_from_n || bytes > most / 2 ||
+        !client_stages_commits(t->order->client)) {
         return false;
     }
     s->next_together = t->gathered;
@@ -409,7 +462,7 @@ static void collect(struct transfer *t, const struct avo_result *c, const char *
     const struct slot *s = &t->slots[place];
 
     if (s->commit != NULL) {
-        end_commit(t, place, c->status);
+        on_commit_result(t, place, c->status);
         return;
     }
     if (may_repeat(t, s, c->status) && submit(t, place) == AVO_OK) {
@@ -555,7 +608,6 @@ void transfer_run(const struct transfer_order *o, struct transfer_result *ret)
     t->order = o;
     t->result = ret;
     t->held = t->gathered = t->again = NONE;
-    t->avoids_commits = o->is_check || o->keeps_existing;
     for (size_t i = 0; i < BUCKETS; i++) {
         t->buckets[i] = NONE;
     }
