@@ -257,6 +257,11 @@ bool client_stages_commits(const struct avo_client *c)
     return c->core != NULL && core_stages_commits(c->core);
 }
 
+bool client_stages_puts(const struct avo_client *c)
+{
+    return c->core != NULL && core_stages_puts(c->core);
+}
+
 bool client_stages_single_keys(const struct avo_client *c)
 {
     return c->core != NULL && core_stages_single_keys(c->core);
