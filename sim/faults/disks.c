@@ -82,7 +82,7 @@ static void enter(struct run *r, struct bad_disks *all, enum disk_phase phase, u
 
 static void set_all_flushes(struct bad_disks *all, uint64_t flush_ns)
 {
-    for (uint8_t host = 0; host < NODES_MAX; host++) {
+    for (unsigned host = 0; host < NODES_MAX; host++) {
         all->of[host].flush_ns = flush_ns;
     }
 }
@@ -223,12 +223,20 @@ static bool awaits_members(const struct bad_disks *all)
     return all->phase == DISK_PHASE_RECOVERING || all->phase == DISK_PHASE_REPLACING;
 }
 
+static bool is_tombstone(void *unused, const struct store_write *w)
+{
+    (void)unused;
+    return w->form == VALUE_TOMBSTONE;
+}
+
+/* The limit refuses new commits, and the guard those that would go to spare memory (STORE-29). */
 static void limit_memory(const struct run *r, const struct bad_disks *all, const struct end *e)
 {
     const bool is_full = e->host == all->bad_host && all->phase != DISK_PHASE_HEALTHY &&
                          (!r->healed || awaits_members(all));
 
     store_limit(replica_store(e->replica), is_full ? 0 : r->swarm.arena_bytes);
+    store_guard(replica_store(e->replica), is_full ? is_tombstone : NULL, NULL);
 }
 
 /* SPC-8: once they know of the full disk, the two healthy nodes stage commits with each other. */
