@@ -448,7 +448,11 @@ void core_tick(struct core *c, uint64_t now_ns)
         core_silence_check(c);
     }
     if (c->stall.due_ns <= c->now_ns) {
-        core_stall_check(c);
+        struct session *stalled = core_stall_check(c);
+
+        if (stalled != NULL) {
+            core_move_operations(c, stalled);
+        }
     }
     core_look_tick(c);
     for (;;) {

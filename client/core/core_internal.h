@@ -252,8 +252,8 @@ void core_move_operations(struct core *c, struct session *s);
 /* A call has begun. */
 void core_stall_watch(struct core *c);
 void core_stall_note_write(struct core *c, const struct op *o, const struct op_call *call);
-/* Call at stall.due_ns. */
-void core_stall_check(struct core *c);
+/* Call at stall.due_ns. Returns the session whose operations are to move, or NULL. */
+struct session *core_stall_check(struct core *c);
 
 /* The set of places that are asked only if the others do not help. */
 static inline uint32_t core_stalled(const struct core *c)

@@ -73,14 +73,14 @@ static const struct op *find_longest_wait(const struct core *c)
     return found;
 }
 
-static void leave(struct core *c, const struct op *o, uint64_t waited_ns)
+static struct session *leave(struct core *c, const struct op *o, uint64_t waited_ns)
 {
     const uint32_t place = o->calls[0].place, bit = UINT32_C(1) << place;
     const uint32_t others = core_places_able(c, o->shard, o->group) & ~bit;
     const uint64_t timeout_ns = o->share_ns * CORE_CALLS_MAX;
 
     if ((uint32_t)__builtin_popcount(others) < core_majority(c, o->group)) {
-        return; /* Every coordinator needs that disk. */
+        return NULL; /* Every coordinator needs that disk. */
     }
     c->stall.last = bit;
     outliers_eject(&c->speed.outliers, c->speed.peers, place,
@@ -90,11 +90,12 @@ static void leave(struct core *c, const struct op *o, uint64_t waited_ns)
         /* The next coordinator gets twice as long, so that writes do not move in circles. */
         c->stall.tolerated_ns = 2 * waited_ns;
         c->stall.tolerated_until_ns = c->now_ns + timeout_ns;
-        core_move_operations(c, core_session(c, place, o->shard));
+        return core_session(c, place, o->shard);
     }
+    return NULL;
 }
 
-void core_stall_check(struct core *c)
+struct session *core_stall_check(struct core *c)
 {
     const struct op *o = find_longest_wait(c);
     const uint64_t transfer_ns = rpc_progress_ns(c->rpc);
@@ -102,13 +103,14 @@ void core_stall_check(struct core *c)
     CHECK(c->spill);
     c->stall.due_ns = o == NULL ? UINT64_MAX : c->now_ns + CHECK_NS;
     if (transfer_ns != 0 && c->now_ns < transfer_ns + limit_ns(c)) {
-        return; /* The request may be queued behind a long value. */
+        return NULL; /* The request may be queued behind a long value. */
     }
     if (o == NULL || stalled_ns(c, o) < limit_ns(c) / 2) {
-        return;
+        return NULL;
     }
     if (core_probe_wait_ns(c, o->calls[0].place, o->shard, o->group) >= limit_ns(c) &&
         stalled_ns(c, o) >= limit_ns(c)) {
-        leave(c, o, stalled_ns(c, o));
+        return leave(c, o, stalled_ns(c, o));
     }
+    return NULL;
 }
