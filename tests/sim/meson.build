@@ -130,6 +130,7 @@ foreach aimed : [
     ['collection', 'record-survives', 'protocol', '5000'],
     ['collection', 'stamps-only-rise', 'protocol', '200'],
     ['collection', 'rejoin-round', 'protocol', '30000'],
+    ['collection', 'unseals-alone', 'protocol', '30000'],
     ['answers', 'answers-late', 'replica', '1000'],
     ['paths', 'mtu-stays', 'replica', '200'],
     ['leaving', 'leaver-votes', 'replica', '2000'],
@@ -285,7 +286,6 @@ foreach aimed : [
 endforeach
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
 # tests/replica/test_replica_flushes.c finds look-unflushed, stage-votes-unflushed and stage-plain-unnoted.
-# tests/abd/test_abd_collect_loss.c finds unseals-alone.
 foreach aimed : [
     ['races', ['held-read', 'held-written', 'reads-unchecked', 'reads-unheld', 'ignores-proposals']],
     ['doubts', ['held-scanned', 'ignores-promise', 'gives-up', 'copied']],
