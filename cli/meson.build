@@ -86,6 +86,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'data/redis_command.c',
     'data/terms.c',
     'data/transfer.c',
+    'data/transfer_finish.c',
     'data/txn_script.c',
     'doctor/cmd_doctor.c',
     'doctor/doctor.c',

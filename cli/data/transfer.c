@@ -4,10 +4,8 @@
 #include "admin/backup/range_scan.h"
 #include "admin/cli.h"
 #include "admin/objects/object_fetch.h"
-#include "admin/objects/object_restore.h"
-#include "cli/data/odd_keys.h"
+#include "cli/data/transfer_internal.h"
 #include "client/embed.h"
-#include "client/flush.h"
 #include "os/clock.h"
 
 #include <inttypes.h>
@@ -19,47 +17,10 @@ enum {
     FAILURES_MAX = 100,  /* then no more are started */
     BYTES_MAX = 8 << 20, /* of keys and values in flight, unless one record is longer */
     SLOT_BYTES_KEPT = 4 << 10,
-    SLOTS = 8192,
-    BUCKETS = 2 * SLOTS,
-    NONE = SLOTS,
     /* Where commits are staged (STG-1), one of them writes so many records. */
     COMMIT_RECORDS_MAX = 1024,
     COMMIT_BYTES_MAX = 256 << 10,
     SINGLES_AFTER_FAILURE = 4 * SLOTS,
-    PROGRESS_MS = 500,
-};
-
-/* One record in flight. */
-struct slot {
-    uint8_t *bytes; /* key, then value; kept for the next record */
-    size_t cap, key_len, value_len;
-    uint64_t line, hash, began_ms, ttl_ms;
-    enum avo_kind kind;
-    uint16_t next;          /* in its bucket, or among the free ones */
-    uint16_t next_together; /* in its commit, or among those that are to be sent again */
-    struct avo_txn *commit; /* Only the first record of a commit has it. */
-    uint16_t reads_n;       /* that this commit waits for */
-    bool are_absent;        /* None of its reads has found a key, or failed. */
-};
-
-struct transfer {
-    const struct transfer_order *order;
-    struct transfer_result *result;
-    struct slot slots[SLOTS];
-    uint16_t buckets[BUCKETS];     /* slots in flight, by hash of the key */
-    uint16_t free, held;           /* held: read, but its turn has not come */
-    uint16_t gathered, gathered_n; /* for the next commit */
-    uint16_t again;                /* Their commit has failed, so they are sent one by one. */
-    size_t gathered_bytes;
-    size_t entered_n; /* records that are in flight, gathered or to be sent again */
-    bool at_end;
-    uint64_t commits_from_n; /* Records go one by one until so many are done. */
-    size_t bytes;            /* in flight */
-    struct odd_keys odd;
-    struct tool_client tool;
-    struct record_spool objects; /* They wait for the end of the file. */
-    uint64_t shown_ms;
-    bool is_read; /* The file has ended. */
 };
 
 static struct bytes key_of(const struct slot *s)
@@ -154,16 +115,6 @@ static void compare(struct transfer *t, const struct slot *s, const struct avo_r
 
     if (!odd_keys_set(&t->odd, s->hash, now)) {
         note_failure(t, s->line, AVO_NO_MEMORY, "");
-    }
-}
-
-static void show_progress(void *transfer, uint64_t more_n)
-{
-    struct transfer *t = transfer;
-
-    if (t->order->progress != NULL && clock_now_ms() - t->shown_ms >= PROGRESS_MS) {
-        t->shown_ms = clock_now_ms();
-        t->order->progress(t->order->arg, t->result->done_n + more_n);
     }
 }
 
@@ -498,95 +449,6 @@ static void collect_all(struct transfer *t, const struct avo_result *got, size_t
     }
 }
 
-/* ---- objects, after the last record ---- */
-
-/* Ends the transfer with the failure that `tool.why` explains. */
-static void fail_transfer(struct transfer *t, enum avo_status status)
-{
-    if (status != AVO_OK && t->result->first_failure == AVO_OK) {
-        t->result->first_failure = status;
-        t->result->by_status[status]++;
-        (void)snprintf(t->result->why, sizeof(t->result->why), "%s", t->tool.why.text);
-    }
-}
-
-static void note_broken(void *transfer, const struct stored_record *root)
-{
-    broken_list_add(&((struct transfer *)transfer)->result->broken, root);
-}
-
-static void name_failed_key(void *transfer, const struct stored_record *root)
-{
-    struct explain *why = &((struct transfer *)transfer)->tool.why;
-    const struct explain cause = *why;
-
-    explain(why, "key %.150s: %s", key_label_of(root).text, cause.text);
-}
-
-static void write_objects(struct transfer *t)
-{
-    struct object_restore r = {.keeps_existing = t->order->keeps_existing,
-                               .broken = note_broken,
-                               .failed = name_failed_key,
-                               .progress = show_progress,
-                               .context = t};
-
-    fail_transfer(t, objects_restore(&t->tool, &t->objects, &r));
-    t->result->done_n += r.written_n + r.kept_n;
-    t->result->kept_n += r.kept_n;
-    t->result->repaired_n = r.repaired_n;
-}
-
-static enum avo_status compare_object(struct transfer *t, struct stored_object *o)
-{
-    enum object_comparison found;
-    const enum avo_status status = object_compare(&t->tool, o, &found);
-    const enum oddity oddity = found == OBJECT_EQUAL       ? ODD_NOT
-                               : found == OBJECT_IS_ABSENT ? ODD_MISSING
-                                                           : ODD_DIFFERENT;
-
-    if (status != AVO_OK) {
-        name_failed_key(t, &o->root);
-        return status;
-    }
-    t->result->done_n += 1 + o->pages_n;
-    explain(&t->tool.why, "this process is out of memory");
-    return odd_keys_set(&t->odd, odd_keys_hash(o->root.key.p, o->root.key.n), oddity)
-               ? AVO_OK
-               : AVO_NO_MEMORY;
-}
-
-static void compare_objects(struct transfer *t)
-{
-    for (uint32_t i = 0; i < t->objects.n && t->result->first_failure == AVO_OK; i++) {
-        struct stored_object o;
-
-        if (t->objects.entries[i].is_page) {
-            continue;
-        }
-        if (stored_object_open(&o, &t->objects, i) && stored_object_verify(&o)) {
-            fail_transfer(t, compare_object(t, &o));
-        } else if (t->objects.error == 0) {
-            note_broken(t, &o.root);
-        }
-        stored_object_close(&o);
-        show_progress(t, 0);
-    }
-    fail_transfer(t, record_spool_status(&t->objects, &t->tool.why));
-}
-
-static void finish(struct transfer *t, uint64_t generation)
-{
-    const struct transfer_result *r = t->result;
-
-    if (t->is_read) { /* Otherwise pages are lacking. */
-        (t->order->is_check ? compare_objects : write_objects)(t);
-    }
-    if (!t->order->is_check && r->first_failure == AVO_OK && r->done_n != 0) {
-        fail_transfer(t, tool_explain(&t->tool, client_flush(t->order->client, generation)));
-    }
-}
-
 bool transfer_takes_kinds(struct avo_client *client, struct explain *why)
 {
     explain(why, "the file has data types or databases, which need a later release than "
@@ -621,9 +483,9 @@ void transfer_run(const struct transfer_order *o, struct transfer_result *ret)
         size_t n = avo_collect(o->client, got, COMPLETIONS, t->entered_n > 0 ? PROGRESS_MS : 0);
 
         collect_all(t, got, n);
-        show_progress(t, 0);
+        transfer_show_progress(t, 0);
     }
-    finish(t, generation);
+    transfer_finish(t, generation);
     ret->missing_n = t->odd.n[ODD_MISSING];
     ret->differ_n = t->odd.n[ODD_DIFFERENT];
     odd_keys_free(&t->odd);
