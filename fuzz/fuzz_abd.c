@@ -114,7 +114,7 @@ static void ask(struct fuzz *f, struct reader *r, uint8_t peer)
     if (peer_ask_decode(body, &m) == OK) {
         step(f, &(struct abd_in){.kind = ABD_IN_ASK, .peer = peer, .ask = &m});
     } else if (f->stages) {
-        (void)abd_disk_on_hint(f->abd, peer, body); /* STG-17 */
+        abd_disk_on_hint(f->abd, peer, body); /* STG-17 */
     }
 }
 

@@ -18,9 +18,9 @@ struct abd_disk_calls {
     /* A copy has shortened a timer (EXP-6). The value is only a head, with the time left. */
     void (*timer_set)(void *ctx, const struct copy_entry *e);
     /* A record about a staged commit, which must be flushed before the next message (STG-12). With
-     * a `flush_key` that is not empty, it may wait until needs_flush names that key. */
+     * `may_wait`, it may wait until needs_flush names commit_key(). */
     void (*commit)(void *ctx, enum disk_record kind, struct bytes head, struct bytes rest,
-                   struct bytes flush_key);
+                   bool may_wait);
     /* This replica has accepted a commit, and may tell its home before the flush (STG-17). */
     void (*hint)(void *ctx, uint8_t home, struct tag tag, const struct write_name *name);
     /* Whether even plain writes are flushed before they are answered. */
@@ -42,8 +42,8 @@ struct abd_gc_summary {
 };
 struct abd_gc_summary abd_disk_gc_summary(const struct abd *a);
 
-/* STG-17: takes a hint from a peer. Returns whether results were recorded, and await a flush. */
-bool abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint);
+/* STG-17: takes a hint from a peer. */
+void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint);
 /* Records again what a snapshot needs of staged commits. */
 void abd_disk_put_commits(struct abd *a);
 

@@ -115,15 +115,15 @@ static void on_timer_set(void *group, const struct copy_entry *e)
 }
 
 static void on_commit(void *group, enum disk_record kind, struct bytes head, struct bytes rest,
-                      struct bytes flush_key)
+                      bool may_wait)
 {
     struct replica_group *g = group;
     struct replica_flush *f = &g->replica->disk->flush;
 
     replica_disk_put_time(g->replica);
     replica_disk_put(g, kind, head, rest);
-    if (is_commit_key(flush_key)) {
-        replica_flush_add_key(f, flush_key, false);
+    if (may_wait) {
+        replica_flush_add_key(f, commit_key(), false);
     } else if (kind == DISK_NOTES) {
         replica_flush_add_commit(f, rest, (struct bytes){0}); /* Its keys are still held. */
     } else if (rest.n == 0) {
@@ -228,7 +228,7 @@ void replica_disk_on_hint(struct replica *r, const struct rpc_event *e)
     const uint8_t peer = is_expected ? g->place_of[replica_member_of(e->user)] : REPLICA_NOWHERE;
 
     if (peer != REPLICA_NOWHERE) {
-        (void)abd_disk_on_hint(g->abd, peer, e->body);
+        abd_disk_on_hint(g->abd, peer, e->body);
     }
 }
 

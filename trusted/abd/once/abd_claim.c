@@ -100,7 +100,7 @@ void abd_on_verdict(struct abd *a, const struct abd_in *in, struct abd_out *out)
 
 enum { PAGE_HEAD_LEN = CLOCK_MARKS_LEN + 8, PAGE_LANES = 1024 };
 
-void abd_log_commit_note(struct abd *a, struct write_note *m, struct bytes flush_key)
+void abd_log_commit_note(struct abd *a, struct write_note *m, bool may_wait)
 {
     uint8_t head[PAGE_HEAD_LEN + NOTE_HEAD_LEN + TXN_RECORD_KEY_LEN];
     struct writer w = {.to = {head, sizeof(head)}};
@@ -116,7 +116,7 @@ void abd_log_commit_note(struct abd *a, struct write_note *m, struct bytes flush
         put_note_head(&w, m);
     }
     a->disk->commit(a->disk_ctx, DISK_NOTES, (struct bytes){head, w.len},
-                    m != NULL ? m->data : (struct bytes){0}, flush_key);
+                    m != NULL ? m->data : (struct bytes){0}, may_wait);
 }
 
 void abd_log_commit_plan(struct abd *a, const struct abd_note *n)
@@ -125,7 +125,7 @@ void abd_log_commit_plan(struct abd *a, const struct abd_note *n)
         abd_log_commit_note(
             a,
             &(struct write_note){.name = n->name, .plan = n->plan, .data = {n->data, n->data_len}},
-            (struct bytes){0});
+            false);
     }
 }
 
@@ -264,7 +264,7 @@ RESULT abd_notes_import(struct abd *a, struct bytes page, uint64_t *ret_end)
     }
     abd_clock_import(a, &marks);
     /* The verdicts of names that have ended are not copied. */
-    abd_log_commit_note(a, NULL, (struct bytes){0});
+    abd_log_commit_note(a, NULL, false);
     while (r.rest.n != 0) {
         struct write_note m;
 

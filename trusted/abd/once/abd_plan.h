@@ -71,8 +71,8 @@ RESULT abd_promise(struct abd *a, const struct write_name *name, struct bytes ke
 void abd_note_verdict(struct abd *a, struct abd_note *n, const struct write_plan *verdict,
                       uint8_t accepted);
 /* STG-12, in durable mode: records the clock's marks, and this note of a commit unless it is NULL.
- * `flush_key` is that of abd_disk_calls.commit. */
-void abd_log_commit_note(struct abd *a, struct write_note *m, struct bytes flush_key);
+ * `may_wait` is that of abd_disk_calls.commit. */
+void abd_log_commit_note(struct abd *a, struct write_note *m, bool may_wait);
 /* The same if the note has a verdict on a commit under a claim, or stands for an accepted one. */
 void abd_log_commit_plan(struct abd *a, const struct abd_note *n);
 void abd_on_claim(struct abd *a, const struct abd_in *in, struct abd_out *out);

@@ -81,13 +81,13 @@ void abd_stage_log_accepted(struct abd *a, struct abd_stage *s)
         const bool may_wait =
             !abd_stage_is_decided(s) && abd_stage_is_plain(a, abd_stage_results(s->op));
 
-        abd_log_commit_note(a, &m, may_wait ? commit_key() : (struct bytes){0});
+        abd_log_commit_note(a, &m, may_wait);
         abd_stage_enter_log(s, STAGE_LOG_ACCEPTED);
     }
 }
 
 static void log_results(struct abd *a, const struct write_name *name, struct tag tag,
-                        struct bytes results, struct bytes flush_key)
+                        struct bytes results, bool may_wait)
 {
     uint8_t head[TAG_WIRE_LEN + COMMIT_NAME_LEN];
     struct writer w = {.to = {head, sizeof(head)}};
@@ -98,7 +98,7 @@ static void log_results(struct abd *a, const struct write_name *name, struct tag
         put_tag(&w, tag);
         commit_name_put(&w, name);
         a->disk->commit(a->disk_ctx, DISK_COMMIT, (struct bytes){head, w.len}, results,
-                        is_plain ? commit_key() : flush_key);
+                        is_plain || may_wait);
         if (is_plain && !abd_has_plant(a, ABD_PLANT_PLAIN_COMMIT_UNNOTED)) {
             note_plain_writes(a, results);
         }
@@ -108,31 +108,20 @@ static void log_results(struct abd *a, const struct write_name *name, struct tag
 void abd_stage_log_applied(struct abd *a, const struct write_name *name, struct tag tag,
                            struct bytes results)
 {
-    log_results(a, name, tag, results, (struct bytes){0});
-}
-
-/* The commit's name serves as the key, so that its answer waits for no other commit's flush. */
-static struct bytes flush_key_of(const struct abd_stage *s)
-{
-    return (struct bytes){s->op->value, COMMIT_NAME_LEN};
+    log_results(a, name, tag, results, false);
 }
 
 void abd_stage_log_finished(struct abd *a, struct abd_stage *s, struct bytes results)
 {
-    if (s->log == STAGE_LOG_AHEAD) {
-        abd_need_flush(a, flush_key_of(s));
-    } else {
-        log_results(a, &s->op->name, s->tag, results,
-                    s->log == STAGE_LOG_CONFIRMED ? commit_key() : (struct bytes){0});
+    if (s->log != STAGE_LOG_AHEAD) {
+        log_results(a, &s->op->name, s->tag, results, s->log == STAGE_LOG_CONFIRMED);
     }
     abd_stage_enter_log(s, STAGE_LOG_FINISHED);
 }
 
 /* The commit is decided now, but the home shows nothing of it until the partner has flushed. */
-bool abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
+void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
 {
-    bool has_recorded = false;
-
     for (struct reader r = {.rest = hint}; r.rest.n >= TAG_WIRE_LEN + COMMIT_NAME_LEN;) {
         const struct tag tag = get_tag(&r);
         const struct write_name name = commit_name_get(&r);
@@ -143,18 +132,16 @@ bool abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
             abd_stage_accept(a, &name, tag) == OK) {
             s->tag = tag;
             abd_stage_enter_log(s, STAGE_LOG_AHEAD);
-            has_recorded = true;
-            log_results(a, &name, tag, abd_stage_results(s->op), flush_key_of(s));
+            log_results(a, &name, tag, abd_stage_results(s->op), false);
         }
     }
-    return has_recorded;
 }
 
 void abd_disk_put_commits(struct abd *a)
 {
     uint64_t cursor = 0;
 
-    abd_log_commit_note(a, NULL, (struct bytes){0});
+    abd_log_commit_note(a, NULL, false);
     for (struct abd_note *n; (n = notes_next_lane(&a->once.notes, &cursor)) != NULL;) {
         abd_log_commit_plan(a, n);
     }
@@ -166,7 +153,7 @@ void abd_disk_put_commits(struct abd *a)
         } else if (abd_stage_is_logged_as_accepted(s)) {
             struct write_note m = note_of(s);
 
-            abd_log_commit_note(a, &m, (struct bytes){0});
+            abd_log_commit_note(a, &m, false);
         }
     }
 }
