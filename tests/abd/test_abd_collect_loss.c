@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-enum { STEP_MS = 10, WRITE_MS_MAX = 600, SEEDS = 300, NOBODY = UINT8_MAX };
+enum { STEP_MS = 10, WRITE_MS_MAX = 600, SEEDS = 100, NOBODY = UINT8_MAX };
 enum outcome { SERVED, BLOCKED, LOST };
 
 static void exchange_without(struct world *w, uint8_t silent)

@@ -3,10 +3,12 @@
 
 import ctypes
 import importlib
+import socket
 import sys
 import time
 
 from cluster import BUILD, HANG_S, OK, ROOT, Case, Cluster, kill_all
+from gateway import Connection
 
 
 class FlushInterval(Case):
@@ -40,6 +42,19 @@ class FlushInterval(Case):
                         kill_all(c.dir)
                     self.expect(c.up(), OK)
                     self.expect(c.avocado("get", key, "--timeout", 30), OK, "new")
+
+    def test_pipelined_sets_that_a_transaction_has_read_are_not_taken(self):
+        with Cluster("--durable", "--redis", "any", restart=True) as c:
+            with Connection(socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())))) as r:
+                self.assertEqual(r("INCR", "n"), 1)
+                with self.connect(c) as store:
+                    self.assertEqual(r.pipeline("SET a new", "SET b new"), ["OK", "OK"])
+                    with store.transaction(read_only=True) as txn:
+                        self.assertEqual(txn.get("b"), b"new")
+                    kill_all(c.dir)
+            self.expect(c.up(), OK)
+            for key in "a", "b":
+                self.expect(c.avocado("get", key, "--timeout", 30), OK, "new")
 
     def test_puts_and_reads_of_other_keys_cause_no_flushes(self):
         def flushes():
