@@ -336,12 +336,16 @@ foreach plant : ['hides-all', 'copies-hidden', 'oom-at-once', 'retains-all', 're
 endforeach
 foreach aimed : [['overload', 'admits-all'], ['overload', 'no-window'], ['overload', 'sends-late'], ['overload', 'timers-first'],
         ['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale'],
-        ['slow-scripts', 'snapshot-grows'], ['watched-streams', 'watch-ignores-stream'],
+        ['slow-scripts', 'snapshot-grows'],
         ['large-values', 'large-stays-direct']]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', 'gateway-' + aimed[1],
             '--seeds', '1000'])
 endforeach
+# The judge takes seconds for each longer history of this aim.
+test('sim-aim-watched-streams-finds-watch-ignores-stream', python, suite: 'plants', timeout: 600,
+    args: [find_bug, avocado_sim, '--aim', 'watched-streams', '--plant', 'gateway-watch-ignores-stream',
+        '--ops', '40', '--seeds', '1000'])
 # The other bugs of forwarding take hundreds of seeds, so test_shared_keys.c finds them.
 foreach plant : ['reruns-unclosed', 'reruns-unasked']
     test('sim-aim-forwarding-finds-' + plant, python, suite: 'plants', timeout: 600,
