@@ -440,7 +440,9 @@ static bool try_to_clear(struct run *r)
         (l->tries_n != 0 && txns_records_left(l->clients[0].engine) == 0)) {
         return true;
     }
-    if (l->tries_n > FINAL_TRIES) {
+    /* A scan asks only a majority. So each voter can show records that no earlier sweep has seen,
+     * if their creation has reached only a minority. */
+    if (l->tries_n > (uint32_t)FINAL_TRIES + r->swarm.nodes_n) {
         run_fault(r, VERDICT_NOT_LIVE, "records stay after %u sweeps", l->tries_n);
     }
     for (uint32_t i = 0; r->swarm.txn.gateway_chance != 0 && i < r->swarm.txn.clients_n; i++) {
