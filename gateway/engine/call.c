@@ -21,7 +21,7 @@ struct call *call_new(struct session *s, const struct resp_event *event, const u
     }
     memset(c, 0, offsetof(struct call, only_use));
     c->session = s;
-    c->began_us = s->engine->now_us;
+    c->arrived_us = c->began_us = s->engine->now_us;
     c->kind = event->kind;
     c->size = size;
     c->request_bytes = length;

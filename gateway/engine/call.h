@@ -86,8 +86,9 @@ struct call {
     bool is_overloaded; /* Its request was dropped, because no memory became free for it. */
     bool is_shared;     /* The pipeline and a MULTI both have to release it. */
     unsigned pending;   /* answers that its handler waits for */
-    uint64_t began_us;
-    uint64_t ends_at; /* in the bytes that the session has received */
+    uint64_t arrived_us;
+    uint64_t began_us; /* It is later if the command has blocked. */
+    uint64_t ends_at;  /* in the bytes that the session has received */
     struct reply reply;
     call_then *then;
     size_t size, request_bytes, argc;

@@ -19,6 +19,9 @@ void engine_init(struct engine *e, const struct command_set *commands)
     e->options = e->options == NULL ? &gateway_defaults : e->options;
     e->memory = (struct memory){.allocator = &e->allocator, .limit = SIZE_MAX};
     e->began_ms = e->now_ms;
+    e->tcp_keepalive_s = e->options->tcp_keepalive_s;
+#define USER_SETTING(name, member, initial, details) e->default_numbers.member = (initial);
+#include "gateway/engine/settings.def"
     e->sha1((struct bytes){e->secret, sizeof(e->secret)}, e->run_id);
     e->prng.state = siphash(e->secret, word_of("prng"));
     e->due_ms = e->sweep_ms == 0 ? UINT64_MAX : e->now_ms;
@@ -56,8 +59,7 @@ void engine_fini(struct engine *e)
 void engine_add_user(struct engine *e, struct user *u)
 {
     u->id = ++e->users_made;
-#define USER_SETTING(name, member, initial, details) u->numbers.member = (initial);
-#include "gateway/engine/settings.def"
+    u->numbers = e->default_numbers;
     for (size_t i = 0; i < RESOURCES_N; i++) {
         TAILQ_INIT(&u->queues[i].waits);
     }

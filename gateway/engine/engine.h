@@ -95,8 +95,9 @@ enum gateway_plant {
     GATEWAY_PLANT_TAKES_ALL_PUSHES, /* PUB-16, like the next two */
     GATEWAY_PLANT_WRITES_GO_ON,
     GATEWAY_PLANT_EXPIRES_WAITING,
-    GATEWAY_PLANT_ADMITS_ALL, /* GW-53 */
-    GATEWAY_PLANT_NO_WINDOW,  /* GW-54 */
+    GATEWAY_PLANT_ADMITS_ALL,         /* GW-53 */
+    GATEWAY_PLANT_NO_WINDOW,          /* GW-54 */
+    GATEWAY_PLANT_KEEPS_SLOW_READERS, /* PUB-15 */
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
@@ -377,8 +378,10 @@ struct engine {
     struct engine_cluster *cluster;
     struct engine_stats *stats;
     struct audit_log *audit;
-    uint64_t slow_entries_n; /* that were ever made, for all users */
-    uint32_t idle_timeout_s; /* 0: idle connections stay */
+    uint64_t slow_entries_n;             /* that were ever made, for all users */
+    uint32_t idle_timeout_s;             /* 0: idle connections stay */
+    uint32_t tcp_keepalive_s;            /* 0: no probes */
+    struct user_numbers default_numbers; /* An administrator can change those of the slow log. */
     struct key_cache *dates;
     struct key_state *contention;
     struct key_cache *versions;

@@ -64,6 +64,16 @@ struct pieces {
     uint8_t skips;     /* late steps that are ignored, after a wait that was in vain */
 };
 
+/* PUB-15: how a subscriber keeps up with its messages (pubsub/pushes.c). */
+struct subscriber_lag {
+    LIST_ENTRY(session) link; /* while it is full */
+    size_t unsent_bytes;      /* at the last check, plus what was pushed since */
+    uint64_t checked_ms;
+    uint64_t waited_ms; /* for how long messages have waited for it lately */
+    bool is_full;       /* Messages wait for it to read. */
+    bool is_too_slow;   /* It is being closed, and `complaint` says why. */
+};
+
 struct session {
     /* For the driver. */
     char peer[SESSION_PEER_MAX], local_address[SESSION_PEER_MAX];
@@ -127,8 +137,7 @@ struct session {
     struct transaction transaction;
     size_t awaited_n; /* calls for whose replies the messages in `held` wait */
     struct blocks held;
-    LIST_ENTRY(session) full_link; /* while messages wait for it to read (PUB-15) */
-    size_t full_bytes;             /* unsent when that was last checked; 0: none wait */
+    struct subscriber_lag lag;
     LIST_HEAD(, subscription) subscriptions;
     size_t channels_n, patterns_n, shard_channels_n;
     struct tracking *tracking; /* or NULL */

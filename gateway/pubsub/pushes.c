@@ -113,15 +113,16 @@ static void note_if_full(struct session *s)
     const struct engine *e = s->engine;
     struct engine_pubsub *p = e->pubsub;
 
-    if (s->full_bytes != 0 || !is_full(s) || planted(e->plants, GATEWAY_PLANT_OUTRUNS_READERS)) {
+    if (s->lag.unsent_bytes != 0 || !is_full(s) ||
+        planted(e->plants, GATEWAY_PLANT_OUTRUNS_READERS)) {
         return;
     }
     /* Waits that follow each other closely add up, or a trickle would end each in time. */
     if (LIST_EMPTY(&p->full) && e->now_ms - p->checked_ms > WAIT_MAX_MS) {
         p->read_bytes = p->waited_ms = 0;
     }
-    s->full_bytes = session_unsent(s);
-    LIST_INSERT_HEAD(&p->full, s, full_link);
+    s->lag.unsent_bytes = session_unsent(s);
+    LIST_INSERT_HEAD(&p->full, s, lag.link);
 }
 
 void push_message(struct session *s, struct shared_bytes *const *parts, size_t n)
@@ -138,9 +139,9 @@ void push_message(struct session *s, struct shared_bytes *const *parts, size_t n
 
 void pushes_forget(struct session *s)
 {
-    if (s->full_bytes != 0) {
-        s->full_bytes = 0;
-        LIST_REMOVE(s, full_link);
+    if (s->lag.unsent_bytes != 0) {
+        s->lag.unsent_bytes = 0;
+        LIST_REMOVE(s, lag.link);
     }
 }
 
@@ -171,10 +172,10 @@ void pushes_check_full(struct engine *e)
     for (struct session *s = LIST_FIRST(&p->full), *next; s != NULL; s = next) {
         const size_t unsent = session_unsent(s);
 
-        next = LIST_NEXT(s, full_link);
-        p->read_bytes += unsent < s->full_bytes ? s->full_bytes - unsent : 0;
+        next = LIST_NEXT(s, lag.link);
+        p->read_bytes += unsent < s->lag.unsent_bytes ? s->lag.unsent_bytes - unsent : 0;
         if (push_is_taken(s) && is_full(s)) {
-            s->full_bytes = unsent;
+            s->lag.unsent_bytes = unsent;
         } else {
             pushes_forget(s);
         }
