@@ -35,6 +35,12 @@ struct plan plan_choose(const struct plan_input *in)
     const bool is_starving = h->is_long && h->conflicts > 0;
     struct plan p = {.reads = READS_QUORUM, .holds = HOLDS_NOTHING};
 
+    /* SPC-3: a full store would refuse a transaction again, however many conflicts there were. Its
+     * nearest replica may also have missed writes for good. */
+    if (h->avoids_single_stage && in->keys_n == 1 && !h->needs_transaction &&
+        h->footprint != FOOTPRINT_STAGED) {
+        return p;
+    }
     if (h->footprint == FOOTPRINT_STAGED || h->conflicts >= CONFLICTS_BEFORE_FENCE ||
         (in->has_scanned && (is_starving || h->conflicts >= CONFLICTS_BEFORE_FENCING_SCANS)) ||
         (is_starving && !is_expected_to_read_only(in))) {

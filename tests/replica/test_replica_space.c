@@ -273,6 +273,27 @@ static void test_a_majority_decides(void **state)
     assert_false(holds);
 }
 
+static enum err expire(unsigned i, uint64_t ttl_ms)
+{
+    return run((struct core_request){
+        .op = CLIENT_RMW, .rmw = CLIENT_RMW_EXPIRE, .key = key_of(i), .terms.ttl_ms = ttl_ms});
+}
+
+/* RMW-32. The smallest disk misses each change, and so lacks the base of the next. */
+static void test_times_to_live_change_beside_a_disk_that_stores_no_value(void **state)
+{
+    (void)state;
+    begin(SMALL, SMALL * 3 / 2, SMALL * 3 / 2, 0);
+    assert_in_range(fill(), 12, KEYS_MOST - 1);
+    for (unsigned i = 0; i < 12; i++) {
+        disk_world_pass(x, 1000 * MS); /* The client returns to a coordinator that has failed. */
+        assert_int_equal(expire(i, 900000), OK);
+        assert_int_equal(expire(i, 0), OK);
+        assert_int_equal(update(CLIENT_RMW_DELETE, i), OK);
+    }
+    assert_true(end());
+}
+
 /* SPC-7: a paused member is sent more accepted commits than its disk can hold. */
 static bool copied_commits_fit(uint64_t plant)
 {
@@ -317,6 +338,7 @@ int main(void)
         cmocka_unit_test(test_one_full_disk_stops_nothing),
         cmocka_unit_test(test_staged_commits_stay_within_the_reserved_space),
         cmocka_unit_test(test_a_majority_decides),
+        cmocka_unit_test(test_times_to_live_change_beside_a_disk_that_stores_no_value),
         cmocka_unit_test(test_a_return_copies_only_the_commits_that_fit),
     };
 

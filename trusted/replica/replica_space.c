@@ -92,6 +92,14 @@ static void catch_up(struct replica *r)
     }
 }
 
+static void become_full(struct replica *r)
+{
+    if (!r->space->is_full) {
+        r->space->is_full = true;
+        r->space->check_at_ns = r->now_ns; /* The others are told at once. */
+    }
+}
+
 /* `coming` bytes are about to be written. */
 static void check(struct replica *r, uint64_t coming)
 {
@@ -110,7 +118,12 @@ static void check(struct replica *r, uint64_t coming)
     if (is_in_snapshot(r)) {
         needed += s->data_bytes > d->snapshot.bytes ? s->data_bytes - d->snapshot.bytes : 0;
         s->journal_margin = s->snapshot_margin = reserve(s, file, needed, more);
-        return; /* The former file is about to go, so the disk may not be full after all. */
+        /* The former file is about to go, so the disk may not be full after all. But that can take
+         * long, and other coordinators must stop while a new time to live still fits. */
+        if (margin(s) < s->unit + s->unit / 2) {
+            become_full(r);
+        }
+        return;
     }
     s->journal_margin = reserve(s, file, needed, more);
     s->snapshot_margin = reserve(s, 1 - file, s->data_bytes, more);
@@ -119,10 +132,8 @@ static void check(struct replica *r, uint64_t coming)
             catch_up(r);
         }
         s->is_full = false;
-    } else if (margin(s) < UNITS_FULL * s->unit && !s->is_full &&
-               !replica_space_wants_snapshot(r)) {
-        s->is_full = true;
-        s->check_at_ns = r->now_ns; /* The others are told at once. */
+    } else if (margin(s) < UNITS_FULL * s->unit && !replica_space_wants_snapshot(r)) {
+        become_full(r);
     }
 }
 

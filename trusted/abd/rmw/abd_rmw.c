@@ -264,8 +264,8 @@ static void prepare(struct abd *a, struct abd_op *op, struct abd_out *out)
     } else if (self.kind == PEER_INSTANCE) {
         abd_rmw_answer(a, op, a->self_bit, &self, out);
     } else {
-        /* No memory for a record, or for the base that the others hold. */
-        abd_finish(a, op, self.err == ERR_MISMATCH ? ERR_ENCLAVE_MEMORY : self.err, out);
+        /* No memory for a record, or no room for the base that the others hold (RMW-32). */
+        abd_finish(a, op, self.err == ERR_MISMATCH ? ERR_UNAVAILABLE : self.err, out);
     }
 }
 
@@ -387,7 +387,7 @@ static void on_closed(struct abd *a, struct abd_op *op, uint8_t bit, const struc
         err = abd_hold_here(a, op, out);
     }
     if (err != OK && err != ERR_REPLAY) {
-        abd_finish(a, op, err, out);
+        abd_finish(a, op, err == ERR_HOST_MEMORY ? ERR_UNAVAILABLE : err, out); /* RMW-32 */
         return;
     }
     abd_rmw_go(a, op, out);
