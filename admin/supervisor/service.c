@@ -111,6 +111,19 @@ bool service_is_due(const struct service *v)
     return !service_runs(v) && clock_now_ms() >= v->start_at_ms;
 }
 
+bool service_is_backing_off(const struct service *v)
+{
+    return service_runs(v) && v->ended_at_once != 0 &&
+           clock_now_ms() - v->started_at_ms < AT_ONCE_MS;
+}
+
+void service_note_health(struct service *v, const json_t *member)
+{
+    if (service_runs(v) && field_flag(member, "ready")) {
+        v->ended_at_once = 0;
+    }
+}
+
 void service_start(struct service *v, const struct node_words *w)
 {
     struct explain why = {{0}};

@@ -38,6 +38,10 @@ json_t *service_end_json(const struct service *v);
 bool service_runs(const struct service *v);
 /* It does not run, and its pause is over. */
 bool service_is_due(const struct service *v);
+/* It runs, but if it ended now, its earlier quick ends would lengthen its pause. */
+bool service_is_backing_off(const struct service *v);
+/* Forgets those ends if the CAS's entry `member` shows that this replica has started properly. */
+void service_note_health(struct service *v, const json_t *member);
 void service_start(struct service *v, const struct node_words *w);
 /* Does nothing unless it runs. */
 void service_signal(const struct service *v, int number);

@@ -148,6 +148,7 @@ void supervisor_heal(struct supervisor *s)
         const json_t *entry = entry_of(s, &s->members[i]);
 
         if (entry != NULL) {
+            service_note_health(s->members[i].service, entry);
             service_retire(s->members[i].service, entry);
         }
     }

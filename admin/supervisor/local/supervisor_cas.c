@@ -283,6 +283,17 @@ static bool begin_again(struct supervisor *s)
     return err != ERR_UNAVAILABLE;
 }
 
+/* Whether the supervisor wants to see a replica become ready before it may end again. */
+static bool awaits_recovery(const struct supervisor *s)
+{
+    for (uint32_t i = 0; i < s->n; i++) {
+        if (service_is_backing_off(s->members[i].service)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void supervisor_cas_step(struct supervisor *s)
 {
     const struct cas_link_ask ask = {"GET", "/v1/members", NULL, TIMEOUT_MS};
@@ -310,9 +321,9 @@ void supervisor_cas_step(struct supervisor *s)
         supervisor_heal(s);
         renew_owner(s);
     }
-    s->cas.ask_at_ms = s->now_ms + (supervisor_cas_is_quiet(s)                ? QUIET_MS
-                                    : s->now_ms < s->began_at_ms + PATIENT_MS ? SOON_MS
-                                                                              : CHANGE_MS);
+    s->cas.ask_at_ms = s->now_ms + (supervisor_cas_is_quiet(s) && !awaits_recovery(s) ? QUIET_MS
+                                    : s->now_ms < s->began_at_ms + PATIENT_MS         ? SOON_MS
+                                                                                      : CHANGE_MS);
     if (s->owner != NULL && s->cas.ask_at_ms > s->owner_due_ms) {
         s->cas.ask_at_ms = s->owner_due_ms > s->now_ms ? s->owner_due_ms : s->now_ms + CHANGE_MS;
     }

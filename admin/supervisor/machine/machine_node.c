@@ -246,16 +246,29 @@ static void start_las(const struct machine *m, struct service *las)
     service_start(las, &w);
 }
 
-/* Only a CAS that hears a majority is believed: one with an outdated state hears none. */
-static void follow_cas(struct machine *m, struct service *replica)
+/* Only a CAS that hears a majority is believed: one with an outdated state hears none. Returns NULL
+ * if no such CAS answers. */
+static json_t *fetch_serving_health(struct machine *m)
 {
     const struct cas_link_ask ask = {"GET", "/v1/health", NULL, MACHINE_ANSWER_MS};
     struct explain unused; /* the enrolment reports a CAS that is away */
     struct cas_link cas = {0};
     json_t *health = NULL;
 
-    if (machine_link_kept(m, &cas, &unused) == OK &&
-        cas_link_call(&cas, &ask, &health, &unused) == OK && status_health_serves(health)) {
+    if (machine_link_kept(m, &cas, &unused) != OK ||
+        cas_link_call(&cas, &ask, &health, &unused) != OK || !status_health_serves(health)) {
+        json_decref(health);
+        health = NULL;
+    }
+    cas_link_close(&cas);
+    return health;
+}
+
+static void follow_cas(struct machine *m, struct service *replica)
+{
+    json_t *health = fetch_serving_health(m);
+
+    if (health != NULL) {
         const json_t *node = machine_in_health(m, health);
         enum incarnation_state state =
             incarnation_observe(&m->incarnation, node, machine_is_listed(m));
@@ -265,7 +278,17 @@ static void follow_cas(struct machine *m, struct service *replica)
         }
     }
     json_decref(health);
-    cas_link_close(&cas);
+}
+
+/* The regular check comes too late to see a replica serve between two quick ends. */
+static void check_recovery(struct machine *m, struct service *replica)
+{
+    if (service_is_backing_off(replica) && clock_now_ms() >= m->asked_at_ms + RETRY_MS) {
+        json_t *health = fetch_serving_health(m);
+
+        service_note_health(replica, machine_in_health(m, health));
+        json_decref(health);
+    }
 }
 
 RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why)
@@ -285,6 +308,7 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     if (!m->replica_runs) {
         m->incarnation = (struct incarnation){0};
     }
+    check_recovery(m, replica);
     is_due = service_is_due(replica);
     /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
     las_is_due = machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
