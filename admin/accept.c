@@ -29,6 +29,21 @@ static enum err convert_list(struct accepted *a, struct explain *why)
     return OK;
 }
 
+static void explain_unread(int error, struct explain *why)
+{
+    if (error == EFBIG) {
+        explain(why,
+                "the file is larger than %d KiB; remove its comments, and the "
+                "measurements of releases that no longer run",
+                RULES_MAX >> 10);
+    } else {
+        explain(why,
+                "%s; give a file with rules of evidence, or a measurement of SGX (64 hex "
+                "digits) or SNP (96)",
+                strerror(error));
+    }
+}
+
 /* A measurement alone is enough for SGX and SNP. TDX also needs the RTMRs, and so a file. */
 RESULT accept_read(const char *option, const char *value, const char *role, struct accepted *ret,
                    struct explain *why)
@@ -40,18 +55,13 @@ RESULT accept_read(const char *option, const char *value, const char *role, stru
     enum err err = ERR_USAGE;
     char text[160], *selected = NULL;
 
-    errno = 0;
     if ((n == 64 || n == 96) && hex_span(value, HEX_ANY) == n) {
         (void)snprintf(text, sizeof(text), "version: 2\n%s: [%s]\n",
                        n == 64 ? "sgx:\n  mrenclave" : "snp:\n  measurement", value);
         ret->rules = strdup(text);
         n = strlen(text);
-    } else if (slurp_at(AT_FDCWD, value, RULES_MAX, (uint8_t **)&ret->rules, &n) != SLURP_OK &&
-               errno == ENOENT) {
-        explain(&inner,
-                "%s; give a file with rules of evidence, or a measurement of SGX (64 hex "
-                "digits) or SNP (96)",
-                strerror(ENOENT));
+    } else if (slurp_at(AT_FDCWD, value, RULES_MAX, (uint8_t **)&ret->rules, &n) != SLURP_OK) {
+        explain_unread(errno, &inner);
     }
     if (rules != NULL && ret->rules != NULL &&
         utf_decode((uint8_t **)&ret->rules, &n, &inner) == OK && strlen(ret->rules) == n &&

@@ -169,9 +169,12 @@ static char *read_text(int dir, const char *path, struct explain *why)
         explain(why, "%s cannot be read: %s", path, strerror(errno));
         return NULL;
     }
-    is_good = slurp(fd, TEXT_MAX, &text, &n) == SLURP_OK && utf_decode(&text, &n, why) == OK;
-    if (!is_good) {
+    is_good = slurp(fd, TEXT_MAX, &text, &n) == SLURP_OK;
+    if (!is_good && errno == EFBIG) {
+        explain(why, "%s is no private key: it is larger than %d KiB", path, TEXT_MAX >> 10);
+    } else if (!is_good || utf_decode(&text, &n, why) != OK) {
         explain(why, "%s cannot be read, or is no private key", path);
+        is_good = false;
     } else if (token_is_uri((char *)text) && !is_trusted(fd)) {
         explain(why, "%s names a token, so it must be yours and writable only by you", path);
         is_good = false;

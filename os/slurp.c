@@ -67,6 +67,7 @@ enum slurp_result slurp(int fd, size_t max, uint8_t **ret, size_t *ret_n)
     if (result == SLURP_OK && !is_all) {
         free(*ret);
         *ret = NULL;
+        errno = EFBIG;
         return SLURP_TOO_BIG;
     }
     return result;

@@ -45,9 +45,10 @@ static enum err take_copy(const struct machine *m, const char *path, struct expl
             m->path);
         return machine_has(m, RECOVER_FILE) ? OK : ERR_USAGE; /* the same command, given again */
     }
-    explain(why, "--from %s: cannot be read, or is no copy of cas/cas.db", path);
-    if (slurp_at(AT_FDCWD, path, STATE_MAX, &p, &n) == SLURP_OK &&
-        strcmp((const char *)p, magic) == 0) {
+    explain(why, "--from %s: this is no copy of cas/cas.db", path);
+    if (slurp_at(AT_FDCWD, path, STATE_MAX, &p, &n) != SLURP_OK) {
+        explain(why, "--from %s: cannot be read: %s", path, strerror(errno));
+    } else if (strcmp((const char *)p, magic) == 0) {
         err = machine_write(m, "cas/cas.db", p, n, why);
         (void)unlinkat(m->fd, RECOVER_FILE, 0); /* a recovery under way has not seen it */
     }

@@ -134,6 +134,7 @@ class OneMachine(GatewayCase):
     def test_bad_options_leave_nothing(self):
         with Machines() as m:
             for options, said in ((("--gateway-port", 1), "go with --gateways"),
+                                  (("--accept", "/dev/zero"), "larger than 64 KiB"),
                                   (("--gateways", "--gateway-names", "a:6379"), "without ports"),
                                   (("--gateways", "--gateway-password-file", "/dev/null"), "one line"),
                                   (("--gateways", "--accept", "ab" * 32), "--gateway-accept")):
