@@ -281,6 +281,19 @@ static json_t *ask_supervisor(struct up *u, const char *what)
     return a;
 }
 
+/* Returns whether the order was taken. Otherwise `why` gets the reason, if there is one. */
+static bool accept_loss(struct up *u, char *why, size_t size)
+{
+    json_t *answer = ask_supervisor(u, "accept-loss");
+    const bool is_taken = field_is(answer, "status", "OK");
+
+    if (answer != NULL && !is_taken) {
+        (void)snprintf(why, size, "%s", field_text(answer, "why"));
+    }
+    json_decref(answer);
+    return is_taken;
+}
+
 /* Some members run and the supervisor is at work on the others. */
 static int wait_whole(struct up *u)
 {
@@ -306,15 +319,21 @@ static int wait_whole(struct up *u)
         (void)snprintf(health, sizeof(health), "%s", now == NULL ? "changing" : now);
         (void)snprintf(what, sizeof(what), "%s", text == NULL ? "" : text);
         json_decref(a);
+        /* The majority counts as lost until every survivor has heard that the loss is accepted. */
         if (strcmp(health, "majority_lost") == 0 && u->accept_data_loss) {
-            json_decref(ask_supervisor(u, "accept-loss"));
-            u->accept_data_loss = false;
-            has_lost = true;
+            has_lost = has_lost || accept_loss(u, what, sizeof(what));
+            if (has_lost) {
+                (void)snprintf(what, sizeof(what),
+                               "the loss is accepted, but a node that is left has not "
+                               "answered; see 'avocado status'");
+            }
             (void)snprintf(health, sizeof(health), "changing");
         }
         (void)usleep(PAUSE_MS * 1000);
     }
-    if (has_lost) {
+    if (has_lost && strcmp(health, "whole") != 0) {
+        advise_repair("this command has not waited for the cluster");
+    } else if (has_lost) {
         repair_after_loss(u->cli, NULL, u->folder.fd, NULL);
     }
     if (strcmp(health, "whole") == 0) {

@@ -91,6 +91,20 @@ class Durable(Case):
             self.expect(c.up("--timeout", 55), OK)
             self.assertEqual(content(c), {b"n": b"1", b"new": b"1"})
 
+    def test_up_waits_until_the_survivor_has_heard_of_the_accepted_loss(self):
+        with Cluster(restart=True) as c:
+            survivor = c.pid(3)
+            os.kill(survivor, signal.SIGSTOP)
+            try:
+                c.kill(1)
+                c.kill(2)
+                self.eventually("the majority is lost", lambda: c.members()["health"] == "majority_lost", 60)
+                waited = c.up("--accept-data-loss", "--timeout", 2)
+                self.assertEqual(waited.returncode, UNAVAILABLE, waited.stderr)
+            finally:
+                os.kill(survivor, signal.SIGCONT)
+            self.expect(c.up("--accept-data-loss", "--timeout", 55), OK)
+
     def test_a_full_disk_acknowledges_nothing(self):
         if os.geteuid() != 0:
             self.skipTest("only root sets the limits of a hardened process")
