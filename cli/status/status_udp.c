@@ -10,6 +10,36 @@
 
 #include <inttypes.h>
 
+enum { SECOND_TRY_MS = 250 };
+
+/* A worker that waits for a stalled disk answers no datagram either. But it makes no report, and
+ * once it has made one, it has seen our datagrams. Returns the silent places whose workers run, or
+ * about which this client may not ask. */
+static uint32_t confirm_silence(struct avo_client *client, uint32_t places, uint32_t timeout_ms)
+{
+    uint32_t confirmed = 0;
+
+    for (size_t place = 0; place < avo_nodes(client); place++) {
+        struct node_report report;
+
+        if ((places >> place & 1) != 0 &&
+            client_udp_silent_at(client, place, &(struct udp_silence){0})) {
+            node_report_ask(client, place, (int)timeout_ms, &report);
+            confirmed |= (uint32_t)(report.is_up || report.is_refused) << place;
+            node_report_free(&report);
+        }
+    }
+    if (confirmed != 0) {
+        client_udp_check(client, confirmed, SECOND_TRY_MS);
+    }
+    return confirmed;
+}
+
+static bool has_slow_disk(const struct node_report *r)
+{
+    return field_flag(json_object_get(r->json, "disk"), "slow");
+}
+
 /* Returns the client, or NULL. */
 static struct avo_client *try_nodes(const char *path, uint32_t places, uint32_t timeout_ms,
                                     json_t *findings)
@@ -23,8 +53,9 @@ static struct avo_client *try_nodes(const char *path, uint32_t places, uint32_t 
         return NULL;
     }
     client_udp_check(client, places, timeout_ms);
+    places = confirm_silence(client, places, timeout_ms);
     for (size_t place = 0; place < avo_nodes(client); place++) {
-        if (client_udp_silent_at(client, place, &s)) {
+        if ((places >> place & 1) != 0 && client_udp_silent_at(client, place, &s)) {
             udp_silence_explain(&s, &why);
             (void)json_array_append_new(
                 findings,
@@ -55,6 +86,9 @@ void status_udp_among(const struct node_report *from, const struct node_report *
     struct explain why;
     size_t i, k;
 
+    if (has_slow_disk(from) || has_slow_disk(running)) {
+        return; /* A worker that has just waited for its disk still counts as down. */
+    }
     json_array_foreach(json_object_get(from->json, "shards"), i, shard)
     {
         json_array_foreach(json_object_get(shard, "connections"), k, c)

@@ -113,6 +113,19 @@ class Disks(Case):
                 self.set_disks(1, 2, flush_us=5000)
                 self.status_says(c, "OPEN COMMIT", says=False)
 
+    def test_a_worker_that_waits_for_its_disk_is_not_called_blocked(self):
+        def has_stalled():
+            c.avocado("import", "-", stdin=records(0, 1000))
+            return "has not returned" in (c.dir / "log/node-3.log").read_text()
+
+        with Cluster("--durable", "--workers", 1, env=self.env) as c:
+            self.set_disks(3, flush_us=600_000_000)
+            try:
+                self.eventually("its queue is full", has_stalled, 90)
+                self.assertNotIn(3, [finding["node"] for finding in c.status()[1]["udp_blocked"]])
+            finally:
+                self.set_disks(3)
+
     def test_full_disks_refuse_writers_until_keys_are_deleted(self):
         self.set_disks(1, 2, 3, size=48 * MIB)
         with Cluster("--durable", "--workers", 2, "--redis", "any", env=self.env) as c:
