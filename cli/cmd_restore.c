@@ -277,6 +277,7 @@ static int report(const struct restore *r, double seconds)
     } else {
         print_summary(r, written, seconds);
     }
+    transfer_warn_of_eviction(t, object);
     backup_choice_describe(r->cli, &r->choice, r->is_proven, object);
     if (r->rehearses) {
         describe_rehearsal(r, object);

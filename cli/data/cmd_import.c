@@ -97,6 +97,7 @@ static int report_json(const struct import *i, double seconds, const char *why)
         cli_json_bytes(object, "error", why, strlen(why));
     }
     add_notes(i, object);
+    transfer_warn_of_eviction(r, object);
     broken_list_to_json(&r->broken, object);
     cli_json_print(object);
     return code;
@@ -120,6 +121,7 @@ static int report(const struct import *i)
     }
     (void)printf("%s\n", code == CLI_OK ? "" : ": FAILED");
     (void)fflush(stdout);
+    transfer_warn_of_eviction(r, NULL);
     if (r->failed_n > 0) {
         cli_error("%" PRIu64 " failed; first: %s", r->failed_n, why);
     } else if (why[0] != '\0') {

@@ -3,10 +3,14 @@
 
 #include "admin/backup/range_scan.h"
 #include "admin/cli.h"
+#include "admin/node_report.h"
 #include "admin/objects/object_fetch.h"
 #include "cli/data/transfer_internal.h"
 #include "client/embed.h"
+#include "client/profile.h"
+#include "common/eviction.h"
 #include "os/clock.h"
+#include "os/json_field.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -456,7 +460,7 @@ bool transfer_takes_kinds(struct avo_client *client, struct explain *why)
     return snapshot_scan_is_possible(client);
 }
 
-void transfer_run(const struct transfer_order *o, struct transfer_result *ret)
+static void run(const struct transfer_order *o, struct transfer_result *ret)
 {
     struct avo_result got[COMPLETIONS];
     struct transfer *t = calloc(1, sizeof(*t));
@@ -494,4 +498,67 @@ void transfer_run(const struct transfer_order *o, struct transfer_result *ret)
         free(t->slots[i].bytes);
     }
     free(t);
+}
+
+/* ---- eviction: every write may succeed, and yet only a part of the records stay ---- */
+
+/* Returns -1 if the node does not tell. */
+static int64_t evicted_at(struct avo_client *client, size_t place)
+{
+    enum { REPORT_MS = 2000 };
+    struct node_report report;
+    int64_t n;
+
+    if (place >= avo_nodes(client)) {
+        return 0;
+    }
+    node_report_ask(client, place, REPORT_MS, &report);
+    n = report.is_up ? (int64_t)report.evicted : -1;
+    node_report_free(&report);
+    return n;
+}
+
+void transfer_run(const struct transfer_order *o, struct transfer_result *ret)
+{
+    const struct eviction *policy = client_eviction(o->client, &(uint64_t){0});
+    const bool may_evict = !o->is_check && policy != NULL && policy->mode != EVICTION_NONE;
+    int64_t before[CLUSTER_MAX] = {0};
+
+    for (size_t place = 0; may_evict && place < CLUSTER_MAX; place++) {
+        before[place] = evicted_at(o->client, place);
+    }
+    run(o, ret);
+    for (size_t place = 0; may_evict && place < CLUSTER_MAX; place++) {
+        const int64_t after = before[place] < 0 ? -1 : evicted_at(o->client, place);
+
+        if (after < 0 || after < before[place]) {
+            ret->is_eviction_unknown = true;
+        } else {
+            ret->evicted_n += (uint64_t)(after - before[place]);
+        }
+    }
+}
+
+void transfer_warn_of_eviction(const struct transfer_result *r, json_t *json)
+{
+    struct explain warning;
+
+    if (r->evicted_n != 0) {
+        explain(&warning,
+                "the cluster was full and evicted %" PRIu64
+                " keys meanwhile, so records that were written may be gone; to keep all, "
+                "add memory with 'avocado grow' and repeat this command",
+                r->evicted_n);
+    } else if (r->is_eviction_unknown) {
+        explain(&warning, "the cluster evicts keys when it is full, and not every node has told "
+                          "this client whether it did; see 'avocado status'");
+    } else {
+        return;
+    }
+    if (json == NULL) {
+        cli_error("warning: %s", warning.text);
+        return;
+    }
+    field_set_unsigned(json, "evicted", r->evicted_n);
+    (void)json_object_set_new(json, "eviction_warning", json_string(warning.text));
 }

@@ -29,7 +29,9 @@ struct transfer_result {
     uint64_t by_status[TRANSFER_STATUSES];
     enum avo_status first_failure; /* AVO_OK: none */
     char why[640];                 /* of the first failure, or of an end before the file's */
-    bool is_bad_file;              /* it changed since it was judged */
+    uint64_t evicted_n;            /* keys that the cluster evicted meanwhile, at least */
+    bool is_eviction_unknown; /* It may have evicted more: not every node has told its count. */
+    bool is_bad_file;         /* it changed since it was judged */
 };
 
 struct transfer_order {
@@ -47,5 +49,7 @@ struct transfer_order {
 /* Whether the cluster's level has data types and databases. */
 bool transfer_takes_kinds(struct avo_client *client, struct explain *why);
 void transfer_run(const struct transfer_order *o, struct transfer_result *ret);
+/* Warns if the cluster has evicted keys, or may have: in `json`, or else on standard error. */
+void transfer_warn_of_eviction(const struct transfer_result *r, json_t *json);
 
 #endif
