@@ -6,12 +6,16 @@
  *
  * After a first byte STAGES, the replica has a clock and stages commits, and the input begins with
  * the records of its journal. Requests are then in their wire format.
+ *
+ * A request to copy a range, with its list of held keys or fingerprints, gets a page that parses.
  */
 #include "trusted/abd/abd.h"
 
 #include "common/check.h"
 #include "trusted/abd/abd_disk.h"
 #include "trusted/abd/abd_stages.h"
+#include "trusted/copy/copy.h"
+#include "trusted/wire/copy_wire.h"
 
 #include <stdlib.h>
 
@@ -28,6 +32,7 @@ enum {
 
 struct fuzz {
     struct abd *abd;
+    struct copy_member member;
     bool stages;
     uint64_t now_ns;
     struct abd_call calls[CALLS]; /* the last ones made */
@@ -106,12 +111,26 @@ static void replay(struct fuzz *f, struct reader *r)
     }
 }
 
+static void copy_range(struct fuzz *f, const struct peer_ask *m)
+{
+    struct copy_range_page decoded;
+    struct copy_page page;
+
+    if (copy_page_make(&f->member, m, &page) == OK) {
+        CHECK(copy_range_page_decode(page.entries, &decoded) == OK);
+        heap_free(f->member.heap, page.block, page.block_n);
+    }
+}
+
 static void ask(struct fuzz *f, struct reader *r, uint8_t peer)
 {
     struct bytes body = get_bytes(r, get_u8(r));
     struct peer_ask m;
+    const bool is_ask = peer_ask_decode(body, &m) == OK;
 
-    if (peer_ask_decode(body, &m) == OK) {
+    if (is_ask && (m.kind == PEER_COPY_RANGE || m.kind == PEER_COPY_DIFF)) {
+        copy_range(f, &m);
+    } else if (is_ask) {
         step(f, &(struct abd_in){.kind = ABD_IN_ASK, .peer = peer, .ask = &m});
     } else if (f->stages) {
         abd_disk_on_hint(f->abd, peer, body); /* STG-17 */
@@ -201,6 +220,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
     CHECK(store_init(&sc, &ac.store) == OK);
     ac.heap = sc.heap;
     CHECK(abd_init(&ac, &f.abd) == OK);
+    f.member = (struct copy_member){.heap = ac.heap, .store = ac.store, .abd = f.abd};
     if (f.stages) {
         replay(&f, &r);
     }

@@ -2,14 +2,15 @@
 /*
  * Invites and enrolment at a new CAS with three vacant seats. Each line of the input is a request:
  * a digit for who asks (0 is the owner), a digit for the path, and the body. An "invite" of "$"
- * stands for the newest secret, and an empty line lets a minute pass.
+ * stands for the newest secret, and an empty line lets a minute pass. A line of "?" and an
+ * incarnation's digit is the query in which that replica tells how much of its disk it has loaded.
  *
  * To hold: no stranger gets in without a secret, or more often or later than the invite says; and
  * whatever the CAS has stored, it can load again.
  */
 #include "client/login/invite.h"
 #include "common/check.h"
-#include "trusted/cas/cas.h"
+#include "trusted/cas/cas_internal.h"
 #include "trusted/https/https.h"
 #include "trusted/pki/pki_cert.h"
 #include "trusted/pki/pki_pem.h"
@@ -120,6 +121,27 @@ static void ask(struct run *r, struct bytes line)
     free(text);
 }
 
+/* The progress is then read as the ledger and the status do. */
+static void tell_progress(struct run *r, struct bytes line)
+{
+    char *query = strndup((const char *)line.p + 2, line.n - 2);
+    struct reach reach;
+
+    CHECK(query != NULL);
+    cas_clock_read(&r->cas->clock, ++r->now_s, 0, r->cas->policy->certificate_s);
+    cas_troubles_hear_load(r->cas, line.p[1] % ASKERS, query);
+    reach = cas_reach(r->cas);
+    for (uint32_t place = 0; place < r->cas->cluster.members_n; place++) {
+        json_t *member = json_object();
+
+        cas_troubles_estimate(r->cas, place, &(struct ledger_member){0});
+        cas_troubles_describe_member(r->cas, &reach, place, member);
+        json_decref(member);
+    }
+    (void)cas_troubles_progress(r->cas, &reach, &(struct explain){{0}});
+    free(query);
+}
+
 /* Each line is also tried as the text of an invite. */
 static void parse_invite(struct bytes line)
 {
@@ -168,6 +190,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         parse_invite(line);
         if (line.n < 2) {
             r.now_s += 60;
+        } else if (line.p[0] == '?') {
+            tell_progress(&r, line);
         } else {
             ask(&r, line);
         }

@@ -4,7 +4,7 @@
 ring_fuzz_dep = declare_dependency(include_directories: root, link_with: static_library('ring_fuzz',
     '../boundary/ring.c', include_directories: root, c_args: '-DRING_LOAD64=fuzz_load'))
 fuzz_targets = {
-    'abd': abd_dep,
+    'abd': [abd_dep, copy_dep],
     'access': access_dep,
     'acl': enroll_dep,
     'attest': cli_dep,
