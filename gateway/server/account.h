@@ -104,5 +104,7 @@ void account_fetch_usage(struct driver_user *d);
 bool account_is_clock_checked(struct driver_user *d);
 void account_check_clock(struct account *a);
 void accounts_report_clock(struct gateway *g);
+/* In each turn. While it returns true, no command may be evaluated. */
+bool accounts_await_dates(struct gateway *g);
 
 #endif

@@ -11,6 +11,7 @@ enum {
     ASK_EVERY_MS = 10000,
     TOLERANCE_MS = 1000, /* A smaller error is corrected too, but raises no alarm. */
     TIEBREAK_MS = 2000, /* A new user waits so long for further nodes if the first ones disagree. */
+    STEP_WAIT_MS = 1000, /* Commands wait at most so long for the nodes after a step of the date. */
 };
 
 static void follow_nodes(struct account *a, struct client_node_dates *ret)
@@ -68,6 +69,51 @@ void account_check_clock(struct account *a)
         a->clock.asked_ms = e->now_ms;
         client_ask_dates(a->driver.client, (uint64_t)llabs(a->clock.error_ms));
     }
+}
+
+/* Whether the nodes disagree with this machine's date, and some have yet to answer. */
+static bool awaits_dates(struct account *a)
+{
+    const struct engine *e = &a->gateway->engine;
+    struct client_node_dates nodes;
+
+    (void)avo_collect(a->driver.client, &(struct avo_result){0}, 0, 0);
+    a->driver.is_due = true; /* Results may have arrived too. */
+    follow_nodes(a, &nodes);
+    return nodes.pending_n != 0 &&
+           llabs(dates_now_ms(e) - dates_cluster_ms(e, &a->driver.user)) > TOLERANCE_MS;
+}
+
+/* After a step, either this machine's date is wrong, or it has slept and the nodes' last answers
+ * are outdated. With those, a command would show expired fields, and set deadlines in the past. */
+bool accounts_await_dates(struct gateway *g)
+{
+    const struct engine *e = &g->engine;
+    const int64_t offset_ms = dates_now_ms(e) - (int64_t)e->now_ms;
+    const bool has_stepped = llabs(offset_ms - g->date_offset_ms) > TOLERANCE_MS;
+    struct account *a;
+    bool waits = false;
+
+    if (has_stepped) {
+        g->date_offset_ms = offset_ms;
+        g->awaits_dates_until_ms = e->now_ms + STEP_WAIT_MS;
+    }
+    if (e->now_ms >= g->awaits_dates_until_ms) {
+        return false;
+    }
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (a->is_retired || !a->driver.user.has_cluster_clock) {
+            continue;
+        }
+        if (has_stepped) {
+            client_ask_dates(a->driver.client, (uint64_t)llabs(a->clock.error_ms));
+        }
+        waits |= awaits_dates(a);
+    }
+    if (!waits) {
+        g->awaits_dates_until_ms = 0;
+    }
+    return waits;
 }
 
 void accounts_report_clock(struct gateway *g)

@@ -296,6 +296,9 @@ static void serve(struct gateway *g, struct event *soon, struct event *due)
         }
         has_sockets_waiting = io_end_turn(g->io);
         gateway_awake(g);
+        if (accounts_await_dates(g)) {
+            continue;
+        }
         connections_serve(g);
         io_flush(g->io);
         driver_serve(&g->engine);

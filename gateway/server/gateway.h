@@ -21,6 +21,9 @@ struct gateway {
     LIST_HEAD(, listener) listeners;
     uint32_t surplus_n;              /* connections beyond the limit (GW-56) */
     LIST_HEAD(, connection) holding; /* those whose replies wait for more of them */
+    /* GW-48: the date less now_ms when it last stepped, and until when the nodes are awaited. */
+    int64_t date_offset_ms;
+    uint64_t awaits_dates_until_ms;
     struct io *io;
     struct rings *rings;     /* NULL: the gateway has its own sockets */
     uint8_t *receive_buffer; /* which the clients of all accounts share */
