@@ -23,7 +23,8 @@ RESULT durable_add_to_policy(const struct durable_wishes *w, char **policy, stru
         explain(why, "--flush-interval must be 0, or 100ms to 1s");
         return ERR_USAGE;
     }
-    if (asprintf(&longer, "%sdurable: yes\nflush_interval: %" PRIu64 "ms\n", *policy, ms) < 0) {
+    if (asprintf(&longer, "%sdurable: yes\nflush_interval: %" PRIu64 "ms\nexpire_while_off: yes\n",
+                 *policy, ms) < 0) {
         explain(why, "out of memory");
         return ERR_IO;
     }

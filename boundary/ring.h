@@ -21,6 +21,7 @@
  */
 
 #include "boundary/abi.h"
+#include "boundary/clocks.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -84,6 +85,7 @@ struct ring_host {
     _Alignas(RING_LINE) uint64_t now_ns; /* its monotonic clock, RING-7 */
     uint64_t reserved; /* twice the number of the last reservation, plus 1 if it succeeded */
     uint64_t naps;     /* non-zero: it looks at the ring again soon, without a doorbell (RING-6) */
+    struct clock_offsets clocks; /* from now_ns; a host before release 0.6 leaves them zero */
 };
 
 /* How the replica connects its doorbells (RING-5). */

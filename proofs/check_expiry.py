@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks the model of keys that expire (expiry.pml) with spin, in every state.
+"""Checks the models of keys that expire (expiry.pml, sleep.pml) with spin, in every state.
 
 The rules must hold, and each broken rule must be found by the promise that it breaks.
 Exit: 0 all as it must be, 1 not, 77 spin is not installed.
@@ -21,12 +21,14 @@ VARIANTS = {
     "DUE_UNTOLD": LATE, "LEASE_RESTARTS": LATE, "COPY_ONE_WITNESS": EARLY, "COPY_RESTARTS": LATE,
     "TXN": HOLDS, "STARTS_AT_SETTLE": LATE,
 }
+SLEEP_VARIANTS = {"SLEEPS": HOLDS, "SLEEP_UNCOUNTED": LATE, "DOWNTIME_UNCOUNTED": LATE, "WRONG_DATE_STAYS": EARLY}
 
 
 def search(variant: str) -> str:
+    source = SOURCE.with_name("sleep.pml") if variant in SLEEP_VARIANTS else SOURCE
     with tempfile.TemporaryDirectory() as work:
-        shutil.copy(SOURCE, work)
-        for command in (["spin", f"-D{variant}", "-a", SOURCE.name], ["gcc", "-w", "-DSAFETY", "-o", "pan", "pan.c"]):
+        shutil.copy(source, work)
+        for command in (["spin", f"-D{variant}", "-a", source.name], ["gcc", "-w", "-DSAFETY", "-o", "pan", "pan.c"]):
             subprocess.run(command, cwd=work, check=True)
         return subprocess.run(["./pan", "-b", "-w19", "-m100000"], cwd=work, capture_output=True, text=True).stdout
 
@@ -35,7 +37,7 @@ def main() -> int:
     if shutil.which("spin") is None:
         print("left out: spin is not installed")
         return 77
-    for variant, expected in VARIANTS.items():
+    for variant, expected in (VARIANTS | SLEEP_VARIANTS).items():
         output = search(variant)
         states = re.search(r"\d+ states", output)
         if states is None or not re.search(expected, output):

@@ -40,6 +40,7 @@ sim_lib = static_library('sim', files(
     'batches.c',
     'clients.c',
     'faults/datagrams.c',
+    'faults/dates.c',
     'faults/disks.c',
     'entropy.c',
     'faults/evictions.c',

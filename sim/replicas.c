@@ -247,6 +247,7 @@ static void on_tick(struct run *r, struct replicas *c, struct event *e)
     }
     end->timer_at_ns = UINT64_MAX;
     if (end->replica != NULL) {
+        dates_disturb(r, number);
         shards_tick(end, replicas_clock(r, number));
     } else {
         core_tick(end->core, r->world.now_ns);

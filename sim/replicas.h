@@ -21,6 +21,7 @@
 #include "sim/check/timers.h"
 #include "sim/faults/ambush.h"
 #include "sim/faults/datagrams.h"
+#include "sim/faults/dates.h"
 #include "sim/faults/disks.h"
 #include "sim/faults/evictions.h"
 #include "sim/faults/greed.h"
@@ -124,6 +125,7 @@ struct replicas {
     struct power_disk disks[NODES_MAX]; /* by host */
     struct power_gaps gaps;
     struct timers timers_at_flush[NODES_MAX], timers_at_end[NODES_MAX]; /* by host */
+    struct dates dates;
     struct bad_disks bad_disks;
     struct datagrams datagrams;
     uint8_t buffer[DATAGRAM_MAX];

@@ -134,6 +134,10 @@ static void add_disks(json_t *list, const struct view *v)
             "durable on %lld of %lld nodes, with a flush interval of %lld ms%s", live,
             number(health, "members"), number(health, "flush_ms"),
             is_outdated ? "; NOT IN FORCE until every node was restarted" : "");
+        add(list, "expiry", true, "times to live %s",
+            field_flag(health, "expire_while_off")
+                ? "run on while the cluster is off (expire_while_off: yes)"
+                : "stand still while the cluster is off (expire_while_off: no)");
     } else if (health != NULL) {
         add(list, "disks", true, "none; the data is in memory only");
     }

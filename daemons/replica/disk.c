@@ -33,7 +33,7 @@ struct disk {
     struct secret *key;       /* in OpenSSL's heap, which is private; NULL: no disk was granted */
     struct secret *cache_key; /* of the former journal, until that is read; may be NULL */
     _Atomic uint64_t load_bytes, cache_read_bytes;
-    bool is_inherited, has_thread;
+    bool is_inherited, counts_downtime, has_thread;
     uint64_t mark_least, ended; /* ended: the least mark of the journals that were loaded */
     uint32_t node, flush_ms, shards_n;
     uint32_t kept; /* the id under which the former journal lies aside; 0: none */
@@ -238,6 +238,7 @@ static enum err open_journal(void *disk, const struct disk_user *user, struct mb
         .journal = {.disk = disk_writer_calls(d->writers[user->number]), .shard = user->number},
         .is_synchronous = d->flush_ms == 0,
         .is_inherited = d->is_inherited,
+        .counts_downtime = d->counts_downtime,
         .mark_least = d->mark_least,
         .room = room};
     enum err err;
@@ -390,6 +391,7 @@ RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why
         return ERR_MALFORMED;
     }
     d->is_inherited = is_inherited != 0;
+    d->counts_downtime = field_flag(grant, "expire_while_off");
     d->mark_least = (uint64_t)mark;
     d->flush_ms = (uint32_t)flush_ms;
     d->kept = (uint32_t)field_unsigned(grant, "keep");

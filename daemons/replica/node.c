@@ -4,6 +4,7 @@
 #include "daemons/enroll/las_enclave.h"
 #include "daemons/replica/shard_memory.h"
 #include "host/net/index_gate.h"
+#include "host/run/clock_watch.h"
 #include "os/clock.h"
 #include "os/quota.h"
 #include "trusted/config/explain.h"
@@ -71,9 +72,18 @@ uint64_t node_pending(const struct node *n)
     return pending;
 }
 
+/* The clocks are read after the packets, so the first request after a sleep finds it counted. An
+ * enclave makes no system call for that (RING-7). */
 static void poll_shard(void *shard, struct abi_poll *io)
 {
-    shard_poll(shard, io);
+    struct node_shard *s = shard;
+
+    if (s->ring_host != NULL) {
+        shard_set_clocks(s->shard, s->ring_host->clocks);
+    } else if (clock_watch(&s->clocks, io->now_ns)) {
+        shard_set_clocks(s->shard, s->clocks);
+    }
+    shard_poll(s->shard, io);
 }
 
 static void set_memory(struct shard_config *to, const struct shard_share *share)
@@ -160,6 +170,7 @@ static RESULT open_io(struct node *n, uint32_t i, struct explain *why)
         explain(why, "no memory or descriptor for the rings");
         TRY(pktio_ring_open(n->rings, i, &s->regions, &s->io));
         if (is_arena_the_hosts(n)) {
+            s->ring_host = ring_host_of(n->rings->memory, i);
             s->arena.backing =
                 (struct arena_backing){s->io, pktio_ring_reserve, pktio_ring_release};
         }
@@ -299,7 +310,7 @@ static RESULT start_shard(struct node *n, uint32_t i, struct explain *why)
     bool has_place = n->options.cpus != NULL && n->options.cpus->n > 0;
 
     s->loop = (struct shard_loop){
-        .shard = s->shard,
+        .shard = s,
         .poll = poll_shard,
         .io = s->io,
         .arena = &s->arena,

@@ -56,6 +56,8 @@ struct node_shard {
     struct arena arena;
     struct abi_regions regions; /* the arena's, or with the ring for rx */
     struct pktio *io;
+    const volatile struct ring_host *ring_host; /* in an enclave; else NULL */
+    struct clock_offsets clocks;
     void *stack;
     bool running;
     struct replica_report report;

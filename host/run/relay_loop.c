@@ -2,6 +2,7 @@
 #include "host/run/relay_loop.h"
 
 #include "host/net/bell.h"
+#include "host/run/clock_watch.h"
 #include "host/shm/shm.h"
 #include "os/clock.h"
 #include "os/net/udp_batch.h"
@@ -21,10 +22,15 @@ enum { NAP_NS = 100000 }; /* while the replica is awake */
 static const uint64_t SLEEP_NS = 3000000000;
 
 /* RING-7 */
-static void tell_time(const struct relay_loop *l)
+static void tell_time(struct relay_loop *l)
 {
     if (l->host != NULL) {
-        l->host->now_ns = clock_now_ns();
+        const uint64_t now_ns = clock_now_ns();
+
+        l->host->now_ns = now_ns;
+        if (clock_watch(&l->clocks, now_ns)) {
+            l->host->clocks = l->clocks;
+        }
     }
 }
 
@@ -40,6 +46,7 @@ RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t 
     l->to_host = ring_of_packets(h->memory, shard, RING_TO_HOST);
     l->host = h->is_enclave ? ring_host_of(h->memory, shard) : NULL;
     l->arena = h->arena[shard];
+    l->clocks = (struct clock_offsets){0};
     tell_time(l);
     l->rx = rx;
     l->rx_bytes = bytes;

@@ -21,6 +21,7 @@ struct relay_loop {
     struct abi_regions regions; /* of `io`: rx ordinary memory or its own, tx the ring's data */
     struct ring to_replica, to_host;
     volatile struct ring_host *host; /* for an enclave; else NULL */
+    struct clock_offsets clocks;
     int bell, arena;
     enum shard_loop_polling polling;
 

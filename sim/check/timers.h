@@ -15,11 +15,16 @@
 struct timers {
     struct tag lease[KEYS_MAX];
     uint64_t left_ms[KEYS_MAX];
+    uint64_t date_ms; /* the host's; 0: the process knows none, or cannot record it */
 };
 
 void timers_read(struct run *r, uint8_t process, struct timers *ret);
 /* The process has just loaded the disk of one of which these were read. */
 void timers_judge(struct run *r, uint8_t process, const struct timers *at_flush,
                   const struct timers *at_end);
+/* EXP-12, DUR-34: by the host's date, each timer ends no later than it did in `latest`, and no
+ * sooner than in `soonest`. */
+void timers_judge_ends(struct run *r, uint8_t process, const struct timers *latest,
+                       const struct timers *soonest);
 
 #endif

@@ -117,6 +117,24 @@ static void wait_for_interval(struct run *r, uint8_t process)
                replicas_of(r)->ends[process].boot, NULL);
 }
 
+/* The timers are judged as they were loaded, and again when the downtime has been counted. */
+static void start_timers(struct run *r, uint8_t process, bool is_own_disk)
+{
+    struct replicas *c = replicas_of(r);
+    const uint8_t host = c->ends[process].host;
+    struct timers loaded;
+
+    if (is_own_disk && !c->dates.of[host].was_wrong) {
+        timers_judge(r, process, &c->timers_at_flush[host], &c->timers_at_end[host]);
+    }
+    timers_read(r, process, &loaded);
+    dates_boot(r, process);
+    if (is_own_disk && !c->dates.of[host].was_wrong) {
+        timers_judge_ends(r, process, &c->timers_at_flush[host], &c->timers_at_end[host]);
+    }
+    c->timers_at_flush[host] = loaded;
+}
+
 bool power_attach(struct run *r, uint8_t process)
 {
     struct replicas *c = replicas_of(r);
@@ -124,6 +142,7 @@ bool power_attach(struct run *r, uint8_t process)
     struct power_disk *d = &c->disks[e->host];
     struct replica_disk_config config = {.aead = c->aead,
                                          .is_synchronous = r->swarm.flush_ns == 0,
+                                         .counts_downtime = dates_are_used(r),
                                          .room.n = replica_disk_room(r->swarm.value_limit)};
     enum err err = OK, opened;
 
@@ -148,10 +167,7 @@ bool power_attach(struct run *r, uint8_t process)
     if (!returns_loaded(r, process, err)) {
         return false;
     }
-    if (config.is_inherited && !c->keeper.returns.host[e->host].is_bad) {
-        timers_judge(r, process, &c->timers_at_flush[e->host], &c->timers_at_end[e->host]);
-    }
-    timers_read(r, process, &c->timers_at_flush[e->host]);
+    start_timers(r, process, config.is_inherited && !c->keeper.returns.host[e->host].is_bad);
     e->flushed_at_ns = r->world.now_ns;
     if (r->swarm.flush_ns != 0) {
         wait_for_interval(r, process);

@@ -78,7 +78,7 @@ static void test_an_expired_key_is_no_base(void **state)
 }
 
 /* Only the home applies the commit at once. The key is read soon after its time has run out. */
-static enum err read_after_late_spread(uint64_t plant)
+static enum err read_after_late_spread(uint64_t plant, bool sleeps)
 {
     struct world *w = open_staging(plant);
     uint32_t user = commit(w, &(struct commit_item){.flags = COMMIT_WRITES | COMMIT_SETS_TTL,
@@ -89,7 +89,10 @@ static enum err read_after_late_spread(uint64_t plant)
 
     assert_true(world_exchange(w, HOME, partner_of(w)));
     assert_true(world_is(w, user, OK, NULL));
-    w->now_ns += MS * TTL_MS / 2;
+    w->now_ns += sleeps ? 0 : MS * TTL_MS / 2;
+    for (uint8_t i = 0; sleeps && i < w->n; i++) {
+        abd_set_skipped(w->nodes[i].abd, w->now_ns, TTL_MS / 2);
+    }
     world_settle(w);
     w->now_ns += MS * (TTL_MS / 2 + 10);
     user = world_get(w, HOME, "k", 1000);
@@ -103,8 +106,9 @@ static enum err read_after_late_spread(uint64_t plant)
 static void test_a_time_to_live_counts_from_the_stage(void **state)
 {
     (void)state;
-    assert_int_equal(read_after_late_spread(0), ERR_NOT_FOUND);
-    assert_int_equal(read_after_late_spread(ABD_PLANT_STAGE_TTL_LATE), OK);
+    assert_int_equal(read_after_late_spread(0, false), ERR_NOT_FOUND);
+    assert_int_equal(read_after_late_spread(0, true), ERR_NOT_FOUND); /* EXP-12 */
+    assert_int_equal(read_after_late_spread(ABD_PLANT_STAGE_TTL_LATE, false), OK);
 }
 
 /* The first messages that spread a commit are lost. Its name ends while the partner is away, and

@@ -2,6 +2,7 @@
 /* SNAP-1 to SNAP-10 at one replica: what a view shows, and what its reader can do to others. */
 #include "common/prng.h"
 #include "tests/replica/one_client.h"
+#include "trusted/replica/replica_clocks.h"
 #include "trusted/wire/count_wire.h"
 #include "trusted/wire/page_keys.h"
 #include "trusted/wire/view_wire.h"
@@ -111,6 +112,10 @@ static void test_times_to_live_count_from_the_opening(void **state)
     assert_int_equal(ask(x, 0, q), OK);
     cluster_pass(&x->c, 2000 * ms);
     open_view(x, 1);
+    for (int64_t slept_ms = 0; slept_ms <= 1000; slept_ms += 1000) { /* EXP-12 */
+        replica_set_clocks(x->c.nodes[0].replica, x->c.now_ns,
+                           (struct clock_offsets){.uptime_ms = slept_ms});
+    }
     cluster_pass(&x->c, 5000 * ms);
     m = read_view(x, (struct view_request){.id = 1, .page_bytes = 1, .after.stage = VIEW_KEYS});
     assert_in_range(expect_item(&m, "k", "v").held.life_ms, 2990, 3000);

@@ -137,6 +137,9 @@ static void test_impossible_times(void **state)
     x->io->now_ns = 2000;
     report(x, &r, &host);
     assert_int_equal(host.clock_lies, 2);
+    shard_set_clocks(x->shard, (struct clock_offsets){INT64_MAX, INT64_MIN});
+    report(x, &r, &host);
+    assert_int_equal(host.clock_lies, 3);
 }
 
 /* A host that lied about the time and stops doing so: time goes on from there, it does not stand

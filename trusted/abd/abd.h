@@ -212,12 +212,16 @@ void abd_sync_hurry(struct abd *a);
 /* When to step with ABD_IN_TIMER; UINT64_MAX: never. */
 uint64_t abd_deadline(const struct abd *a);
 
-/* SNAP-7: what the lease of a stored value had left at an earlier time of the replica's clock. */
+/* EXP-12: timers have run for `skipped_ms` in all that the replica's clock has left out. */
+void abd_set_skipped(struct abd *a, uint64_t now_ns, uint64_t skipped_ms);
+/* The present time of the timers, rounded up. */
+uint64_t abd_timer_after(const struct abd *a, uint64_t now_ns);
+/* SNAP-7: what the lease of a stored value had left at an earlier abd_timer_after. */
 struct value_head;
-uint64_t abd_time_left_at(const struct abd *a, const struct value_head *h, uint64_t at_ns);
+uint64_t abd_time_left_at(const struct value_head *h, uint64_t at_ms);
 /* The same for the lease of `ttl_ms` that the commit of this intent begins (TXN-30). */
 uint64_t abd_commit_time_left_at(const struct abd *a, const struct value_head *intent,
-                                 uint64_t ttl_ms, uint64_t at_ns);
+                                 uint64_t ttl_ms, uint64_t at_ms);
 
 const struct abd_counters *abd_counters(const struct abd *a);
 /* ABD-22: what this replica holds of key i, for a client that asks a majority itself. Sets ret's

@@ -68,6 +68,8 @@ void cas_disks_grant(struct cas *c, uint32_t incarnation, json_t *to)
                       cas_disks_key_json(c->disks.marks_key.b))) != 0) {
         (void)json_object_clear(to);
     }
+    (void)json_object_set_new(json_object_get(to, "disk"), "expire_while_off",
+                              json_boolean(c->policy->counts_downtime));
     cache = ledger_find_cache(l, d->node);
     if (cache != NULL && !d->is_inherited) {
         (void)json_object_set_new(json_object_get(to, "disk"), "cache_key",

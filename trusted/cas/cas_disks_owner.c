@@ -118,6 +118,7 @@ void cas_disks_describe(struct cas *c, json_t *to)
     }
     cas_disks_advise(c, to);
     describe_losses(l, to);
+    (void)json_object_set_new(to, "expire_while_off", json_boolean(c->policy->counts_downtime));
     (void)json_object_update_new(
         to, json_pack("{s:b,s:i,s:i,s:i,s:i,s:i,s:b}", "durable", c->policy->is_durable, "flush_ms",
                       (int)c->policy->flush_ms, "disks", (int)l->disks_n, "disks_live", live,

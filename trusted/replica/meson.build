@@ -7,6 +7,7 @@ replica_sources = files(
     'replica_cache.c',
     'replica_channels.c',
     'replica_client.c',
+    'replica_clocks.c',
     'replica_disk.c',
     'replica_relay.c',
     'replica_replay.c',

@@ -29,6 +29,27 @@ static bool has_timers(const struct replica *r)
     return false;
 }
 
+/* DUR-34. Records of time carry the date forward, so only a step needs a new one. */
+static void put_date(struct replica *r)
+{
+    struct replica_disk *d = r->disk;
+    const struct replica_clocks *c = &r->clocks;
+    uint8_t record[2 + 2 * sizeof(int64_t)] = {DISK_DATE};
+    struct writer w = {.to = {record, sizeof(record)}, .len = 2};
+
+    if (d->is_timed && r->members.level >= LEVEL_0_6) {
+        put_u64(&w,
+                planted(r->plants, ABD_PLANT_SKIP_UNRECORDED) ? 0 : c->skipped_ms - d->skipped_ms);
+        put_u64(&w, c->now.date_ms == 0 ? 0 : d->timed_at_ns / MS_NS + (uint64_t)c->now.date_ms);
+        CHECK(!w.failed);
+        journal_put(&d->journal, &(struct bytes){record, sizeof(record)}, 1);
+        d->is_dated = true;
+    }
+    /* What a lower level cannot record is dropped, or it would later age keys written since. */
+    d->skipped_ms = c->skipped_ms;
+    d->date_offset_ms = c->now.date_ms;
+}
+
 /* What is left of a millisecond waits for the next record, so the journal is never ahead. */
 void replica_disk_put_time(struct replica *r)
 {
@@ -40,6 +61,10 @@ void replica_disk_put_time(struct replica *r)
         put_u64(&(struct writer){.to = {record + 2, sizeof(ms)}}, ms);
         journal_put(&d->journal, &(struct bytes){record, sizeof(record)}, 1);
         d->timed_at_ns += ms * MS_NS;
+    }
+    if (r->clocks.has_origin && (!d->is_dated || d->skipped_ms != r->clocks.skipped_ms ||
+                                 d->date_offset_ms != r->clocks.now.date_ms)) {
+        put_date(r);
     }
 }
 
@@ -301,6 +326,7 @@ RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replic
 {
     struct replica_disk *d = heap_zalloc(r->heap, sizeof(*d));
     struct disk_replay replay = {.replica = r,
+                                 .ms = REPLAY_ORIGIN_MS,
                                  .groups_n = r->members.groups_first != 0 ? r->members.groups_first
                                                                           : r->members.groups_n};
     enum err err = OK;
@@ -318,6 +344,10 @@ RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replic
     if (c->is_inherited) {
         err = journal_load(
             &d->journal, &(struct journal_replay){c->mark_least, c->room, replica_replay, &replay});
+    }
+    if (c->counts_downtime && replay.date_ms != 0 &&
+        !planted(r->plants, ABD_PLANT_DOWNTIME_UNCOUNTED)) {
+        replica_count_downtime(r, replay.date_ms);
     }
     r->disk = d; /* only now, because what is replayed must not be recorded again */
     replica_flush_init(r);

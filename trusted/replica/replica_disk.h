@@ -15,6 +15,7 @@ struct replica_disk_config {
     uint64_t growth_bytes; /* the least that is written between two snapshots */
     /* If the disk holds the memory of our predecessor (DUR-7): */
     bool is_inherited;
+    bool counts_downtime; /* Its timers have run while the machine was off (DUR-34). */
     uint64_t mark_least;
     struct mbytes room; /* private, replica_disk_room bytes; only for the call */
 };

@@ -30,9 +30,12 @@ struct disk_snapshot {
 struct replica_disk {
     struct journal journal;
     bool is_synchronous, has_news;
-    bool is_truncating;     /* The file that the last snapshot has replaced is not empty yet. */
-    bool is_timed;          /* It writes the records of DUR-21. */
-    uint64_t timed_at_ns;   /* The time up to here is recorded. */
+    bool is_truncating;   /* The file that the last snapshot has replaced is not empty yet. */
+    bool is_timed;        /* It writes the records of DUR-21. */
+    uint64_t timed_at_ns; /* The time up to here is recorded. */
+    bool is_dated;        /* This process has recorded the next two in the present file (DUR-34). */
+    uint64_t skipped_ms;
+    int64_t date_offset_ms;
     uint64_t flushed_at_ns; /* when the last flush began */
     uint64_t growth_bytes;
     struct disk_hint hints[HINT_HOMES];
@@ -64,12 +67,17 @@ uint64_t replica_snapshot_deadline(const struct replica *r);
 void replica_snapshot_rewind(struct replica_disk *d);
 void replica_snapshot_tick(struct replica *r);
 
+/* A file may begin while the date is wrong, and set the timers back later (EXP-13). So the time of
+ * a replay begins above all that a shard can skip. */
+static const uint64_t REPLAY_ORIGIN_MS = UINT64_C(1) << 46;
+
 /* replica_replay.c. The last record of collection of each group is kept for the end. */
 struct disk_replay {
     struct replica *replica;
     uint32_t groups_n; /* when the record was written */
     struct mbytes scratch;
-    uint64_t ms; /* the sum of all records of time so far */
+    uint64_t ms;     /* REPLAY_ORIGIN_MS, and all records of time so far */
+    int64_t date_ms; /* the date at that point; 0: unknown */
     struct mbytes gc[GROUPS_MAX];
     bool is_sealed[GROUPS_MAX];
 };

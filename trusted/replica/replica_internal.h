@@ -24,6 +24,7 @@
 #include "trusted/copy/copy.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_channels.h"
+#include "trusted/replica/replica_clocks.h"
 #include "trusted/replica/replica_fence.h"
 #include "trusted/replica/replica_split.h"
 #include "trusted/replica/replica_tunnels.h"
@@ -158,6 +159,7 @@ struct replica {
     uint64_t now_ns;
     uint64_t blocking_ticket, blocking_since_ns; /* an intent that a client cannot resolve */
     uint64_t intents_blocking;
+    struct replica_clocks clocks;
     uint32_t shard, shards_n;
     uint8_t cluster_id[SIPHASH_KEY_LEN];
     uint64_t kinds_asked; /* noted only where plants are built */

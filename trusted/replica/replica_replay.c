@@ -120,6 +120,27 @@ static RESULT replay_state(struct disk_replay *p, struct replica_group *g, enum 
     return replica_groups_open(p->replica);
 }
 
+static RESULT replay_time(struct disk_replay *p, struct reader *r)
+{
+    const uint64_t ms = get_u64(r);
+
+    p->ms += ms;
+    if (p->date_ms != 0) {
+        p->date_ms = (int64_t)((uint64_t)p->date_ms + ms);
+    }
+    return reader_done(r) ? OK : ERR_MALFORMED;
+}
+
+/* DUR-34 */
+static RESULT replay_date(struct disk_replay *p, struct reader *r)
+{
+    const int64_t ms = (int64_t)(p->ms + get_u64(r));
+
+    p->ms = ms > 0 ? (uint64_t)ms : 0;
+    p->date_ms = (int64_t)get_u64(r);
+    return reader_done(r) ? OK : ERR_MALFORMED;
+}
+
 RESULT replica_replay(void *replay, struct bytes record)
 {
     struct disk_replay *p = replay;
@@ -130,8 +151,9 @@ RESULT replica_replay(void *replay, struct bytes record)
 
     switch (kind) {
     case DISK_TIME:
-        p->ms += get_u64(&r);
-        return reader_done(&r) ? OK : ERR_MALFORMED;
+        return replay_time(p, &r);
+    case DISK_DATE:
+        return replay_date(p, &r);
     case DISK_GROUPS:
         if (number == 0 || groups_n % number != 0) {
             return ERR_MALFORMED;

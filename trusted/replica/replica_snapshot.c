@@ -136,6 +136,7 @@ void replica_snapshot_tick(struct replica *r)
             d->timed_at_ns = r->now_ns;
         }
         journal_begin_snapshot(&d->journal);
+        d->is_dated = false;
         replica_disk_put_groups(r);
         replica_snapshot_rewind(d);
         replica_space_check(r);

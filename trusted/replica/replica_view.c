@@ -307,7 +307,8 @@ static enum err open_view(struct replica_group *g, const struct view_request *m)
     v->group = g;
     v->id = m->id;
     v->flags = m->flags;
-    v->opened_ns = v->asked_ns = r->now_ns;
+    v->asked_ns = r->now_ns;
+    v->opened_ms = abd_timer_after(g->abd, r->now_ns);
     v->opened_ts = store_greatest_ts(g->store);
     bytes_copy(v->low_bytes, m->low);
     bytes_copy(v->high_bytes, m->high);

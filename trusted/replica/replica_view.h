@@ -26,7 +26,8 @@ struct view_entry {
 
 struct view {
     struct replica_group *group;
-    uint64_t id, opened_ns, asked_ns;
+    uint64_t id, asked_ns;
+    uint64_t opened_ms; /* by abd_timer_after */
     uint64_t opened_ts; /* A tag with a greater timestamp was written later. */
     enum err failure;   /* If there is one, the view only waits to tell its reader. */
     bool is_confirmed, wants_pause;

@@ -62,7 +62,7 @@ static void take_head(const struct view *v, struct view_item *m)
     m->held.value = value_body(true, m->held.value);
     m->held.kind = h.kind;
     if (h.ttl_ms != 0) {
-        m->held.life_ms = abd_time_left_at(a, &h, v->opened_ns);
+        m->held.life_ms = abd_time_left_at(&h, v->opened_ms);
     }
     if (!h.is_intent) {
         return;
@@ -71,7 +71,7 @@ static void take_head(const struct view *v, struct view_item *m)
     m->held.value = intent.before;
     m->committed.life_ms = (intent.flags & TXN_KEEPS_TTL) != 0 ? m->held.life_ms
                            : intent.ttl_ms != 0
-                               ? abd_commit_time_left_at(a, &h, intent.ttl_ms, v->opened_ns)
+                               ? abd_commit_time_left_at(a, &h, intent.ttl_ms, v->opened_ms)
                                : VIEW_FOREVER;
     m->committed.life_ms = (intent.flags & TXN_DELETES) != 0 ? 0 : m->committed.life_ms;
     m->committed.value = intent.value;

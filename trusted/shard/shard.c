@@ -7,6 +7,7 @@
 #include "trusted/mem/heap_pieces.h"
 #include "trusted/replica/replica_access.h"
 #include "trusted/replica/replica_cache.h"
+#include "trusted/replica/replica_clocks.h"
 #include "trusted/wire/rpc_wire.h"
 
 #include <stdatomic.h>
@@ -16,6 +17,7 @@ enum {
     CHARGE_STEPS =
         256, /* A shard tells the others when it has changed by this part of its share. */
     TIDY_URGENT_STEPS = 16,
+    NS_PER_MS = 1000000,
 };
 
 /* What two threads write lies on lines of their own: padding is the point.
@@ -47,7 +49,10 @@ struct shard {
     _Atomic uint64_t report_done;
     uint64_t report_seen; /* control thread's */
 
-    uint64_t host_ns; /* the time, as the host said it last */
+    uint64_t host_ns;            /* the time, as the host said it last */
+    struct clock_offsets clocks; /* from host_ns */
+    int64_t behind_ns; /* host_ns less now_ns, when the replica was last told the clocks */
+    bool are_clocks_told;
     uint64_t trim_ns; /* no host memory is given back before, */
     uint64_t tidy_ns; /* and no value moved */
     struct shard_pool *pool;
@@ -202,6 +207,39 @@ static void advance_clock(struct shard *s, uint64_t host_now_ns)
     }
 }
 
+void shard_set_clocks(struct shard *s, struct clock_offsets clocks)
+{
+    if (clocks.uptime_ms != s->clocks.uptime_ms || clocks.date_ms != s->clocks.date_ms) {
+        s->clocks = clocks;
+        s->are_clocks_told = false;
+    }
+}
+
+static bool is_possible_offset(int64_t ms)
+{
+    const int64_t most_ms = (int64_t)(TIME_MAX_NS / NS_PER_MS);
+
+    return ms >= -most_ms && ms <= most_ms;
+}
+
+/* EXP-12: times to live also count the time that our own clock has left out. */
+static NOINLINE void tell_clocks(struct shard *s)
+{
+    struct clock_offsets own = s->clocks;
+
+    s->behind_ns = (int64_t)(s->host_ns - s->now_ns);
+    s->are_clocks_told = true;
+    if (!is_possible_offset(own.uptime_ms) || !is_possible_offset(own.date_ms)) {
+        s->host.clock_lies++;
+        return;
+    }
+    own.uptime_ms += s->behind_ns / NS_PER_MS;
+    if (own.date_ms != 0) {
+        own.date_ms += s->behind_ns / NS_PER_MS;
+    }
+    replica_set_clocks(s->replica, s->now_ns, own);
+}
+
 /* A time of ours as the host knows it. */
 static uint64_t to_host_time(const struct shard *s, uint64_t at_ns)
 {
@@ -334,6 +372,9 @@ void shard_poll(struct shard *s, struct abi_poll *io)
     uint64_t again;
 
     advance_clock(s, *(const volatile uint64_t *)&io->now_ns);
+    if (!s->are_clocks_told || (int64_t)(s->host_ns - s->now_ns) != s->behind_ns) {
+        tell_clocks(s);
+    }
     store_may_grow(replica_store(s->replica), *(const volatile uint32_t *)&io->no_growth == 0);
     if (s->pool != NULL) {
         take_limit(s);

@@ -10,6 +10,7 @@
  */
 
 #include "boundary/abi.h"
+#include "boundary/clocks.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_disk.h"
 #include "trusted/replica/replica_space.h"
@@ -81,6 +82,8 @@ void shard_close(struct shard *s); /* wipes keys; NULL is allowed */
 
 /* The shard's thread. `io` may be host memory: the `in` part is read once. */
 void shard_poll(struct shard *s, struct abi_poll *io);
+/* The shard's thread. The offsets are from abi_poll.now_ns, and count from the next poll on. */
+void shard_set_clocks(struct shard *s, struct clock_offsets clocks);
 
 /* Control thread. False: the ring is full, or a RECONFIGURE waits already; try again after the
  * shard was polled. */

@@ -65,7 +65,29 @@ RESULT abd_disk_replay(struct abd *a, const struct copy_entry *e)
 
 void abd_disk_replay_time(struct abd *a, uint64_t ms)
 {
-    a->expiry.replayed_ms = ms;
+    const bool is_set_back = ms + 1 < a->expiry.ahead_ms; /* by more than the rounding */
+
+    CHECK(a->expiry.skipped_ms == 0);
+    a->expiry.ahead_ms = ms;
+    if (is_set_back) {
+        abd_reaper_restart(a);
+    }
+}
+
+void abd_set_skipped(struct abd *a, uint64_t now_ns, uint64_t skipped_ms)
+{
+    struct abd_expiry_state *e = &a->expiry;
+
+    if (skipped_ms == e->skipped_ms) {
+        return;
+    }
+    CHECK(e->ahead_ms >= e->skipped_ms);
+    abd_set_time(a, now_ns);
+    e->ahead_ms = e->ahead_ms - e->skipped_ms + skipped_ms;
+    e->skipped_ms = skipped_ms;
+    if (abd_disk_has_timers(a)) { /* The reaper's plans were made for another time. */
+        abd_reaper_restart(a);
+    }
 }
 
 RESULT abd_disk_replay_timer(struct abd *a, const struct copy_entry *e)

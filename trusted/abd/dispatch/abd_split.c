@@ -93,7 +93,8 @@ static void copy_clock(struct abd *child, const struct abd *parent)
 /* Timers lie with the values, and only have to be looked at again. */
 static void copy_expiry(struct abd *child, const struct abd *parent)
 {
-    child->expiry.replayed_ms = parent->expiry.replayed_ms;
+    CHECK(child->expiry.skipped_ms == parent->expiry.skipped_ms);
+    child->expiry.ahead_ms = parent->expiry.ahead_ms;
     child->expiry.intents_end_ms = parent->expiry.intents_end_ms;
     child->expiry.copies = parent->expiry.copies;
     if (abd_disk_has_timers(parent)) {

@@ -11,7 +11,7 @@ enum { SHORT_VALUE = 4096 };
 /* Rounded up, so that no lease is shorter than it says. */
 static uint64_t end_after(const struct abd *a, uint64_t ms)
 {
-    return (a->now_ns + ABD_MS - 1) / ABD_MS + a->expiry.replayed_ms + ms;
+    return (a->now_ns + ABD_MS - 1) / ABD_MS + a->expiry.ahead_ms + ms;
 }
 
 static struct stopwatch start(const struct abd *a, const struct value_head *h)
@@ -77,21 +77,20 @@ uint64_t abd_time_left(const struct abd *a, const struct value_head *h)
     return h->watch.ends_ms > now_ms ? h->watch.ends_ms - now_ms : 0;
 }
 
-/* Timers are ahead of the replica's clock after a replay (DUR-21). */
-static uint64_t timer_after(const struct abd *a, uint64_t at_ns)
+uint64_t abd_timer_after(const struct abd *a, uint64_t now_ns)
 {
-    return at_ns / ABD_MS + 1 + a->expiry.replayed_ms;
+    return now_ns / ABD_MS + 1 + a->expiry.ahead_ms;
 }
 
-uint64_t abd_time_left_at(const struct abd *a, const struct value_head *h, uint64_t at_ns)
+uint64_t abd_time_left_at(const struct value_head *h, uint64_t at_ms)
 {
-    return excess(h->watch.ends_ms, timer_after(a, at_ns));
+    return excess(h->watch.ends_ms, at_ms);
 }
 
 uint64_t abd_commit_time_left_at(const struct abd *a, const struct value_head *intent,
-                                 uint64_t ttl_ms, uint64_t at_ns)
+                                 uint64_t ttl_ms, uint64_t at_ms)
 {
-    return lesser(ttl_ms, excess(end_after_commit(a, intent, ttl_ms), timer_after(a, at_ns)));
+    return lesser(ttl_ms, excess(end_after_commit(a, intent, ttl_ms), at_ms));
 }
 
 bool abd_is_due(struct abd *a, struct bytes key, enum hold_rule holds)
@@ -375,6 +374,19 @@ static void tell_disk(const struct abd *a, struct bytes key, struct tag tag,
                                                              .key = key,
                                                              .value = {head, sizeof(head)}});
     }
+}
+
+bool abd_is_overlong(const struct abd *a, const struct value_head *h)
+{
+    return h->watch.ends_ms > end_after(a, h->ttl_ms) + 1; /* A replay rounds up once more. */
+}
+
+void abd_trim_timer(struct abd *a, struct bytes key, struct tag tag, struct value_head *h)
+{
+    CHECK(h->ttl_ms != 0 && abd_is_overlong(a, h));
+    h->watch = start(a, h);
+    tell_disk(a, key, tag, h);
+    save(a, key, h);
 }
 
 void abd_copy_in_timer(struct abd *a, const struct abd_copied *m)

@@ -10,7 +10,7 @@ enum {
     CHUNK_BYTES = 1024,
     ENTRY_HEAD = 4 + 2, /* timestamp and length of the key */
     REST_MS = 100,      /* between two passes of the walk */
-    /* A shard counts at most 10 s between two looks at the host's clock. */
+    /* A shard notices a sleep of its machine only when it is polled (EXP-12). */
     SLEEP_MS_MAX = 5000,
 };
 
@@ -30,7 +30,7 @@ static bool is_off(const struct abd *a)
 
 static uint64_t ns_of(const struct abd *a, uint64_t ms)
 {
-    return ms > a->expiry.replayed_ms ? (ms - a->expiry.replayed_ms) * ABD_MS : 0;
+    return ms > a->expiry.ahead_ms ? (ms - a->expiry.ahead_ms) * ABD_MS : 0;
 }
 
 /* The voters that are up take turns in an order that the tag picks, so that they do not outbid each

@@ -17,7 +17,13 @@ enum {
 /* The time by which timers run, in milliseconds. */
 static inline uint64_t abd_timer_now(const struct abd *a)
 {
-    return a->now_ns / ABD_MS + a->expiry.replayed_ms;
+    return a->now_ns / ABD_MS + a->expiry.ahead_ms;
+}
+
+/* How long timers have run since `at_ns`, when they had skipped `skipped_ms`. */
+static inline uint64_t abd_timer_since(const struct abd *a, uint64_t at_ns, uint64_t skipped_ms)
+{
+    return (a->now_ns - at_ns) / ABD_MS + greater(a->expiry.skipped_ms, skipped_ms) - skipped_ms;
 }
 
 /* The next step of the reaper or of eviction comes no later than this. */

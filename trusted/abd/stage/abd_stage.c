@@ -61,7 +61,7 @@ static void apply(struct abd *a, struct abd_op *op, struct abd_out *out)
     uint64_t *longest_ns = &a->once.stages.longest_ns;
 
     CHECK(s->state == STAGE_APPLYING);
-    rest.n = abd_stage_apply(a, rest, s->tag, (a->now_ns - s->staged_ns) / ABD_MS, out);
+    rest.n = abd_stage_apply(a, rest, s->tag, abd_timer_since(a, s->staged_ns, s->skipped_ms), out);
     s->applied_len += rest.n;
     if (abd_stage_unapplied(op).n == 0) {
         abd_stage_log_finished(a, s, rest);

@@ -91,6 +91,7 @@ struct abd_stage {
     struct abd_op *op;
     uint64_t number; /* the owner of its holds */
     uint64_t staged_ns, epoch;
+    uint64_t skipped_ms;  /* of the timers when it was staged (EXP-12) */
     struct tag tag;       /* Zero until the partner is known to have accepted the commit. */
     struct bytes request; /* Only the home has it. It lies behind the holds. */
     size_t bytes;         /* of this block */

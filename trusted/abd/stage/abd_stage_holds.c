@@ -19,6 +19,7 @@ RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size 
                             .op = op,
                             .number = ++a->once.stages.opened * OPS_MAX + abd_place(a, op),
                             .staged_ns = a->now_ns,
+                            .skipped_ms = a->expiry.skipped_ms,
                             .epoch = a->config.epoch,
                             .voters_n = abd_set_n(a->quorum.voters),
                             .request = {(uint8_t *)s->holds + holds_len, request_len},

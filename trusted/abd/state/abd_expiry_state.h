@@ -50,7 +50,8 @@ struct abd_throttle {
 struct abd_expiry_state {
     uint64_t at_ns;              /* the next step of the reaper or of eviction */
     struct abd_evictor *evictor; /* NULL while eviction is off, or has no memory */
-    uint64_t replayed_ms;        /* Timers are so far ahead of the replica's clock (DUR-21). */
+    uint64_t ahead_ms;           /* Timers are so far ahead of the replica's clock (DUR-21). */
+    uint64_t skipped_ms;         /* the part of that which abd_set_skipped has added (EXP-12) */
     uint64_t intents_end_ms;     /* Until then the age of an intent may matter (TXN-30). */
     uint64_t commit_age_ms; /* While a stage is applied, new timers have run so long (STG-9). */
     uint16_t copies;        /* that were begun (EXP-6) */

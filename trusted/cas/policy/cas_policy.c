@@ -46,7 +46,7 @@ struct raw_emergency {
 struct raw {
     char *version, *policy, *certificate_lifetime, *configuration, *gateway;
     struct raw_list software_roots;
-    char *durable, *flush_interval, *operator;
+    char *durable, *flush_interval, *expire_while_off, *operator;
     struct raw_backup *backup;
     struct raw_role *roles;
     struct raw_client_role *client_roles;
@@ -123,6 +123,7 @@ static const cyaml_schema_field_t policy_fields[] = {
     TEXT(certificate_lifetime, CYAML_FLAG_OPTIONAL, raw),
     TEXT(durable, CYAML_FLAG_OPTIONAL, raw),
     TEXT(flush_interval, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(expire_while_off, CYAML_FLAG_OPTIONAL, raw),
     TEXT(operator, CYAML_FLAG_OPTIONAL, raw),
     LIST(software_roots, raw),
     TEXT(configuration, 0, raw),
@@ -512,6 +513,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     TRY(cas_policy_get_backup(s, raw->backup, to));
     TRY(get_gateway(s, raw->gateway, to));
     TRY(cas_policy_get_durable(s, raw->durable, raw->flush_interval, to));
+    TRY(cas_policy_get_downtime(s, raw->expire_while_off, to));
     TRY(cas_policy_get_operator(s, raw->operator, to));
     if (!to->role[CAS_ROLE_REPLICA].given) {
         return schema_refuse(s, "roles", "no role replica", "a list that has it");

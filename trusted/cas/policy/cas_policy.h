@@ -106,7 +106,8 @@ struct cas_policy {
     bool has_operator; /* QRM-37 */
     struct cas_backup_rules backup;
     bool is_durable;
-    uint32_t flush_ms; /* 0: synchronous */
+    bool counts_downtime; /* `expire_while_off` (DUR-34) */
+    uint32_t flush_ms;    /* 0: synchronous */
     struct cas_emergency emergency;
     uint32_t clients_n, client_roles_n, secrets_n;
     bool has_empty_clients;              /* `clients: []`, which admits every name */

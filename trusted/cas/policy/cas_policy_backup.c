@@ -87,6 +87,25 @@ static bool read_interval(const char *text, uint32_t *ret_ms)
     return *ret_ms == 0 || (*ret_ms >= CAS_FLUSH_MIN_MS && *ret_ms <= CAS_FLUSH_MAX_MS);
 }
 
+static RESULT get_switch(const struct schema *s, const char *key, const char *text, bool *ret)
+{
+    *ret = strcmp(text, "yes") == 0 || strcmp(text, "true") == 0;
+    if (!*ret && strcmp(text, "no") != 0 && strcmp(text, "false") != 0) {
+        return schema_refuse(s, key, text, "yes or no");
+    }
+    return OK;
+}
+
+/* The key may stay while durable mode is off, so that switching that does not change the rule. */
+RESULT cas_policy_get_downtime(const struct schema *s, const char *text, struct cas_policy *to)
+{
+    if (text == NULL) {
+        return OK;
+    }
+    cas_policy_needs(to, LEVEL_0_6);
+    return get_switch(s, "expire_while_off", text, &to->counts_downtime);
+}
+
 RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
                               struct cas_policy *to)
 {
@@ -96,10 +115,7 @@ RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const
                    ? OK
                    : schema_refuse(s, "flush_interval", interval, "only beside `durable`");
     }
-    to->is_durable = strcmp(durable, "yes") == 0 || strcmp(durable, "true") == 0;
-    if (!to->is_durable && strcmp(durable, "no") != 0 && strcmp(durable, "false") != 0) {
-        return schema_refuse(s, "durable", durable, "yes or no");
-    }
+    TRY(get_switch(s, "durable", durable, &to->is_durable));
     if (interval != NULL && !read_interval(interval, &to->flush_ms)) {
         return schema_refuse(s, "flush_interval", interval, "0, or 100ms to 1s");
     }

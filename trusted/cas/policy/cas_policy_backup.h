@@ -2,7 +2,7 @@
 #ifndef TRUSTED_CAS_POLICY_CAS_POLICY_BACKUP_H
 #define TRUSTED_CAS_POLICY_CAS_POLICY_BACKUP_H
 
-/* The keys `backup`, `durable` and `flush_interval` of the policy, for cas_policy.c. */
+/* The keys of the policy about backups and durable mode, for cas_policy.c. */
 
 #include "trusted/cas/policy/cas_policy.h"
 #include "trusted/config/schema.h"
@@ -18,5 +18,7 @@ RESULT cas_policy_get_backup(const struct schema *s, const struct raw_backup *ra
 /* Either text may be NULL. MALFORMED */
 RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
                               struct cas_policy *to);
+/* The text of `expire_while_off`, or NULL. MALFORMED */
+RESULT cas_policy_get_downtime(const struct schema *s, const char *text, struct cas_policy *to);
 
 #endif

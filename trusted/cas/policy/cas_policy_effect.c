@@ -175,6 +175,8 @@ RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
         {!next->is_durable && !now->is_durable && next->flush_ms != now->flush_ms &&
              next->flush_ms != CAS_FLUSH_MAX_MS,
          "flush_interval", "nothing is flushed without `durable: yes`"},
+        {!next->is_durable && next->counts_downtime && !now->counts_downtime, "expire_while_off",
+         "no key survives an outage without `durable: yes`"},
         {next->clients_n == 0 && next->client_roles_n > now->client_roles_n, "client_roles",
          "without `clients` every name has all rights; list the clients with their roles"},
         {next->has_empty_clients && !now->has_empty_clients, "clients",

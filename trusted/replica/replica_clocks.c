@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "trusted/replica/replica_clocks.h"
+
+#include "common/check.h"
+#include "trusted/replica/replica_internal.h"
+
+enum {
+    NS_PER_MS = 1000000,
+    ROUNDING_MS = 2, /* Two dates were rounded, which must not end a key early. */
+    /* Setting timers back costs a walk over the index, which a smaller correction is not worth. */
+    SET_BACK_MS_MIN = 1000,
+};
+
+static uint64_t advance_of(int64_t now_ms, int64_t origin_ms)
+{
+    return now_ms > origin_ms ? (uint64_t)(now_ms - origin_ms) : 0;
+}
+
+static void move_timers(struct replica *r, uint64_t skipped_ms)
+{
+    r->clocks.skipped_ms = skipped_ms;
+    r->groups_at_ns = r->now_ns; /* The next tick finds their new deadlines. */
+    for (uint32_t i = r->first_group; i < r->groups_end; i++) {
+        if (r->groups[i] != NULL) {
+            abd_set_skipped(r->groups[i]->abd, r->now_ns, skipped_ms);
+        }
+        if (r->parents[i] != NULL) { /* A child will take its timers over (GROW-7). */
+            abd_set_skipped(r->parents[i]->abd, r->now_ns, skipped_ms);
+        }
+    }
+}
+
+void replica_set_clocks(struct replica *r, uint64_t now_ns, struct clock_offsets offsets)
+{
+    struct replica_clocks *c = &r->clocks;
+    uint64_t skipped_ms;
+
+    r->now_ns = now_ns;
+    c->now = offsets;
+    if (!c->has_origin) {
+        c->has_origin = true;
+        c->origin.uptime_ms = offsets.uptime_ms;
+    }
+    if (c->origin.date_ms == 0) {
+        c->origin.date_ms = offsets.date_ms;
+    }
+    skipped_ms = advance_of(offsets.uptime_ms, c->origin.uptime_ms);
+    if (offsets.date_ms != 0) {
+        skipped_ms = greater(skipped_ms, advance_of(offsets.date_ms, c->origin.date_ms));
+    }
+    if (planted(r->plants, ABD_PLANT_SLEEP_UNCOUNTED)) {
+        return;
+    }
+    /* EXP-13: without the way back, the mistakes of one host after another would add up to a
+     * majority of timers that have run out. */
+    if (skipped_ms > c->skipped_ms || (skipped_ms + SET_BACK_MS_MIN <= c->skipped_ms &&
+                                       !planted(r->plants, ABD_PLANT_WRONG_DATE_STAYS))) {
+        move_timers(r, skipped_ms);
+    }
+}
+
+void replica_count_downtime(struct replica *r, int64_t date_ms)
+{
+    CHECK(!r->clocks.has_origin && r->clocks.skipped_ms == 0);
+    r->clocks.origin.date_ms = date_ms - (int64_t)(r->now_ns / NS_PER_MS) + ROUNDING_MS;
+}
