@@ -13,6 +13,7 @@ from .release import read_member, run, sha256
 VERSION_FIELDS = [
     ("meson.build", r"^    version: '(.*)',$"),
     ("bindings/python/pyproject.toml", r'^version = "(.*)"$'),
+    ("bindings/python/avocado_kv/__init__.py", r'^__version__ = "(.*)"$'),
     ("debian/changelog", r"\Aavocado \((.*?)\)"),
     ("packaging/helm/avocado/Chart.yaml", r"^version: (.*)$"),
     ("packaging/helm/avocado/Chart.yaml", r"^appVersion: (.*)$"),

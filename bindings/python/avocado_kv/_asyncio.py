@@ -1,27 +1,30 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The client for asyncio. The event loop watches avo_fd; no thread is involved."""
+"""The client for asyncio. The event loop watches avo_fd."""
 
 import asyncio
 import contextlib
 import itertools
+import math
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from ctypes import c_void_p
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from . import _native as native
 from . import _operations as operations
-from ._handle import IN_FLIGHT_MAX, Handle, Within, scan_options
+from ._batch import Batch, GetMany, K, PutMany
+from ._handle import IN_FLIGHT_MAX, Handle, Start, Within, scan_options, timeout_error
 from ._lock import AsyncLock
 from ._native import lib
-from ._operations import Operation, to_bytes, to_seconds
+from ._operations import Operation, to_bytes, to_ms, to_seconds
 from ._transaction import AsyncTransaction
 from ._types import Data, Duration, Error, Status, error_of
 from ._watch import After, AsyncWatch, Router, watch_options
+from ._write_ids import WriteIds
 
 P = ParamSpec("P")
 T = TypeVar("T")
-Start = Callable[[c_void_p, native.Request, int], int]
+CLOSED_EARLY = b"the client was closed before the answer came"
 
 
 def _method(build: Callable[P, Operation[T]]) -> Callable[Concatenate["AsyncClient", P], Coroutine[Any, Any, T]]:
@@ -32,33 +35,48 @@ def _method(build: Callable[P, Operation[T]]) -> Callable[Concatenate["AsyncClie
 
 
 class AsyncClient:
-    """As Client, for any number of tasks of the running event loop. It connects in the background.
+    """As Client, for any number of tasks of one event loop. It connects in the background.
 
+    It belongs to the loop in which it is made or first used, until that loop is closed.
     A write whose task is cancelled may still happen.
     """
 
     def __init__(self, path: str | os.PathLike[str] | None = None, *, timeout: Duration = 5,
                  connect_timeout: Duration = 5) -> None:
-        self._attach(asyncio.get_running_loop(), Handle(path, timeout, connect_timeout, wait=False))
+        self._use(Handle(path, timeout, connect_timeout, wait=False))
+        with contextlib.suppress(RuntimeError):  # No loop is running.
+            self._attach(asyncio.get_running_loop())
 
-    def _attach(self, loop: asyncio.AbstractEventLoop, handle: Handle) -> None:
-        self._loop, self._handle = loop, handle
+    def _use(self, handle: Handle) -> None:
+        self._handle, self._router, self._write_ids = handle, Router(handle), WriteIds(handle)
+        self._loop: asyncio.AbstractEventLoop | None = None
         self._numbers = itertools.count()
-        self._router = Router(handle)
         self._pending: dict[int, tuple[Operation[Any], asyncio.Future[Any]]] = {}
         self._results = (native.Result * IN_FLIGHT_MAX)()
+        self._answered_at = -math.inf  # When the cluster last answered an operation.
+
+    def _attach(self, loop: asyncio.AbstractEventLoop) -> None:
+        with self._handle.locked():
+            c = self._handle.pointer()
+            self._fd = lib.avo_fd(c)
+        self._loop = loop
+        self._pending.clear()
         self._line = asyncio.Lock()  # Operations start in order, and only the first waits for room.
         self._served = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
-        with self._handle as c:
-            self._fd = lib.avo_fd(c)
-        self._loop.add_reader(self._fd, self._serve)
+        loop.add_reader(self._fd, self._serve)
         self._schedule()
 
     def _follow_fork(self) -> None:
-        """In a forked child the client moves to the loop that first uses it."""
         if self._handle.is_inherited and self._handle.is_open:
-            self._attach(asyncio.get_running_loop(), self._handle.for_this_process())
+            self._use(self._handle.for_this_process())
+
+    def _enter_loop(self) -> None:
+        self._follow_fork()
+        if self._loop is None or self._loop.is_closed():
+            self._attach(asyncio.get_running_loop())
+        elif self._loop is not asyncio.get_running_loop():
+            raise error_of(Status.USAGE, b"this client belongs to another event loop; open one in this loop")
 
     async def __aenter__(self) -> Self:
         return self
@@ -68,17 +86,18 @@ class AsyncClient:
 
     def close(self) -> None:
         """Writes under way raise Indeterminate, and reads Unavailable."""
-        if self._handle.is_open and not self._handle.is_inherited and not self._loop.is_closed():
+        if self._handle.is_open and not self._handle.is_inherited and self._loop and not self._loop.is_closed():
             self._loop.remove_reader(self._fd)
             self._cancel_timer()
             for operation, future in self._pending.values():
                 status = Status.UNAVAILABLE if operation.request.op == native.GET else Status.INDETERMINATE
                 if not future.done():
-                    future.set_exception(error_of(status, b"the client was closed before the answer came"))
+                    future.set_exception(error_of(status, CLOSED_EARLY))
             self._pending.clear()
             self._router.end()
             self._served.set()
         self._handle.close()
+        self._write_ids.close()
 
     @property
     def generation(self) -> int:
@@ -88,15 +107,24 @@ class AsyncClient:
 
     async def ready(self, timeout: Duration = 0) -> bool:
         """Whether a majority can be reached, now or within `timeout`."""
-        self._follow_fork()
+        self._enter_loop()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(to_seconds(timeout)):
-                while not self._handle.ready(0):
+                while not self._handle.ready():
                     await self._next_turn()
                 self._schedule()
                 self._wake()  # Our call may have made the connection that other tasks wait for.
                 return True
         return False
+
+    async def new_write_id(self, key: Data, life: Duration = 60) -> bytes:
+        """An id for one write of this key. Within `life` seconds it takes effect once, however often it is given."""
+        key, life_ms = to_bytes(key), to_ms("life", life, 600)
+        await self._connect()
+        future = asyncio.wrap_future(self._write_ids.request(key, life_ms))
+        await self._await_in_time(future, time.monotonic(), has_begun_write=False)
+        made, self._answered_at = future.result(), time.monotonic()
+        return made
 
     get = _method(operations.get)
     entry = _method(operations.entry)
@@ -133,12 +161,22 @@ class AsyncClient:
         """Awaits `body` and commits, again after each conflict until the client's timeout. Returns its result."""
         return await self.transaction(read_only=read_only, for_update=for_update)._run(body)
 
+    async def get_many(self, keys: Iterable[Data]) -> list[bytes | None]:
+        """The value of each key, or None. It is no snapshot."""
+        batch = GetMany(keys)
+        await self._run_batch(batch)
+        return batch.values
+
+    async def put_many(self, values: Mapping[K, Data | None]) -> None:
+        """Writes each value, or deletes its key for None. It is not atomic: see PartlyWritten."""
+        await self._run_batch(PutMany(values))
+
     async def _scan(self, options: native.ScanOptions | None, within: Within) -> AsyncIterator[tuple[bytes, bytes]]:
         await self._connect()
-        with contextlib.closing(self._handle.scan(options, 0, within)) as pairs:
+        with contextlib.closing(self._handle.scan(options, within)) as pairs:
             try:
                 for count, pair in enumerate(pairs):
-                    if pair is None:
+                    if callable(pair):
                         await self._next_turn()
                         continue
                     self._schedule()
@@ -150,11 +188,10 @@ class AsyncClient:
                     self._schedule()
 
     async def _connect(self) -> None:
-        self._follow_fork()
-        if asyncio.get_running_loop() is not self._loop:
-            raise error_of(Status.USAGE, b"this client belongs to another event loop; open one in this loop")
+        self._enter_loop()
         if self.generation == 0 and not await self.ready(self._handle.connect_timeout):
-            with self._handle as c:
+            with self._handle.locked():
+                c = self._handle.pointer()
                 self._handle.check(lib.avo_ready(c, 0))
 
     async def _connected_router(self) -> Router:
@@ -163,18 +200,53 @@ class AsyncClient:
 
     async def _run(self, operation: Operation[T], start: Start = lib.avo_start) -> T:
         await self._connect()
-        number = next(self._numbers)
+        number, called_at, is_late = next(self._numbers), time.monotonic(), self._line.locked()
         async with self._line:
-            while not self._start(start, operation.request, number):
+            while True:
+                if is_late and self._time_left(called_at) <= 0:
+                    raise timeout_error(has_begun_write=False)
+                if self._start(start, operation.request, number):
+                    break
+                is_late = True
                 await self._next_turn()
-        future: asyncio.Future[T] = self._loop.create_future()
+        future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         self._pending[number] = operation, future
         self._schedule()
+        if is_late:  # The library's own timeout counts from the start.
+            await self._await_in_time(future, called_at, has_begun_write=operation.request.op != native.GET)
         return await future
+
+    def _time_left(self, called_at: float) -> float:
+        """A long queue of tasks is no failure as long as the cluster answers."""
+        return max(called_at, self._answered_at) + self._handle.timeout - time.monotonic()
+
+    async def _await_in_time(self, future: asyncio.Future[Any], called_at: float, has_begun_write: bool) -> None:
+        try:
+            while not future.done():
+                if (left := self._time_left(called_at)) <= 0:
+                    raise timeout_error(has_begun_write)
+                await asyncio.wait([future], timeout=left)
+        finally:
+            future.cancel()
+
+    async def _run_batch(self, batch: Batch) -> None:
+        await self._connect()
+        with batch.running(self._handle) as has_ended:
+            while self._handle.is_open:
+                try:
+                    with self._handle.locked():
+                        c = self._handle.pointer()
+                        if has_ended(c):
+                            return
+                finally:
+                    self._schedule()
+                await self._served.wait()
+        raise error_of(Status.INDETERMINATE if isinstance(batch, PutMany) else Status.UNAVAILABLE, CLOSED_EARLY)
 
     def _start(self, start: Start, request: native.Request, number: int) -> bool:
         """False: there is no room until other operations have ended."""
-        with self._handle as c:
+        with self._handle.locked():
+            c = self._handle.pointer()
             status = start(c, request, number)
             if status == Status.BUSY or (status == Status.NO_MEMORY and self._pending):
                 return False
@@ -186,7 +258,7 @@ class AsyncClient:
         while numbers:
             if dropped := self._pending.pop(numbers.pop(), None):
                 dropped[1].cancel()
-        if self._handle.is_open and not self._handle.is_inherited:
+        if self._handle.is_open and not self._handle.is_inherited and self._loop:
             self._wake()
             self._schedule()
 
@@ -204,7 +276,10 @@ class AsyncClient:
             self._timer = None
 
     def _schedule(self) -> None:
-        with self._handle as c:
+        if self._loop is None or self._loop.is_closed():
+            return
+        with self._handle.locked():
+            c = self._handle.pointer()
             ms = lib.avo_next_ms(c)
         at = self._loop.time() + ms / 1000
         if ms >= 0 and (self._timer is None or at < self._timer.when()):
@@ -213,13 +288,18 @@ class AsyncClient:
 
     def _serve(self) -> None:
         self._cancel_timer()
-        with self._handle as c:
+        with self._handle.locked():
+            c = self._handle.pointer()
             results = self._results[:lib.avo_collect(c, self._results, len(self._results), 0)]
             # avo_last_error speaks of the last failure only.
             why = {r.user: lib.avo_status_text(r.status) for r in results if r.status > Status.NOT_FOUND}
             if why:
                 why[next(reversed(why))] = lib.avo_last_error(c)
+            if any(r.status not in (Status.UNAVAILABLE, Status.INDETERMINATE) for r in results):
+                self._answered_at = time.monotonic()
             for result in results:
+                if result.user not in self._pending:  # Its task belonged to an earlier loop.
+                    continue
                 operation, future = self._pending.pop(result.user)
                 if not future.done():
                     try:

@@ -1,26 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
 """The blocking client."""
 
-import contextlib
 import os
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from ctypes import c_char_p, c_void_p, cast, create_string_buffer, string_at
 from typing import Concatenate, ParamSpec, Self, TypeVar
 
-from . import _native as native
 from . import _operations as operations
+from ._batch import GetMany, K, PutMany
+from ._dispatcher import Dispatcher
 from ._handle import Handle, scan_options
 from ._lock import Lock
-from ._native import lib
-from ._operations import Operation, to_bytes, to_ms
+from ._operations import Operation, to_bytes, to_ms, to_seconds
 from ._transaction import Transaction
-from ._types import Data, Duration, Error, PartlyWritten, Status, error_of
-from ._watch import After, Router, Watch, watch_options
+from ._types import Data, Duration
+from ._watch import After, Watch, watch_options
 
 P = ParamSpec("P")
 T = TypeVar("T")
-K = TypeVar("K", bound=Data)
 
 # By process, because a lock that is inherited may be held by a thread that is not.
 _reopening: dict[int, threading.Lock] = {}
@@ -33,37 +30,28 @@ def _method(build: Callable[P, Operation[T]]) -> Callable[Concatenate["Client", 
     return run
 
 
-def _failure(item: native.Item) -> Error:
-    return error_of(item.status, lib.avo_status_text(item.status))
-
-
 class Client:
     """A connection with the cluster that `path`, a client.yaml, describes; by default $AVOCADO_CLUSTER.
 
-    With wait=False the cluster need not be up yet. Threads may share a client, and then take turns.
+    With wait=False the cluster need not be up yet. Threads may share a client, and do not wait for each other.
     In a forked child it connects anew.
     """
 
     def __init__(self, path: str | os.PathLike[str] | None = None, *, timeout: Duration = 5, connect_timeout: Duration = 5,
                  wait: bool = True) -> None:
-        self._opened = Handle(path, timeout, connect_timeout, wait)
-        self._router = Router(self._opened)
+        self._opened = Dispatcher(Handle(path, timeout, connect_timeout, wait))
 
     @property
-    def _handle(self) -> Handle:
-        handle = self._opened
-        if handle.is_inherited:
+    def _dispatcher(self) -> Dispatcher:
+        if self._opened.handle.is_inherited:
             with _reopening.setdefault(os.getpid(), threading.Lock()):
-                handle = self._opened.for_this_process()
-                if handle is not self._opened:
-                    self._router, self._opened = Router(handle), handle
-        return handle
+                handle = self._opened.handle.for_this_process()
+                if handle is not self._opened.handle:
+                    self._opened = Dispatcher(handle)
+        return self._opened
 
     def _run(self, operation: Operation[T]) -> T:
-        result = native.Result()
-        with self._handle as c:
-            lib.avo_run(c, operation.request, result)
-            return operation.finish(result, lib.avo_last_error(c))
+        return self._dispatcher.run(operation)
 
     def __enter__(self) -> Self:
         return self
@@ -72,23 +60,21 @@ class Client:
         self.close()
 
     def close(self) -> None:
+        """Operations that other threads have under way end first."""
         self._opened.close()
 
     @property
     def generation(self) -> int:
         """Rises when the cluster has lost data. Read it after an operation."""
-        return self._handle.generation()
+        return self._dispatcher.handle.generation()
 
     def ready(self, timeout: Duration = 0) -> bool:
         """Whether a majority can be reached, now or within `timeout`."""
-        return self._handle.ready(timeout)
+        return self._dispatcher.ready(0 if to_seconds(timeout) == 0 else to_ms("timeout", timeout, 10**6) / 1000)
 
     def new_write_id(self, key: Data, life: Duration = 60) -> bytes:
         """An id for one write of this key. Within `life` seconds it takes effect once, however often it is given."""
-        key, made = to_bytes(key), create_string_buffer(native.WRITE_ID_LEN)
-        with self._handle as c:
-            self._handle.check(lib.avo_write_id_new(c, key, len(key), to_ms("life", life, 600), made))
-        return made.raw
+        return self._dispatcher.new_write_id(to_bytes(key), to_ms("life", life, 600))
 
     get = _method(operations.get)
     entry = _method(operations.entry)
@@ -105,12 +91,12 @@ class Client:
     def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
              values: bool = True, limit: int | None = None) -> Iterator[tuple[bytes, bytes]]:
         """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
-        yield from self._handle.scan_blocking(scan_options(prefix, start, end, reverse, values, limit), None)
+        yield from self._dispatcher.scan(scan_options(prefix, start, end, reverse, values, limit), None)
 
     def watch(self, key: Data, *, prefix: bool = False, after: After = None, values: bool = True) -> Watch:
         """The changes of a key, beginning with what it holds unless that is `after`; or those of all keys with a prefix."""
-        self._handle.connect()
-        return Watch(self._router, watch_options(key, prefix, after, values), to_bytes(key))
+        self._dispatcher.connect()
+        return Watch(self._dispatcher, watch_options(key, prefix, after, values), to_bytes(key))
 
     def lock(self, key: Data, *, ttl: Duration = 30, timeout: Duration | None = None, fence: Data | None = None) -> Lock:
         """A lock with a lease of `ttl`, awaited for up to `timeout`. Tokens are counted in `fence`, by default KEY:fence."""
@@ -118,7 +104,7 @@ class Client:
 
     def transaction(self, *, read_only: bool = False, for_update: bool = False) -> Transaction:
         """For a `with` block, which tries once and may raise Conflict."""
-        return Transaction(self._handle, read_only, for_update)
+        return Transaction(self._dispatcher, read_only, for_update)
 
     def transact(self, body: Callable[[Transaction], T], *, read_only: bool = False, for_update: bool = False) -> T:
         """Calls `body` and commits, again after each conflict until the client's timeout. Returns its result."""
@@ -126,36 +112,10 @@ class Client:
 
     def get_many(self, keys: Iterable[Data]) -> list[bytes | None]:
         """The value of each key, or None. It is no snapshot."""
-        if isinstance(keys, str):
-            raise TypeError("get_many takes a list of keys, not one key")
-        with self._batch(lib.avo_mget, [native.Item(key, len(key)) for key in map(to_bytes, keys)]) as items:
-            for item in items:
-                if item.status not in (Status.OK, Status.NOT_FOUND):
-                    raise _failure(item)
-            return [string_at(i.value, i.value_len) if i.status == Status.OK else None for i in items]
+        batch = GetMany(keys)
+        self._dispatcher.run_batch(batch)
+        return batch.values
 
     def put_many(self, values: Mapping[K, Data | None]) -> None:
         """Writes each value, or deletes its key for None. It is not atomic: see PartlyWritten."""
-        pairs = {to_bytes(key): None if value is None else to_bytes(value) for key, value in values.items()}
-        wanted = [native.Item(key, len(key), flags=native.ITEM_DELETE) if value is None else
-                  native.Item(key, len(key), cast(c_char_p(value), c_void_p), len(value)) for key, value in pairs.items()]
-        with self._batch(lib.avo_mput, wanted) as items:
-            failed = {key: _failure(item) for key, item in zip(pairs, items) if item.status != Status.OK}
-        if failed:
-            first = next(iter(failed.values()))
-            error = PartlyWritten(first.status, f"{len(failed)} of {len(pairs)} keys failed; the first: {first}")
-            error.failed = failed
-            raise error
-
-    @contextlib.contextmanager
-    def _batch(self, start: Callable[..., int], wanted: list[native.Item]) -> Iterator[list[native.Item]]:
-        items, batch = (native.Item * len(wanted))(*wanted), c_void_p()
-        self._handle.connect()
-        with self._handle as c:
-            try:
-                if wanted:
-                    self._handle.check(start(c, items, len(items), batch))
-                    self._handle.check(lib.avo_batch_wait(batch, -1))
-                yield list(items)
-            finally:
-                lib.avo_batch_free(batch)
+        self._dispatcher.run_batch(PutMany(values))

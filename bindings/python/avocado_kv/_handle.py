@@ -6,41 +6,59 @@ import os
 import threading
 import time
 import weakref
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator
+from contextlib import AbstractContextManager
 from ctypes import c_void_p, create_string_buffer, string_at
 
 from . import _native as native
-from ._native import lib
+from ._native import lib, quick
 from ._operations import to_bytes, to_ms, to_seconds
-from ._types import Data, Duration, Status, error_of
+from ._types import Data, Duration, Error, Status, error_of
 
 IN_FLIGHT_MAX = 1024
 RENEWAL_CHECK_S = 3600
 
 # Gives the pointer of a transaction, and raises once that has ended.
 Within = Callable[[], c_void_p] | None
+Start = Callable[[c_void_p, native.Request, int], int]
 
 
 def default_path() -> str:
     return os.environ.get("AVOCADO_CLUSTER") or ("client.yaml" if os.path.exists("client.yaml") else "avocado-data/client.yaml")
 
 
+def closed_error() -> Error:
+    return error_of(Status.USAGE, b"this client is closed")
+
+
+def timeout_error(has_begun_write: bool) -> Error:
+    if has_begun_write:
+        return error_of(Status.INDETERMINATE, b"no answer came within the timeout; the write may still happen")
+    return error_of(Status.UNAVAILABLE, b"no answer came within the timeout; nothing was done")
+
+
+def _free_and_clear(free: Callable[[c_void_p], None], pointer: c_void_p) -> None:
+    """Code that a signal handler has interrupted may still use the pointer. The library refuses NULL."""
+    address, pointer.value = pointer.value, None
+    free(c_void_p(address))
+
+
 class Handle:
-    """`with handle as c` gives the pointer to one thread at a time."""
+    """Calls of the library stand within `with handle.locked()`. `raw` is NULL once the client is freed."""
 
     def __init__(self, path: str | os.PathLike[str] | None, timeout: Duration, connect_timeout: Duration, wait: bool) -> None:
         path = default_path() if path is None else path
         options = native.Options(timeout_ms=to_ms("timeout", timeout, 60), in_flight_max=IN_FLIGHT_MAX,
                                  connect_ms=to_ms("connect_timeout", connect_timeout, 600), no_wait=not wait)
-        self._pointer, why = c_void_p(), create_string_buffer(512)
-        if status := lib.avo_open(os.fsencode(path), options, self._pointer, why, len(why)):
+        self.raw, why = c_void_p(), create_string_buffer(512)
+        if status := lib.avo_open(os.fsencode(path), options, self.raw, why, len(why)):
             raise error_of(status, why.value)
         self.timeout, self.connect_timeout = to_seconds(timeout), to_seconds(connect_timeout)
         self._path = os.path.join(os.getcwd(), path) if not os.path.isabs(path) else path  # A child may change its folder.
         self._is_closed = False
         self._pid = os.getpid()
         self._lock = threading.RLock()  # The garbage collector may close a scan while we hold it.
-        self._close = weakref.finalize(self, lib.avo_close, self._pointer)
+        self._close = weakref.finalize(self, _free_and_clear, lib.avo_close, self.raw)
         self._close.atexit = False  # A daemon thread may still be inside a call then.
         self._check_renewal()
 
@@ -54,6 +72,9 @@ class Handle:
         if self._is_closed or not self.is_inherited:
             return self
         self._free_copy()
+        return self.open_another()
+
+    def open_another(self) -> "Handle":
         return Handle(self._path, self.timeout, self.connect_timeout, wait=False)
 
     def _free_copy(self) -> None:
@@ -77,90 +98,98 @@ class Handle:
             raise error_of(Status.USAGE, b"this client is closed" if self._is_closed else
                            b"this transaction or scan was begun before fork(); begin another in this process")
 
-    def __enter__(self) -> c_void_p:
-        self.check_process()
+    def locked(self) -> AbstractContextManager[bool]:
+        """The lock itself, because a signal could interrupt a wrapper while that holds it."""
+        if os.getpid() != self._pid:
+            self.check_process()
+        return self._lock
+
+    def check_open(self) -> None:
+        if self._is_closed:
+            raise closed_error()
+
+    def pointer(self) -> c_void_p:
+        self.check_open()
         if time.monotonic() > self._check_at:
             self._check_renewal()
-        self._lock.acquire()
-        if not self.is_open:
-            self._lock.release()
-            raise error_of(Status.USAGE, b"this client is closed")
-        return self._pointer
+        return self.raw
 
-    def __exit__(self, *_: object) -> None:
-        self._lock.release()
+    def refuse_calls(self) -> None:
+        self._is_closed = True
 
     def close(self) -> None:
+        self._is_closed = True
         if self.is_inherited:
-            self._is_closed = True
             self._free_copy()
         else:
             with self._lock:
-                self._is_closed = True
                 self._close()
 
     def check(self, status: int) -> None:
         """Raises the failure of a call in the same `with`."""
         if status != Status.OK:
-            raise error_of(status, lib.avo_last_error(self._pointer))
+            raise error_of(status, lib.avo_last_error(self.raw))
 
     def generation(self) -> int:
-        with self as c:
-            return int(lib.avo_generation(c))
-
-    def connect(self) -> None:
-        with self as c:
-            if self.generation() == 0:
-                self.check(lib.avo_ready(c, -1))
+        with self.locked():
+            return int(quick.avo_generation(self.pointer()))
 
     def release(self, free: Callable[[c_void_p], None], pointer: c_void_p) -> None:
         """Frees a scan or a transaction, which may outlive the client."""
         if not self.is_inherited:
             with self._lock:
-                free(pointer)
+                _free_and_clear(free, pointer)
 
-    def ready(self, timeout: Duration) -> bool:
-        with self as c:
-            status = lib.avo_ready(c, 0 if to_seconds(timeout) == 0 else to_ms("timeout", timeout, 10**6))
+    def ready(self) -> bool:
+        with self.locked():
+            status = lib.avo_ready(self.pointer(), 0)
             if status == Status.UNAVAILABLE:
                 return False
             self.check(status)
             return True
 
-    def scan(self, options: native.ScanOptions | None, wait_ms: int,
-             within: Within) -> Generator[tuple[bytes, bytes] | None, None, None]:
-        """Yields None where nothing came within wait_ms."""
+    def new_write_id(self, key: bytes, life_ms: int) -> bytes:
+        made = create_string_buffer(native.WRITE_ID_LEN)
+        with self.locked():
+            self.check(lib.avo_write_id_new(self.pointer(), key, len(key), life_ms, made))
+        return made.raw
+
+    def scan(self, options: native.ScanOptions | None,
+             within: Within) -> Generator[tuple[bytes, bytes] | Callable[[c_void_p], bool | None], None, None]:
+        """Where the next key has not come yet, it yields a check that tells when to go on."""
+        def fetch(_: c_void_p) -> bool | None:
+            """Whether there is a further key; None: that is not known yet."""
+            self.check_open()
+            if within:
+                within()
+            status = Status.OK if entry.key else quick.avo_scan_next(scan, entry, 0)
+            if status == Status.BUSY:
+                return None
+            if status != Status.NOT_FOUND:
+                self.check(status)
+            return bool(status == Status.OK)
+
         if options is None:
             return
         scan, entry = c_void_p(), native.Entry()
-        with self as c:
+        with self.locked():
+            c = self.pointer()
             self.check(lib.avo_txn_scan(within(), options, scan) if within else lib.avo_scan_open(c, options, scan))
         try:
             while True:
-                with self:
-                    if within:
-                        within()
-                    status, pair = lib.avo_scan_next(scan, entry, wait_ms), None
-                    if status == Status.NOT_FOUND:
+                with self.locked():
+                    has_key, pair = fetch(c), None
+                    if has_key is False:
                         return
-                    if status != Status.BUSY:
-                        self.check(status)
+                    if has_key:
                         if options.flags & native.SCAN_VALUES and not entry.value:
                             raise error_of(Status.WRONG_KIND, b"scan: the key %r holds no string; scan with values=False"
                                            % string_at(entry.key, entry.key_len))
                         pair = string_at(entry.key, entry.key_len), string_at(entry.value, entry.value_len)
-                yield pair
+                        entry.key = None
+                yield pair or fetch
         finally:
             self.release(lib.avo_scan_close, scan)
-
-    def scan_blocking(self, options: native.ScanOptions | None, within: Within) -> Iterator[tuple[bytes, bytes]]:
-        self.connect()
-        for pair in self.scan(options, -1, within):
-            if pair is not None:
-                yield pair
-            else:  # Pages of other scans take all the room for operations in flight.
-                with self as c:
-                    lib.avo_collect(c, None, 0, 1)
 
 
 def scan_options(prefix: Data, start: Data, end: Data, reverse: bool, values: bool,

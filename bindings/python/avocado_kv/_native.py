@@ -2,6 +2,7 @@
 """avocado.h for ctypes."""
 
 import ctypes
+from collections.abc import Callable
 from ctypes import POINTER, Structure, c_char_p, c_int, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
 from pathlib import Path
 from typing import Any
@@ -79,10 +80,10 @@ _FUNCTIONS: dict[str, list[Any]] = {
     "avo_status_text": [c_char_p, c_int],
     "avo_ready": [c_int, c_void_p, c_int],
     "avo_generation": [c_uint64, c_void_p],
-    "avo_run": [c_int, c_void_p, POINTER(Request), POINTER(Result)],
     "avo_start": [c_int, c_void_p, POINTER(Request), c_uint64],
     "avo_collect": [c_size_t, c_void_p, POINTER(Result), c_size_t, c_int],
     "avo_write_id_new": [c_int, c_void_p, c_char_p, c_size_t, c_uint32, c_char_p],
+    "avo_in_flight": [c_size_t, c_void_p],
     "avo_fd": [c_int, c_void_p],
     "avo_next_ms": [c_int, c_void_p],
     "avo_mget": [c_int, c_void_p, POINTER(Item), c_size_t, POINTER(c_void_p)],
@@ -95,7 +96,6 @@ _FUNCTIONS: dict[str, list[Any]] = {
     "avo_txn_begin": [c_int, c_void_p, c_uint32, POINTER(c_void_p)],
     "avo_txn_request": [c_int, c_void_p, POINTER(Request), POINTER(Result)],
     "avo_txn_scan": [c_int, c_void_p, POINTER(ScanOptions), POINTER(c_void_p)],
-    "avo_txn_commit": [c_int, c_void_p],
     "avo_txn_drop_writes": [c_int, c_void_p],
     "avo_txn_restart": [c_int, c_void_p],
     "avo_txn_free": [None, c_void_p],
@@ -122,9 +122,9 @@ def _open_library() -> ctypes.CDLL:
     return ctypes.CDLL(str(folder / "libavocado.so.0"))
 
 
-def _load() -> ctypes.CDLL:
+def _load(open_library: Callable[[], ctypes.CDLL]) -> ctypes.CDLL:
     try:
-        library = _open_library()
+        library = open_library()
         for name, types in (_FUNCTIONS | {n: t for n, t in _OPTIONAL.items() if hasattr(library, n)}).items():
             function = getattr(library, name)
             function.restype, function.argtypes = types[0], types[1:]
@@ -134,4 +134,6 @@ def _load() -> ctypes.CDLL:
     return library
 
 
-lib = _load()
+lib = _load(_open_library)
+# These calls keep the GIL. Giving it up for a few microseconds would make threads queue for the handle's lock.
+quick = _load(lambda: ctypes.PyDLL(lib._name))

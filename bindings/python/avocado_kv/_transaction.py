@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING, Self, TypeVar
 from . import _native as native
 from . import _operations as operations
 from ._handle import Handle, scan_options
-from ._native import lib
+from ._native import quick
 from ._operations import Operation
 from ._types import Conflict, Data, Duration, Entry, Error, Status, error_of
 
 if TYPE_CHECKING:
     from ._asyncio import AsyncClient
+    from ._dispatcher import Dispatcher
 
 T = TypeVar("T")
 
@@ -44,35 +45,48 @@ class _Base:
 
     def _request(self, operation: Operation[T]) -> T:
         result = native.Result()
-        with self._handle as c:
-            result.status = lib.avo_txn_request(self._open(), operation.request, result)
-            return operation.finish(result, lib.avo_last_error(c))
+        with self._handle.locked():
+            c = self._handle.pointer()
+            result.status = quick.avo_txn_request(self._open(), operation.request, result)
+            return operation.finish(result, quick.avo_last_error(c))
+
+    def _start(self, _: c_void_p, request: native.Request, number: int) -> int:
+        if request.op == native.COMMIT:
+            return int(quick.avo_txn_start_commit(self._open(), number))
+        return int(quick.avo_txn_start_get(self._open(), request, number))
 
     def _begin(self) -> None:
         if self._pointer:
             raise error_of(Status.USAGE, b"this transaction is open already")
-        with self._handle as c:
-            self._handle.check(lib.avo_txn_begin(c, self._flags, self._pointer))
+        with self._handle.locked():
+            c = self._handle.pointer()
+            self._handle.check(quick.avo_txn_begin(c, self._flags, self._pointer))
 
     def _restart(self) -> None:
-        with self._handle:
-            self._handle.check(lib.avo_txn_restart(self._open()))
+        with self._handle.locked():
+            self._handle.check_open()
+            self._handle.check(quick.avo_txn_restart(self._open()))
 
     def _free(self) -> None:
         pointer, self._pointer = self._pointer, c_void_p()
-        self._handle.release(lib.avo_txn_free, pointer)
+        self._handle.release(quick.avo_txn_free, pointer)
 
     def _drop_writes(self) -> bool:
         """False: the transaction is spoiled, so that its reads cannot be checked."""
-        with self._handle:
-            return lib.avo_txn_drop_writes(self._open()) in (Status.OK, Status.CONFLICT)
+        with self._handle.locked():
+            self._handle.check_open()
+            return quick.avo_txn_drop_writes(self._open()) in (Status.OK, Status.CONFLICT)
 
 
 class Transaction(_Base):
     """Commits at the end of its `with` block, unless that raises. What it has read counts only then."""
 
+    def __init__(self, dispatcher: "Dispatcher", read_only: bool, for_update: bool = False) -> None:
+        super().__init__(dispatcher.handle, read_only, for_update)
+        self._dispatcher = dispatcher
+
     def __enter__(self) -> Self:
-        self._handle.connect()
+        self._dispatcher.connect()
         self._begin()
         return self
 
@@ -85,24 +99,34 @@ class Transaction(_Base):
 
     def get(self, key: Data) -> bytes | None:
         """The value, or None if there is no such key."""
-        return self._request(operations.get(key))
+        return self._ask(operations.get(key))
 
     def entry(self, key: Data) -> Entry | None:
         """The value with its version, or None if there is no such key."""
-        return self._request(operations.entry(key))
+        return self._ask(operations.entry(key))
 
     def exists(self, key: Data) -> bool:
         """Whether there is such a key."""
-        return self._request(operations.exists(key))
+        return self._ask(operations.exists(key))
 
     def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
              values: bool = True, limit: int | None = None) -> Iterator[tuple[bytes, bytes]]:
         """As Client.scan. The commit fails if the part that was read has changed."""
-        yield from self._handle.scan_blocking(scan_options(prefix, start, end, reverse, values, limit), self._open)
+        yield from self._dispatcher.scan(scan_options(prefix, start, end, reverse, values, limit), self._open)
+
+    def _ask(self, operation: Operation[T]) -> T:
+        return self._dispatcher.run(operation, self._start, self)
+
+    def _restart(self) -> None:
+        super()._restart()
+        self._dispatcher.forget(self)
+
+    def _free(self) -> None:
+        super()._free()
+        self._dispatcher.forget(self)
 
     def _commit(self) -> None:
-        with self._handle:
-            self._handle.check(lib.avo_txn_commit(self._open()))
+        self._ask(Operation(native.Request(op=native.COMMIT), lambda _: None))
 
     def _attempt(self, body: Callable[[Self], T]) -> T:
         try:
@@ -167,11 +191,9 @@ class AsyncTransaction(_Base):
         return self._client._scan(scan_options(prefix, start, end, reverse, values, limit), self._open)
 
     async def _ask(self, operation: Operation[T]) -> T:
-        def start(_: c_void_p, request: native.Request, number: int) -> int:
+        def start(c: c_void_p, request: native.Request, number: int) -> int:
             self._started.append(number)
-            if request.op == native.COMMIT:
-                return int(lib.avo_txn_start_commit(self._open(), number))
-            return int(lib.avo_txn_start_get(self._open(), request, number))
+            return self._start(c, request, number)
         return await self._client._run(operation, start)
 
     def _restart(self) -> None:

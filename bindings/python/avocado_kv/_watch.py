@@ -5,20 +5,21 @@ import asyncio
 import contextlib
 import enum
 import itertools
-import select
-import threading
 import time
 import weakref
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from ctypes import c_void_p, string_at
-from typing import Literal, NamedTuple, Self
+from typing import TYPE_CHECKING, Literal, NamedTuple, Self
 
 from . import _native as native
 from ._handle import Handle
-from ._native import lib
+from ._native import lib, quick
 from ._operations import to_bytes, to_seconds
 from ._types import Data, Duration, Error, If, Status, Version, error_of
+
+if TYPE_CHECKING:
+    from ._dispatcher import Dispatcher
 
 PENDING_MAX = 16384  # Keys of one prefix whose events wait here; then they give way to RESCAN.
 EVENTS_PER_TURN = 256
@@ -72,6 +73,10 @@ class Mailbox:
         self.failure = error
         self.on_event()
 
+    @property
+    def has_event(self) -> bool:
+        return bool(self._pending) or self.failure is not None
+
     def take(self) -> Event | None:
         event = self._pending.popitem(last=False)[1] if self._pending else self.failure
         if isinstance(event, Error):
@@ -79,15 +84,28 @@ class Mailbox:
         return event
 
 
+def _deliver(c: c_void_p, e: native.Event, mailbox: Mailbox) -> None:
+    key = string_at(e.key, e.key_len)
+    if e.type == native.EVENT_ENDED:
+        mailbox.fail(error_of(e.status, lib.avo_last_error(c)))
+    elif e.type != EventType.CHANGED.value:
+        mailbox.put(EventType(e.type), Event(EventType(e.type), key))
+    elif e.status == Status.INTEGRITY:
+        mailbox.put(key, error_of(e.status, lib.avo_last_error(c)))
+    else:
+        version = Version(e.version.ts, e.version.writer, e.version.rmwc)
+        value = None if e.value is None else string_at(e.value, e.value_len)
+        mailbox.put(key, Event(EventType.CHANGED, key, value, version if any(version) else None))
+
+
 class Router:
-    """The watches of one client. Its methods are called within `with handle`."""
+    """The watches of one client. Its methods are called with the handle's lock."""
 
     def __init__(self, handle: Handle) -> None:
         self.handle = handle
         self.mailboxes: dict[int, Mailbox] = {}
-        self.turn = threading.Condition()  # Of blocking watches, one thread waits for the network and the others for it.
-        self.is_polled = False
-        self._numbers = itertools.count()
+        self._event = native.Event()  # It is not in its mailbox yet, unless its type is 0.
+        self._numbers = itertools.count(1)
 
     def open(self, c: c_void_p, options: native.WatchOptions, mailbox: Mailbox) -> Callable[[], None]:
         """Returns what closes it."""
@@ -104,22 +122,13 @@ class Router:
         return close
 
     def route(self, c: c_void_p) -> None:
-        e = native.Event()
+        """If a signal interrupts this, the next call goes on with the same event."""
         for _ in range(EVENTS_PER_TURN):
-            if not self.mailboxes or lib.avo_watch_next(c, e, 0) != Status.OK:
+            if not self.mailboxes or not (self._event.type or quick.avo_watch_next(c, self._event, 0) == Status.OK):
                 return
-            key = string_at(e.key, e.key_len)
-            mailbox = self.mailboxes.get(e.user) or Mailbox(key)  # The garbage collector may just have closed it.
-            if e.type == native.EVENT_ENDED:
-                mailbox.fail(error_of(e.status, lib.avo_last_error(c)))
-            elif e.type != EventType.CHANGED.value:
-                mailbox.put(EventType(e.type), Event(EventType(e.type), key))
-            elif e.status == Status.INTEGRITY:
-                mailbox.put(key, error_of(e.status, lib.avo_last_error(c)))
-            else:
-                version = Version(e.version.ts, e.version.writer, e.version.rmwc)
-                value = None if e.value is None else string_at(e.value, e.value_len)
-                mailbox.put(key, Event(EventType.CHANGED, key, value, version if any(version) else None))
+            if mailbox := self.mailboxes.get(self._event.user):  # The garbage collector may just have closed it.
+                _deliver(c, self._event, mailbox)
+            self._event = native.Event()
 
     def end(self) -> None:
         for mailbox in list(self.mailboxes.values()):
@@ -133,7 +142,8 @@ class _Base:
         self._close: Callable[[], object] | None = None
 
     def _open(self, router: Router) -> None:
-        with router.handle as c:
+        with router.handle.locked():
+            c = router.handle.pointer()
             finalizer = weakref.finalize(self, router.open(c, self._options, self._mailbox))
             finalizer.atexit = False
             self._close = finalizer
@@ -150,10 +160,11 @@ class _Base:
 class Watch(_Base):
     """The events of Client.watch. Iterating waits for the next one."""
 
-    def __init__(self, router: Router, options: native.WatchOptions, key: bytes) -> None:
+    def __init__(self, dispatcher: "Dispatcher", options: native.WatchOptions, key: bytes) -> None:
         super().__init__(options, key)
-        self._router = router
-        self._open(router)
+        self._dispatcher = dispatcher
+        self._open(dispatcher.router)
+        dispatcher.check_again()
 
     def __enter__(self) -> Self:
         return self
@@ -171,36 +182,25 @@ class Watch(_Base):
 
     def next(self, timeout: Duration | None = None) -> Event | None:
         """None if nothing came within `timeout`, or the watch is closed. Other threads can use the client meanwhile."""
-        router = self._router
+        def has_news(_: c_void_p) -> bool | None:
+            handle.check_open()
+            return self._is_closed or self._mailbox.has_event or None
+
+        handle = self._dispatcher.handle
         until = time.monotonic() + (float("inf") if timeout is None else to_seconds(timeout))
         while not self._is_closed:
-            router.handle.check_process()
-            with router.turn:
-                with router.handle as c:
-                    if (event := self._mailbox.take()) is None:
-                        router.route(c)
-                        event = self._mailbox.take()
-                    fd, next_ms = lib.avo_fd(c), lib.avo_next_ms(c)
-                left = min(until - time.monotonic(), 1)
-                if event is not None or left <= 0:
+            with handle.locked():
+                handle.check_open()
+                if (event := self._mailbox.take()) is not None:
                     return event
-                if router.is_polled:
-                    router.turn.wait(left)
-                    continue
-                router.is_polled = True
-            self._poll(fd, left * 1000 if next_ms < 0 else min(left * 1000, next_ms))
+            if not self._dispatcher.wait_for(has_news, until):
+                break
         return None
 
-    def _poll(self, fd: int, ms: float) -> None:
-        router = self._router
-        try:
-            poll = select.poll()
-            poll.register(fd, select.POLLIN)
-            poll.poll(ms)
-        finally:
-            with router.turn:
-                router.is_polled = False
-                router.turn.notify_all()
+    def close(self) -> None:
+        """Ends the watch, and any loop over it."""
+        super().close()
+        self._dispatcher.check_again()
 
 
 class AsyncWatch(_Base):

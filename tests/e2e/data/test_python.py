@@ -320,6 +320,7 @@ class Calls(ClusterCase):
         native.lib.avo_version.restype = ctypes.c_char_p
         self.assertEqual(tomllib.loads((PACKAGE / "pyproject.toml").read_text())["project"]["version"],
                          native.lib.avo_version().decode())
+        self.assertEqual(kv.__version__, native.lib.avo_version().decode())
 
     def test_the_manual_runs_and_has_right_types(self):
         program = self.cluster.base / "manual.py"
