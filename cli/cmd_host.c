@@ -6,6 +6,7 @@
 #include "admin/supervisor/enclave.h"
 #include "cli/cmd_join.h"
 #include "cli/commands.h"
+#include "os/log_queue.h"
 #include "trusted/config/explain.h"
 
 #include <unistd.h>
@@ -137,6 +138,9 @@ int cmd_host(struct cli *c, int argc, char **argv)
 
     machine_cas_specs(h.member.for_cas, specs);
     if (cli_parse(c, &(struct cli_line){"host", specs, 1, 1}, argc, argv, &rest, &code)) {
+        if (h.is_foreground) {
+            log_queue_start_with_stdout();
+        }
         o->cas = argv[rest];
         code = run(c, &h);
     }

@@ -9,6 +9,7 @@
 #include "cli/commands.h"
 #include "cli/init_gateways.h"
 #include "os/json_field.h"
+#include "os/log_queue.h"
 #include "os/net/probe.h"
 #include "trusted/config/explain.h"
 
@@ -280,6 +281,9 @@ int cmd_init(struct cli *c, int argc, char **argv)
 
     machine_cas_specs(o.for_cas, specs);
     if (cli_parse(c, &(struct cli_line){"init", specs, 0, 0}, argc, argv, &rest, &code)) {
+        if (m.is_foreground) {
+            log_queue_start_with_stdout();
+        }
         o.listen = machine_pod_listen(o.listen, o.address, listen);
         code = run(&m, &o);
     }

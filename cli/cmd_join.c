@@ -9,6 +9,7 @@
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/net/ports.h"
 #include "trusted/config/explain.h"
 
@@ -59,6 +60,7 @@ static enum err try_enroll(struct machine *m, const struct join *o, const struct
 static void on_end(int number)
 {
     (void)number;
+    log_queue_flush();
     _exit(CLI_OK);
 }
 
@@ -398,6 +400,9 @@ int cmd_join(struct cli *c, int argc, char **argv)
 
     machine_cas_specs(o.for_cas, specs);
     if (cli_parse(c, &(struct cli_line){"join", specs, 1, 1}, argc, argv, &rest, &code)) {
+        if (m.is_foreground) {
+            log_queue_start_with_stdout();
+        }
         o.cas = argv[rest];
         o.listen = machine_pod_listen(o.listen, o.address, listen);
         code = join_run(&m, &o);

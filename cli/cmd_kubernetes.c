@@ -4,6 +4,7 @@
 #include "admin/kubernetes/pod.h"
 #include "cli/commands.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/slurp.h"
 
 #include <fcntl.h>
@@ -16,6 +17,7 @@ enum { KEYS_PAUSE_S = 5, RETRY_S = 1 };
 static void on_stop(int number)
 {
     (void)number;
+    log_queue_flush();
     _exit(CLI_OK);
 }
 
@@ -101,6 +103,7 @@ static RESULT run(struct cli *cli, const char *action, struct pod *p, const char
         return explain_usage(why);
     }
     TRY(kube_open(&p->kube, why));
+    log_queue_start_with_stdout();
     (void)signal(SIGTERM, on_stop);
     (void)signal(SIGINT, on_stop);
     (void)signal(SIGPIPE, SIG_IGN);

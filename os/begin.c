@@ -2,6 +2,7 @@
 #include "os/begin.h"
 
 #include "os/log.h"
+#include "os/log_queue.h"
 
 #include <signal.h>
 #include <sys/resource.h>
@@ -11,6 +12,7 @@
 static void on_end(int number)
 {
     node_log_signal("info", number == SIGTERM ? "stopped on SIGTERM" : "stopped on SIGINT");
+    log_queue_flush();
     _exit(0);
 }
 

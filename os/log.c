@@ -2,6 +2,7 @@
 #include "os/log.h"
 
 #include "os/clock.h"
+#include "os/log_queue.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -204,7 +205,7 @@ static void emit(enum level level, const char *text)
     }
     add_escaped(&l, text);
     add(&l, settings.format == FORMAT_JSON ? "\"}\n" : "\n");
-    (void)!write(STDERR_FILENO, l.text, l.n);
+    log_queue_write(l.text, l.n);
 }
 
 void node_log_signal(const char *level, const char *text)
@@ -243,6 +244,19 @@ static bool is_within_rate(enum level level, const char *format)
     return lines < RATE_LINES;
 }
 
+static void report_dropped(void)
+{
+    const uint64_t lines = settings.level >= LEVEL_WARNING ? log_queue_take_unreported() : 0;
+    char text[96];
+
+    if (lines > 0) {
+        (void)snprintf(text, sizeof(text),
+                       "%ju lines were dropped, because nothing was reading the log",
+                       (uintmax_t)lines);
+        emit(LEVEL_WARNING, text);
+    }
+}
+
 void node_log(const char *level, const char *format, ...)
 {
     enum level which = (enum level)find(level_names, level, LEVEL_INFO);
@@ -255,6 +269,7 @@ void node_log(const char *level, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
+    report_dropped();
     emit(which, text);
 }
 
@@ -264,6 +279,7 @@ int node_log_exit(int code, const char *why)
 
     if (settings.format != FORMAT_TEXT) {
         node_log("error", "%s (exit code %d)", why, code);
+        log_queue_flush();
         return code;
     }
     /* As text it looks like the error of any command, and supervisors quote it. */

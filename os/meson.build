@@ -10,6 +10,7 @@ os_lib = static_library('os', files(
     'detach.c',
     'log.c',
     'log_file.c',
+    'log_queue.c',
     'notify.c',
     'options.c',
     'options_command.c',

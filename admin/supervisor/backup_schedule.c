@@ -9,6 +9,7 @@
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/replace.h"
 #include "os/slurp.h"
 #include "os/spawn.h"
@@ -346,6 +347,9 @@ int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate, bool i
     bool is_taken = false;
     int lock;
 
+    if (if_due) { /* A supervisor has started it. */
+        log_queue_start_with_stdout();
+    }
     if (chdir(dir) != 0 || !(has_owner_key(AT_FDCWD) || access(pass_file, R_OK) == 0)) {
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "%s/owner.key: %s; name the folder of 'up', 'init' or a member of the CAS",

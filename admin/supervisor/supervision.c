@@ -4,6 +4,7 @@
 #include "admin/folder_space.h"
 #include "common/check.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
@@ -69,6 +70,7 @@ RESULT supervision_open(int dir, struct supervision **ret, struct explain *why)
         explain(why, "out of memory");
         return err;
     }
+    log_queue_start_with_stdout();
     v->dir = dir;
     v->wait_ms = TURN_MS;
     v->signals = open_signals();

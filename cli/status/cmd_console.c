@@ -8,6 +8,7 @@
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
+#include "os/log_queue.h"
 #include "os/net/http_get.h"
 #include "trusted/crypto/entropy.h"
 
@@ -175,6 +176,7 @@ static int serve(const struct cli *c, struct console *k, uint16_t port)
     if (base == NULL) {
         return cli_fail(c, CLI_UNAVAILABLE, "IO", "cannot start: %s", strerror(errno));
     }
+    log_queue_start_with_stdout();
     http = http_get_open(base, &o);
     k->timer = http == NULL ? NULL : evtimer_new(base, on_timer, k);
     if (k->timer != NULL) {

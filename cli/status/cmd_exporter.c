@@ -10,6 +10,7 @@
 #include "cli/status/view.h"
 #include "os/clock.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/net/metrics_port.h"
 #include "os/notify.h"
 #include "os/thread.h"
@@ -116,6 +117,7 @@ static bool collect(void *exporter, const struct metrics *m)
 static void on_signal(int number)
 {
     (void)number;
+    log_queue_flush();
     _exit(CLI_OK);
 }
 
@@ -167,6 +169,7 @@ int cmd_exporter(struct cli *c, int argc, char **argv)
     if (e.source.yaml[0] == '\0') {
         return source_needs_client(c, &e.source, "the exporter");
     }
+    log_queue_start_with_stdout();
     if (avo_renewal_warning(e.source.yaml, warning.text, sizeof(warning.text)) != 0) {
         node_log("warning", "%s", warning.text);
     }

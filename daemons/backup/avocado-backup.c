@@ -12,6 +12,7 @@
 #include "daemons/enroll/prove.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/options.h"
 #include "trusted/config/file.h"
 #include "trusted/pki/pki_cert.h"
@@ -207,6 +208,7 @@ int main(int argc, char **argv)
         return node_log_exit(EXIT_USAGE, "--cas, --cas-ca, --evidence and --out are needed; see "
                                          "`avocado-backup --help`");
     }
+    log_queue_start();
     (void)signal(SIGPIPE, SIG_IGN);
     (void)signal(SIGXFSZ, SIG_IGN);
     if (!private_start()) {

@@ -11,6 +11,7 @@
 #include "os/begin.h"
 #include "os/enclave.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/options.h"
 #include "os/replace.h"
 #include "trusted/cas/recovery/cas_pack.h"
@@ -434,6 +435,7 @@ int main(int argc, char **argv)
         return code;
     }
     daemon_begin();
+    log_queue_start();
     (void)umask(0077);
     cas_resolver_prepare();
     if (!private_start() || (home = OPENSSL_zalloc(sizeof(*home))) == NULL) {

@@ -5,6 +5,7 @@
 #include "daemons/las/las_serve.h"
 #include "os/begin.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/net/metrics_port.h"
 #include "os/notify.h"
 #include "os/options.h"
@@ -251,6 +252,7 @@ int main(int argc, char **argv)
         return code;
     }
     daemon_begin();
+    log_queue_start();
     if (!private_start()) {
         return fail(EXIT_UNAVAILABLE, "no memory to be had for keys");
     }

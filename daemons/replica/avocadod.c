@@ -8,6 +8,7 @@
 #include "os/address.h"
 #include "os/begin.h"
 #include "os/enclave.h"
+#include "os/log_queue.h"
 #include "os/options.h"
 #include "trusted/config/explain.h"
 #include "trusted/port/port.h"
@@ -401,6 +402,7 @@ int main(int argc, char **argv)
         return code;
     }
     daemon_begin();
+    log_queue_start();
     if (!port_memory_choose(o.memory)) {
         explain(&why, "no enclave memory to be had: %s%s%s", strerror(errno),
                 port_memory_why() == NULL ? "" : "; ",

@@ -9,6 +9,7 @@
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/entropy.h"
 
@@ -445,6 +446,7 @@ void disk_take_answer(struct disk *d, const json_t *answer)
             "cannot use the disk in %s: it is an old copy: another member has seen more of it; "
             "see docs/operate/recovery.md",
             d->folder);
+        log_queue_flush();
         _exit(EXIT_UNAVAILABLE);
     }
     disk_marks_take(&d->marks, json_string_value(json_object_get(answer, "disk_marks")));

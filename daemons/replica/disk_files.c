@@ -3,6 +3,7 @@
 
 #include "os/clock.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/replace.h"
 #include "os/slurp_into.h"
 
@@ -29,6 +30,7 @@ static void require(bool is_done, const char *folder)
     if (!is_done) {
         node_log("error", "%s: %s; a durable replica ends when it cannot use its disk", folder,
                  strerror(errno));
+        log_queue_flush();
         _exit(EXIT_UNAVAILABLE);
     }
 }

@@ -7,6 +7,7 @@
 #include "host/net/addr.h"
 #include "os/clock.h"
 #include "os/json_field.h"
+#include "os/log_queue.h"
 #include "os/net/metrics_latency.h"
 #include "trusted/config/condition.h"
 #include "trusted/config/eviction_text.h"
@@ -336,6 +337,7 @@ json_t *node_report(const struct node *n, const struct control *control)
     (void)json_object_set_new(o, "protected", json_boolean(admission_is_protected()));
     (void)json_object_set_new(o, "memory", json_string(port_memory_name()));
     field_set_unsigned(o, "memory_spilled", port_memory_spilled());
+    field_set_unsigned(o, "log_lines_dropped", log_queue_dropped());
     if (disk_health_of(n->options.disk) != NULL) {
         (void)json_object_set_new(o, "disk", disk_health_json(disk_health_of(n->options.disk)));
     }

@@ -3,6 +3,7 @@
 #include "daemons/resolver/resolver.h"
 #include "os/enclave.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/options.h"
 #include "trusted/port/port.h"
 
@@ -37,6 +38,7 @@ int main(int argc, char **argv)
             EXIT_USAGE,
             "avocado-cas starts this program when it is needed; do not run it yourself");
     }
+    log_queue_start();
     (void)signal(SIGPIPE, SIG_IGN);
     port_harden();
     (void)port_memory_lock_all();
@@ -47,5 +49,6 @@ int main(int argc, char **argv)
                  strerror(errno));
     }
     resolver_serve();
+    log_queue_flush();
     _exit(0); /* Exit handlers may need calls that the filter denies. */
 }

@@ -15,6 +15,7 @@
 #include "gateway/server/sources.h"
 #include "os/courtesy.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/net/metrics_port.h"
 #include "os/notify.h"
 #include "trusted/crypto/entropy.h"
@@ -161,6 +162,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     accounts_tick(g);
     connections_tick(g);
     audit_write_lines(&g->engine, false);
+    g->engine.counters.log_lines_dropped = log_queue_dropped();
     listeners_resume(g);
     evaluator_trim(&g->engine);
     allocator_trim(&g->engine.allocator);

@@ -14,6 +14,7 @@
 #include "os/begin.h"
 #include "os/enclave.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/options.h"
 #include "os/password.h"
 #include "trusted/config/gateway_users.h"
@@ -259,6 +260,7 @@ int main(int argc, char **argv)
         options.listen[options.listen_n++] = "127.0.0.1:6379";
     }
     daemon_begin();
+    log_queue_start();
     if (options.io == GATEWAY_IO_SOCKETS) {
         options.connections_max = connections_possible(options.connections_max);
     }

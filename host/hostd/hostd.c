@@ -9,6 +9,7 @@
 #include "host/run/relay_loop.h"
 #include "os/begin.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/net/metrics_port.h"
 #include "os/options.h"
 
@@ -408,6 +409,7 @@ __attribute__((noreturn)) static void become_host(struct hostd *d, int socket)
 {
     /* Out of the way first, for it may have the number that the socket is to get. */
     int rings = d->offer.fd < 0 ? socket : d->offer.fd;
+    int code;
 
     rings = fcntl(rings, F_DUPFD, RINGS_FD + 1);
     d->offer.fd = d->offer.fd < 0 ? -1 : RINGS_FD;
@@ -416,7 +418,10 @@ __attribute__((noreturn)) static void become_host(struct hostd *d, int socket)
         _exit(EXIT_UNAVAILABLE);
     }
     node_log_reopens(); /* the folder of the log was closed, too */
-    _exit(serve(d));
+    log_queue_start();
+    code = serve(d);
+    log_queue_flush();
+    _exit(code);
 }
 
 /* The host writes a byte once it has its rings and ports, or else ends and says why. */

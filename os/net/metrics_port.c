@@ -4,6 +4,7 @@
 #include "common/limits.h"
 #include "os/address.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/net/http_get.h"
 
 #include <event2/event.h>
@@ -37,9 +38,10 @@ static void print_process(const struct metrics_port *p, const struct metrics *m)
     json_t *values;
 
     (void)getrusage(RUSAGE_SELF, &use);
-    values = json_pack("{s:I,s:I,s:I}", "started_at", (json_int_t)p->started_s, "cpu_seconds",
+    values = json_pack("{s:I,s:I,s:I,s:I}", "started_at", (json_int_t)p->started_s, "cpu_seconds",
                        (json_int_t)use.ru_utime.tv_sec + use.ru_stime.tv_sec, "resident_peak",
-                       (json_int_t)use.ru_maxrss * 1024);
+                       (json_int_t)use.ru_maxrss * 1024, "log_lines_dropped",
+                       (json_int_t)log_queue_dropped());
     metrics_section(m, "process", values);
     json_decref(values);
 }

@@ -3,6 +3,7 @@
 #include "admin/supervisor/local/up.h"
 
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/notify.h"
 #include "trusted/config/explain.h"
 
@@ -25,6 +26,7 @@ RESULT up_foreground_begin(struct up *u, struct explain *why)
         (void)unsetenv("AVOCADO_LOG_TO"); /* The supervisor would follow it. */
         return OK;
     }
+    log_queue_start_with_stdout();
     dir = open(u->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir >= 0) {
         runs = supervision_runs(dir);

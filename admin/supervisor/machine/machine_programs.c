@@ -8,6 +8,7 @@
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/log_queue.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/entropy.h"
@@ -223,6 +224,7 @@ RESULT machine_programs_switch(const struct machine *m, struct explain *why)
 
     (void)snprintf(program, sizeof(program), "%s/avocado", m->programs.folder);
     (void)fflush(stdout);
+    log_queue_flush();
     (void)execl(program, "avocado", "supervise", "--dir", m->path, (char *)NULL);
     explain(why, "cannot execute %s: %s", program, strerror(errno));
     return ERR_IO;
