@@ -118,6 +118,16 @@ void fanout_add(struct engine *e, const struct delivery *d)
     deliver(e, d);
 }
 
+/* Whether a message waits although its own receivers keep up. Looking at both ends of the queue in
+ * each turn soon finds a publisher that has such messages often. */
+static bool do_others_wait(struct engine *e)
+{
+    struct queued_messages *queue = &e->pubsub->queue;
+
+    return !topics_has_lagging_receiver(e, &TAILQ_FIRST(queue)->delivery) ||
+           !topics_has_lagging_receiver(e, &TAILQ_LAST(queue, queued_messages)->delivery);
+}
+
 void fanout_tick(struct engine *e)
 {
     struct engine_pubsub *p = e->pubsub;
@@ -125,12 +135,13 @@ void fanout_tick(struct engine *e)
     if (p == NULL || TAILQ_EMPTY(&p->queue)) {
         return;
     }
-    if (!LIST_EMPTY(&p->full) && e->now_ms != p->checked_ms) {
-        pushes_check_full(e);
+    if (!LIST_EMPTY(&p->full) && e->now_ms != p->waits.checked_ms) {
+        slow_readers_check(e, do_others_wait(e));
     }
     for (p->work = 0; !TAILQ_EMPTY(&p->queue) && may_deliver(p);) {
         deliver_first(e);
     }
+    p->waits.is_waiting = !TAILQ_EMPTY(&p->queue) && !LIST_EMPTY(&p->full);
     if (!TAILQ_EMPTY(&p->queue)) {
         engine_wake_at(e, e->now_ms + (LIST_EMPTY(&p->full) ? 0 : CHECK_EVERY_MS));
     }

@@ -7,7 +7,8 @@
  *
  *   topics.c       who listens to what at this gateway, and delivery to them
  *   fanout.c       the messages that wait for their delivery
- *   pushes.c       puts messages into the output of connections, and finds those that read slowly
+ *   pushes.c       puts messages into the output of connections
+ *   slow_readers.c closes the subscribers that keep messages waiting
  *   outbox.c       what a user has to tell the broker, in order
  *   pubsub.c       the commands
  *   notify.c       keyspace events, and their setting
@@ -60,21 +61,31 @@ struct user_pubsub {
     struct expiry_scan *expiry_scan; /* or NULL */
 };
 
+/* PUB-17: how long messages have waited for full subscribers. */
+struct reader_waits {
+    bool is_waiting;    /* The last turn has left messages waiting for them. */
+    uint64_t waited_ms; /* lately, as of `checked_ms` */
+    uint64_t checked_ms;
+    uint64_t turn_ms;  /* the length of the last turn, which is not judged yet */
+    size_t turn_bytes; /* that they have read in it */
+    uint64_t no_credit_until_ms;
+    uint64_t closed_ms; /* when subscribers were last closed */
+    unsigned halvings;  /* of the limit */
+};
+
 struct engine_pubsub {
     struct memory memory; /* of all that is here and belongs to no session */
     struct name_map topics[CHANNEL_KINDS];
     struct memory messages; /* of those that wait; only backpressure limits it */
 
-    TAILQ_HEAD(, queued_message) queue;
+    TAILQ_HEAD(queued_messages, queued_message) queue;
     uint64_t turn_us; /* the engine's time in the turn that has done `work` */
     size_t work;
 
     struct chunk_pool chunks;
     struct chunk *series; /* of pushes that belong to no topic */
     LIST_HEAD(, session) full;
-    /* Messages have waited for full connections so long, and those have read so much meanwhile. */
-    uint64_t waited_ms, checked_ms;
-    size_t read_bytes;
+    struct reader_waits waits;
 
     /* Each is the state of one file, or NULL. */
     struct notifier *notifier;
@@ -112,6 +123,8 @@ struct delivery {
 
 /* Returns how many connections get the message. Without `sends` it only counts. */
 uint32_t topics_deliver(struct engine *e, const struct delivery *d, bool sends);
+/* Whether any receiver of the message is behind with its reading. */
+bool topics_has_lagging_receiver(struct engine *e, const struct delivery *d);
 /* Delivers here and passes it on. No command waits for it. */
 void topics_publish(struct engine *e, struct user *u, const struct channel_item *message);
 /* Ends the connections that listen as this user. */
@@ -140,10 +153,18 @@ bool push_is_taken(const struct session *s);
 void push_message(struct session *s, struct shared_bytes *const *parts, size_t n);
 /* No push comes before the reply to this call. */
 void push_await(struct call *c);
-/* For a message that waits: forgets the connections that are full no longer, and closes those that
- * read too slowly. */
-void pushes_check_full(struct engine *e);
-void pushes_forget(struct session *s);
+/* Whether the subscriber is full, so that further messages have to wait for it. */
+bool push_must_wait(const struct session *s);
+/* Closes a connection that reads too slowly. `why` is for the log. */
+void push_close_slow(struct session *s, const char *why);
+
+/* ---- slow_readers.c ---- */
+
+void slow_readers_add(struct session *s);
+void slow_readers_forget(struct session *s);
+/* Call it in each turn in which messages wait. It forgets the subscribers that are no longer full,
+ * and closes those that read too slowly. `do_others_wait`: a waiting message is not for them. */
+void slow_readers_check(struct engine *e, bool do_others_wait);
 
 /* ---- outbox.c ---- */
 

@@ -210,7 +210,7 @@ void topics_leave_all(struct session *s)
     while (!LIST_EMPTY(&s->subscriptions)) {
         topics_leave(LIST_FIRST(&s->subscriptions), NULL);
     }
-    pushes_forget(s);
+    slow_readers_forget(s);
 }
 
 /* PUB-4. What they have been sent so far still reaches them. */
@@ -262,7 +262,7 @@ struct fanout {
     /* A long text is stored once for all topics and protocols. Else it is part of each head. */
     struct shared_bytes text;
     uint32_t reached;
-    bool sends;
+    bool sends, has_lagging_receiver;
 };
 
 /* The message as the subscribers of one topic get it in one protocol. */
@@ -338,6 +338,8 @@ static void deliver_to(struct fanout *f, const struct topic *t)
         if (push_is_taken(s) && (d->is_public || session_may(s, ACCESS_READ, f->subject))) {
             if (f->sends) {
                 send_message(f, sub, &encodings[s->resp3]);
+            } else {
+                f->has_lagging_receiver |= s->lag.is_full || s->backlog.length > 0;
             }
             f->reached += !s->memory.failed;
         }
@@ -349,7 +351,7 @@ static void deliver_to(struct fanout *f, const struct topic *t)
     }
 }
 
-uint32_t topics_deliver(struct engine *e, const struct delivery *d, bool sends)
+static struct fanout visit_receivers(struct engine *e, const struct delivery *d, bool sends)
 {
     const struct channel_item *message = &d->message;
     struct fanout f = {e, d, channel_subject(message->name, message->message), .sends = sends};
@@ -357,7 +359,7 @@ uint32_t topics_deliver(struct engine *e, const struct delivery *d, bool sends)
     const struct name_entry *pattern = NULL;
 
     if (p == NULL) {
-        return 0;
+        return f;
     }
     if (message->message.n >= LONG_TEXT) {
         f.text = (struct shared_bytes){.bytes = message->message, .pool = &p->chunks};
@@ -374,7 +376,17 @@ uint32_t topics_deliver(struct engine *e, const struct delivery *d, bool sends)
         }
     }
     p->work += f.reached + (f.reached > 0 ? message->message.n / BYTES_PER_WORK : 0);
-    return f.reached;
+    return f;
+}
+
+uint32_t topics_deliver(struct engine *e, const struct delivery *d, bool sends)
+{
+    return visit_receivers(e, d, sends).reached;
+}
+
+bool topics_has_lagging_receiver(struct engine *e, const struct delivery *d)
+{
+    return visit_receivers(e, d, false).has_lagging_receiver;
 }
 
 void topics_publish(struct engine *e, struct user *u, const struct channel_item *message)

@@ -457,6 +457,8 @@ const struct plant plants[] = {
      GATEWAY_PLANT_OUTRUNS_READERS, false, true},
     {"channels-wait-for-ever", "a full subscriber that does not read is kept", 0,
      GATEWAY_PLANT_WAITS_FOR_EVER, false, true},
+    {"channels-keep-slow-readers", "a full subscriber is kept as long as it reads at all", 0,
+     GATEWAY_PLANT_KEEPS_SLOW_READERS, false, true},
     {"channels-take-all-pushes", "a gateway takes a push before it has delivered the last", 0,
      GATEWAY_PLANT_TAKES_ALL_PUSHES, false, true},
     {"channels-writes-go-on", "scripts run although their earlier messages pile up", 0,

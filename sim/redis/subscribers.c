@@ -14,6 +14,9 @@ enum {
     PUBLISHERS_MAX = 4,
     TEXT_MAX = 60000,
     SOCKET_BYTES = 256 << 10,
+    TRICKLE_BYTES = 16,   /* in a step; every second of the stuck subscribers reads so much */
+    SLOW_BYTES = 2 << 10, /* in a step; such a subscriber may be closed after long waits */
+    SLOW_WAITS_MS = 2000,
     BURST_BYTES = 100000,
     SCRIPT_BYTES = 30000, /* All scripts together have a quarter of the memory. */
     BURST_MESSAGES = 400,
@@ -123,13 +126,20 @@ static void send_burst(struct subscribers *all, struct publisher *p)
     proxy_send(p->client.gateway, p->client.session);
 }
 
+/* PUB-17 */
+static bool may_be_closed(const struct subscriber *s)
+{
+    return s->step_bytes <= SLOW_BYTES &&
+           proxy_counters(s->client.gateway)->subscriber_wait_ms >= SLOW_WAITS_MS;
+}
+
 static int64_t count_readers(const struct subscribers *all, unsigned channel)
 {
     int64_t n = 0;
 
     for (const struct subscriber *s = all->subscribers; s < all->subscribers + all->subscribers_n;
          s++) {
-        n += s->step_bytes > 0 && (s->channels >> channel & 1) != 0;
+        n += s->step_bytes > 0 && !may_be_closed(s) && (s->channels >> channel & 1) != 0;
     }
     return n;
 }
@@ -197,7 +207,7 @@ static bool step_subscriber(struct subscribers *all, struct subscriber *s)
     bool lacks = false;
 
     if (s->step_bytes == 0 && c->replies_due == 0) {
-        (void)receive(all, c, 0);
+        (void)proxy_read(c->gateway, c->session, &c->input, c->session % 2 * TRICKLE_BYTES);
         return false;
     }
     s->socket_free += c->replies_due > 0 ? SOCKET_BYTES : s->step_bytes;
@@ -211,7 +221,9 @@ static bool step_subscriber(struct subscribers *all, struct subscriber *s)
         }
         buffer_drop(&c->input, reply.length);
     }
-    if (proxy_has_closed(c->gateway, c->session)) {
+    if (proxy_has_closed(c->gateway, c->session) && may_be_closed(s)) {
+        s->step_bytes = 0;
+    } else if (proxy_has_closed(c->gateway, c->session)) {
         run_fault(all->run, VERDICT_WRONG, "subscriber %td is closed, although it reads",
                   s - all->subscribers);
     }
@@ -279,7 +291,7 @@ static void draw_subscribers(struct subscribers *all, struct proxy *gateway, siz
 
         s->client = (struct client){gateway, first_session + i, .input.memory = &all->memory};
         s->channels = (unsigned)PICK(p, 1, 1, 2, 3);
-        s->step_bytes = i < stuck_n ? 0 : PICK(p, 2 << 10, 16 << 10, 1 << 20);
+        s->step_bytes = i < stuck_n ? 0 : PICK(p, SLOW_BYTES, 16 << 10, 1 << 20);
         subscribe(all, s);
     }
 }

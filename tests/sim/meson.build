@@ -368,7 +368,7 @@ test('sim-aim-channels-finds-repeated', python, suite: 'plants', timeout: 600,
     args: [find_bug, avocado_sim, '--aim', 'channels', '--plant', 'channels-take-repeated',
         '--seeds', '1000'])
 foreach plant : ['copy-messages', 'outrun-readers', 'wait-for-ever', 'take-all-pushes', 'writes-go-on',
-    'expire-waiting']
+    'expire-waiting', 'keep-slow-readers']
     test('sim-aim-subscribers-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', 'subscribers', '--plant', 'channels-' + plant,
             '--seeds', '1000'])
