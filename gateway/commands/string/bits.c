@@ -207,8 +207,6 @@ static void cmd_bitcount(struct call *c)
     }
     if (!call_cell(c, 0)->exists) {
         reply_integer(&c->reply, 0);
-    } else if (c->argc == 3) {
-        call_fail_syntax(c);
     } else if (read_range(c, 2, &r)) {
         reply_integer(&c->reply, r.first < 0 && r.first > r.last
                                      ? 0
@@ -352,7 +350,7 @@ static void cmd_bitop(struct call *c)
 enum { R = COMMAND_READ, RW = COMMAND_READ | COMMAND_WRITE };
 
 static const struct command rows[] = {
-    {"bitcount", -2, KEYS_FIRST, R, CAT_BITMAP, cmd_bitcount, "key [start end [BYTE|BIT]]",
+    {"bitcount", -2, KEYS_FIRST, R, CAT_BITMAP, cmd_bitcount, "key [start [end [BYTE|BIT]]]",
      "Counts the bits that are set."},
     {"bitfield", -2, KEYS_FIRST, RW, CAT_BITMAP, cmd_bitfield,
      "key [GET type offset | SET type offset value | INCRBY type offset amount | OVERFLOW "
