@@ -219,6 +219,17 @@ bool directory_take(struct gateway *g, json_t *list, const struct own_identity *
     return true;
 }
 
+bool directory_is_full(const struct gateway *g)
+{
+    const struct account *a;
+    unsigned n = 0;
+
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        n += a->is_guest && a->driver.user.references > 0;
+    }
+    return n >= DIRECTORY_GUESTS_MAX;
+}
+
 /* Closes an idle guest if there are too many. */
 static bool has_room(struct gateway *g)
 {

@@ -42,6 +42,8 @@ const char *directory_hash(const struct gateway *g, struct bytes name);
 const char *directory_former_hash(const struct gateway *g, struct bytes name);
 /* Denies the account the commands that the list denies its client (ACL-12). */
 void directory_apply_denials(struct account *a);
+/* Whether as many of its users are logged in as the gateway can serve. */
+bool directory_is_full(const struct gateway *g);
 /* Its open account, which is made if need be. NULL: there is no such user, or no room now. */
 struct account *directory_account(struct gateway *g, struct bytes name);
 /* The same for a certificate that directory_judge admits. */

@@ -49,12 +49,16 @@ static bool is_memory_short(void)
     return p == MAP_FAILED || munmap(p, PROBE_BYTES) != 0;
 }
 
-static void give_up(struct login *l)
+static void give_up(const struct passwords *p, struct login *l)
 {
     if (is_memory_short()) {
         login_lack_memory(l);
+    } else if (directory_is_full(p->gateway)) {
+        login_give_up(
+            l,
+            "This gateway has reached its limit of 128 users that are logged in at once; use another gateway");
     } else {
-        login_give_up(l);
+        login_give_up(l, "The gateway cannot serve this login now; try again, and see its log");
     }
 }
 
@@ -139,7 +143,7 @@ static void on_compared(void *job)
     }
     a = a != NULL ? a : directory_account(p->gateway, p->login->name);
     if (a == NULL) {
-        give_up(p->login);
+        give_up(p, p->login);
         return;
     }
     p->has_learned_password = true;
@@ -203,7 +207,7 @@ static void start_job(struct passwords *p, struct login *l)
                    (const char *)l->password.p);
     p->gateway->engine.counters.passwords_hashed++;
     if (!worker_start(&p->worker)) {
-        give_up(l);
+        give_up(p, l);
     }
 }
 
@@ -245,7 +249,7 @@ static void serve_waiting(struct passwords *p)
             l->due_ms = l->since_ms + TRY_MS;
             STAILQ_INSERT_TAIL(&p->refused, l, link);
         } else if (now_ms - l->since_ms > WAIT_MS && !p->worker.is_busy) {
-            login_give_up(l);
+            login_give_up(l, "The command did not get its turn in time; nothing was done");
         } else if (has_turn && !needs_hash(p, l)) {
             begin_try(p, l);
             refuse(p, l);

@@ -131,11 +131,10 @@ void login_finish(struct login *l, struct user *user)
     call_settle(c);
 }
 
-void login_give_up(struct login *l)
+void login_give_up(struct login *l, const char *why)
 {
     l->call->session->engine->counters.commands_unavailable++;
-    reply_error(&l->call->reply,
-                "UNAVAILABLE The command did not get its turn in time; nothing was done");
+    reply_error(&l->call->reply, "UNAVAILABLE %s", why);
     l->call->pending--;
     call_settle(l->call);
 }

@@ -8,8 +8,8 @@
 
 /* For a login that was taken from its queue. NULL: name and password do not belong together. */
 void login_finish(struct login *l, struct user *user);
-/* The same for one that has waited too long to be checked. */
-void login_give_up(struct login *l);
+/* The same for one that cannot be served now. `why` is the text of its error. */
+void login_give_up(struct login *l, const char *why);
 /* The same for one that the gateway has no room for. */
 void login_lack_memory(struct login *l);
 /* The same for one whose user the gateway may yet learn of. */
