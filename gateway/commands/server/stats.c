@@ -8,9 +8,10 @@
 
 enum { ERRORS_MAX = 32, ERROR_CODE_MAX = 24, SAMPLE_MS = 1000 };
 
-/* INFO shows the difference, so that CONFIG RESETSTAT does not disturb the metrics. */
 struct command_record {
-    struct command_stats total, at_reset;
+    struct command_stats total; /* for the metrics and the console */
+    /* For INFO. As in Redis, it leaves out the wait of a blocking command. */
+    struct command_stats since_reset;
 };
 
 struct engine_stats {
@@ -19,6 +20,7 @@ struct engine_stats {
         char code[ERROR_CODE_MAX];
         uint64_t n;
     } errors[ERRORS_MAX];
+    uint64_t errors_n;
     /* The counters at the first command of the last two sampling periods, the older one first. */
     struct sample {
         uint64_t ms, commands, bytes_received, bytes_sent;
@@ -30,11 +32,12 @@ static bool is_in_code(uint8_t c)
     return (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_';
 }
 
-/* Scripts choose their own codes. Those beyond the table are not counted. */
+/* Scripts choose their own codes. Those beyond the table count only in the total. */
 static void count_error(struct engine_stats *stats, struct bytes reply)
 {
     char code[ERROR_CODE_MAX] = {0};
 
+    stats->errors_n++;
     for (size_t i = 0; i + 1 < reply.n && i + 1 < sizeof(code) && is_in_code(reply.p[i + 1]); i++) {
         code[i] = (char)reply.p[i + 1];
     }
@@ -87,7 +90,7 @@ void stats_put_rates(struct buffer *to, struct engine *e)
 }
 
 /* NULL: out of memory. */
-static struct command_stats *open_command(struct engine *e, const struct table_row *row)
+static struct command_record *open_command(struct engine *e, const struct table_row *row)
 {
     struct command_record **record = &e->stats->commands[row - e->table.rows];
 
@@ -97,7 +100,7 @@ static struct command_stats *open_command(struct engine *e, const struct table_r
         }
         memset(*record, 0, sizeof(**record));
     }
-    return &(*record)->total;
+    return *record;
 }
 
 void stats_note(const struct call *c)
@@ -106,7 +109,7 @@ void stats_note(const struct call *c)
     const struct bytes reply = buffer_bytes(&c->reply.buffer);
     const bool has_failed = c->state != CALL_QUEUED && reply.n > 0 && reply.p[0] == '-';
     const uint64_t us = e->now_us - c->began_us;
-    struct command_stats *n;
+    struct command_record *n;
 
     if (e->stats == NULL && (e->stats = memory_take(&e->memory, sizeof(*e->stats))) != NULL) {
         memset(e->stats, 0, sizeof(*e->stats));
@@ -121,12 +124,15 @@ void stats_note(const struct call *c)
         return;
     }
     if (c->is_refused || c->session->user == NULL) {
-        n->rejected += c->is_refused;
+        n->total.rejected += c->is_refused;
+        n->since_reset.rejected += c->is_refused;
         return;
     }
     take_sample(e);
-    latency_add(&n->duration, us);
-    n->failed += has_failed;
+    latency_add(&n->total.duration, e->now_us - c->arrived_us);
+    latency_add(&n->since_reset.duration, us);
+    n->total.failed += has_failed;
+    n->since_reset.failed += has_failed;
     slowlog_note(c, us);
     if (e->monitors_n > 0) {
         monitor_note(c);
@@ -146,7 +152,7 @@ static uint64_t calls_since_reset(const struct command_record *r,
     uint64_t calls = 0;
 
     for (size_t i = 0; i < LATENCY_BUCKETS; i++) {
-        const uint64_t n = r->total.duration.buckets[i] - r->at_reset.duration.buckets[i];
+        const uint64_t n = r->since_reset.duration.buckets[i];
 
         ret[i] = (double)n;
         calls += n;
@@ -158,9 +164,9 @@ static void put_calls(struct buffer *to, const char *name, const struct command_
 {
     double buckets[LATENCY_BUCKETS];
     const unsigned long long calls = calls_since_reset(r, buckets);
-    const unsigned long long us = r->total.duration.sum_us - r->at_reset.duration.sum_us;
-    const unsigned long long rejected = r->total.rejected - r->at_reset.rejected;
-    const unsigned long long failed = r->total.failed - r->at_reset.failed;
+    const unsigned long long us = r->since_reset.duration.sum_us;
+    const unsigned long long rejected = r->since_reset.rejected;
+    const unsigned long long failed = r->since_reset.failed;
 
     if (calls + rejected > 0) {
         buffer_format(to,
@@ -219,12 +225,7 @@ void stats_put_errors(struct buffer *to, const struct session *s)
 
 uint64_t stats_errors(const struct engine *e)
 {
-    uint64_t n = 0;
-
-    for (size_t i = 0; e->stats != NULL && i < ERRORS_MAX; i++) {
-        n += e->stats->errors[i].n;
-    }
-    return n;
+    return e->stats == NULL ? 0 : e->stats->errors_n;
 }
 
 void stats_reset(struct engine *e)
@@ -233,11 +234,12 @@ void stats_reset(struct engine *e)
     if (e->stats == NULL) {
         return;
     }
+    e->stats->errors_n = 0;
     memset(e->stats->errors, 0, sizeof(e->stats->errors));
     memset(e->stats->samples, 0, sizeof(e->stats->samples));
     for (size_t i = 0; i < COMMANDS_MAX; i++) {
         if (e->stats->commands[i] != NULL) {
-            e->stats->commands[i]->at_reset = e->stats->commands[i]->total;
+            e->stats->commands[i]->since_reset = (struct command_stats){0};
         }
     }
 }
