@@ -30,6 +30,8 @@ enum socket_record {
     SOCKET_CREDIT,   /* payload: so many bytes of DATA (u32) were passed on, and may follow */
     SOCKET_END,      /* no more DATA follows */
     SOCKET_DATAGRAM, /* from or to `addr`; the first one opens the port */
+    /* To the host, which ignores it before release 0.6. */
+    SOCKET_KEEPALIVE, /* payload: the seconds of tcp-keepalive (u32) */
 };
 
 /* The credit with which a connection begins (RING-14). */

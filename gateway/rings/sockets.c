@@ -245,6 +245,11 @@ void ring_socket_cork(struct ring_socket *s, bool on)
     tell_host(s, on ? SOCKET_CORK : SOCKET_UNCORK, NULL, 0);
 }
 
+void ring_socket_keep_alive(struct ring_socket *s, uint32_t seconds)
+{
+    tell_host(s, SOCKET_KEEPALIVE, &seconds, sizeof(seconds));
+}
+
 void ring_socket_shutdown(struct ring_socket *s)
 {
     tell_host(s, SOCKET_END, NULL, 0);

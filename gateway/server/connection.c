@@ -7,8 +7,10 @@
 #include "gateway/server/directory.h"
 #include "gateway/server/peer_uid.h"
 #include "os/address.h"
+#include "os/log.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 enum {
@@ -51,6 +53,8 @@ struct connection {
     bool is_refused, is_drained, has_peer_ended, is_broken, is_closed;
     uint64_t held_ms;               /* since when it is holding */
     uint64_t moved_ms;              /* when bytes last came or left, or there was no output */
+    uint64_t written_ms;            /* when bytes last left */
+    uint32_t keepalive_s;           /* of its socket */
     uint64_t leaving_ms;            /* since when it is to end at its next pause; 0: it stays */
     const struct user *judged_user; /* by judge_surplus */
     X509 *certificate;
@@ -96,6 +100,20 @@ static void drop(struct connection *c, const char *why)
     c->session.complaint = why;
     session_stop(&c->session);
     lose(c);
+}
+
+/* Unlike other complaints, each of these is logged: only a user that has logged in can cause one. */
+static void drop_slow_subscriber(struct connection *c)
+{
+    const struct session *s = &c->session;
+    const struct bytes name = buffer_length(&s->name) > 0 ? buffer_bytes(&s->name) : word_of("");
+
+    node_log(
+        "warning",
+        "closed the slow subscriber id=%llu addr=%s name=%.*s user=%s, which was %zu KiB behind: %s",
+        (unsigned long long)s->id, s->peer, WORD_QUOTE(name), s->user == NULL ? "" : s->user->name,
+        (session_unsent(s) + s->held.length) >> 10, s->complaint);
+    drop(c, NULL);
 }
 
 static void linger(struct connection *c)
@@ -204,6 +222,7 @@ void connection_report(struct io_socket *socket, const struct io_report *r)
     if (r->written > 0) {
         buffer_drop(&s->sending, r->written);
         s->engine->counters.bytes_sent += r->written;
+        c->written_ms = s->engine->now_ms;
     }
     if (c->state == SERVING && r->input.n + r->written > 0) {
         c->moved_ms = s->engine->now_ms;
@@ -259,6 +278,8 @@ void connection_open(struct gateway *g, struct stream stream, const char *peer,
     if (kind == CONNECTION_LOCAL || kind == CONNECTION_OPEN) {
         vouch_by_uid(c, stream.fd, kind == CONNECTION_OPEN);
     }
+    c->keepalive_s = g->engine.tcp_keepalive_s;
+    stream_keep_alive(&stream, c->keepalive_s);
     io_open(g->io, &c->socket, stream);
     session_wake(&c->session);
 }
@@ -403,7 +424,9 @@ static void serve(struct connection *c)
     } else if (c->state == HANDSHAKING && c->is_refused) {
         linger(c);
     }
-    if (s->memory.failed && c->state != DEAD) {
+    if (s->lag.is_too_slow && c->state != DEAD) {
+        drop_slow_subscriber(c);
+    } else if (s->memory.failed && c->state != DEAD) {
         drop(c, "its requests and unread replies take too much memory");
     }
     if (c->state == LINGERING) {
@@ -495,9 +518,10 @@ static void check_leaving(struct connection *c, uint64_t now_ms)
 }
 
 /* As in Redis, clients that wait for messages or for a reply are not idle. */
-static bool has_been_idle_too_long(const struct session *s)
+static bool has_been_idle_too_long(const struct connection *c)
 {
-    const uint64_t last_ms = s->heard_ms > s->replied_ms ? s->heard_ms : s->replied_ms;
+    const struct session *s = &c->session;
+    const uint64_t last_ms = MAX(MAX(s->heard_ms, s->replied_ms), c->written_ms);
 
     return s->engine->idle_timeout_s != 0 &&
            s->engine->now_ms - last_ms > s->engine->idle_timeout_s * UINT64_C(1000) &&
@@ -533,6 +557,10 @@ static void check(struct connection *c, uint64_t now_ms)
     if (c->state == DEAD) {
         return;
     }
+    if (c->keepalive_s != s->engine->tcp_keepalive_s) {
+        c->keepalive_s = s->engine->tcp_keepalive_s;
+        stream_keep_alive(&c->socket.stream, c->keepalive_s);
+    }
     if (session_unsent(s) == 0) {
         c->moved_ms = now_ms;
     } else {
@@ -554,7 +582,7 @@ static void check(struct connection *c, uint64_t now_ms)
     } else if (now_ms - c->moved_ms > JAM_MS && session_is_jammed(s)) {
         c->gateway->engine.counters.connections_dropped++;
         session_refuse_rest(s);
-    } else if (c->state == SERVING && has_been_idle_too_long(s)) {
+    } else if (c->state == SERVING && has_been_idle_too_long(c)) {
         c->gateway->engine.counters.connections_timed_out++;
         linger(c);
         session_wake(s);

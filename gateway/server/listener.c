@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { ACCEPTS_MAX = 32, KEEPALIVE_S = 120 };
+enum { ACCEPTS_MAX = 32 };
 
 struct listener {
     struct ring_listener ring; /* first, so that it leads back to the listener */
@@ -127,8 +127,6 @@ static void on_connect(evutil_socket_t listening, short what, void *arg)
             return;
         }
         set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-        set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-        set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_S);
         admit(l, (struct stream){.fd = fd}, &from);
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/stream.h"
 
+#include "os/net/tcp_keepalive.h"
 #include "trusted/pki/pki_cert.h"
 
 #include <openssl/err.h>
@@ -206,6 +207,15 @@ void stream_cork(const struct stream *s, bool on)
         ring_socket_cork(s->ring, on);
     } else {
         (void)setsockopt(s->fd, IPPROTO_TCP, TCP_CORK, &(int){on}, sizeof(int));
+    }
+}
+
+void stream_keep_alive(const struct stream *s, uint32_t seconds)
+{
+    if (s->ring != NULL) {
+        ring_socket_keep_alive(s->ring, seconds);
+    } else {
+        tcp_keepalive_set(s->fd, seconds);
     }
 }
 

@@ -41,6 +41,8 @@ RESULT stream_make_context(const struct stream_credentials *c, SSL_CTX **context
 bool stream_begin_tls(struct stream *s, SSL_CTX *context);
 bool stream_local_address(const struct stream *s, struct address *ret);
 void stream_cork(const struct stream *s, bool on);
+/* Applies the setting tcp-keepalive. */
+void stream_keep_alive(const struct stream *s, uint32_t seconds);
 
 /* *ret_why is a static text if either side has refused the other, else NULL. After STREAM_DONE
  * the peer's certificate has its names and dates, but no public key. */

@@ -2,6 +2,7 @@
 /* The gateway's listeners and connections. The number of each is its descriptor. */
 #include "host/hostd/proxy.h"
 #include "host/net/addr.h"
+#include "os/net/tcp_keepalive.h"
 
 #include <errno.h>
 #include <event2/buffer.h>
@@ -171,7 +172,7 @@ static void on_connection(struct proxy *p, struct proxy_source *source, uint32_t
 static void take_for_connection(struct proxy *p, struct proxy_socket *s, uint32_t kind,
                                 struct bytes payload)
 {
-    uint32_t credit;
+    uint32_t credit, seconds;
 
     if (kind == SOCKET_DATA) {
         send_output(p, s, payload);
@@ -180,6 +181,9 @@ static void take_for_connection(struct proxy *p, struct proxy_socket *s, uint32_
         s->credit += credit;
     } else if (kind == SOCKET_CORK || kind == SOCKET_UNCORK) {
         set_option(s->source.fd, IPPROTO_TCP, TCP_CORK, kind == SOCKET_CORK);
+    } else if (kind == SOCKET_KEEPALIVE && payload.n == sizeof(seconds)) {
+        memcpy(&seconds, payload.p, sizeof(seconds));
+        tcp_keepalive_set(s->source.fd, seconds);
     } else if (kind == SOCKET_END) {
         s->has_output_ended = true;
     } else if (kind == SOCKET_CLOSE) { /* The kernel gives up on a peer that does not read. */
@@ -201,8 +205,7 @@ static void admit(struct proxy *p, int listener, int fd, const struct address *f
         struct ring_record r = record_of(s, SOCKET_ACCEPTED, sizeof(accepted));
 
         set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-        set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-        set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_S);
+        tcp_keepalive_set(fd, KEEPALIVE_S); /* Gateways before release 0.6 do not choose. */
         addr_from_sockaddr(&from->any, &r.addr);
         proxy_send(p, r, &accepted);
         s->credit = SOCKET_INPUT_WINDOW;

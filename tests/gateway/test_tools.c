@@ -123,6 +123,97 @@ TEST(a_pipeline_makes_one_slow_entry_for_each_name)
     TALK(me, "slowlog len", ":4");
 }
 
+/* Logs the session in as a further user, who has this one rule. */
+static void log_in_as(struct session *s, struct user *u, const char *rule)
+{
+    *u = (struct user){.name = rule, .value_max = RIG_VALUE_MAX, .habits = rig->user.habits};
+    assert_int_equal(access_add(&u->access, rule), OK);
+    engine_add_user(&rig->engine, u);
+    session_vouch(s, u, &u->access);
+}
+
+static bool has_slow_echo(struct session *s)
+{
+    say(s, "slowlog get -1");
+    return has_heard(s, "ECHO");
+}
+
+TEST(a_user_cannot_hide_from_the_administrators_slow_log)
+{
+    static struct user early, late;
+
+    log_in_as(other, &early, "read:a");
+    TALK(me, "config set slowlog-log-slower-than 0", "+OK");
+    TALK(other, "echo a", "$1 a");
+    assert_true(has_slow_echo(me) && has_slow_echo(other));
+    TALK(me, "slowlog reset", "+OK");
+    assert_false(has_slow_echo(other));
+    TALK(other, "config set slowlog-log-slower-than -1;slowlog reset;echo a;slowlog len",
+         "+OK +OK $1 a :0");
+    TALK(other, "config set slowlog-max-len 0;slowlog reset", "+OK +OK");
+    assert_true(has_slow_echo(me));
+    log_in_as(&rig->sessions[2], &late, "read:b");
+    TALK(&rig->sessions[2], "config get slowlog-log-*", "*2 $23 slowlog-log-slower-than $1 0");
+}
+
+TEST(the_right_status_resets_only_its_own_view_of_the_slow_log)
+{
+    static struct user watcher;
+
+    log_in_as(other, &watcher, "status:");
+    TALK(me, "config set slowlog-log-slower-than 0;echo a", "+OK $1 a");
+    assert_true(has_slow_echo(other));
+    TALK(other, "slowlog reset", "+OK");
+    assert_true(has_slow_echo(me) && !has_slow_echo(other));
+}
+
+TEST(only_an_administrator_changes_tcp_keepalive)
+{
+    static struct user application;
+
+    log_in_as(other, &application, "read:a");
+    TALK(other, "config set tcp-keepalive 5;config set tcp-keepalive 120", "-ERR +OK");
+    TALK(me, "config set tcp-keepalive -1;config set tcp-keepalive 5", "-ERR +OK");
+    TALK(other, "config get tcp-keepalive", "*2 $13 tcp-keepalive $1 5");
+}
+
+TEST(all_errors_count_however_many_codes_there_are)
+{
+    for (int i = 0; i < 40; i++) {
+        char command[64];
+
+        (void)snprintf(command, sizeof(command), "eval return{err='E%d'} 0", i);
+        say(me, command);
+        assert_true(has_heard(me, "-E"));
+    }
+    say(me, "info stats");
+    assert_true(has_heard(me, "total_error_replies:40\r"));
+}
+
+TEST(the_wait_of_a_blocking_command_shows_in_the_metrics_and_not_in_info)
+{
+    uint64_t total_us = 0;
+
+    TALK(me, "brpop jobs 2", "");
+    rig_pass_time(rig, 2001);
+    HEARS(me, "*-1");
+    for (size_t row = 0; row < rig->engine.table.n; row++) {
+        const struct command_stats *n = stats_of_command(&rig->engine, row);
+
+        total_us += n == NULL ? 0 : n->duration.sum_us;
+    }
+    assert_in_range(total_us, 2000000, 2010000);
+    say(me, "info commandstats");
+    assert_true(has_heard(me, "cmdstat_brpop:calls=1,usec=0,"));
+}
+
+TEST(bitcount_needs_no_end)
+{
+    TALK(me, "set s foobar;bitcount s 0;bitcount s 1;bitcount s -1;bitcount s -99;bitcount s 6",
+         "+OK :26 :22 :4 :26 :0");
+    TALK(me, "bitcount none 1;bitcount s bit;bitcount s 1 bit", ":0 -ERR -ERR");
+}
+
 TEST(a_monitor_sees_commands_and_no_password)
 {
     TALK(me, "monitor", "+OK");
@@ -204,6 +295,12 @@ int main(void)
         CASE(dump_refuses_a_value_of_no_data_type),
         CASE(the_slow_log_has_no_values),
         CASE(a_pipeline_makes_one_slow_entry_for_each_name),
+        CASE(a_user_cannot_hide_from_the_administrators_slow_log),
+        CASE(the_right_status_resets_only_its_own_view_of_the_slow_log),
+        CASE(only_an_administrator_changes_tcp_keepalive),
+        CASE(all_errors_count_however_many_codes_there_are),
+        CASE(the_wait_of_a_blocking_command_shows_in_the_metrics_and_not_in_info),
+        CASE(bitcount_needs_no_end),
         CASE(a_monitor_sees_commands_and_no_password),
         CASE(replies_can_be_switched_off),
         CASE(error_codes_may_have_digits_and_underscores),

@@ -39,8 +39,6 @@ void stats_reset(struct engine *e);
 
 /* ---- slowlog.c and monitor.c ---- */
 
-/* Takes over the user's settings. */
-void slowlog_configure(struct engine *e, struct user *u);
 void slowlog_note(const struct call *c, uint64_t us);
 void monitor_note(const struct call *c);
 

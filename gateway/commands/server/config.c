@@ -49,17 +49,23 @@ static void get_timeout(const struct session *s, struct buffer *to)
     buffer_format(to, "%u", s->engine->idle_timeout_s);
 }
 
-static const char *check_timeout(const struct session *s, struct bytes value)
+/* For a time that applies to the whole gateway. Anybody may repeat its present value. */
+static const char *check_seconds(const struct session *s, struct bytes value, uint32_t present)
 {
     int64_t seconds;
 
     if (!word_to_integer(value, &seconds) || seconds < 0 || seconds > INT32_MAX) {
         return "argument must be between 0 and 2147483647 inclusive";
     }
-    if (seconds != s->engine->idle_timeout_s && !session_is_administrator(s)) {
+    if (seconds != present && !session_is_administrator(s)) {
         return "it applies to all users, so it needs the right 'status' and access to all keys";
     }
     return NULL;
+}
+
+static const char *check_timeout(const struct session *s, struct bytes value)
+{
+    return check_seconds(s, value, s->engine->idle_timeout_s);
 }
 
 static bool set_timeout(struct call *c, struct bytes value)
@@ -68,6 +74,25 @@ static bool set_timeout(struct call *c, struct bytes value)
 
     (void)word_to_integer(value, &seconds);
     c->session->engine->idle_timeout_s = (uint32_t)seconds;
+    return true;
+}
+
+static void get_keepalive(const struct session *s, struct buffer *to)
+{
+    buffer_format(to, "%u", s->engine->tcp_keepalive_s);
+}
+
+static const char *check_keepalive(const struct session *s, struct bytes value)
+{
+    return check_seconds(s, value, s->engine->tcp_keepalive_s);
+}
+
+static bool set_keepalive(struct call *c, struct bytes value)
+{
+    int64_t seconds = 0;
+
+    (void)word_to_integer(value, &seconds);
+    c->session->engine->tcp_keepalive_s = (uint32_t)seconds;
     return true;
 }
 
@@ -82,6 +107,7 @@ static const struct setting settings[] = {
     {.name = "maxmemory-policy", .get = get_eviction},
     {.name = "notify-keyspace-events", .get = notify_get_setting, .set = notify_set_setting},
     {.name = "proto-max-bulk-len", .get = get_value_max},
+    {.name = "tcp-keepalive", .get = get_keepalive, .set = set_keepalive, .check = check_keepalive},
     {.name = "timeout", .get = get_timeout, .set = set_timeout, .check = check_timeout},
     {"appendonly", "no", .kind = FIXED},
     {"databases", "16", .kind = FIXED},
@@ -152,9 +178,35 @@ static struct bytes kept_value(const struct user *u, const struct setting *setti
     return word_of(value[0] != '\0' ? value : setting->initial);
 }
 
-static int64_t *number_of(struct user *u, const struct setting *setting)
+static int64_t *number_of(struct user_numbers *numbers, const struct setting *setting)
 {
-    return (int64_t *)(void *)((uint8_t *)&u->numbers + setting->offset);
+    return (int64_t *)(void *)((uint8_t *)numbers + setting->offset);
+}
+
+static bool is_of_slow_log(const struct setting *setting)
+{
+    return setting->offset == offsetof(struct user_numbers, slowlog_log_slower_than) ||
+           setting->offset == offsetof(struct user_numbers, slowlog_max_len);
+}
+
+/* An administrator configures the slow log of the gateway. Users that have chosen another value for
+ * their own view keep it. */
+static void set_number(struct session *s, const struct setting *setting, struct bytes value)
+{
+    int64_t *own = number_of(&s->user->numbers, setting);
+    int64_t *common = number_of(&s->engine->default_numbers, setting);
+    struct user *u;
+
+    (void)word_to_integer(value, own);
+    if (!is_of_slow_log(setting) || !session_is_administrator(s)) {
+        return;
+    }
+    LIST_FOREACH (u, &s->engine->users, link) {
+        if (*number_of(&u->numbers, setting) == *common) {
+            *number_of(&u->numbers, setting) = *own;
+        }
+    }
+    *common = *own;
 }
 
 static void get_value(const struct session *s, const struct setting *setting, struct buffer *to)
@@ -166,7 +218,7 @@ static void get_value(const struct session *s, const struct setting *setting, st
 
         buffer_format(to, "%u", *(const uint32_t *)number);
     } else if (setting->kind == NUMBER) {
-        buffer_format(to, "%lld", (long long)*number_of(s->user, setting));
+        buffer_format(to, "%lld", (long long)*number_of(&s->user->numbers, setting));
     } else {
         buffer_append(to, kept_value(s->user, setting));
     }
@@ -278,7 +330,7 @@ static void cmd_config_set(struct call *c)
             return;
         }
         if (setting->kind == NUMBER) {
-            (void)word_to_integer(c->argv[i + 1], number_of(u, setting));
+            set_number(c->session, setting, c->argv[i + 1]);
         } else if (setting->kind == IGNORED) {
             char *to = u->settings->values[setting - settings];
 
@@ -286,7 +338,6 @@ static void cmd_config_set(struct call *c)
             to[c->argv[i + 1].n] = '\0';
         }
     }
-    slowlog_configure(c->session->engine, u);
     tracking_configure(u);
     reply_ok(&c->reply);
 }

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 /* SLOWLOG and LATENCY: the slow commands of one user at this gateway. An entry has the command's
  * name and first key, and no value. Its time runs from arrival to reply. Each user has a log of its
- * own, so that no user displaces the entries of another. The right `status` shows them all. */
+ * own, so that no user displaces the entries of another. The right `status` shows them all.
+ * A user's own settings can add entries, but hide none from those who watch the gateway. */
 #include "gateway/commands/server/admin.h"
 #include "gateway/commands/server/stats.h"
 
-enum { ENTRIES_MAX = 128, SPIKES_MAX = 160, SLOW_US = 10000, ENTRIES_SHOWN = 10 };
+#include <sys/param.h>
+
+enum { ENTRIES_MAX = 128, SPIKES_MAX = 160, ENTRIES_SHOWN = 10 };
 /* A connection that is never quiet counts as a new pipeline after this time. */
 enum { PIPELINE_MS = 10000 };
 enum { ENTRIES_SHOWN_MAX = 1024 }; /* Merging the logs of many users takes time. */
@@ -17,13 +20,14 @@ struct slow_entry {
     uint64_t session_id, pipeline, made_ms;
     int64_t unix_s;
     uint64_t us;
+    bool is_slow_for_user; /* Otherwise it is slow only by the gateway's threshold. */
     size_t argc, key_n;
     uint8_t key[WORD_QUOTED_MAX];
     char peer[SESSION_PEER_MAX];
 };
 
 struct user_log {
-    int64_t slow_us, spike_ms, entries_max;
+    uint64_t first_shown_id; /* to this user, of any log, since its SLOWLOG RESET */
     uint64_t entries_made, entries_n;
     struct slow_entry entries[ENTRIES_MAX];
     uint64_t spikes_n, worst_ms;
@@ -33,18 +37,25 @@ struct user_log {
     } spikes[SPIKES_MAX]; /* at most one for each second */
 };
 
-void slowlog_configure(struct engine *e, struct user *u)
+/* Makes the log when it is first needed. NULL: out of memory. */
+static struct user_log *open_log(struct engine *e, struct user *u)
 {
     if (u->log == NULL && (u->log = memory_take(&e->memory, sizeof(*u->log))) != NULL) {
         memset(u->log, 0, sizeof(*u->log));
     }
-    if (u->log != NULL) {
-        const int64_t most = u->numbers.slowlog_max_len;
+    return u->log;
+}
 
-        u->log->slow_us = u->numbers.slowlog_log_slower_than;
-        u->log->spike_ms = u->numbers.latency_monitor_threshold;
-        u->log->entries_max = most < 0 ? 0 : most > ENTRIES_MAX ? ENTRIES_MAX : most;
-    }
+static uint64_t entries_max(const struct user_numbers *settings)
+{
+    return settings->slowlog_max_len < 0 ? 0
+                                         : MIN((uint64_t)settings->slowlog_max_len, ENTRIES_MAX);
+}
+
+static bool is_slow(const struct user_numbers *settings, uint64_t us)
+{
+    return settings->slowlog_log_slower_than >= 0 &&
+           us >= (uint64_t)settings->slowlog_log_slower_than;
 }
 
 /* The newest entry is number 0. */
@@ -58,7 +69,7 @@ static struct slow_entry *find_in_pipeline(struct user_log *log, const struct ca
 {
     const struct session *s = c->session;
 
-    for (uint64_t i = 0; i < log->entries_n; i++) {
+    for (uint64_t i = 0; i < log->entries_n && entry_at(log, i)->id >= log->first_shown_id; i++) {
         struct slow_entry *entry = entry_at(log, i);
 
         if (entry->session_id == s->id && entry->pipeline == s->pipelines_n &&
@@ -73,6 +84,8 @@ static struct slow_entry *new_entry(struct user_log *log, const struct call *c)
 {
     struct engine *e = c->session->engine;
     struct slow_entry *entry = &log->entries[log->entries_made++ % ENTRIES_MAX];
+    const uint64_t most =
+        MAX(entries_max(&c->session->user->numbers), entries_max(&e->default_numbers));
 
     *entry = (struct slow_entry){.command = c->command,
                                  .user = c->session->user,
@@ -82,8 +95,7 @@ static struct slow_entry *new_entry(struct user_log *log, const struct call *c)
                                  .made_ms = e->now_ms,
                                  .unix_s = e->unix_us / 1000000};
     memcpy(entry->peer, c->session->peer, sizeof(entry->peer));
-    log->entries_n = log->entries_n < (uint64_t)log->entries_max ? log->entries_n + 1
-                                                                 : (uint64_t)log->entries_max;
+    log->entries_n = MIN(log->entries_n + 1, most);
     return entry;
 }
 
@@ -100,6 +112,7 @@ static void add_entry(struct user_log *log, const struct call *c, uint64_t us)
         return;
     }
     entry->us = us;
+    entry->is_slow_for_user |= is_slow(&c->session->user->numbers, us);
     entry->argc = c->argc - command_is_subcommand(c->command);
     entry->key_n = key.n < WORD_QUOTED_MAX ? key.n : WORD_QUOTED_MAX;
     bytes_copy(entry->key, (struct bytes){key.p, entry->key_n});
@@ -119,19 +132,18 @@ static void add_spike(struct user_log *log, int64_t unix_s, uint64_t ms)
 
 void slowlog_note(const struct call *c, uint64_t us)
 {
+    struct engine *e = c->session->engine;
     struct user *u = c->session->user;
+    const int64_t spike_ms = u->numbers.latency_monitor_threshold;
 
     if ((c->command->flags & (COMMAND_BLOCKING | COMMAND_NO_AUTH)) != 0) {
         return; /* These are meant to wait. */
     }
-    if (u->log == NULL && us >= SLOW_US) {
-        slowlog_configure(c->session->engine, u);
-    }
-    if (u->log != NULL && u->log->slow_us >= 0 && us >= (uint64_t)u->log->slow_us) {
+    if ((is_slow(&u->numbers, us) || is_slow(&e->default_numbers, us)) && open_log(e, u) != NULL) {
         add_entry(u->log, c, us);
     }
-    if (u->log != NULL && u->log->spike_ms > 0 && us / 1000 >= (uint64_t)u->log->spike_ms) {
-        add_spike(u->log, c->session->engine->unix_us / 1000000, us / 1000);
+    if (spike_ms > 0 && us / 1000 >= (uint64_t)spike_ms && open_log(e, u) != NULL) {
+        add_spike(u->log, e->unix_us / 1000000, us / 1000);
     }
 }
 
@@ -164,10 +176,44 @@ static void reply_entry(struct call *c, const struct slow_entry *entry)
     reply_text(r, "");
 }
 
-/* The log of a user, if it has one and the caller may see it; otherwise NULL. */
-static struct user_log *visible_log(const struct call *c, const struct user *u)
+/* Walks the entries of one user that a caller sees, from the newest to the oldest. */
+struct view {
+    struct user_log *log;
+    bool is_own;
+    uint64_t first_id, next, left;
+};
+
+/* Without a caller all entries count. */
+static struct view open_view(const struct call *caller, const struct user *u)
 {
-    return u == c->session->user || session_may_see_status(c->session) ? u->log : NULL;
+    struct view v = {.log = u->log, .left = u->log == NULL ? 0 : ENTRIES_MAX};
+    const struct user *viewer;
+
+    if (caller == NULL || u->log == NULL) {
+        return v;
+    }
+    viewer = caller->session->user;
+    v.first_id = viewer->log == NULL ? 0 : viewer->log->first_shown_id;
+    v.is_own = u == viewer;
+    if (v.is_own) {
+        v.left = entries_max(&u->numbers);
+    } else if (!session_may_see_status(caller->session)) {
+        v.left = 0;
+    }
+    return v;
+}
+
+static const struct slow_entry *next_entry(struct view *v)
+{
+    while (v->left > 0 && v->next < v->log->entries_n) {
+        const struct slow_entry *entry = entry_at(v->log, v->next++);
+
+        if (entry->id >= v->first_id && (!v->is_own || entry->is_slow_for_user)) {
+            v->left--;
+            return entry;
+        }
+    }
+    return NULL;
 }
 
 static uint64_t count_entries(const struct call *c)
@@ -176,14 +222,14 @@ static uint64_t count_entries(const struct call *c)
     uint64_t n = 0;
 
     LIST_FOREACH (u, &c->session->engine->users, link) {
-        const struct user_log *log = visible_log(c, u);
-
-        n += log == NULL ? 0 : log->entries_n;
+        for (struct view v = open_view(c, u); next_entry(&v) != NULL;) {
+            n++;
+        }
     }
     return n;
 }
 
-/* The newest entry with a lower id than `below`, or NULL. Without a caller all logs count. */
+/* The newest entry with a lower id than `below` that the caller sees, or NULL. */
 static const struct slow_entry *find_before(const struct engine *e, const struct call *caller,
                                             uint64_t below)
 {
@@ -191,15 +237,14 @@ static const struct slow_entry *find_before(const struct engine *e, const struct
     const struct user *u;
 
     LIST_FOREACH (u, &e->users, link) {
-        struct user_log *log = caller == NULL ? u->log : visible_log(caller, u);
-        uint64_t i = 0;
+        struct view v = open_view(caller, u);
+        const struct slow_entry *entry = next_entry(&v);
 
-        while (log != NULL && i < log->entries_n && entry_at(log, i)->id >= below) {
-            i++;
+        while (entry != NULL && entry->id >= below) {
+            entry = next_entry(&v);
         }
-        if (log != NULL && i < log->entries_n &&
-            (newest == NULL || entry_at(log, i)->id > newest->id)) {
-            newest = entry_at(log, i);
+        if (entry != NULL && (newest == NULL || entry->id > newest->id)) {
+            newest = entry;
         }
     }
     return newest;
@@ -247,15 +292,21 @@ static void cmd_slowlog_len(struct call *c)
     reply_integer(&c->reply, (int64_t)count_entries(c));
 }
 
+/* Only an administrator erases entries. Other users hide them from themselves. */
 static void cmd_slowlog_reset(struct call *c)
 {
+    struct engine *e = c->session->engine;
+    struct user_log *own = open_log(e, c->session->user);
     const struct user *u;
 
-    LIST_FOREACH (u, &c->session->engine->users, link) {
-        struct user_log *log = visible_log(c, u);
-
-        if (log != NULL) {
-            log->entries_n = 0;
+    if (own == NULL) {
+        call_fail(c, AVO_NO_MEMORY);
+        return;
+    }
+    own->first_shown_id = e->slow_entries_n;
+    LIST_FOREACH (u, &e->users, link) {
+        if (u->log != NULL && session_is_administrator(c->session)) {
+            u->log->entries_n = 0;
         }
     }
     reply_ok(&c->reply);
@@ -337,7 +388,7 @@ static const struct command rows[] = {
     {"slowlog|len", 2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_ADMIN, cmd_slowlog_len, "",
      "Counts them."},
     {"slowlog|reset", 2, KEYS_NONE, COMMAND_IN_SCRIPT, CAT_ADMIN, cmd_slowlog_reset, "",
-     "Forgets them."},
+     "Hides them from this user. An administrator erases them for all."},
 };
 
 const struct family slowlog_family = {

@@ -57,7 +57,10 @@ class Pipelines(Case):
         for _ in range(300):
             reached = publisher("PUBLISH", "news", message)
             self.assertTrue(healthy.reply()[2] == message)
-        self.assertEqual(reached, 1)
+        self.assertEqual((reached, publisher.info("avocado_slow_subscribers_closed")), (1, len(stuck)))
+        for r in stuck:
+            named = f"addr=127.0.0.1:{r.socket.getsockname()[1]} name= user=default, which was"
+            self.eventually("the log names it", lambda: named in g.log.read_text())
         self.assertTrue(all(late.reply() == message for _ in range(100)))
         self.eventually("the memory is back", lambda: publisher.info("avocado_gateway_memory") < MIB)
 
