@@ -198,6 +198,9 @@ static int run(struct machine *m, struct init *o)
     struct explain why = {{0}};
     enum err err = check(o, &why);
 
+    if (m->is_foreground) {
+        log_queue_start_with_stdout();
+    }
     if (err == OK && joins(o)) {
         struct join j = {.cas = o->or_join,
                          .dir = o->dir,
@@ -281,9 +284,6 @@ int cmd_init(struct cli *c, int argc, char **argv)
 
     machine_cas_specs(o.for_cas, specs);
     if (cli_parse(c, &(struct cli_line){"init", specs, 0, 0}, argc, argv, &rest, &code)) {
-        if (m.is_foreground) {
-            log_queue_start_with_stdout();
-        }
         o.listen = machine_pod_listen(o.listen, o.address, listen);
         code = run(&m, &o);
     }

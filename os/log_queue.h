@@ -18,7 +18,7 @@ void log_queue_start(void);
 void log_queue_start_with_stdout(void);
 /* Writes a line of at most PIPE_BUF bytes to standard error. Signal handlers may call it. */
 void log_queue_write(const char *line, size_t n);
-/* Waits up to 2 s for the queue to empty. exit() does that, so call it before _exit() and exec(). */
+/* Waits up to 2 s for the queue to empty. exit() does that; call it before _exit() and exec(). */
 void log_queue_flush(void);
 /* Lines that were dropped since the program started. */
 uint64_t log_queue_dropped(void);

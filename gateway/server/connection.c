@@ -102,7 +102,7 @@ static void drop(struct connection *c, const char *why)
     lose(c);
 }
 
-/* Unlike other complaints, each of these is logged: only a user that has logged in can cause one. */
+/* Unlike other complaints, each of these is logged: nobody can cause one without a login. */
 static void drop_slow_subscriber(struct connection *c)
 {
     const struct session *s = &c->session;
@@ -110,7 +110,7 @@ static void drop_slow_subscriber(struct connection *c)
 
     node_log(
         "warning",
-        "closed the slow subscriber id=%llu addr=%s name=%.*s user=%s, which was %zu KiB behind: %s",
+        "closed slow subscriber id=%llu addr=%s name=%.*s user=%s, which was %zu KiB behind: %s",
         (unsigned long long)s->id, s->peer, WORD_QUOTE(name), s->user == NULL ? "" : s->user->name,
         (session_unsent(s) + s->held.length) >> 10, s->complaint);
     drop(c, NULL);

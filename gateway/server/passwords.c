@@ -54,9 +54,8 @@ static void give_up(const struct passwords *p, struct login *l)
     if (is_memory_short()) {
         login_lack_memory(l);
     } else if (directory_is_full(p->gateway)) {
-        login_give_up(
-            l,
-            "This gateway has reached its limit of 128 users that are logged in at once; use another gateway");
+        login_give_up(l, "This gateway has reached its limit of 128 users that are logged in "
+                         "at once; use another gateway");
     } else {
         login_give_up(l, "The gateway cannot serve this login now; try again, and see its log");
     }

@@ -4,8 +4,9 @@
 
 /*
  * Bursts of messages through the gateways of load.h, which have little memory, pause, and get only
- * a part of a core. The cluster is healthy. A run fails unless every subscriber that keeps up gets all
- * messages in order, no PUBLISH fails, and each gateway keeps its memory bound (PUB-14 to PUB-17).
+ * a part of a core. The cluster is healthy. A run fails unless every subscriber that keeps up gets
+ * all messages in order, no PUBLISH fails, and each gateway keeps its memory bound
+ * (PUB-14 to PUB-17).
  */
 
 #include "sim/gateway/proxy.h"
