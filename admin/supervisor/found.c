@@ -96,6 +96,16 @@ static enum err choose_ports(const struct found_wishes *w, const struct cluster 
     return OK;
 }
 
+/* An eviction may have left fewer members than replicas (MEM-36). */
+static uint32_t default_nodes(const struct cluster *previous)
+{
+    if (previous == NULL) {
+        return DEFAULT_NODES;
+    }
+    return previous->members_n > previous->replication_factor ? previous->members_n
+                                                              : previous->replication_factor;
+}
+
 /* Where every node holds every key one group is enough, and scans ask once. */
 static uint32_t default_groups(const struct cluster *c)
 {
@@ -147,8 +157,7 @@ RESULT found_describe(const struct found_wishes *w, const struct cluster *previo
     } else {
         (void)snprintf(c.name, sizeof(c.name), "avocado");
     }
-    c.members_n =
-        (uint32_t)or_else(w->nodes, previous == NULL ? DEFAULT_NODES : previous->members_n);
+    c.members_n = (uint32_t)or_else(w->nodes, default_nodes(previous));
     c.replication_factor =
         (uint32_t)or_else(w->factor, previous != NULL               ? previous->replication_factor
                                      : c.members_n < DEFAULT_FACTOR ? 1

@@ -32,7 +32,11 @@ static bool decide(const struct run *r, struct config_register *k, uint32_t plac
     struct explain why;
 
     if (r->plants != SIM_PLANT_EVICTS_ANYBODY) {
-        return register_evict(k, place, live_places(r, &k->current));
+        const uint32_t live = live_places(r, &k->current);
+
+        /* MEM-36: in a third of the runs, the keeper believes that tombstones pile up. */
+        return register_evict(k, place, live) ||
+               (r->seed % 3 == 0 && register_evict_unreplaced(k, place, live));
     }
     if (register_wish_remove(k, m.node, &why) != OK) {
         return false;

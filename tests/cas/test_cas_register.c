@@ -360,6 +360,38 @@ static void test_nobody_is_replaced_in_vain(void **state)
     expect_state(f, "whole", 0);
 }
 
+static void report_tombstones(struct fixture *f, int tombstones, int enclave_percent)
+{
+    world_ask(&f->w, &f->member[1], "POST", "/v1/report",
+              json_pack("{s:I,s:{s:i,s:i,s:i}}", "installed", (json_int_t)cas_epoch(f->w.cas),
+                        "store", "tombstones", tombstones, "enclave_used", enclave_percent,
+                        "enclave_limit", 100));
+}
+
+/* MEM-36 */
+static void test_tombstones_do_not_wait_for_a_dead_machine(void **state)
+{
+    struct fixture *f = *state;
+
+    pass(f, 2 * CAS_REPLACE_AFTER_S, "12", false);
+    report_tombstones(f, 100000, 50);
+    report_tombstones(f, 100, 90);
+    expect_state(f, "degraded", 0);
+    report_tombstones(f, 100000, 90);
+    pass(f, 8, "12", true);
+    expect_state(f, "degraded", 1);
+    assert_int_equal(json_array_size(json_object_get(f->w.answer, "nodes")), 2);
+    assert_non_null(strstr(text(f, "advice"), "only 2 of 3 nodes"));
+    pass(f, 2 * CAS_REPLACE_AFTER_S, "1", true);
+    report_tombstones(f, 100000, 90);
+    expect_state(f, "no_majority", 1);
+    world_restart(&f->w);
+    pass(f, 4, "12", true);
+    join(f, 3);
+    pass(f, 8, "123", true);
+    expect_state(f, "whole", 0);
+}
+
 /* ---- lost keys: CAS-70 ---- */
 
 /* Returns may_leave. */
@@ -433,6 +465,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_one_leaves_at_a_time, start, end),
         cmocka_unit_test_setup_teardown(test_silent_one_is_replaced, start, end),
         cmocka_unit_test_setup_teardown(test_nobody_is_replaced_in_vain, start, end),
+        cmocka_unit_test_setup_teardown(test_tombstones_do_not_wait_for_a_dead_machine, start, end),
         cmocka_unit_test_setup_teardown(test_a_damaged_member_is_replaced_first, start, end),
         cmocka_unit_test_setup_teardown(test_invites_end, start, end),
     };

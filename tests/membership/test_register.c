@@ -255,6 +255,38 @@ static void test_replace(void **state)
     assert_int_equal(register_health(&r), REGISTER_HEALTH_WHOLE);
 }
 
+/* MEM-37. Node 3 has a full disk, and never finishes a copy. */
+static void test_loss_while_a_full_node_is_replaced(void **state)
+{
+    struct config_register r = founded(3);
+    const struct register_wish fourth = {
+        .node = 4, .address = "127.0.0.1", .control_port = 9004, .data_port = 9104};
+    struct explain why = {0};
+
+    (void)state;
+    assert_int_equal(register_wish_replace(&r, 3, &fourth, &why), OK);
+    assert_true(register_advance(&r));
+    install(&r);
+    register_on_copied(&r, 4, r.current.epoch, 1);
+    assert_true(register_advance(&r));
+    install(&r);
+    assert_int_equal(voters_n(&r), 4);
+    register_on_lost(&r, 2);
+    register_on_copied(&r, 4, r.current.epoch, 1);
+    assert_false(register_advance(&r));
+    register_on_copied(&r, 1, r.current.epoch, 1);
+    while (register_advance(&r)) {
+        install(&r);
+        for (uint32_t i = 0; i < r.current.members_n; i++) {
+            if (r.current.members[i].node != 3) {
+                register_on_copied(&r, r.current.members[i].incarnation, r.current.epoch, 1);
+            }
+        }
+    }
+    assert_int_equal(register_health(&r), REGISTER_HEALTH_WHOLE);
+    assert_int_equal(r.current.members_n, 3);
+}
+
 static void test_round_trip(void **state)
 {
     uint8_t bytes[REGISTER_BYTES_MAX], again[REGISTER_BYTES_MAX];
@@ -300,6 +332,7 @@ int main(void)
         cmocka_unit_test(test_three_five_three),
         cmocka_unit_test(test_stands_by),
         cmocka_unit_test(test_replace),
+        cmocka_unit_test(test_loss_while_a_full_node_is_replaced),
         cmocka_unit_test(test_round_trip),
     };
 

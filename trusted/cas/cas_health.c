@@ -26,6 +26,32 @@ static bool is_overdue(struct cas *c, uint32_t place)
            c->clock.steady_s > silent_since_s(c, place) + c->fleet.replace_after_s;
 }
 
+static bool is_collection_needed(struct cas *c, uint32_t live)
+{
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);
+
+        if ((live >> i & 1) != 0 && claim != NULL && claim->needs_collection) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the consequence, for the log, or NULL if the member stays (MEM-19, MEM-36). */
+static const char *evict(struct cas *c, struct config_register *next, uint32_t place)
+{
+    const uint32_t live = cas_reach(c).live;
+
+    if (register_evict(next, place, live)) {
+        return "the others take over";
+    }
+    if (is_collection_needed(c, live) && register_evict_unreplaced(next, place, live)) {
+        return "the others go on without it, to free the space of deleted keys";
+    }
+    return NULL;
+}
+
 bool cas_heal(struct cas_turn *t)
 {
     struct cas *c = t->c;
@@ -34,6 +60,7 @@ bool cas_heal(struct cas_turn *t)
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         uint32_t node = c->cluster.members[i].node;
         const struct register_wish *wish = register_wish_find(&c->reg, node);
+        const char *consequence;
         struct cas_change next;
         struct cas_batch b;
 
@@ -41,7 +68,8 @@ bool cas_heal(struct cas_turn *t)
             continue;
         }
         next = cas_change_start(c);
-        if (!register_evict(&next.reg, i, cas_reach(c).live)) {
+        consequence = evict(c, &next.reg, i);
+        if (consequence == NULL) {
             continue;
         }
         if (cas_fleet_find(&next.fleet, node) == NULL) {
@@ -49,9 +77,8 @@ bool cas_heal(struct cas_turn *t)
             (void)cas_change_set_machine(
                 &next, &(struct cas_machine){.place = *wish, .enrolled_s = c->clock.time_s});
         }
-        (void)snprintf(t->to->log, sizeof(t->to->log),
-                       "node %u was silent for more than %u s: the others take over", node,
-                       c->fleet.replace_after_s);
+        (void)snprintf(t->to->log, sizeof(t->to->log), "node %u was silent for more than %u s: %s",
+                       node, c->fleet.replace_after_s, consequence);
         cas_batch_start(c, &b);
         cas_batch_audit(&b, t->r->now_s, "evict", "register", "%s", t->to->log);
         return cas_change_commit(t, &next, &b);
@@ -165,6 +192,9 @@ static void advise_on_cause(struct cas *c, const struct reach *r, enum condition
                 meanwhile);
     } else if (silent == 0 && cas_troubles_progress(c, r, &progress)) {
         explain(to, "%s: %s; leave the running nodes alone", progress.text, meanwhile);
+    } else if (silent == 0 && c->reg.wishes_n < c->reg.replication_factor) {
+        explain(to, "only %u of %u nodes are left: %s; start the absent machine, or add a new one",
+                c->reg.wishes_n, c->reg.replication_factor, meanwhile);
     } else {
         explain(to, "%s", condition_advice(state));
     }

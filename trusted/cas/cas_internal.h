@@ -38,6 +38,7 @@ struct cas_claim {
     uint32_t misses;               /* places in epoch `installed` that it cannot reach */
     struct levels levels;          /* that its program knows, as it reported them */
     bool reports_keys, is_held_up; /* CAS-70; releases before 0.3 report neither */
+    bool needs_collection;         /* MEM-36 */
     uint64_t keys_lost, copied_keys;
     uint64_t acl_version; /* of the access list that it enforces */
     struct acl_gateways gateways;

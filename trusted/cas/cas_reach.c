@@ -31,6 +31,27 @@ struct reach cas_reach(struct cas *c)
     return r;
 }
 
+static bool is_nearly_full(const json_t *store, const char *used, const char *limit)
+{
+    return field_unsigned(store, limit) != 0 &&
+           field_unsigned(store, used) >= field_unsigned(store, limit) / 5 * 4;
+}
+
+/* MEM-36: tombstones pile up (COL-4) at a member that is short of memory or disk space. */
+static bool needs_collection(const json_t *report)
+{
+    enum { BACKLOG_MIN = 1024, BACKLOG_SHARE = 16 };
+    const json_t *store = json_object_get(report, "store");
+
+    if (field_unsigned(store, "tombstones") <=
+        BACKLOG_MIN + field_unsigned(store, "keys") / BACKLOG_SHARE) {
+        return false;
+    }
+    return is_nearly_full(store, "host_used", "host_limit") ||
+           is_nearly_full(store, "enclave_used", "enclave_limit") ||
+           field_is(report, "disk_state", "nearly_full") || field_is(report, "disk_state", "full");
+}
+
 void cas_hear_keys(struct cas_claim *claim, const json_t *report)
 {
     const json_t *store = json_object_get(report, "store");
@@ -38,6 +59,7 @@ void cas_hear_keys(struct cas_claim *claim, const json_t *report)
     claim->reports_keys = json_is_integer(json_object_get(store, "keys_lost"));
     claim->keys_lost = field_unsigned(store, "keys_lost");
     claim->copied_keys = field_unsigned(store, "copied_keys");
+    claim->needs_collection = needs_collection(report);
     claim->is_held_up =
         healing_is_held_up(field_unsigned(store, "keys"), field_unsigned(store, "tombstones"),
                            field_unsigned(store, "host_used"), field_unsigned(store, "host_limit"));

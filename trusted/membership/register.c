@@ -472,6 +472,36 @@ RESULT register_wish_move(struct config_register *r, const struct register_wish 
     return OK;
 }
 
+static bool may_go_on_with(const struct config_register *r, uint32_t others)
+{
+    const struct cluster *c = &r->current;
+
+    for (uint32_t g = 0; g < c->groups_n; g++) {
+        if (register_count(c->groups[g].voters & others) < register_majority(c->groups[g].voters)) {
+            return false;
+        }
+    }
+    return r->phase == REGISTER_ACTIVE;
+}
+
+bool register_evict_unreplaced(struct config_register *r, uint32_t place, uint32_t live)
+{
+    const struct cluster *c = &r->current;
+    const uint32_t others = live & ~r->lost & ~register_bit(place);
+    const uint32_t wish = register_wish_of(r, c->members[place].node);
+
+    if (c->level < LEVEL_0_6 || c->returning.heirs != 0 || wish == REGISTER_NOWHERE ||
+        register_count(others & register_wanted(r, c)) <= r->replication_factor / 2 ||
+        !may_go_on_with(r, others)) {
+        return false;
+    }
+    remove_wish(r, wish);
+    register_plan(r);
+    r->version++;
+    register_on_lost(r, c->members[place].incarnation);
+    return true;
+}
+
 bool register_evict(struct config_register *r, uint32_t place, uint32_t live)
 {
     const struct cluster *c = &r->current;
@@ -479,13 +509,8 @@ bool register_evict(struct config_register *r, uint32_t place, uint32_t live)
     uint32_t heirs = others & register_wanted(r, c);
     struct explain why;
 
-    if (r->phase != REGISTER_ACTIVE) {
+    if (!may_go_on_with(r, others)) {
         return false;
-    }
-    for (uint32_t g = 0; g < c->groups_n; g++) {
-        if (register_count(c->groups[g].voters & others) < register_majority(c->groups[g].voters)) {
-            return false;
-        }
     }
     if (c->groups_n > 1 ? register_count(heirs) < r->replication_factor
                         : (c->groups[0].voters & register_bit(place)) != 0 &&

@@ -179,6 +179,8 @@ bool register_can_spare_learner(const struct config_register *r, uint32_t place,
  * more. `live`: the places that are heard. False, and nothing changes, unless every group has a
  * live majority and live nodes can take over all that the member votes on. */
 bool register_evict(struct config_register *r, uint32_t place, uint32_t live);
+/* MEM-36: the same although nobody can take over, so its groups are left with fewer voters. */
+bool register_evict_unreplaced(struct config_register *r, uint32_t place, uint32_t live);
 
 /* MEM-14: whether every group keeps a majority of its voters when these incarnations end, besides
  * those that are lost already. Never with two living members among them: votes may move to both

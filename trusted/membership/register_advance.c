@@ -22,6 +22,16 @@ static bool may_take_vote(const struct config_register *r, uint32_t group)
     return r->groups[group].settled && register_count(r->current.groups[group].voters) > 1;
 }
 
+/* MEM-37: settling needs every voter that is left, and one of them may lack the space to copy. It
+ * suffices that those who have copied are a majority without the lost one. */
+static bool is_settled_without(const struct config_register *r, uint32_t group, uint32_t lost)
+{
+    const struct cluster_group *now = &r->current.groups[group];
+    const uint32_t rest = now->voters & ~lost;
+
+    return now->settle && register_count(rest & r->groups[group].copied) >= register_majority(rest);
+}
+
 static uint32_t lowest(uint32_t set)
 {
     return set & (0 - set);
@@ -73,7 +83,7 @@ static bool move_vote(struct config_register *r, const struct placement_zones *z
     uint32_t ready =
         lowest(r->groups[group].copied & (harmless != 0 || makes_way ? harmless : coming));
 
-    if (lost != 0 && may_take_vote(r, group)) {
+    if (lost != 0 && (may_take_vote(r, group) || is_settled_without(r, group, lost))) {
         next->voters &= ~lost;
         return true;
     }
