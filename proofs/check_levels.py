@@ -52,7 +52,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "long_steps.pml": ["NO_VALIDATION", "READS_MORE", "WRITES", "WITNESS"],
              "fields.pml": ["ONLY_HIDES", "TRUSTS_PURGE", "PURGES_BLIND", "WITNESS"],
              "patches.pml": ["ANY_BASE", "NO_RESEND", "ANY_VERSION", "WITNESS"],
-             "unseal.pml": ["FINAL_UNSEALS", "LEADER_GOES_FIRST", "ONE_FINAL_SUFFICES", "FINISHES_AFTER_UNSEAL", "WITNESS"],
+             "unseal.pml": ["IGNORES_PROMISE", "IGNORES_ACCEPTED", "UNSEALS_ALONE", "OUTCOME_UNCOPIED", "WITNESS"],
              "versions.pml": ["SEEN_LATE", "ONE_IS_NEW", "WITNESS"],
              "watch.pml": ["NO_FIRST_NOTICE", "TRUSTS_ONE", "NO_PROBE", "PROBES_ANYWHERE", "NO_RESCAN", "NO_SYNC", "WITNESS"],
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]

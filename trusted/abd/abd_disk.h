@@ -37,7 +37,7 @@ uint64_t abd_disk_time_left(struct abd *a, struct bytes key, struct tag lease);
 
 /* Changes whenever abd_gc_export would say something else. It has no padding. */
 struct abd_gc_summary {
-    uint64_t floor;
+    uint64_t floor, ballot;
     uint32_t gc, stamp, listed_n, is_sealed;
 };
 struct abd_gc_summary abd_disk_gc_summary(const struct abd *a);

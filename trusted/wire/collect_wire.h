@@ -12,9 +12,14 @@
  *                LIST, RELIST: (state), of each key that was asked about, in that order
  *                else none
  *
+ * PREPARE and the ACCEPTs (COL-14) carry a ballot as `round`, and the stamp of the list as `gc`.
+ * Their answers have a vote before `n`: ballot u64 | finishes u8.
+ *
  * An item is one of batch_wire.h. COPY_GC is answered by a PAGE that holds
  *
  *   gc u32 | stamp u32 | floor u64 | n u16 | items (tag, key)        (COL-9)
+ *
+ * If a majority can decide on its list (COL-15), 0xffff and the member's vote stand before `n`.
  */
 
 #include "trusted/wire/batch_wire.h"
@@ -34,8 +39,9 @@ enum collect_step {
     COLLECT_FINISH,    /* what is older than `gc` is refused; the list is empty */
     COLLECT_CANCEL,    /* back to before LIST, unless it is sealed */
     /* From level 5 on, by a sealed member whose round does not end (COL-14). */
-    COLLECT_UNSEAL,  /* The leader will never send FINISH. */
-    COLLECT_INQUIRE, /* Another member asks what has become of the round. */
+    COLLECT_PREPARE,
+    COLLECT_ACCEPT_FINISH,
+    COLLECT_ACCEPT_BACK,
     COLLECT_STEPS_END,
 };
 
@@ -46,12 +52,21 @@ static inline bool collect_step_lists(enum collect_step step)
 
 static inline bool collect_step_resolves(enum collect_step step)
 {
-    return step == COLLECT_UNSEAL || step == COLLECT_INQUIRE;
+    return step == COLLECT_PREPARE || step == COLLECT_ACCEPT_FINISH || step == COLLECT_ACCEPT_BACK;
 }
 
-/* Further answers to those two steps. OK says that the member's seal is final. */
+/* Further answers to those steps. With BUSY, the vote has the greater ballot that was promised. */
 static const enum err COLLECT_WENT_BACK = ERR_MISMATCH;
 static const enum err COLLECT_FINISHED = ERR_CLOSED;
+
+/* The outcome of a round that a member has accepted. A ballot of 0 means none. */
+struct collect_vote {
+    uint64_t ballot;
+    bool finishes;
+};
+
+static const uint64_t COLLECT_BALLOT_SEAL = 1;             /* The leader's, below all others. */
+static const uint64_t COLLECT_BALLOT_DECIDED = UINT64_MAX; /* The member is about to go back. */
 
 /* What a member holds of a listed key. */
 enum collect_state {
@@ -74,12 +89,16 @@ struct collect_ask {
 struct collect_answer {
     enum err status;
     uint32_t gc;
+    bool has_vote;
+    struct collect_vote vote;
     struct batch_list list;
 };
 
 struct collect_copy {
     uint32_t gc, stamp;
     uint64_t floor;
+    bool has_vote;
+    struct collect_vote vote;
     struct batch_list list;
 };
 
@@ -87,6 +106,8 @@ enum {
     COLLECT_ASK_HEAD = 1 + 8 + 4 + 2,
     COLLECT_ANSWER_HEAD = 1 + 4 + 2,
     COLLECT_COPY_HEAD = 4 + 4 + 8 + 2,
+    COLLECT_VOTE_LEN = 8 + 1,
+    COLLECT_COPY_VOTE_LEN = 2 + COLLECT_VOTE_LEN,
 };
 
 /* The bytes before the items, of which n follow (batch_item_put). */

@@ -22,8 +22,9 @@ bool abd_disk_has_timers(const struct abd *a)
 
 struct abd_gc_summary abd_disk_gc_summary(const struct abd *a)
 {
-    return (struct abd_gc_summary){a->gc.floor, a->gc.gc, a->flight.stamp, a->gc.listed_n,
-                                   a->gc.sealed};
+    return (struct abd_gc_summary){a->gc.floor,    a->gc.outcome.accepted.ballot,
+                                   a->gc.gc,       a->flight.stamp,
+                                   a->gc.listed_n, a->gc.sealed};
 }
 
 static RESULT replay_accepted(struct abd *a, const struct copy_entry *e)

@@ -165,7 +165,7 @@ static uint32_t next_stamp(const struct abd *a, uint32_t stamp)
     if (stamp == 0) {
         return a->limits.first_stamp;
     }
-    return stamp == UINT32_MAX ? 1 : stamp + 1; /* COL-12 */
+    return abd_gc_stamp_after(stamp);
 }
 
 static void start_round(struct abd *a, struct abd_batch *b, struct abd_out *out)
@@ -395,8 +395,9 @@ static void next_step(struct abd *a, struct abd_batch *b, struct abd_out *out)
         finished(a, b, out);
         return;
     case COLLECT_CANCEL:
-    case COLLECT_UNSEAL:
-    case COLLECT_INQUIRE:
+    case COLLECT_PREPARE:
+    case COLLECT_ACCEPT_FINISH:
+    case COLLECT_ACCEPT_BACK:
     case COLLECT_STEPS_END:
     default:
         CHECK(false);
@@ -462,7 +463,7 @@ void abd_collect_failed(struct abd *a, struct abd_batch *b, struct abd_out *out)
     bool listed = in_round && (c->step != COLLECT_DRAIN || c->second);
 
     a->counters.collect_failed++;
-    next_round_at(a, a->config.collect_ns);
+    next_round_at(a, abd_gc_is_undecided(a) ? POLL_NS : a->config.collect_ns);
     c->keys = c->keys > 4 ? c->keys / 4 : 1;
     c->resolve = c->resolve || listed;
     if (listed && !is_sealing(c) && !c->forgotten) {

@@ -90,8 +90,7 @@ static void clear_list(struct abd *a)
     a->gc.listed_round = 0;
     a->gc.sealed = false;
     a->gc.is_awaited = false;
-    a->gc.seal = SEAL_INHERITED;
-    a->gc.final_ns = 0;
+    a->gc.outcome = (struct abd_outcome){0};
     a->counters.listed = 0;
 }
 
@@ -137,20 +136,42 @@ static RESULT set_list(struct abd *a, struct batch_list list)
 
 /* ---- the steps of a round ---- */
 
-static enum err drain(struct abd *a, const struct collect_ask *m)
+/* No round will end the list any more, so its timer must not wait for the next one. */
+static void hurry_resolution(struct abd *a)
+{
+    if (a->gc.listed_n != 0 && a->gc.outcome.attempts == 0) {
+        a->gc.collect.at_ns = lesser(a->gc.collect.at_ns, a->now_ns);
+    }
+}
+
+static enum err drain(struct abd *a, const struct collect_ask *m, struct abd_out *out)
 {
     struct abd_gc_state *g = &a->gc;
+    const bool has_older_list = g->outcome.has_instance && g->listed_round != m->round;
 
     if (m->round == g->left_round && !abd_has_plant(a, ABD_PLANT_REJOIN_ROUND)) {
         return ERR_EPOCH; /* COL-8: its second barrier must not let us in again */
     }
     if (stamp_is_before(a->flight.stamp, m->gc)) {
+        if (has_older_list) {
+            abd_gc_restore(a, out);
+        }
         g->round = m->round;
         raise_stamp(a, m->gc);
     } else if (m->gc != a->flight.stamp || m->round != g->round) {
         return ERR_EPOCH;
     }
-    return a->flight.old_n == 0 || abd_has_plant(a, ABD_PLANT_NO_BARRIER) ? OK : ERR_BUSY;
+    if (has_older_list && abd_gc_is_undecided(a)) {
+        hurry_resolution(a);
+        return ERR_BUSY; /* COL-15 */
+    }
+    if (a->flight.old_n != 0 && !abd_has_plant(a, ABD_PLANT_NO_BARRIER)) {
+        return ERR_BUSY;
+    }
+    if (g->outcome.has_instance && !has_older_list && m->gc != g->gc) {
+        g->sealed = true; /* COL-14: with this answer the leader may propose to finish. */
+    }
+    return OK;
 }
 
 static enum collect_state state_of(struct abd *a, struct bytes key, struct tag tag)
@@ -196,7 +217,7 @@ static enum err list(struct abd *a, const struct collect_ask *m)
     if ((uint8_t)(a->up | a->self_bit) != a->all) {
         return ERR_BUSY; /* COL-8: or nobody might be left to end it */
     }
-    if (!is_within(a, m->list)) {
+    if (!is_within(a, m->list) || abd_gc_is_undecided(a)) {
         return ERR_EPOCH;
     }
     while (batch_list_next(&items, &i)) {
@@ -215,6 +236,8 @@ static enum err list(struct abd *a, const struct collect_ask *m)
     a->gc.listed_round = m->round;
     a->gc.overdue_ns = a->now_ns + list_timeout_ns(a);
     a->gc.sealed = m->step == COLLECT_RELIST;
+    a->gc.outcome.has_instance = m->step == COLLECT_LIST && a->config.level >= LEVEL_0_6 &&
+                                 !abd_has_plant(a, ABD_PLANT_SEAL_WAITS_FOR_ALL);
     return OK;
 }
 
@@ -256,6 +279,22 @@ static enum err finish(struct abd *a, const struct collect_ask *m)
     return OK;
 }
 
+void abd_gc_leave_round(struct abd *a)
+{
+    struct abd_gc_state *g = &a->gc;
+
+    g->left_round = g->round != 0 ? g->round : g->left_round; /* 0: it wanted memory before */
+    g->round = 0; /* a SEAL that is still on its way finds nobody */
+}
+
+/* The list stays until its tombstones are stored again, but its outcome is certain. */
+static void begin_going_back(struct abd *a)
+{
+    a->gc.sealed = false;
+    a->gc.outcome.accepted = (struct collect_vote){.ballot = COLLECT_BALLOT_DECIDED};
+    abd_gc_leave_round(a);
+}
+
 /* COL-8: the tombstones stand here again, and nothing is listed: this member's part of the round
  * has never been. Without memory it stays as it is. */
 void abd_gc_restore(struct abd *a, struct abd_out *out)
@@ -265,8 +304,7 @@ void abd_gc_restore(struct abd *a, struct abd_out *out)
     if (g->listed_n == 0 || g->sealed) {
         return;
     }
-    g->left_round = g->round != 0 ? g->round : g->left_round; /* 0: it wanted memory before */
-    g->round = 0; /* a SEAL that is still on its way finds nobody */
+    begin_going_back(a);
     for (uint16_t i = 0; i < g->listed_n; i++) {
         /* A commit that holds the key may abort, so the tombstone is needed all the same. */
         struct store_write w = {.tag = g->listed[i].tag,
@@ -286,94 +324,38 @@ void abd_gc_restore(struct abd *a, struct abd_out *out)
     clear_list(a);
 }
 
-/* ---- a round that does not end (COL-13, COL-14) ---- */
-
-static void seal(struct abd *a)
+/* COL-14: SEAL is the leader's proposal to finish, under the lowest ballot. */
+static enum err seal(struct abd *a)
 {
-    if (!a->gc.sealed && a->config.level >= LEVEL_0_6) {
-        a->gc.seal = SEAL_REVOCABLE;
+    if (abd_gc_is_undecided(a)) {
+        if (a->gc.outcome.promised != 0) {
+            return ERR_EPOCH;
+        }
+        a->gc.outcome.accepted = (struct collect_vote){COLLECT_BALLOT_SEAL, true};
     }
     a->gc.sealed = true;
+    return OK;
 }
 
-bool abd_gc_is_undecided(const struct abd *a, uint64_t round)
+static void finish_by_majority(struct abd *a)
 {
-    const struct abd_gc_state *g = &a->gc;
-
-    return g->listed_n != 0 && g->seal != SEAL_INHERITED && round != 0 && g->round == round &&
-           g->listed_round == round;
-}
-
-uint64_t abd_gc_gives_up_at(const struct abd *a)
-{
-    const struct abd_gc_state *g = &a->gc;
-
-    if (g->listed_n == 0 || (g->sealed && !abd_gc_is_undecided(a, g->round))) {
-        return ABD_NEVER;
+    raise_gc(a, abd_gc_stamp_after(a->gc.gc));
+    if (stamp_is_before(a->flight.stamp, a->gc.gc)) {
+        raise_stamp(a, a->gc.gc);
     }
-    /* The next configuration would inherit the list, so this does not wait for a write. */
-    if (g->sealed && !abd_all_are_up(a)) {
-        return a->now_ns;
-    }
-    return g->is_awaited ? g->overdue_ns : ABD_NEVER;
+    clear_list(a);
 }
 
 void abd_gc_decide(struct abd *a, enum err outcome, struct abd_out *out)
 {
-    CHECK(a->gc.sealed && abd_gc_is_undecided(a, a->gc.round));
+    CHECK(abd_gc_is_undecided(a));
     CHECK(outcome == COLLECT_FINISHED || outcome == COLLECT_WENT_BACK);
     if (outcome == COLLECT_FINISHED) {
-        raise_gc(a, a->flight.stamp);
-        clear_list(a);
-        return;
-    }
-    a->gc.sealed = false;
-    a->gc.seal = SEAL_INHERITED;
-    abd_gc_restore(a, out);
-}
-
-/* A leader that is alive gets the time to call the round off, which takes only one other member. */
-static void note_inquiry(struct abd *a)
-{
-    struct abd_gc_state *g = &a->gc;
-
-    if (abd_gc_leader(a) == a->self_bit) {
-        g->overdue_ns = a->now_ns;
-        abd_gc_note_waiter(a);
-        return;
-    }
-    if (g->final_ns == 0) {
-        g->final_ns = a->now_ns + list_timeout_ns(a);
-    }
-    if (a->now_ns >= g->final_ns || (a->up & abd_gc_leader(a)) == 0) {
-        g->seal = SEAL_FINAL;
-    }
-}
-
-/* Answers UNSEAL and INQUIRE. */
-static enum err tell_outcome(struct abd *a, const struct collect_ask *m, struct abd_out *out)
-{
-    struct abd_gc_state *g = &a->gc;
-
-    if (m->round == g->round && m->gc == g->gc) {
-        return COLLECT_FINISHED;
-    }
-    if (m->round == g->round && !g->sealed) {
+        finish_by_majority(a);
+    } else {
+        a->gc.sealed = false;
         abd_gc_restore(a, out);
-    } else if (abd_gc_is_undecided(a, m->round) && g->seal == SEAL_REVOCABLE) {
-        if (m->step == COLLECT_UNSEAL) {
-            abd_gc_decide(a, COLLECT_WENT_BACK, out);
-        } else {
-            note_inquiry(a);
-        }
     }
-    if (m->round == g->left_round) {
-        return COLLECT_WENT_BACK;
-    }
-    if (!abd_gc_is_undecided(a, m->round)) {
-        return ERR_EPOCH;
-    }
-    return g->seal == SEAL_FINAL ? OK : ERR_BUSY;
 }
 
 /* ---- any step ---- */
@@ -384,10 +366,10 @@ enum err abd_gc_step(struct abd *a, const struct collect_ask *m, struct abd_out 
     bool drained = a->flight.old_n == 0 || abd_has_plant(a, ABD_PLANT_NO_BARRIER);
 
     if (m->step == COLLECT_DRAIN) {
-        return drain(a, m);
+        return drain(a, m, out);
     }
     if (collect_step_resolves(m->step)) {
-        return tell_outcome(a, m, out);
+        return abd_resolve_step(a, m, out);
     }
     if (m->step == COLLECT_CANCEL && m->round == g->round) {
         abd_gc_restore(a, out);
@@ -405,15 +387,13 @@ enum err abd_gc_step(struct abd *a, const struct collect_ask *m, struct abd_out 
     case COLLECT_DROP:
         return g->gc == m->gc ? drop(a, m->list) : ERR_EPOCH;
     case COLLECT_SEAL:
-        if (drained) {
-            seal(a);
-        }
-        return drained ? OK : ERR_BUSY;
+        return drained ? seal(a) : ERR_BUSY;
     case COLLECT_FINISH:
         return drained ? finish(a, m) : ERR_BUSY;
     case COLLECT_CANCEL:
-    case COLLECT_UNSEAL:
-    case COLLECT_INQUIRE:
+    case COLLECT_PREPARE:
+    case COLLECT_ACCEPT_FINISH:
+    case COLLECT_ACCEPT_BACK:
     case COLLECT_DRAIN:
     case COLLECT_STEPS_END:
     default:
@@ -427,6 +407,7 @@ void abd_gc_reconfigure(struct abd *a, struct abd_out *out)
     abd_dropped_note_all(a);
     a->gc.round = a->gc.left_round = 0;
     a->gc.listed_round = 0; /* COL-8: who asks next is told of the list */
+    hurry_resolution(a);
 }
 
 void abd_gc_fini(struct abd *a)
@@ -468,7 +449,14 @@ RESULT abd_gc_answer(struct abd *a, const struct collect_ask *m, struct abd_out 
     struct batch_item i;
     uint16_t n = 0;
 
-    if (answer.status == OK && from_before) {
+    if (collect_step_resolves(m->step)) {
+        answer.has_vote = true;
+        answer.vote = a->gc.outcome.accepted;
+        if (answer.status == ERR_BUSY) {
+            answer.vote = (struct collect_vote){.ballot = a->gc.outcome.promised};
+        }
+        w.to.n += COLLECT_VOTE_LEN;
+    } else if (answer.status == OK && from_before) {
         n = a->gc.listed_n;
         w.to.n += listed_len(a);
     } else if (answer.status == OK && collect_step_lists(m->step)) {
@@ -522,27 +510,87 @@ void abd_copy_ended(struct abd *a, uint32_t stamp)
 
 size_t abd_gc_export_len(const struct abd *a)
 {
-    return COLLECT_COPY_HEAD + listed_len(a);
+    const bool has_vote = a->gc.outcome.has_instance && a->gc.listed_n != 0;
+
+    return COLLECT_COPY_HEAD + (has_vote ? COLLECT_COPY_VOTE_LEN : 0U) + listed_len(a);
 }
 
 void abd_gc_export(const struct abd *a, struct writer *w)
 {
-    const struct collect_copy m = {.gc = a->gc.gc, .stamp = a->flight.stamp, .floor = a->gc.floor};
+    struct collect_copy m = {.gc = a->gc.gc,
+                             .stamp = a->flight.stamp,
+                             .floor = a->gc.floor,
+                             .has_vote = a->gc.outcome.has_instance};
 
+    if (!abd_has_plant(a, ABD_PLANT_OUTCOME_UNCOPIED)) {
+        m.vote = a->gc.outcome.accepted;
+    }
     collect_copy_put_head(w, &m, a->gc.listed_n);
     put_listed(a, w);
 }
 
-/* What is listed here and what is listed there: an import adds to an empty list or finds the same
- * one, for a round lists nothing new before what is left of an older one is gone (COL-8). */
+/* An import cannot free memory for the tombstones, so it leaves them to the timer. */
+static void go_back_soon(struct abd *a)
+{
+    begin_going_back(a);
+    a->gc.overdue_ns = a->gc.collect.at_ns = a->now_ns;
+    a->gc.is_awaited = true;
+}
+
+/* COL-15: takes a list that has an instance of Paxos, and what the other member has accepted. */
+static RESULT import_instance(struct abd *a, const struct collect_copy *m)
+{
+    struct abd_gc_state *g = &a->gc;
+    struct abd_outcome *o = &g->outcome;
+    const bool has_gone_back = m->gc == g->gc && g->listed_n == 0;
+
+    /* A member that knows the outcome only from a copy may still lack the tombstones. */
+    if (m->gc != g->gc || has_gone_back) {
+        TRY(set_list(a, m->list));
+        g->sealed = o->has_instance = true;
+        g->listed_round = a->flight.stamp == m->gc ? g->round : 0;
+        g->overdue_ns = a->now_ns + list_timeout_ns(a);
+    }
+    if (has_gone_back || m->vote.ballot == COLLECT_BALLOT_DECIDED) {
+        go_back_soon(a);
+    } else if (m->vote.ballot > o->accepted.ballot) {
+        o->accepted = m->vote;
+        if (m->vote.ballot != COLLECT_BALLOT_SEAL) {
+            raise_to(&o->promised, m->vote.ballot);
+        }
+    }
+    return OK;
+}
+
+/* An import adds to an empty list or finds the same one, for a round lists nothing new before what
+ * is left of an older one is gone (COL-8). */
+static RESULT import_list(struct abd *a, const struct collect_copy *m)
+{
+    if (m->has_vote) {
+        return import_instance(a, m);
+    }
+    if (abd_gc_is_undecided(a)) { /* COL-15: the other member knows the outcome. */
+        if (m->gc == a->gc.gc) {
+            go_back_soon(a);
+            return OK;
+        }
+        finish_by_majority(a);
+    }
+    if (m->list.n != 0 && is_within(a, m->list)) {
+        TRY(set_list(a, m->list));
+        a->gc.sealed = true; /* perhaps it is there */
+    }
+    return OK;
+}
+
 RESULT abd_gc_import(struct abd *a, struct bytes page)
 {
     struct collect_copy m;
 
     TRY(collect_copy_decode(page, &m));
-    if (!stamp_is_before(m.gc, a->gc.gc) && m.list.n != 0 && is_within(a, m.list)) {
-        TRY(set_list(a, m.list));
-        a->gc.sealed = true; /* perhaps it is there */
+    if (!stamp_is_before(m.gc, a->gc.gc)) {
+        TRY(import_list(a, &m));
+        hurry_resolution(a);
     }
     if (stamp_is_before(a->flight.stamp, m.stamp)) {
         a->gc.round = 0;

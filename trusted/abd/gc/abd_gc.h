@@ -26,12 +26,20 @@ static inline uint8_t abd_gc_leader(const struct abd *a)
 {
     return (uint8_t)(a->quorum.voters & (~(unsigned)a->quorum.voters + 1));
 }
-/* COL-13: when this member stops waiting for the end of its round, or ABD_NEVER. */
-uint64_t abd_gc_gives_up_at(const struct abd *a);
-/* COL-14: whether it is sealed in this round, and may learn the outcome from other members. */
-bool abd_gc_is_undecided(const struct abd *a, uint64_t round);
-/* Ends such a round here, with the outcome COLLECT_FINISHED or COLLECT_WENT_BACK. */
+/* COL-14: whether this member has a sealed list on which a majority can decide. */
+static inline bool abd_gc_is_undecided(const struct abd *a)
+{
+    return a->gc.listed_n != 0 && a->gc.sealed && a->gc.outcome.has_instance;
+}
+/* Ends that list here, with the outcome COLLECT_FINISHED or COLLECT_WENT_BACK. */
 void abd_gc_decide(struct abd *a, enum err outcome, struct abd_out *out);
+/* COL-8: this member refuses all further steps of the present round. */
+void abd_gc_leave_round(struct abd *a);
+/* COL-12: the stamp that follows one other than 0. */
+static inline uint32_t abd_gc_stamp_after(uint32_t stamp)
+{
+    return stamp == UINT32_MAX ? 1 : stamp + 1;
+}
 
 /* ---- abd_collect.c: the collector ---- */
 
@@ -49,6 +57,10 @@ bool abd_collect_is_cut(const struct abd *a, const struct abd_batch *b);
 
 /* ---- abd_resolve.c: a round that does not end ---- */
 
+/* Answers PREPARE and ACCEPT. */
+enum err abd_resolve_step(struct abd *a, const struct collect_ask *m, struct abd_out *out);
+/* COL-13: when this member stops waiting for the end of its round, or ABD_NEVER. */
+uint64_t abd_gc_gives_up_at(const struct abd *a);
 /* For a member whose time abd_gc_gives_up_at has come. */
 void abd_resolve_begin(struct abd *a, struct abd_out *out);
 /* False: the member has to be asked again. */

@@ -25,8 +25,7 @@ struct abd_collect {
     uint32_t serial;
     enum collect_step step;
     bool active;
-    bool is_resolving; /* Its batch is no round, and asks for the outcome of one (COL-14). */
-    uint8_t final;     /* Members that have answered it that their seal is final. */
+    bool is_resolving; /* Its batch is no round, but a ballot on the outcome of one (COL-14). */
     bool second;       /* the barrier behind the drop */
     bool adopted;      /* the list is not of this round */
     bool forgotten;    /* it is of a former configuration */
@@ -38,11 +37,13 @@ struct abd_collect {
     uint8_t low[BOUND_MAX]; /* where the next walk begins */
 };
 
-/* COL-14: what a sealed member can do about a round that does not end. */
-enum abd_seal {
-    SEAL_INHERITED, /* The list is not sealed by its own round. Only another round can end it. */
-    SEAL_REVOCABLE, /* The leader may still call the round off. */
-    SEAL_FINAL,     /* The member has promised another one to ignore that call. */
+/* COL-14: this member's part in the instance of Paxos that decides the outcome of its list. */
+struct abd_outcome {
+    bool has_instance; /* Otherwise only a round of all members can end a sealed list (COL-8). */
+    uint64_t promised;
+    struct collect_vote accepted;
+    struct collect_vote best; /* The greatest among the promises for its own ballot. */
+    uint8_t attempts;
 };
 
 struct abd_gc_state {
@@ -57,9 +58,8 @@ struct abd_gc_state {
     uint16_t listed_n;
     bool sealed;     /* somebody may have finished (COL-8) */
     bool is_awaited; /* A write waits for a listed key (COL-13). */
-    enum abd_seal seal;
+    struct abd_outcome outcome;
     uint64_t overdue_ns; /* From then on such a write ends the round. */
-    uint64_t final_ns;   /* From then on an INQUIRE makes the seal final; 0 until the first one. */
     /* COL-12: barriers that this replica has passed, and that count when the two newest sessions
      * with each member began. */
     uint64_t barriers, session_began[NODES_MAX], former_began[NODES_MAX];
