@@ -77,8 +77,7 @@ void entropy_sow(struct run *r)
 /* The newest version of a key among the living. */
 struct newest {
     struct tag tag;
-    bool opens;     /* somebody has it and can open it */
-    bool tombstone; /* or so says one that cannot */
+    bool opens; /* somebody has it and can open it */
 };
 
 static struct newest newest_of(struct run *r, struct bytes key)
@@ -96,17 +95,9 @@ static struct newest newest_of(struct run *r, struct bytes key)
         }
         c = tag_compare(e.tag, ret.tag);
         ret.tag = c > 0 ? e.tag : ret.tag;
-        ret.tombstone = c > 0 ? e.tombstone : ret.tombstone;
         ret.opens = c > 0 ? !e.damaged : ret.opens || (c == 0 && !e.damaged);
     }
     return ret;
-}
-
-/* COL-8: it has dropped the tombstone and waits, sealed, for one that died; the others went back.
- */
-static bool is_sealed(struct run *r, uint8_t node, enum err err, const struct newest *newest)
-{
-    return err == ERR_NOT_FOUND && newest->tombstone && r->ops->listed(r, node) != 0;
 }
 
 /* What nobody can open nobody can copy. */
@@ -123,8 +114,7 @@ static bool key_agrees(struct run *r, struct bytes key)
         if (err == ERR_LOST && node < r->swarm.tampered_n) {
             continue;
         }
-        if (store != NULL && !is_sealed(r, node, err, &newest) &&
-            (err != OK || tag_compare(e.tag, newest.tag) != 0 || e.damaged)) {
+        if (store != NULL && (err != OK || tag_compare(e.tag, newest.tag) != 0 || e.damaged)) {
             return false;
         }
     }

@@ -63,6 +63,7 @@ sim_lib = static_library('sim', files(
     'check/order.c',
     'check/verdict.c',
     'faults/paths.c',
+    'faults/minority.c',
     'faults/paged.c',
     'faults/plants.c',
     'faults/power.c',

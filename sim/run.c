@@ -50,8 +50,7 @@ bool run_may_stay_broken(const struct run *r)
 {
     const struct swarm *s = &r->swarm;
 
-    return s->tampered_n != 0 || s->rmws_may_fail || s->limits.records_max <= KEYS_MAX ||
-           (r->crashes_n != 0 && s->collect_ns != 0);
+    return s->tampered_n != 0 || s->rmws_may_fail || s->limits.records_max <= KEYS_MAX;
 }
 
 void run_fault(struct run *r, enum verdict verdict, const char *format, ...)
@@ -268,6 +267,19 @@ static void final_next(struct run *r)
     }
 }
 
+void run_start_last(struct run *r, enum client_op kind, uint32_t key, uint8_t node)
+{
+    struct history_op op = {.client = MINORITY_CLIENT, .key = key, .node = node, .op = kind};
+
+    op.flavour = r->swarm.flavours[key];
+    op.after_heal = true;
+    op.value_len = kind == CLIENT_PUT || kind == CLIENT_RMW ? value_len(r) : 0;
+    if (kind == CLIENT_RMW) {
+        final_rmw(&op);
+    }
+    start(r, &op, 1, final_timeout_ms(r));
+}
+
 static uint64_t agree_ns(const struct run *r)
 {
     return AGREE_NS + r->swarm.delay_max_ns * LAG_MAX * AGREE_TRIPS;
@@ -303,18 +315,6 @@ static void next(struct run *r, const struct history_op *o)
     }
     world_push(&r->world, r->world.now_ns + 1 + prng_below(&r->work, 2 * r->swarm.think_ns),
                EVENT_CLIENT, client, 0, NULL);
-}
-
-/* COL-8: somebody died between SEAL and FINISH, and nobody takes his place. */
-static bool waits_for_the_dead(struct run *r)
-{
-    bool dead = false, waits = false;
-
-    for (uint8_t node = 0; node < r->swarm.nodes_n; node++) {
-        dead = dead || r->crashed[node];
-        waits = waits || (!r->crashed[node] && r->ops->listed(r, node) != 0);
-    }
-    return dead && waits;
 }
 
 /* Whether the last round through a key has put a value before this operation. */
@@ -353,7 +353,6 @@ static bool is_fine(struct run *r, const struct history_op *o)
            (r->swarm.tight && memory) ||
            (r->swarm.is_cache && o->op != CLIENT_GET && o->status == ERR_BUSY) || /* EXP-9 */
            (o->op == CLIENT_RMW && r->swarm.rmws_may_fail && (memory || o->status == ERR_BUSY)) ||
-           (o->op == CLIENT_RMW && o->status == ERR_UNAVAILABLE && waits_for_the_dead(r)) ||
            (o->status == ERR_INTEGRITY && has_lost_key(r, o)) ||
            (r->swarm.tampered_n != 0 && o->client != FINAL_CLIENT + 1 &&
             o->status == ERR_INTEGRITY && !follows_a_put(r, o));
@@ -391,7 +390,7 @@ void run_answer(struct run *r, size_t op, enum err status, struct bytes value)
     trace_event(&r->trace, r->world.now_ns, "return", op + 1, status, value.n);
     trace_bytes(&r->trace, value);
     take_answer(r, op, status, value);
-    if (o->after_heal && !is_fine(r, o)) {
+    if (o->after_heal && o->client != MINORITY_CLIENT && !is_fine(r, o)) {
         run_fault(r, VERDICT_NOT_LIVE, "operation #%zu ended %s after the network healed", op + 1,
                   err_name(o->status));
     }
@@ -411,7 +410,7 @@ static void give_up(struct run *r, size_t op)
         history_give_up(&r->history, op + i);
     }
     r->ops->give_up(r, op);
-    if (o->after_heal) {
+    if (o->after_heal && o->client != MINORITY_CLIENT) {
         run_fault(r, VERDICT_NOT_LIVE, "operation #%zu had no answer after the network healed",
                   op + 1);
     }
@@ -452,7 +451,9 @@ static void handle(struct run *r, struct event *e)
         world_push(&r->world, r->world.now_ns + 5000 * ms, EVENT_FINAL, 0, 0, NULL);
         break;
     case EVENT_FINAL:
-        final_begin(r);
+        if (!r->minority.has_begun) {
+            final_begin(r);
+        }
         break;
     default:
         r->ops->event(r, e);
@@ -470,10 +471,13 @@ void run_step(struct run *r)
     shortage_compact(r);
 }
 
-static bool is_over(const struct run *r)
+static bool is_over(struct run *r)
 {
+    const bool is_live =
+        r->final_step >= FINAL_STEPS * r->swarm.keys_n * r->swarm.hosts_n && r->pending_n == 0;
+
     return r->verdict != VERDICT_HELD ||
-           (r->final_step >= FINAL_STEPS * r->swarm.keys_n * r->swarm.hosts_n && r->pending_n == 0);
+           ((is_live || r->minority.has_begun) && minority_advance(r));
 }
 
 static void loop(struct run *r)

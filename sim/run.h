@@ -11,6 +11,7 @@
  *   liveness phase: the network is well, the tamperer stops; the living come to hold the same
  *                   without a client's help, if anti-entropy is on; every key is read, written and
  *                   read again through every living node, and that must succeed
+ *   last phase:     a minority dies for good, and every key must take writes (minority.h)
  *   verdict:        every key's history is linearizable, nothing is pending, no invariant was
  *                   broken
  */
@@ -20,6 +21,7 @@
 #include "common/prng.h"
 #include "common/siphash.h"
 #include "sim/check/history.h"
+#include "sim/faults/minority.h"
 #include "sim/faults/paths.h"
 #include "sim/redis/load.h"
 #include "sim/trace.h"
@@ -92,7 +94,8 @@ struct swarm {
     bool diverge;     /* a key has different values under one tag from the start */
     /* level protocol: a repeated question is executed again, not answered from memory */
     bool execute_again;
-    bool late_answers; /* level protocol: answers to calls that have ended are delivered */
+    bool late_answers;   /* level protocol: answers to calls that have ended are delivered */
+    bool loses_minority; /* The run ends as minority.h says. */
     struct txn_swarm txn;
     struct redis_swarm redis;
     struct zones zones;
@@ -252,6 +255,7 @@ struct run {
     uint32_t started_n, pending_n, commits_n;
     uint64_t settle_by_ns; /* liveness phase: the living must hold the same */
     uint32_t final_step;   /* liveness phase: which operation comes next */
+    struct minority minority;
 
     enum verdict verdict;
     bool undecided;
@@ -303,9 +307,10 @@ static inline uint32_t run_groups(const struct run *r)
 }
 uint32_t run_group_of(const struct run *r, struct bytes key);
 uint32_t run_key_group(const struct run *r, uint32_t key);
-/* Whether faults may outlast the healing: destroyed values, used-up ballots, and keys that wait for
- * a collection with the dead (COL-8). */
+/* Whether faults may outlast the healing: destroyed values and used-up ballots. */
 bool run_may_stay_broken(const struct run *r);
+/* Starts an operation of MINORITY_CLIENT through this node. It is allowed to fail. */
+void run_start_last(struct run *r, enum client_op kind, uint32_t key, uint8_t node);
 /* The first reason stays. */
 void run_fault(struct run *r, enum verdict verdict, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

@@ -394,6 +394,7 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
     if (!aim_draw(s, spec)) {
         draw_zones(s, spec);
         draw_paths(s, spec);
+        s->loses_minority = true;
     }
     draw_txns(s, spec);
     draw_copies(s, spec);

@@ -546,6 +546,19 @@ static bool has_redis_clients(const struct run_spec *spec)
     return prng_chance(&prng, 1, 20);
 }
 
+/* The other aims have faults that outlast the healing, or judges that forbid any failure. */
+static bool ends_without_minority(const struct aim *aim)
+{
+    static const char *const names[] = {"collection", "txns", "commits", "redis"};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        if (aim == aim_find(names[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool aim_draw(struct swarm *s, const struct run_spec *spec)
 {
     struct prng prng = {.state = spec->seed ^ 0x61696d6564};
@@ -561,6 +574,8 @@ bool aim_draw(struct swarm *s, const struct run_spec *spec)
     }
     if (can_draw(aim, spec->level)) {
         aim->draw(s, &prng, spec->level);
+        s->loses_minority = ends_without_minority(aim) && !s->redis.is_calm && !s->txn.contends &&
+                            s->bad_disks == 0;
         /* RMW-26: in some runs the first successors of each put carry. */
         if (aim->needs_replicas && !s->upgrades && s->ttl_ms_max == 0 && spec->seed % 2 == 0) {
             s->limits.first_rmwc = UINT32_MAX - (uint32_t)(spec->seed % 3);

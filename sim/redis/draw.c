@@ -56,7 +56,7 @@ void draw_command(struct redis_load *l, struct request *q, const struct form *fo
     *c = (struct model_command){
         .verb = form->verb, .type = l->swarm->types[key / 2], .database = q->database, .key = key};
     c->count = (form->flags & FORM_SINGLE) != 0 ? 1 : (uint8_t)PICK(p, 1, 1, 1, 2, 3, 5);
-    if (l->swarm->writes_often && prng_chance(p, 7, 8)) {
+    if (l->stage == REDIS_DONE || (l->swarm->writes_often && prng_chance(p, 7, 8))) {
         c->count = 1;
     }
     c->element = l->last_added[key][prng_below(p, recent_n)];

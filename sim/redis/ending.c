@@ -172,3 +172,47 @@ const char *redis_load_wants(struct run *r)
     }
     return l->wanted != NULL ? l->wanted : "a Redis command has no reply";
 }
+
+/* ---- the last phase (minority.h) ---- */
+
+static void reopen_gateway(struct redis_load *l)
+{
+    const uint8_t gateway = auditor(l)->gateway;
+
+    load_start_gateway(l, gateway);
+    proxy_set_timeout(l->gateways[gateway], TIMEOUT_MS);
+    for (struct redis_connection *c = l->connections; c <= auditor(l); c++) {
+        connection_reset(l, c);
+    }
+}
+
+void redis_load_start_last(struct run *r, enum minority_step step)
+{
+    static const enum model_verb verbs[MINORITY_DONE] = {VERB_ADD, VERB_DELETE, VERB_ADD,
+                                                         VERB_READ};
+    struct redis_load *l = r->redis;
+    enum model_verb verb = verbs[step];
+
+    if (l->gateways[auditor(l)->gateway] == NULL) {
+        reopen_gateway(l);
+    }
+    /* The model has only so many elements. */
+    if (verb == VERB_ADD &&
+        l->elements_n + MODEL_DATABASES * l->swarm->keys_n > MODEL_ELEMENTS_MAX) {
+        verb = VERB_DELETE;
+    }
+    send_for_all_keys(l, verb);
+}
+
+enum minority_outcome redis_load_last_outcome(const struct run *r)
+{
+    const struct request *q = &r->redis->history.requests[r->redis->last_pipeline];
+
+    if (connection_is_busy(auditor(r->redis))) {
+        return MINORITY_PENDING;
+    }
+    if (q[0].outcome == OUTCOME_DONE && q[1].outcome == OUTCOME_DONE) {
+        return MINORITY_SUCCEEDED;
+    }
+    return MINORITY_FAILED;
+}

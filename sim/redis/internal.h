@@ -80,6 +80,7 @@ void connection_reset(struct redis_load *l, struct redis_connection *c);
 
 /* ---- load.c ---- */
 
+void load_start_gateway(struct redis_load *l, uint8_t gateway);
 /* Ends a gateway as if it were killed. */
 void load_end_gateway(struct redis_load *l, uint8_t gateway);
 /* Gives the user of a gateway the rights that the history has for it. */

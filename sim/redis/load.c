@@ -122,7 +122,7 @@ static size_t sessions_for_commands(const struct redis_swarm *d)
     return d->connections_n / d->gateways_n + 1;
 }
 
-static void start_gateway(struct redis_load *l, uint8_t gateway)
+void load_start_gateway(struct redis_load *l, uint8_t gateway)
 {
     const struct swarm *s = &l->run->swarm;
     const struct redis_swarm *d = l->swarm;
@@ -179,7 +179,7 @@ void load_end_gateway(struct redis_load *l, uint8_t gateway)
 static void restart_gateway(struct redis_load *l, uint8_t gateway)
 {
     load_end_gateway(l, gateway);
-    start_gateway(l, gateway);
+    load_start_gateway(l, gateway);
     for (size_t i = 0; i <= l->swarm->connections_n; i++) {
         struct redis_connection *c = &l->connections[i];
 
@@ -381,7 +381,7 @@ void redis_load_open(struct run *r)
     l->naming = (struct naming){d->shares_database ? 0 : 1, r->swarm.value_limit,
                                 r->swarm.value_limit == REQUEST_LARGE_BYTES};
     for (uint32_t i = 0; i < d->gateways_n; i++) {
-        start_gateway(l, (uint8_t)i);
+        load_start_gateway(l, (uint8_t)i);
     }
     if (d->has_subscribers) {
         l->subscribers = subscribers_open(r, l->gateways, d->gateways_n, sessions_for_commands(d));

@@ -9,6 +9,7 @@
  */
 
 #include "common/prng.h"
+#include "sim/faults/minority.h"
 #include "sim/redis/model.h"
 #include "sim/world.h"
 
@@ -76,5 +77,9 @@ bool redis_load_has_jobs(const struct run *r);
 bool redis_load_has_gateways(const struct run *r);
 /* Drives the liveness phase. Returns what is still to come, or NULL when the gateways are gone. */
 const char *redis_load_wants(struct run *r);
+
+/* The last phase (minority.h) of a run that has this load: one request for all keys. */
+void redis_load_start_last(struct run *r, enum minority_step step);
+enum minority_outcome redis_load_last_outcome(const struct run *r);
 
 #endif

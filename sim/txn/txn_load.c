@@ -537,6 +537,11 @@ const char *txn_load_wants(struct run *r)
     return NULL;
 }
 
+struct worker *txn_load_last_worker(const struct run *r)
+{
+    return &r->txn->workers[0];
+}
+
 /* ---- life ---- */
 
 void txn_load_open(struct run *r)

@@ -58,6 +58,7 @@ struct txn_swarm {
 
 struct run;
 struct swarm;
+struct worker;
 
 void txn_load_draw(struct swarm *s, struct prng *p);
 
@@ -75,5 +76,7 @@ bool txn_load_is_cut(const struct run *r, uint8_t end, uint8_t host);
 bool txn_load_has_jobs(const struct run *r);
 /* Drives the liveness phase. Returns what is still to come, or NULL. */
 const char *txn_load_wants(struct run *r);
+/* The worker of that phase. The run must have transactions. */
+struct worker *txn_load_last_worker(const struct run *r);
 
 #endif
