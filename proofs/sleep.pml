@@ -15,7 +15,7 @@ short now, error;
 byte wrong = NOBODY;
 short own[3], skipped[3]; /* A timer has run for their sum. */
 short origin[3];          /* the date less `own` at which nothing is skipped */
-bool is_stuck;            /* A wrong date has outlasted a process, so that host stays the wrong one. */
+bool is_stuck;            /* A journal has ended with a date in the past, so its host stays wrong. */
 
 inline follow(i)
 {
@@ -28,15 +28,17 @@ inline follow(i)
 #endif
 }
 
-/* The journal has the timer and the date from before an outage of one unit. */
+/* The journal has the timer, its lead and the date from before an outage of one unit. */
 inline reload(i)
 {
+#ifdef LEAD_FORGOTTEN
     own[i] = own[i] + skipped[i];
     skipped[i] = 0;
+#endif
 #ifdef DOWNTIME_UNCOUNTED
-    origin[i] = DATE(i) + 1 - own[i]
+    origin[i] = DATE(i) + 1 - own[i] - skipped[i]
 #else
-    origin[i] = DATE(i) - own[i]
+    origin[i] = DATE(i) - own[i] - skipped[i]
 #endif
 }
 
@@ -59,7 +61,7 @@ end:
     :: atomic { now <= TTL -> now++; poll() } /* a sleep */
     :: atomic {
            now <= TTL -> reload(0); reload(1); reload(2); now++;
-           is_stuck = is_stuck || error != 0;
+           is_stuck = is_stuck || error < 0;
            if
            :: poll()
            :: wrong != NOBODY -> error = TTL; poll()

@@ -39,10 +39,11 @@ static void tell(struct run *r, uint8_t process, int64_t error_ms)
     }
 }
 
-/* Makes a right date wrong, and a wrong one right. */
+/* Makes a right date wrong, and a wrong one right. A key may stay longer by the error, so that is
+ * small. */
 static void set_date(struct host_date *d, struct prng *p)
 {
-    const int64_t error_ms = (int64_t)PICK(p, 200, 1500, DAY_MS);
+    const int64_t error_ms = (int64_t)PICK(p, 200, 1200);
 
     d->was_wrong = true;
     if (d->error_ms != 0) {

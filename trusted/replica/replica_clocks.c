@@ -30,6 +30,22 @@ static void move_timers(struct replica *r, uint64_t skipped_ms)
     }
 }
 
+/* The first reading. A journal may have left a lead, and an origin for the date. */
+static void set_origin(struct replica_clocks *c)
+{
+    const int64_t without_downtime_ms = c->now.date_ms - (int64_t)c->skipped_ms;
+
+    c->has_origin = true;
+    c->origin.uptime_ms = c->now.uptime_ms;
+    if (c->now.date_ms == 0) { /* No date upholds the lead, so the uptime does. */
+        c->origin.uptime_ms -= (int64_t)c->skipped_ms;
+        c->origin.date_ms = c->counts_downtime ? c->origin.date_ms : 0;
+    } else if (c->origin.date_ms == 0 ||
+               (!c->counts_downtime && without_downtime_ms > c->origin.date_ms)) {
+        c->origin.date_ms = without_downtime_ms;
+    }
+}
+
 void replica_set_clocks(struct replica *r, uint64_t now_ns, struct clock_offsets offsets)
 {
     struct replica_clocks *c = &r->clocks;
@@ -38,14 +54,10 @@ void replica_set_clocks(struct replica *r, uint64_t now_ns, struct clock_offsets
     r->now_ns = now_ns;
     c->now = offsets;
     if (!c->has_origin) {
-        c->has_origin = true;
-        c->origin.uptime_ms = offsets.uptime_ms;
-    }
-    if (c->origin.date_ms == 0) {
-        c->origin.date_ms = offsets.date_ms;
+        set_origin(c);
     }
     skipped_ms = advance_of(offsets.uptime_ms, c->origin.uptime_ms);
-    if (offsets.date_ms != 0) {
+    if (offsets.date_ms != 0 && c->origin.date_ms != 0) {
         skipped_ms = greater(skipped_ms, advance_of(offsets.date_ms, c->origin.date_ms));
     }
     if (planted(r->plants, ABD_PLANT_SLEEP_UNCOUNTED)) {
@@ -59,8 +71,24 @@ void replica_set_clocks(struct replica *r, uint64_t now_ns, struct clock_offsets
     }
 }
 
-void replica_count_downtime(struct replica *r, int64_t date_ms)
+uint64_t replica_date_lead_ms(const struct replica *r)
 {
-    CHECK(!r->clocks.has_origin && r->clocks.skipped_ms == 0);
-    r->clocks.origin.date_ms = date_ms - (int64_t)(r->now_ns / NS_PER_MS) + ROUNDING_MS;
+    const struct replica_clocks *c = &r->clocks;
+
+    return c->skipped_ms - lesser(c->skipped_ms, advance_of(c->now.uptime_ms, c->origin.uptime_ms));
+}
+
+void replica_resume_clocks(struct replica *r, int64_t date_ms, uint64_t lead_ms,
+                           bool counts_downtime)
+{
+    struct replica_clocks *c = &r->clocks;
+
+    CHECK(!c->has_origin && c->skipped_ms == 0);
+    c->counts_downtime = counts_downtime && !planted(r->plants, ABD_PLANT_DOWNTIME_UNCOUNTED);
+    if (date_ms != 0) {
+        c->origin.date_ms = date_ms - (int64_t)(r->now_ns / NS_PER_MS + lead_ms) + ROUNDING_MS;
+    }
+    if (lead_ms != 0) {
+        move_timers(r, lead_ms);
+    }
 }

@@ -18,13 +18,16 @@ struct replica_clocks {
     /* The offsets from the own clock: now, and at which no time would have been skipped. */
     struct clock_offsets now, origin;
     uint64_t skipped_ms; /* Timers have run so much longer than the own clock. */
-    bool has_origin;
+    bool has_origin, counts_downtime;
 };
 
 /* Call this before the first datagram, and whenever an offset from `now_ns` has changed. */
 void replica_set_clocks(struct replica *r, uint64_t now_ns, struct clock_offsets offsets);
-/* DUR-34: the timers that were just loaded stood at this date. The first replica_set_clocks then
- * runs them for the time since. */
-void replica_count_downtime(struct replica *r, int64_t date_ms);
+/* The part of skipped_ms that only the date has shown, and that its correction takes back. */
+uint64_t replica_date_lead_ms(const struct replica *r);
+/* DUR-34: the journal that was just loaded ended at this date, with this replica_date_lead_ms. Its
+ * timers stand at their time less that lead. The first replica_set_clocks goes on from there. */
+void replica_resume_clocks(struct replica *r, int64_t date_ms, uint64_t lead_ms,
+                           bool counts_downtime);
 
 #endif

@@ -34,13 +34,14 @@ static void put_date(struct replica *r)
 {
     struct replica_disk *d = r->disk;
     const struct replica_clocks *c = &r->clocks;
-    uint8_t record[2 + 2 * sizeof(int64_t)] = {DISK_DATE};
+    uint8_t record[2 + 3 * sizeof(int64_t)] = {DISK_DATE};
     struct writer w = {.to = {record, sizeof(record)}, .len = 2};
 
     if (d->is_timed && r->members.level >= LEVEL_0_6) {
         put_u64(&w,
                 planted(r->plants, ABD_PLANT_SKIP_UNRECORDED) ? 0 : c->skipped_ms - d->skipped_ms);
         put_u64(&w, c->now.date_ms == 0 ? 0 : d->timed_at_ns / MS_NS + (uint64_t)c->now.date_ms);
+        put_u64(&w, replica_date_lead_ms(r));
         CHECK(!w.failed);
         journal_put(&d->journal, &(struct bytes){record, sizeof(record)}, 1);
         d->is_dated = true;
@@ -301,7 +302,7 @@ void replica_disk_put_groups(struct replica *r)
     }
 }
 
-static RESULT start(struct replica *r, const struct disk_replay *loaded)
+static RESULT start(struct replica *r, const struct disk_replay *loaded, bool counts_downtime)
 {
     journal_start(&r->disk->journal);
     replica_disk_put_groups(r);
@@ -310,12 +311,16 @@ static RESULT start(struct replica *r, const struct disk_replay *loaded)
 
         if (g != NULL && loaded != NULL && replica_group_votes(g)) {
             watch(g);
-            abd_disk_replay_time(g->abd, loaded->ms);
+            abd_disk_replay_time(g->abd, loaded->ms - loaded->lead_ms);
             TRY(abd_disk_resume(g->abd, (struct bytes){loaded->gc[i].p, loaded->gc[i].n},
                                 loaded->is_sealed[i], &r->out));
         } else if (g != NULL) {
             replica_disk_add_group(g);
         }
+    }
+    if (loaded != NULL) {
+        replica_resume_clocks(r, loaded->date_ms, loaded->lead_ms, counts_downtime);
+        r->disk->skipped_ms = loaded->lead_ms;
     }
     replica_flush_barrier(r);
     replica_disk_poll(r, r->now_ns);
@@ -345,14 +350,10 @@ RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replic
         err = journal_load(
             &d->journal, &(struct journal_replay){c->mark_least, c->room, replica_replay, &replay});
     }
-    if (c->counts_downtime && replay.date_ms != 0 &&
-        !planted(r->plants, ABD_PLANT_DOWNTIME_UNCOUNTED)) {
-        replica_count_downtime(r, replay.date_ms);
-    }
     r->disk = d; /* only now, because what is replayed must not be recorded again */
     replica_flush_init(r);
     if (err == OK) {
-        err = start(r, c->is_inherited ? &replay : NULL);
+        err = start(r, c->is_inherited ? &replay : NULL, c->counts_downtime);
     }
     replica_replay_fini(&replay);
     return err;

@@ -76,8 +76,9 @@ struct disk_replay {
     struct replica *replica;
     uint32_t groups_n; /* when the record was written */
     struct mbytes scratch;
-    uint64_t ms;     /* REPLAY_ORIGIN_MS, and all records of time so far */
-    int64_t date_ms; /* the date at that point; 0: unknown */
+    uint64_t ms;      /* REPLAY_ORIGIN_MS, and all records of time so far */
+    int64_t date_ms;  /* the date at that point; 0: unknown */
+    uint64_t lead_ms; /* replica_date_lead_ms there; at most `ms` */
     struct mbytes gc[GROUPS_MAX];
     bool is_sealed[GROUPS_MAX];
 };

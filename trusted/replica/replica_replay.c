@@ -138,6 +138,7 @@ static RESULT replay_date(struct disk_replay *p, struct reader *r)
 
     p->ms = ms > 0 ? (uint64_t)ms : 0;
     p->date_ms = (int64_t)get_u64(r);
+    p->lead_ms = lesser(get_u64(r), lesser(p->ms, REPLAY_ORIGIN_MS));
     return reader_done(r) ? OK : ERR_MALFORMED;
 }
 

@@ -20,7 +20,8 @@ enum disk_record {
     DISK_NOTES = 10,  /* a page of COPY_NOTES: an accepted commit, or a verdict on one */
     DISK_COMMIT = 11, /* tag 16 | name | the results that were applied, as in commit_wire.h */
     /* From LEVEL_0_6 on (DUR-34). Of all groups; i64: timers have skipped so many milliseconds, or
-     * were set back | i64: the host's Unix time in milliseconds at this point, or 0 if unknown. */
+     * were set back | i64: the host's Unix time in milliseconds at this point, or 0 if unknown
+     * | u64: how far a correction of that date may set the timers back (EXP-13). */
     DISK_DATE = 12,
 };
 

@@ -64,14 +64,28 @@ RESULT abd_disk_replay(struct abd *a, const struct copy_entry *e)
     return OK;
 }
 
+/* The reaper's plans were made for another time. The wheel is cleared at both times, so that the
+ * walk takes over every timer that was in it. */
+static void move_timers(struct abd *a, uint64_t ahead_ms)
+{
+    const bool has_timers = abd_disk_has_timers(a);
+
+    if (has_timers) {
+        abd_wheel_clear(a);
+    }
+    a->expiry.ahead_ms = ahead_ms;
+    if (has_timers) {
+        abd_reaper_restart(a);
+    }
+}
+
 void abd_disk_replay_time(struct abd *a, uint64_t ms)
 {
-    const bool is_set_back = ms + 1 < a->expiry.ahead_ms; /* by more than the rounding */
-
     CHECK(a->expiry.skipped_ms == 0);
-    a->expiry.ahead_ms = ms;
-    if (is_set_back) {
-        abd_reaper_restart(a);
+    if (ms + 1 < a->expiry.ahead_ms) { /* They go back by more than the rounding. */
+        move_timers(a, ms);
+    } else {
+        a->expiry.ahead_ms = ms;
     }
 }
 
@@ -84,11 +98,8 @@ void abd_set_skipped(struct abd *a, uint64_t now_ns, uint64_t skipped_ms)
     }
     CHECK(e->ahead_ms >= e->skipped_ms);
     abd_set_time(a, now_ns);
-    e->ahead_ms = e->ahead_ms - e->skipped_ms + skipped_ms;
+    move_timers(a, e->ahead_ms - e->skipped_ms + skipped_ms);
     e->skipped_ms = skipped_ms;
-    if (abd_disk_has_timers(a)) { /* The reaper's plans were made for another time. */
-        abd_reaper_restart(a);
-    }
 }
 
 RESULT abd_disk_replay_timer(struct abd *a, const struct copy_entry *e)

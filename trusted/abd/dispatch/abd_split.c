@@ -96,6 +96,7 @@ static void copy_expiry(struct abd *child, const struct abd *parent)
     CHECK(child->expiry.skipped_ms == parent->expiry.skipped_ms);
     child->expiry.ahead_ms = parent->expiry.ahead_ms;
     child->expiry.intents_end_ms = parent->expiry.intents_end_ms;
+    child->expiry.wheel.complete_ms = parent->expiry.wheel.complete_ms;
     child->expiry.copies = parent->expiry.copies;
     if (abd_disk_has_timers(parent)) {
         abd_reaper_restart(child);

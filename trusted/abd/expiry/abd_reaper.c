@@ -66,8 +66,7 @@ static uint32_t take_from_wheel(struct abd *a, struct abd_batch *b, struct abd_o
 
 /* ---- the walk ---- */
 
-static RESULT visit(struct abd *a, struct abd_batch *b, struct store_walk *w, struct abd_out *out,
-                    bool *ret_has_written)
+static RESULT visit(struct abd *a, struct abd_batch *b, struct store_walk *w, struct abd_out *out)
 {
     struct abd_reaper *r = &a->expiry.reaper;
     uint32_t size = abd_key_size(w->key, w->entry.value_len);
@@ -75,11 +74,6 @@ static RESULT visit(struct abd *a, struct abd_batch *b, struct store_walk *w, st
     uint64_t at_ms;
 
     if (!w->entry.headed || store_walk_head(a->store, w, &h) != OK || h.ttl_ms == 0) {
-        return OK;
-    }
-    if (abd_is_overlong(a, &h)) {
-        abd_trim_timer(a, w->key, w->entry.tag, &h);
-        *ret_has_written = true;
         return OK;
     }
     at_ms = abd_turn_ms(a, w->entry.tag, &h);
@@ -119,22 +113,17 @@ static uint32_t walk(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
     store_walk_begin((struct bytes){r->low, r->low_n}, (struct bytes){0}, false, &w);
     for (; n < times * STEP_KEYS && bytes < times * STEP_BYTES && has_room(a, b); n++) {
-        bool has_written = false;
-
         if (store_walk_next(a->store, &w) != OK) {
             end_pass(r);
             break;
         }
-        if (visit(a, b, &w, out, &has_written) != OK) {
+        if (visit(a, b, &w, out) != OK) {
             break;
         }
         memcpy(r->low, w.key.p, w.key.n);
         r->low[w.key.n] = 0; /* the first key above it */
         r->low_n = (uint16_t)(w.key.n + 1);
         bytes += w.entry.headed ? lesser(w.entry.value_len, HEAD_BYTES_MAX) : 0;
-        if (has_written) { /* That has ended the walk (STORE-13). */
-            store_walk_begin((struct bytes){r->low, r->low_n}, (struct bytes){0}, false, &w);
-        }
     }
     return n;
 }

@@ -376,19 +376,6 @@ static void tell_disk(const struct abd *a, struct bytes key, struct tag tag,
     }
 }
 
-bool abd_is_overlong(const struct abd *a, const struct value_head *h)
-{
-    return h->watch.ends_ms > end_after(a, h->ttl_ms) + 1; /* A replay rounds up once more. */
-}
-
-void abd_trim_timer(struct abd *a, struct bytes key, struct tag tag, struct value_head *h)
-{
-    CHECK(h->ttl_ms != 0 && abd_is_overlong(a, h));
-    h->watch = start(a, h);
-    tell_disk(a, key, tag, h);
-    save(a, key, h);
-}
-
 void abd_copy_in_timer(struct abd *a, const struct abd_copied *m)
 {
     const struct value_head sent = value_head_decode(m->value.p);

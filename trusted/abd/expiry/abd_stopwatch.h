@@ -26,10 +26,6 @@ void abd_shorten_timer(struct abd *a, struct bytes key, struct tag tag,
                        const uint8_t head[static VALUE_HEAD_LEN]);
 /* After a repair, which has brought the stopwatch of another replica. */
 void abd_restart_stopwatch(struct abd *a, struct bytes key);
-/* EXP-13: whether a timer has more left than its whole duration, because it was started before the
- * timers were set back. abd_trim_timer starts such a timer again. */
-bool abd_is_overlong(const struct abd *a, const struct value_head *h);
-void abd_trim_timer(struct abd *a, struct bytes key, struct tag tag, struct value_head *h);
 /* abd_show for a value with a head, which stands in `room` if `values`. Returns its length. */
 uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mbytes room,
                          struct store_entry e, struct look_item *ret);

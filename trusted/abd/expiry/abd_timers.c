@@ -288,5 +288,5 @@ void abd_wheel_clear(struct abd *a)
         w->counts[slot] = 0;
     }
     w->n = 0;
-    w->complete_ms = abd_timer_now(a) + SHORT_TTL_MS + 1;
+    w->complete_ms = greater(w->complete_ms, abd_timer_now(a) + SHORT_TTL_MS + 1);
 }
