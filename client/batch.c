@@ -254,7 +254,8 @@ static void on_answer(void *owner, uint32_t which, const struct core_completion 
             has_advanced |= m.state == OK || m.state == ERR_NOT_FOUND;
             take_item(b, k->items[i], &m);
         }
-        if (has_advanced) { /* The timeout bounds a stall, and not the size of the batch. */
+        /* The default timeout bounds a stall. One that the application has set bounds the call. */
+        if (has_advanced && b->client->extends_timeouts) {
             b->until_ns = clock_now_ns() + b->client->options.timeout_ms * UINT64_C(1000000);
         }
     }
