@@ -19,6 +19,12 @@ static struct disk {
     bool has_put;
 } disks[NODES_MAX];
 
+static struct abd_disk_speed instant(const void *ctx)
+{
+    (void)ctx;
+    return (struct abd_disk_speed){0};
+}
+
 static void accepted(void *ctx, const struct abd_rmw_item *item)
 {
     (void)ctx;
@@ -35,7 +41,8 @@ static void flush(void *ctx, struct bytes key)
 
 static struct world *open_world(uint8_t n, uint64_t plant)
 {
-    static const struct abd_disk_calls calls = {.accepted = accepted, .needs_flush = flush};
+    static const struct abd_disk_calls calls = {
+        .accepted = accepted, .speed = instant, .needs_flush = flush};
     struct world *w = world_open(&(struct world_options){.n = n, .level = LEVEL_0_3});
 
     for (uint8_t i = 0; i < n; i++) {

@@ -9,6 +9,12 @@
 #include "trusted/wire/copy_wire.h"
 #include "trusted/wire/disk_wire.h"
 
+/* How long a flush of this replica's disk takes (SPC-11). */
+struct abd_disk_speed {
+    uint64_t usual_ns;  /* the shorter of the last two, so that a single stall does not count */
+    uint64_t latest_ns; /* the last one, or the running one if that has taken longer */
+};
+
 struct abd_disk_calls {
     /* This replica has accepted a proposal, or has imported one. */
     void (*accepted)(void *ctx, const struct abd_rmw_item *item);
@@ -27,6 +33,7 @@ struct abd_disk_calls {
     bool (*is_synchronous)(const void *ctx);
     /* The last record has a plain write of this key, which needs_flush has to find (STG-30). */
     void (*note_plain)(void *ctx, struct bytes key);
+    struct abd_disk_speed (*speed)(const void *ctx);
 };
 /* `calls` must outlive the register. */
 void abd_disk_watch(struct abd *a, const struct abd_disk_calls *calls, void *ctx);

@@ -58,6 +58,7 @@ abd_sources = files(
     'stage/abd_stage_disk.c',
     'stage/abd_stage_holds.c',
     'stage/abd_stage_items.c',
+    'stage/abd_stage_patience.c',
     'stage/abd_stage_states.c',
     'dispatch/abd.c',
     'dispatch/abd_answer.c',

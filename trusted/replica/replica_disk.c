@@ -273,8 +273,8 @@ static void on_plain_write(void *group, struct bytes key)
 static void watch(struct replica_group *g)
 {
     static const struct abd_disk_calls calls = {
-        on_accepted, replica_flush_require, on_timer_set,  on_commit,
-        add_hint,    is_synchronous,        on_plain_write};
+        on_accepted, replica_flush_require, on_timer_set,   on_commit,
+        add_hint,    is_synchronous,        on_plain_write, replica_flush_speed};
 
     store_watch(g->store, on_stored, g);
     abd_disk_watch(g->abd, &calls, g);

@@ -271,6 +271,7 @@ static void begin_flush(struct replica *r)
     CHECK(f->running_number == 0 && !empty->has_required && !empty->has_optional);
     replica_disk_flush(r);
     f->running_number = r->disk->journal.begun.flushes;
+    f->began_ns = r->now_ns;
     f->running = f->next;
     f->running->mark = r->disk->journal.next.mark;
     f->next = empty;
@@ -285,6 +286,8 @@ static void end_flush_if_complete(struct replica *r)
         return;
     }
     f->running_number = 0;
+    f->took_ns[1] = f->took_ns[0];
+    f->took_ns[0] = r->now_ns - f->began_ns;
     f->flushed_mark = f->running->mark;
     memset(f->running, 0, sizeof(*f->running));
     rpc_release(r->rpc, r->now_ns,
@@ -315,6 +318,16 @@ void replica_disk_poll(struct replica *r, uint64_t now_ns)
     replica_hold_for_all(r);
     /* Otherwise nothing would cause the poll that releases them. */
     CHECK(!rpc_has_held(r->rpc) || f->running_number != 0);
+}
+
+struct abd_disk_speed replica_flush_speed(const void *group)
+{
+    const struct replica *r = ((const struct replica_group *)group)->replica;
+    const struct replica_flush *f = &r->disk->flush;
+    const uint64_t running_ns = f->running_number == 0 ? 0 : r->now_ns - f->began_ns;
+
+    return (struct abd_disk_speed){.usual_ns = lesser(f->took_ns[0], f->took_ns[1]),
+                                   .latest_ns = greater(f->took_ns[0], running_ns)};
 }
 
 uint64_t replica_disk_flushed_mark(const struct replica *r)

@@ -4,6 +4,7 @@
 
 /* Group commit in durable mode: when a flush begins, and which messages wait for it (DUR-4). */
 
+#include "trusted/abd/abd_disk.h"
 #include "trusted/replica/replica_internal.h"
 
 enum { FLUSH_FILTER_LOG = 16, FLUSH_FILTER_BYTES = (1 << FLUSH_FILTER_LOG) / 8 };
@@ -22,11 +23,12 @@ struct flush_batch {
 };
 
 struct replica_flush {
-    struct flush_batch *next;    /* takes the new records */
-    struct flush_batch *running; /* is empty unless a flush runs */
-    uint64_t running_number;     /* of that flush, as the journal counts; 0: none runs */
-    uint32_t next_ticket;        /* of the messages that are created now */
-    uint32_t running_ticket;     /* Messages up to this one need only the running flush. */
+    struct flush_batch *next;      /* takes the new records */
+    struct flush_batch *running;   /* is empty unless a flush runs */
+    uint64_t running_number;       /* of that flush, as the journal counts; 0: none runs */
+    uint64_t began_ns, took_ns[2]; /* of that flush, and of the two before it */
+    uint32_t next_ticket;          /* of the messages that are created now */
+    uint32_t running_ticket;       /* Messages up to this one need only the running flush. */
     uint64_t flushed_mark;
     struct flush_batch batches[2];
 };
@@ -40,6 +42,7 @@ void replica_flush_add_key(struct replica_flush *f, struct bytes key, bool is_re
 void replica_flush_add_commit(struct replica_flush *f, struct bytes name, struct bytes results);
 /* As needs_flush in abd_disk.h. */
 void replica_flush_require(void *group, struct bytes key);
+struct abd_disk_speed replica_flush_speed(const void *group);
 /* Every further message about keys waits for all that is recorded up to the next flush. */
 void replica_flush_barrier(struct replica *r);
 

@@ -326,6 +326,10 @@ static inline RESULT abd_find(struct abd *a, struct bytes key, struct store_entr
 }
 void abd_refuse(struct abd_out *out, enum err err);
 
+/* SPC-11: what this replica's own disk adds to an answer, and what flushes add to a round. */
+uint64_t abd_pace_disk_ns(const struct abd *a);
+uint64_t abd_pace_flush_ns(const struct abd *a);
+
 /* ---- abd_pool.c: places, deadlines, memory ---- */
 
 RESULT abd_pool_init(struct abd *a);
@@ -376,7 +380,7 @@ static inline uint64_t abd_pace_pause_bound(const struct abd *a, uint64_t first_
                                             uint32_t doublings)
 {
     return (first_ns << doublings) +
-           (doublings < 4 ? doublings : 4) * (a->pace.round_trip_ns + a->pace.flush_ns);
+           (doublings < 4 ? doublings : 4) * (a->pace.round_trip_ns + abd_pace_flush_ns(a));
 }
 
 /* How long a round waits for these peers before it asks the others. */

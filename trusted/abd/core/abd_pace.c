@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
+#include "trusted/abd/abd_disk.h"
 #include "trusted/abd/abd_stages.h"
 #include "trusted/abd/core/abd_core.h"
 
@@ -17,6 +18,17 @@ void abd_pace_init(struct abd *a)
 void abd_pace_forget(struct abd *a)
 {
     a->pace = (struct abd_pace){.hedge = a->pace.hedge};
+}
+
+/* A record waits for the flush that is running, and then for its own. */
+uint64_t abd_pace_disk_ns(const struct abd *a)
+{
+    return a->disk == NULL ? 0 : 2 * a->disk->speed(a->disk_ctx).usual_ns;
+}
+
+uint64_t abd_pace_flush_ns(const struct abd *a)
+{
+    return greater(a->pace.flush_ns, abd_pace_disk_ns(a));
 }
 
 /* CLI-33 */

@@ -69,7 +69,8 @@ enum err abd_attempt_end(struct abd *a, const struct write_name *name, struct by
     if (status == ERR_INDETERMINATE && n->open_link != NULL) {
         n->is_urgent = true;
         n->age = 1;
-        abd_clock_sweep_within(a, SETTLE_AFTER_NS + 4 * (a->pace.round_trip_ns + a->pace.flush_ns));
+        abd_clock_sweep_within(a, SETTLE_AFTER_NS +
+                                      4 * (a->pace.round_trip_ns + abd_pace_flush_ns(a)));
     }
     return status;
 }

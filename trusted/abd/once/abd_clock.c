@@ -19,6 +19,14 @@ enum {
 static const uint64_t PATIENCE_NS = UINT64_C(5000000000);
 static const uint64_t SWEEP_PAUSE_NS = UINT64_C(100000);
 
+/* SPC-11: a settlement takes several rounds, each with flushes at both ends. */
+static uint64_t patience_ns(const struct abd *a)
+{
+    enum { FLUSHES = 12 };
+
+    return greater(PATIENCE_NS, FLUSHES * abd_pace_disk_ns(a));
+}
+
 /* ---- time ---- */
 
 /* Returns the greatest value of this mark that a majority has reached. */
@@ -153,7 +161,7 @@ static void begin_round(struct abd *a, struct abd_out *out)
     if (!abd_is_quorum(a->quorum, a->up | a->self_bit)) {
         return;
     }
-    if (abd_op_take(a, (struct bytes){&no_key, 1}, a->now_ns + PATIENCE_NS, out, &op) != OK) {
+    if (abd_op_take(a, (struct bytes){&no_key, 1}, a->now_ns + patience_ns(a), out, &op) != OK) {
         c->round_at_ns = a->now_ns + ABD_RETRY_NS;
         return;
     }
@@ -200,7 +208,7 @@ void abd_clock_settle(struct abd *a, struct abd_note *n, struct abd_out *out)
 {
     struct abd_op *op;
 
-    if (abd_op_take(a, note_key(n), a->now_ns + PATIENCE_NS, out, &op) != OK) {
+    if (abd_op_take(a, note_key(n), a->now_ns + patience_ns(a), out, &op) != OK) {
         return;
     }
     op->name = n->name;

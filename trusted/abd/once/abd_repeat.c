@@ -320,7 +320,7 @@ static bool must_wait(struct abd *a, struct abd_op *op, const struct abd_note *n
     if (r->yields_until_ns == 0 &&
         (r->claims_n == 0 ? promised != 0 : promised > op->name.claim || r->outbid == promised)) {
         r->yields_until_ns =
-            a->now_ns + YIELD_TRIPS * (a->pace.round_trip_ns + a->pace.flush_ns + ABD_PAUSE_NS);
+            a->now_ns + YIELD_TRIPS * (a->pace.round_trip_ns + abd_pace_flush_ns(a) + ABD_PAUSE_NS);
     }
     return a->now_ns < r->yields_until_ns &&
            (n == NULL || n->plan.kind < PLAN_NOTHING || n->plan.claim < promised);

@@ -239,7 +239,8 @@ void abd_attempt_leave_if_stuck(struct abd *a, struct abd_op *op, struct abd_out
         abd_finish(a, op, ERR_INDETERMINATE, out);
     } else if (op->round.alarm == ABD_ALARM_NONE && depends_on_late_peers(a, op) &&
                !abd_has_plant(a, ABD_PLANT_WAITS_FOR_SILENT)) {
-        abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK, abd_stuck_ns(a) + 2 * a->pace.flush_ns);
+        abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK,
+                            abd_stuck_ns(a) + 2 * abd_pace_flush_ns(a));
     }
 }
 

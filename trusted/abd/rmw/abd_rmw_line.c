@@ -139,7 +139,7 @@ static uint64_t trip_ns(const struct abd *a)
     const bool is_unmeasured = a->disk != NULL && a->pace.flush_ns == 0;
 
     return a->pace.round_trip_ns + ABD_PAUSE_NS +
-           (is_unmeasured ? UNMEASURED_MS * ABD_MS : a->pace.flush_ns);
+           greater(is_unmeasured ? UNMEASURED_MS * ABD_MS : 0, abd_pace_flush_ns(a));
 }
 
 /* RMW-31. The bound keeps one stall of a disk from lengthening the pauses for long. */

@@ -3,8 +3,7 @@
 #include "trusted/abd/stage/abd_stage.h"
 
 enum {
-    /* STG-7: these lengthen the wait for the other replica. */
-    PATIENCE_NS_PER_BYTE = 100,
+    /* STG-7: recent commits lengthen the wait for the other replica, up to this. */
     LONGEST_NS_MAX = 150000000,
     /* It then looks at its note after an eighth of its age, within these bounds. */
     POLL_NS_MIN = 500000,
@@ -283,13 +282,6 @@ static void seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out)
     abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, pause_ns);
 }
 
-static void await_other_replica(struct abd *a, struct abd_op *op)
-{
-    abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK,
-                        abd_stuck_ns(a) + 2 * a->once.stages.longest_ns +
-                            (uint64_t)PATIENCE_NS_PER_BYTE * op->vote.value_len);
-}
-
 /* ---- the home ---- */
 
 static bool may_stage(const struct abd *a, bool writes)
@@ -369,7 +361,7 @@ RESULT abd_stage_start(struct abd *a, struct abd_op *op, const struct client_req
     op->vote.tag = above;
     abd_round_ask_one(a, &op->round, partner, out)->ask = (struct peer_ask){
         .kind = PEER_STAGE, .gc = op->gc, .tag = above, .value = op->stage->request};
-    await_other_replica(a, op);
+    abd_stage_await_other_replica(a, op);
     if (n != NULL) {
         n->is_tended = false;
         abd_op_remove_deadline(a, op);
@@ -461,7 +453,7 @@ void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out)
     if (a->disk != NULL && !abd_stage_is_plain(a, abd_stage_results(op))) {
         a->disk->hint(a->disk_ctx, in->peer, tag, &op->name);
     }
-    await_other_replica(a, op);
+    abd_stage_await_other_replica(a, op);
 }
 
 static RESULT apply_unstaged(struct abd *a, const struct write_name *name, struct tag tag,
@@ -568,6 +560,10 @@ void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
     if (abd_stage_is_decided(op->stage)) {
         abd_round_on_alarm(a, &op->round, 0);
         spread(a, op, out);
+        return;
+    }
+    if (op->round.alarm == ABD_ALARM_STUCK && abd_stage_is_late_for_disks(a, op)) {
+        abd_stage_await_other_replica(a, op);
         return;
     }
     if (op->round.alarm == ABD_ALARM_STUCK && op->stage->role == STAGE_HOME) {

@@ -170,6 +170,12 @@ bool abd_stage_is_durable(const struct abd *a, const struct abd_stage *s);
 /* The open stage with this name, or NULL. */
 struct abd_stage *abd_stage_find(const struct abd *a, const struct write_name *name);
 
+/* ---- abd_stage_patience.c ---- */
+
+void abd_stage_await_other_replica(struct abd *a, struct abd_op *op);
+/* Whether disks as slow as this replica's explain why the stage is still undecided. */
+bool abd_stage_is_late_for_disks(const struct abd *a, const struct abd_op *op);
+
 /* ---- abd_stage_disk.c: durable mode ---- */
 
 /* HOST_MEMORY: the journal has no space for so many bytes of results. */

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+/* For how long a stage waits for the other replica before it settles the commit (STG-7). */
+#include "trusted/abd/abd_disk.h"
+#include "trusted/abd/stage/abd_stage.h"
+
+enum {
+    PATIENCE_NS_PER_BYTE = 100,
+    /* SPC-11: the partner's flush and the home's may each wait for one that is running. */
+    FLUSHES = 4,
+    FLUSH_MS_MAX = 2000,
+};
+
+void abd_stage_await_other_replica(struct abd *a, struct abd_op *op)
+{
+    abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK,
+                        abd_stuck_ns(a) + 2 * a->once.stages.longest_ns +
+                            (uint64_t)PATIENCE_NS_PER_BYTE * op->vote.value_len);
+}
+
+/* A settlement needs this disk too, and several times as many flushes as the commit. */
+bool abd_stage_is_late_for_disks(const struct abd *a, const struct abd_op *op)
+{
+    const uint64_t flush_ns = a->disk == NULL ? 0 : a->disk->speed(a->disk_ctx).latest_ns;
+
+    return a->now_ns - op->stage->staged_ns < FLUSHES * lesser(flush_ns, FLUSH_MS_MAX * ABD_MS) &&
+           !abd_has_plant(a, ABD_PLANT_SHORT_PAUSES);
+}
