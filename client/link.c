@@ -56,7 +56,9 @@ static const struct profile_member *member_of(const struct link *l, const struct
 static void rest(struct link *l, struct link_env *env, uint64_t now_ns)
 {
     bool was_old = l->state == LINK_STANDING && now_ns >= l->renew_at_ns;
-    uint32_t doublings = l->failures < PAUSE_DOUBLINGS ? l->failures : PAUSE_DOUBLINGS;
+    /* A connection that the network has swallowed has loaded no node, and was a pause itself. */
+    uint32_t most = l->state == LINK_CONNECTING && l->err == ERR_TIMEOUT ? 0 : PAUSE_DOUBLINGS;
+    uint32_t doublings = l->failures < most ? l->failures : most;
     uint64_t full = (PAUSE_MIN_MS * MS) << doublings;
 
     link_fini(l);
@@ -77,6 +79,7 @@ void link_retry(struct link *l, uint64_t now_ns)
     if (l->state == LINK_RESTING &&
         (l->err == ERR_IO || l->err == ERR_CLOSED || l->err == ERR_TIMEOUT)) {
         l->err = OK;
+        l->is_port_closed = false;
         l->failures = 0;
         l->wake_at_ns = now_ns;
     }
@@ -145,6 +148,7 @@ static enum link_news dial(struct link *l, struct link_env *env, uint64_t now_ns
     }
     tune(l->fd);
     if (connect_to(l->fd, m) != 0 && errno != EINPROGRESS) {
+        l->is_port_closed |= errno == ECONNREFUSED;
         return fail(l, env, now_ns, ERR_IO, strerror(errno));
     }
     l->state = LINK_CONNECTING;
@@ -317,6 +321,7 @@ static enum link_news exchange(struct link *l, struct link_env *env, uint64_t no
     take_date(l);
     if (l->state == LINK_SHAKING && dialer_ready(l->dialer)) {
         l->state = LINK_STANDING;
+        l->is_port_closed = false;
         l->wake_at_ns = UINT64_MAX;
         l->renew_at_ns = now_ns + (RENEW_MS + prng_below(&env->prng, RENEW_SPREAD_MS)) * MS;
         l->failures = 0;
@@ -337,6 +342,7 @@ static enum link_news connected(struct link *l, struct link_env *env, uint64_t n
         error = errno;
     }
     if (error != 0) {
+        l->is_port_closed |= error == ECONNREFUSED;
         return fail(l, env, now_ns, ERR_IO, strerror(error));
     }
     if (open_dialer(l, env) != OK) {

@@ -54,7 +54,8 @@ struct link {
     uint32_t failures;    /* in a row */
     uint64_t wake_at_ns;  /* end of the pause, or of our patience; UINT64_MAX: never */
     struct dialer *dialer;
-    bool awaits_config; /* It stands, but has no sessions yet. */
+    bool awaits_config;  /* It stands, but has no sessions yet. */
+    bool is_port_closed; /* Nothing has listened there, and it has not stood since. */
     bool wants_out;
     bool wants_hot_keys;
     bool wants_report; /* asked for, not yet come */

@@ -83,6 +83,9 @@ static RESULT apply_user(struct controller *c, const struct user *u, struct expl
     exists = field_is(found, "state", "active");
     command = json_pack("[s,s,s,s*]", "client", exists ? "grant" : "add", u->name,
                         field_flag(found, "password") ? NULL : "--password-file=-");
+    if (field_unsigned(found, "timeout_ms") != 0) { /* unless the rights give it again */
+        (void)json_array_append_new(command, json_string("--timeout-ms=default"));
+    }
     (void)json_array_extend(command, rights);
     TRY(controller_command(c, command, u->password, why));
     if (field_flag(found, "password") && !has_password) {

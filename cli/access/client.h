@@ -17,7 +17,9 @@ struct client_command {
     bool client_only, for_old_library;
     const char *password_file, *out;
     bool has_deny, ends_overlap;
-    char deny[256]; /* empty: nothing is denied */
+    bool has_timeout;
+    uint32_t timeout_ms; /* 0: the default */
+    char deny[256];      /* empty: nothing is denied */
     uint64_t overlap_ms;
 };
 

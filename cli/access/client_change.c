@@ -74,11 +74,12 @@ static json_t *order_json(const struct change *c)
             return NULL;
         }
     }
-    return json_pack("{s:s,s:s,s:o*,s:s*,s:o*,s:b,s:b,s:s*,s:I}", "order", k->order, "name",
+    return json_pack("{s:s,s:s,s:o*,s:s*,s:o*,s:b,s:b,s:s*,s:I,s:o*}", "order", k->order, "name",
                      k->name, "may", may, "password_hash", hash[0] == '\0' ? NULL : hash, "gateway",
                      k->is_gateway || k->is_no_gateway ? json_boolean(k->is_gateway) : NULL,
                      "invite", c->wants_invite, "force", k->force, "deny",
-                     k->has_deny ? k->deny : NULL, "overlap_s", (json_int_t)(k->overlap_ms / 1000));
+                     k->has_deny ? k->deny : NULL, "overlap_s", (json_int_t)(k->overlap_ms / 1000),
+                     "timeout_ms", k->has_timeout ? json_integer(k->timeout_ms) : NULL);
 }
 
 /* The invite stays in the result if it could not be used. */
@@ -133,6 +134,10 @@ static void print_effect(const struct change *c, const json_t *result)
     if (c->k->has_deny) {
         cli_print("Denied commands, which only gateways enforce: %s\n",
                   c->k->deny[0] == '\0' ? "nothing" : c->k->deny);
+    }
+    if (field_unsigned(client, "timeout_ms") != 0) {
+        cli_print("Timeout of its Redis commands: %u ms\n",
+                  (unsigned)field_unsigned(client, "timeout_ms"));
     }
     if (is(c, "password")) {
         client_print_gateways(result);
@@ -210,6 +215,20 @@ static int check_release(const struct client_command *k)
     return code;
 }
 
+/* A CAS of release 0.5 would ignore "timeout_ms". */
+static int check_level(const struct client_command *k)
+{
+    int code;
+    json_t *health = client_ask(k, "/v1/health", NULL, &code);
+
+    if (health != NULL && field_number(health, "level") < LEVEL_0_6) {
+        code = cli_fail(k->cli, CLI_REFUSED, "POLICY",
+                        "--timeout-ms needs release 0.6 on all nodes; run 'avocado upgrade'");
+    }
+    json_decref(health);
+    return code;
+}
+
 int client_change(struct client_command *k)
 {
     struct change c = {.k = k};
@@ -221,6 +240,9 @@ int client_change(struct client_command *k)
     }
     if (k->has_deny || is(&c, "password") || is(&c, "pause")) {
         code = check_release(k);
+    }
+    if (code == CLI_OK && k->timeout_ms != 0) {
+        code = check_level(k);
     }
     if (code == CLI_OK && (is(&c, "grant") || is(&c, "rotate"))) {
         known = client_look_up(k, &code);

@@ -131,6 +131,9 @@ static void print_client(const json_t *c)
     if (!field_is(c, "deny", "")) {
         cli_print("\ndenied:        %s", field_text(c, "deny"));
     }
+    if (field_unsigned(c, "timeout_ms") != 0) {
+        cli_print("\ntimeout:       %u ms", (unsigned)field_unsigned(c, "timeout_ms"));
+    }
     if (!field_is(c, "former_password_until", "")) {
         cli_print("\nold password:  until %s", field_text(c, "former_password_until"));
     }

@@ -3,6 +3,8 @@
 #include "admin/supervisor/capture.h"
 #include "cli/access/client.h"
 #include "cli/commands.h"
+#include "common/decimal.h"
+#include "trusted/config/gateway_habits.h"
 #include "trusted/control/identity.h"
 
 #include <ctype.h>
@@ -109,15 +111,30 @@ static int check_deny(struct client_command *k)
     return is_valid ? CLI_OK : cli_fail(k->cli, CLI_USAGE, "USAGE", "--deny: %s", line);
 }
 
+static const char *take_timeout(void *command, const char *text)
+{
+    struct client_command *k = command;
+    uint64_t ms = 0;
+
+    if (strcmp(text, "default") != 0 &&
+        (!decimal_parse(text, GATEWAY_TIMEOUT_MS_MAX, &ms) || ms < GATEWAY_TIMEOUT_MS_MIN)) {
+        return "give 10 to 60000 milliseconds, or 'default'";
+    }
+    k->has_timeout = true;
+    k->timeout_ms = (uint32_t)ms;
+    return NULL;
+}
+
 /* NULL if the options fit the order and each other. */
 static const char *misfit(const struct client_command *k, const struct order *o)
 {
     const bool has_rules = k->rules.rules_n > 0 || k->has_all_rights;
-    const bool has_role = k->is_gateway || k->is_no_gateway || k->has_deny;
+    const bool has_role = k->is_gateway || k->is_no_gateway || k->has_deny || k->has_timeout;
     const bool has_password = k->wants_password || k->password_file != NULL;
 
     if ((has_rules || has_role) && (o->takes & TAKES_RULES) == 0) {
-        return "only 'add' and 'grant' take rules, --prefix, --all, --deny and --gateway";
+        return "only 'add' and 'grant' take rules, --prefix, --all, --deny, --timeout-ms and "
+               "--gateway";
     }
     if ((k->overlap_ms != 0 || k->ends_overlap) &&
         (strcmp(o->name, "rotate") != 0 || k->out != NULL)) {
@@ -149,7 +166,8 @@ static const char *misfit(const struct client_command *k, const struct order *o)
                "and --password-file";
     }
     if (strcmp(o->name, "grant") == 0 && !has_rules && !has_role && !has_password) {
-        return "say what to grant: --prefix PREFIX, rules, --all, --deny, --password or --gateway";
+        return "say what to grant: --prefix PREFIX, rules, --all, --deny, --timeout-ms, "
+               "--password or --gateway";
     }
     return NULL;
 }
@@ -194,6 +212,8 @@ int cmd_client(struct cli *c, int argc, char **argv)
         FLAG_OPTION("all", &k.has_all_rights, "it may do everything"),
         CALL_OPTION("deny", "LIST", take_deny, &k,
                     "Redis commands that it may not run, such as flushall,@admin; or none"),
+        CALL_OPTION("timeout-ms", "MS", take_timeout, &k,
+                    "its Redis commands fail after so long without replicas; or default"),
         FLAG_OPTION("password", &k.wants_password,
                     "generate a password for gateways, and print it"),
         TEXT_OPTION("password-file", "FILE", &k.password_file,

@@ -59,8 +59,14 @@ struct channels *channels_new(struct heap *heap, const struct channels_port *por
         c->prng.state = seed;
         c->id = prng_u64(&c->prng) | 1;
         c->refusing = NOWHERE;
+        c->patience_ms = SILENCE_MS;
     }
     return c;
+}
+
+void channels_set_patience(struct channels *c, uint32_t ms)
+{
+    c->patience_ms = ms > SILENCE_MS ? ms : SILENCE_MS;
 }
 
 void channels_free(struct channels *c)
@@ -442,12 +448,12 @@ void channels_update(struct channels *c, uint64_t now_ns, const struct channels_
         judge_exchange(c);
     }
     cancel_calls(c, ~c->view.able);
-    if (c->complete_ns != 0 && now_ns - c->answered_ns > SILENCE_MS * MS) {
+    if (c->complete_ns != 0 && now_ns - c->answered_ns > c->patience_ms * MS) {
         channels_report_loss(c);
     }
     if (c->retained.first == NULL) {
         c->served_ns = now_ns;
-    } else if (now_ns - c->served_ns > SILENCE_MS * MS) { /* They would surprise listeners now. */
+    } else if (now_ns - c->served_ns > c->patience_ms * MS) { /* They would surprise listeners. */
         retained_forget(&c->retained);
     }
     if (!has_broker(c)) {

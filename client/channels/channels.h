@@ -73,6 +73,8 @@ void channels_update(struct channels *c, uint64_t now_ns, const struct channels_
 bool channels_take(struct channels *c, bool wants_messages, struct channels_event *ret);
 bool channels_has_events(const struct channels *c, bool wants_messages);
 bool channels_has_majority(const struct channels *c);
+/* PUB-2, PUB-4: for how long it waits for a broker, if that is to be longer than 5 s. */
+void channels_set_patience(struct channels *c, uint32_t ms);
 bool channels_is_ready(const struct channels *c);
 /* It waits for time to pass, and not only for an answer. */
 bool channels_is_waiting(const struct channels *c);

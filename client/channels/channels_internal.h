@@ -55,6 +55,7 @@ struct channels {
     struct channels_view view;
     struct prng prng;
     uint64_t gateway, id, now_ns;
+    uint32_t patience_ms; /* without a broker */
 
     struct channel_term term;
     uint64_t term_began_ns, rejoins_until_ns;

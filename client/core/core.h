@@ -255,6 +255,8 @@ enum core_plant {
     CORE_PLANT_SENDS_LATE,
     CORE_PLANT_TIMERS_FIRST,
     CORE_PLANT_WAITS_FOR_DISK,
+    CORE_PLANT_NO_PACE, /* CLI-46, like the next */
+    CORE_PLANT_FIXED_PACE,
 };
 void core_plant(struct core *c, unsigned plants);
 

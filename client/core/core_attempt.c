@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/core/core_internal.h"
 #include "client/core/core_progress.h"
+#include "common/arithmetic.h"
 #include "common/check.h"
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -257,7 +258,7 @@ void core_finish(struct core *c, struct op *o, enum err status, enum err cause)
 }
 
 /* CLI-10: what it is when time is up and nothing of it is under way. */
-static NOINLINE void expire(struct core *c, struct op *o)
+NOINLINE void core_expire(struct core *c, struct op *o)
 {
     enum err cause = o->cause == OK ? ERR_TIMEOUT : o->cause;
 
@@ -303,12 +304,13 @@ static void wait_in(struct core *c, struct op *o, struct op_list *l, enum op_sta
 static uint64_t overdue_at(const struct core *c, const struct op *o)
 {
     enum { COARSE_NS = 1 << 24 };
-    uint64_t at_ns;
+    uint64_t at_ns, left_ns;
 
     if (o->naming == OP_UNNAMED || c->now_ns + MS >= o->deadline_at_ns) {
         return o->deadline_at_ns;
     }
-    at_ns = c->now_ns + (o->deadline_at_ns - c->now_ns) / 8 * 5;
+    left_ns = core_is_paced(c, o) ? CORE_PACE_NS : o->deadline_at_ns - c->now_ns;
+    at_ns = c->now_ns + left_ns / 8 * 5;
     /* Equal times need no sorting among the alarms. */
     return at_ns - c->now_ns > UINT64_C(32) * COARSE_NS ? at_ns - at_ns % COARSE_NS : at_ns;
 }
@@ -318,7 +320,7 @@ static void started(struct core *c, struct op *o, struct session *s, enum err er
 {
     if (err == OK) {
         set_alarm(c, o,
-                  op_is_read(o) || o->naming == OP_ASKS_CLOCK ? c->now_ns + o->share_ns
+                  op_is_read(o) || o->naming == OP_ASKS_CLOCK ? c->now_ns + core_share_ns(c, o)
                                                               : overdue_at(c, o));
         return;
     }
@@ -416,7 +418,7 @@ void core_dispatch(struct core *c, struct op *o)
 
     CHECK(o->in == NULL && o->calls_n == 0);
     if (c->now_ns >= o->deadline_at_ns || too_late(c, o)) {
-        expire(c, o);
+        core_expire(c, o);
     } else if ((c->map.at[o->group] & ~(o->tried | c->speed.outliers.ejected) & bit(o->start)) !=
                    0 &&
                s->up && !s->leaving && core_has_room(s)) {
@@ -433,13 +435,16 @@ static void move_write(struct core *c, struct op *o)
     struct session *s = core_session(c, call->place, o->shard);
 
     /* A coordinator that had no room for a new lane may well take a repetition (ONCE-17). */
-    if (o->naming == OP_REPEATS || o->cause == ERR_FULL) {
+    if (o->naming == OP_REPEATS || o->cause == ERR_FULL || core_is_paced(c, o)) {
         o->tried = bit(call->place);
     }
     /* The transaction of a step can make another attempt, with or without a name (TXN-2). */
     if ((o->naming == OP_UNNAMED && o->rmw != CLIENT_RMW_TXN) || !core_has_other(c, o)) {
-        set_alarm(c, o, o->deadline_at_ns);
+        set_alarm(c, o, core_is_paced(c, o) ? c->now_ns + CORE_PACE_NS : o->deadline_at_ns);
         return;
+    }
+    if (s->up) {
+        core_pace_note_write(c, core_speed_clock(c) - call->began_ns);
     }
     rpc_cancel(c->rpc, &call->call);
     core_drop_call(c, o, call);
@@ -466,7 +471,7 @@ void core_hedge(struct core *c, struct op *o)
         move_write(c, o);
         return;
     }
-    set_alarm(c, o, c->now_ns + o->share_ns);
+    set_alarm(c, o, c->now_ns + core_share_ns(c, o));
     if (!choose(c, o, shard, o->tried | live_places(o), &place) &&
         !choose(c, o, shard, live_places(o), &place)) {
         return;
@@ -482,7 +487,7 @@ void core_alarm(struct core *c, struct op *o)
     uint64_t patient_until_ns = core_progress_alarm(c, o);
 
     if (c->now_ns >= o->deadline_at_ns) {
-        expire(c, o);
+        core_expire(c, o);
         return;
     }
     switch (o->state) {
@@ -494,6 +499,7 @@ void core_alarm(struct core *c, struct op *o)
         core_lane_alarm(c, o);
         return;
     case OP_CALLED:
+        patient_until_ns = greater(patient_until_ns, core_pace_moves_at_ns(c, o));
         if (c->now_ns < patient_until_ns) {
             set_alarm(c, o, patient_until_ns);
         } else {
@@ -550,7 +556,7 @@ bool core_call(struct core *c, struct op *o, struct session *s)
         core_progress_follow(o);
     }
     if (is_too_late_to_send(c, o)) {
-        expire(c, o);
+        core_expire(c, o);
         return true;
     }
     err = start_call(c, o, (uint32_t)(s - c->sessions) / SHARDS_MAX, s);

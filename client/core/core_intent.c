@@ -373,7 +373,7 @@ static bool pass_later_intents(struct core *c, struct op *o, struct bytes key, u
         put_u64(&w, txn_key_digest(key));
     }
     if (o->op != CLIENT_GET || met_before == o->met_ticket || (met_before == 0 && !passes_all) ||
-        c->now_ns - o->blocked_at_ns >= o->share_ns) {
+        c->now_ns - o->blocked_at_ns >= core_share_ns(c, o)) {
         return false;
     }
     o->tried = 0;

@@ -116,7 +116,12 @@ struct core {
         uint64_t tolerated_ns, tolerated_until_ns; /* No operation moves sooner, until then. */
         uint64_t due_ns;
     } stall;
-    uint64_t late_writes_at_ns; /* when core_drop_late_writes is due */
+    struct {
+        uint64_t ns, until_ns; /* Slow writes have raised it to this, until then (CLI-46). */
+    } pace;
+    uint32_t unserving[GROUPS_MAX]; /* places that have refused their last probe of the group */
+    bool has_probed_disk;           /* The last replica that told a probe its time was durable. */
+    uint64_t late_writes_at_ns;     /* when core_drop_late_writes is due */
     struct part_names names[PARTS_MAX];
     uint32_t in_flight, inner_n, helps_n;
     uint64_t last_birth;
@@ -425,6 +430,31 @@ static inline void core_hear(struct core *c, uint64_t now_ns)
         }
         c->now_ns = now_ns;
     }
+}
+
+/* Ends the operation with the outcome that its deadline would give (CLI-10). */
+void core_expire(struct core *c, struct op *o);
+
+/* ---- core_pace.c ---- */
+
+static const uint64_t CORE_PACE_NS = UINT64_C(900000000);
+
+static inline bool core_is_paced(const struct core *c, const struct op *o)
+{
+    return c->silence.is_enabled && o->share_ns > CORE_PACE_NS / CORE_CALLS_MAX &&
+           !planted(c->plants, CORE_PLANT_NO_PACE);
+}
+
+/* The time of which a coordinator gets its share. It is the timeout, except in a gateway. */
+uint64_t core_pace_ns(const struct core *c, const struct op *o);
+/* When to look again at a write that has not used its share of the present pace; otherwise 0. */
+uint64_t core_pace_moves_at_ns(const struct core *c, const struct op *o);
+/* A write has succeeded, or has left its coordinator, after so long. */
+void core_pace_note_write(struct core *c, uint64_t took_ns);
+
+static inline uint64_t core_share_ns(const struct core *c, const struct op *o)
+{
+    return core_is_paced(c, o) ? core_pace_ns(c, o) / CORE_CALLS_MAX : o->share_ns;
 }
 
 #endif

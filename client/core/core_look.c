@@ -547,7 +547,8 @@ static bool waits_for_transfer(struct core *c, struct look *l)
         return false;
     }
     (void)core_progress_alarm(c, o);
-    at_ns = at_ns + o->share_ns < o->deadline_at_ns ? at_ns + o->share_ns : o->deadline_at_ns;
+    at_ns += core_share_ns(c, o);
+    at_ns = at_ns < o->deadline_at_ns ? at_ns : o->deadline_at_ns;
     if (at_ns <= c->now_ns) {
         return false;
     }

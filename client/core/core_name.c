@@ -363,7 +363,8 @@ static NOINLINE void end_item(struct core *c, struct op *o, enum err status)
 static NOINLINE bool takes_repeated(struct core *c, struct op *o, const struct client_response *m)
 {
     bool is_denied = m->status == ERR_POLICY || m->status == ERR_USAGE;
-    bool has_ended = m->status == ERR_TIMEOUT && o->lane == NULL && !core_has_other(c, o);
+    bool has_ended = m->status == ERR_TIMEOUT && (o->lane == NULL || core_is_paced(c, o)) &&
+                     !core_has_other(c, o);
 
     if (is_final(m) && o->op == CLIENT_MPUT) {
         end_item(c, o, m->status);

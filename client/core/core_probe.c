@@ -36,6 +36,7 @@ static void probe(struct core *c, uint32_t place, uint32_t shard, uint32_t group
 
     q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
     if (core_has_room(s) && rpc_call(c->rpc, c->now_ns, s->index, &q, &p->call) == OK) {
+        p->group = group;
         p->sent_at_ns = c->now_ns;
         p->absent_ns = c->speed.absent_ns;
         trip->ns = trip->ns == 0 ? UNANSWERED_NS : trip->ns;
@@ -100,9 +101,15 @@ void core_probe_ended(struct core *c, const struct rpc_event *e)
     const struct probe *p = &c->speed.probes[place];
     struct round_trip *trip = &c->speed.peers[place].round_trip;
     const uint64_t took_ns = c->now_ns - p->sent_at_ns;
+    struct client_response m;
 
     if ((c->speed.probed >> place & 1) == 0) {
         return;
+    }
+    if (e->kind == RPC_EVENT_RESPONSE && client_response_decode(e->body, &m) == OK) {
+        c->unserving[p->group] &= ~(UINT32_C(1) << place);
+        c->unserving[p->group] |= (uint32_t)(m.status != OK) << place;
+        c->has_probed_disk = m.status == OK ? m.tag.writer == 1 : c->has_probed_disk;
     }
     /* An answer that has mostly waited for the application says nothing of the network. */
     if (e->kind == RPC_EVENT_RESPONSE && c->speed.absent_ns - p->absent_ns <= took_ns / 2) {

@@ -131,5 +131,8 @@ uint64_t core_progress_alarm(const struct core *c, struct op *o)
         extend(o, any_ns + timeout_of(o));
     }
     /* Asking another node would send the value a second time. */
-    return own_ns == 0 ? 0 : own_ns + (op_is_read(o) ? o->share_ns : timeout_of(o) / 8 * 5);
+    if (own_ns == 0) {
+        return 0;
+    }
+    return own_ns + (op_is_read(o) ? core_share_ns(c, o) : core_pace_ns(c, o) / 8 * 5);
 }

@@ -28,3 +28,62 @@ bool core_session_info(const struct core *c, uint32_t place, uint32_t shard,
     return place < c->config.nodes_n && core_session(c, place, shard)->open &&
            rpc_session_info(c->rpc, &cursor, ret);
 }
+
+bool core_has_serving_voter(const struct core *c, uint32_t group, uint32_t places)
+{
+    return (c->map.at[group] & places & ~c->unserving[group]) != 0;
+}
+
+void core_probe_groups(struct core *c, uint64_t now_ns, uint64_t groups)
+{
+    const uint32_t parts_n = core_parts(c), first = (uint32_t)prng_below(&c->prng, parts_n);
+
+    core_hear(c, now_ns);
+    for (uint32_t i = 0, shard, group; i < parts_n && c->has_names; i++) {
+        if (!core_part(c, (first + i) % parts_n, &shard, &group) || (groups >> group & 1) == 0) {
+            continue;
+        }
+        for (uint32_t left = c->map.at[group] & core_places_up(c); left != 0; left &= left - 1) {
+            (void)core_probe_wait_ns(c, (uint32_t)__builtin_ctz(left), shard, group);
+        }
+    }
+}
+
+bool core_has_seen_disks(const struct core *c)
+{
+    return c->is_durable || c->has_probed_disk;
+}
+
+static bool is_under_way(const struct op *o)
+{
+    return o->state != OP_FREE && o->state != OP_DONE;
+}
+
+/* An operation with `began_ns` has a long value, or waits for a transaction that is alive. */
+bool core_has_late_operation(const struct core *c)
+{
+    for (uint32_t i = 0; i < c->ops_n; i++) {
+        const struct op *o = core_op_at(c, i);
+
+        if (is_under_way(o) && o->began_ns == 0 && o->met_ticket == 0 &&
+            !core_op_has_place(o->op) &&
+            c->now_ns + o->share_ns * CORE_CALLS_MAX > o->deadline_at_ns + RPC_DEAD_NS) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A quorum read ends within milliseconds by itself, and one that is near needs no majority. */
+void core_expire_groups(struct core *c, uint64_t now_ns, uint64_t groups)
+{
+    core_hear(c, now_ns);
+    for (uint32_t i = 0; i < c->ops_n; i++) {
+        struct op *o = core_op_at(c, i);
+
+        if (is_under_way(o) && o->state != OP_GATHERED && o->state != OP_LOOKED &&
+            (groups >> o->group & 1) != 0) {
+            core_expire(c, o);
+        }
+    }
+}

@@ -135,7 +135,7 @@ bool core_settle_begin(struct core *c, struct op *o, const struct core_request *
         o->delta = (int64_t)s->inner->commit_proof;
     }
     if (o->op != CLIENT_GET) {
-        hold_for(c, s, o->has_proof ? s->share_ns : 0);
+        hold_for(c, s, o->has_proof ? core_share_ns(c, s) : 0);
     } else if (q->may_read_near && !s->inner->awaits_write) {
         s->inner->awaits_write = true;
         hold_for(c, s, c->speed.near[s->group].majority_ns + MS);

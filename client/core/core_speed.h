@@ -23,6 +23,7 @@ enum {
 struct probe {
     struct rpc_call call;
     uint64_t sent_at_ns, absent_ns;
+    uint32_t group;
 };
 
 /* A group's voters that are not far beside the nearest one, and beside the nearest majority. */

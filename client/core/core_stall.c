@@ -14,8 +14,8 @@ static const uint64_t CHECK_NS = UINT64_C(20000000);
 static const uint64_t STALL_NS = UINT64_C(50000000);
 
 enum {
-    STALL_WRITES = 4,  /* A stall also lasts for so many mean writes. */
-    TIMEOUT_SHARE = 6, /* Operations move after this share of their timeout. */
+    STALL_WRITES = 4, /* A stall also lasts for so many mean writes. */
+    PACE_SHARE = 6,   /* Operations move after this share of their pace (CLI-46). */
     SMOOTHING = 8,
 };
 
@@ -46,6 +46,7 @@ void core_stall_note_write(struct core *c, const struct op *o, const struct op_c
     uint64_t *mean_ns = &c->stall.write_ns;
 
     core_session(c, call->place, o->shard)->progress_ns = core_speed_clock(c);
+    core_pace_note_write(c, took_ns);
     *mean_ns = ((SMOOTHING - 1) * *mean_ns + lesser(took_ns, limit_ns(c))) / SMOOTHING;
 }
 
@@ -73,23 +74,40 @@ static const struct op *find_longest_wait(const struct core *c)
     return found;
 }
 
+/* CLI-46: whether so many of the other disks stall too that no coordinator would do better. */
+static bool is_stall_shared(struct core *c, const struct op *o, uint32_t others)
+{
+    uint32_t quick_n = 0;
+
+    for (; others != 0; others &= others - 1) {
+        const uint32_t place = (uint32_t)__builtin_ctz(others);
+
+        quick_n += core_probe_wait_ns(c, place, o->shard, o->group) < limit_ns(c);
+    }
+    return quick_n < core_majority(c, o->group);
+}
+
 static struct session *leave(struct core *c, const struct op *o, uint64_t waited_ns)
 {
     const uint32_t place = o->calls[0].place, bit = UINT32_C(1) << place;
     const uint32_t others = core_places_able(c, o->shard, o->group) & ~bit;
-    const uint64_t timeout_ns = o->share_ns * CORE_CALLS_MAX;
+    const uint64_t pace_ns = core_pace_ns(c, o);
 
     if ((uint32_t)__builtin_popcount(others) < core_majority(c, o->group)) {
         return NULL; /* Every coordinator needs that disk. */
     }
+    if (core_is_paced(c, o) && is_stall_shared(c, o, others)) {
+        core_pace_note_write(c, waited_ns);
+        return NULL;
+    }
     c->stall.last = bit;
     outliers_eject(&c->speed.outliers, c->speed.peers, place,
                    (struct excess){waited_ns, waited_ns, SPEED_KINDS}, c->now_ns);
-    if (waited_ns >= timeout_ns / TIMEOUT_SHARE &&
+    if (waited_ns >= pace_ns / PACE_SHARE &&
         (waited_ns >= c->stall.tolerated_ns || c->now_ns >= c->stall.tolerated_until_ns)) {
         /* The next coordinator gets twice as long, so that writes do not move in circles. */
         c->stall.tolerated_ns = 2 * waited_ns;
-        c->stall.tolerated_until_ns = c->now_ns + timeout_ns;
+        c->stall.tolerated_until_ns = c->now_ns + pace_ns;
         return core_session(c, place, o->shard);
     }
     return NULL;

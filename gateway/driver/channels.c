@@ -83,6 +83,7 @@ void driver_serve_channels(struct driver_user *d)
         return;
     }
     machine = client_channels_machine(d->channels);
+    channels_set_patience(machine, u->has_default_timeout ? u->habits.timeout_ms : 0);
     client_channels_update(d->channels, d->engine->now_us * 1000);
     take_events(u, machine);
     dropped = outbox_expire(u, channels_has_majority(machine));

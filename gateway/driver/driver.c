@@ -21,6 +21,9 @@ enum avo_status driver_judge_wait(const struct driver_user *d, uint64_t since_ms
 {
     const uint64_t waited_ms = d->engine->now_ms - since_ms;
 
+    if (d->user.quorum == QUORUM_LOST) {
+        return AVO_UNAVAILABLE;
+    }
     if (waited_ms <= d->user.habits.timeout_ms) {
         return AVO_OK;
     }
@@ -426,6 +429,7 @@ void driver_add_user(struct engine *e, struct driver_user *d, const struct drive
 void driver_set_client(struct driver_user *d, struct avo_client *client)
 {
     d->client = client;
+    driver_set_timeout(d, d->user.habits.timeout_ms);
     client_extend_timeouts(client);
     client_show_tombstones(client);
 }

@@ -35,6 +35,13 @@ struct window {
     bool has_failed;        /* The last request has got no answer. */
 };
 
+/* The groups that lack a majority (quorum.c). */
+struct silent_groups {
+    uint64_t silent; /* Each group has a bit. */
+    uint64_t check_ms;
+    uint64_t silent_since_ms[GROUPS_MAX];
+};
+
 /* A user with a client of its own at the replicas. */
 struct driver_user {
     struct user user; /* It comes first, so that the user leads back here. */
@@ -44,6 +51,7 @@ struct driver_user {
     struct client_channels *channels; /* This is NULL until the user needs the broker. */
     struct client_tunnels *tunnels;   /* This is NULL until the user may forward. */
     struct window window;
+    struct silent_groups quorum;
     STAILQ_HEAD(, ask) awaiting_receipts;
     STAILQ_HEAD(, ask) multi_puts; /* These have started. */
     /* The request for a long key that is being started, and its value. */
@@ -63,6 +71,8 @@ extern const struct watch_driver driver_watches;
 void driver_add_user(struct engine *e, struct driver_user *d, const struct driver_hooks *hooks);
 /* The client must have been opened with `no_wait`, and not been used. The caller closes it. */
 void driver_set_client(struct driver_user *d, struct avo_client *client);
+/* Changes the user's `timeout_ms`, for commands that start from now on. */
+void driver_set_timeout(struct driver_user *d, uint32_t ms);
 /* While it is not allowed, the user neither forwards commands nor runs those of other gateways. */
 void driver_allow_forwarding(struct driver_user *d, bool is_allowed);
 /* Removes a user that has no references any more. */

@@ -29,6 +29,9 @@ void driver_finish_with_receipt(struct driver_user *d, struct ask *ask,
 /* Hands the engine the events of watches that the client has. */
 void driver_take_events(struct driver_user *d);
 
+/* quorum.c. It is due at `check_ms`, and in every turn while a group is silent. */
+void quorum_check(struct driver_user *d);
+
 /* window.c */
 void window_init(struct window *w);
 void window_note_start(struct driver_user *d, struct ask *ask);

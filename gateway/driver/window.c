@@ -87,9 +87,13 @@ void window_note_result(struct driver_user *d, const struct ask *ask,
 
     window_note_answer(d, result->status);
     w->result_bytes += result->value_len - w->result_bytes / RESULT_SMOOTHING;
+    if (ask->kind == ASK_COMMIT || ask->request.op != AVO_GET ||
+        now_ms - ask->started_ms > d->user.write_ms) { /* Reads also wait for writes. */
+        d->user.write_ms = (3 * d->user.write_ms + now_ms - ask->started_ms) / 4;
+    }
     if (now_ms - ask->started_ms > slow_after_ms(&d->user)) {
         w->size = w->size > WINDOW_MIN + ask->slots ? w->size - ask->slots : WINDOW_MIN;
-        w->slow_until_ms = now_ms + d->user.habits.timeout_ms;
+        w->slow_until_ms = now_ms + user_short_timeout_ms(&d->user);
         if (!w->has_failed && result->status != AVO_BUSY && w->busy_ms < now_ms) {
             w->busy_ms = now_ms;
         }
@@ -107,7 +111,7 @@ void window_note_turn(struct driver_user *d)
     const uint64_t now_ms = d->engine->now_ms;
 
     if (w->turn_ms != 0 && now_ms - w->turn_ms > STALL_MS) {
-        w->busy_ms = now_ms + d->user.habits.timeout_ms;
+        w->busy_ms = now_ms + user_short_timeout_ms(&d->user);
     }
     w->turn_ms = now_ms;
 }
@@ -149,7 +153,8 @@ static void forget_old_load(struct driver_user *d)
 
 bool window_has_room(const struct driver_user *d)
 {
-    return !d->is_blocked && d->window.used < limit_of(&d->window);
+    return !d->is_blocked && d->user.quorum == QUORUM_PRESENT &&
+           d->window.used < limit_of(&d->window);
 }
 
 void window_update(struct driver_user *d)
@@ -159,13 +164,17 @@ void window_update(struct driver_user *d)
     const uint64_t now_ms = d->engine->now_ms;
 
     forget_old_load(d);
-    if (w->used >= limit_of(w) && now_ms - w->moved_ms > STUCK_MS + 2 * u->round_trip_us / 1000 &&
+    if (w->used >= limit_of(w) && u->quorum == QUORUM_PRESENT &&
+        now_ms - w->moved_ms > STUCK_MS + 2 * u->round_trip_us / 1000 &&
         now_ms >= w->slow_until_ms) {
         w->size = w->used + 1;
         w->result_bytes /= 2;
     }
     u->is_store_silent =
         w->has_failed && now_ms > w->busy_ms && now_ms - w->answered_ms > u->habits.timeout_ms / 2;
+    if (now_ms >= d->quorum.check_ms || d->quorum.silent != 0) {
+        quorum_check(d);
+    }
     if (u->replicas == 0 || planted(d->engine->plants, GATEWAY_PLANT_NO_WINDOW)) {
         u->slots_free = SIZE_MAX; /* The requests wait in the driver until it is connected. */
     } else {

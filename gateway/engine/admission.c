@@ -286,6 +286,13 @@ static bool take_resource(struct admission_wait *w)
     return take_memory(w);
 }
 
+/* GW-57 */
+static bool has_given_up_on_store(const struct user *u, uint64_t waited_ms)
+{
+    return u->quorum == QUORUM_LOST || ((u->is_store_silent || u->quorum == QUORUM_AWAITED) &&
+                                        waited_ms > u->habits.timeout_ms);
+}
+
 /* Admits or refuses the first of a queue. False: it goes on waiting. */
 static bool serve_first(struct admission_wait *w)
 {
@@ -304,7 +311,7 @@ static bool serve_first(struct admission_wait *w)
             return false;
         }
         refuse_request(s);
-    } else if (s->user->is_store_silent && waited_ms > s->user->habits.timeout_ms) {
+    } else if (has_given_up_on_store(s->user, waited_ms)) {
         pipeline_refuse(s, AVO_UNAVAILABLE);
     } else if (waited_ms > s->engine->options->queue_timeout_ms) {
         pipeline_refuse(s, AVO_BUSY);
@@ -332,6 +339,20 @@ static void serve_resource(struct engine *e, enum resource resource)
                 has_served = true;
                 *last = u->id;
             }
+        }
+    }
+}
+
+void admission_drop_abandoned(struct engine *e, const struct user *u, uint64_t waited_ms)
+{
+    struct session *s;
+
+    LIST_FOREACH (s, &e->sessions, link) {
+        if (s->user == u && s->has_input_ended && !s->is_abandoned &&
+            e->now_ms - s->heard_ms >= waited_ms && e->now_ms - s->replied_ms >= waited_ms &&
+            !planted(e->plants, GATEWAY_PLANT_RUNS_ABANDONED)) {
+            s->is_abandoned = true;
+            session_wake(s);
         }
     }
 }

@@ -14,7 +14,7 @@
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
 /* Nobody waits longer than this for an intent whose owner sends no heartbeats (TXN-13). */
-enum { SLOW_ATTEMPT_US = 1000000 };
+enum { SLOW_ATTEMPT_MS = 1000 };
 
 /* ---- asks ---- */
 
@@ -367,7 +367,8 @@ static void conclude(struct batch *b)
         batch_note_bytes(b, b->bytes + b->attempt.bytes_read);
         b->engine->counters.updates_repeated++;
         b->history.conflicts++;
-        b->history.is_long |= b->engine->now_us - b->attempt.began_us > SLOW_ATTEMPT_US;
+        b->history.is_long |= b->engine->now_us - b->attempt.began_us >
+                              1000 * user_period_ms(b->user, SLOW_ATTEMPT_MS);
         b->history.footprint = footprint_after_conflict(b);
         contention_note_conflict(b);
         if (may_try_again(b)) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/contention.h"
 
+#include "common/arithmetic.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 
@@ -93,12 +94,13 @@ static uint64_t hash_of_script(const struct call *c)
            text.n;
 }
 
-static void mark(struct engine *e, uint64_t hash)
+static void mark(struct engine *e, const struct user *u, uint64_t hash)
 {
     struct key_state *k = keep(e, hash);
 
     if (k != NULL) {
-        k->shared_until_ms = e->shared_until_ms = e->now_ms + SHARED_MS;
+        k->shared_until_ms = e->now_ms + user_period_ms(u, SHARED_MS);
+        e->shared_until_ms = greater(e->shared_until_ms, k->shared_until_ms);
     }
 }
 
@@ -107,16 +109,16 @@ void contention_mark(const struct call *step, unsigned sharing)
     struct engine *e = step->session->engine;
 
     for (size_t i = 0; (sharing & SHARES_NAMED_KEY) != 0 && i < step->uses_n; i++) {
-        mark(e, siphash(e->secret, step->uses[i].key));
+        mark(e, step->session->user, siphash(e->secret, step->uses[i].key));
     }
     if ((sharing & SHARES_UNDECLARED_KEY) != 0 && is_script(step)) {
-        mark(e, hash_of_script(step));
+        mark(e, step->session->user, hash_of_script(step));
     }
 }
 
 void contention_note_key(struct engine *e, struct user *u, struct bytes key)
 {
-    mark(e, siphash(e->secret, key));
+    mark(e, u, siphash(e->secret, key));
     e->commands->forwarder->conflicted(u, e);
 }
 
@@ -147,9 +149,9 @@ bool contention_is_shared(const struct call *step)
     return is_script(step) && is_marked(e, hash_of_script(step));
 }
 
-static bool is_recent(const struct engine *e, uint64_t ms)
+static bool is_recent(const struct batch *b, uint64_t ms)
 {
-    return ms != 0 && e->now_ms - ms < WRITER_MS;
+    return ms != 0 && b->engine->now_ms - ms < user_period_ms(b->user, WRITER_MS);
 }
 
 /* A script counts by the commands that it calls. Writes that could each go to the store by
@@ -174,7 +176,7 @@ void contention_note_use(const struct call *c)
             k->writer = s->origin;
             k->written_ms = b->engine->now_ms;
         }
-        if (is_recent(b->engine, k->writer == s->origin ? k->other_written_ms : k->written_ms)) {
+        if (is_recent(b, k->writer == s->origin ? k->other_written_ms : k->written_ms)) {
             b->evaluation->step->sharing |=
                 copy->origin == COPY_NAMED ? SHARES_NAMED_KEY : SHARES_UNDECLARED_KEY;
         }
@@ -291,7 +293,8 @@ static bool gives_up_commits(struct batch *b)
     if (has_met_put || h->conflicts != REQUESTS_CONFLICTS) {
         return false;
     }
-    if (b->engine->now_ms - b->began_ms >= REQUESTS_AFTER_MS + 8 * b->user->round_trip_us / 1000 ||
+    if (b->engine->now_ms - b->began_ms >=
+            user_period_ms(b->user, REQUESTS_AFTER_MS) + 8 * b->user->round_trip_us / 1000 ||
         TAILQ_FIRST(&b->steps)->route == ROUTE_LOCAL) {
         return true;
     }

@@ -192,11 +192,26 @@ bool call_has_good_keys(struct call *c)
            make_stored_keys(c);
 }
 
+/* GW-58. A client that has closed only its sending side still reads this. */
+static NOINLINE void drop_step(struct call *c)
+{
+    struct session *s = c->session;
+
+    s->doomed_up_to = s->received;
+    s->engine->counters.commands_unavailable++;
+    reply_error(&c->reply, "UNAVAILABLE The connection was closed while this command waited for "
+                           "the replicas; nothing was done");
+}
+
 bool step_is_still_allowed(struct call *c)
 {
     const struct session *s = c->session;
 
     buffer_clear(&c->reply.buffer);
+    if (s->is_abandoned) {
+        drop_step(c);
+        return false;
+    }
     /* A client without rules may do everything. */
     if ((s->user->access.rules_n == 0 && s->peer_access.rules_n == 0 && !s->user->has_denials) ||
         planted(s->engine->plants, GATEWAY_PLANT_RIGHTS_STALE)) {

@@ -95,9 +95,11 @@ enum gateway_plant {
     GATEWAY_PLANT_TAKES_ALL_PUSHES, /* PUB-16, like the next two */
     GATEWAY_PLANT_WRITES_GO_ON,
     GATEWAY_PLANT_EXPIRES_WAITING,
-    GATEWAY_PLANT_ADMITS_ALL,         /* GW-53 */
-    GATEWAY_PLANT_NO_WINDOW,          /* GW-54 */
-    GATEWAY_PLANT_KEEPS_SLOW_READERS, /* PUB-15 */
+    GATEWAY_PLANT_ADMITS_ALL,            /* GW-53 */
+    GATEWAY_PLANT_NO_WINDOW,             /* GW-54 */
+    GATEWAY_PLANT_KEEPS_SLOW_READERS,    /* PUB-15 */
+    GATEWAY_PLANT_STARTS_WITHOUT_QUORUM, /* GW-57 */
+    GATEWAY_PLANT_RUNS_ABANDONED,        /* GW-58 */
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
@@ -229,6 +231,9 @@ struct admission_queue {
     bool has_overdraft; /* One of those that it has admitted may exceed the usual limit. */
 };
 
+/* GW-57: whether a user's steps start, wait in the queue for slots, or are refused. */
+enum quorum_state { QUORUM_PRESENT, QUORUM_AWAITED, QUORUM_LOST };
+
 struct user {
     const char *name;
     uint64_t id; /* never used for another */
@@ -252,11 +257,15 @@ struct user {
     bool stages_puts;                /* It is even faster than a plain put. */
     bool may_forward;                /* The level has tunnels, and the program allows it. */
     bool has_no_watches;             /* The cluster is below level 2. */
-    bool is_leaving;       /* It is being closed, and starts no further work in the background. */
-    bool are_disks_full;   /* That is what AVO_HOST_MEMORY means at present. */
-    bool is_store_silent;  /* Requests are failing, and none has succeeded lately. */
-    const char *wait_text; /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
-    uint64_t heartbeat_ms; /* when a request last waited on for a live transaction (TXN-22) */
+    bool is_leaving;      /* It is being closed, and starts no further work in the background. */
+    bool are_disks_full;  /* That is what AVO_HOST_MEMORY means at present. */
+    bool is_store_silent; /* Requests are failing, and none has succeeded lately. */
+    bool has_default_timeout; /* The driver shortens it while the cluster is failing (GW-57). */
+    enum quorum_state quorum;
+    uint64_t quorum_lost_ms; /* when requests were last ended before their deadlines */
+    const char *wait_text;   /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
+    uint64_t write_ms;       /* a moving mean of the time that its writes take at the replicas */
+    uint64_t heartbeat_ms;   /* when a request last waited on for a live transaction (TXN-22) */
     uint64_t key_cost_ns, key_cost_ms; /* of transactions, and when it was measured (GW-17) */
     size_t busy_n;                     /* scripts that have passed its busy-reply-threshold */
     size_t flushes_n;                  /* FLUSHALL and FLUSHDB that are running */
@@ -284,6 +293,21 @@ struct user {
     bool has_cluster_clock; /* Nodes before release 0.5 do not tell their time. */
     struct clock_range cluster_clock;
 };
+
+/* For waits that have an alternative, and so need not outlast a stall of the majority. */
+static inline uint32_t user_short_timeout_ms(const struct user *u)
+{
+    return u->has_default_timeout ? GATEWAY_SHORT_TIMEOUT_MS : u->habits.timeout_ms;
+}
+
+/* FWD-1: a period that has to span several commits is longer while those are slow. */
+static inline uint64_t user_period_ms(const struct user *u, uint64_t usual_ms)
+{
+    enum { USUAL_WRITE_MS = 100, FACTOR_MAX = 30 };
+    const uint64_t factor = 1 + u->write_ms / USUAL_WRITE_MS;
+
+    return usual_ms * (factor < FACTOR_MAX ? factor : FACTOR_MAX);
+}
 
 #define COUNTER_TYPE_SUM uint64_t
 #define COUNTER_TYPE_NOW uint64_t

@@ -112,6 +112,7 @@ struct session {
     struct admission_wait request_wait, step_wait;
     bool is_request_refused; /* The request that is arriving is answered OVERLOADED. */
     bool has_turn;           /* Its next step is being started from a queue. */
+    bool is_abandoned;       /* Its client has gone during a stall (GW-58). */
     bool has_input_ended, is_stopped, is_woken, is_pipelining;
     uint64_t received;      /* bytes, ever */
     uint64_t pipelines_n;   /* how often input has come while the connection was quiet */

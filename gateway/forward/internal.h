@@ -27,6 +27,7 @@ struct pool_voter {
 struct pool {
     /* The label stands for these two. */
     struct command_mask denied;
+    bool has_default_timeout;
     struct access access;
     uint8_t secret[SIPHASH_KEY_LEN];
     struct pool_label label;

@@ -33,6 +33,9 @@ static uint64_t label_word(const struct forwarding *f, uint64_t hash)
     hash = mix(p->secret, hash, (struct bytes){(const uint8_t[]){TUNNEL_VERSION}, 1});
     hash = mix(p->secret, hash, (struct bytes){(const uint8_t *)&p->access, sizeof(p->access)});
     hash = mix(p->secret, hash, (struct bytes){p->denied.bits, sizeof(p->denied.bits)});
+    if (p->has_default_timeout) { /* Steps run with the executor's timeout. */
+        hash = mix(p->secret, hash, word_of("waits"));
+    }
     for (size_t i = 0; i < table->n; i++) {
         hash = mix(p->secret, hash, word_of(table->rows[i].command->name));
         hash = mix(p->secret, hash, word_of(table->rows[i].command->syntax));
@@ -46,6 +49,7 @@ bool pool_is_current(const struct forwarding *f)
 
     return f->user->may_forward && memcmp(&p->access, &f->user->access, sizeof(p->access)) == 0 &&
            memcmp(&p->denied, &f->user->denied, sizeof(p->denied)) == 0 &&
+           p->has_default_timeout == f->user->has_default_timeout &&
            memcmp(p->secret, f->engine->pool_secret, sizeof(p->secret)) == 0;
 }
 
@@ -235,6 +239,7 @@ void pool_stay(struct forwarding *f)
     if (p->self.id == 0 && f->user->may_forward) {
         p->access = f->user->access;
         p->denied = f->user->denied;
+        p->has_default_timeout = f->user->has_default_timeout;
         memcpy(p->secret, f->engine->pool_secret, sizeof(p->secret));
         p->label = (struct pool_label){{label_word(f, 0), label_word(f, 1)}};
         p->self.id = forwarding_draw(f);
@@ -242,7 +247,7 @@ void pool_stay(struct forwarding *f)
     if (p->self.id != 0 && p->self.joined == 0) {
         join(f);
     }
-    p->member_until_ms = f->engine->now_ms + MEMBER_MS;
+    p->member_until_ms = f->engine->now_ms + user_period_ms(f->user, MEMBER_MS);
 }
 
 void pool_refresh(struct forwarding *f)

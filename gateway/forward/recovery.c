@@ -130,7 +130,7 @@ static bool tell_relay(struct outgoing *o)
                            &o->control);
     }
     return (o->must_close || o->control.call.is_pending) &&
-           f->clock_ms - o->closed_ms <= f->user->habits.timeout_ms;
+           f->clock_ms - o->closed_ms <= user_short_timeout_ms(f->user);
 }
 
 static void fail_in_doubt(struct forwarded *q)

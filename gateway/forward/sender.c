@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A forwarded step from its departure to its reply, while the executor answers. */
+#include "common/arithmetic.h"
 #include "gateway/engine/blocking/blocking.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
@@ -271,7 +272,9 @@ void sender_finish_step(struct forwarded *q, uint32_t index)
 
 void sender_take_back(struct forwarded *q, enum step_route route)
 {
+    enum { SEARCH_MS_MAX = 10000 };
     const struct session *s = q->session;
+    const uint64_t search_ms = lesser(s->user->habits.timeout_ms, SEARCH_MS_MAX);
 
     for (uint32_t i = q->n; i-- > 0;) {
         struct call *c = q->steps[i];
@@ -283,12 +286,11 @@ void sender_take_back(struct forwarded *q, enum step_route route)
             sender_finish_step(q, i); /* A blocking command is the only step of its sequence. */
             return;
         }
-        /* A step that finds no executor for a whole timeout stays here. */
-        c->route =
-            (route != ROUTE_ANY && c->route == route) ||
-                    s->engine->now_us - c->began_us > s->user->habits.timeout_ms * UINT64_C(1000)
-                ? ROUTE_LOCAL
-                : route;
+        /* A step that finds no executor for so long stays here. */
+        c->route = (route != ROUTE_ANY && c->route == route) ||
+                           s->engine->now_us - c->began_us > search_ms * UINT64_C(1000)
+                       ? ROUTE_LOCAL
+                       : route;
         pipeline_put_back(c);
     }
     free_sequence(q);

@@ -68,6 +68,7 @@ void account_judge(struct account *a)
 {
     a->is_denied = directory_judge(a->gateway, &a->identity, &a->driver.user.access) != NULL;
     directory_apply_denials(a);
+    directory_apply_timeout(a);
 }
 
 void account_retire(struct account *a)

@@ -124,12 +124,23 @@ void directory_apply_denials(struct account *a)
     }
 }
 
+void directory_apply_timeout(struct account *a)
+{
+    const struct directory *d = a->gateway->directory;
+    const json_t *client = d == NULL ? NULL : json_object_get(d->clients, a->identity.client);
+    const uint64_t ms = field_unsigned(client, "timeout_ms");
+    const bool is_set = ms >= GATEWAY_TIMEOUT_MS_MIN && ms <= GATEWAY_TIMEOUT_MS_MAX;
+
+    driver_set_timeout(&a->driver, is_set ? (uint32_t)ms : a->description.habits.timeout_ms);
+}
+
 static void describe_guest(struct account *a, const struct acl_entry *e, const char *hash)
 {
     (void)snprintf(a->description.password_hash, sizeof(a->description.password_hash), "%s", hash);
     a->driver.user.access = e->rules == NULL ? (struct access){0} : *e->rules;
     a->guest_since = e->since;
     directory_apply_denials(a);
+    directory_apply_timeout(a);
 }
 
 static void update_guest(const struct directory *d, struct account *a)

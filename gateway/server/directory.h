@@ -44,6 +44,8 @@ const char *directory_former_hash(const struct gateway *g, struct bytes name);
 void directory_apply_denials(struct account *a);
 /* Whether as many of its users are logged in as the gateway can serve. */
 bool directory_is_full(const struct gateway *g);
+/* A timeout that the owner has given to the user's client replaces that of the gateway's source. */
+void directory_apply_timeout(struct account *a);
 /* Its open account, which is made if need be. NULL: there is no such user, or no room now. */
 struct account *directory_account(struct gateway *g, struct bytes name);
 /* The same for a certificate that directory_judge admits. */

@@ -192,7 +192,7 @@ void power_detach(struct run *r, uint8_t process)
 /* In half of the runs a flush takes about as long as a message, and sometimes much longer. */
 static uint64_t draw_flush_ns(struct run *r, uint8_t host)
 {
-    if (r->swarm.bad_disks != 0) {
+    if (r->swarm.bad_disks != 0 || replicas_of(r)->bad_disks.of[host].flush_ns != 0) {
         return replicas_of(r)->bad_disks.of[host].flush_ns;
     }
     if (!r->healed && r->swarm.flush_takes_ns != 0) {

@@ -490,8 +490,7 @@ void proxy_tell_node_dates(struct proxy *p, const int64_t *skews_ms, size_t n)
 
 void proxy_set_timeout(struct proxy *p, uint32_t ms)
 {
-    p->user.user.habits.timeout_ms = ms;
-    sim_client_set_timeout(p->user.client, ms);
+    driver_set_timeout(&p->user, ms);
 }
 
 void proxy_set_rights(struct proxy *p, const struct access *rights)

@@ -87,11 +87,6 @@ void sim_client_follow(struct avo_client *c, struct run *r, uint8_t end)
     core_set_level(c->core, c->level);
 }
 
-void sim_client_set_timeout(struct avo_client *c, uint32_t timeout_ms)
-{
-    c->options.timeout_ms = timeout_ms;
-}
-
 bool sim_client_is_due(const struct avo_client *c)
 {
     return client_due(c, current->now_ns) <= current->now_ns;

@@ -29,7 +29,6 @@ struct avo_client *sim_client_open(struct run *r, uint8_t end, uint32_t timeout_
 void sim_client_close(struct avo_client *c);
 /* Tells the client what the cluster's configuration says by now. */
 void sim_client_follow(struct avo_client *c, struct run *r, uint8_t end);
-void sim_client_set_timeout(struct avo_client *c, uint32_t timeout_ms);
 /* Whether the client's timer would ring at once. */
 bool sim_client_is_due(const struct avo_client *c);
 struct txns *sim_client_txns(const struct avo_client *c);

@@ -15,7 +15,7 @@ enum {
     ZONES = 3,
     HOP_NS = 20000,
     ZONE_DISTANCE_NS = SHARED_RTT_NS - 2 * HOP_NS, /* Two hops come on top. */
-    TIMEOUT_MS = 900,
+    TIMEOUT_MS = 900,                              /* of native clients */
     AUDIT_TIMEOUT_MS = 20000,
     SWEEP_MS = 1000,
     TRUE_TIME_MS = 86400000, /* It leaves room for clocks that are behind. */
@@ -314,6 +314,16 @@ struct shared_result shared_run(struct shared *s, uint32_t trips)
 
 /* ---- faults ---- */
 
+struct run *shared_cluster(const struct shared *s)
+{
+    return s->run;
+}
+
+struct proxy *shared_gateway(const struct shared *s, uint32_t gateway)
+{
+    return s->gateways[gateway].proxy;
+}
+
 static uint64_t executed_for_others(const struct gateway *g)
 {
     return g->proxy == NULL ? 0
@@ -428,7 +438,6 @@ static struct bytes call(struct shared *s, struct proxy *proxy,
 
     buffer_clear(replies);
     write(&w);
-    proxy_set_timeout(proxy, AUDIT_TIMEOUT_MS);
     proxy_send(proxy, session);
     for (size_t read = 0; w.request.replies_n > 0;) {
         struct bytes rest = buffer_bytes(replies);
@@ -441,7 +450,6 @@ static struct bytes call(struct shared *s, struct proxy *proxy,
             trips_step(s->trips);
         }
     }
-    proxy_set_timeout(proxy, TIMEOUT_MS);
     return reply;
 }
 
@@ -459,6 +467,7 @@ static void open_cluster(struct shared *s)
     swarm.users_n = s->setup.users_n;
     swarm.intent_clients = s->setup.uses_intents ? INTENTS_ALL_CLIENTS : INTENTS_NO_CLIENT;
     swarm.groups_n = 1;
+    swarm.durable = s->setup.is_durable;
     swarm.delay_min_ns = s->setup.reorders ? HOP_NS / 2 : HOP_NS;
     swarm.delay_max_ns = UINT64_C(2) * HOP_NS - swarm.delay_min_ns;
     swarm.true_clocks_n = ZONES;
@@ -477,7 +486,7 @@ static void open_cluster(struct shared *s)
 static void open_gateway(struct shared *s, uint32_t number)
 {
     const struct access rights = replicas_rights(s->run, (uint8_t)(FIRST_CLIENT + number));
-    const struct proxy_config config = {.habits.timeout_ms = TIMEOUT_MS,
+    const struct proxy_config config = {.habits.timeout_ms = GATEWAY_TIMEOUT_MS,
                                         .sessions_n = s->setup.clients_n / s->setup.gateways_n + 2,
                                         .plants = s->setup.plants,
                                         .seed = prng_u64(&s->prng),

@@ -13,6 +13,7 @@
  */
 
 #include "gateway/engine/engine.h"
+#include "sim/gateway/proxy.h"
 #include "sim/shared/workloads.h"
 
 enum { SHARED_INSTANCES = 12, SHARED_RTT_NS = 1000000, SHARED_ERROR_MAX = 64 };
@@ -27,6 +28,7 @@ struct shared_setup {
     uint32_t native_n;  /* So many of them are native clients, which increment the counter. */
     bool reorders;      /* The delay of a hop varies, so that datagrams overtake each other. */
     bool is_one_zone;   /* The three machines are as near to each other as their own processes. */
+    bool is_durable;    /* without a flush interval */
     bool uses_intents;  /* as in a cluster of several groups */
     int64_t skew_ms[SHARED_INSTANCES]; /* The wall clock of each gateway is ahead by so much. */
     unsigned plants;                   /* of gateways and their clients */
@@ -54,6 +56,10 @@ struct shared *shared_open(const struct shared_setup *setup);
 struct shared_result shared_run(struct shared *s, uint32_t trips);
 /* Waits for the last replies, and checks all results. Returns what is wrong, or NULL. */
 const char *shared_close(struct shared *s);
+
+/* For faults of the caller's own, which leave no client out of the results. */
+struct run *shared_cluster(const struct shared *s);
+struct proxy *shared_gateway(const struct shared *s, uint32_t gateway);
 
 /* The gateway that has run the most commands of others in the last call of shared_run. */
 uint32_t shared_executor(const struct shared *s);

@@ -18,6 +18,7 @@ from cluster import BUILD, HANG_S, ClusterCase, free_ports
 
 # The default of 900 ms is too short for an overloaded machine.
 PATIENT_MS = 30000
+DEFAULT_TIMEOUT = None  # as `timeout_ms`: the file does not name it
 
 
 class Error(str):
@@ -185,9 +186,10 @@ class Gateway:
 
     def set_users(self, users):
         usual = {"client": self.cluster.yaml, "timeout_ms": PATIENT_MS}
+        users = [{key: value for key, value in (usual | u).items() if value is not None} for u in users]
         new = self.dir / "users.new"
         new.touch(0o600)
-        new.write_text(json.dumps({"users": [usual | u for u in users]}, default=str))
+        new.write_text(json.dumps({"users": users}, default=str))
         new.rename(self.users)
 
     def start(self):

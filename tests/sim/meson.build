@@ -8,6 +8,8 @@ test('pipeline-round-trips', executable('test_pipeline_trips', 'test_pipeline_tr
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('field-expiry', executable('test_field_expiry', 'test_field_expiry.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('fences', executable('test_fences', 'test_fences.c', include_directories: root,

@@ -2,6 +2,7 @@
 /* FWD-7 in a simulated cluster of three zones. One client commits under a receipt, and two others
  * make inquiries. All of them must agree with what the key holds in the end. */
 #include "client/forwarding/receipt.h"
+#include "client/quorum.h"
 #include "sim/gateway/sim_client.h"
 #include "sim/replicas.h"
 #include "sim/zones/trips.h"
@@ -413,7 +414,7 @@ static void test_a_lane_is_given_up_after_an_unknown_outcome(void **state)
     (void)state;
     open_world(&w, 0, TIMEOUT_MS);
     prepare(&w, REPLACES, &first);
-    sim_client_set_timeout(w.clients[ISSUER].c, 1); /* That leaves no time for a repetition. */
+    client_set_timeout(w.clients[ISSUER].c, 1); /* That leaves no time for a repetition. */
     start_commit(&first);
     assert_int_equal(await(&w, ISSUER)->status, AVO_INDETERMINATE);
     receipt_close(first.receipt, true);

@@ -9,6 +9,7 @@ enum {
     AWAIT_MS = 2000, /* A listener hears of a new term with its next heartbeat at the latest. */
     COUNT_MS = 30,   /* One that is alive is back by then, so that PUBLISH counts its clients. */
     SWEEP_MS = 100,
+    STALL_MS = 40000,            /* Gateways wait for 35 s (GW-57). */
     REQUEST_STEPS_MAX = 1 << 20, /* of matching; the items behind that come again */
 };
 
@@ -79,6 +80,17 @@ void broker_free(struct broker *b)
     heap_free(b->config.heap, b, sizeof(*b));
 }
 
+/* PUB-3: while nobody at all is heard, the cause may be a stall of this node or of the majority. */
+static bool is_silent(const struct broker *b, const struct listener *l, uint64_t now_ns)
+{
+    const uint64_t since_ns = l->heard_ns > b->resumed_ns ? l->heard_ns : b->resumed_ns;
+
+    if (l->is_expected) {
+        return now_ns - l->heard_ns > AWAIT_MS * MS;
+    }
+    return b->heard_ns > since_ns + BROKER_SILENCE_MS * MS || now_ns - l->heard_ns > STALL_MS * MS;
+}
+
 void broker_tick(struct broker *b, uint64_t now_ns)
 {
     b->now_ns = now_ns;
@@ -93,8 +105,7 @@ void broker_tick(struct broker *b, uint64_t now_ns)
         if (l != NULL && !l->is_expected && broker_is_connected(b, l)) {
             l->connected_ns = now_ns;
         }
-        if (l != NULL &&
-            now_ns - l->heard_ns > (l->is_expected ? AWAIT_MS : BROKER_SILENCE_MS) * MS) {
+        if (l != NULL && is_silent(b, l, now_ns)) {
             broker_drop(b, l);
         }
     }
@@ -371,6 +382,9 @@ size_t broker_serve(struct broker *b, uint64_t now_ns, uint32_t session,
     broker_tick(b, now_ns);
     if (b->heard_ns == 0 || now_ns - b->heard_ns > BROKER_SILENCE_MS * MS) {
         b->hears_since_ns = now_ns;
+    }
+    if (now_ns - b->heard_ns > AWAIT_MS * MS) {
+        b->resumed_ns = now_ns;
     }
     b->heard_ns = now_ns;
     if (take_term(b, m) || planted(b->plants, BROKER_PLANT_ANY_TERM)) {

@@ -57,6 +57,7 @@ struct broker {
     uint64_t now_ns, swept_ns, term_began_ns;
     uint64_t heard_ns;       /* the last request; 0: there has been none */
     uint64_t hears_since_ns; /* the first request after its start, or after a silence */
+    uint64_t resumed_ns;     /* of the first request after a pause that no live listener makes */
 
     struct peer peers[BROKER_PEERS_MAX];
     uint32_t peers_n;

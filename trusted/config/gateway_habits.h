@@ -7,6 +7,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum {
+    GATEWAY_TIMEOUT_MS = 35000,     /* The default outlasts a stall of 30 s and the reconnection. */
+    GATEWAY_SHORT_TIMEOUT_MS = 900, /* It replaces the default while the cluster is failing. */
+    GATEWAY_TIMEOUT_MS_MIN = 10,
+    GATEWAY_TIMEOUT_MS_MAX = 60000,
+};
+
 /* Which commands of one connection may be under way together, GW-4. */
 enum gateway_pipeline {
     PIPELINE_ORDERED = 0, /* reads of different keys */

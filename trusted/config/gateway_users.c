@@ -191,8 +191,10 @@ static enum err get_field(const struct schema *s, enum field field, const char *
     case FIELDS_N:
         break;
     }
-    return schema_get_u32(s, &(struct schema_number){key, text, 10, 60000, false},
-                          &u->habits.timeout_ms);
+    return schema_get_u32(
+        s,
+        &(struct schema_number){key, text, GATEWAY_TIMEOUT_MS_MIN, GATEWAY_TIMEOUT_MS_MAX, false},
+        &u->habits.timeout_ms);
 }
 
 static enum err get_hosts(const struct schema *s, const struct raw *raw, enum gateway_source source,

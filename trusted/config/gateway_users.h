@@ -14,7 +14,6 @@ enum {
     GATEWAY_HASH_LEN = 127,
     GATEWAY_PATH_LEN = 511,
     GATEWAY_TEXT_MAX = 32 << 10,
-    GATEWAY_TIMEOUT_MS = 900, /* below the time after which most clients give up and send again */
 };
 
 #define GATEWAY_UID_NONE UINT32_MAX

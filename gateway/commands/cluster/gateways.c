@@ -217,6 +217,28 @@ static void on_list(void *arg, size_t note, enum avo_status status, struct bytes
     tell_of_changes(k, k->before, before_n);
 }
 
+bool gateways_offer_failover(const struct engine *e)
+{
+    return e->cluster != NULL && e->cluster->nodes_n > 1 && !e->cluster->is_always_primary;
+}
+
+void gateways_step_down(struct engine *e)
+{
+    struct engine_cluster *k = e->cluster;
+    const struct user *u;
+
+    LIST_FOREACH (u, &e->users, link) {
+        if (u->quorum == QUORUM_PRESENT) {
+            return;
+        }
+    }
+    if (have_one_address(&k->nodes[0], &k->self)) {
+        memmove(k->nodes, k->nodes + 1, (k->nodes_n - 1) * sizeof(k->nodes[0]));
+        k->nodes[k->nodes_n - 1] = k->self;
+        tell_of_switch(k, &k->self);
+    }
+}
+
 /* Some clients replace their list of nodes only after an error. If the last gateway named only
  * itself, they would not find the other one again when that has restarted and this one stops. */
 const struct gateway_node *gateways_departed(const struct engine_cluster *k)

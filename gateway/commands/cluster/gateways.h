@@ -54,6 +54,11 @@ bool gateways_is_good_name(struct bytes name, size_t most);
 bool gateways_start(struct engine *e, const struct cluster_options *options);
 /* The user has reached a cluster that has channels. Call it a few times a second. */
 void gateways_refresh(struct engine *e, struct user *u);
+/* Whether clients of Sentinel or Redis Cluster could be sent to another gateway. */
+bool gateways_offer_failover(const struct engine *e);
+/* GW-57: a user reaches no node. If no other one reaches a majority either, this gateway lists
+ * itself last until the broker answers again. */
+void gateways_step_down(struct engine *e);
 void gateways_end(struct engine *e);
 
 /* The gateway that CLUSTER SLOTS lists although it has gone, or NULL. */

@@ -52,7 +52,8 @@ bool walk_may_retry(const struct call *c, const struct walk_progress *progress,
 {
     const struct session *s = c->session;
 
-    if (s->last_words != NULL ||
+    /* A delete that was ended before its deadline could take effect after the reply. */
+    if (s->last_words != NULL || s->user->quorum_lost_ms > c->began_us / 1000 ||
         s->engine->now_ms - progress->advanced_ms > STALL_MS + s->user->habits.timeout_ms) {
         return false;
     }

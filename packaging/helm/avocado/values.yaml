@@ -38,6 +38,7 @@ users:
   #   prefixes: ["web:"]
   #   rules: ["read:prices:"]
   #   deny: [flushall, flushdb]
+  #   timeoutMs: 200         # For caches that prefer an error to waiting up to 35 s in a stall.
   #   passwordVersion: 1     # Raise it for a new password.
   #   passwordOverlap: 1h    # How long the former one works; "none" after a leak.
   #   passwordSecret: ""     # A Secret of your own, with the key `password`.

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster import OK, Case, Cluster, kill_all, preload
-from gateway import Connection
+from gateway import Connection, Gateway
 
 NODES = (1, 2, 3)
 FOR_EVER_US = 600_000_000
@@ -47,8 +47,8 @@ class DiskThreads(Case):
             self.eventually("writes resume", lambda: r("SET", "written", "old") == "OK")
             return replies == {"b'v'", "[b'v', None]", "0"}
 
-        with Cluster("--flush-interval", 0, "--redis", "any", *options, env=self.env) as c, ThreadPoolExecutor() as pool:
-            r = self.connect(c)
+        with (Cluster("--flush-interval", 0, *options, env=self.env) as c, Gateway(c, timeout_ms=900) as gateway,
+              gateway.connect() as r, ThreadPoolExecutor() as pool):
             self.eventually("the first commands", lambda: r("SET", "other", "v") == "OK" and r("PUBLISH", "news", "x") == 0)
             self.eventually("every read is answered", reads_beside_a_stalled_write, 30)
 
@@ -61,7 +61,7 @@ class DiskThreads(Case):
     def test_with_an_interval_plain_writes_do_not_wait_for_the_flushes_of_others(self):
         def writes_beside_a_stalled_increment():
             self.set_disks(flush_us=FOR_EVER_US)
-            increment, replies = pool.submit(self.connect(c), "INCR", "n"), set()
+            increment, replies = pool.submit(other, "INCR", "n"), set()
             while not increment.done():
                 replies.add(str(r("SET", "plain", "v")))
             self.set_disks()
@@ -69,8 +69,8 @@ class DiskThreads(Case):
             self.eventually("increments resume", lambda: isinstance(r("INCR", "n"), int))
             return replies == {"OK"}
 
-        with Cluster("--durable", "--redis", "any", env=self.env) as c, ThreadPoolExecutor() as pool:
-            r = self.connect(c)
+        with (Cluster("--durable", env=self.env) as c, Gateway(c, timeout_ms=900) as gateway,
+              gateway.connect() as r, gateway.connect() as other, ThreadPoolExecutor() as pool):
             self.eventually("the first commands", lambda: isinstance(r("INCR", "n"), int))
             self.eventually("every SET is answered", writes_beside_a_stalled_increment, 30)
 

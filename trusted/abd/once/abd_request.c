@@ -17,8 +17,8 @@ static RESULT admit(const struct abd *a, const struct client_request *r)
     if (!abd_clock_is_current(a)) {
         return abd_has_notes(a) ? ERR_UNAVAILABLE : ERR_FULL;
     }
-    if (r->op == CLIENT_CLOCK) {
-        return OK;
+    if (r->op == CLIENT_CLOCK) { /* GW-57: gateways learn from this that commands should wait. */
+        return abd_is_quorum(a->quorum, a->up | a->self_bit) ? OK : ERR_UNAVAILABLE;
     }
     if ((is_late && !abd_has_plant(a, ABD_PLANT_NO_END)) ||
         r->name.end_ms > now_ms + life_ms + ESTIMATES_DIFFER_MS) {

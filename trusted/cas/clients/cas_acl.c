@@ -116,7 +116,9 @@ static json_t *entry_of(const struct cas *c, const char *name, bool with_roles,
     }
     if ((r.since != 0 && json_object_set_new(e, "since", json_integer((json_int_t)r.since)) != 0) ||
         (reader == CAS_ACL_GATEWAY && r.deny[0] != '\0' &&
-         json_object_set_new(e, "deny", json_string(r.deny)) != 0)) {
+         json_object_set_new(e, "deny", json_string(r.deny)) != 0) ||
+        (reader == CAS_ACL_GATEWAY && r.timeout_ms != 0 &&
+         json_object_set_new(e, "timeout_ms", json_integer(r.timeout_ms)) != 0)) {
         json_decref(e);
         return NULL;
     }
@@ -144,7 +146,8 @@ json_t *cas_acl_json(const struct cas *c, enum cas_acl_reader reader)
     for (uint32_t i = 0; i < c->clients.n; i++) {
         const struct cas_record *r = &c->clients.record[i];
 
-        if (r->is_revoked || r->since != 0 || is_user(r) || r->deny[0] != '\0' || is_paused) {
+        if (r->is_revoked || r->since != 0 || is_user(r) || r->deny[0] != '\0' ||
+            r->timeout_ms != 0 || is_paused) {
             failed |= json_object_set_new(clients, r->name, entry_of(c, r->name, true, reader));
         }
         if (with_users && is_user(r)) {

@@ -70,7 +70,7 @@ json_t *cas_client_json(const struct cas *c, const char *name)
     const bool has_role = listed != NULL && listed->role != CAS_NO_CLIENT_ROLE;
 
     return json_pack(
-        "{s:s,s:s,s:s,s:s?,s:o,s:b,s:b,s:o,s:o,s:s,s:o}", "name", name, "state",
+        "{s:s,s:s,s:s,s:s?,s:o,s:b,s:b,s:o,s:o,s:s,s:o,s:I}", "name", name, "state",
         r.is_revoked ? "revoked"
         : is_active  ? "active"
                      : "unlisted",
@@ -80,7 +80,8 @@ json_t *cas_client_json(const struct cas *c, const char *name)
         "gateway", r.is_gateway || strcmp(name, CAS_OWNER_CLIENT) == 0, "certificates_until",
         time_json(r.until_s < now_s ? 0 : r.until_s), "invite_until",
         time_json(r.invite_until_s < now_s ? 0 : r.invite_until_s), "deny", r.deny,
-        "former_password_until", time_json(r.former_until_s <= now_s ? 0 : r.former_until_s));
+        "former_password_until", time_json(r.former_until_s <= now_s ? 0 : r.former_until_s),
+        "timeout_ms", (json_int_t)r.timeout_ms);
 }
 
 /* Which version of the access list each member enforces, as far as it has told us. */

@@ -55,6 +55,29 @@ static void end_credentials(struct order *o)
     o->ends_credentials = true;
 }
 
+static bool take_timeout(struct order *o)
+{
+    const json_t *field = json_object_get(o->t->body, "timeout_ms");
+    const json_int_t ms = json_integer_value(field);
+
+    if (field == NULL) {
+        return true;
+    }
+    if (!json_is_integer(field) ||
+        (ms != 0 && (ms < GATEWAY_TIMEOUT_MS_MIN || ms > GATEWAY_TIMEOUT_MS_MAX))) {
+        cas_refuse(o->t, 400, "USAGE", "'timeout_ms' takes %d to %d, or 0 for the default",
+                   GATEWAY_TIMEOUT_MS_MIN, GATEWAY_TIMEOUT_MS_MAX);
+        return false;
+    }
+    if (ms != 0 && o->t->c->cluster.level < LEVEL_0_6) {
+        cas_refuse(o->t, 409, "LEVEL",
+                   "a client's timeout needs level 5; finish the upgrade with 'avocado upgrade'");
+        return false;
+    }
+    o->record.timeout_ms = (uint32_t)ms;
+    return true;
+}
+
 static bool take_rules(struct order *o)
 {
     const json_t *may = json_object_get(o->t->body, "may");
@@ -70,6 +93,9 @@ static bool take_rules(struct order *o)
             return false;
         }
         memcpy(o->record.deny, deny, strlen(deny) + 1);
+    }
+    if (!take_timeout(o)) {
+        return false;
     }
     if (may == NULL) {
         if (o->source == CAS_RULES_NONE) {
@@ -219,6 +245,7 @@ static bool revoke_name(struct order *o)
     r->has_rules = r->is_gateway = false;
     r->rules = (struct access){0};
     r->deny[0] = '\0';
+    r->timeout_ms = 0;
     return true;
 }
 

@@ -46,6 +46,7 @@ struct cas_record {
     char former_hash[GATEWAY_HASH_LEN + 1]; /* also valid until former_until_s (ACL-13) */
     uint64_t former_until_s;
     char deny[CAS_DENY_LEN + 1];           /* Redis commands; only gateways interpret it (ACL-12) */
+    uint32_t timeout_ms;                   /* of its Redis commands; 0: the gateway decides */
     uint8_t invite[CAS_CLIENT_INVITE_LEN]; /* the start of its secret's hash */
     uint64_t invite_until_s;               /* 0: there is none */
     uint32_t bytes;                        /* that it counts against the limits */

@@ -15,6 +15,7 @@ enum {
     PASSWORD_BYTES = 18,
     FORMER_BYTES = 48,
     DENY_BYTES = 14,
+    TIMEOUT_BYTES = 24,
     INVITE_BYTES = 76,
     GATEWAY_BYTES = 18,
     FORGOTTEN_MAX = 16, /* in one commit; enough to make room for the largest record */
@@ -61,7 +62,7 @@ struct cas_record cas_record_of(const struct cas *c, const char *name)
 bool cas_record_is_added(const struct cas_record *r)
 {
     return r->has_rules || r->is_gateway || r->password_hash[0] != '\0' || r->deny[0] != '\0' ||
-           r->invite_until_s != 0;
+           r->timeout_ms != 0 || r->invite_until_s != 0;
 }
 
 json_t *cas_rules_json(const struct access *a)
@@ -103,6 +104,7 @@ static uint32_t bytes_of(const struct cas_record *r)
     n += r->password_hash[0] == '\0' ? 0 : PASSWORD_BYTES + strlen(r->password_hash);
     n += r->former_until_s == 0 ? 0 : FORMER_BYTES + strlen(r->former_hash);
     n += r->deny[0] == '\0' ? 0 : DENY_BYTES + strlen(r->deny);
+    n += r->timeout_ms == 0 ? 0U : TIMEOUT_BYTES;
     n += r->invite_until_s == 0 ? 0U : INVITE_BYTES;
     return (uint32_t)n + (r->is_gateway ? GATEWAY_BYTES : 0U);
 }
@@ -140,6 +142,9 @@ static json_t *row_of(const struct cas_record *r)
     }
     if (r->deny[0] != '\0') {
         failed |= json_object_set_new(row, "deny", json_string(r->deny));
+    }
+    if (r->timeout_ms != 0) {
+        failed |= json_object_set_new(row, "timeout_ms", json_integer(r->timeout_ms));
     }
     if (r->invite_until_s != 0) {
         failed |= json_object_set_new(row, "invite", json_string(invite));
@@ -208,6 +213,7 @@ bool cas_record_read(struct cas *c, const char *table, const char *name, const j
         (void)snprintf(r.former_hash, sizeof(r.former_hash), "%s", field_text(row, "former"));
         r.former_until_s = field_unsigned(row, "former_until");
         (void)snprintf(r.deny, sizeof(r.deny), "%s", field_text(row, "deny"));
+        r.timeout_ms = (uint32_t)field_unsigned(row, "timeout_ms");
     }
     if ((json_object_get(row, "may") != NULL &&
          cas_rules_read(json_object_get(row, "may"), &r.rules) != NULL) ||
@@ -236,7 +242,7 @@ static enum worth worth_of(const struct cas *c, const struct cas_record *r)
     const uint64_t now_s = c->clock.time_s;
 
     if (r->has_rules || r->is_gateway || r->password_hash[0] != '\0' || r->deny[0] != '\0' ||
-        r->invite_until_s >= now_s || r->revoked_until_s >= now_s ||
+        r->timeout_ms != 0 || r->invite_until_s >= now_s || r->revoked_until_s >= now_s ||
         (r->is_revoked &&
          (c->cluster.level < LEVEL_0_3 || cas_policy_mentions(c->policy, r->name)))) {
         return WORTH_EVERYTHING;

@@ -46,6 +46,9 @@ users:
     {{- end }}
     rights:  # Arguments of `avocado client add` and `grant`.
       - {{ print "--deny=" (join "," .deny | default "none") | quote }}
+      {{- with .timeoutMs }}
+      - --timeout-ms={{ int64 . }}
+      {{- end }}
       {{- if .all }}
       - --all
       {{- end }}

@@ -1,0 +1,171 @@
+# SPDX-License-Identifier: Apache-2.0
+"""With the default timeout, commands wait out a stall of the majority. GW-57, GW-58"""
+
+import contextlib
+import json
+import os
+import select
+import shutil
+import signal
+import socket
+import subprocess
+import time
+
+from cluster import HANG_S, OK, USAGE, Case, Cluster, run
+from gateway import DEFAULT_TIMEOUT, Connection, Gateway, request
+from queues.run import end_group
+from test_gateway_clients import APPS, DEBIAN_PYTHON, require
+
+PYTHON_PRODUCER = [DEBIAN_PYTHON, "stock_jobs.py"]
+LIBRARIES = {
+    "celery": ([DEBIAN_PYTHON, "-m", "celery", "-A", "stock_jobs", "worker"], PYTHON_PRODUCER),
+    "rq": ([DEBIAN_PYTHON, "-c", "import os, rq.cli; rq.cli.main(['worker', '--url', os.environ['REDIS_URL']])"], PYTHON_PRODUCER),
+    "sidekiq": (["sidekiq", "-r", "./stock_jobs.rb"], ["ruby", "stock_jobs.rb"]),
+}
+
+
+@contextlib.contextmanager
+def paused(cluster, *nodes):
+    try:
+        for node in nodes:
+            cluster.pause(node)
+        yield
+    finally:
+        for node in nodes:
+            cluster.resume(node)
+
+
+def has_reply(connection, seconds=0):
+    return bool(select.select([connection.socket], [], [], seconds)[0])
+
+
+class Workers(Case):
+    def spawn(self, name, words, url):
+        folder = self.cluster.base / name
+        folder.mkdir(exist_ok=True)
+        for app in APPS.glob("stock_jobs.*"):
+            if not (folder / app.name).exists():
+                shutil.copy(app, folder)
+        with open(folder / "log", "a") as log:
+            process = subprocess.Popen(words, cwd=folder, env=os.environ | {"REDIS_URL": url, "LIBRARY": name},
+                                       stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+        self.addCleanup(end_group, process)
+        return process
+
+    def numbers(self, name, file):
+        path = self.cluster.base / name / file
+        return set(path.read_text().split()) if path.exists() else set()
+
+    def await_jobs(self, is_enough):
+        def check():
+            for name, process in self.running:
+                self.assertIsNone(process.poll(), (self.cluster.base / name / "log").read_text()[-3000:])
+            return all(map(is_enough, LIBRARIES))
+
+        self.eventually("the workers do their jobs", check, 2 * HANG_S)
+
+    def await_more_jobs(self):
+        before = {name: len(self.numbers(name, "done")) for name in LIBRARIES}
+        self.await_jobs(lambda name: len(self.numbers(name, "done")) >= before[name] + 5)
+
+    def test_celery_rq_and_sidekiq_lose_no_worker_and_no_job(self):
+        require("python3-celery and python3-rq", DEBIAN_PYTHON, "-c", "import celery, rq")
+        require("ruby-sidekiq", "sidekiq", "--version")
+        c = self.cluster = self.enterContext(Cluster(restart=True))
+        gateway = self.enterContext(Gateway(c, timeout_ms=DEFAULT_TIMEOUT))
+        url = f"redis://127.0.0.1:{gateway.port}"
+        workers, producers = ([(name, self.spawn(name, words[i], url)) for name, words in LIBRARIES.items()] for i in (0, 1))
+        self.running = workers + producers
+        self.await_more_jobs()
+        for nodes in (1, 2), (1, 2, 3):
+            with paused(c, *nodes):
+                time.sleep(3)
+            self.await_more_jobs()
+        self.expect(run("avocado", "restart", "--dir", c.dir), OK)
+        self.await_more_jobs()
+        os.kill(c.pid(1), signal.SIGKILL)
+        self.await_more_jobs()
+        for name, producer in producers:
+            (c.base / name / "enough").touch()
+            self.assertEqual(producer.wait(HANG_S), 0)
+        self.running = workers
+        self.await_jobs(lambda name: self.numbers(name, "done") == self.numbers(name, "added"))
+
+
+class Stalls(Case):
+    def start(self, cluster, announces=False):
+        gateway = Gateway(cluster, timeout_ms=DEFAULT_TIMEOUT)
+        gateway.words += ["--announce", f"127.0.0.1:{gateway.port}"] * announces
+        r = self.enterContext(self.enterContext(gateway).connect())
+        self.assertEqual(r("SET", "n", 0), "OK")
+        return gateway, r
+
+    def test_commands_and_subscribers_wait_unless_their_client_leaves(self):
+        c = self.enterContext(Cluster())
+        (gateway, r), (_, publisher) = self.start(c), self.start(c)
+        subscriber, leaving = (self.enterContext(gateway.connect()) for _ in range(2))
+        subscriber("SUBSCRIBE", "news")
+        with paused(c, 1, 2):
+            r.send(request("INCR", "n"))
+            self.assertFalse(has_reply(r, 6))
+            self.eventually("the gateway notices", lambda: "cannot use the cluster" in gateway.log.read_text())
+            publisher.send(request("PUBLISH", "news", "late"))
+            leaving.send(request("INCRBY", "n", 100))
+            leaving.socket.shutdown(socket.SHUT_WR)
+            self.assertIn("was closed while this command waited", leaving.reply())
+        self.assertEqual([r.reply(), publisher.reply(), r("GET", "n")], [1, 1, b"1"])
+        self.assertEqual(subscriber.reply(), [b"message", b"news", b"late"])
+
+    def test_a_majority_that_has_lost_its_memory_is_not_waited_for(self):
+        c = self.enterContext(Cluster(restart=True))
+        _, r = self.start(c)
+        pids = [c.pid(1), c.pid(2)]
+        for how in signal.SIGSTOP, signal.SIGKILL:
+            for pid in pids:
+                os.kill(pid, how)
+        r.socket.settimeout(25)  # below the default timeout
+        for _ in range(100):
+            self.assertEqual(r("GET", "n").code, "CLUSTERDOWN")
+
+    def test_a_primary_that_reaches_no_node_sends_its_clients_elsewhere(self):
+        def primary():
+            return int(r("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")[1])
+
+        c = self.enterContext(Cluster())
+        gateways = {g.port: connection for g, connection in (self.start(c, True), self.start(c, True))}
+        for r in gateways.values():
+            self.eventually("they know each other", lambda: len(r("SENTINEL", "SENTINELS", "mymaster")) == 1)
+        r.socket.settimeout(25)
+        with paused(c, 1, 2, 3):
+            for port, r in gateways.items():
+                self.eventually("it names the other one", lambda: primary() != port, 20)
+            self.assertEqual(r("GET", "n").code, "CLUSTERDOWN")
+        self.eventually("they agree again", lambda: {g("ROLE")[0] for g in gateways.values()} == {b"master", b"slave"})
+
+    def test_a_client_can_have_a_short_timeout(self):
+        def client(*words):
+            return run("avocado", "client", *words, "--dir", c.dir, "--json")
+
+        def shown():
+            return json.loads(client("show", "cache").stdout)["client"]["timeout_ms"]
+
+        def fails_soon():
+            with paused(c, 1, 2):
+                r.send(request("GET", "k"))
+                has_failed = has_reply(r, 2)
+            return r.reply() is not None and has_failed
+
+        c = self.enterContext(Cluster("--redis", "any", "--durable"))
+        for wrong in 9, 60001, "1s", "", -5:
+            self.expect(client("add", "cache", "--all", f"--timeout-ms={wrong}"), USAGE)
+        password = json.loads(client("add", "cache", "--all", "--password", "--timeout-ms", 200).stdout)["password"]
+        self.expect(client("grant", "cache", "--deny", "flushall"), OK)
+        c.down()
+        self.expect(c.up(), OK)
+        self.assertEqual(shown(), 200)
+        r = self.enterContext(Connection(socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())))))
+        self.eventually("it logs in", lambda: r("AUTH", "cache", password) == "OK")
+        self.eventually("it fails soon", fails_soon)
+        self.expect(client("grant", "cache", "--timeout-ms", "default"), OK)
+        self.assertEqual(shown(), 0)
+        self.eventually("the open connection waits", lambda: not fails_soon())

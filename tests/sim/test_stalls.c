@@ -1,0 +1,274 @@
+// SPDX-License-Identifier: Apache-2.0
+/* GW-57, GW-58, CLI-46: with the default timeout a stall costs time, but no command and no job. */
+#include "client/core/core.h"
+#include "sim/redis/resp.h"
+#include "sim/replicas.h"
+#include "sim/shared/shared.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+static const uint64_t MS = UINT64_C(1000000);
+
+/* A round trip of shared.h takes one millisecond. */
+enum { GATEWAYS = 3, CLIENTS = 6, NODES = 3, RECOVERY_MS_MAX = 3000, STEP_MS = 50 };
+
+enum stall {
+    STALL_MAJORITY,
+    STALL_ALL_NODES,
+    STALL_NETWORK, /* between the gateways and the nodes */
+    STALL_GATEWAYS,
+    STALL_THEN_LOSS, /* All nodes stall, and one of them never returns. */
+    STALL_DISKS,
+    STALLS_N,
+};
+
+static void set_flushes(struct shared *s, uint32_t first, uint32_t n, uint32_t ms)
+{
+    for (uint32_t i = first; i < first + n; i++) {
+        replicas_of(shared_cluster(s))->bad_disks.of[i % NODES].flush_ns = ms * MS;
+    }
+}
+
+static void begin_stall(struct shared *s, enum stall kind, uint32_t first, uint32_t ms)
+{
+    struct run *r = shared_cluster(s);
+    const uint64_t until_ns = r->world.now_ns + ms * MS;
+
+    for (uint32_t i = 0; i < NODES; i++) {
+        if (kind == STALL_NETWORK) {
+            proxy_cut(shared_gateway(s, i), UINT32_MAX, until_ns);
+        } else if (kind == STALL_GATEWAYS) {
+            proxy_pause(shared_gateway(s, i), until_ns);
+        } else if (kind == STALL_DISKS) {
+            set_flushes(s, i, 1, ms);
+        } else if (kind == STALL_THEN_LOSS && i == first) {
+            r->paused_until_ns[i] = UINT64_MAX / 2;
+        } else if (kind != STALL_MAJORITY || i != first) {
+            r->paused_until_ns[i] = until_ns;
+        }
+    }
+}
+
+static struct shared_result run_without_errors(struct shared *s, uint32_t ms)
+{
+    const struct shared_result result = shared_run(s, ms);
+
+    assert_string_equal(result.first_error, "");
+    return result;
+}
+
+/* Returns the time until no client waits any more, or more than `most_ms`. */
+static uint32_t await_recovery(struct shared *s, uint32_t most_ms)
+{
+    uint32_t ms = 0;
+
+    while (run_without_errors(s, STEP_MS).longest >= STEP_MS / 2.0 && ms <= most_ms) {
+        ms += STEP_MS;
+    }
+    return ms;
+}
+
+static void close_and_audit(struct shared *s)
+{
+    const char *violation = shared_close(s);
+
+    assert_string_equal(violation == NULL ? "" : violation, "");
+}
+
+static struct shared *open_busy(struct shared_setup setup)
+{
+    struct shared *s;
+
+    setup.gateways_n = GATEWAYS;
+    setup.clients_n = CLIENTS;
+    setup.reorders = true;
+    s = shared_open(&setup);
+    (void)run_without_errors(s, 30 + (uint32_t)(setup.seed % 7));
+    return s;
+}
+
+static void survive(uint64_t seed)
+{
+    static const enum workload_kind kinds[] = {WORKLOAD_QUEUE, WORKLOAD_COUNTER, WORKLOAD_SIDEKIQ,
+                                               WORKLOAD_TWO_KEYS, WORKLOAD_UNSHARED};
+    struct prng p = {seed};
+    const enum stall stall = (enum stall)(seed % STALLS_N);
+    const uint32_t ms = prng_chance(&p, 1, 2) ? 30000 : 500 + (uint32_t)prng_below(&p, 6000);
+    struct shared_setup setup = {.workload = kinds[seed % 5], .seed = seed};
+    struct shared *s;
+
+    setup.uses_intents = prng_chance(&p, 1, 3);
+    setup.is_durable = stall == STALL_DISKS || prng_chance(&p, 1, 3);
+    print_message("seed %u: stall %d of %u ms, intents %d, durable %d\n", (unsigned)seed, stall, ms,
+                  setup.uses_intents, setup.is_durable);
+    s = open_busy(setup);
+    begin_stall(s, stall, (uint32_t)prng_below(&p, NODES), ms);
+    (void)run_without_errors(s, 100);
+    set_flushes(s, 0, NODES, 0); /* Those that have begun take their time. */
+    (void)run_without_errors(s, ms - 100);
+    assert_in_range(await_recovery(s, RECOVERY_MS_MAX), 0, RECOVERY_MS_MAX);
+    close_and_audit(s);
+}
+
+static uint64_t first_seed, seeds_n = 18;
+
+static void no_stall_fails_a_command(void **state)
+{
+    (void)state;
+    for (uint64_t seed = first_seed; seed < first_seed + seeds_n; seed++) {
+        survive(seed);
+    }
+}
+
+static void a_longer_outage_is_refused_at_once_until_it_ends(void **state)
+{
+    struct shared *s = open_busy((struct shared_setup){.workload = WORKLOAD_COUNTER});
+    struct shared_result refused;
+
+    (void)state;
+    begin_stall(s, STALL_MAJORITY, 0, 38000);
+    (void)run_without_errors(s, 34000);
+    (void)shared_run(s, 3900);
+    refused = shared_run(s, 100);
+    assert_true(refused.errors_n > CLIENTS && refused.longest < 10);
+    assert_non_null(strstr(refused.first_error, "CLUSTERDOWN"));
+    (void)shared_run(s, 600);
+    begin_stall(s, STALL_MAJORITY, 0, 3000);
+    (void)run_without_errors(s, 3000);
+    assert_in_range(await_recovery(s, RECOVERY_MS_MAX), 0, RECOVERY_MS_MAX);
+    close_and_audit(s);
+}
+
+static void one_node_that_reaches_the_others_is_enough(void **state)
+{
+    struct shared *s = open_busy((struct shared_setup){.workload = WORKLOAD_UNSHARED});
+
+    (void)state;
+    shared_leave_alone(s, 0);
+    proxy_cut(shared_gateway(s, 0), 1U << 1 | 1U << 2, UINT64_MAX);
+    (void)run_without_errors(s, 3000);
+    assert_in_range(await_recovery(s, RECOVERY_MS_MAX), 0, RECOVERY_MS_MAX);
+    close_and_audit(s);
+}
+
+/* Returns whether a SET has run whose client left while it waited. */
+static bool runs_abandoned_command(unsigned plants)
+{
+    static const uint8_t set[] = "SET abandoned 1\r\n";
+    const size_t session = CLIENTS / GATEWAYS; /* No client of the workload has it. */
+    struct shared *s =
+        open_busy((struct shared_setup){.workload = WORKLOAD_COUNTER, .plants = plants});
+    struct proxy *gateway = shared_gateway(s, 0);
+    struct bytes reply;
+    bool has_run;
+
+    begin_stall(s, STALL_MAJORITY, 0, 4000);
+    (void)run_without_errors(s, 3000);
+    (void)proxy_offer(gateway, session, (struct bytes){set, sizeof(set) - 1});
+    (void)run_without_errors(s, 500);
+    proxy_hang_up(gateway, session);
+    (void)await_recovery(s, RECOVERY_MS_MAX);
+    reply = buffer_bytes(proxy_replies(gateway, session));
+    assert_true(reply.n > 0);
+    has_run = resp_first(reply).kind == '+';
+    close_and_audit(s);
+    return has_run;
+}
+
+static void a_command_whose_client_has_gone_is_dropped(void **state)
+{
+    (void)state;
+    assert_false(runs_abandoned_command(0));
+    assert_true(runs_abandoned_command(GATEWAY_PLANT_RUNS_ABANDONED));
+    assert_true(runs_abandoned_command(GATEWAY_PLANT_STARTS_WITHOUT_QUORUM));
+}
+
+static uint32_t wait_beside_one_stalled_disk_ms(unsigned plants)
+{
+    struct shared *s = open_busy(
+        (struct shared_setup){.workload = WORKLOAD_UNSHARED, .is_durable = true, .plants = plants});
+    uint32_t ms;
+
+    set_flushes(s, 0, 1, 10000);
+    ms = await_recovery(s, 700);
+    set_flushes(s, 0, 1, 0);
+    close_and_audit(s);
+    return ms;
+}
+
+static void one_stalled_disk_costs_only_a_moment(void **state)
+{
+    (void)state;
+    assert_in_range(wait_beside_one_stalled_disk_ms(0), 0, 700);
+    assert_true(wait_beside_one_stalled_disk_ms(CORE_PLANT_NO_PACE) > 700);
+}
+
+static struct shared_result run_on_slow_disks(struct shared_setup setup, uint32_t flush_ms)
+{
+    struct shared_result result;
+    struct shared *s;
+
+    setup.is_durable = true;
+    s = open_busy(setup);
+    set_flushes(s, 0, NODES, flush_ms);
+    result = shared_run(s, 45000);
+    print_message("workload %d, intents %d, %u ms a flush: %u requests, the longest %.0f ms\n",
+                  setup.workload, setup.uses_intents, flush_ms, result.requests_n, result.longest);
+    set_flushes(s, 0, NODES, 0);
+    close_and_audit(s);
+    return result;
+}
+
+static void slow_disks_fail_no_command(void **state)
+{
+    static const struct {
+        enum workload_kind workload;
+        uint32_t flush_ms;
+    } cases[] = {{WORKLOAD_UNSHARED, 1500}, {WORKLOAD_COUNTER, 400}, {WORKLOAD_SIDEKIQ, 400}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct shared_result result = run_on_slow_disks(
+            (struct shared_setup){.workload = cases[i].workload}, cases[i].flush_ms);
+
+        assert_string_equal(result.first_error, "");
+        assert_true(result.longest < GATEWAY_TIMEOUT_MS);
+    }
+}
+
+static void writes_do_not_move_in_circles_among_slow_disks(void **state)
+{
+    struct shared_setup setup = {.workload = WORKLOAD_SIDEKIQ, .uses_intents = true};
+    struct shared_result result = run_on_slow_disks(setup, 400);
+
+    (void)state;
+    assert_true(result.errors_n == 0 && result.longest < GATEWAY_TIMEOUT_MS);
+    setup.plants = CORE_PLANT_FIXED_PACE;
+    result = run_on_slow_disks(setup, 400);
+    assert_true(result.longest >= GATEWAY_TIMEOUT_MS);
+}
+
+/* With the arguments FIRST and COUNT it tries only so many other seeds. */
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(no_stall_fails_a_command),
+        cmocka_unit_test(a_longer_outage_is_refused_at_once_until_it_ends),
+        cmocka_unit_test(one_node_that_reaches_the_others_is_enough),
+        cmocka_unit_test(a_command_whose_client_has_gone_is_dropped),
+        cmocka_unit_test(one_stalled_disk_costs_only_a_moment),
+        cmocka_unit_test(slow_disks_fail_no_command),
+        cmocka_unit_test(writes_do_not_move_in_circles_among_slow_disks),
+    };
+
+    if (argc == 3) {
+        first_seed = strtoull(argv[1], NULL, 10);
+        seeds_n = strtoull(argv[2], NULL, 10);
+        cmocka_set_test_filter("no_stall_*");
+    }
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
