@@ -72,7 +72,8 @@ class Dispatcher:
                 until = deadline  # The library's own timeout would count from the start.
                 if time.monotonic() >= deadline:
                     raise timeout_error(has_begun_write=False)
-                self.wait_for(lambda c: quick.avo_in_flight(c) < in_flight or None, min(deadline, time.monotonic() + SLEEP_MIN_S))
+                self.wait_for(lambda c: quick.avo_in_flight(c) < in_flight or None,
+                              min(deadline, time.monotonic() + SLEEP_MIN_S))
             self._wait(waiter, until)
         finally:
             self._leave(number, waiter)
@@ -273,7 +274,7 @@ class Dispatcher:
         self._wake(waiter)
 
     def _wake(self, waiter: _Waiter) -> None:
-        if waiter.is_polling:
+        if waiter.is_polling and self._close_bell.alive:
             waiter.is_polling = False
             os.write(self._poller_ringer, b"!")
         elif waiter.bell.locked():
@@ -281,9 +282,9 @@ class Dispatcher:
 
     def _leave(self, number: int, waiter: _Waiter) -> None:
         """Makes sure that one of the remaining threads polls."""
+        self._waiters.pop(number, None)  # This comes first, because a signal can interrupt the wait for the lock.
+        self._checks.pop(waiter, None)
         with self.handle.locked():
-            self._waiters.pop(number, None)
-            self._checks.pop(waiter, None)
             if self._poller is waiter or self._poller is None:
                 self._poller = None
                 for other in list(self._waiters.values()):
