@@ -3,6 +3,7 @@
  * also change the other processes that share the output, and Gramine does not pass it on. */
 #include "os/log_queue.h"
 
+#include "os/clock.h"
 #include "os/enclave.h"
 #include "os/thread.h"
 
@@ -25,9 +26,9 @@ static struct {
     pid_t pid; /* of the process that has the thread */
     bool is_queued[STDERR_FILENO + 1];
     pthread_mutex_t lock; /* among those that add lines */
-    sem_t lines;
+    sem_t started, lines;
     _Atomic uint64_t added, written; /* bytes, ever */
-    _Atomic uint64_t abandoned;      /* `added` when a flush last gave up */
+    _Atomic uint64_t busy_since_ms;  /* when a line last entered the empty ring */
     _Atomic uint64_t dropped, unreported;
     char ring[RING_BYTES];
 } queue = {.lock = PTHREAD_MUTEX_INITIALIZER};
@@ -70,6 +71,7 @@ static void *write_lines(void *arg)
     char line[PIPE_BUF];
     struct header h;
 
+    (void)sem_post(&queue.started);
     while (TEMP_FAILURE_RETRY(sem_wait(&queue.lines)) == 0) {
         ring_get(queue.written, &h, sizeof(h));
         ring_get(queue.written + sizeof(h), line, h.n);
@@ -93,6 +95,9 @@ static void enqueue(struct header h, const char *line)
         queue.dropped++;
         queue.unreported++;
     } else {
+        if (queue.added == queue.written) {
+            queue.busy_since_ms = clock_now_ms();
+        }
         ring_put(queue.added, &h, sizeof(h));
         ring_put(queue.added + sizeof(h), line, h.n);
         queue.added += sizeof(h) + h.n;
@@ -120,18 +125,15 @@ void log_queue_write(const char *line, size_t n)
     put(STDERR_FILENO, line, n);
 }
 
-/* After it has given up, it waits no more until the reader has caught up. */
+/* A reader that has been behind for long is not awaited. Otherwise the waits of a cluster's
+ * processes would add up as they stop in turn. */
 void log_queue_flush(void)
 {
-    const uint64_t end = queue.added;
+    const uint64_t end = queue.added, until_ms = queue.busy_since_ms + FLUSH_MS;
 
-    if (queue.pid != getpid() || queue.written < queue.abandoned) {
-        return;
-    }
-    for (int ms = 0; ms < FLUSH_MS && queue.written < end; ms += FLUSH_STEP_MS) {
+    while (queue.pid == getpid() && queue.written < end && clock_now_ms() < until_ms) {
         (void)poll(NULL, 0, FLUSH_STEP_MS);
     }
-    queue.abandoned = end;
 }
 
 uint64_t log_queue_dropped(void)
@@ -172,10 +174,12 @@ static bool start_thread(void)
     if (queue.pid != 0) {
         return true;
     }
-    if (sem_init(&queue.lines, 0, 0) != 0 ||
+    if (sem_init(&queue.started, 0, 0) != 0 || sem_init(&queue.lines, 0, 0) != 0 ||
         !thread_start_quiet(&thread, write_lines, NULL, NULL, STACK_BYTES)) {
         return false;
     }
+    /* A starting thread may need system calls that a seccomp filter is about to deny. */
+    (void)TEMP_FAILURE_RETRY(sem_wait(&queue.started));
     (void)pthread_detach(thread);
     queue.pid = getpid();
     (void)atexit(log_queue_flush);
