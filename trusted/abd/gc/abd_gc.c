@@ -123,7 +123,7 @@ static RESULT set_list(struct abd *a, struct batch_list list)
     clear_list(a);
     a->gc.listed = listed;
     a->gc.listed_bytes = list.n == 0 ? 0 : bytes;
-    for (uint16_t i = 0; batch_list_next(&list, &m); i++) {
+    for (uint16_t i = 0; listed != NULL && batch_list_next(&list, &m); i++) {
         listed[i] = (struct abd_listed){.tag = m.tag, .key_at = at, .key_len = (uint16_t)m.key.n};
         memcpy((uint8_t *)listed + at, m.key.p, m.key.n);
         at += (uint32_t)m.key.n;
