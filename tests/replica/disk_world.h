@@ -26,7 +26,7 @@ struct test_disk {
     uint64_t frozen_ns, period_ns; /* No call returns in the first part of each period. */
     uint64_t busy_until_ns;
     struct journal_calls begun, completed;
-    bool loses_hints;
+    bool loses_hints, stalls_cuts;
     struct waiting in;
 };
 
@@ -85,7 +85,8 @@ static inline struct journal_calls disk_completed(void *disk)
     struct test_disk *d = disk;
 
     if (d->busy_until_ns <= *d->now_ns) {
-        d->completed = d->begun;
+        d->completed.flushes = d->begun.flushes;
+        d->completed.cuts = d->stalls_cuts ? d->completed.cuts : d->begun.cuts;
     }
     return d->completed;
 }

@@ -294,6 +294,22 @@ static void test_times_to_live_change_beside_a_disk_that_stores_no_value(void **
     assert_true(end());
 }
 
+/* SPC-3: the snapshots of two nodes do not end, while the third has space and admits writes. */
+static void test_times_to_live_change_during_slow_truncations(void **state)
+{
+    (void)state;
+    begin(LARGE, SMALL, SMALL, 0);
+    x->disks[1].stalls_cuts = x->disks[2].stalls_cuts = true;
+    for (unsigned i = 0; i < KEYS_MOST && put(i % 20) == OK; i++) {
+    }
+    assert_true(is_full(1) && is_full(2));
+    assert_int_equal(expire(0, 900000), OK);
+    x->disks[1].stalls_cuts = x->disks[2].stalls_cuts = false;
+    disk_world_pass(x, 1500 * MS);
+    assert_int_equal(put(0), OK);
+    assert_true(end());
+}
+
 /* SPC-7: a paused member is sent more accepted commits than its disk can hold. */
 static bool copied_commits_fit(uint64_t plant)
 {
@@ -339,6 +355,7 @@ int main(void)
         cmocka_unit_test(test_staged_commits_stay_within_the_reserved_space),
         cmocka_unit_test(test_a_majority_decides),
         cmocka_unit_test(test_times_to_live_change_beside_a_disk_that_stores_no_value),
+        cmocka_unit_test(test_times_to_live_change_during_slow_truncations),
         cmocka_unit_test(test_a_return_copies_only_the_commits_that_fit),
     };
 

@@ -110,7 +110,7 @@ class Full(Case):
                     break
                 self.expect(c.avocado("del", "--prefix", f"t{turn}-", "--yes"), OK)
             self.eventually("it is a new member",
-                            lambda: {m["node"]: m["incarnation"] for m in c.members()["members"]}[3] > before[3],
+                            lambda: {m["node"]: m["incarnation"] for m in c.members()["members"]}.get(3, 0) > before[3],
                             seconds=60)
             self.eventually("there is room again",
                             lambda: c.avocado("put", "new", "a value of some length").returncode == OK, seconds=60)
