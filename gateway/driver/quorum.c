@@ -109,7 +109,7 @@ static void end_hopeless_work(struct driver_user *d, const struct quorum_view *v
     if (outage->lost != 0) {
         d->user.quorum_lost_ms = d->engine->now_ms;
         client_expire_groups(d->client, outage->lost);
-        d->is_due = true;
+        d->is_due |= avo_next_ms(d->client) == 0;
     }
     if (outage->away == view->groups && has_connected(d)) {
         admission_drop_abandoned(d->engine, &d->user, 0);
