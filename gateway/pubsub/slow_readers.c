@@ -22,9 +22,9 @@ static uint64_t subtract_to_zero(uint64_t from, uint64_t n)
     return from > n ? from - n : 0;
 }
 
-static uint64_t decay_since(const struct engine *e, uint64_t then_ms)
+static uint64_t decay_between(uint64_t from_ms, uint64_t to_ms)
 {
-    return e->now_ms / DECAY - then_ms / DECAY;
+    return subtract_to_zero(to_ms / DECAY, from_ms / DECAY);
 }
 
 void slow_readers_add(struct session *s)
@@ -134,15 +134,18 @@ void slow_readers_check(struct engine *e, bool do_others_wait)
     const size_t read_bytes = count_read_bytes(p);
     const uint64_t blamed_ms = judge_turn(e, read_bytes), credit_ms = credit_for(e, read_bytes);
     const uint64_t before_ms = w->waited_ms;
+    /* Nothing is forgotten during a wait that they cause. */
+    const uint64_t calm_until_ms = blamed_ms > 0 && w->is_waiting ? w->checked_ms : e->now_ms;
     uint64_t worst_ms = 0;
 
-    w->waited_ms =
-        subtract_to_zero(w->waited_ms + blamed_ms, credit_ms + decay_since(e, w->checked_ms));
+    w->waited_ms = subtract_to_zero(w->waited_ms + blamed_ms,
+                                    credit_ms + decay_between(w->checked_ms, calm_until_ms));
     w->checked_ms = e->now_ms;
     for (struct session *s = LIST_FIRST(&p->full), *next; s != NULL; s = next) {
         next = LIST_NEXT(s, lag.link);
-        s->lag.waited_ms = subtract_to_zero(s->lag.waited_ms + blamed_ms,
-                                            credit_ms + decay_since(e, s->lag.checked_ms));
+        s->lag.waited_ms =
+            subtract_to_zero(s->lag.waited_ms + blamed_ms,
+                             credit_ms + decay_between(s->lag.checked_ms, calm_until_ms));
         s->lag.checked_ms = e->now_ms;
         if (!push_must_wait(s)) {
             slow_readers_forget(s);
