@@ -66,7 +66,7 @@ uint64_t abd_gc_gives_up_at(const struct abd *a)
 /* Competing proposers wait for different times, which grow until one ballot has time to finish. */
 static uint64_t retry_delay_ns(const struct abd *a)
 {
-    const uint64_t phase_ns = RETRY_MS * ABD_MS + a->pace.round_trip_ns + a->pace.flush_ns;
+    const uint64_t phase_ns = RETRY_MS * ABD_MS + a->pace.round_trip_ns + abd_pace_flush_ns(a);
 
     return (phase_ns + phase_ns * a->config.self / 2) << a->gc.outcome.attempts;
 }

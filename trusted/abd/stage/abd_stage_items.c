@@ -109,7 +109,8 @@ static RESULT compare_version(struct abd *a, struct commit_item *m, const struct
 /* STG-9: the timers of home and partner are a majority. */
 static bool confirms_lease(const struct abd *a, const struct commit_item *m, const struct base *b)
 {
-    const uint64_t left_ms = lesser(abd_time_left(a, &b->head), b->head.ttl_ms);
+    const uint64_t left_ms =
+        b->head.ttl_ms == 0 ? 0 : lesser(abd_time_left(a, &b->head), b->head.ttl_ms);
 
     if (abd_has_plant(a, ABD_PLANT_STAGE_UNTIMED)) {
         return true;
