@@ -46,7 +46,7 @@ class Refusals(OwnerCase):
         new = owner.dir / "new"
         c.sh(f"mount -t tmpfs none {new}")
         self.expect(self.owner_upgrade("new.txt"), REFUSED, f"node 3 at {c.ip}", "put the new one there")
-        c.sh(f"umount {new}")
+        c.sh(f"umount --lazy {new}")
         new.chmod(0o777)
         self.expect(self.owner_upgrade("new.txt"), REFUSED, "other users can change")
         new.chmod(0o755)

@@ -62,7 +62,7 @@ class Upgrades(UpgradeCase):
         self.assertFalse((b.dir / "ran").exists())
         self.expect(owner.avocado("upgrade", "--finish"), REFUSED, "different programs")
 
-        b.sh(f"umount {new}")
+        b.sh(f"umount --lazy {new}")
         self.expect(owner.avocado("upgrade", "--to", new), OK, f"node 1 at {a.ip} runs these programs already")
         self.assertEqual({m["program"] for m in self.members()["members"]}, {measured(new)})
         self.assertFalse(self.members()["level_held"])
