@@ -124,8 +124,8 @@ class DurableWrites(Case):
         while b"avocado_flush_deleted_keys:0" in other("INFO", "stats"):
             self.assertFalse(select.select([r.socket], [], [], 0.005)[0], "it has shown no progress")
         try:
-            for pid in pids:
-                os.kill(pid, signal.SIGSTOP)
+            for node in 1, 2:
+                self.cluster.pause(node)
             for _ in range(2):
                 self.assertIsInstance(other("GET", "first"), Error)
         finally:
