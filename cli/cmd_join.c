@@ -60,6 +60,7 @@ static enum err try_enroll(struct machine *m, const struct join *o, const struct
 static void on_end(int number)
 {
     (void)number;
+    /* NOLINTNEXTLINE(bugprone-signal-handler,cert-sig30-c): it calls only getpid and poll */
     log_queue_flush();
     _exit(CLI_OK);
 }

@@ -17,6 +17,7 @@ enum { KEYS_PAUSE_S = 5, RETRY_S = 1 };
 static void on_stop(int number)
 {
     (void)number;
+    /* NOLINTNEXTLINE(bugprone-signal-handler,cert-sig30-c): it calls only getpid and poll */
     log_queue_flush();
     _exit(CLI_OK);
 }

@@ -117,6 +117,7 @@ static bool collect(void *exporter, const struct metrics *m)
 static void on_signal(int number)
 {
     (void)number;
+    /* NOLINTNEXTLINE(bugprone-signal-handler,cert-sig30-c): it calls only getpid and poll */
     log_queue_flush();
     _exit(CLI_OK);
 }

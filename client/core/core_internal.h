@@ -85,6 +85,7 @@ struct core {
     bool has_map, has_names;
     bool knows_kinds, disowns_kinds;
     bool is_durable;       /* The replica that last told the time has a journal. */
+    bool has_probed_disk;  /* So has the one that last told a probe. */
     bool is_synchronous;   /* It has said that it flushes plain writes too. */
     bool names_all;        /* LEVEL_0_3: steps too, and when the replicas are short of memory */
     bool are_disks_full;   /* as the last answer HOST_MEMORY said */
@@ -120,7 +121,6 @@ struct core {
         uint64_t ns, until_ns; /* Slow writes have raised it to this, until then (CLI-46). */
     } pace;
     uint32_t unserving[GROUPS_MAX]; /* places that have refused their last probe of the group */
-    bool has_probed_disk;           /* The last replica that told a probe its time was durable. */
     uint64_t late_writes_at_ns;     /* when core_drop_late_writes is due */
     struct part_names names[PARTS_MAX];
     uint32_t in_flight, inner_n, helps_n;
