@@ -285,6 +285,9 @@ static NOINLINE void pause_op(struct core *c, struct op *o)
 {
     uint64_t full = MS << (o->attempts < 6 ? o->attempts : 6);
 
+    if (op_is_read(o) && o->attempts > 6 && core_is_paced(c, o) && prng_chance(&c->prng, 1, 3)) {
+        full = MS; /* Commits leave a key to a read that has failed only briefly (STG-31). */
+    }
     if (o->attempts < UINT8_MAX) {
         o->attempts++;
     }

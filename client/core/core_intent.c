@@ -416,6 +416,13 @@ static void note_meeting(struct core *c, struct op *o, const struct txn_notice *
     bytes_copy(o->wait.key, (struct bytes){key.p, key.n < CORE_KEY_SHOWN ? key.n : CORE_KEY_SHOWN});
 }
 
+/* CLI-46: a gateway's next attempt goes to the executor or holds the key, and so gets its turn. */
+static bool is_starving_read(const struct core *c, const struct op *o)
+{
+    return o->op == CLIENT_GET && core_is_paced(c, o) && o->met_ticket != 0 &&
+           o->met_other_ns != 0 && c->now_ns - o->blocked_at_ns >= CORE_PACE_NS / 3;
+}
+
 void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
 {
     const struct core_rank *rank = o->inner == NULL ? NULL : o->inner->rank;
@@ -438,7 +445,8 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     }
     is_own = core_settle_release(c, key, n.ticket);
     hear_birth(c, n.birth);
-    if (rank != NULL && rank->gives_way && !is_own && !is_known(c, &n) &&
+    if (rank != NULL && (rank->gives_way || is_starving_read(c, o)) && !is_own &&
+        !is_known(c, &n) &&
         (o->op == CLIENT_RMW || (o->met_ticket != 0 && o->met_ticket != n.ticket))) {
         core_finish(c, o, ERR_CONFLICT, OK);
         return;

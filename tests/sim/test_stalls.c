@@ -124,6 +124,15 @@ static void no_stall_fails_a_command(void **state)
     }
 }
 
+/* STG-31, CLI-46: with these seeds one gateway commits two keys without a pause, and a node is down. */
+static void commits_of_several_keys_starve_no_read(void **state)
+{
+    (void)state;
+    survive(178);
+    survive(448);
+    survive(898);
+}
+
 static void a_longer_outage_is_refused_at_once_until_it_ends(void **state)
 {
     struct shared *s = open_busy((struct shared_setup){.workload = WORKLOAD_COUNTER});
@@ -257,6 +266,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_stall_fails_a_command),
+        cmocka_unit_test(commits_of_several_keys_starve_no_read),
         cmocka_unit_test(a_longer_outage_is_refused_at_once_until_it_ends),
         cmocka_unit_test(one_node_that_reaches_the_others_is_enough),
         cmocka_unit_test(a_command_whose_client_has_gone_is_dropped),

@@ -159,7 +159,7 @@ void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_ou
 {
     if (status != OK || op->kind != ABD_OP_WRITE || is_named(&op->name) || op->repeat != NULL ||
         op->round.outstanding != 0) {
-        if (status != OK && a->disk != NULL) {
+        if (status != OK && store_has_holds(a->store)) {
             abd_rmw_note_failure(a, op, status);
         }
         finish_any(a, op, status, out);

@@ -268,6 +268,12 @@ static RESULT evaluate(struct abd *a, struct commit_item *m, enum stage_role rol
     return writes ? put_result(a, m, role, b, w) : OK;
 }
 
+/* Otherwise the other voters can serve an operation whose key is held here. */
+static bool is_in_every_majority(const struct abd *a)
+{
+    return !abd_is_quorum(a->quorum, a->up & (uint8_t)~a->self_bit);
+}
+
 /* STG-31: commits that follow each other hold a busy key nearly all the time, since they hold it
  * during their flushes. After a conflict, a gateway sends its blind writes as plain puts. */
 static RESULT yield_key(const struct abd *a, struct bytes items)
@@ -275,11 +281,17 @@ static RESULT yield_key(const struct abd *a, struct bytes items)
     struct reader r = {.rest = items};
     struct commit_item m;
 
-    if (!commit_item_next(&r, &m) || r.rest.n != 0 || !commit_item_has(&m, COMMIT_WRITES) ||
-        !abd_rmw_was_thwarted(a, m.key)) {
-        return OK;
+    for (bool is_first = true; commit_item_next(&r, &m); is_first = false) {
+        const bool is_alone = is_first && r.rest.n == 0;
+
+        if (!is_alone && !is_in_every_majority(a)) {
+            break;
+        }
+        if (commit_item_has(&m, COMMIT_WRITES) && abd_rmw_was_thwarted(a, m.key)) {
+            return is_alone && !commit_item_has(&m, COMMIT_HAS_BASE) ? ERR_MISMATCH : ERR_BUSY;
+        }
     }
-    return commit_item_has(&m, COMMIT_HAS_BASE) ? ERR_BUSY : ERR_MISMATCH;
+    return OK;
 }
 
 RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role,
@@ -288,7 +300,7 @@ RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role rol
     struct reader r = {.rest = items};
     struct commit_item m;
 
-    if (a->disk != NULL && role != STAGE_OTHER) {
+    if (role != STAGE_OTHER && (a->disk != NULL || is_in_every_majority(a))) {
         TRY(yield_key(a, items));
     }
     while (commit_item_next(&r, &m)) {
