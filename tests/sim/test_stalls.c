@@ -124,7 +124,7 @@ static void no_stall_fails_a_command(void **state)
     }
 }
 
-/* STG-31, CLI-46: with these seeds one gateway commits two keys without a pause, and a node is down. */
+/* STG-31, CLI-46: here a node is down, and one gateway commits two keys without a pause. */
 static void commits_of_several_keys_starve_no_read(void **state)
 {
     (void)state;
