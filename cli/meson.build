@@ -53,6 +53,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'attest/cmd_attest_files.c',
     'attest/cmd_attest_found.c',
     'attest/cmd_attest_make.c',
+    'attest/cmd_attest_serve.c',
     'attest/cmd_measure.c',
     'attest/cmd_policy_explain.c',
     'attest/cmd_verify.c',

@@ -14,7 +14,7 @@
 struct wishes {
     struct attest_options of;
     struct collateral_sources sources;
-    const char *policy, *report_data;
+    const char *policy, *report_data, *role, *socket;
     uint64_t days;
     bool renew;
 };
@@ -190,6 +190,10 @@ static int dispatch(const struct cli *c, const struct wishes *w, int n, char **w
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "only 'avocado attest make' takes --report-data; a policy has report_data");
     }
+    if ((w->role != NULL || w->socket != NULL) && strcmp(words[0], "serve") != 0) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "only 'avocado attest serve' takes --role and --socket");
+    }
     if (strcmp(words[0], "fetch") == 0 && w->policy == NULL) {
         return attest_fetch(
             c, &(struct attest_fetch_wishes){&w->of, *s, n == 2 ? words[1] : NULL, false});
@@ -214,6 +218,9 @@ static int dispatch(const struct cli *c, const struct wishes *w, int n, char **w
     if (strcmp(words[0], "make") == 0 && n == 2 && w->policy == NULL) {
         return attest_make(c, words[1], &w->of, w->report_data);
     }
+    if (strcmp(words[0], "serve") == 0 && n == 2 && !has_verify_options(w)) {
+        return attest_serve(c, &(struct attest_agent){words[1], w->role, w->socket});
+    }
     if (strcmp(words[0], "found") == 0 && n == 2) {
         if (has_verify_options(w)) {
             return cli_fail(c, CLI_USAGE, "USAGE",
@@ -221,13 +228,14 @@ static int dispatch(const struct cli *c, const struct wishes *w, int n, char **w
         }
         return found(c, w, words[1]);
     }
-    return cli_fail(c, CLI_USAGE, "USAGE",
-                    "usage: avocado attest show FILE | avocado attest found DIR [--days N] "
-                    "[--renew] | avocado attest verify --kind KIND "
-                    "--evidence FILE --collateral DIR [--roots DIR] [--policy FILE] [--at TIME] |"
-                    " avocado attest fetch [SET] --collateral DIR [--evidence FILE] --pcs URL "
-                    "--kds URL | avocado attest list --collateral DIR | avocado attest make SOURCE "
-                    "--evidence FILE --collateral DIR [--report-data HEX]");
+    return cli_fail(
+        c, CLI_USAGE, "USAGE",
+        "usage: avocado attest show FILE | avocado attest found DIR [--days N] "
+        "[--renew] | avocado attest verify --kind KIND "
+        "--evidence FILE --collateral DIR [--roots DIR] [--policy FILE] [--at TIME] |"
+        " avocado attest fetch [SET] --collateral DIR [--evidence FILE] --pcs URL "
+        "--kds URL | avocado attest list --collateral DIR | avocado attest make SOURCE "
+        "--evidence FILE --collateral DIR [--report-data HEX] | avocado attest serve SOURCE --role ROLE --socket PATH");
 }
 
 int cmd_attest(struct cli *c, int argc, char **argv)
@@ -245,6 +253,8 @@ int cmd_attest(struct cli *c, int argc, char **argv)
                     "verify at this time, as 2026-03-01T12:00:00Z (default: now)"),
         TEXT_OPTION("report-data", "HEX", &w.report_data,
                     "make: 64 bytes to sign (default: zeros)"),
+        TEXT_OPTION("role", "ROLE", &w.role, "serve: the only role for which its evidence counts"),
+        TEXT_OPTION("socket", "PATH", &w.socket, "serve: where that role asks for evidence"),
         TEXT_OPTION("pcs", "URL", &w.sources.pcs, "fetch: Intel's PCS, or a PCCS"),
         TEXT_OPTION("pcs-root-crl", "URL", &w.sources.pcs_root_crl,
                     "fetch: revocation list of Intel's root; a PCCS serves it itself"),

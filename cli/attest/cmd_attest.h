@@ -54,6 +54,12 @@ struct attest_fetch_wishes {
 /* avocado attest fetch and list; returns the exit code. */
 int attest_fetch(const struct cli *c, const struct attest_fetch_wishes *w);
 
+struct attest_agent {
+    const char *source, *role, *socket;
+};
+/* avocado attest serve. Returns only after a failure, with the exit code. */
+int attest_serve(const struct cli *c, const struct attest_agent *agent);
+
 /* avocado attest make; `report_data` is in hex, or NULL for zeros. Returns the exit code. */
 int attest_make(const struct cli *c, const char *source, const struct attest_options *o,
                 const char *report_data);

@@ -95,6 +95,7 @@ RESULT cas_proof_ask(struct cas_proof *p, const char *address, uint32_t timeout_
 RESULT cas_proof_judge(struct cas_proof *p, struct explain *why)
 {
     const struct attest_verdict *v = &p->verdict;
+    const struct evidence_binding bound = evidence_bind_role(&p->binding, "cas");
     struct explain reason;
 
     attest_verify(&p->in, &p->verdict);
@@ -120,6 +121,18 @@ RESULT cas_proof_judge(struct cas_proof *p, struct explain *why)
                 "forged CAS: who answers at %s shows evidence that was made for somebody "
                 "else, at another time",
                 p->address);
+        return ERR_AUTH;
+    }
+    if (memcmp(v->report_data.p, bound.key_hash, EVIDENCE_KEY_HASH_LEN) == 0) { /* EVD-11 */
+        return OK;
+    }
+    if (p->policy.section[v->kind].requires_role_binding) {
+        p->refusal = "role_binding";
+        explain(
+            why,
+            "who answers at %s is refused by rule role_binding: its evidence was not made for a "
+            "CAS with its TLS key",
+            p->address);
         return ERR_AUTH;
     }
     if (memcmp(v->report_data.p, p->binding.key_hash, EVIDENCE_KEY_HASH_LEN) != 0) {

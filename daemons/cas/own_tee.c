@@ -19,7 +19,7 @@ struct cas_tee own_tee(const struct evidence_source *source, struct evidence *e)
         node_log("error", "no evidence of ourselves: %s", why.text);
         *e = (struct evidence){0};
     }
-    if (source == NULL || source->kind == ATTEST_SOFTWARE) {
+    if (source == NULL || source->kind == ATTEST_SOFTWARE || e->kind == ATTEST_SOFTWARE) {
         return cas_tee_of(ATTEST_SOFTWARE, ATTEST_VTPM_NONE, false);
     }
     v = calloc(1, sizeof(*v));

@@ -98,6 +98,9 @@ static int parse_options(int argc, char **argv, struct las *l, const char **ret_
         evidence_source_parse(evidence, &l->evidence, &why) != OK) {
         return fail(EXIT_USAGE, why.text);
     }
+    if (l->evidence.is_agent) {
+        return fail(EXIT_USAGE, "a LAS vouches for every role, so it cannot use an agent");
+    }
     l->evidence.collateral = collateral;
     return OPTIONS_RUN;
 }

@@ -183,6 +183,12 @@ RESULT evidence_tsm(const struct evidence_source *s, struct bytes report_data, s
     return ERR_USAGE;
 }
 
+RESULT evidence_agent(const struct evidence_source *s, struct bytes report_data,
+                      struct evidence *ret, struct explain *why)
+{
+    return evidence_tsm(s, report_data, ret, why);
+}
+
 RESULT evidence_vtpm(const struct evidence_source *s, struct bytes report_data,
                      struct evidence *ret, struct explain *why)
 {

@@ -418,6 +418,8 @@ static enum err get_section(const struct judge *j, const struct attest_raw_secti
     to->given = true;
     to->names_products = raw->products != NULL;
     TRY(get_tcb_rules(j, raw, &to->tcb));
+    TRY(get_choice(j, "role_binding", raw->role_binding,
+                   (const char *const[]){"optional", "required"}, &to->requires_role_binding));
     if (raw->report_data != NULL) {
         to->has_report_data = true;
         if (!hex_decode(raw->report_data, strlen(raw->report_data), HEX_ANY, to->report_data,
@@ -460,7 +462,9 @@ static enum err get_policy(struct schema *s, const struct attest_raw_policy *raw
             j.line = line_of(s, attest_kind_name(j.kind));
             TRY(get_section(&j, raw->section[k], &to->section[k]));
         }
-        if (to->section[k].vtpm != ATTEST_VTPM_NONE) {
+        if (raw->section[k] != NULL && raw->section[k]->role_binding != NULL) {
+            to->level = LEVEL_0_6;
+        } else if (to->section[k].vtpm != ATTEST_VTPM_NONE && to->level < LEVEL_0_3) {
             to->level = LEVEL_0_3;
         }
     }

@@ -107,6 +107,7 @@ struct attest_tcb_rules {
 struct attest_section {
     bool given; /* evidence of this kind is accepted at all */
     enum attest_vtpm vtpm;
+    bool requires_role_binding; /* EVD-11 */
     bool names_products;
     bool has_isvprodid;
     bool has_report_data; /* else whoever asks compares it himself */

@@ -58,9 +58,9 @@ static const cyaml_schema_value_t text_entry = {
         REGISTER(ppid, 5), MINIMUM(isvsvn, ISVSVN), MINIMUM(configsvn, CONFIGSVN)
 #define PCR(i) LIST_AT("pcr" #i, list[ATTEST_LIST_PCR0 + (i)])
 #define VTPM_FIELDS                                                                                \
-    TEXT(vtpm), REGISTER(vtpm_key, ATTEST_LIST_VTPM_KEY), PCR(0), PCR(1), PCR(2), PCR(3), PCR(4),  \
-        PCR(5), PCR(6), PCR(7), PCR(8), PCR(9), PCR(10), PCR(11), PCR(12), PCR(13), PCR(14),       \
-        PCR(15)
+    TEXT(vtpm), TEXT(role_binding), REGISTER(vtpm_key, ATTEST_LIST_VTPM_KEY), PCR(0), PCR(1),      \
+        PCR(2), PCR(3), PCR(4), PCR(5), PCR(6), PCR(7), PCR(8), PCR(9), PCR(10), PCR(11), PCR(12), \
+        PCR(13), PCR(14), PCR(15)
 
 static const cyaml_schema_field_t sgx_fields[] = {SGX_FIELDS, CYAML_FIELD_END};
 static const cyaml_schema_field_t software_fields[] = {SGX_FIELDS, VTPM_FIELDS, CYAML_FIELD_END};

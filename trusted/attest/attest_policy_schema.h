@@ -17,7 +17,7 @@ struct attest_raw_list {
 
 struct attest_raw_section {
     char *debug, *migration, *collateral_max_age, *report_data, *isvprodid, *crl, *vmpl_max;
-    char *attributes_set, *attributes_clear, *mitigations_set, *vtpm;
+    char *attributes_set, *attributes_clear, *mitigations_set, *vtpm, *role_binding;
     struct attest_raw_list tcb_statuses, advisories_allowed, advisories_forbidden;
     struct attest_raw_list platform_required, platform_forbidden;
     struct attest_raw_list list[ATTEST_LISTS_MAX];

@@ -161,6 +161,29 @@ static void note_program(struct cas_turn *t, const struct attest_verdict *v)
     }
 }
 
+/* EVD-11 */
+static bool check_report_data(struct cas_turn *t, enum cas_role_kind role)
+{
+    const struct attest_verdict *v = &t->c->verdict;
+    const uint8_t *nonce = v->report_data.p + EVIDENCE_KEY_HASH_LEN;
+    struct evidence_binding bound = {0};
+
+    memcpy(bound.key_hash, t->key_hash, sizeof(bound.key_hash));
+    bound = evidence_bind_role(&bound, cas_role_name(role));
+    if (memcmp(v->report_data.p, bound.key_hash, sizeof(bound.key_hash)) == 0) {
+        return check_binding(t, t->key_hash, nonce);
+    }
+    if (t->c->policy->role[role].evidence.section[v->kind].requires_role_binding) {
+        cas_refuse(
+            t, 403, "role_binding",
+            "%s is refused by rule role_binding: its evidence was not made for this role and "
+            "TLS key; boot the guest with the role host",
+            cas_role_name(role));
+        return false;
+    }
+    return check_binding(t, v->report_data.p, nonce);
+}
+
 static bool judge_evidence(struct cas_turn *t, enum cas_role_kind role, enum attest_kind *ret_kind)
 {
     struct attest_verdict *v = &t->c->verdict;
@@ -180,7 +203,7 @@ static bool judge_evidence(struct cas_turn *t, enum cas_role_kind role, enum att
     if (judge_platform(t, &in, role)) {
         const uint8_t *nonce = v->report_data.p + EVIDENCE_KEY_HASH_LEN;
 
-        good = check_binding(t, v->report_data.p, nonce);
+        good = check_report_data(t, role);
         if (good) {
             cas_nonce_use(t->c, t->c->clock.steady_s, nonce);
             note_program(t, v);

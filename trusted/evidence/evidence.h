@@ -9,6 +9,7 @@
  *   sgx[:DIR]      Gramine's files, default /dev/attestation
  *   snp[:DIR]      Linux configfs-tsm, default /sys/kernel/config/tsm/report
  *   tdx[:DIR]      the same
+ *   agent:SOCKET   an agent that has one of these sources, and binds our role (EVD-10)
  *   snp+azure, tdx+azure               Azure's vTPM and metadata service
  *   snp+host[:DIR], software+host:DIR  as without "+host", and a quote of the host's vTPM
  *
@@ -44,6 +45,7 @@ void evidence_free(struct evidence *e);
 struct bytes evidence_bytes(const struct evidence *e);
 
 struct evidence_source {
+    bool is_agent; /* Only the evidence then tells its kind. */
     enum attest_kind kind;
     enum attest_vtpm vtpm;
     char path[EVIDENCE_PATH_MAX + 1];
@@ -68,6 +70,8 @@ struct evidence_binding {
 };
 void evidence_report_data(const struct evidence_binding *b,
                           uint8_t ret[static EVIDENCE_REPORT_DATA_LEN]);
+/* EVD-10: what the agent of this role puts into its evidence when it is asked for `b`. */
+struct evidence_binding evidence_bind_role(const struct evidence_binding *b, const char *role);
 /* SHA-512/256 of a DER SubjectPublicKeyInfo. */
 void evidence_key_hash(struct bytes spki, uint8_t ret[static EVIDENCE_KEY_HASH_LEN]);
 

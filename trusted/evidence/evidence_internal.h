@@ -38,6 +38,8 @@ bool evidence_metadata_address(const char *text, struct address *ret);
 /* The evidence of the source's TEE alone, checked as EVD-3 says. */
 RESULT evidence_of_tee(const struct evidence_source *s, struct bytes report_data,
                        struct evidence *ret, struct explain *why);
+RESULT evidence_agent(const struct evidence_source *s, struct bytes report_data,
+                      struct evidence *ret, struct explain *why);
 RESULT evidence_vtpm(const struct evidence_source *s, struct bytes report_data,
                      struct evidence *ret, struct explain *why);
 RESULT evidence_tsm(const struct evidence_source *s, struct bytes report_data, struct evidence *ret,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Reads the evidence of another process. Only verifiers link this. */
+/* Reads the evidence of another process. The replica for enclaves does not link this. */
 #include "common/check.h"
 #include "trusted/evidence/evidence_internal.h"
 

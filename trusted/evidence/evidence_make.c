@@ -8,9 +8,15 @@ RESULT evidence_make(const struct evidence_source *s,
 {
     struct bytes data = {report_data, EVIDENCE_REPORT_DATA_LEN};
     struct evidence e = {.kind = s->kind};
-    enum err err = s->vtpm == ATTEST_VTPM_NONE ? evidence_of_tee(s, data, &e, why)
-                                               : evidence_vtpm(s, data, &e, why);
+    enum err err;
 
+    if (s->is_agent) {
+        err = evidence_agent(s, data, &e, why);
+    } else if (s->vtpm != ATTEST_VTPM_NONE) {
+        err = evidence_vtpm(s, data, &e, why);
+    } else {
+        err = evidence_of_tee(s, data, &e, why);
+    }
     if (err == OK && s->collateral != NULL) {
         err = evidence_load_folder(s->collateral, &e, why);
     }

@@ -6,11 +6,12 @@
 
 RESULT evidence_refuse_source(const char *text, const char *reason, struct explain *why)
 {
-    explain(why, "evidence '%s': %s", text,
-            reason != NULL
-                ? reason
-                : "permitted are software:DIR, sgx, snp and tdx, the last three also with "
-                  ":DIR; with a vTPM snp+azure, tdx+azure, snp+host and software+host:DIR");
+    explain(
+        why, "evidence '%s': %s", text,
+        reason != NULL
+            ? reason
+            : "permitted are software:DIR, sgx, snp and tdx, the last three also with "
+              ":DIR; with a vTPM snp+azure, tdx+azure, snp+host and software+host:DIR; and agent:SOCKET");
     return ERR_USAGE;
 }
 
@@ -53,6 +54,10 @@ RESULT evidence_source_parse(const char *text, struct evidence_source *ret, stru
         options = evidence_cut(kind, ',');
     }
     path = evidence_cut(kind, ':');
+    if (strcmp(kind, "agent") == 0 && evidence_take_path(path, ret->path)) {
+        ret->is_agent = true;
+        return OK;
+    }
     vtpm = evidence_cut(kind, '+');
     if (!attest_kind_parse(kind, &ret->kind)) {
         return evidence_refuse_source(text, NULL, why);

@@ -1,5 +1,6 @@
 evidence_lib = static_library('evidence', files(
     'evidence.c',
+    'evidence_agent.c',
     'evidence_gramine.c',
     'evidence_json.c',
     'evidence_json_read.c',

@@ -150,6 +150,7 @@ static void write_section(struct writer w, enum attest_kind kind, const struct a
     if (s->has_isvprodid) {
         set(w, "isvprodid", json_integer(s->isvprodid));
     }
+    write_word(w, "role_binding", s->requires_role_binding, "required");
     write_word(w, "report_data", s->has_report_data,
                hex_encode(s->report_data, sizeof(s->report_data), hex));
     write_platform(w, kind, &s->tcb);

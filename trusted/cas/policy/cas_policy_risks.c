@@ -141,6 +141,7 @@ static bool are_disjoint(const struct attest_register *a, const struct attest_re
 static bool overlap(const struct attest_section *a, const struct attest_section *b)
 {
     bool differ = !a->given || !b->given || a->vtpm != b->vtpm ||
+                  (a->requires_role_binding && b->requires_role_binding) ||
                   (a->has_isvprodid && b->has_isvprodid && a->isvprodid != b->isvprodid);
 
     for (uint32_t i = 0; !differ && i < a->registers_n; i++) {
