@@ -338,9 +338,12 @@ RESULT gateway_run(struct gateway *g, struct explain *why)
     good = good && listeners_announce(g, why) == OK;
     if (good) {
         struct metrics_port *metrics = metrics_port_open(g->base, METRICS_GATEWAY, on_metrics, g);
+        struct metrics_port *health =
+            metrics_port_open_health(g->base, g->options.health_listen, on_metrics, g);
 
         notify_ready();
         serve(g, events[EVENT_SOON], events[EVENT_DUE]);
+        metrics_port_close(health);
         metrics_port_close(metrics);
     }
     if (g->rings != NULL && rings_is_host_gone(g->rings)) {

@@ -24,6 +24,7 @@ struct metrics_port {
     struct http_get *http;
     SSL_CTX *tls;
     bool is_plain; /* by choice, and so for scrapers anywhere */
+    bool hides_metrics;
     metrics_collect *collect;
     void *arg;
     time_t started_s;
@@ -51,7 +52,7 @@ static void on_request(void *arg, struct http_exchange *x)
     const struct metrics_port *p = arg;
     const struct metrics m = {x->body, strstr(x->accept, "application/openmetrics-text") != NULL};
 
-    if (strcmp(x->path, "/metrics") == 0) {
+    if (strcmp(x->path, "/metrics") == 0 && !p->hides_metrics) {
         (void)p->collect(p->arg, &m);
         print_process(p, &m);
         (void)fputs(m.is_open_metrics ? "# EOF\n" : "", m.to);
@@ -63,7 +64,8 @@ static void on_request(void *arg, struct http_exchange *x)
         (void)fputs(x->status == 200 ? "ready\n" : "not ready\n", x->body);
     } else {
         x->status = 404;
-        (void)fputs("Here are /metrics and /ready.\n", x->body);
+        (void)fputs(p->hides_metrics ? "Here is only /ready.\n" : "Here are /metrics and /ready.\n",
+                    x->body);
     }
 }
 
@@ -127,6 +129,11 @@ static bool parse_address(const char *text, struct address *ret)
            ntohs(ret->v4.sin_port) <= UINT16_MAX - METRICS_NODE - CLUSTER_MAX;
 }
 
+static const char *subject_of(const struct metrics_port *p)
+{
+    return p->hides_metrics ? "health checks" : "metrics";
+}
+
 static bool try_socket(struct metrics_port *p, struct event_base *base)
 {
     const struct http_get_options o = {
@@ -134,7 +141,7 @@ static bool try_socket(struct metrics_port *p, struct event_base *base)
 
     p->http = http_get_open(base, &o);
     if (p->http != NULL) {
-        node_log("info", "metrics are served on TCP port %u", address_port(&p->address));
+        node_log("info", "%s are served on TCP port %u", subject_of(p), address_port(&p->address));
     }
     return p->http != NULL;
 }
@@ -163,12 +170,13 @@ static bool open_socket(struct metrics_port *p, struct event_base *base, struct 
             return true;
         }
     }
-    if (daemon == METRICS_GATEWAY && errno == EADDRINUSE) { /* Its predecessor may still run. */
-        node_log("warning", "no metrics until TCP port %u is free", first);
+    /* A gateway's predecessor may still run. */
+    if ((daemon == METRICS_GATEWAY || p->hides_metrics) && errno == EADDRINUSE) {
+        node_log("warning", "no %s until TCP port %u is free", subject_of(p), first);
         p->retry = event_new(base, -1, EV_PERSIST, on_retry, p);
         return p->retry != NULL && event_add(p->retry, &(struct timeval){.tv_sec = 1}) == 0;
     }
-    node_log("error", "no metrics: cannot listen on TCP port %u: %s; change %s", first,
+    node_log("error", "no %s: cannot listen on TCP port %u: %s; change %s", subject_of(p), first,
              strerror(errno), p->setting);
     return false;
 }
@@ -220,6 +228,29 @@ struct metrics_port *metrics_port_open_at(struct event_base *base, const struct 
         return NULL;
     }
     return p;
+}
+
+struct metrics_port *metrics_port_open_health(struct event_base *base, const char *address,
+                                              metrics_collect *collect, void *arg)
+{
+    struct metrics_port *p = address == NULL ? NULL : malloc(sizeof(*p));
+    struct address a = {.v6 = {0}};
+
+    if (p == NULL) {
+        return NULL;
+    }
+    *p = (struct metrics_port){.is_plain = true,
+                               .hides_metrics = true,
+                               .collect = collect,
+                               .arg = arg,
+                               .setting = "--health-listen"};
+    if (!parse_address(address, &a)) {
+        node_log("error", "no health checks: %s %s is not IP:PORT", p->setting, address);
+    } else if (open_socket(p, base, &a, 0)) {
+        return p;
+    }
+    metrics_port_close(p);
+    return NULL;
 }
 
 void metrics_port_close(struct metrics_port *p)

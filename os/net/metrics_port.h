@@ -30,6 +30,9 @@ struct metrics_address {
 };
 struct metrics_port *metrics_port_open_at(struct event_base *base, const struct metrics_address *at,
                                           metrics_collect *collect, void *arg);
+/* Serves only /ready, without TLS, at this IP:PORT. NULL if there is no address, or as above. */
+struct metrics_port *metrics_port_open_health(struct event_base *base, const char *address,
+                                              metrics_collect *collect, void *arg);
 void metrics_port_close(struct metrics_port *p); /* NULL is allowed */
 
 #endif
