@@ -60,6 +60,7 @@ static enum err prepare(struct host *h, struct machine *node, struct machine *me
     h->member.cas = h->node.cas;
     h->member.dir = h->member_dir;
     h->member.owner = h->node.owner;
+    h->member.guest = h->node.guest;
     h->member.evidence = h->node.evidence;
     h->member.in_enclave = h->node.in_enclave;
     h->member.address = h->member_address;
@@ -124,6 +125,8 @@ int cmd_host(struct cli *c, int argc, char **argv)
         TEXT_OPTION("listen", "ADDRESS", &o->listen, "address to bind, if that differs (NAT)"),
         TEXT_OPTION("evidence", "KIND", &o->evidence,
                     "sgx (default), or software:DIR to try it without protection"),
+        TEXT_OPTION("guest", "DIR", &o->guest,
+                    "for the guest image, with --evidence agent:DIR: its folder on the data disk"),
         FLAG_OPTION("foreground", &h.is_foreground,
                     "run in the foreground, and stop on SIGTERM: for units and containers"),
         TEXT_OPTION("gateway-options", "WORDS", &o->gateway_options, "as for join"),

@@ -157,11 +157,18 @@ static bool fetches_collateral(const struct join *o)
 static enum err check_listed(const struct machine *m, const struct join *o, struct explain *why)
 {
     const bool is_sgx = o->evidence != NULL && strcmp(o->evidence, "sgx") == 0;
+    const bool is_agent = o->evidence != NULL && strncmp(o->evidence, "agent:", 6) == 0;
 
     if (strlen(o->owner) != FINGERPRINT_DIGITS ||
         hex_span(o->owner, HEX_LOWER) != FINGERPRINT_DIGITS) {
         explain(why, "--owner needs the 64 hex digits that 'avocado owner settings' prints");
-    } else if (!is_sgx && (o->evidence == NULL || strncmp(o->evidence, "software:", 9) != 0)) {
+    } else if (is_agent != (o->guest != NULL) ||
+               (is_agent && (o->guest[0] != '/' || !(m->is_cas || m->is_foreground)))) {
+        explain(
+            why,
+            "--guest and --evidence agent:DIR need each other, absolute paths and --foreground");
+    } else if (!is_sgx && !is_agent &&
+               (o->evidence == NULL || strncmp(o->evidence, "software:", 9) != 0)) {
         explain(why, "--owner needs --evidence sgx or software:DIR; for SEV-SNP and TDX, boot the "
                      "guest image (docs/operate/guests.md)");
     } else if (is_sgx && o->in_enclave.bundle == NULL) {
@@ -210,6 +217,9 @@ static enum err prepare_listed_node(struct machine *m, struct explain *why)
     enum err err;
 
     TRY(machine_write(m, "ca/ca.crt.cas", peers, strlen(peers), why));
+    if (machine_is_guest(m)) { /* Nobody watches its start, and its member of the CAS must run. */
+        return OK;
+    }
     err = machine_find_place(m, why);
     return err == ERR_UNAVAILABLE ? OK : err;
 }
@@ -247,7 +257,8 @@ static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wis
     {
         if (strcmp(name, "address") != 0 && strcmp(name, "listen") != 0 &&
             strcmp(name, "evidence") != 0 && strcmp(name, "collateral") != 0 &&
-            strcmp(name, "owner") != 0 && strcmp(name, "peers") != 0) {
+            strcmp(name, "owner") != 0 && strcmp(name, "peers") != 0 &&
+            strcmp(name, "guest") != 0) {
             explain(why, "--%s is for nodes; with --cas, --listen and --address take HOST:PORT",
                     name);
             err = ERR_USAGE;
@@ -300,8 +311,8 @@ RESULT join_prepare(struct machine *m, const struct join *o, struct explain *why
     (void)json_object_set_new(wishes, "gateway-port", if_given(o->gateway_port));
     (void)json_object_set_new(wishes, "gateway-options", json_string(o->gateway_options));
     if (o->owner != NULL) {
-        (void)json_object_update_new(wishes,
-                                     json_pack("{s:s,s:s}", "owner", o->owner, "peers", o->cas));
+        (void)json_object_update_new(wishes, json_pack("{s:s,s:s,s:s*}", "owner", o->owner, "peers",
+                                                       o->cas, "guest", o->guest));
     }
     if (m->is_cas) {
         return prepare_cas(m, o, wishes, why);

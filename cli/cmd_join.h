@@ -7,7 +7,7 @@
 #include "admin/supervisor/machine/machine.h"
 
 struct join {
-    const char *cas, *dir, *invite, *owner, *address, *listen, *pod;
+    const char *cas, *dir, *invite, *owner, *address, *listen, *pod, *guest;
     const char *poll, *cpus, *arena_dir, *memory;
     const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave, *las;
     struct machine_enclave in_enclave;

@@ -109,7 +109,9 @@ static enum err run_program(const char *cas, uint64_t rate, struct explain *why)
     }
     (void)snprintf(rate_text, sizeof(rate_text), "%" PRIu64, rate);
     settings = json_load_file("machine.json", 0, NULL);
-    node_words_replace(&w, "--evidence", json_string_value(json_object_get(settings, "evidence")));
+    node_words_replace(&w, "--evidence",
+                       node_words_evidence(
+                           &w, json_string_value(json_object_get(settings, "evidence")), "backup"));
     err = run_here_or_in_enclave(&w.start, why);
     json_decref(settings);
     return err;

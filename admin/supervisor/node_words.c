@@ -34,6 +34,31 @@ void node_words_replace(struct node_words *w, const char *option, const char *va
     }
 }
 
+void node_words_remove(struct node_words *w, const char *option)
+{
+    const char **to = w->start.argv;
+
+    for (const char **from = to; *from != NULL; from++) {
+        if (strcmp(*from, option) == 0 && from[1] != NULL) {
+            from++;
+        } else {
+            *to++ = *from;
+        }
+    }
+    while (*to != NULL) {
+        *to++ = NULL;
+    }
+}
+
+const char *node_words_evidence(struct node_words *w, const char *source, const char *role)
+{
+    if (source == NULL || strncmp(source, "agent:", strlen("agent:")) != 0) {
+        return source;
+    }
+    (void)snprintf(w->evidence, sizeof(w->evidence), "%s/%s", source, role);
+    return w->evidence;
+}
+
 /* What makes avocado-hostd become the rest. */
 static void add_host(const struct node_wishes *n, const struct cluster_member *m,
                      struct node_words *w)
@@ -71,7 +96,7 @@ void node_words_member(const struct node_wishes *n, const struct cluster_member 
     node_words_add(w, "--cas", n->cas);
     node_words_add(w, "--cas-ca", "ca/ca.crt");
     node_words_add(w, "--las", n->evidence == NULL ? "run/las.sock" : NULL);
-    node_words_add(w, "--evidence", n->evidence);
+    node_words_add(w, "--evidence", node_words_evidence(w, n->evidence, "replica"));
     node_words_add(w, "--io", n->is_shm && n->hostd == NULL ? "shm" : NULL);
     if (n->is_dpdk) {
         node_words_add(w, "--io", "dpdk");

@@ -11,6 +11,7 @@
 
 struct node_words {
     struct node_start start; /* its argv points into the rest */
+    char evidence[320];
     char node[16], data_port[16], control_port[16], shards[16];
 };
 
@@ -37,6 +38,10 @@ void node_words_las(const char *program, const char *address, const char *name,
 
 /* Gives an option that is there already another value, unless that is NULL. */
 void node_words_replace(struct node_words *w, const char *option, const char *value);
+/* Removes an option and its value. */
+void node_words_remove(struct node_words *w, const char *option);
+/* Returns a machine's --evidence for one of its roles: agent:DIR becomes agent:DIR/ROLE. */
+const char *node_words_evidence(struct node_words *w, const char *source, const char *role);
 /* One option with its value, if it has one. */
 void node_words_add(struct node_words *w, const char *option, const char *value);
 void node_words_flag(struct node_words *w, const char *option);

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-const char *const boot_roles[BOOT_ROLES_N] = {"replica", "cas", "gateway"};
+const char *const boot_roles[BOOT_ROLES_N] = {"replica", "cas", "gateway", "host"};
 
 /* Hashing with a sticky failure flag, like the cursors of common/codec.h. */
 struct hasher {

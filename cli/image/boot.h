@@ -8,7 +8,7 @@
 #include "cli/image/uki.h"
 
 enum boot_bank { BOOT_TPM, BOOT_TDX, BOOT_BANKS_N }; /* SHA-256 and SHA-384 */
-enum { BOOT_DIGEST_MAX = 48, BOOT_REGISTERS_MAX = 6, BOOT_VALUES_MAX = 2, BOOT_ROLES_N = 3 };
+enum { BOOT_DIGEST_MAX = 48, BOOT_REGISTERS_MAX = 6, BOOT_VALUES_MAX = 2, BOOT_ROLES_N = 4 };
 
 extern const char *const boot_roles[BOOT_ROLES_N];
 

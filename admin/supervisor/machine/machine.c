@@ -259,13 +259,14 @@ RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const
         }
     }
     json_decref(wishes);
-    return err;
+    return err == OK && machine_is_guest(m) ? machine_guest_prepare(m, why) : err;
 }
 
 void machine_close(struct machine *m)
 {
     collateral_keeper_stop(m->collateral);
     https_line_close(&m->line);
+    json_decref(m->saved_place);
     json_decref(m->settings);
     if (m->fd >= 0) {
         (void)close(m->fd);

@@ -12,6 +12,7 @@
  *   machine_seat.c    a CAS that is one of several
  *   machine_node.c    what it does for a node: address, enrolment, LAS, replica
  *   machine_listed.c  a machine without an invite, which its owner does not trust
+ *   machine_guest.c   such a machine inside a confidential VM
  *   machine_replica.c the replica's options: evidence, I/O, ports
  *   machine_gateway.c the gateway beside the replica
  *   machine_enclave.c the options for enclaves
@@ -100,6 +101,8 @@ struct machine {
     bool is_heir_refused;    /* recover.h */
     bool is_removed;
     enum machine_wait waits_for;
+    json_t *saved_place;       /* what a guest's disk holds, see machine_guest.c */
+    bool is_place_unconfirmed; /* It was read from that disk, and no CAS has answered since. */
     struct machine_programs programs;
     struct machine_gateway gateway;
     struct collateral_keeper *collateral; /* fetches for a CAS in an enclave, which cannot */
@@ -190,6 +193,19 @@ const json_t *machine_replica_in_health(const struct machine *m, const json_t *h
 /* As machine_cas_announce and machine_node_announce, but waiting for the owner is a success. */
 RESULT machine_listed_cas_announce(const struct machine *m, struct explain *why);
 RESULT machine_listed_node_announce(const struct machine *m, struct explain *why);
+
+/* Whether it was started with --guest. The functions below it are only for such machines. */
+bool machine_is_guest(const struct machine *m);
+/* Links the folders for journals and backups to the data disk. IO */
+RESULT machine_guest_prepare(const struct machine *m, struct explain *why);
+/* Deletes the state of a CAS that has ended. Its seal key has ended with it (QRM-30). */
+void machine_guest_clear_cas(const struct machine *m);
+/* A recovery needs running replicas, but a CAS without its state cannot tell a guest its node and
+ * CA. So the data disk keeps them. The second function returns whether it had them. */
+void machine_guest_save_place(struct machine *m);
+bool machine_guest_restore_place(struct machine *m);
+/* After a CAS has named its CA: gives up a restored place that has another one. */
+void machine_guest_confirm_place(struct machine *m);
 
 bool machine_cas_is_new(const struct machine *m);
 /* Where other machines reach this CAS. */

@@ -180,7 +180,13 @@ static enum err start_cas(struct machine *m, struct service *process, struct exp
         node_words_add(&w, "--peers", machine_text(m, "peers"));
         node_words_add(&w, "--operator-out", "operator.key");
     }
-    node_words_replace(&w, "--evidence", machine_text(m, "evidence"));
+    if (machine_is_guest(m)) {
+        machine_guest_clear_cas(m);
+        node_words_remove(&w, "--seal-key");
+        node_words_flag(&w, "--guest");
+    }
+    node_words_replace(&w, "--evidence",
+                       node_words_evidence(&w, machine_text(m, "evidence"), "cas"));
     if (enclave_is_chosen(m->fd)) {
         TRY(keep_collateral(m, why));
         node_words_add(&w, "--collateral", machine_text(m, "collateral"));

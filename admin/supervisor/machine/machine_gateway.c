@@ -116,7 +116,7 @@ static void launch(const struct machine *m, struct service *gateway, const char 
     node_words_add(&w, "--las", las);
     node_words_add(&w, "--evidence",
                    las != NULL        ? NULL
-                   : evidence != NULL ? evidence
+                   : evidence != NULL ? node_words_evidence(&w, evidence, "gateway")
                                       : "software:sw/platform");
     node_words_add(&w, "--collateral", machine_text(m, "collateral"));
     /* Announced gateways pose as a primary and its replicas, which only these clients expect. */

@@ -95,6 +95,25 @@ static enum err fetch_first_ca(struct machine *m, struct explain *why)
     return err;
 }
 
+static enum err find_ca(struct machine *m, struct explain *why)
+{
+    enum err err;
+
+    if (m->is_place_unconfirmed && fetch_first_ca(m, why) == OK) {
+        machine_guest_confirm_place(m);
+    }
+    if (machine_has(m, "ca/ca.crt")) {
+        return OK;
+    }
+    err = fetch_first_ca(m, why);
+    /* POLICY: the owner's key may have been rotated since the guest's settings were written. */
+    if (machine_is_guest(m) && (m->waits_for == MACHINE_WAITS_FOR_BOOTSTRAP || err == ERR_POLICY) &&
+        machine_guest_restore_place(m)) {
+        return OK;
+    }
+    return err;
+}
+
 /* A rotation announces the next CA under the present one (CAS-41). */
 static enum err follow_cas(struct machine *m, json_t **ret_health, struct explain *why)
 {
@@ -190,9 +209,7 @@ RESULT machine_find_place(struct machine *m, struct explain *why)
     enum err err;
 
     m->waits_for = MACHINE_WAITS_FOR_CAS;
-    if (!machine_has(m, "ca/ca.crt")) {
-        TRY(fetch_first_ca(m, why));
-    }
+    TRY(find_ca(m, why));
     err = follow_cas(m, &health, why);
     if (err == OK) {
         m->gateway.is_known = true;
@@ -204,6 +221,9 @@ RESULT machine_find_place(struct machine *m, struct explain *why)
         note_ended_replica(m, machine_in_health(m, health));
     }
     json_decref(health);
+    if (err == OK && machine_is_guest(m)) {
+        machine_guest_save_place(m);
+    }
     /* A replica waits for the CAS by itself, and meanwhile offers its disk to a recovery. */
     if (!field_flag(m->settings, "enrolled") || err == ERR_AUTH) {
         return err;

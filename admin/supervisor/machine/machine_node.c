@@ -294,7 +294,7 @@ static void check_recovery(struct machine *m, struct service *replica)
 RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
-    struct service *las, *replica;
+    struct service *las = NULL, *replica;
     bool is_due, las_is_due, may_start = false;
     enum err err;
 
@@ -302,7 +302,7 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
         return machine_find_place(m, why);
     }
     TRY(supervision_service(v, machine_number(m), &replica, why));
-    TRY(supervision_service(v, NODE_LAS, &las, why));
+    TRY(machine_is_guest(m) ? OK : supervision_service(v, NODE_LAS, &las, why));
     m->replica = replica;
     m->replica_runs = service_runs(replica);
     if (!m->replica_runs) {
@@ -311,8 +311,9 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     check_recovery(m, replica);
     is_due = service_is_due(replica);
     /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
-    las_is_due = machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
-                 !field_flag(m->settings, "in-enclave") && service_is_due(las);
+    las_is_due = las != NULL && machine_text(m, "evidence") == NULL &&
+                 machine_text(m, "las") == NULL && !field_flag(m->settings, "in-enclave") &&
+                 service_is_due(las);
     if (clock_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
         return OK;
     }

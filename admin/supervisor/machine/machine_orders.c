@@ -53,7 +53,7 @@ RESULT machine_check_spare(const struct machine *m, struct explain *why)
 RESULT machine_check_return(const struct machine *m, const char *programs, struct explain *why)
 {
     char own[PATH_MAX];
-    const struct comeback c = {
+    struct comeback c = {
         .dir = m->fd,
         .programs = programs != NULL          ? programs
                     : release_own_folder(own) ? own
@@ -68,6 +68,9 @@ RESULT machine_check_return(const struct machine *m, const char *programs, struc
 
     if (m->is_cas || node_process_peek(m->fd, c.node).state != NODE_ALIVE) {
         return OK;
+    }
+    if (machine_is_guest(m)) { /* Its programs cannot have changed. */
+        c.programs = NULL;
     }
     if (machine_check_replica(m->settings, why) != OK) {
         return comeback_refuse(c.node, why);

@@ -38,6 +38,9 @@ static void begin(struct machine *m)
     if (!release_own_folder(p->folder) || release_identify(p->folder, p->release, &unused) != OK) {
         p->release[0] = '\0';
     }
+    if (machine_is_guest(m)) { /* Its evidence names its programs, which no order can change. */
+        (void)snprintf(p->release, sizeof(p->release), "%s", "guest");
+    }
     if (runs_owners_bundle(m)) {
         (void)bundle_identify(machine_text(m, "bundle"), field_is(m->settings, "evidence", "sgx"),
                               p->release);
@@ -102,11 +105,27 @@ static enum err take_bundle_order(struct machine *m, const char *release, struct
     return OK;
 }
 
+static enum err take_guest_order(const struct machine *m, const json_t *order, struct explain *why)
+{
+    if (!field_is(order, "folder", "") || !field_is(order, "release", "")) {
+        explain(why,
+                "a guest gets other programs only with a new image; see 'avocado owner upgrade'");
+        return ERR_POLICY;
+    }
+    TRY(machine_check_spare(m, why));
+    TRY(machine_check_return(m, NULL, why));
+    node_log("info", "the owner orders a restart");
+    return OK;
+}
+
 /* After OK the supervisor must restart. */
 static enum err take_order(struct machine *m, const json_t *order, struct explain *why)
 {
     char folder[PATH_MAX];
 
+    if (machine_is_guest(m)) {
+        return take_guest_order(m, order, why);
+    }
     if (runs_owners_bundle(m) && field_is(order, "folder", "")) {
         return take_bundle_order(m, field_text(order, "release"), why);
     }

@@ -111,6 +111,9 @@ RESULT machine_check_evidence(const json_t *settings, struct explain *why)
         explain(why, "--evidence %s: the folder must be an absolute path", text);
         return ERR_USAGE;
     }
+    if (source.is_agent) { /* The agents do not serve the supervisor. */
+        return OK;
+    }
     TRY(evidence_make(&source, report_data, &trial, why));
     evidence_free(&trial);
     return OK;
