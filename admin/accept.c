@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/accept.h"
 
+#include "admin/cloud_list.h"
 #include "admin/measurement_list.h"
 #include "admin/role_rules.h"
 #include "admin/utf.h"
@@ -20,6 +21,12 @@ static enum err convert_list(struct accepted *a, struct explain *why)
 {
     char *rules = NULL;
 
+    a->is_cloud_list = cloud_list_detect(a->rules);
+    if (a->is_cloud_list) {
+        explain(why, "this list of guest images is for 'avocado owner init --cloud' and 'avocado "
+                     "verify --accept'");
+        return ERR_USAGE;
+    }
     a->is_list = measurement_list_detect(a->rules);
     if (a->is_list) {
         TRY(measurement_list_to_rules(a->rules, &rules, why));

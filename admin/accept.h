@@ -9,6 +9,7 @@
 struct accepted {
     char *rules;         /* of evidence; heap, to be freed in any case */
     bool is_list;        /* They come from a list of measurements. */
+    bool is_cloud_list;  /* The file is refused, and `rules` has its text for cloud_list.h. */
     bool has_bare_snp;   /* They accept SEV-SNP without a vTPM. */
     bool names_programs; /* They name single programs (SGX, software), not only whole guests. */
 };

@@ -19,12 +19,6 @@ static const struct {
     {"avocado-backup", "backup"}, {"avocado-las", "las"},
 };
 
-struct entry {
-    bool is_emulated;
-    const char *digits, *program;
-    size_t program_n;
-};
-
 /* Returns the first line from `at` on that is neither empty nor a comment, and counts lines. */
 static const char *skip_comments(const char *at, unsigned *line)
 {
@@ -41,24 +35,33 @@ static const char *skip_comments(const char *at, unsigned *line)
     }
 }
 
-static bool parse_entry(const char *at, struct entry *ret)
+bool measurement_list_next(struct measurement_line *line)
 {
-    ret->is_emulated = strncmp(at, emulated_prefix, strlen(emulated_prefix)) == 0;
-    ret->digits = ret->is_emulated ? at + strlen(emulated_prefix) : at;
-    if (hex_span(ret->digits, HEX_ANY) != DIGITS || strspn(ret->digits + DIGITS, blanks) == 0) {
+    const char *at;
+    size_t digits, gap, name;
+
+    line->number += line->number == 0;
+    at = skip_comments(line->rest, &line->number);
+    if (*at == '\0') {
         return false;
     }
-    ret->program = ret->digits + DIGITS + strspn(ret->digits + DIGITS, blanks);
-    ret->program_n = strcspn(ret->program, " \t\r\n");
-    at = ret->program + ret->program_n;
-    return ret->program_n > 0 && strchr("#\r\n", at[strspn(at, blanks)]) != NULL;
+    line->is_emulated = strncmp(at, emulated_prefix, strlen(emulated_prefix)) == 0;
+    at += line->is_emulated ? strlen(emulated_prefix) : 0;
+    digits = hex_span(at, HEX_ANY);
+    gap = strspn(at + digits, blanks);
+    name = strcspn(at + digits + gap, " \t\r\n");
+    (void)snprintf(line->hex, sizeof(line->hex), "%.*s", (int)digits, at);
+    (void)snprintf(line->name, sizeof(line->name), "%.*s", (int)name, at + digits + gap);
+    line->rest = at + digits + gap + name;
+    line->is_valid = digits > 0 && gap > 0 && name > 0 &&
+                     strchr("#\r\n", line->rest[strspn(line->rest, blanks)]) != NULL;
+    return true;
 }
 
-static const char *role_of(const struct entry *e)
+static const char *role_of(const char *program)
 {
     for (size_t i = 0; i < sizeof(roles) / sizeof(roles[0]); i++) {
-        if (strlen(roles[i].program) == e->program_n &&
-            memcmp(roles[i].program, e->program, e->program_n) == 0) {
+        if (strcmp(roles[i].program, program) == 0) {
             return roles[i].role;
         }
     }
@@ -67,34 +70,34 @@ static const char *role_of(const struct entry *e)
 
 bool measurement_list_detect(const char *text)
 {
-    return parse_entry(skip_comments(text, &(unsigned){0}), &(struct entry){0});
+    struct measurement_line line = {.rest = text};
+
+    return measurement_list_next(&line) && line.is_valid && strlen(line.hex) == DIGITS;
 }
 
-static enum err print_rules(FILE *f, const char *at, struct explain *why)
+static enum err print_rules(FILE *f, const char *text, struct explain *why)
 {
-    struct entry first = {0}, e;
-    unsigned line = 1;
+    struct measurement_line line = {.rest = text};
+    bool is_emulated = false;
 
-    for (at = skip_comments(at, &line); *at != '\0'; at = skip_comments(at, &line)) {
-        if (!parse_entry(at, &e)) {
-            explain(why, "line %u is not 64 hex digits and the name of a program", line);
+    for (bool is_first = true; measurement_list_next(&line); is_first = false) {
+        if (!line.is_valid || strlen(line.hex) != DIGITS) {
+            explain(why, "line %u is not 64 hex digits and the name of a program", line.number);
             return ERR_USAGE;
         }
-        if (role_of(&e) == NULL) {
-            explain(why, "line %u: %.*s is none of Avocado's daemons", line,
-                    e.program_n < 64 ? (int)e.program_n : 64, e.program);
+        if (role_of(line.name) == NULL) {
+            explain(why, "line %u: %s is none of Avocado's daemons", line.number, line.name);
             return ERR_USAGE;
         }
-        if (first.digits == NULL) {
-            first = e;
-            (void)fprintf(f, "version: 2\n%s:\n", e.is_emulated ? "software" : "sgx");
+        if (is_first) {
+            is_emulated = line.is_emulated;
+            (void)fprintf(f, "version: 2\n%s:\n", is_emulated ? "software" : "sgx");
         }
-        if (e.is_emulated != first.is_emulated) {
-            explain(why, "line %u: a list is either of real or of emulated enclaves", line);
+        if (line.is_emulated != is_emulated) {
+            explain(why, "line %u: a list is either of real or of emulated enclaves", line.number);
             return ERR_USAGE;
         }
-        (void)fprintf(f, "  mrenclave@%s: [\"%.*s\"]\n", role_of(&e), DIGITS, e.digits);
-        at = e.program + e.program_n;
+        (void)fprintf(f, "  mrenclave@%s: [\"%s\"]\n", role_of(line.name), line.hex);
     }
     return OK;
 }

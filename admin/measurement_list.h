@@ -18,6 +18,16 @@
 
 #include <stdbool.h>
 
+/* Reads the lines of such a list, or of one for guests (cloud_list.h). Set only `rest` at first. */
+struct measurement_line {
+    const char *rest;
+    unsigned number;
+    bool is_valid, is_emulated; /* A valid line has hex digits and a name. */
+    char hex[129], name[65];
+};
+/* Skips empty lines and comments. Returns false at the end. */
+bool measurement_list_next(struct measurement_line *line);
+
 /* Whether the first line that is no comment has that form. */
 bool measurement_list_detect(const char *text);
 /* Returns rules on the heap that admit each program in its own role only (role_rules.h). A program

@@ -136,6 +136,17 @@ char *policy_edit_programs(const char *policy, const char *role, const char *evi
                        next.begin);
 }
 
+char *policy_edit_rule(const char *policy, const struct policy_rule *rule, const char *value)
+{
+    struct yaml_value v;
+
+    if (!yaml_find(policy, &v, "roles/%d/evidence/%s/%s", find_role(policy, rule->role),
+                   rule->section, rule->key)) {
+        return NULL;
+    }
+    return yaml_splice(policy, v.key, v.end, "%s: %s", rule->key, value);
+}
+
 char *policy_edit_size(const char *policy, const char *key, uint64_t bytes)
 {
     static const char *const units[] = {"", "KiB", "MiB", "GiB"};

@@ -28,6 +28,12 @@ char *policy_edit_evidence(const char *policy, const char *role, const char *evi
 /* The same, but only the list `mrenclave: [...]` is taken from `evidence`. NULL also if either has
  * none, or the role has several. */
 char *policy_edit_programs(const char *policy, const char *role, const char *evidence);
+struct policy_rule {
+    const char *role, *section, *key;
+};
+/* A copy in which this rule of evidence has another value; heap. NULL: the policy lacks the rule,
+ * or out of memory. */
+char *policy_edit_rule(const char *policy, const struct policy_rule *rule, const char *value);
 /* A copy with this value, of one line, for a top-level key; NULL removes the key. */
 char *policy_edit_top(const char *policy, const char *key, const char *value);
 bool policy_edit_names(const char *policy, const char *measurement);

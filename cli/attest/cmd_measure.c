@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -148,12 +149,82 @@ static json_t *to_json(const struct measured *m)
     return row;
 }
 
+static int print_files(const struct cli *c, char **paths, int n, bool is_secure_boot)
+{
+    json_t *files = json_array();
+    struct explain why = {{0}};
+    struct measured m;
+
+    for (int i = 0; i < n; i++) {
+        enum err err = measure(paths[i], is_secure_boot, &m, &why);
+
+        if (err != OK) {
+            json_decref(files);
+            return cli_fail(c, err == ERR_AUTH ? CLI_INTEGRITY : CLI_USAGE, err_name(err),
+                            "%s cannot be measured: %s", paths[i], why.text);
+        }
+        if (c->json) {
+            (void)json_array_append_new(files, to_json(&m));
+        } else {
+            print_text(&m);
+        }
+    }
+    if (c->json) {
+        cli_json_print(json_pack("{s:s,s:O}", "status", "OK", "files", files));
+    }
+    json_decref(files);
+    return CLI_OK;
+}
+
+/* `word` is CLOUD=DISK. Only Google's guests boot with Secure Boot. */
+static enum err list_image(FILE *f, const char *word, bool is_emulated, struct explain *why)
+{
+    const size_t n = strcspn(word, "=");
+    const struct cloud_platform *p;
+    struct measured m;
+    char cloud[16];
+
+    (void)snprintf(cloud, sizeof(cloud), "%.*s", (int)n, word);
+    p = cloud_platform_find(cloud, is_emulated ? "software" : NULL);
+    if (p == NULL || word[n] != '=') {
+        explain(why, "--list takes azure=DISK, google=DISK or aws=DISK");
+        return ERR_USAGE;
+    }
+    TRY(measure(word + n + 1, strcmp(cloud, "google") == 0, &m, why));
+    return measure_image_list(f, &m.image, p, why);
+}
+
+/* Prints either the whole list or nothing. */
+static int print_list(const struct cli *c, char **words, int n, bool is_emulated)
+{
+    struct explain why = {{0}};
+    char *text = NULL;
+    size_t text_n = 0;
+    FILE *f = open_memstream(&text, &text_n);
+    int code = CLI_OK;
+
+    for (int i = 0; f != NULL && code == CLI_OK && i < n; i++) {
+        if (list_image(f, words[i], is_emulated, &why) != OK) {
+            code = cli_fail(c, CLI_USAGE, "USAGE", "%s cannot be measured: %s", words[i], why.text);
+        }
+    }
+    if (f == NULL || fclose(f) != 0) {
+        code = cli_fail_status(c, AVO_NO_MEMORY, NULL);
+    } else if (code == CLI_OK) {
+        (void)fputs(text, stdout);
+    }
+    free(text);
+    return code;
+}
+
 int cmd_measure(struct cli *c, int argc, char **argv)
 {
     struct measure_guest g = {0};
-    bool is_secure_boot = false;
+    bool is_secure_boot = false, is_list = false, is_emulated = false;
     const struct option_spec specs[] = {
         FLAG_OPTION("secure-boot", &is_secure_boot, "the image boots with UEFI Secure Boot"),
+        FLAG_OPTION("list", &is_list, "print a list of guest images; each FILE is CLOUD=DISK"),
+        FLAG_OPTION("emulated", &is_emulated, "with --list: for guests without a TEE"),
         TEXT_OPTION("kind", "KIND", &g.kind, "snp or tdx: FILE is the firmware of such a guest"),
         TEXT_OPTION("kernel", "FILE", &g.kernel, "snp: QEMU's -kernel"),
         TEXT_OPTION("initrd", "FILE", &g.initrd, "snp: QEMU's -initrd"),
@@ -167,14 +238,18 @@ int cmd_measure(struct cli *c, int argc, char **argv)
                     "tdx: the host adds a section's pages before it measures them"),
         {0},
     };
-    json_t *files = NULL;
-    struct explain why = {{0}};
-    struct measured m;
     int rest, code;
 
     if (!cli_parse(c, &(struct cli_line){"measure", specs, 1, FILES_MAX}, argc, argv, &rest,
                    &code)) {
         return code;
+    }
+    if (is_list ? is_secure_boot || c->json || measure_guest_is_asked(&g) : is_emulated) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "--emulated needs --list, and --list takes no other option");
+    }
+    if (is_list) {
+        return print_list(c, argv + rest, argc - rest, is_emulated);
     }
     if (measure_guest_is_asked(&g) && is_secure_boot) {
         return cli_fail(c, CLI_USAGE, "USAGE", "--secure-boot is for an image, not for firmware");
@@ -183,24 +258,5 @@ int cmd_measure(struct cli *c, int argc, char **argv)
         return argc - rest == 1 ? measure_guest(c, &g, argv[rest])
                                 : cli_fail(c, CLI_USAGE, "USAGE", "a guest has one firmware file");
     }
-    files = json_array();
-    for (int i = rest; i < argc; i++) {
-        enum err err = measure(argv[i], is_secure_boot, &m, &why);
-
-        if (err != OK) {
-            json_decref(files);
-            return cli_fail(c, err == ERR_AUTH ? CLI_INTEGRITY : CLI_USAGE, err_name(err),
-                            "%s cannot be measured: %s", argv[i], why.text);
-        }
-        if (c->json) {
-            (void)json_array_append_new(files, to_json(&m));
-        } else {
-            print_text(&m);
-        }
-    }
-    if (c->json) {
-        cli_json_print(json_pack("{s:s,s:O}", "status", "OK", "files", files));
-    }
-    json_decref(files);
-    return CLI_OK;
+    return print_files(c, argv + rest, argc - rest, is_secure_boot);
 }

@@ -24,6 +24,10 @@ static void print_registers(const struct boot_registers *all, const char *role)
 {
     char hex[2 * BOOT_DIGEST_MAX + 1];
 
+    if (role != NULL && strcmp(role, "host") == 0) { /* That guest runs all roles. */
+        (void)puts("  role_binding: required");
+        role = NULL;
+    }
     for (size_t i = 0; i < all->n; i++) {
         const struct boot_register *r = &all->at[i];
 
@@ -60,6 +64,39 @@ void measure_image_print(const char *path, const struct boot *b, bool is_secure_
                      "as on Google Cloud,\n  the host could change the command line: sign the "
                      "image, and give --secure-boot\n");
     }
+}
+
+static void list_registers(FILE *f, const struct boot_registers *all,
+                           const struct cloud_platform *p)
+{
+    char hex[2 * BOOT_DIGEST_MAX + 1];
+
+    for (const struct boot_register *r = all->at; r < all->at + all->n; r++) {
+        for (size_t i = 0; i < r->values_n; i++) {
+            (void)fprintf(f, "%s%s  %s/%s\n", p->kind == ATTEST_SOFTWARE ? "software:" : "",
+                          hex_encode(r->values[i].b, all->digest_len, hex), p->cloud, r->name);
+        }
+    }
+}
+
+/* Without a vTPM no register shows the role, so the command line must fix it. */
+RESULT measure_image_list(FILE *f, const struct boot *b, const struct cloud_platform *p,
+                          struct explain *why)
+{
+    const bool has_vtpm = p->vtpm != ATTEST_VTPM_NONE;
+    const char *role = role_of(b);
+
+    if (!b->is_disk || (role == NULL ? !has_vtpm : strcmp(role, "host") != 0)) {
+        explain(why, "it is no disk image for the role host, such as disk-host.img");
+        return ERR_USAGE;
+    }
+    list_registers(f, &b->banks[has_vtpm ? BOOT_TPM : BOOT_TDX], p);
+    for (size_t i = 0; has_vtpm && i < BOOT_ROLES_N; i++) {
+        if (strcmp(boot_roles[i], "host") == 0) {
+            list_registers(f, &b->roles[i], p);
+        }
+    }
+    return OK;
 }
 
 static json_t *registers_json(const struct boot_registers *all)

@@ -5,9 +5,13 @@
 /* What avocado measure says of a disk image or a unified kernel image. */
 
 #include "admin/cli.h"
+#include "admin/cloud_list.h"
 #include "cli/image/boot.h"
 
 void measure_image_print(const char *path, const struct boot *b, bool is_secure_boot);
 void measure_image_json(json_t *row, const struct boot *b, bool is_secure_boot);
+/* Prints the lines of a list of guest images (cloud_list.h). USAGE: the image does not fit. */
+RESULT measure_image_list(FILE *f, const struct boot *b, const struct cloud_platform *p,
+                          struct explain *why);
 
 #endif

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado owner accept: tells every role of the policy which programs it admits. */
-#include "cli/owner/owner_home.h"
+#include "cli/owner/cloud.h"
 
 #include "admin/accept.h"
 #include "admin/measurement_list.h"
@@ -11,10 +11,8 @@
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
-#include "os/replace.h"
 #include "trusted/config/explain.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -58,7 +56,7 @@ RESULT owner_read_rules(const char *const *paths, size_t n, struct owner_rules *
 
     if (n == 1) {
         err = accept_read("the rules", paths[0], "cas", &file, why);
-        *ret = (struct owner_rules){file.rules, file.is_list};
+        *ret = (struct owner_rules){.text = file.rules, .is_list = file.is_list};
         return err;
     }
     explain(why, "out of memory");
@@ -75,34 +73,61 @@ RESULT owner_read_rules(const char *const *paths, size_t n, struct owner_rules *
     return ret->text == NULL ? ERR_USAGE : err;
 }
 
-/* The image tells its vTPM which of the three programs it has started. */
-static enum err add_role_pcr(char **text, const char *role, struct attest_policy *parsed,
-                             struct explain *why)
+RESULT owner_read_cloud_lists(const char *const *paths, size_t n, struct cloud_list *ret,
+                              struct explain *why)
+{
+    for (size_t i = 0; i < n; i++) {
+        struct explain flaw;
+        char *text = NULL;
+        enum err err = owner_read_text(paths[i], &text, why);
+
+        if (err == OK && cloud_list_parse(text, ret, &flaw) != OK) {
+            explain(why, "%s: %s", paths[i], flaw.text);
+            err = ERR_USAGE;
+        }
+        free(text);
+        TRY(err);
+    }
+    return OK;
+}
+
+/* Adds nothing for a role that no guest has. */
+static enum err insert_role_pcr(char **text, enum attest_kind kind, const char *role,
+                                struct explain *why)
 {
     struct boot_registers roles[BOOT_ROLES_N];
     char hex[2 * BOOT_DIGEST_MAX + 1], entry[sizeof(hex) + 16];
-    bool has_section = false;
-    size_t i = 0;
 
-    while (i < BOOT_ROLES_N && strcmp(boot_roles[i], role) != 0) {
-        i++;
-    }
-    if (i == BOOT_ROLES_N) { /* No guest has this role. */
-        return OK;
-    }
     explain(why, "out of memory");
     TRY(boot_replay_roles(roles));
+    for (size_t i = 0; i < BOOT_ROLES_N; i++) {
+        if (strcmp(boot_roles[i], role) == 0) {
+            (void)snprintf(entry, sizeof(entry), "pcr15: [%s]",
+                           hex_encode(roles[i].at[0].values[0].b, roles[i].digest_len, hex));
+            return role_rules_insert(text, kind, entry, why);
+        }
+    }
+    return OK;
+}
+
+/* The image tells its vTPM in which role it has started. With all roles, that is "host". */
+static enum err add_role_pcr(char **text, const char *role, struct attest_policy *parsed,
+                             struct explain *why)
+{
+    bool has_section = false;
+
     TRY(attest_policy_parse(*text, strlen(*text), parsed, why));
-    (void)snprintf(entry, sizeof(entry), "pcr15: [%s]",
-                   hex_encode(roles[i].at[0].values[0].b, roles[i].digest_len, hex));
     for (enum attest_kind kind = ATTEST_SGX; kind < ATTEST_KINDS_N; kind++) {
-        has_section |= parsed->section[kind].given;
-        if (attest_section_names(&parsed->section[kind], "pcr15")) {
+        const struct attest_section *s = &parsed->section[kind];
+        const bool has_pcr = attest_section_names(s, "pcr15");
+
+        has_section |= s->given;
+        if (has_pcr && !s->requires_role_binding) {
             explain(why, "each role gets its own pcr15 here; leave that key out");
             return ERR_USAGE;
         }
-        if (parsed->section[kind].vtpm != ATTEST_VTPM_NONE) {
-            TRY(role_rules_insert(text, kind, entry, why));
+        if (!has_pcr && s->vtpm != ATTEST_VTPM_NONE) {
+            TRY(insert_role_pcr(text, kind, s->requires_role_binding ? "host" : role, why));
         }
     }
     explain(why, "they would refuse every guest; add a section such as snp or tdx");
@@ -169,25 +194,15 @@ void owner_warn(const struct cas_policy *policy)
     }
 }
 
-/* Brings g->policy up to date with g->policy_text. */
-static enum err parse_again(struct owner_home *g, struct explain *why)
-{
-    struct cas_policy *parsed = NULL;
-
-    if (cas_policy_parse(g->policy_text, strlen(g->policy_text), &parsed, why) != OK) {
-        return ERR_USAGE;
-    }
-    cas_policy_free(g->policy);
-    g->policy = parsed;
-    return OK;
-}
-
 static enum err edit_policy(struct owner_home *g, const struct owner_rules *rules,
                             struct explain *why)
 {
-    const bool is_emulated = strstr(rules->text, "\nsoftware:") != NULL;
+    const bool is_emulated = rules->is_list && strstr(rules->text, "\nsoftware:") != NULL;
     unsigned roles = 0;
 
+    if (g->cloud != NULL) {
+        return cloud_policy_set_image(g, &rules->guests, false, why);
+    }
     if (rules->is_list && is_emulated != owner_home_is_emulated(g)) {
         explain(why,
                 "the list is of %s enclaves, and this cluster's are not; measure the bundle %s",
@@ -201,32 +216,15 @@ static enum err edit_policy(struct owner_home *g, const struct owner_rules *rule
         }
     }
     TRY(set_roles(&g->policy_text, roles, rules->text, rules->is_list, why));
-    return parse_again(g, why);
+    return owner_policy_parse(g, why);
 }
 
-/* Starts from the CAS's policy, because the folder's may lack changes that were made elsewhere. */
 static enum err update_cas(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
                            const struct owner_rules *rules, json_t **ret, struct explain *why)
 {
-    struct cas_link_ask ask = {"GET", "/v1/policy", NULL,
-                               c->timeout_ms == 0 ? OWNER_ANSWER_MS : (uint32_t)c->timeout_ms};
-    json_t *answer = NULL;
-    char *next;
-
-    TRY(cas_link_call(cas, &ask, &answer, why));
-    next = policy_edit_next(field_text(answer, "text"));
-    json_decref(answer);
-    if (next == NULL) {
-        explain(why, "cannot raise the policy's version; use 'avocado policy edit'");
-        return ERR_USAGE;
-    }
-    free(g->policy_text);
-    g->policy_text = next;
-    TRY(parse_again(g, why));
+    TRY(owner_policy_fetch(c, g, cas, why));
     TRY(edit_policy(g, rules, why));
-    ask.method = "POST";
-    ask.body = json_pack("{s:s}", "policy", g->policy_text);
-    return cas_link_call(cas, &ask, ret, why);
+    return owner_policy_send(c, g, cas, ret, why);
 }
 
 static size_t count_unfit(const json_t *answer)
@@ -279,18 +277,6 @@ static void print_outcome(const struct outcome *o)
     roster_print(o->health, ROSTER_CAS_KEYS_EXPOSED, ROSTER_GATEWAY_KEYS_EXPOSED);
 }
 
-static enum err store_policy(const struct owner_home *g, struct explain *why)
-{
-    char file[OWNER_PATH_MAX];
-
-    if (!replace_file(AT_FDCWD, owner_home_path(g->dir, "policy.yaml", file), 0600, g->policy_text,
-                      strlen(g->policy_text))) {
-        explain(why, "cannot write %s: %s; repeat this command", file, strerror(errno));
-        return ERR_IO;
-    }
-    return OK;
-}
-
 static enum err send_rules(const struct cli *c, struct owner_home *g,
                            const struct owner_rules *rules, struct outcome *o, struct explain *why)
 {
@@ -300,9 +286,6 @@ static enum err send_rules(const struct cli *c, struct owner_home *g,
 
     TRY(owner_home_link(g, &cas, why));
     err = update_cas(c, g, &cas, rules, &o->answer, &flaw);
-    if (err == OK) {
-        err = store_policy(g, &flaw);
-    }
     if (err == OK) {
         await_expulsions(c, &cas, o);
     }
@@ -320,13 +303,12 @@ static enum err accept_rules(const struct cli *c, const struct owner_command *k,
     const bool is_founded = access(owner_home_path(k->dir, "ca.crt", file), F_OK) == 0;
     const bool sends = is_founded && !k->is_offline;
 
-    TRY(owner_home_open(g, k->dir, why));
     TRY(owner_home_set_address(g, k->via, why));
     if (sends) {
         TRY(send_rules(c, g, rules, o, why));
     } else {
         TRY(edit_policy(g, rules, why));
-        TRY(store_policy(g, why));
+        TRY(owner_policy_store(g, why));
     }
     owner_warn(g->policy);
     if (c->json) {
@@ -352,14 +334,19 @@ int owner_accept(const struct cli *c, const struct owner_command *k, const char 
     struct owner_home g = {0};
     struct outcome o = {0};
     struct explain why = {{0}};
-    enum err err = owner_read_rules(paths, n, &rules, &why);
+    enum err err = owner_home_open(&g, k->dir, &why);
 
+    if (err == OK) {
+        err = g.cloud != NULL ? owner_read_cloud_lists(paths, n, &rules.guests, &why)
+                              : owner_read_rules(paths, n, &rules, &why);
+    }
     if (err == OK) {
         err = accept_rules(c, k, &rules, &g, &o, &why);
     }
     json_decref(o.answer);
     json_decref(o.health);
     free(rules.text);
+    cloud_list_free(&rules.guests);
     owner_home_close(&g);
     return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
 }

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado owner init: the owner's keys and the first policy. It asks nobody. */
-#include "cli/owner/owner_home.h"
+#include "cli/owner/cloud.h"
 
 #include "admin/gateways.h"
 #include "admin/owner_key.h"
 #include "admin/quorum.h"
+#include "admin/role_rules.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
 #include "cli/commands.h"
@@ -16,13 +17,15 @@
 
 #include <stdlib.h>
 
-enum { CAS_MEMBERS = 3, CAS_PORT = 7000, LIST_MAX = 4096 };
+enum { CAS_MEMBERS = 3, CAS_PORT = 7000, LIST_MAX = 4096, CLOUD_BACKUPS_KEPT = 28 };
 
 struct init {
     bool is_guests; /* `avocado guests init`, whose gateways demand certificates of their clients */
     const char *dir, *machines, *kubernetes, *cas, *nodes, *accept, *software, *gateway, *holders;
     const char *zones, *backup_every, *backup_s3;
     uint64_t need;
+    struct cloud_init cloud;
+    bool has_host_guests; /* The machines are guests that run all roles. */
     struct owner_key_options key;
     struct found_wishes cluster;
     struct cluster first;
@@ -127,22 +130,55 @@ static enum err choose_cas_machines(struct init *o, struct explain *why)
     return OK;
 }
 
-/* The chart is durable by default, and so is this. The owner's names come first, for the URL. */
+/* The owner's names come first, for the URL. */
+static void add_gateway_names(struct init *o, const char *names)
+{
+    (void)snprintf(o->gateway_list, LIST_MAX, "%.2048s%s%.1024s",
+                   o->gateway == NULL ? "" : o->gateway, o->gateway == NULL ? "" : ",", names);
+    o->gateway = o->gateway_list;
+}
+
+static void make_durable(struct durable_wishes *durable)
+{
+    if (!durable->has_interval) {
+        *durable = (struct durable_wishes){.is_on = true, .has_interval = true, .flush_ms = 0};
+    }
+}
+
+/* The chart is durable by default, and so is this. */
 static enum err describe_kubernetes(struct init *o, struct explain *why)
 {
-    struct durable_wishes *durable = &o->cluster.durable;
     struct kubernetes_names names;
 
     TRY(kubernetes_names_read(o->kubernetes, &names, why));
     (void)snprintf(o->cas_list, LIST_MAX, "%s", names.cas);
-    (void)snprintf(o->gateway_list, LIST_MAX, "%.2048s%s%s", o->gateway == NULL ? "" : o->gateway,
-                   o->gateway == NULL ? "" : ",", names.gateways);
     o->cas = o->cas_list;
-    o->gateway = o->gateway_list;
-    if (!durable->has_interval) {
-        *durable = (struct durable_wishes){.is_on = true, .has_interval = true, .flush_ms = 0};
-    }
+    add_gateway_names(o, names.gateways);
+    make_durable(&o->cluster.durable);
     return OK;
+}
+
+/* Turns --cloud into the options and the rules for three machines. */
+static enum err describe_cloud(struct init *o, struct explain *why)
+{
+    struct cloud_init *cloud = &o->cloud;
+    struct cloud_list *list = &o->rules.guests;
+
+    cloud->addresses = o->machines;
+    cloud->zones = o->zones;
+    TRY(owner_read_cloud_lists(&o->accept, 1, list, why));
+    TRY(cloud_init_prepare(cloud, o->accept, list->is_emulated, &o->cluster, why));
+    o->machines = cloud->addresses;
+    o->zones = cloud->zones;
+    o->backup_s3 = cloud->backup_url;
+    if (o->backup_every == NULL) {
+        o->backup_every = "6h";
+    }
+    if (cloud->balancer != NULL) {
+        add_gateway_names(o, cloud->balancer);
+    }
+    make_durable(&o->cluster.durable);
+    return cloud_list_rules(list, cloud->platform, &o->rules.text, why);
 }
 
 static enum err describe_hosts(struct init *o, struct explain *why)
@@ -172,7 +208,7 @@ static void print_list(FILE *f, const char *key, const char *list)
 
 static bool has_backup_program(const struct init *o)
 {
-    return strstr(o->rules.text, "@backup:") != NULL;
+    return o->has_host_guests || strstr(o->rules.text, "@backup:") != NULL;
 }
 
 static unsigned roles_of(const struct init *o)
@@ -223,6 +259,9 @@ static void print_services(FILE *f, const struct init *o)
     }
     if (o->backup_every != NULL) {
         (void)fprintf(f, "backup:\n  every: \"%s\"\n", o->backup_every);
+        if (o->cloud.name != NULL) {
+            (void)fprintf(f, "  keep: %d\n", CLOUD_BACKUPS_KEPT);
+        }
         if (o->backup_s3 != NULL) {
             (void)fprintf(f, "  s3: \"%s\"\n", o->backup_s3);
         } else {
@@ -260,6 +299,8 @@ static enum err make_policy(struct init *o, const struct attest_roots *roots, st
 static enum err check_policy(const struct init *o, struct explain *why)
 {
     struct cas_policy *parsed = NULL;
+    const char *emulated =
+        o->rules.is_list ? "a list of emulated enclaves" : "a section `software`";
     struct explain flaw;
     bool good;
 
@@ -274,16 +315,36 @@ static enum err check_policy(const struct init *o, struct explain *why)
     }
     cas_policy_free(parsed);
     explain(why, "--accept %s: %s and the option --software need each other", o->accept,
-            o->rules.is_list ? "a list of emulated enclaves" : "a section `software`");
+            o->cloud.name != NULL ? "a list of emulated guests" : emulated);
     return good ? OK : ERR_USAGE;
+}
+
+static enum err detect_host_guests(struct init *o, struct explain *why)
+{
+    struct attest_policy *parsed = calloc(1, sizeof(*parsed));
+    char *text = NULL;
+
+    o->has_host_guests = parsed != NULL &&
+                         role_rules_select(o->rules.text, "cas", &text, parsed, why) == OK &&
+                         owner_rules_bind_roles(parsed);
+    free(text);
+    free(parsed);
+    if (o->has_host_guests && o->machines == NULL) {
+        explain(why, "rules with `role_binding: required` are for guests that run all roles; give "
+                     "their addresses with --machines");
+        return ERR_USAGE;
+    }
+    return OK;
 }
 
 static enum err prepare_policy(struct init *o, struct explain *why)
 {
     struct attest_roots roots = {0};
 
+    TRY(o->cloud.name != NULL ? describe_cloud(o, why)
+                              : owner_read_rules(&o->accept, 1, &o->rules, why));
     TRY(describe_hosts(o, why));
-    TRY(owner_read_rules(&o->accept, 1, &o->rules, why));
+    TRY(detect_host_guests(o, why));
     if (o->backup_every != NULL && !has_backup_program(o)) {
         explain(why,
                 "--backup-every needs the enclave avocado-backup in --accept; with guests, run "
@@ -331,6 +392,21 @@ static enum err write_folder(const struct init *o, struct explain *why)
     return OK;
 }
 
+static enum err write_cloud_files(const struct init *o, struct explain *why)
+{
+    char owner[OWNER_FINGERPRINT_SIZE];
+    struct explain cause = {{0}};
+    X509 *cert = NULL;
+    const bool is_written = https_show_key(o->owner.key, &cert, &cause) == OK &&
+                            owner_fingerprint(cert, owner, &cause) == OK &&
+                            cloud_init_write(&o->cloud, o->dir, owner, &cause) == OK;
+
+    X509_free(cert);
+    explain(why, "%s; correct that, delete the new folder %s, and repeat this command", cause.text,
+            o->dir);
+    return is_written ? OK : ERR_IO;
+}
+
 static enum err read_zones(const char *list, json_t *to, struct explain *why)
 {
     for (const char *at = list; at != NULL;
@@ -355,6 +431,11 @@ static enum err make_settings(struct init *o, struct explain *why)
                                  platform_of(o), "kubernetes", o->kubernetes, "zones");
     enum err err = read_zones(o->zones, json_object_get(settings, "zones"), why);
 
+    if (o->cloud.name != NULL &&
+        json_object_set_new(settings, "cloud", cloud_init_settings(&o->cloud)) != 0) {
+        explain(why, "the path of --tofu-dir is not UTF-8 text; choose another");
+        err = ERR_USAGE;
+    }
     o->settings = json_dumps(settings, JSON_INDENT(2));
     json_decref(settings);
     if (err == OK && o->settings == NULL) {
@@ -362,6 +443,29 @@ static enum err make_settings(struct init *o, struct explain *why)
         return ERR_IO;
     }
     return err;
+}
+
+static const char *misfit_of_hosts(const struct init *o)
+{
+    if (o->cloud.name != NULL) {
+        if (o->kubernetes != NULL || o->nodes != NULL || o->cas != NULL) {
+            return "--cloud takes no --kubernetes, --nodes or --cas; --machines sets the addresses";
+        }
+        return o->backup_s3 != NULL ? "with --cloud, name the bucket with --bucket" : NULL;
+    }
+    if (cloud_init_has_options(&o->cloud)) {
+        return "an option for clouds is given, but --cloud is missing";
+    }
+    if (o->machines != NULL ? o->kubernetes != NULL || o->nodes != NULL
+                            : (o->kubernetes != NULL) == (o->cas != NULL) ||
+                                  (o->kubernetes == NULL && o->nodes == NULL)) {
+        return "say where the cluster will run: either --cloud, --machines, --cas with --nodes for "
+               "guests with one role each, or --kubernetes";
+    }
+    if (!o->is_guests && !has_node_gateways(o) && o->gateway == NULL) {
+        return "--gateway is missing: the name at which Redis clients reach the gateway guests";
+    }
+    return NULL;
 }
 
 /* What is wrong with the combination of options; NULL if nothing is. */
@@ -374,14 +478,8 @@ static const char *misfit(const struct init *o)
         return "--accept is missing: the list of measurements of the programs that may see your "
                "data; see docs/operate/confidential.md";
     }
-    if (o->machines != NULL ? o->kubernetes != NULL || o->nodes != NULL
-                            : (o->kubernetes != NULL) == (o->cas != NULL) ||
-                                  (o->kubernetes == NULL && o->nodes == NULL)) {
-        return "say where the cluster will run: either --machines for SGX, --cas with --nodes for "
-               "guests, or --kubernetes";
-    }
-    if (!o->is_guests && !has_node_gateways(o) && o->gateway == NULL) {
-        return "--gateway is missing: the name at which Redis clients reach the gateway guests";
+    if (misfit_of_hosts(o) != NULL) {
+        return misfit_of_hosts(o);
     }
     if (o->kubernetes != NULL && o->zones != NULL) {
         return "pods take their zones from Kubernetes; leave out --zones";
@@ -415,6 +513,7 @@ static enum err run(struct init *o, struct explain *why)
     TRY(wrap_make_key(&o->recovery_key, &o->recovery_pub, why));
     TRY(make_settings(o, why));
     TRY(write_folder(o, why));
+    TRY(o->cloud.name == NULL ? OK : write_cloud_files(o, why));
     if (o->holders == NULL && owner_key_kind_of(o->owner.key) != OWNER_KEY_PLAIN) {
         cli_error("note: %s/recovery.key has no passphrase, and can replace the owner's key; move "
                   "it off this machine",
@@ -434,6 +533,7 @@ static void release(struct init *o)
         }
         free(texts[i]);
     }
+    cloud_list_free(&o->rules.guests);
     new_owner_key_free(&o->owner);
 }
 
@@ -446,8 +546,9 @@ int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
         TEXT_OPTION("dir", "D", &o.dir, "for the keys and the policy (default ./avocado-data)"),
         TEXT_OPTION("accept", "FILE", &o.accept,
                     "the release's list of measurements, or rules of evidence for guests"),
+        CLOUD_OPTIONS(&o.cloud),
         TEXT_OPTION("machines", "LIST", &o.machines,
-                    "for SGX: the IP of each machine, with commas; three also run the CAS"),
+                    "the IP of each machine or VM, with commas; three also run the CAS"),
         TEXT_OPTION("kubernetes", "NAMESPACE/RELEASE", &o.kubernetes, "for the Helm chart in SGX"),
         TEXT_OPTION("cas", "LIST", &o.cas, "HOST:PORT of each member of the CAS, with commas"),
         TEXT_OPTION("nodes", "LIST", &o.nodes,
@@ -485,7 +586,7 @@ int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
         enum err err = run(&o, &why);
 
         code = err == OK ? owner_print_settings(c, o.dir) : cli_fail_err(c, err, why.text);
-        if (code == CLI_OK && o.backup_s3 != NULL && !c->json) {
+        if (code == CLI_OK && o.backup_s3 != NULL && !o.has_host_guests && !c->json) {
             cli_print("Backups need the bucket's endpoint and credentials %s; see "
                       "docs/operate/buckets.md.\n",
                       o.kubernetes != NULL

@@ -2,8 +2,10 @@
 #include "cli/owner/owner_home.h"
 
 #include "admin/owner_key.h"
+#include "admin/policy_edit.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/utf.h"
+#include "common/hex.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -55,6 +57,7 @@ static enum err read_policy(struct owner_home *g, struct explain *why)
 RESULT owner_home_open(struct owner_home *g, const char *dir, struct explain *why)
 {
     char path[OWNER_PATH_MAX];
+    const json_t *cloud;
 
     g->dir = dir;
     if (!machine_is_of_guests(dir)) {
@@ -63,6 +66,8 @@ RESULT owner_home_open(struct owner_home *g, const char *dir, struct explain *wh
     }
     TRY(read_policy(g, why));
     g->settings = json_load_file(owner_home_path(dir, "machine.json", path), 0, NULL);
+    cloud = json_object_get(g->settings, "cloud");
+    g->cloud = cloud_platform_find(field_text(cloud, "name"), field_text(cloud, "evidence"));
     (void)slurp_into(AT_FDCWD, owner_home_path(dir, "cas/address", path), g->address,
                      sizeof(g->address));
     g->address[strcspn(g->address, "\r\n")] = '\0';
@@ -108,6 +113,102 @@ bool owner_home_is_emulated(const struct owner_home *g)
 {
     return g->policy->role[CAS_ROLE_CAS].evidence.section[ATTEST_SOFTWARE].given;
 }
+
+bool owner_rules_bind_roles(const struct attest_policy *rules)
+{
+    bool binds = false;
+
+    for (enum attest_kind kind = ATTEST_SGX; kind < ATTEST_KINDS_N; kind++) {
+        binds |= rules->section[kind].requires_role_binding;
+    }
+    return binds;
+}
+
+bool owner_home_has_host_guests(const struct owner_home *g)
+{
+    return field_is(g->settings, "platform", "machines") &&
+           owner_rules_bind_roles(&g->policy->role[CAS_ROLE_CAS].evidence);
+}
+
+RESULT owner_fingerprint(X509 *cert, char to[static OWNER_FINGERPRINT_SIZE], struct explain *why)
+{
+    uint8_t hash[HTTPS_KEY_HASH_LEN];
+
+    explain(why, "the owner's key cannot be hashed");
+    TRY(https_key_hash(cert, hash));
+    (void)hex_encode(hash, sizeof(hash), to);
+    return OK;
+}
+
+/* ---- the policy ---- */
+
+RESULT owner_policy_parse(struct owner_home *g, struct explain *why)
+{
+    struct cas_policy *parsed = NULL;
+
+    if (cas_policy_parse(g->policy_text, strlen(g->policy_text), &parsed, why) != OK) {
+        return ERR_USAGE;
+    }
+    cas_policy_free(g->policy);
+    g->policy = parsed;
+    return OK;
+}
+
+RESULT owner_policy_store(const struct owner_home *g, struct explain *why)
+{
+    char file[OWNER_PATH_MAX];
+
+    if (!replace_file(AT_FDCWD, owner_home_path(g->dir, "policy.yaml", file), 0600, g->policy_text,
+                      strlen(g->policy_text))) {
+        explain(why, "cannot write %s: %s; repeat this command", file, strerror(errno));
+        return ERR_IO;
+    }
+    return OK;
+}
+
+static uint32_t answer_ms(const struct cli *c)
+{
+    return c->timeout_ms == 0 ? OWNER_ANSWER_MS : (uint32_t)c->timeout_ms;
+}
+
+/* Takes over `text`. If that is NULL, *why stays as it is. */
+static enum err take_policy(struct owner_home *g, char *text, struct explain *why)
+{
+    if (text == NULL) {
+        return ERR_USAGE;
+    }
+    free(g->policy_text);
+    g->policy_text = text;
+    return owner_policy_parse(g, why);
+}
+
+RESULT owner_policy_fetch(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
+                          struct explain *why)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/policy", NULL, answer_ms(c)};
+    json_t *answer = NULL;
+    char *text;
+
+    TRY(cas_link_call(cas, &ask, &answer, why));
+    text = strdup(field_text(answer, "text"));
+    json_decref(answer);
+    explain(why, "out of memory");
+    return take_policy(g, text, why);
+}
+
+RESULT owner_policy_send(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
+                         json_t **ret, struct explain *why)
+{
+    struct cas_link_ask ask = {"POST", "/v1/policy", NULL, answer_ms(c)};
+
+    explain(why, "cannot raise the policy's version; use 'avocado policy edit'");
+    TRY(take_policy(g, policy_edit_next(g->policy_text), why));
+    ask.body = json_pack("{s:s}", "policy", g->policy_text);
+    TRY(cas_link_call(cas, &ask, ret, why));
+    return owner_policy_store(g, why);
+}
+
+/* ---- evidence ---- */
 
 static void forget_proof(struct owner_home *g)
 {

@@ -16,15 +16,21 @@
  *   first_user.c         waits for nodes and gateways, and prints the URL
  *   accept.c             admits other programs
  *   emergency.c          admits demoted firmware for a limited time
+ *   cloud.h              lists the files for VMs in a public cloud
  */
 
 #include "admin/cas_link.h"
 #include "admin/cli.h"
+#include "admin/cloud_list.h"
 #include "client/login/cas_proof.h"
 #include "os/password.h"
 #include "trusted/cas/policy/cas_policy.h"
 
-enum { OWNER_ANSWER_MS = 10000, OWNER_PATH_MAX = PATH_MAX + 32 };
+enum {
+    OWNER_ANSWER_MS = 10000,
+    OWNER_PATH_MAX = PATH_MAX + 32,
+    OWNER_FINGERPRINT_SIZE = 2 * HTTPS_KEY_HASH_LEN + 1
+};
 
 /* Begins zeroed. */
 struct owner_home {
@@ -32,9 +38,10 @@ struct owner_home {
     json_t *settings;  /* machine.json; "platform" is machines, kubernetes, or else guests */
     char *policy_text; /* of policy.yaml */
     struct cas_policy *policy;
-    char address[CAS_ADDRESS_MAX]; /* at which the owner reaches the first member of the CAS */
-    struct cas_link cas;           /* with the owner's key */
-    struct cas_proof *proof;       /* of the last owner_home_attest */
+    char address[CAS_ADDRESS_MAX];      /* at which the owner reaches the first member of the CAS */
+    struct cas_link cas;                /* with the owner's key */
+    struct cas_proof *proof;            /* of the last owner_home_attest */
+    const struct cloud_platform *cloud; /* NULL unless it is from `owner init --cloud` */
 };
 
 /* USAGE. owner_home_close in any case. */
@@ -50,16 +57,38 @@ RESULT owner_home_attest(struct owner_home *g, const char *address, struct expla
 RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct explain *why);
 /* Whether the policy admits a CAS with software evidence. */
 bool owner_home_is_emulated(const struct owner_home *g);
+/* Whether the machines are guests that each run all roles. */
+bool owner_home_has_host_guests(const struct owner_home *g);
+/* The fingerprint by which hosts know the owner's key. */
+RESULT owner_fingerprint(X509 *cert, char to[static OWNER_FINGERPRINT_SIZE], struct explain *why);
 /* Reads a text file in any common encoding; *ret is on the heap. USAGE */
 RESULT owner_read_text(const char *path, char **ret, struct explain *why);
+
+/* Brings g->policy up to date with g->policy_text. USAGE */
+RESULT owner_policy_parse(struct owner_home *g, struct explain *why);
+/* Writes g->policy_text into the folder. IO */
+RESULT owner_policy_store(const struct owner_home *g, struct explain *why);
+/* Replaces the policy in memory by the CAS's, which may have changes that were made elsewhere. */
+RESULT owner_policy_fetch(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
+                          struct explain *why);
+/* Puts the policy in force with the next version, and stores it. *ret is the CAS's answer, to be
+ * freed in any case. */
+RESULT owner_policy_send(const struct cli *c, struct owner_home *g, const struct cas_link *cas,
+                         json_t **ret, struct explain *why);
 
 /* The roles that these commands admit, as bits of enum cas_role_kind. */
 #define OWNER_ROLE(kind) (1U << (kind))
 /* The rules of evidence of one or more files. */
 struct owner_rules {
-    char *text;   /* on the heap, to be freed in any case */
-    bool is_list; /* They name only programs (measurement_list.h). */
+    char *text;               /* on the heap, to be freed in any case */
+    bool is_list;             /* They name only programs (measurement_list.h). */
+    struct cloud_list guests; /* instead of `text`, for a cluster in a cloud */
 };
+/* Reads lists of guest images. Call cloud_list_free in any case. USAGE */
+RESULT owner_read_cloud_lists(const char *const *paths, size_t n, struct cloud_list *ret,
+                              struct explain *why);
+/* Whether these rules are for guests that run all roles. */
+bool owner_rules_bind_roles(const struct attest_policy *rules);
 /* Several files must all be lists of measurements. USAGE */
 RESULT owner_read_rules(const char *const *paths, size_t n, struct owner_rules *ret,
                         struct explain *why);

@@ -2,31 +2,63 @@
 /* avocado owner settings: tells how to start the hosts. Nothing here is secret. */
 #include "cli/owner/owner_home.h"
 
-#include "common/hex.h"
 #include "os/json_field.h"
+#include "os/replace.h"
 #include "trusted/config/explain.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 struct settings {
     char cas[CAS_GUESTS_MAX * (CAS_GUEST_ADDRESS_LEN + 1)];
-    char owner[2 * HTTPS_KEY_HASH_LEN + 1];
-    json_t *command; /* that starts the hosts; NULL for guests */
+    char owner[OWNER_FINGERPRINT_SIZE];
+    json_t *command;   /* that starts the hosts; NULL for guests without a module */
+    json_t *user_data; /* of guests that run all roles; otherwise NULL */
 };
+
+static const char user_data_file[] = "user-data.txt";
+
+/* A module makes the user data itself. Without one, it is written into the folder. */
+static enum err describe_host_guests(const struct owner_home *g, struct settings *s,
+                                     struct explain *why)
+{
+    const json_t *cloud = json_object_get(g->settings, "cloud");
+    char path[OWNER_PATH_MAX], quoted[CLI_QUOTED_MAX], bucket[320] = "", balancer[64] = "";
+
+    if (cloud != NULL) {
+        (void)snprintf(bucket, sizeof(bucket), "bucket-endpoint=%s\n",
+                       field_text(cloud, "bucket_endpoint"));
+    }
+    if (field_is(cloud, "name", "google")) {
+        (void)snprintf(balancer, sizeof(balancer), "balancer=%s\n", field_text(cloud, "balancer"));
+    }
+    s->user_data = json_sprintf("role=host\ncas=%s\nowner=%s\ndisk=auto\n%s%s", s->cas, s->owner,
+                                balancer, bucket);
+    if (!field_is(cloud, "tofu_dir", "")) {
+        const char *dir = cli_quote(field_text(cloud, "tofu_dir"), quoted);
+
+        s->command = json_sprintf("tofu -chdir=%s init && tofu -chdir=%s apply", dir, dir);
+    } else if (!replace_file(AT_FDCWD, owner_home_path(g->dir, user_data_file, path), 0644,
+                             json_string_value(s->user_data), json_string_length(s->user_data))) {
+        explain(why, "cannot write %s: %s", path, strerror(errno));
+        return ERR_IO;
+    }
+    return OK;
+}
 
 static enum err describe(const struct owner_home *g, struct settings *s, struct explain *why)
 {
     char path[OWNER_PATH_MAX], quoted[CLI_QUOTED_MAX];
-    uint8_t hash[HTTPS_KEY_HASH_LEN];
     struct kubernetes_names names;
     int n = 0;
 
-    explain(why, "the owner's key cannot be hashed");
-    TRY(https_key_hash(g->cas.cert, hash));
-    (void)hex_encode(hash, sizeof(hash), s->owner);
+    TRY(owner_fingerprint(g->cas.cert, s->owner, why));
     for (uint32_t i = 0; i < g->policy->guests_n; i++) {
         n += snprintf(s->cas + n, sizeof(s->cas) - (size_t)n, i == 0 ? "%s" : ",%s",
                       g->policy->guest[i]);
+    }
+    if (owner_home_has_host_guests(g)) {
+        return describe_host_guests(g, s, why);
     }
     if (field_is(g->settings, "platform", "machines")) {
         s->command = json_sprintf(
@@ -54,7 +86,15 @@ static void print_text(const struct owner_home *g, const struct settings *s)
 {
     char quoted[CLI_QUOTED_MAX];
 
-    if (s->command == NULL) {
+    if (s->user_data != NULL && s->command != NULL) {
+        cli_print(
+            "Create the VMs with OpenTofu or Terraform, which need none of your keys:\n  %s\n",
+            json_string_value(s->command));
+    } else if (s->user_data != NULL) {
+        cli_print("Start each guest with a data disk and these settings, which are also in\n"
+                  "%s/%s; none is secret:\n\n%s\n",
+                  g->dir, user_data_file, json_string_value(s->user_data));
+    } else if (s->command == NULL) {
         cli_print("Start each guest with its role and these settings; none is secret:\n"
                   "  cas=%s\n  owner=%s\n",
                   s->cas, s->owner);
@@ -80,8 +120,8 @@ int owner_print_settings(const struct cli *c, const char *dir)
         err = describe(&g, &s, &why);
     }
     if (err == OK && c->json) {
-        json_t *o = json_pack("{s:s,s:s,s:s,s:O*}", "status", "OK", "cas", s.cas, "owner", s.owner,
-                              "command", s.command);
+        json_t *o = json_pack("{s:s,s:s,s:s,s:O*,s:O*}", "status", "OK", "cas", s.cas, "owner",
+                              s.owner, "command", s.command, "user_data", s.user_data);
 
         (void)owner_home_path(dir, "ca.crt", ca);
         cli_json_bytes(o, "ca_file", ca, strlen(ca));
@@ -90,6 +130,7 @@ int owner_print_settings(const struct cli *c, const char *dir)
         print_text(&g, &s);
     }
     json_decref(s.command);
+    json_decref(s.user_data);
     owner_home_close(&g);
     return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
 }

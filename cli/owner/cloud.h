@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_OWNER_CLOUD_H
+#define CLI_OWNER_CLOUD_H
+
+/*
+ * Three confidential VMs that each run all roles (docs/operate/clouds/README.md). For all other
+ * commands they are machines of `avocado host`. The folder's machine.json also has an object
+ * "cloud", with "name", "evidence", "balancer", "bucket_endpoint" and "tofu_dir".
+ *
+ *   cloud_init.c    the options and defaults of `owner init --cloud`
+ *   cloud_tofu.c    writes the root configuration, and runs OpenTofu or Terraform
+ *   cloud_policy.c  changes the registers in the policy
+ *   firmware.c      shows and accepts the values that are known only after a boot
+ *   replace.c       replaces one VM at a time
+ */
+
+#include "admin/supervisor/found.h"
+#include "cli/owner/owner_home.h"
+
+enum { CLOUD_VMS = 3, CLOUD_TEXT_SIZE = 256 };
+
+/* The absolute paths of a release's files for one cloud; empty where that cloud needs none. */
+struct cloud_release {
+    char image[OWNER_PATH_MAX], certificate[OWNER_PATH_MAX], module[OWNER_PATH_MAX];
+};
+
+/* The options of `owner init --cloud`. cloud_init_prepare fills in those that are NULL. */
+struct cloud_init {
+    const char *name, *tee, *region, *project, *machine_type, *balancer, *bucket, *tofu_dir;
+    const char *subnet, *peer_network;
+    const char *addresses, *zones; /* with commas */
+
+    const struct cloud_platform *platform;
+    struct cloud_release release;
+    uint64_t disk_gb;
+    char default_zones[CLOUD_TEXT_SIZE], default_bucket[32], tofu_path[OWNER_PATH_MAX];
+    char backup_url[CLOUD_TEXT_SIZE], bucket_endpoint[CLOUD_TEXT_SIZE];
+};
+
+/* clang-format off */
+#define CLOUD_OPTIONS(o)                                                                           \
+    TEXT_OPTION("cloud", "NAME", &(o)->name, "azure, google or aws: three confidential VMs"), \
+    TEXT_OPTION("region", "NAME", &(o)->region, "cloud: the region"), \
+    TEXT_OPTION("project", "ID", &(o)->project, "cloud: Google's project"), \
+    TEXT_OPTION("tee", "KIND", &(o)->tee, "cloud: snp (default) or tdx, on Azure"), \
+    TEXT_OPTION("machine-type", "TYPE", &(o)->machine_type, "cloud: default 4 vCPUs and 16 GiB"), \
+    TEXT_OPTION("balancer", "IP", &(o)->balancer, "cloud: the load balancer's address"), \
+    TEXT_OPTION("subnet", "ID", &(o)->subnet, "cloud: use this subnet, not a new network"), \
+    TEXT_OPTION("peer-network", "ID", &(o)->peer_network, "cloud: peer the new network with it"), \
+    TEXT_OPTION("bucket", "NAME", &(o)->bucket, "cloud: for backups (default: a random name)"), \
+    TEXT_OPTION("tofu-dir", "D", &(o)->tofu_dir, "cloud: for main.tf (default ./avocado-tofu)")
+/* clang-format on */
+
+/* ---- cloud_init.c ---- */
+
+/* Whether any option is given that needs --cloud. */
+bool cloud_init_has_options(const struct cloud_init *o);
+/* Checks the options, and chooses memory and workers for the machine type. USAGE */
+RESULT cloud_init_prepare(struct cloud_init *o, const char *list, bool is_emulated,
+                          struct found_wishes *cluster, struct explain *why);
+/* The object "cloud" of machine.json. */
+json_t *cloud_init_settings(const struct cloud_init *o);
+/* Adds the bucket's settings to the new folder, and writes the root configuration. IO */
+RESULT cloud_init_write(const struct cloud_init *o, const char *dir, const char *owner,
+                        struct explain *why);
+
+/* ---- cloud_tofu.c ---- */
+
+bool cloud_has_module(const char *cloud);
+/* Finds the files beside the release's list. USAGE */
+RESULT cloud_release_find(const char *list, const struct cloud_platform *p,
+                          struct cloud_release *ret, struct explain *why);
+/* Writes main.tf. `owner` is the fingerprint of the owner's key. IO */
+RESULT cloud_tofu_write(const struct cloud_init *o, const char *owner, struct explain *why);
+/* Sets the owner in main.tf, and the release unless it is NULL. USAGE, IO */
+RESULT cloud_tofu_update(const char *dir, const struct cloud_release *release, const char *owner,
+                         struct explain *why);
+
+/* ---- cloud_policy.c ---- */
+
+/* The set of registers (cloud_list.h) that this role accepts, without placeholders. */
+json_t *cloud_policy_registers(const struct owner_home *g, enum cas_role_kind role);
+/* Gives each role these values, either beside its present ones or instead of them. Other registers
+ * and rules stay as they are. This changes g->policy and its text, and stores nothing. USAGE */
+RESULT cloud_policy_set(struct owner_home *g, json_t *registers, bool keeps_present,
+                        struct explain *why);
+/* The same for the registers that name the list's image. */
+RESULT cloud_policy_set_image(struct owner_home *g, const struct cloud_list *list,
+                              bool keeps_present, struct explain *why);
+
+#endif
