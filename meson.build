@@ -149,6 +149,7 @@ subdir('admin')
 subdir('daemons/backup')
 subdir('cli')
 subdir('bench')
+subdir('guest')
 if tests
     subdir('examples')
     subdir('bench/peers')
@@ -157,7 +158,7 @@ endif
 # scripts/check_trust.py reads the link maps.
 executables = []
 foreach name, p : programs
-    set_variable(name.underscorify(), executable(name, p['sources'], install: true,
+    set_variable(name.underscorify(), executable(name, p['sources'], install: p.get('install', true),
         include_directories: root, link_args: lto_link + ['-Wl,-Map=@0@.map'.format(name)],
         dependencies: p['dependencies'] + [check_dep]))
     executables += get_variable(name.underscorify())
