@@ -48,6 +48,7 @@ fuzz_targets = {
     'text': [os_core_dep, common_dep],
     'tunnels': declare_dependency(sources: 'fakes/tunnel_clients.c', dependencies: tunnel_dep),
     'view': snapshot_dep,
+    'volume': volume_dep,
     'vtpm': attest_dep,
     'watch': [client_core_dep, replica_dep],
 }

@@ -8,3 +8,4 @@ if meson.get_compiler('c').has_header_symbol('sys/mount.h', 'mount_setattr')
         },
     }
 endif
+subdir('disk')
