@@ -210,6 +210,7 @@ class Guest(Case):
         self.succeeds(self.owner, "guests", "accept", self.dir / "rules", "--timeout", 50)
 
     def build_other_image(self):
+        shutil.copy(BUILD / "avocado-disk", self.dir)
         for name in PROGRAMS:
             with open(shutil.copy(BUILD / name, self.dir), "ab") as program:
                 program.write(b"\0")
@@ -321,7 +322,7 @@ class Guest(Case):
         self.assertEqual(guest.qemu.wait(BOOT_S), 0)
 
     def test_two_builds_give_the_same_bytes(self):
-        for name in PROGRAMS:
+        for name in (*PROGRAMS, "avocado-disk"):
             shutil.copy(BUILD / name, self.dir)
         again = tool("build", self.dir / "avocadod", os.path.abspath(KERNEL), self.dir / "again", umask=0o077)
         self.assertEqual(self.expect(again, OK).stdout, self.built)
