@@ -84,7 +84,7 @@ resource "azurerm_linux_virtual_machine" "vm" {
 
   # A change would stop all three VMs at once. A VM takes the new values when it is replaced with -replace.
   lifecycle {
-    ignore_changes = all
+    ignore_changes = [admin_ssh_key, identity, os_disk, size, source_image_id, user_data]
   }
 
   depends_on = [

@@ -88,7 +88,7 @@ resource "google_compute_instance" "vm" {
 
   # A change would stop all three VMs at once. A VM takes the new values when it is replaced with -replace.
   lifecycle {
-    ignore_changes = all
+    ignore_changes = [boot_disk[0].initialize_params[0].image, machine_type, metadata]
   }
 
   depends_on = [google_compute_firewall.others, google_compute_router_nat.outbound]
