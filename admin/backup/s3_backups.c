@@ -4,6 +4,7 @@
 #include "admin/backup/backup_scan.h"
 #include "admin/backup/interrupt.h"
 #include "admin/cli.h"
+#include "common/check.h"
 #include "common/decimal.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -61,6 +62,7 @@ static enum err fail_response(struct explain *why)
 
 struct upload {
     struct s3 *s3;
+    enum s3_api api;
     char key[S3_KEY_MAX], id[S3_ENCODED_MAX + 16]; /* the id as a query */
     FILE *file;
     uint64_t left, total;
@@ -79,6 +81,9 @@ static enum err put_part(struct upload *u, const char *query, struct s3_request 
     *ret = (struct s3_request){"PUT", u->key, query, .body = {u->part.p, n},
                                .creates_object = query[0] == '\0'};
     TRY(s3_send(u->s3, ret, why));
+    if (u->api == S3_API_AZURE && !ret->creates_object) {
+        return OK; /* A block has no ETag. */
+    }
     return ret->etag[0] != '\0' ? OK : fail_response(why);
 }
 
@@ -158,6 +163,35 @@ static enum err upload_in_parts(struct upload *u, const char *note, struct expla
     return err;
 }
 
+/* Azure's parts are blocks, which need neither a beginning nor an abort: it discards them after a week without a commit. Their ids must be base64 of one length, as eight digits are. */
+static enum err upload_in_blocks(struct upload *u, struct explain *why)
+{
+    enum { LIST_MAX = (UPLOAD_PARTS_MAX + 4) * sizeof("<Latest>12345678</Latest>") };
+    struct backup_progress progress = {.what = "uploading"};
+    char query[64], *list = (char *)u->part.p; /* The buffer is free after the last block. */
+    struct s3_request r;
+    unsigned blocks = 0;
+    enum err err = OK;
+    size_t n;
+
+    while (err == OK && u->left > 0) {
+        (void)snprintf(query, sizeof(query), "blockid=%08u&comp=block", blocks++);
+        backup_progress_show_bytes(&progress, u->total - u->left, u->total);
+        err = put_part(u, query, &r, why);
+    }
+    backup_progress_end();
+    TRY(err);
+    CHECK(blocks <= UPLOAD_PARTS_MAX && LIST_MAX <= u->part.n);
+    n = (size_t)snprintf(list, LIST_MAX, "<?xml version=\"1.0\" encoding=\"utf-8\"?><BlockList>");
+    for (unsigned i = 0; i < blocks; i++) {
+        n += (size_t)snprintf(list + n, LIST_MAX - n, "<Latest>%08u</Latest>", i);
+    }
+    n += (size_t)snprintf(list + n, LIST_MAX - n, "</BlockList>");
+    r = (struct s3_request){"PUT", u->key, "comp=blocklist", .body = {u->part.p, n}};
+    TRY(s3_send(u->s3, &r, why));
+    return r.etag[0] != '\0' ? OK : fail_response(why);
+}
+
 RESULT s3_upload(const struct s3_folder *f, const char *name, FILE *file, const char *note,
                  struct explain *why)
 {
@@ -169,6 +203,7 @@ RESULT s3_upload(const struct s3_folder *f, const char *name, FILE *file, const 
     if (fstat(fileno(file), &st) != 0) {
         return fail_errno("cannot read the backup", why);
     }
+    TRY(s3_read_api(f->s3, &u.api, why));
     (void)key_of(f, name, u.key);
     u.left = u.total = (uint64_t)st.st_size;
     u.part.n = PART_BYTES * (1 + u.left / UPLOAD_PARTS_MAX / PART_BYTES);
@@ -178,6 +213,8 @@ RESULT s3_upload(const struct s3_folder *f, const char *name, FILE *file, const 
     abort_noted(f->s3, note);
     if (u.left <= u.part.n) {
         err = put_part(&u, "", &r, why);
+    } else if (u.api == S3_API_AZURE) {
+        err = upload_in_blocks(&u, why);
     } else {
         interrupt_defer();
         if ((err = upload_in_parts(&u, note, why)) != OK) {
@@ -191,7 +228,19 @@ RESULT s3_upload(const struct s3_folder *f, const char *name, FILE *file, const 
 
 /* ---- listings ---- */
 
+/* The XML of one item. */
+struct item_format {
+    const char *begin, *end, *key, *size, *is_current;
+};
+
+static const struct item_format object_format = {"<Contents>", "</Contents>", "Key", "Size", ""};
+static const struct item_format version_format = {"<Version>", "</Version>", "Key", "Size",
+                                                  "<IsLatest>true<"};
+static const struct item_format blob_format = {"<Blob>", "</Blob>", "Name", "Content-Length",
+                                               "<IsCurrentVersion>true<"};
+
 struct listing {
+    enum s3_api api;
     const struct s3_folder *folder;
     const char *pattern;
     bool hidden;
@@ -199,21 +248,29 @@ struct listing {
     char prefix[S3_ENCODED_MAX], query[4 * S3_ENCODED_MAX];
 };
 
+static const struct item_format *format_of(const struct listing *l)
+{
+    if (l->api == S3_API_AZURE) {
+        return &blob_format;
+    }
+    return l->hidden ? &version_format : &object_format;
+}
+
 static enum err add_item(const struct listing *l, const char *xml, struct explain *why)
 {
     const size_t skipped = strlen(l->folder->prefix);
     char key[S3_KEY_MAX], version[S3_KEY_MAX] = "", size[24];
     uint64_t bytes = 0;
 
-    (void)s3_xml_next(xml, "Key", key, sizeof(key));
-    (void)s3_xml_next(xml, "Size", size, sizeof(size));
+    (void)s3_xml_next(xml, format_of(l)->key, key, sizeof(key));
+    (void)s3_xml_next(xml, format_of(l)->size, size, sizeof(size));
     (void)decimal_parse(size, INT64_MAX, &bytes);
     if (l->hidden) {
         (void)s3_xml_next(xml, "VersionId", version, sizeof(version));
     }
     if (strncmp(key, l->folder->prefix, skipped) != 0 ||
         fnmatch(l->pattern, key + skipped, FNM_PATHNAME) != 0 ||
-        (l->hidden && (version[0] == '\0' || strstr(xml, "<IsLatest>true<") != NULL))) {
+        (l->hidden && (version[0] == '\0' || strstr(xml, format_of(l)->is_current) != NULL))) {
         return OK;
     }
     return backup_list_add(l->to, key + skipped, version, bytes, why);
@@ -222,11 +279,10 @@ static enum err add_item(const struct listing *l, const char *xml, struct explai
 /* Servers differ in the order of an item's elements. */
 static enum err add_page(const struct listing *l, const char *xml, struct explain *why)
 {
-    const char *begin = l->hidden ? "<Version>" : "<Contents>", *end;
+    const char *begin = format_of(l)->begin, *end;
     char item[8 * S3_KEY_MAX];
 
-    while ((xml = strstr(xml, begin)) != NULL &&
-           (end = strstr(xml, l->hidden ? "</Version>" : "</Contents>")) != NULL) {
+    while ((xml = strstr(xml, begin)) != NULL && (end = strstr(xml, format_of(l)->end)) != NULL) {
         (void)snprintf(item, sizeof(item), "%.*s", (int)(end - xml), xml);
         TRY(add_item(l, item, why));
         xml = end;
@@ -252,6 +308,14 @@ static bool write_query(struct listing *l, const char *page)
     size_t n;
 
     l->query[0] = '\0';
+    if (l->api == S3_API_AZURE) {
+        continues = add_marker(l, "marker", page, "NextMarker");
+        n = strlen(l->query);
+        (void)snprintf(l->query + n, sizeof(l->query) - n,
+                       "comp=list&%sprefix=%s&restype=container",
+                       l->hidden ? "include=versions&" : "", l->prefix);
+        return continues;
+    }
     continues = l->hidden ? add_marker(l, "key-marker", page, "NextKeyMarker")
                           : add_marker(l, "continuation-token", page, "NextContinuationToken");
     n = strlen(l->query);
@@ -265,6 +329,15 @@ static bool write_query(struct listing *l, const char *page)
     return continues;
 }
 
+static bool is_last_page(const struct listing *l, const char *page)
+{
+    if (l->api == S3_API_AZURE) {
+        return strstr(page, "</EnumerationResults>") != NULL &&
+               (strstr(page, "<NextMarker>") == NULL || strstr(page, "<NextMarker><") != NULL);
+    }
+    return strstr(page, "<IsTruncated>false<") != NULL;
+}
+
 RESULT s3_list(const struct s3_folder *f, const char *pattern, bool hidden, struct backup_list *to,
                struct explain *why)
 {
@@ -272,6 +345,7 @@ RESULT s3_list(const struct s3_folder *f, const char *pattern, bool hidden, stru
     struct s3_request r = {"GET", "", .query = l.query};
     char key[S3_KEY_MAX];
 
+    TRY(s3_read_api(f->s3, &l.api, why));
     (void)key_of(f, pattern, key);
     key[strcspn(key, "*?")] = '\0';
     (void)s3_encode(key, false, l.prefix);
@@ -279,7 +353,7 @@ RESULT s3_list(const struct s3_folder *f, const char *pattern, bool hidden, stru
     for (unsigned page = 0; page < PAGES_MAX; page++) {
         TRY(s3_send(f->s3, &r, why));
         TRY(add_page(&l, r.text, why));
-        if (strstr(r.text, "<IsTruncated>false<") != NULL) {
+        if (is_last_page(&l, r.text)) {
             backup_list_sort(to);
             return OK;
         }
@@ -297,9 +371,14 @@ RESULT s3_list(const struct s3_folder *f, const char *pattern, bool hidden, stru
 RESULT s3_fetch(const struct s3_folder *f, const struct backup_entry *e, struct s3_download *d,
                 struct explain *why)
 {
+    static const char *const version_query[S3_APIS] = {[S3_API_AMAZON] = "versionId=",
+                                                       [S3_API_AZURE] = "versionid=",
+                                                       [S3_API_GOOGLE] = "generation="};
     char key[S3_KEY_MAX], encoded[S3_ENCODED_MAX], query[S3_ENCODED_MAX + 16];
+    enum s3_api api;
 
-    (void)snprintf(query, sizeof(query), "%s%s", e->version[0] == '\0' ? "" : "versionId=",
+    TRY(s3_read_api(f->s3, &api, why));
+    (void)snprintf(query, sizeof(query), "%s%s", e->version[0] == '\0' ? "" : version_query[api],
                    s3_encode(e->version, false, encoded));
     return s3_send(f->s3,
                    &(struct s3_request){"GET", key_of(f, e->name, key), query, .download = d}, why);
@@ -308,6 +387,9 @@ RESULT s3_fetch(const struct s3_folder *f, const struct backup_entry *e, struct 
 RESULT s3_call(const struct s3_folder *f, const char *method, const char *name, struct explain *why)
 {
     char key[S3_KEY_MAX];
+    const enum err err =
+        s3_send(f->s3, &(struct s3_request){method, key_of(f, name, key), .query = ""}, why);
 
-    return s3_send(f->s3, &(struct s3_request){method, key_of(f, name, key), .query = ""}, why);
+    /* Unlike Amazon, Azure and Google refuse a DELETE that is repeated after a lost response. */
+    return err == ERR_NOT_FOUND && strcmp(method, "DELETE") == 0 ? OK : err;
 }

@@ -3,12 +3,10 @@
 
 #include "admin/backup/backup_scan.h"
 #include "admin/backup/interrupt.h"
-#include "admin/backup/s3_settings.h"
-#include "common/hex.h"
+#include "admin/backup/s3_signature.h"
 #include "os/clock.h"
 #include "os/libcurl.h"
 #include "os/slurp.h"
-#include "trusted/crypto/kdf.h"
 
 #include <openssl/err.h>
 #include <openssl/evp.h>
@@ -22,8 +20,6 @@
 
 enum {
     RESPONSE_MAX = 4 << 20,
-    TEXT_MAX = 64 << 10, /* holds a URL or a canonical request with the longest settings */
-    DIGEST_TEXT = 2 * SHA256_LEN + 1,
     IDENTITY_MAX = 20000, /* the longest token that STS takes */
     ATTEMPTS = 4,
     RESUME_ATTEMPTS = 9, /* A download that has begun outlasts an outage of 50 s. */
@@ -33,23 +29,19 @@ enum {
     SESSION_MS = 10 * 60 * 1000, /* A session of STS lasts at least 15 minutes. */
 };
 
-struct credentials {
-    char access_key[S3_SETTING_MAX], secret_key[S3_SETTING_MAX], token[S3_SETTING_MAX];
-};
-
 struct s3 {
     struct libcurl lib;
     CURL *curl;
     char settings_file[PATH_MAX], bucket[256];
     struct s3_settings settings;
-    struct credentials credentials;
+    struct s3_credentials credentials;
     uint64_t session_until_ms, deadline_ms; /* of clock_now_ms; 0: there is none */
     /* Of the request under way. */
     const struct s3_request *request;
     bool has_body_begun;
     int write_error;
     struct backup_progress progress;
-    char path[S3_ENCODED_MAX + 260], time[20], body_digest[DIGEST_TEXT], body_md5[32];
+    char path[S3_ENCODED_MAX + 260], time[20], body_digest[S3_DIGEST_TEXT], body_md5[32];
     size_t response_n;
     char response[RESPONSE_MAX + 1];
 };
@@ -83,28 +75,16 @@ void s3_close(struct s3 *s)
     free(s);
 }
 
+RESULT s3_read_api(struct s3 *s, enum s3_api *ret, struct explain *why)
+{
+    TRY(s3_settings_read(s->settings_file, &s->settings, why));
+    *ret = s->settings.api;
+    return OK;
+}
+
 void s3_limit_time(struct s3 *s, uint64_t ms)
 {
     s->deadline_ms = clock_now_ms() + ms;
-}
-
-/* ---- the signature. Some releases of libcurl sign queries wrongly (ADR 165). ---- */
-
-struct header {
-    const char *name, *value; /* An empty value leaves the header out. */
-};
-
-static struct bytes bytes_of(const char *text)
-{
-    return (struct bytes){(const uint8_t *)text, strlen(text)};
-}
-
-static void digest_text(struct bytes data, char to[static DIGEST_TEXT])
-{
-    uint8_t digest[SHA256_LEN];
-
-    sha256(&data, 1, digest);
-    (void)hex_encode(digest, sizeof(digest), to);
 }
 
 /* A bucket with Object Lock demands Content-MD5. OpenSSL in FIPS mode has none. */
@@ -113,58 +93,13 @@ static void digest_body(struct s3 *s, const struct s3_request *r)
     uint8_t md5[EVP_MAX_MD_SIZE];
     unsigned n = 0;
 
-    digest_text(r->body, s->body_digest);
+    s3_digest_text(r->body, s->body_digest);
     if (strcmp(r->method, "PUT") == 0 &&
         EVP_Digest(r->body.p, r->body.n, md5, &n, EVP_md5(), NULL) != 1) {
         ERR_clear_error();
         n = 0;
     }
     (void)EVP_EncodeBlock((uint8_t *)s->body_md5, md5, (int)n);
-}
-
-static void chain_hmac(uint8_t key[static SHA256_LEN], const char *text)
-{
-    const struct bytes data = bytes_of(text);
-    uint8_t mac[SHA256_LEN];
-
-    hmac_sha256((struct bytes){key, SHA256_LEN}, &data, 1, mac);
-    memcpy(key, mac, sizeof(mac));
-}
-
-/* Writes the value of Authorization for headers that are sorted by name. */
-static void sign(const struct s3 *s, const struct header *headers, size_t headers_n,
-                 char text[static TEXT_MAX])
-{
-    const char *region = s->settings.text[S3_REGION];
-    const struct bytes day = {(const uint8_t *)s->time, 8};
-    char names[256], hex[DIGEST_TEXT];
-    uint8_t key[SHA256_LEN];
-    size_t n, names_n = 0;
-
-    (void)snprintf(text, TEXT_MAX, "AWS4%s", s->credentials.secret_key);
-    hmac_sha256(bytes_of(text), &day, 1, key);
-    chain_hmac(key, region);
-    chain_hmac(key, "s3");
-    chain_hmac(key, "aws4_request");
-    n = (size_t)snprintf(text, TEXT_MAX, "%s\n%s\n%s\n", s->request->method, s->path,
-                         s->request->query);
-    for (const struct header *h = headers; h < headers + headers_n; h++) {
-        if (h->value[0] != '\0') {
-            n += (size_t)snprintf(text + n, TEXT_MAX - n, "%s:%s\n", h->name, h->value);
-            names_n += (size_t)snprintf(names + names_n, sizeof(names) - names_n, "%s%s",
-                                        names_n == 0 ? "" : ";", h->name);
-        }
-    }
-    (void)snprintf(text + n, TEXT_MAX - n, "\n%s\n%s", names, s->body_digest);
-    digest_text(bytes_of(text), hex);
-    (void)snprintf(text, TEXT_MAX, "AWS4-HMAC-SHA256\n%s\n%.8s/%s/s3/aws4_request\n%s", s->time,
-                   s->time, region, hex);
-    chain_hmac(key, text);
-    (void)hex_encode(key, sizeof(key), hex);
-    (void)snprintf(
-        text, TEXT_MAX,
-        "AWS4-HMAC-SHA256 Credential=%s/%.8s/%s/s3/aws4_request, SignedHeaders=%s, Signature=%s",
-        s->credentials.access_key, s->time, region, names, hex);
 }
 
 /* ---- receiving ---- */
@@ -249,10 +184,11 @@ static int on_progress(void *s, curl_off_t a, curl_off_t b, curl_off_t c, curl_o
 /* ---- sending ---- */
 
 /* libcurl leaves out the headers whose value is empty. NULL: out of memory. */
-static struct curl_slist *list_headers(const struct s3 *s, const struct header *headers, size_t n)
+static struct curl_slist *list_headers(const struct s3 *s, const struct s3_header *headers,
+                                       size_t n)
 {
     struct curl_slist *list = NULL;
-    char line[TEXT_MAX + 64];
+    char line[S3_TEXT_MAX + 64];
 
     for (size_t i = 0; i < n; i++) {
         struct curl_slist *longer;
@@ -333,6 +269,9 @@ static enum err judge(const struct s3 *s, const char *code, const char **ret_adv
         {"InvalidIdentityToken", "check the token, and the role's identity provider", ERR_AUTH},
         {"RequestTimeTooSkewed", "set this machine's clock", ERR_AUTH},
         {"NoSuchBucket", "create the bucket, or correct its name", ERR_USAGE},
+        {"ContainerNotFound", "create the container, or correct its name", ERR_USAGE},
+        {"BlobArchived", "have the object restored from its archive first", ERR_USAGE},
+        {"Md5Mismatch", "try again later", ERR_UNAVAILABLE},
         {"InvalidObjectState", "have the object restored from its archive first", ERR_USAGE},
         {"RequestTimeout", "try again later", ERR_UNAVAILABLE},
         {"BadDigest", "try again later", ERR_UNAVAILABLE},
@@ -348,7 +287,9 @@ static enum err judge(const struct s3 *s, const char *code, const char **ret_adv
         }
     }
     if (status == 401 || status == 403) {
-        *ret_advice = "check the credentials, their rights and AWS_REGION";
+        *ret_advice = s->settings.api == S3_API_AMAZON
+                          ? "check the credentials, their rights and AWS_REGION"
+                          : "renew AVOCADO_S3_TOKEN, and check its rights on the bucket";
         return ERR_AUTH;
     }
     if (status == 404 && s->request->key[0] != '\0') {
@@ -420,15 +361,15 @@ static enum err write_role_request(const struct s3 *s, char **ret, struct explai
 /* The token proves who asks, so this request has no signature. */
 static enum err assume_role(struct s3 *s, struct explain *why)
 {
-    static const struct header type = {"Content-Type", "application/x-www-form-urlencoded"};
+    static const struct s3_header type = {"Content-Type", "application/x-www-form-urlencoded"};
     const struct s3_request *waiting = s->request;
     struct s3_request r = {"POST", "", "", .cleans_up = waiting->cleans_up};
-    struct credentials *c = &s->credentials;
+    struct s3_credentials *c = &s->credentials;
     char *form = NULL;
     enum err err = write_role_request(s, &form, why);
 
     if (err == OK) {
-        r.body = bytes_of(form);
+        r.body = (struct bytes){(const uint8_t *)form, strlen(form)};
         s->request = &r;
         err = check_transfer(
             s, S3_STS_ENDPOINT,
@@ -453,6 +394,9 @@ static enum err assume_role(struct s3 *s, struct explain *why)
 static enum err read_credentials(struct s3 *s, struct explain *why)
 {
     TRY(s3_settings_read(s->settings_file, &s->settings, why));
+    if (s->settings.api != S3_API_AMAZON) {
+        return OK;
+    }
     if (s->settings.text[S3_ACCESS_KEY][0] == '\0') {
         return clock_now_ms() < s->session_until_ms ? OK : assume_role(s, why);
     }
@@ -475,11 +419,44 @@ static void write_range(const struct s3_download *d, char to[static 64])
     }
 }
 
-static struct curl_slist *make_headers(struct s3 *s, const struct s3_request *r)
+static struct tm utc_now(void)
+{
+    const time_t now = (time_t)(clock_wall_ms() / 1000);
+    struct tm tm = {0};
+
+    (void)gmtime_r(&now, &tm);
+    return tm;
+}
+
+static struct curl_slist *make_token_headers(const struct s3 *s, const struct s3_request *r)
+{
+    const bool is_azure = s->settings.api == S3_API_AZURE;
+    char authorization[S3_SETTING_MAX + 8], range[64], date[40];
+    const struct s3_header headers[] = {
+        {"Authorization", authorization},
+        {"Content-MD5", s->body_md5},
+        {"Content-Type", ""},
+        {"Date", date},
+        {"Range", range},
+        /* With this header Google lists versions as Amazon does. */
+        {"x-goog-interop-list-objects-format",
+         !is_azure && strstr(r->query, "versions=") != NULL ? "enabled" : ""},
+        {"x-ms-blob-type", is_azure && r->creates_object ? "BlockBlob" : ""},
+        {"x-ms-version", is_azure ? "2021-12-02" : ""}};
+    const struct tm now = utc_now();
+
+    (void)strftime(date, sizeof(date), "%a, %d %b %Y %H:%M:%S GMT", &now);
+    (void)snprintf(authorization, sizeof(authorization), "Bearer %s",
+                   s->settings.text[S3_BEARER_TOKEN]);
+    write_range(r->download, range);
+    return list_headers(s, headers, sizeof(headers) / sizeof(headers[0]));
+}
+
+static struct curl_slist *make_signed_headers(struct s3 *s, const struct s3_request *r)
 {
     enum { UNSIGNED = 3 };
-    char authorization[TEXT_MAX], range[64];
-    const struct header headers[] = {
+    char authorization[S3_TEXT_MAX], range[64];
+    const struct s3_header headers[] = {
         {"Authorization", authorization},
         {"Content-Type", ""},
         {"Range", range},
@@ -492,13 +469,18 @@ static struct curl_slist *make_headers(struct s3 *s, const struct s3_request *r)
         {"x-amz-server-side-encryption-aws-kms-key-id",
          r->creates_object ? s->settings.text[S3_KMS_KEY] : ""}};
     const size_t n = sizeof(headers) / sizeof(headers[0]);
-    const time_t now = (time_t)(clock_wall_ms() / 1000);
-    struct tm tm = {0};
+    const struct s3_signed covered = {.credentials = &s->credentials,
+                                      .region = s->settings.text[S3_REGION],
+                                      .time = s->time,
+                                      .method = r->method,
+                                      .path = s->path,
+                                      .query = r->query,
+                                      .body_digest = s->body_digest};
+    const struct tm now = utc_now();
 
-    (void)gmtime_r(&now, &tm);
-    (void)strftime(s->time, sizeof(s->time), "%Y%m%dT%H%M%SZ", &tm);
+    (void)strftime(s->time, sizeof(s->time), "%Y%m%dT%H%M%SZ", &now);
     write_range(r->download, range);
-    sign(s, headers + UNSIGNED, n - UNSIGNED, authorization);
+    s3_sign(&covered, headers + UNSIGNED, n - UNSIGNED, authorization);
     return list_headers(s, headers, n);
 }
 
@@ -510,7 +492,7 @@ static bool has_enough(const struct s3_download *d)
 static enum err attempt(struct s3 *s, struct s3_request *r, struct explain *why)
 {
     struct s3_download *d = r->download;
-    char text[TEXT_MAX];
+    char text[S3_TEXT_MAX];
     CURLcode code;
 
     if (d != NULL && has_enough(d)) {
@@ -519,7 +501,9 @@ static enum err attempt(struct s3 *s, struct s3_request *r, struct explain *why)
     TRY(read_credentials(s, why));
     (void)snprintf(text, sizeof(text), "%s%s%s%s", s->settings.text[S3_ENDPOINT], s->path,
                    r->query[0] == '\0' ? "" : "?", r->query);
-    code = perform(s, text, make_headers(s, r));
+    code = perform(s, text,
+                   s->settings.api == S3_API_AMAZON ? make_signed_headers(s, r)
+                                                    : make_token_headers(s, r));
     TRY(check_transfer(s, S3_ENDPOINT, code, why));
     copy_header(s, "ETag", r->etag);
     (void)snprintf(text, sizeof(text), "%s s3:/%s", r->method, s->path);

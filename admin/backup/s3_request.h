@@ -3,8 +3,10 @@
 #define ADMIN_BACKUP_S3_REQUEST_H
 
 /* Requests to S3-compatible storage, signed with AWS Signature Version 4 and sent by libcurl.
+ * Those to Azure and Google carry a bearer token instead.
  * The library is loaded only here, so that other commands do not need it. */
 
+#include "admin/backup/s3_settings.h"
 #include "admin/backup/s3_text.h"
 #include "common/bytes.h"
 #include "common/result.h"
@@ -29,7 +31,7 @@ struct s3_request {
     const char *method, *key; /* An empty key stands for the bucket. */
     const char *query;        /* encoded, sorted by name, with "=" behind each name; or "" */
     struct bytes body;
-    bool creates_object;          /* It says how the server is to encrypt that. */
+    bool creates_object;          /* It names the object's encryption or type. */
     bool cleans_up;               /* It is sent even after a signal. */
     struct s3_download *download; /* takes the body of a good response; or NULL */
     /* The response. Its text is valid until the next request. */
@@ -41,6 +43,8 @@ struct s3_request {
 RESULT s3_connect(struct bytes bucket, const char *settings_file, struct s3 **ret,
                   struct explain *why);
 void s3_close(struct s3 *s); /* NULL is allowed */
+/* Reads the settings, to learn which requests the server takes. USAGE */
+RESULT s3_read_api(struct s3 *s, enum s3_api *ret, struct explain *why);
 /* All later requests together take at most this long. */
 void s3_limit_time(struct s3 *s, uint64_t ms);
 

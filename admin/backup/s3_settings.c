@@ -16,6 +16,17 @@ enum { FILE_MAX = 32 << 10 };
 
 static const char blanks[] = " \t";
 
+static const struct {
+    const char *name, *endpoint_pattern, *token_command;
+} apis[S3_APIS] = {
+    [S3_API_AMAZON] = {"s3", NULL, NULL},
+    [S3_API_AZURE] = {"azure", "https://*.blob.core.windows.net",
+                      "az account get-access-token --resource https://storage.azure.com/ "
+                      "--query accessToken -o tsv"},
+    [S3_API_GOOGLE] = {"google", "https://storage.googleapis.com",
+                       "gcloud auth print-access-token"},
+};
+
 const char *s3_setting_name(enum s3_setting setting)
 {
     static const char *const names[S3_SETTINGS] = {
@@ -33,6 +44,8 @@ const char *s3_setting_name(enum s3_setting setting)
         [S3_STS_ENDPOINT] = "AWS_ENDPOINT_URL_STS",
         [S3_ENCRYPTION] = "AVOCADO_S3_SSE",
         [S3_KMS_KEY] = "AVOCADO_S3_SSE_KMS_KEY_ID",
+        [S3_API] = "AVOCADO_S3_API",
+        [S3_BEARER_TOKEN] = "AVOCADO_S3_TOKEN",
     };
 
     return names[setting];
@@ -113,8 +126,8 @@ static enum err read_text(const char *path, char **ret, struct explain *why)
     return OK;
 }
 
-/* `file` is the text of the settings file, or NULL for the environment. The two are never mixed,
- * so no credentials go to the other one's endpoint. */
+/* `file` is the text of the settings file, or NULL for the environment. Keys and endpoints of the
+ * two are never mixed, so no keys go to the other one's endpoint. */
 static enum err read_one(struct s3_settings *s, enum s3_setting i, const char *file,
                          struct explain *why)
 {
@@ -194,6 +207,59 @@ static enum err complete_sts(struct s3_settings *s, struct explain *why)
     return check_endpoint(s, S3_STS_ENDPOINT, why);
 }
 
+/* Google's endpoint also serves Amazon's API, to those who have keys. */
+static enum err choose_api(struct s3_settings *s, struct explain *why)
+{
+    const bool has_only_keys =
+        s->text[S3_ACCESS_KEY][0] != '\0' && s->text[S3_BEARER_TOKEN][0] == '\0';
+
+    for (enum s3_api api = 0; api < S3_APIS && !has_only_keys; api++) {
+        const char *pattern = apis[api].endpoint_pattern;
+
+        if (pattern != NULL && fnmatch(pattern, s->text[S3_ENDPOINT], 0) == 0) {
+            set_default(s, S3_API, apis[api].name);
+        }
+    }
+    set_default(s, S3_API, apis[S3_API_AMAZON].name);
+    for (enum s3_api api = 0; api < S3_APIS; api++) {
+        if (strcmp(s->text[S3_API], apis[api].name) == 0) {
+            s->api = api;
+            return OK;
+        }
+    }
+    explain(why, "AVOCADO_S3_API must be s3, azure or google");
+    return ERR_USAGE;
+}
+
+/* A token expires within hours, so a settings file may leave it to the environment. */
+static enum err complete_token(struct s3_settings *s, struct explain *why)
+{
+    const char *token = s->text[S3_BEARER_TOKEN], *dir = s->text[S3_CREDENTIALS_DIR];
+
+    if (s->text[S3_ENCRYPTION][0] != '\0' || s->text[S3_KMS_KEY][0] != '\0') {
+        explain(
+            why,
+            "AVOCADO_S3_SSE and its key work only with S3; remove them, and set the bucket's default encryption");
+        return ERR_USAGE;
+    }
+    if (token[0] == '\0') {
+        TRY(read_one(s, S3_BEARER_TOKEN, NULL, why));
+    }
+    if (token[0] != '\0') {
+        return OK;
+    }
+    if (dir[0] != '\0') {
+        explain(
+            why,
+            "%.200s has no AVOCADO_S3_TOKEN; check that this machine has an identity in its cloud",
+            dir);
+    } else {
+        explain(why, "this bucket needs a token; run: export AVOCADO_S3_TOKEN=$(%s)",
+                apis[s->api].token_command);
+    }
+    return ERR_USAGE;
+}
+
 RESULT s3_settings_read(const char *path, struct s3_settings *ret, struct explain *why)
 {
     const char *dir = ret->text[S3_CREDENTIALS_DIR];
@@ -206,6 +272,13 @@ RESULT s3_settings_read(const char *path, struct s3_settings *ret, struct explai
     }
     free(file);
     TRY(err);
+    if (ret->text[S3_ENDPOINT][0] != '\0') {
+        TRY(check_endpoint(ret, S3_ENDPOINT, why));
+        TRY(choose_api(ret, why));
+        if (ret->api != S3_API_AMAZON) {
+            return complete_token(ret, why);
+        }
+    }
     if (find_missing(ret) != S3_SETTINGS) {
         explain(why, "S3 needs a valid %s; set it in %s%s%s%.200s",
                 s3_setting_name(find_missing(ret)), path,
@@ -220,6 +293,5 @@ RESULT s3_settings_read(const char *path, struct s3_settings *ret, struct explai
         return ERR_USAGE;
     }
     set_default(ret, S3_ENCRYPTION, ret->text[S3_KMS_KEY][0] == '\0' ? "" : "aws:kms");
-    TRY(check_endpoint(ret, S3_ENDPOINT, why));
     return ret->text[S3_ACCESS_KEY][0] == '\0' ? complete_sts(ret, why) : OK;
 }

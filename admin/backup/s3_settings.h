@@ -24,13 +24,19 @@ enum s3_setting {
     S3_STS_ENDPOINT,
     S3_ENCRYPTION,
     S3_KMS_KEY,
+    S3_API,
+    S3_BEARER_TOKEN,
     S3_SETTINGS
 };
 
-/* An empty text is not set. Without an access key there are an identity file, a role and an
- * endpoint of STS. Endpoints have no final slash. */
+/* Google's XML API and Azure's Blob Storage take a bearer token in place of a signature. */
+enum s3_api { S3_API_AMAZON, S3_API_AZURE, S3_API_GOOGLE, S3_APIS };
+
+/* An empty text is not set. Amazon's API has an access key, or else an identity file, a role and
+ * an endpoint of STS. Endpoints have no final slash. */
 struct s3_settings {
     char text[S3_SETTINGS][S3_SETTING_MAX];
+    enum s3_api api;
 };
 
 /* Reads the file if it exists, and otherwise the environment. USAGE */
