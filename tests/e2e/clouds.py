@@ -4,6 +4,7 @@ Each refuses what its vendor's documentation says that the real one refuses."""
 
 import base64
 import http.server
+import json
 import secrets
 import socket
 import struct
@@ -22,6 +23,8 @@ GOAL_STATE = f"""<?xml version="1.0" encoding="utf-8"?>\r
     </RoleInstance></RoleInstanceList>\r
   </Container>\r
 </GoalState>""".encode()
+# What the identity of a machine gets, and cloud/buckets.py accepts.
+ACCESS_TOKEN = "mock." + secrets.token_urlsafe(1200)
 
 
 class Instance:
@@ -30,6 +33,8 @@ class Instance:
     def __init__(self, cloud, user_data=None, first=()):
         self.cloud, self.user_data, self.first = cloud, user_data, list(first)
         self.token, self.is_ready, self.asked = secrets.token_urlsafe(40) + "==", False, []
+        self.access_token = ACCESS_TOKEN  # None: the machine has no identity.
+        self.role_keys = {"AccessKeyId": "MOCK", "SecretAccessKey": "se/cr+et", "Token": "session=="}
 
     def answer(self, method, path, headers, body):
         self.asked.append(path)
@@ -38,6 +43,10 @@ class Instance:
     def data(self):
         return (404, b"not found") if self.user_data is None else (200, self.user_data)
 
+    def credentials(self):
+        answer = {"access_token": self.access_token, "expires_in": 3599, "token_type": "Bearer"}
+        return (404, b"") if self.access_token is None else (200, json.dumps(answer, separators=(",", ":")).encode())
+
     def aws(self, request, headers, _body):
         """With IMDSv2 required."""
         if request == ("PUT", "/latest/api/token"):
@@ -45,16 +54,24 @@ class Instance:
             return (200, self.token.encode()) if is_good else (400, b"")
         if headers["X-aws-ec2-metadata-token"] != self.token:
             return 401, b""
+        role = {"/latest/meta-data/placement/region": "us-east-2", "/latest/meta-data/iam/security-credentials/": "avocado",
+                "/latest/meta-data/iam/security-credentials/avocado": json.dumps(self.role_keys, indent=2, separators=(",", " : "))}
+        if request[1] in role:
+            return 200, role[request[1]].encode()
         return self.data() if request == ("GET", "/latest/user-data") else (404, b"")
 
     def google(self, request, headers, _body):
         if headers["Metadata-Flavor"] != "Google":
             return 403, b""
+        if request == ("GET", "/computeMetadata/v1/instance/service-accounts/default/token"):
+            return self.credentials()
         return self.data() if request == ("GET", "/computeMetadata/v1/instance/attributes/user-data") else (404, b"")
 
     def azure(self, request, headers, body):
         if request == ("GET", "/metadata/instance/compute/userData?api-version=2021-01-01&format=text"):
             return (200, base64.b64encode(self.user_data or b"")) if headers["Metadata"] == "true" else (400, b"")
+        if request == ("GET", "/metadata/identity/oauth2/token?api-version=2018-02-01&resource=https%3A%2F%2Fstorage.azure.com%2F"):
+            return self.credentials() if headers["Metadata"] == "true" else (400, b"")
         if headers["x-ms-version"] != "2012-11-30":
             return 400, b""
         if request == ("GET", "/machine?comp=goalstate"):
