@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The input is the label and a file table of a guest's data disk, and gets right checksums. A volume
- * that opens must stay within its device, and must open again after it was used. */
+/* The input is the label and a file table of a guest's data disk, and gets right checksums.
+ * A volume that opens must stay within its device, and must open again after it was used. */
 #include "common/arithmetic.h"
 #include "common/check.h"
 #include "common/codec.h"

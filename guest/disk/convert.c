@@ -122,10 +122,10 @@ static const char *convert_entry(struct conversion *c, const struct ext2_dir_ent
     return f->size == 0 ? NULL : convert_content(c, f, entry->inode);
 }
 
-// NOLINTBEGIN(readability-non-const-parameter): libext2fs defines the signature.
+// NOLINTBEGIN(readability-non-const-parameter,readability-function-size): libext2fs sets these.
 static int on_entry(ext2_ino_t folder, int kind, struct ext2_dir_entry *entry, int offset,
                     int block_size, char *block, void *context)
-// NOLINTEND(readability-non-const-parameter)
+// NOLINTEND(readability-non-const-parameter,readability-function-size)
 {
     struct conversion *c = context;
 
