@@ -41,12 +41,20 @@ static const char *remedy(const char *code)
 
 const char *refusal_explain(const json_t *refusal, struct explain *ret)
 {
-    const char *code = field_text(refusal, "code");
+    const char *code = field_text(refusal, "code"), *role = field_text(refusal, "role");
 
-    explain(ret, "the CAS refuses a %s (%s): %s",
-            field_is(refusal, "role", "las")   ? "local attestation service"
-            : field_is(refusal, "role", "cas") ? "new member of the CAS"
-                                               : field_text(refusal, "role"),
-            code, remedy(code));
+    if (field_is(refusal, "role", "las")) {
+        role = "local attestation service";
+    } else if (field_is(refusal, "role", "cas")) {
+        role = "new member of the CAS";
+    }
+    if (field_is(refusal, "firmware", "")) {
+        explain(ret, "the CAS refuses a %s (%s): %s", role, code, remedy(code));
+    } else {
+        explain(ret,
+                "the CAS refuses a %s (%s): its VM has a new %s. In a cloud, 'avocado owner "
+                "firmware' shows and accepts it; elsewhere use 'avocado owner accept'",
+                role, code, field_text(refusal, "firmware"));
+    }
     return ret->text;
 }

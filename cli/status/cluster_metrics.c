@@ -41,6 +41,8 @@ static void write_cas(const struct metrics *m, const struct survey *s)
     /* Only a CAS with a quorum describes the cluster. */
     field_set_unsigned(health, "has_quorum", json_object_get(health, "nodes") != NULL);
     metrics_cas(m, health);
+    metrics_gauge(m, "avocado_recovery_needed", s->needs_recovery,
+                  "1 if most members of the CAS have lost their state.");
     if (s->health != NULL) {
         metrics_gauge(m, "avocado_emergency", !field_is(health, "emergency_until", ""),
                       "1 while the policy's emergency rules are in force.");

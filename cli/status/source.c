@@ -162,6 +162,12 @@ int source_find(const struct cli *c, const struct owner *o, struct source *ret)
     if (machine_is_of_guests(dir)) {
         struct cli own = *c;
 
+        (void)snprintf(yaml, sizeof(yaml), "%s/ca.crt", dir);
+        if (access(yaml, F_OK) != 0) {
+            return cli_fail(
+                c, CLI_UNAVAILABLE, "UNAVAILABLE",
+                "%s has no cluster yet; start the hosts, and run 'avocado owner bootstrap'", dir);
+        }
         (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", dir);
         own.cluster = yaml;
         return take_deployed(&own, dir, ret);
@@ -378,11 +384,51 @@ static void drop_prefix(struct explain *why, const char *prefix)
     }
 }
 
+/* QRM-35: a member without a state says so in its certificate. */
+static bool has_no_state(const struct cas_link *cas, const char *address)
+{
+    const struct https_ask ask = {.method = "GET", .path = "/v1/health", .timeout_ms = ASK_MS};
+    struct https_answer answer = {0};
+    struct https_peer peer = {0};
+    struct explain unused;
+    bool is_occupied = false;
+    enum err err = https_peer_parse(address, &peer, &unused);
+
+    if (err == OK) {
+        peer.ca_pem = cas->ca_pem;
+        peer.ret_is_occupied = &is_occupied;
+        err = https_call(&peer, &ask, &answer, &unused);
+    }
+    https_answer_free(&answer);
+    return err == ERR_UNAVAILABLE && is_occupied;
+}
+
+/* Whether the other members could not form a majority, even if the silent ones came back. */
+static bool needs_recovery(const struct cas_link *cas)
+{
+    char list[HTTPS_MEMBERS_MAX], *rest = list, *address;
+    json_t *asked = json_object();
+    size_t without_state = 0, all;
+
+    (void)snprintf(list, sizeof(list), "%s",
+                   cas->at.members[0] != '\0' ? cas->at.members : cas->address);
+    while ((address = strsep(&rest, ",\n")) != NULL) {
+        if (address[0] != '\0' && json_object_get(asked, address) == NULL) {
+            (void)json_object_set_new(asked, address, json_true());
+            without_state += has_no_state(cas, address);
+        }
+    }
+    all = json_object_size(asked);
+    json_decref(asked);
+    return without_state > 0 && 2 * without_state >= all;
+}
+
 static void ask_cas(const struct source *s, uint32_t timeout_ms, struct survey *v)
 {
     const struct cas_link_ask ask = {"GET", "/v1/health", NULL, timeout_ms};
     const struct cas_link_files files = {s->cas, s->ca, source_owner_key(s)};
     const struct cas_link_files keyless = {s->cas, s->ca, NULL}; /* A key only adds figures. */
+    bool is_occupied = false;
     struct cas_link cas;
 
     memcpy(v->cas, cas_name(s), sizeof(v->cas));
@@ -390,7 +436,9 @@ static void ask_cas(const struct source *s, uint32_t timeout_ms, struct survey *
         explain(&v->cas_why, "its address is not known");
     } else if (cas_link_open_files(AT_FDCWD, &files, &cas, &v->cas_why) == OK ||
                cas_link_open_files(AT_FDCWD, &keyless, &cas, &v->cas_why) == OK) {
+        cas.at.ret_is_occupied = &is_occupied;
         if (cas_link_call(&cas, &ask, &v->health, &v->cas_why) != OK) {
+            v->needs_recovery = is_occupied && needs_recovery(&cas);
             v->health = NULL;
             drop_prefix(&v->cas_why, "nothing was done: "); /* Nothing was ordered. */
         } else if (s->folder[0] == '\0' && s->owner_key[0] == '\0') {

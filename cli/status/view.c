@@ -477,6 +477,10 @@ static const char *advice_of(const struct view *v, const struct verdict *j)
     if (s->is_local && s->is_folder_full && strcmp(j->state, "whole") != 0) {
         return "the disk of this folder is full; make space, and leave the running nodes alone";
     }
+    if (s->needs_recovery) {
+        return "the CAS has lost its state; leave the machines running, and run 'avocado recover' "
+               "with the owner's folder";
+    }
     if (j->advice != NULL) {
         return j->advice;
     }

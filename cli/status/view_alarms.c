@@ -306,6 +306,10 @@ static void add_cas(json_t *list, const struct view *v)
     const json_t *member;
     size_t i, at = 0;
 
+    if (s->needs_recovery) {
+        add(list, "RECOVERY NEEDED", critical, NULL,
+            "most members of the CAS have lost their state; the owner must run 'avocado recover'.");
+    }
     if (s->cas[0] != '\0' && s->health == NULL && (!s->is_local || s->cas_process != NODE_NONE)) {
         add(list, "NO CAS", warning, NULL,
             "joins, renewals of certificates and changes of members wait for it%s.",

@@ -297,6 +297,13 @@ groups:
         annotations:
           summary: A scheduled backup cannot be taken, stored or checked.
 
+      - alert: AvocadoRecoveryNeeded
+        expr: avocado_recovery_needed == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The CAS has lost its state. The owner must run 'avocado recover'.
+
       - alert: AvocadoCasDegraded
         expr: avocado_cas_voters_live < avocado_cas_voters or avocado_cas_voters == 2 or avocado_cas_has_quorum == 0
         for: 5m

@@ -12,8 +12,8 @@ from watching import free_ports, get, running
 
 SHIPPED = INSTALLED / "usr/share/avocado/observability"
 RULES = (SHIPPED / "rules.yml").read_text()
-# A cluster without vendors' collateral, backups or disks has none of these; the exporter makes the last two.
-OPTIONAL = re.compile(r"avocado_(cas_collateral|cas_backup|cas_disks|zone_|exporter_|up$)")
+# A cluster without vendors' collateral, backups or disks has none of these; the exporter makes the last three.
+OPTIONAL = re.compile(r"avocado_(cas_collateral|cas_backup|cas_disks|zone_|exporter_|recovery_needed|up$)")
 # For each alert: series with a sample a minute that must raise it, and no other.
 TROUBLES = {
     "ClusterDown": {f'up{{job="avocado",instance="{i}"}}': "0" for i in "ab"},
@@ -50,6 +50,7 @@ TROUBLES = {
     "CollateralEnds": {"avocado_cas_collateral_until": "200000"},
     "BackupFailing": {"avocado_cas_backup_failing": "1"},
     "BackupOverdue": {"avocado_cas_backup_overdue": "1"},
+    "RecoveryNeeded": {"avocado_recovery_needed": "1"},
     "CasDegraded": {"avocado_cas_voters": "3", "avocado_cas_voters_live": "2"},
     "DiskRefused": {"avocado_cas_disks_refused": "1"},
     "OldDiskServed": {"avocado_cas_disks_data_lost": "1"},

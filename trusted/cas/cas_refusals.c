@@ -44,6 +44,27 @@ static uint32_t node_of(const struct cas_turn *t)
                : 0;
 }
 
+/* The first refused register, if all that are refused belong to firmware and not to a program. */
+static const char *refused_firmware(const struct attest_verdict *v)
+{
+    static const char *const names[] = {"mrtd", "rtmr0", "id_key_digest", "pcr2", "vtpm_key", NULL};
+    const char *first = NULL;
+
+    for (uint32_t i = 0; i < v->failures_n; i++) {
+        const char *found = v->failure[i].found; /* "NAME is VALUE" */
+        const char *const *name = names;
+
+        while (*name != NULL && strncmp(found, *name, strlen(*name)) != 0) {
+            name++;
+        }
+        if (*name == NULL) {
+            return NULL;
+        }
+        first = first == NULL ? *name : first;
+    }
+    return first;
+}
+
 void cas_refusals_record(const struct cas_turn *t)
 {
     const char *role = role_of(t->r);
@@ -64,6 +85,9 @@ void cas_refusals_record(const struct cas_turn *t)
             .role = role, .node = node, .until_s = t->c->clock.steady_s + SHOWN_S};
         (void)snprintf(oldest->code, sizeof(oldest->code), "%s",
                        field_text(json_object_get(t->to->body, "error"), "code"));
+        if (strcmp(oldest->code, attest_rule_name(ATTEST_RULE_MEASUREMENT)) == 0) {
+            oldest->firmware = refused_firmware(&t->c->verdict);
+        }
     }
 }
 
@@ -78,8 +102,9 @@ void cas_refusals_describe(const struct cas *c, uint32_t live, json_t *to)
             r->role != gateway && m != NULL && (live >> (m - c->cluster.members) & 1) != 0;
 
         if (r->until_s > c->clock.steady_s && !works) {
-            (void)json_array_append_new(list, json_pack("{s:s,s:I,s:s}", "role", r->role, "node",
-                                                        (json_int_t)r->node, "code", r->code));
+            (void)json_array_append_new(list, json_pack("{s:s,s:I,s:s,s:s*}", "role", r->role,
+                                                        "node", (json_int_t)r->node, "code",
+                                                        r->code, "firmware", r->firmware));
         }
     }
     (void)json_object_set_new(to, "refusals", list);

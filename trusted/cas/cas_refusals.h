@@ -13,10 +13,11 @@
 enum { CAS_REFUSALS_MAX = 16 };
 
 struct cas_refusal {
-    const char *role; /* static */
-    uint32_t node;    /* 0: the request named no known node */
-    uint64_t until_s; /* by clock.steady_s */
-    char code[32];    /* of the error that the CAS answered */
+    const char *role;     /* static */
+    uint32_t node;        /* 0: the request named no known node */
+    uint64_t until_s;     /* by clock.steady_s */
+    char code[32];        /* of the error that the CAS answered */
+    const char *firmware; /* static: the register, if a provider's firmware differs; or NULL */
 };
 
 struct cas;

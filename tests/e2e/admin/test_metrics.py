@@ -55,7 +55,8 @@ class Metrics(Case):
             for row in c.status()[1]["nodes"]:
                 wanted |= numbers(row["report"])
             samples = self.scrape(c, OK)
-            wanted |= {("avocado_exporter_ok", None): 1, ("avocado_gateways_attested", None): 0}
+            wanted |= {("avocado_exporter_ok", None): 1, ("avocado_gateways_attested", None): 0,
+                       ("avocado_recovery_needed", None): 0}
             self.assertEqual(samples["avocado_cas_members", None], 3)
             samples = {key: value for key, value in samples.items() if not key[0].startswith("avocado_cas_")}
             self.assertEqual(set(samples), set(wanted), "common/counters*.def must list what a report has")
@@ -66,7 +67,8 @@ class Metrics(Case):
             self.expect(c.avocado("status", "--metrics", "--connections"), USAGE, "without")
             c.down()
             self.assertEqual(self.scrape(c, UNAVAILABLE),
-                             dict.fromkeys(up, 0) | {("avocado_cas_has_quorum", None): 0, ("avocado_exporter_ok", None): 1})
+                             dict.fromkeys(up, 0) | {("avocado_cas_has_quorum", None): 0, ("avocado_exporter_ok", None): 1,
+                                                     ("avocado_recovery_needed", None): 0})
 
     def test_a_silent_node_keeps_its_number_away_from_the_folder(self):
         with Cluster() as c:

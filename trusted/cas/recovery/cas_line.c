@@ -33,6 +33,22 @@ static void put_claims(struct cas *c, const struct cluster *base, struct cas_bat
     }
 }
 
+/* QRM-31: like any guest, we inherit the zone of the seat that had our address. */
+static void inherit_zone(const struct cas *c, struct cas_batch *b)
+{
+    for (int i = 0; i < CAS_SEATS_MAX; i++) {
+        const char *zone = cas_zone_of_seat(c, &c->seats.at[i].id);
+
+        if (strcmp(c->seats.at[i].address, c->self.address) == 0 && zone[0] != '\0') {
+            json_t *request = json_pack("{s:s}", "zone", zone);
+
+            json_decref(cas_zones_take_seat(c, &c->self.seat, request, b));
+            json_decref(request);
+            return;
+        }
+    }
+}
+
 /* We count alone. The others stand by, and get votes again if they turn up. */
 static void put_seats(const struct cas *c, struct cas_batch *b)
 {
@@ -70,6 +86,7 @@ static enum err put_changes(struct cas *c, const struct cas_line *l, uint64_t no
     free(signature);
     put_claims(c, &l->base, b);
     put_seats(c, b);
+    inherit_zone(c, b);
     (void)hex_encode(has_heir ? l->owner : c->owner_hash, sizeof(nobody), owner);
     cas_batch_put(b, "meta", "owner", json_pack("{s:s}", "key", owner));
     cas_batch_put(b, "meta", "line",
