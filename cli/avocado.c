@@ -80,12 +80,13 @@ static const struct cli_command cli_commands[] = {
      "machine, or changes their names and port.",
      cmd_gateway},
     {CLI_CLUSTER, "owner",
-     "init --accept FILE [OPTION...] | bootstrap | upgrade FILE | accept FILE... | "
-     "emergency --for TIME --reason TEXT | settings",
+     "init --accept FILE [OPTION...] | bootstrap | upgrade FILE | replace [VM...] | "
+     "accept FILE... | firmware | emergency --for TIME --reason TEXT | settings",
      "Creates a cluster on hosts that you do not trust. It runs on your own machine, for SGX, "
      "confidential VMs or Kubernetes. 'init' makes keys and policy, 'settings' tells again how to "
      "start the hosts, 'bootstrap' verifies them and prints the URL for Redis clients, "
-     "'upgrade' moves the machines to a new bundle one at a time, "
+     "'upgrade' moves the machines to a new release one at a time, 'replace' recreates VMs "
+     "one at a time, 'firmware' shows and accepts a cloud's new firmware, "
      "'accept' replaces the programs that the cluster admits, and 'emergency' admits "
      "demoted firmware for a limited time.",
      cmd_owner},

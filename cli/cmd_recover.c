@@ -5,8 +5,9 @@
 #include "admin/supervisor/machine/recover.h"
 #include "admin/token.h"
 #include "cli/attest/cas_trust.h"
+#include "cli/attest/firmware_check.h"
 #include "cli/commands.h"
-#include "cli/owner/owner_home.h"
+#include "cli/owner/vms.h"
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -37,6 +38,8 @@ struct recover {
     bool is_alone, cancels;
     struct machine m;
     struct owner_home guests; /* with a policy only in a folder of `avocado owner` */
+    struct vms vms;           /* with a home only if the guests run all roles */
+    bool is_cas_serving;      /* Such guests need no recovery of the CAS, or no further one. */
     struct recover_keys keys;
     struct cas_link cas;
     uint8_t key_hash[HTTPS_KEY_HASH_LEN];
@@ -156,6 +159,14 @@ static enum err begin_at_guest(struct recover *r, struct explain *why)
     TRY(recover_keys_read(&r->keys, r->key == NULL && access(path, F_OK) == 0 ? path : r->key,
                           r->share, why));
     TRY(show_key(r, owner_home_path(p->dir, "owner.key", path), why));
+    if (owner_home_has_host_guests(&r->guests)) {
+        r->vms.home = &r->guests;
+        TRY(vms_begin_recovery(&r->vms, &r->is_cas_serving, why));
+    }
+    r->is_cas_serving &= r->new_owner == NULL && r->remote == NULL;
+    if (r->is_cas_serving) {
+        return OK;
+    }
     TRY(find_guest(r, why));
     TRY(https_peer_parse(r->remote, &r->cas.at, why));
     r->cas.at.key_hash = r->key_hash;
@@ -171,6 +182,7 @@ static enum err begin(struct recover *r, struct explain *why)
                       r->trust.measurement != NULL;
     char path[PATH_MAX];
 
+    TRY(firmware_option_check(r->vms.accept_firmware, why));
     if (r->code == NULL && machine_is_of_guests(p->dir)) {
         return begin_at_guest(r, why);
     }
@@ -397,6 +409,14 @@ static int report(const struct recover *r)
                                  r->new_owner != NULL));
         return CLI_OK;
     }
+    if (r->vms.home != NULL) {
+        cli_print("The cluster serves on %d of %u VMs.\n",
+                  __builtin_popcount(vms_attested(&r->vms)), vms_count(&r->vms));
+    }
+    if (r->is_cas_serving) {
+        cli_print("The CAS was running, and needed no recovery.\n");
+        return CLI_OK;
+    }
     cli_print("The CAS is recovered. %s\n",
               is_alone ? "A FORK IS POSSIBLE: no majority of the nodes witnessed it. Changes since "
                          "its copy are lost, revocations too: see to it that no former CAS runs, "
@@ -433,21 +453,27 @@ static int run(struct recover *r)
         return code;
     }
     r->until_ms = clock_now_ms() + (r->cli->timeout_ms == 0 ? PATIENCE_MS : r->cli->timeout_ms);
-    err = converse(r, &why);
+    err = r->is_cas_serving ? OK : converse(r, &why);
     if (err == ERR_UNAVAILABLE) {
         return cli_fail(r->cli, CLI_UNAVAILABLE, "WAITING", "%s%s",
                         r->remote == NULL ? "not done yet (give this command again, or --cancel): "
                                           : "",
                         why.text);
     }
-    err = err == OK && r->remote == NULL ? finish_here(r, &why) : err;
+    if (err == OK && r->vms.home != NULL) {
+        err = vms_finish_recovery(&r->vms, &why);
+    } else if (err == OK && r->remote == NULL) {
+        err = finish_here(r, &why);
+    }
     return err == OK ? report(r) : cli_fail_err(r->cli, err, why.text);
 }
 
 int cmd_recover(struct cli *c, int argc, char **argv)
 {
-    struct recover r = {
-        .cli = c, .place.dir = cli_default_dir, .m = {.cli = c, .fd = -1, .is_cas = true}};
+    struct recover r = {.cli = c,
+                        .vms.cli = c,
+                        .place.dir = cli_default_dir,
+                        .m = {.cli = c, .fd = -1, .is_cas = true}};
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &r.place.dir,
                     "folder of the CAS, or a new one (default ./avocado-data)"),
@@ -461,6 +487,7 @@ int cmd_recover(struct cli *c, int argc, char **argv)
                     "default D/owner.key; without either a new one is made"),
         FLAG_OPTION("alone", &r.is_alone,
                     "recover without a majority of the nodes; only if they are gone"),
+        ACCEPT_FIRMWARE_OPTION(&r.vms.accept_firmware),
         FLAG_OPTION("cancel", &r.cancels, "cancel a recovery"),
         TEXT_OPTION("shares-out", "DIR", &r.shares_out,
                     "write the wrapped shares there, for an HSM"),
@@ -487,6 +514,7 @@ int cmd_recover(struct cli *c, int argc, char **argv)
     recover_keys_free(&r.keys);
     cas_link_close(&r.cas);
     machine_close(&r.m);
+    vms_free(&r.vms);
     owner_home_close(&r.guests);
     return code;
 }

@@ -9,6 +9,7 @@ fuzz_targets = {
     'acl': enroll_dep,
     'attest': cli_dep,
     'attest_policy': admin_dep,
+    'cloud': cli_dep,
     'evidence': evidence_dep,
     'batch_wire': wire_dep,
     'broker': broker_dep,

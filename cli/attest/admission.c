@@ -128,6 +128,11 @@ static void compare_register(struct comparison *c, const char *kind,
         } else {
             (void)hex_encode(value.p, value.n, text);
         }
+        if (c->limits->cloud != NULL && cloud_is_firmware(c->limits->cloud, accepted->name)) {
+            cloud_registers_add(c->result->firmware, accepted->name, text);
+            c->is_out_of_memory |= !cloud_registers_have(c->result->firmware, accepted->name, text);
+            continue;
+        }
         add_excess(c, accepted->name, "the role %s admits %s evidence with %s %s%s", c->role, kind,
                    accepted->name, text, c->how);
     }
@@ -182,6 +187,10 @@ static void compare_section(struct comparison *c, enum attest_kind kind,
         add_excess(c, "vtpm", "the role %s admits %s evidence with %s vTPM%s", c->role, name,
                    admitted->vtpm == ATTEST_VTPM_NONE ? "no" : attest_vtpm_name(admitted->vtpm),
                    c->how);
+    }
+    if (accepted->requires_role_binding && !admitted->requires_role_binding) {
+        add_excess(c, "role_binding", "the role %s admits %s evidence that names no role%s",
+                   c->role, name, c->how);
     }
     for (uint32_t i = 0; i < accepted->registers_n; i++) {
         compare_register(c, name, &accepted->reg[i],
@@ -458,7 +467,8 @@ RESULT admission_compare(const json_t *admission, const struct admission_limits 
     struct comparison *c = calloc(1, sizeof(*c));
     enum err err = ERR_FULL;
 
-    *ret = (struct admission_result){.excess = json_array(), .unchecked = json_array()};
+    *ret = (struct admission_result){
+        .excess = json_array(), .unchecked = json_array(), .firmware = json_object()};
     if (c != NULL) {
         c->admission = admission;
         c->limits = limits;
@@ -478,6 +488,7 @@ void admission_result_end(struct admission_result *r)
 {
     json_decref(r->excess);
     json_decref(r->unchecked);
+    json_decref(r->firmware);
     *r = (struct admission_result){0};
 }
 

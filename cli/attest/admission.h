@@ -7,6 +7,7 @@
  * verify --accept` (CAS-14). The cluster passes only if those rules accept everything that it does.
  */
 
+#include "admin/cloud_list.h"
 #include "trusted/attest/attest.h"
 
 #include <jansson.h>
@@ -15,11 +16,13 @@ struct admission_limits {
     const char *rules;                         /* of all roles, from accept_read */
     const struct attest_roots *software_roots; /* NULL: any */
     bool allows_emergency;                     /* It may admit demoted firmware. */
+    const struct cloud_platform *cloud;        /* NULL, or the caller checks its firmware */
 };
 
 struct admission_result {
     json_t *excess;    /* {role, rule, message} for each way in which the cluster admits more */
     json_t *unchecked; /* names of members whose program the CAS cannot vouch for */
+    json_t *firmware;  /* the set of registers that is left to the caller */
 };
 
 /* End *ret in any case. MALFORMED: this release cannot read the description. FULL */

@@ -7,6 +7,7 @@
  */
 #include "admin/accept.h"
 #include "admin/role_rules.h"
+#include "cli/attest/firmware_check.h"
 #include "cli/attest/verify.h"
 #include "cli/commands.h"
 #include "common/hex.h"
@@ -35,12 +36,18 @@ static int read_accept(struct verify *v)
     char *selected = NULL;
     enum err err = accept_read("--accept", v->accept, "cas", &v->accepted, &why);
 
-    if (err == OK) {
+    if (v->accepted.is_cloud_list) {
+        err = cloud_list_parse(v->accepted.rules, &v->images, &why);
+    } else if (err == OK) {
         err = role_rules_select(v->accepted.rules, "cas", &selected, &v->proof.policy, &why);
     }
     free(selected);
     if (err != OK) {
         return cli_fail(v->cli, CLI_USAGE, "POLICY", "%s", why.text);
+    }
+    if (v->accept_firmware != NULL && !v->accepted.is_cloud_list) {
+        return cli_fail(v->cli, CLI_USAGE, "USAGE",
+                        "--accept-firmware needs a list of guest images");
     }
     if (!admission_names_programs(&v->proof.policy, &why)) {
         return cli_fail(v->cli, CLI_USAGE, "POLICY", "--accept %s: %s", v->accept, why.text);
@@ -57,7 +64,8 @@ static int read_options(struct verify *v)
 {
     struct explain why = {{0}};
 
-    if (https_peer_parse(v->address, &v->session.peer, &why) != OK ||
+    if (firmware_option_check(v->accept_firmware, &why) != OK ||
+        https_peer_parse(v->address, &v->session.peer, &why) != OK ||
         (v->ca != NULL && (verify_files_read(v->ca, &v->ca_pem, &why) != OK ||
                            ca_kind_refuse_redis(v->ca_pem, v->ca, &why) != OK))) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE", "%s", why.text);
@@ -149,6 +157,9 @@ static enum err check_evidence(struct verify *v, struct explain *why)
     if (v->collateral != NULL) {
         TRY(use_own_collateral(v, why));
     }
+    if (v->accepted.is_cloud_list) {
+        TRY(verify_cloud_choose(v, why));
+    }
     if (v->accept != NULL && p->in.kind == ATTEST_SOFTWARE) {
         if (!p->policy.section[ATTEST_SOFTWARE].given) {
             p->refusal = attest_rule_name(ATTEST_RULE_NO_POLICY_FOR_KIND);
@@ -212,6 +223,7 @@ static enum err check_admission(struct verify *v, struct explain *why)
 {
     const struct admission_limits limits = {
         .rules = v->accepted.rules,
+        .cloud = v->cloud,
         .allows_emergency = v->allows_emergency,
         .software_roots = v->trust.software == NULL ? NULL : &v->proof.software_roots};
     enum err err = cas_session_get(&v->session, "/v1/admission", v->pinned_ca, &v->admission, why);
@@ -225,7 +237,8 @@ static enum err check_admission(struct verify *v, struct explain *why)
         return ERR_AUTH;
     }
     TRY(err);
-    return admission_compare(v->admission, &limits, &v->admitted, why);
+    TRY(admission_compare(v->admission, &limits, &v->admitted, why));
+    return v->cloud == NULL ? OK : verify_cloud_firmware(v, why);
 }
 
 static void end_attempt(struct verify *v)
@@ -236,8 +249,9 @@ static void end_attempt(struct verify *v)
     json_decref(v->issuer);
     json_decref(v->health);
     json_decref(v->admission);
+    json_decref(v->cloud_firmware);
     v->collateral_files = (struct attest_files){0};
-    v->issuer = v->health = v->admission = NULL;
+    v->issuer = v->health = v->admission = v->cloud_firmware = NULL;
     v->proof.refusal = NULL;
     v->session.key_hash = NULL;
     v->is_judged = false;
@@ -409,6 +423,9 @@ static int check_line(struct verify *v)
             v->cli, CLI_USAGE, "USAGE",
             "--accept also names the CAS's program; leave out --measurement and --policy");
     }
+    if (v->accept_firmware != NULL && v->accept == NULL) {
+        return cli_fail(v->cli, CLI_USAGE, "USAGE", "--accept-firmware needs --accept");
+    }
     if (v->allows_emergency && v->accept == NULL) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE", "--allow-emergency needs --accept");
     }
@@ -450,6 +467,7 @@ int cmd_verify(struct cli *c, int argc, char **argv)
             "accept", "FILE", &v->accept,
             "a release's list of measurements, or rules of evidence; the cluster must admit "
             "nothing else"),
+        ACCEPT_FIRMWARE_OPTION(&v->accept_firmware),
         TEXT_OPTION("fingerprint", "HEX", &v->fingerprint,
                     "the cluster's fingerprint, from its owner"),
         FLAG_OPTION("allow-emergency", &v->allows_emergency,
@@ -489,6 +507,7 @@ int cmd_verify(struct cli *c, int argc, char **argv)
     }
     end_attempt(v);
     free(v->accepted.rules);
+    cloud_list_free(&v->images);
     free(v->ca_pem);
     free(v);
     return code;

@@ -15,13 +15,14 @@ struct verify {
     struct cli *cli;
     const char *address;
     struct cas_trust trust;
-    const char *accept, *ca, *ca_out, *fingerprint, *collateral;
+    const char *accept, *ca, *ca_out, *fingerprint, *collateral, *accept_firmware;
     struct verify_wishes files;
     uint32_t timeout_ms;
     bool allows_emergency;
 
     /* Read from the options' files. */
     struct accepted accepted;
+    struct cloud_list images; /* if accepted.is_cloud_list */
     char *ca_pem;
     struct attest_files collateral_files;
 
@@ -35,12 +36,20 @@ struct verify {
     json_t *issuer, *health, *admission;
     const char *pinned_ca; /* borrowed: the CA under which the CAS has proven itself */
     struct admission_result admitted;
+    const struct cloud_platform *cloud; /* NULL without a list of guest images */
+    json_t *cloud_firmware;             /* {register, value, endorsed, finding} of each value */
+    bool has_unverified_firmware;       /* A value is neither endorsed nor named by the user. */
 };
 
 static inline bool verify_admits_more(const struct verify *v)
 {
     return json_array_size(v->admitted.excess) > 0;
 }
+
+/* Takes the rules of the cloud that the CAS's evidence is from. AUTH */
+RESULT verify_cloud_choose(struct verify *v, struct explain *why);
+/* Adds firmware that the user does not accept to the excess. AUTH: the CAS itself has such. */
+RESULT verify_cloud_firmware(struct verify *v, struct explain *why);
 
 void verify_report(const struct verify *v, const struct verify_written *w);
 /* Returns the exit code. */

@@ -14,7 +14,7 @@ static bool has_hardware_evidence(const struct verify *v)
 /* With --accept this covers the whole cluster, and otherwise only the CAS. */
 static bool is_protected(const struct verify *v)
 {
-    if (!has_hardware_evidence(v) || v->proof.verdict.debug) {
+    if (!has_hardware_evidence(v) || v->proof.verdict.debug || v->has_unverified_firmware) {
         return false;
     }
     return v->accept == NULL || (!verify_admits_more(v) && field_flag(v->health, "protected"));
@@ -36,6 +36,10 @@ static json_t *list_limits(const struct verify *v)
         json_pack("[s,s]", "what the owner has admitted before, or will admit later",
                   "who has a client's key or a recovery key; the owner can read all data");
 
+    if (json_array_size(v->cloud_firmware) > 0) {
+        (void)json_array_append_new(
+            list, json_string("what the provider's firmware does; it measures the image"));
+    }
     if (v->fingerprint == NULL && v->ca == NULL) {
         (void)json_array_append_new(
             list, json_string("whose cluster this is; pass the owner's --fingerprint"));
@@ -56,6 +60,7 @@ static json_t *report_json(const struct verify *v)
     cli_json_bytes(o, "cluster", cluster, strlen(cluster));
     (void)json_object_set(o, "emergency_until", json_object_get(v->health, "emergency_until"));
     (void)json_object_set(o, "founded_with", v->proof.founded_with);
+    (void)json_object_set(o, "cloud_firmware", v->cloud_firmware);
     if (v->accept != NULL) {
         (void)json_object_update_new(o, json_pack("{s:O,s:O,s:O,s:o}", "admission", v->admission,
                                                   "excess", v->admitted.excess, "unchecked",
@@ -131,7 +136,15 @@ static void print_limits(const struct verify *v)
               v->allows_emergency && !field_is(v->health, "emergency_until", "")
                   ? " and the emergency"
                   : "");
-    if (is_protected(v)) {
+    json_array_foreach(v->cloud_firmware, i, each)
+    {
+        cli_print("%s  %s\n    %s\n    %s\n", i == 0 ? "That list cannot name the firmware:\n" : "",
+                  field_text(each, "register"), field_text(each, "value"),
+                  field_text(each, "finding"));
+    }
+    if (v->has_unverified_firmware) {
+        (void)puts("NOT PROTECTED for certain: unverified firmware could forge all of this.");
+    } else if (is_protected(v)) {
         (void)puts("PROTECTED: its replicas, CAS members and gateways run in TEEs.");
     } else if (has_hardware_evidence(v)) {
         print_open_parts(json_object_get(v->health, "protected_parts"));

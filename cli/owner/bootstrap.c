@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado owner bootstrap, QRM-32. After an interruption the same command goes on where it was. */
-#include "cli/owner/owner_home.h"
+#include "cli/owner/vms.h"
 
 #include "admin/redis_ca.h"
 #include "admin/verify_files.h"
@@ -244,8 +244,10 @@ static void print_url(const struct founding *f)
                   "client'.\n");
     }
     cli_print("Applications can check the cluster, and get the same CA file:\n"
-              "  avocado verify %s --accept MEASUREMENTS --fingerprint %s --ca-out %s\n",
+              "  avocado verify %s --accept MEASUREMENTS --fingerprint %s --ca-out %s",
               cli_quote(f->g.address, quoted), field_text(f->result, "fingerprint"), REDIS_CA_FILE);
+    firmware_print_option(&f->g);
+    cli_print("\n");
 }
 
 /* After `guests found` only the CAS runs. */
@@ -279,10 +281,41 @@ static void report(const struct cli *c, const struct founding *f)
               f->g.dir);
 }
 
+/* The first policy must name the firmware of all VMs, so this waits for all of them. */
+static enum err accept_firmware(const struct cli *c, struct founding *f, struct explain *why)
+{
+    struct vms v = {.cli = c, .home = &f->g, .accept_firmware = f->command->accept_firmware};
+    enum err err = vms_attest_all(&v, c->timeout_ms == 0 ? TIMEOUT_MS : c->timeout_ms, why);
+
+    if (err == ERR_UNAVAILABLE) {
+        const struct explain cause = *why;
+
+        explain(why,
+                "%s; check its console and that this machine reaches the VMs' network, and "
+                "repeat this command",
+                cause.text);
+    }
+    if (err == OK) {
+        err = firmware_confirm(&v, why);
+    }
+    if (err == OK) {
+        err = firmware_admit(&v, NULL, false, why);
+    }
+    vms_free(&v);
+    return err;
+}
+
 static enum err run(struct cli *c, struct founding *f, struct explain *why)
 {
     TRY(owner_home_open(&f->g, f->command->dir, why));
     TRY(owner_home_set_address(&f->g, f->command->via, why));
+    if (f->g.cloud == NULL && f->command->accept_firmware != NULL) {
+        explain(why, "--accept-firmware is for a folder of 'avocado owner init --cloud'");
+        return ERR_USAGE;
+    }
+    if (f->g.cloud != NULL && access(f->ca_file, F_OK) != 0) {
+        TRY(accept_firmware(c, f, why));
+    }
     TRY(read_request(f, why));
     TRY(converse(c, f, why));
     report(c, f);

@@ -8,10 +8,12 @@
  * "cloud", with "name", "evidence", "balancer", "bucket_endpoint" and "tofu_dir".
  *
  *   cloud_init.c    the options and defaults of `owner init --cloud`
- *   cloud_tofu.c    writes the root configuration, and runs OpenTofu or Terraform
+ *   cloud_tofu.c    writes the root configuration
  *   cloud_policy.c  changes the registers in the policy
  *   firmware.c      shows and accepts the values that are known only after a boot
  *   replace.c       replaces one VM at a time
+ *   replace_tool.c  runs OpenTofu, Terraform or the user's command for that
+ *   vms.h           evidence, health and recovery of the VMs
  */
 
 #include "admin/supervisor/found.h"
@@ -75,6 +77,28 @@ RESULT cloud_tofu_write(const struct cloud_init *o, const char *owner, struct ex
 /* Sets the owner in main.tf, and the release unless it is NULL. USAGE, IO */
 RESULT cloud_tofu_update(const char *dir, const struct cloud_release *release, const char *owner,
                          struct explain *why);
+
+/* ---- replace_tool.c: the tools print to standard error. UNAVAILABLE: one has failed. ---- */
+
+struct replace_tool {
+    const char *cloud, *dir; /* The folder is empty if there is no module. */
+    char program[PATH_MAX];
+};
+
+/* Sets the program. USAGE */
+RESULT replace_tool_find(struct replace_tool *t, struct explain *why);
+RESULT replace_tool_init(const struct replace_tool *t, struct explain *why);
+/* Plans to replace the VM with this index, or with -1 none. POLICY: the plan would also destroy
+ * another VM or a data disk. */
+RESULT replace_tool_plan(const struct replace_tool *t, int64_t index, struct explain *why);
+RESULT replace_tool_apply(const struct replace_tool *t, struct explain *why);
+
+struct replace_target {
+    uint32_t index;
+    const char *address, *zone, *image;
+};
+RESULT replace_tool_run_command(const char *command, const struct replace_target *vm,
+                                struct explain *why);
 
 /* ---- cloud_policy.c ---- */
 

@@ -2,6 +2,7 @@
 /* avocado owner init --cloud: checks its options, and chooses the defaults. */
 #include "cli/owner/cloud.h"
 
+#include "admin/supervisor/room.h"
 #include "common/decimal.h"
 #include "common/hex.h"
 #include "os/replace.h"
@@ -17,8 +18,6 @@
 enum {
     RESERVED_GIB = 4, /* for the kernel and its I/O buffers, the gateway, the CAS and a backup */
     VCPUS_MAX = 1024,
-    VCPUS_PER_WORKER = 4,
-    WORKERS_MAX = 8,
     DISK_MIN_GB = 64,
     DISK_PER_MEMORY = 6, /* five for the journal (docs/operate/sizing.md), and one for a backup */
     NAME_LEN_MAX = 63,
@@ -137,10 +136,6 @@ static void choose_network(struct cloud_init *o)
 
 /* ---- sizes ---- */
 
-struct vm_size {
-    uint64_t vcpus, gib; /* 0: not known */
-};
-
 static const char *default_machine_type(const struct cloud_init *o)
 {
     if (is_cloud(o, "azure")) {
@@ -164,7 +159,8 @@ static uint64_t count_vcpus(const char *size)
     return strcmp(size, "large") == 0 ? 2 : 0;
 }
 
-static struct vm_size size_of(const struct cloud_init *o)
+/* Returns 0 for an unknown machine type. */
+static uint64_t memory_gib(const struct cloud_init *o)
 {
     static const struct {
         const char *cloud, *prefix;
@@ -179,21 +175,19 @@ static struct vm_size size_of(const struct cloud_init *o)
 
         if (is_cloud(o, families[i].cloud) &&
             strncmp(o->machine_type, families[i].prefix, n) == 0) {
-            const uint64_t vcpus = count_vcpus(o->machine_type + n);
-
-            return (struct vm_size){vcpus, vcpus * families[i].gib_per_vcpu};
+            return count_vcpus(o->machine_type + n) * families[i].gib_per_vcpu;
         }
     }
-    return (struct vm_size){0};
+    return 0;
 }
 
 /* A sixth stays free, because the largest sizes of a family have less memory for each vCPU. */
 static enum err choose_sizes(struct cloud_init *o, struct found_wishes *w, struct explain *why)
 {
-    const struct vm_size size = size_of(o);
-    const uint64_t usable_mib = (MAX(size.gib, RESERVED_GIB) - RESERVED_GIB) << 10;
+    const uint64_t gib = memory_gib(o);
+    const uint64_t usable_mib = (MAX(gib, RESERVED_GIB) - RESERVED_GIB) << 10;
 
-    if (size.gib == 0 && (w->host_memory == 0 || w->enclave_memory == 0)) {
+    if (gib == 0 && (w->host_memory == 0 || w->enclave_memory == 0)) {
         explain(why,
                 "--machine-type %.80s is not known as a confidential VM of this cloud; check the "
                 "name, or give --host-memory and --enclave-memory",
@@ -206,17 +200,15 @@ static enum err choose_sizes(struct cloud_init *o, struct found_wishes *w, struc
     if (w->enclave_memory == 0) {
         w->enclave_memory = (usable_mib / 6) << 20;
     }
-    if (size.gib != 0 &&
-        (usable_mib == 0 || w->host_memory + w->enclave_memory > usable_mib << 20)) {
+    if (gib != 0 && (usable_mib == 0 || w->host_memory + w->enclave_memory > usable_mib << 20)) {
         explain(why,
                 "%.80s has %" PRIu64 " GiB of memory, and the system and the other roles need %d; "
                 "choose a larger --machine-type, or less --host-memory and --enclave-memory",
-                o->machine_type, size.gib, RESERVED_GIB);
+                o->machine_type, gib, RESERVED_GIB);
         return ERR_USAGE;
     }
-    if (w->workers == 0) {
-        w->workers = MAX(size.vcpus / VCPUS_PER_WORKER, 1);
-        w->workers = MIN(w->workers, WORKERS_MAX);
+    if (w->workers == 0) { /* Transactions across workers take more round trips. */
+        w->workers = MIN(howmany(w->host_memory, ROOM_WORKER_HOST_MAX), SHARDS_MAX);
     }
     o->disk_gb = MAX((DISK_PER_MEMORY * (w->host_memory + w->enclave_memory)) >> 30, DISK_MIN_GB);
     return OK;

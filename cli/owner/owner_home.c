@@ -229,11 +229,16 @@ void owner_home_close(struct owner_home *g)
 }
 
 /* A member that has just started is still fetching its collateral, so we wait for that. */
-static enum err judge(struct cas_proof *proof, struct explain *why)
+static enum err judge(struct cas_proof *proof, const struct cloud_platform *any_firmware,
+                      struct explain *why)
 {
     const struct attest_verdict *v = &proof->verdict;
-    enum err err = cas_proof_judge(proof, why);
+    enum err err;
 
+    if (any_firmware != NULL) {
+        cloud_ignore_firmware(any_firmware, &proof->policy);
+    }
+    err = cas_proof_judge(proof, why);
     if (v->kind != ATTEST_SOFTWARE && !attest_has_failed(v, ATTEST_RULE_NO_POLICY_FOR_KIND) &&
         (attest_has_failed(v, ATTEST_RULE_INCOMPLETE) ||
          attest_has_failed(v, ATTEST_RULE_NO_VCEK) ||
@@ -247,7 +252,8 @@ static enum err judge(struct cas_proof *proof, struct explain *why)
     return err;
 }
 
-RESULT owner_home_attest(struct owner_home *g, const char *address, struct explain *why)
+static enum err attest(struct owner_home *g, const char *address,
+                       const struct cloud_platform *any_firmware, struct explain *why)
 {
     const struct attest_policy *emergency;
     enum err err;
@@ -263,12 +269,12 @@ RESULT owner_home_attest(struct owner_home *g, const char *address, struct expla
     TRY(https_peer_parse(address, &g->cas.at, why));
     g->cas.at.key_hash = g->proof->binding.key_hash;
     TRY(cas_proof_ask(g->proof, address, OWNER_ANSWER_MS, why));
-    err = judge(g->proof, why);
+    err = judge(g->proof, any_firmware, why);
     emergency =
         cas_policy_emergency(g->policy, CAS_ROLE_CAS, g->proof->in.kind, g->proof->in.now_s);
     if (err == ERR_AUTH && emergency != NULL) {
         g->proof->policy = *emergency;
-        return judge(g->proof, why);
+        return judge(g->proof, any_firmware, why);
     }
     if (err == ERR_AUTH && g->proof->verdict.verifies &&
         attest_has_failed(&g->proof->verdict, ATTEST_RULE_TCB_STATUS)) {
@@ -277,5 +283,18 @@ RESULT owner_home_attest(struct owner_home *g, const char *address, struct expla
         explain(why, "demoted firmware needs 'avocado owner emergency --offline': %s",
                 refusal.text);
     }
+    return err;
+}
+
+RESULT owner_home_attest(struct owner_home *g, const char *address, struct explain *why)
+{
+    return attest(g, address, NULL, why);
+}
+
+RESULT owner_home_inspect(struct owner_home *g, const char *address, struct explain *why)
+{
+    const enum err err = attest(g, address, g->cloud, why);
+
+    g->cas.at = (struct https_peer){0};
     return err;
 }

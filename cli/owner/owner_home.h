@@ -53,6 +53,8 @@ RESULT owner_home_set_address(struct owner_home *g, const char *address, struct 
 /* Judges the process at `address` by the policy's role `cas`. From then on g->cas reaches only that
  * process. AUTH, UNAVAILABLE */
 RESULT owner_home_attest(struct owner_home *g, const char *address, struct explain *why);
+/* The same with any firmware of a cloud, to learn its values. g->cas then reaches nobody. */
+RESULT owner_home_inspect(struct owner_home *g, const char *address, struct explain *why);
 /* Once the cluster is bootstrapped: to any member of the CAS, with the owner's key. */
 RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct explain *why);
 /* Whether the policy admits a CAS with software evidence. */
@@ -124,8 +126,8 @@ void first_user_describe(const struct first_user *u, const struct owner_home *g,
                          const struct cas_link *cas, json_t *result);
 
 struct owner_command {
-    const char *dir, *via;
-    bool is_offline, holds_level;
+    const char *dir, *via, *accept_firmware, *replace_with, *tofu_dir;
+    bool is_offline, holds_level, prunes;
     bool is_guests; /* It was called as `avocado guests`. */
 };
 
@@ -133,6 +135,10 @@ struct owner_command {
 int owner_init(struct cli *c, bool is_guests, int argc, char **argv);
 int owner_print_settings(const struct cli *c, const char *dir);
 int owner_upgrade(struct cli *c, const struct owner_command *k, const char *list);
+/* Upgrades VMs to `list`. If that is NULL, it replaces those in `numbers`, which ends with NULL. */
+int owner_replace(struct cli *c, const struct owner_command *k, const char *list,
+                  const char *const *numbers);
+int owner_firmware(const struct cli *c, const struct owner_command *k);
 int owner_bootstrap(struct cli *c, const struct owner_command *k);
 int owner_accept(const struct cli *c, const struct owner_command *k, const char *const *paths,
                  size_t n);

@@ -69,6 +69,11 @@ static enum err read_program(struct target *t, size_t program, struct explain *w
 static enum err read_target(const struct owner_home *g, const char *list, struct target *t,
                             struct explain *why)
 {
+    if (owner_home_has_host_guests(g)) {
+        explain(why, "for your own guests, give 'avocado owner accept' the rules of both images, "
+                     "and run 'avocado owner replace' (docs/operate/confidential.md)");
+        return ERR_USAGE;
+    }
     if (!field_is(g->settings, "platform", "machines")) {
         explain(why, "this command is for machines that run 'avocado host'; for pods and guests, "
                      "use 'avocado owner accept' (docs/operate/confidential.md)");
@@ -185,8 +190,17 @@ int owner_upgrade(struct cli *c, const struct owner_command *k, const char *list
     enum err err = owner_home_open(&g, k->dir, &why);
     int code;
 
+    if (err == OK && g.cloud != NULL) {
+        owner_home_close(&g);
+        return owner_replace(c, k, list, NULL);
+    }
     if (err == OK) {
         err = read_target(&g, list, &t, &why);
+    }
+    if (err == OK &&
+        (k->replace_with != NULL || k->tofu_dir != NULL || k->accept_firmware != NULL)) {
+        explain(&why, "--replace-with, --tofu-dir and --accept-firmware are for VMs in a cloud");
+        err = ERR_USAGE;
     }
     if (err == OK) {
         err = owner_home_set_address(&g, k->via, &why);

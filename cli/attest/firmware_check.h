@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_ATTEST_FIRMWARE_CHECK_H
+#define CLI_ATTEST_FIRMWARE_CHECK_H
+
+/* What can be checked about a value of a cloud's firmware, and the option --accept-firmware. */
+
+#include "admin/cloud_list.h"
+
+#define ACCEPT_FIRMWARE_OPTION(to)                                                                 \
+    TEXT_OPTION("accept-firmware", "LIST", to,                                                     \
+                "for a cloud's firmware: values in hex, 'endorsed' or 'any', with commas")
+
+enum firmware_rating {
+    FIRMWARE_UNVERIFIED, /* It could forge the registers of the image. */
+    FIRMWARE_SETTINGS,   /* It configures firmware that another register names. */
+    FIRMWARE_ENDORSED,
+    FIRMWARE_UNSAFE, /* It admits any guest, and is never accepted. */
+};
+
+struct firmware_value {
+    const char *name, *hex;
+    /* From firmware_check: */
+    enum firmware_rating rating;
+    struct explain finding;
+};
+
+/* Fetches the endorsement of an MRTD from Google, or from $AVOCADO_GOOGLE_ENDORSEMENTS. */
+void firmware_check(const struct cloud_platform *p, struct firmware_value *value);
+
+/* In these, `option` is the value of --accept-firmware, or NULL. USAGE */
+RESULT firmware_option_check(const char *option, struct explain *why);
+bool firmware_option_has(const char *option, const char *word);
+bool firmware_option_accepts(const char *option, const struct firmware_value *value);
+
+#endif
