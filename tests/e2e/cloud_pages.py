@@ -1,42 +1,59 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the shell commands of docs/operate/clouds against a mock cloud on loopback.
+"""Runs the shell commands of docs/operate/clouds against a mock cloud, in a network namespace without a link.
 
-az, gcloud and aws are shell functions that ask this module. A VM is a process with mock hardware, whose command line
-comes from the image's own start script. The vendors' default addresses are replaced before that process starts."""
+tofu and aws are stubs that ask this module. A VM is `avocado host --guest` and its agents, on mock hardware."""
 
+import contextlib
+import datetime
 import hashlib
 import json
 import os
+import pty
 import re
+import shutil
 import signal
-import socket
+import socketserver
 import subprocess
-import time
+import threading
+from pathlib import Path
 
 from boot_images import PARTS, disk, fat, uki
-from cluster import BUILD, HANG_S, ROOT, free_ports, run
-from guests import start_command
+from cluster import BUILD, HANG_S, ROOT, run
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import padding, rsa
+from cryptography.hazmat.primitives.serialization import Encoding
+from guests import ip, own_network
 from vendors import AmdMachine, IntelMachine, Server, Vendors
 from virtual_tpm import Metadata, Tpm, run_paravisor, serve_tsm
 
-STUBS = """
-cloud() { echo "$*" >&$CLOUD; read -r -u $CLOUD code answer; printf '%b\\n' "$answer"; return $code; }
-az() { cloud "$@"; }; gcloud() { cloud "$@"; }; aws() { cloud "$@"; }
-qemu-img() { cp "${@: -2}"; }; sbsign() { :; }; mcopy() { :; }; sleep() { command sleep 0.2; }
-avocado() { "$AVOCADO" "$@"; }
+STUB = """#!/bin/bash
+exec 3<>/dev/tcp/127.0.0.1/$MOCK_CLOUD_PORT
+echo "${0##*/} $*" >&3 && read -r -u 3 code answer && echo "$answer" && exit $code
 """
-PROGRAMS = {"avocado-cas": BUILD / "tests/e2e/cas-of-mock-vendors", "avocadod": BUILD / "avocadod"}
+PROGRAMS = {"avocado": "tests/e2e/avocado-of-mock-vendors", "avocado-cas": "tests/e2e/cas-of-mock-vendors",
+            "avocadod": "avocadod", "avocado-gateway": "avocado-gateway", "avocado-backup": "avocado-backup"}
+MICROSOFT_KEY = "942fd93ebde6ea7a96efadeafc60f1c6b3d10e703b1dafd7555b92f7f3d32d0e006767648cba5b102af3d65756af4177"
 
 
-def blocks(page, *without):
-    """The shell blocks of a page, except those below the given headings."""
-    sections = re.split(r"^##+ ", (ROOT / f"docs/operate/clouds/{page}.md").read_text(), flags=re.M)
-    return [block for section in sections if not section.startswith(without)
-            for block in re.findall(r"^```sh\n(.*?)^```", section, re.M | re.S)]
+def blocks(page):
+    return re.findall(r"^```sh\n(.*?)^```", (ROOT / f"docs/operate/clouds/{page}.md").read_text(), re.M | re.S)
 
 
-def cmdline(role):
-    return b"quiet" + (f" avocado_role={role}".encode() if role else b"")
+def cmdline(release):
+    return f"release={release} avocado_role=host".encode()
+
+
+def make_release(folder, *options):
+    """The files of a release, whose image is named by the folder. Returns its list."""
+    folder.mkdir()
+    image = folder / "avocado-1-guest-aws.raw"
+    image.write_bytes(disk(fat(uki(cmdline=cmdline(folder.name)))))
+    for name in ("guest-azure.vhd", "guest-google.tar.gz", "guest-secure-boot.der", "terraform.tar.gz"):
+        (folder / f"avocado-1-{name}").write_text(folder.name)
+    measured = run("avocado", "measure", "--list", *options, *(f"{cloud}={image}" for cloud in ("azure", "google", "aws")))
+    (folder / "avocado-1-guest.txt").write_bytes(measured.stdout)
+    return folder / "avocado-1-guest.txt"
 
 
 def authenticode(program):
@@ -54,131 +71,210 @@ def mock_vendors(case, folder):
     return vendors, server, os.environ | {"TMPDIR": str(folder), "no_proxy": "*"}
 
 
+def protobuf(number, content):
+    """A field of bytes, of less than 16 KiB."""
+    n = len(content)
+    return bytes([number << 3 | 2, *([n] if n < 128 else [n & 127 | 128, n >> 7])]) + content
+
+
+class Endorser:
+    """Signs a VMLaunchEndorsement as Google does."""
+
+    def __init__(self):
+        self.root_key, self.key = (rsa.generate_private_key(65537, 2048) for _ in range(2))
+        self.root, self.signer = self.certify("root", self.root_key), self.certify("signer", self.key)
+
+    def certify(self, name, key):
+        issuer, subject = (x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, each)]) for each in ("root", name))
+        builder = x509.CertificateBuilder(issuer, subject, key.public_key(), x509.random_serial_number(),
+                                          datetime.datetime(2020, 1, 1), datetime.datetime(2099, 1, 1))
+        return builder.add_extension(x509.BasicConstraints(name == "root", None), True).sign(self.root_key, hashes.SHA256())
+
+    def endorse(self, firmware, root=None):
+        values = b"".join(protobuf(2, b"\x08\x10" + protobuf(3, hashlib.sha384(each).digest())) for each in (b"", firmware))
+        golden = (b"\x10\x96\x01" + protobuf(4, self.signer.public_bytes(Encoding.DER))
+                  + protobuf(6, (root or self.root).public_bytes(Encoding.PEM)) + protobuf(8, b"\x08\x01" + values))
+        signature = self.key.sign(golden, padding.PSS(padding.MGF1(hashes.SHA256()), 32), hashes.SHA256())
+        return protobuf(1, golden) + protobuf(2, signature)
+
+
 class Cloud:
+    """A VM boots with the attributes `firmware`, `id_key` and `amd_versions` of that moment."""
+
     def __init__(self, case, folder, name, evidence):
         self.case, self.dir, self.name, self.evidence = case, folder, name, evidence
-        self.firmware, self.endorsed, self.amd_versions = b"first", [b"first", b"second"], (222, 27)
-        self.tpms = {}
+        self.firmware, self.id_key, self.amd_versions = b"first", MICROSOFT_KEY, (222, 27)
+        self.vms, self.boots, self.broken_release, self.also_destroys = {}, [], None, []
+        self.planned = self.uploaded = None
+        case.enterContext(own_network())
+        ip("link set lo up", *(f"address add {self.address(n)}/32 dev lo" for n in (1, 2, 3)))
         self.vendors, self.server, self.env = mock_vendors(case, folder)
         self.vendors.is_pccs = False
-        self.cas_port, self.node_port = free_ports(2)
-        (folder / "packaging").symlink_to(ROOT / "packaging")
-        (folder / "guest").mkdir()
-        for role in ("", "replica", "cas", "gateway"):
-            (folder / f"guest/disk{role and '-'}{role}.img").write_bytes(disk(fat(uki(cmdline=cmdline(role)))))
-        self.open_shell()
+        self.serve_endorsements()
+        self.serve_stubs()
+        for release in ("release", "new"):
+            make_release(folder / release)
+        case.addCleanup(self.power_off, 1, 2, 3)
+
+    def address(self, n):
+        return f"10.77.{n}.11" if self.name == "aws" else f"10.77.0.1{n}"
+
+    def serve_endorsements(self):
+        self.google, self.published = Endorser(), {}
+        server = Server(lambda path: (200, {}, self.published[path]) if path in self.published else (404, {}, b""))
+        self.case.addCleanup(server.close)
+        self.env |= {"AVOCADO_GOOGLE_ENDORSEMENTS": server.url,
+                     "MOCK_GOOGLE_ROOT": self.google.root.fingerprint(hashes.SHA256()).hex()}
+
+    def publish(self, endorsement=None):
+        path = f"/{hashlib.sha384(self.firmware).hexdigest()}.binarypb"
+        self.published[path] = endorsement or self.google.endorse(self.firmware)
 
     # ---- the owner's shell ----
 
-    def open_shell(self):
-        ours, theirs = socket.socketpair()
-        ours.settimeout(3 * HANG_S)
-        with ours, theirs, open(self.dir / "shell.log", "w") as log:
-            self.channel = self.case.enterContext(ours.makefile("rwb", buffering=0))
-            env = self.env | {"CLOUD": str(theirs.fileno()), "AVOCADO": str(BUILD / "tests/e2e/avocado-of-mock-vendors")}
-            self.shell = self.case.enterContext(subprocess.Popen(
-                ["bash", "-eu"], stdin=subprocess.PIPE, stdout=log, stderr=log, cwd=self.dir, env=env, bufsize=0,
-                pass_fds=[theirs.fileno()], start_new_session=True))
-        self.case.addCleanup(os.killpg, self.shell.pid, signal.SIGKILL)
-        self.type(STUBS)
+    def serve_stubs(self):
+        def handle(connection, *_):
+            with connection.makefile() as request:
+                line = request.readline()
+            connection.sendall(f"0 {(self.tofu if line.startswith('tofu') else self.aws)(line)}\n".encode())
 
-    def type(self, *texts):
-        """Returns what the commands have printed. Only addresses and ports differ from the page."""
-        text = "\n".join(texts).replace("10.0.", "127.0.").replace(":7000", f":{self.cas_port}")
-        text = re.sub(r"(127\.0\.\d\.11)", rf"\1:{self.node_port}", text)
-        log, deadline = self.dir / "shell.log", time.monotonic() + 3 * HANG_S
-        before = log.stat().st_size
-        self.shell.stdin.write(f"{text}\necho done >&$CLOUD\n".encode())
-        try:
-            while (line := self.channel.readline().decode()) != "done\n":
-                if not line or time.monotonic() > deadline:
-                    raise TimeoutError
-                code, answer = self.answer(line)
-                self.channel.write(f"{code} {answer}".replace("\n", "\\n").encode() + b"\n")
-        except TimeoutError:
-            self.case.fail("".join(f"\n--- {file.stem}\n{file.read_text()[-1200:]}" for file in self.dir.glob("*.log")))
-        return log.read_bytes()[before:].decode()
+        server = self.case.enterContext(socketserver.TCPServer(("127.0.0.1", 0), handle))
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        self.case.addCleanup(server.shutdown)
+        (self.dir / "bin").mkdir()
+        for name, path in PROGRAMS.items():
+            shutil.copy(BUILD / path, self.dir / "bin" / name)
+        for name in ("tofu", "aws"):
+            (self.dir / "bin" / name).write_text(STUB)
+            (self.dir / "bin" / name).chmod(0o755)
+        self.env |= {"PATH": f"{self.dir / 'bin'}:{os.environ['PATH']}", "MOCK_CLOUD_PORT": str(server.server_address[1])}
 
-    def answer(self, line):
-        if found := re.search(r"user-data[ =](?:file://)?(\w+)\.txt", line):
-            role = re.search(r"--image avocado-(\w+)", line)
-            self.create(found[1], re.search(r"127\.0\.\d\.\d+", line)[0], role[1] if role else "")
-            return 0, found[1]
-        if found := re.search(r"(?:get-console-output --instance-id|get-serial-port-output) (\w+)", line):
-            return 0, self.console(found[1])
-        if found := re.search(r"get-shielded-identity (\w+)", line):
-            self.tpms[found[1]].tool("readpublic", "-c", "0x81000001", "-f", "pem", "-o", "key.pem")
-            return 0, (self.tpms[found[1]].dir / "key.pem").read_text()
-        if "gce_tcb_integrity" in line:
-            return int(not any(hashlib.sha384(firmware).hexdigest() in line for firmware in self.endorsed)), ""
-        return 0, "some-id"
+    def type(self, *commands, code=0, answers=None):
+        """Returns the output. With `answers` the input is a terminal. Only the sizes differ from the page."""
+        text = "\n".join(commands).replace("owner init", "owner init --host-memory 32M --enclave-memory 32M")
+        with contextlib.ExitStack() as stack:
+            keyboard, terminal = (stack.enter_context(open(fd, "r+b", buffering=0)) for fd in pty.openpty())
+            keyboard.write("".join(f"{answer}\n" for answer in (answers or "") + "n").encode())
+            done = subprocess.run(["timeout", str(8 * HANG_S), "bash", "-euc", text], cwd=self.dir, env=self.env, text=True,
+                                  stdin=terminal if answers else subprocess.DEVNULL, stdout=subprocess.PIPE,
+                                  stderr=subprocess.STDOUT)
+        if code not in (None, done.returncode):
+            logs = "".join(f"\n--- {file.stem}\n{file.read_text()[-1500:]}" for file in self.dir.glob("*.log"))
+            self.case.fail(f"{text}\nhas ended with {done.returncode}:\n{done.stdout}{logs}")
+        return done.stdout
+
+    def tofu(self, line):
+        command = line.split()[2]
+        if command == "init":
+            (self.dir / "avocado-tofu/.terraform.lock.hcl").write_text("# opentofu")
+        elif command == "plan":
+            self.planned = [int(index) for index in re.findall(r"-replace=module\.avocado\.\w+\.vm\[(\d)\]", line)]
+        elif command == "show":
+            destroyed = [("google_compute_instance", "vm", index) for index in self.planned] + self.also_destroys
+            return json.dumps({"resource_changes": [
+                {"address": f"{kind}.{name}[{index}]", "type": kind, "name": name, "index": index,
+                 "change": {"actions": ["delete", "create"]}}
+                for kind, name, index in [("google_compute_image", "guest", None), *destroyed]]})
+        else:
+            replaced = {index + 1 for index in self.planned} if "tfplan" in line else set()
+            self.boot(*sorted(replaced | {1, 2, 3} - set(self.vms)))
+        return ""
+
+    def aws(self, line):
+        if found := re.search(r"s3 cp (\w+)/", line):
+            self.uploaded = found[1]
+        if found := re.search(r"--private-ip-address 10\.77\.(\d)", line):
+            self.boot(int(found[1]))
+        return "some-id"
 
     # ---- the VMs ----
 
-    def boot_tpm(self, name, role, image_role):
-        """The events of firmware, stub, kernel and the image's boot script. Google boots with Secure Boot."""
-        tpm = self.tpms[name] = Tpm(self.dir / f"tpm-{name}")
-        self.case.addCleanup(tpm.close)
+    def settings(self):
+        """The release, the CAS and the owner, from the files that the cloud gets."""
+        if self.name == "aws":
+            values = dict(line.split("=") for line in (self.dir / "avocado-data/user-data.txt").read_text().split())
+            return self.uploaded, values["cas"], values["owner"]
+        text = (self.dir / "avocado-tofu/main.tf").read_text()
+        values = {key: json.loads(value) for key, value in re.findall(r"^ +(\w+) += ([\"[][^#\n]*)", text, re.M)}
+        return Path(values["image_file"]).parent.name, ",".join(f"{a}:7000" for a in values["addresses"]), values["owner"]
+
+    def boot_tpm(self, vm, folder, release):
+        """The events of firmware, stub, kernel and the image's boot script."""
+        tpm = Tpm(folder / "tpm")
+        vm.callback(tpm.close)
         tpm.start()
-        parts = PARTS | {"cmdline": cmdline(image_role)}
-        loaders = [uki(**parts)] + [parts["linux"]] * (self.name != "google")
+        parts = PARTS | {"cmdline": cmdline(release)}
         events = {2: [self.firmware] * (self.evidence == "tdx+azure") + [bytes(4)],
-                  4: [b"Calling EFI Application from Boot Option", bytes(4), *map(authenticode, loaders)],
+                  4: [b"Calling EFI Application from Boot Option", bytes(4), *map(authenticode, (uki(**parts), parts["linux"]))],
                   9: [(parts["cmdline"].decode() + "\0").encode("utf-16-le"), parts["initrd"]],
                   11: [e for part in ("linux", "osrel", "cmdline", "initrd") for e in (f".{part}\0".encode(), parts[part])],
-                  15: [f"avocado-role={role}".encode()]}
+                  15: [b"avocado-role=host"]}
         tpm.tool("pcrextend", *(f"{i}:sha256={hashlib.sha256(e).hexdigest()}" for i in events for e in events[i]))
         return tpm
 
-    def hardware(self, name, role, image_role=""):
-        """Returns the source of evidence, with the paths and addresses of its mocks."""
-        firmware, tsm = hashlib.sha384(self.firmware).digest(), self.dir / f"tsm-{name}"
+    def hardware(self, vm, folder, release):
+        """Returns the source of evidence for each role, with the paths and addresses of its mocks."""
+        firmware, roles = hashlib.sha384(self.firmware).digest(), ("replica", "cas", "gateway", "backup")
         if self.evidence.startswith("tdx"):
             machine = IntelMachine(self.vendors, "tdx", "90c06f000000")
         else:
             machine = AmdMachine(self.vendors, "Milan", "vlek" if self.name == "aws" else "vcek")
             machine.update(*self.amd_versions)
-        machine.registers = firmware + bytes(32) + b"Microsoft's ID key" * (self.evidence == "snp+azure")
+        machine.registers = firmware + bytes(32) + bytes.fromhex(self.id_key) * (self.evidence == "snp+azure")
         if self.name == "azure":
-            tpm, metadata = self.boot_tpm(name, role, image_role), Metadata()
-            self.case.addCleanup(metadata.close)
+            tpm, metadata = self.boot_tpm(vm, folder, release), Metadata()
+            vm.callback(metadata.close)
             run_paravisor(tpm, metadata, machine, tpm.create_key(0x81000003))
-            return f"{self.evidence},tpm={tpm.path},metadata={metadata.address}"
-        serve_tsm(tsm, machine)
-        if self.evidence == "tdx":
-            measured = run("avocado", "measure", "--json", "--secure-boot", self.dir / image_role / "disk.raw")
+            return dict.fromkeys(roles, f"{self.evidence},tpm={tpm.path},metadata={metadata.address}")
+        for role in roles:
+            serve_tsm(folder / f"tsm-{role}", machine)
+        if self.name == "google":
+            measured = run("avocado", "measure", "--json", "--secure-boot", self.dir / release / "avocado-1-guest-aws.raw")
             rtmr1 = json.loads(measured.stdout)["files"][0]["rtmrs"]["rtmr1"][0]
             machine.registers = firmware + bytes(144) + firmware[::-1] + bytes.fromhex(rtmr1)
-            return f"tdx:{tsm}"
-        tpm = self.boot_tpm(name, role, image_role)
-        if self.name == "google":
-            tpm.create_key(0x81000001)
-            tpm.store(0x01c10001, (tpm.dir / "template").read_bytes())
-        else:
-            (tsm / "auxblob").write_bytes(machine.table())
-        return f"snp+host:{tsm},tpm={tpm.path}"
+            return {role: f"tdx:{folder}/tsm-{role}" for role in roles}
+        tpm = self.boot_tpm(vm, folder, release)
+        for role in roles:
+            (folder / f"tsm-{role}/auxblob").write_bytes(machine.table())
+        return {role: f"snp+host:{folder}/tsm-{role},tpm={tpm.path}" for role in roles}
 
-    def record(self, file, role="none", image_role=""):
-        source = self.hardware(f"recorded-{time.monotonic_ns()}", role, image_role)
-        self.type(f"avocado attest make {source} --evidence {file} --collateral certs")
+    def start(self, stack, log_name, *words):
+        """In a namespace of its own, whose processes all end with the first one. unshare waits for that."""
+        def kill():
+            for stat in (Path("/proc", pid, "stat") for pid in os.listdir("/proc") if pid.isdigit()):
+                with contextlib.suppress(OSError):
+                    if stat.read_bytes().rpartition(b")")[2].split()[1] == b"%d" % process.pid:
+                        os.kill(int(stat.parent.name), signal.SIGKILL)
+            return process.poll() is not None
 
-    def create(self, name, ip, image_role):
-        settings = self.dir / f"{name}.txt"
-        source = self.hardware(name, settings.read_text().split()[0].removeprefix("role="), image_role)
-        program, *words = start_command(self.dir / f"vm-{name}", settings, ip, source)
-        mocks = {"https://kdsintf.amd.com": "", "https://api.trustedservices.intel.com": "",
-                 "https://certificates.trustedservices.intel.com/IntelSGXRootCA.der": "/root.der"}
-        words = [self.server.url + mocks[word] if "://" in word else re.sub(":7000$", f":{self.cas_port}", word)
-                 for word in words]
-        self.boot(name, PROGRAMS[program], *words)
+        with open(self.dir / f"{log_name}.log", "a") as log:
+            process = subprocess.Popen(["unshare", "--pid", "--kill-child", "--mount-proc", self.dir / "bin/avocado", *words],
+                                       cwd=self.dir, stdout=log, stderr=log, env=self.env | {"AVOCADO_LOG_TO": "stderr"},
+                                       start_new_session=True)
+        stack.callback(self.case.eventually, f"{log_name} ends", kill)
 
-    def boot(self, name, *command):
-        """A guest in a cloud starts again after a refusal."""
-        with open(self.dir / f"{name}.log", "a") as log:
-            process = self.case.enterContext(subprocess.Popen(
-                ["sh", "-c", 'until "$@"; do sleep 0.5; done', "guest", *command], cwd=self.dir / f"vm-{name}",
-                env=self.env, stdout=log, stderr=log, start_new_session=True))
-        self.case.addCleanup(os.killpg, process.pid, signal.SIGKILL)
+    def boot(self, *numbers, release=None):
+        configured, cas, owner = self.settings()
+        for n in numbers:
+            self.power_off(n)
+            self.boots.append((n, release or configured))
+            self.vms[n] = contextlib.ExitStack()
+            if self.boots[-1][1] != self.broken_release:
+                self.start_host(n, release or configured, cas, owner)
 
-    def console(self, name):
-        return (self.dir / f"{name}.log").read_text()
+    def start_host(self, n, release, cas, owner):
+        vm, folder, data = self.vms[n], self.dir / f"hw{len(self.boots)}", self.dir / f"disk{n}"
+        folder.mkdir()
+        data.mkdir(exist_ok=True)
+        for role, source in self.hardware(vm, folder, release).items():
+            self.start(vm, f"vm{n}", "attest", "serve", source, "--role", role, "--socket", folder / role)
+        self.case.eventually("the agent listens", (folder / "cas").exists)
+        vendor = ["--kds", self.server.url]
+        if self.evidence.startswith("tdx"):
+            vendor = ["--pcs", self.server.url, "--pcs-root-crl", f"{self.server.url}/root.der"]
+        self.start(vm, f"vm{n}", "host", cas, "--owner", owner, "--foreground", "--guest", data, "--evidence", f"agent:{folder}",
+                   "--dir", self.dir / f"run{len(self.boots)}", "--address", self.address(n), "--listen", self.address(n), *vendor)
+
+    def power_off(self, *numbers):
+        for n in numbers:
+            self.vms.pop(n, contextlib.ExitStack()).close()

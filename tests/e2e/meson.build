@@ -12,7 +12,7 @@ executable('cas-of-mock-vendors', 'mock_vendors.c', objects: avocado_cas.extract
     link_args: '-Wl,--wrap=attest_roots_vendor,--wrap=cas_clock_read,--wrap=time',
     include_directories: root, dependencies: programs['avocado-cas']['dependencies'] + [check_dep])
 executable('avocado-of-mock-vendors', 'mock_vendors.c', objects: avocado.extract_all_objects(recursive: false),
-    link_args: '-Wl,--wrap=attest_roots_vendor,--wrap=cas_clock_read,--wrap=time',
+    link_args: '-Wl,--wrap=attest_roots_vendor,--wrap=cas_clock_read,--wrap=time,--wrap=google_endorsement_root',
     include_directories: root, dependencies: programs['avocado']['dependencies'] + [check_dep])
 executable('login', 'login.c', include_directories: root, link_with: avocado_static,
     dependencies: [openssl, cyaml, dependency('yaml-0.1'), ipsec_mb, jansson])

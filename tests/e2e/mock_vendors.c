@@ -2,6 +2,7 @@
 /* Linked into a CAS for tests, since the product has no way to trust other vendors: its root is
  * roots/root.pem, and its clocks are ahead by the days in the file "days". Both are in the current
  * folder, or up to two above it. */
+#include "cli/attest/google_endorsement.h"
 #include "common/check.h"
 #include "trusted/cas/cas_clock.h"
 #include "trusted/config/file.h"
@@ -26,6 +27,7 @@ static void read_setting(const char *name, char **ret, size_t *ret_n)
 /* NOLINTBEGIN(bugprone-reserved-identifier) */
 __typeof__(attest_roots_vendor) __wrap_attest_roots_vendor;
 __typeof__(cas_clock_read) __wrap_cas_clock_read, __real_cas_clock_read;
+__typeof__(google_endorsement_root) __wrap_google_endorsement_root;
 time_t __wrap_time(time_t *to), __real_time(time_t *to);
 
 void __wrap_attest_roots_vendor(enum attest_kind kind, struct attest_roots *ret)
@@ -38,6 +40,14 @@ void __wrap_attest_roots_vendor(enum attest_kind kind, struct attest_roots *ret)
     read_setting("roots/root.pem", &pem, &n);
     CHECK(attest_roots_add(ret, (struct bytes){(const uint8_t *)pem, n}) == OK);
     file_free(pem, n);
+}
+
+const char *__wrap_google_endorsement_root(void)
+{
+    const char *hash = getenv("MOCK_GOOGLE_ROOT");
+
+    CHECK(hash != NULL);
+    return hash;
 }
 
 /* Without a second clock the CAS believes each step of the first. */
