@@ -351,7 +351,12 @@ static void on_request(struct evhttp_request *r, void *arg)
         return;
     }
     if (!is_post && strcmp(ask.path, "/v1/evidence") == 0) {
-        on_evidence(h, r, ask.query);
+        /* Evidence of a newer key than this connection's would look relayed. Clients retry. */
+        if (SSL_get_SSL_CTX(tls) != h->tls.ctx) {
+            reply_error(r, 429, "BUSY", "the CAS has a new TLS key; ask on a new connection");
+        } else {
+            on_evidence(h, r, ask.query);
+        }
         return;
     }
     p = malloc(sizeof(*p));
