@@ -150,36 +150,6 @@ static enum err await_members(struct founding *f, const struct cas_link *cas, st
     return field_number(f->health, "cas_voters_live") >= voters ? OK : ERR_UNAVAILABLE;
 }
 
-/* The i-th of `--zones` is that of node i and of the i-th member of the CAS. It is set once, so
- * that a repetition does not undo `avocado member zone`. */
-static enum err set_zones(struct founding *f, const struct cas_link *cas, struct explain *why)
-{
-    const json_t *zones = json_object_get(f->g.settings, "zones");
-    const size_t n = json_array_size(zones);
-    json_t *members, *answer = NULL;
-
-    if (n == 0 || json_array_size(json_object_get(f->health, "zones")) > 0) {
-        return OK;
-    }
-    members = json_object();
-    for (uint32_t i = 0; i < f->g.policy->cluster.members_n; i++) {
-        char node[16];
-
-        (void)snprintf(node, sizeof(node), "%u", f->g.policy->cluster.members[i].node);
-        (void)json_object_set(members, node, json_array_get(zones, i % n));
-    }
-    for (uint32_t i = 0; i < f->g.policy->guests_n; i++) {
-        (void)json_object_set(members, f->g.policy->guest[i], json_array_get(zones, i % n));
-    }
-    TRY(cas_link_call(cas,
-                      &(struct cas_link_ask){"POST", "/v1/member",
-                                             json_pack("{s:s,s:o}", "do", "zone", "zones", members),
-                                             OWNER_ANSWER_MS},
-                      &answer, why));
-    json_decref(answer);
-    return OK;
-}
-
 static enum err set_up(struct founding *f, const struct cas_link *cas, struct explain *why)
 {
     TRY(get_client(f, cas, why));
@@ -188,7 +158,7 @@ static enum err set_up(struct founding *f, const struct cas_link *cas, struct ex
     }
     TRY(first_user_add(&f->user, &f->g, cas, why));
     TRY(await_members(f, cas, why));
-    TRY(set_zones(f, cas, why));
+    TRY(owner_home_set_zones(&f->g, cas, f->health, why));
     TRY(first_user_await(&f->user, &f->g, cas, f->health, why));
     first_user_describe(&f->user, &f->g, cas, f->result);
     return OK;

@@ -5,10 +5,10 @@
 #include "admin/supervisor/room.h"
 #include "common/decimal.h"
 #include "common/hex.h"
+#include "os/address.h"
 #include "os/replace.h"
 #include "trusted/crypto/entropy.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -98,16 +98,17 @@ static const char *find_error(const struct cloud_init *o)
 
 static enum err check_addresses(const struct cloud_init *o, struct explain *why)
 {
-    struct in_addr seen[CLOUD_VMS + 1];
+    struct address seen[CLOUD_VMS + 1];
     char all[CLOUD_TEXT_SIZE], *rest = all;
     bool is_valid = count_items(o->addresses) == CLOUD_VMS;
 
     (void)snprintf(all, sizeof(all), o->balancer == NULL ? "%s" : "%s,%s", o->addresses,
                    o->balancer);
     for (size_t n = 0; is_valid && rest != NULL; n++) {
-        is_valid = n <= CLOUD_VMS && inet_pton(AF_INET, strsep(&rest, ","), &seen[n]) == 1;
+        is_valid = n <= CLOUD_VMS && address_parse(strsep(&rest, ","), 0, &seen[n]) &&
+                   seen[n].any.sa_family == AF_INET;
         for (size_t i = 0; is_valid && i < n; i++) {
-            is_valid = seen[i].s_addr != seen[n].s_addr;
+            is_valid = seen[i].v4.sin_addr.s_addr != seen[n].v4.sin_addr.s_addr;
         }
     }
     explain(why, "with --cloud, --machines takes three different IPv4 addresses, and --balancer "

@@ -109,6 +109,37 @@ RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct 
     return cas_link_open_files(AT_FDCWD, &files, ret, why);
 }
 
+/* The i-th of `--zones` is that of node i and of the i-th member of the CAS. It is set once, so
+ * that a repetition does not undo `avocado member zone`. */
+RESULT owner_home_set_zones(const struct owner_home *g, const struct cas_link *cas,
+                            const json_t *health, struct explain *why)
+{
+    const json_t *zones = json_object_get(g->settings, "zones");
+    const size_t n = json_array_size(zones);
+    json_t *members, *answer = NULL;
+
+    if (n == 0 || json_array_size(json_object_get(health, "zones")) > 0) {
+        return OK;
+    }
+    members = json_object();
+    for (uint32_t i = 0; i < g->policy->cluster.members_n; i++) {
+        char node[16];
+
+        (void)snprintf(node, sizeof(node), "%u", g->policy->cluster.members[i].node);
+        (void)json_object_set(members, node, json_array_get(zones, i % n));
+    }
+    for (uint32_t i = 0; i < g->policy->guests_n; i++) {
+        (void)json_object_set(members, g->policy->guest[i], json_array_get(zones, i % n));
+    }
+    TRY(cas_link_call(cas,
+                      &(struct cas_link_ask){"POST", "/v1/member",
+                                             json_pack("{s:s,s:o}", "do", "zone", "zones", members),
+                                             OWNER_ANSWER_MS},
+                      &answer, why));
+    json_decref(answer);
+    return OK;
+}
+
 bool owner_home_is_emulated(const struct owner_home *g)
 {
     return g->policy->role[CAS_ROLE_CAS].evidence.section[ATTEST_SOFTWARE].given;

@@ -57,6 +57,9 @@ RESULT owner_home_attest(struct owner_home *g, const char *address, struct expla
 RESULT owner_home_inspect(struct owner_home *g, const char *address, struct explain *why);
 /* Once the cluster is bootstrapped: to any member of the CAS, with the owner's key. */
 RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct explain *why);
+/* Sets the zones of `owner init`, unless the CAS's `health` shows any. */
+RESULT owner_home_set_zones(const struct owner_home *g, const struct cas_link *cas,
+                            const json_t *health, struct explain *why);
 /* Whether the policy admits a CAS with software evidence. */
 bool owner_home_is_emulated(const struct owner_home *g);
 /* Whether the machines are guests that each run all roles. */

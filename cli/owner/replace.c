@@ -5,6 +5,7 @@
  * be repeated after an interruption, or be given the old list to go back.
  */
 #include "admin/upgrade/upgrade.h"
+#include "cli/image/boot.h"
 #include "cli/owner/cloud.h"
 #include "cli/owner/vms.h"
 #include "common/decimal.h"
@@ -309,7 +310,7 @@ static int run_upgrade(struct replacement *p)
                         "or give it the old list to go back",
                         r->trouble.text);
     }
-    roll_tell(r, "%d VMs were replaced; the cluster is at level %u%s\n", r->restarted, u->level,
+    roll_tell(r, "all VMs run that image; the cluster is at level %u%s\n", u->level,
               holds_level ? ", which is held until 'avocado upgrade --finish'" : "");
     return CLI_OK;
 }
@@ -341,6 +342,11 @@ static enum err read_list(struct replacement *p, const char *path, struct explai
 {
     TRY(owner_read_cloud_lists(&path, 1, &p->list, why));
     TRY(cloud_list_image(&p->list, p->home.cloud, &p->image, why));
+    if (json_array_size(json_object_get(p->image, "pcr4")) > 1 ||
+        json_array_size(json_object_get(p->image, "rtmr1")) > BOOT_VALUES_MAX) {
+        explain(why, "%s names several images; give the list of one release", path);
+        return ERR_USAGE;
+    }
     return cloud_release_find(path, p->home.cloud, &p->release, why);
 }
 

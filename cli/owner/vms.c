@@ -74,6 +74,11 @@ void vms_attest(struct vms *v, uint32_t i)
     json_decref(vm->registers);
     *vm = (struct vm){0};
     vm->err = owner_home_inspect(g, i == 0 ? g->address : g->policy->guest[i], &cause);
+    /* A cloud's service for quotes may fail for a while, above all after a boot. */
+    if (vm->err == ERR_AUTH && g->proof->refusal != NULL &&
+        strcmp(g->proof->refusal, "NO_EVIDENCE") == 0) {
+        vm->err = ERR_UNAVAILABLE;
+    }
     if (vm->err != OK) {
         const bool has_other_image =
             vm->err == ERR_AUTH && attest_has_failed(&g->proof->verdict, ATTEST_RULE_MEASUREMENT);

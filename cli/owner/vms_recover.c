@@ -40,7 +40,20 @@ RESULT vms_begin_recovery(struct vms *v, bool *ret_serves, struct explain *why)
     return firmware_admit(v, NULL, false, why);
 }
 
-/* The recovered policy lacks the firmware that the owner has just accepted. UNAVAILABLE: not yet. */
+/* The disks' copy lacks the zones if the VMs were lost within seconds of the bootstrap. */
+static enum err restore_zones(const struct vms *v, const struct cas_link *cas, struct explain *why)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, OWNER_ANSWER_MS};
+    json_t *health = NULL;
+    enum err err;
+
+    TRY(cas_link_call(cas, &ask, &health, why));
+    err = owner_home_set_zones(v->home, cas, health, why);
+    json_decref(health);
+    return err;
+}
+
+/* The recovered policy lacks the firmware that was just accepted. UNAVAILABLE: not yet. */
 static enum err poll_cluster(struct vms *v, const struct cas_link *cas, json_t **ret_members,
                              struct explain *why)
 {
@@ -58,7 +71,7 @@ static enum err poll_cluster(struct vms *v, const struct cas_link *cas, json_t *
     }
     return field_is(*ret_members, "state", "whole") &&
                    vms_are_healthy(v, *ret_members, vms_all(v), why)
-               ? OK
+               ? restore_zones(v, cas, why)
                : ERR_UNAVAILABLE;
 }
 
