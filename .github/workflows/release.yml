@@ -58,7 +58,12 @@ jobs:
           persist-credentials: false
       - run: scripts/packages release
       - run: scripts/packages gramine
-      - run: scripts/release --registry "$REGISTRY"
+      - run: scripts/packages guest
+      - name: Download the current kernel for the guest images
+        run: |
+          package=$(apt-cache depends linux-image-6.12-cloud-amd64 | awk '$1 == "Depends:" { print $2; exit }')
+          apt-get -qq download "$package"
+      - run: scripts/release --registry "$REGISTRY" --kernel ./linux-image-*.deb
       - uses: actions/upload-artifact@v4
         with:
           name: build-${{ matrix.copy }}

@@ -9,6 +9,7 @@ import uuid
 from typing import Any
 from urllib.parse import quote
 
+from . import guest
 from .release import Release, libraries_of, packages_of, run, sha256
 
 
@@ -28,8 +29,9 @@ def write(r: Release, ending: str, components: list[dict[str, Any]], needs: dict
     r.file(ending).write_text(json.dumps({**head, **body}, indent=2) + "\n")
 
 
-def debian_package(name: str) -> dict[str, Any]:
-    said = run("dpkg-query", "--show", "--showformat=${Version} ${Architecture} ${source:Package}\n", name)
+def debian_package(name: str, description: str | None = None) -> dict[str, Any]:
+    """A package that is not installed needs a description: its version, architecture and source."""
+    said = description or run("dpkg-query", "--show", "--showformat=${Version} ${Architecture} ${source:Package}\n", name)
     version, arch, source = said.split()[:3]
     system = platform.freedesktop_os_release()
     return {"type": "library", "bom-ref": name, "name": name, "version": version,
@@ -38,16 +40,23 @@ def debian_package(name: str) -> dict[str, Any]:
 
 
 def software(r: Release) -> None:
-    """Every program and library of ours, the image, and the Debian packages that each of them loads."""
+    """Every program and library of ours, the images, and the Debian packages that each of them loads."""
     files = sorted(f for f in [*r.installed.glob("usr/bin/*"), *r.installed.rglob("*.so*")] if not f.is_symlink())
     needs = {f.name: packages_of(libraries_of([f])) for f in files}
     kinds = {f: "library" if ".so" in f.suffixes else "application" for f in files}
     if (image := r.file("-image.tar")).exists():
         kinds[image] = "container"
         needs[image.name] = r.image_packages()
+    unpacked = {}
+    if r.kernel is not None:
+        unpacked = guest.unpacked_packages(r.kernel)
+        packages = sorted({*guest.installed_packages(r), *unpacked})
+        for disk in map(r.file, guest.IMAGE_ENDINGS):
+            kinds[disk] = "operating-system"
+            needs[disk.name] = packages
     ours = [{"type": kind, "bom-ref": f.name, "name": f.name, "version": r.version,
              "hashes": [{"alg": "SHA-256", "content": sha256(f)}]} for f, kind in kinds.items()]
-    theirs = [debian_package(name) for name in sorted({name for names in needs.values() for name in names})]
+    theirs = [debian_package(name, unpacked.get(name)) for name in sorted({name for names in needs.values() for name in names})]
     write(r, "-sbom.cdx.json", [*ours, *theirs], {"release": list(needs), **needs})
 
 

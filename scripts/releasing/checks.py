@@ -19,7 +19,9 @@ VERSION_FIELDS = [
     ("packaging/helm/avocado/Chart.yaml", r"^appVersion: (.*)$"),
 ]
 ENDINGS = [".tar.gz", "-image.tar", "-chart.tgz", "-kubernetes.tar", "-measurements.json", "-enclaves.tar",
-           "-enclaves.txt", "-sbom.cdx.json", "-cbom.cdx.json"]
+           "-enclaves.txt", "-sbom.cdx.json", "-cbom.cdx.json", "-guest-azure.vhd", "-guest-google.tar.gz",
+           "-guest-secure-boot.der", "-guest-aws.raw", "-guest.txt", "-terraform.tar.gz"]
+GUEST_REGISTERS = ["azure/pcr4", "google/rtmr1", "aws/pcr4"]
 ENCLAVES = ["avocadod", "avocado-cas", "avocado-las", "avocado-gateway", "avocado-backup"]
 
 
@@ -87,7 +89,7 @@ def compare(first: Path, second: Path) -> int:
 
 
 def check_complete(folder: Path, tag: Tag, registry: str) -> None:
-    advice = f"build it with 'scripts/release --registry {registry}' at {tag.name}"
+    advice = f"build it with 'scripts/release --kernel DEB --registry {registry}' at {tag.name}"
     packages = re.findall(r"^Package: (.*)$", committed(tag.commit, "debian/control"), re.M)
     patterns = [f"{package}_{tag.version}_*.deb" for package in packages]
     patterns += [f"avocado_kv-{tag.version}-*.whl", *(tag.file(folder, ending).name for ending in ENDINGS)]
@@ -97,6 +99,10 @@ def check_complete(folder: Path, tag: Tag, registry: str) -> None:
     measured = re.findall(r"^[0-9a-f]{64}  (\S+)$", tag.file(folder, "-enclaves.txt").read_text(), re.M)
     if missing := [name for name in ENCLAVES if name not in measured]:
         raise Refusal(f"the release has no MRENCLAVE of {', '.join(missing)}, which 'avocado verify' needs; {advice}")
+
+    measured = re.findall(r"^[0-9a-f]{64,96}  (\S+)$", tag.file(folder, "-guest.txt").read_text(), re.M)
+    if missing := [name for name in GUEST_REGISTERS if name not in measured]:
+        raise Refusal(f"the release has no measurement {', '.join(missing)} of its guest image; {advice}")
 
     with tarfile.open(tag.file(folder, ".tar.gz")) as source:
         built_from = (source.pax_headers or {}).get("comment")  # `git archive` records the commit here.

@@ -56,6 +56,7 @@ class Release:
     time: int
     work: Path
     registry: str
+    kernel: Path | None = None  # The package for the guest images.
 
     @property
     def source(self) -> Path:

@@ -224,6 +224,9 @@ def release(job: Job) -> None:
     # dpkg pins only the times of files that are newer than this, so it must lie in the past.
     env = {"SOURCE_DATE_EPOCH": str(int(time.time()) - 60)}
     options = [] if os.geteuid() == 0 else ["--no-image"]  # buildah may lack a range of user IDs
+    if kernel := os.environ.get("AVOCADO_GUEST_KERNEL"):
+        job.prepare("scripts/packages", "scripts/packages", "guest")
+        options += ["--kernel", kernel]
     for copy in ("first", "second"):
         job.prepare("scripts/release", "scripts/release", "--out", folder / copy, *options, env=env)
     job.test("a second release has the same bytes", "diff", folder / "first/SHA256SUMS", folder / "second/SHA256SUMS")

@@ -106,10 +106,12 @@ class Publish(unittest.TestCase):
         self.must("git", "archive", "-o", r.file(".tar.gz"), "HEAD")
         packages = re.findall(r"(?m)^Package: (.*)", (ROOT / "debian/control").read_text())
         for name in (*(f"{p}_{VERSION}_amd64.deb" for p in packages), f"avocado_kv-{VERSION}-py3-none-linux_x86_64.whl",
-                     *(f"{NAME}-{e}" for e in ("measurements.json", "enclaves.tar", "sbom.cdx.json", "cbom.cdx.json"))):
+                     *(f"{NAME}-{e}" for e in ("measurements.json", "enclaves.tar", "sbom.cdx.json", "cbom.cdx.json", "guest-azure.vhd",
+                                               "guest-google.tar.gz", "guest-secure-boot.der", "guest-aws.raw", "terraform.tar.gz"))):
             (r.out / name).write_text(name)
         (r.out / f"avocado_{VERSION}_amd64.buildinfo").write_text(str(r.work))
         r.file("-enclaves.txt").write_text("".join(f"{n:064}  {name}\n" for n, name in enumerate(checks.ENCLAVES)))
+        r.file("-guest.txt").write_text("".join(f"{0:064}  {name}\n" for name in checks.GUEST_REGISTERS))
         write_image(r, label)
         manifests.build(r)
         change(r)
@@ -220,11 +222,13 @@ class Publish(unittest.TestCase):
         (changed / f"{NAME}-enclaves.tar").write_text("changed")
         (changed / "extra").write_text("added")
         self.fails(self.upload([changed, good]), "after the build: .*enclaves.tar, extra")
-        for pattern in "*enclaves.txt", "*.whl", "avocado-server*":
+        for pattern in "*enclaves.txt", "*.whl", "avocado-server*", "*.vhd":
             builds = self.build_twice(change=lambda r: next(r.out.glob(pattern)).unlink())
             self.fails(self.upload(builds), f"lacks .*{pattern.strip('*')}")
         emulated = self.build_twice(change=lambda r: r.file("-enclaves.txt").write_text(f"software:{0:064}  avocadod\n"))
         self.fails(self.upload(emulated), "no MRENCLAVE of avocadod")
+        emulated = self.build_twice(change=lambda r: r.file("-guest.txt").write_text(f"software:{0:064}  azure/pcr4\n"))
+        self.fails(self.upload(emulated), "no measurement azure/pcr4")
         self.fails(self.upload(self.build_twice(for_registry="localhost")), "chart does not name the image")
         builds = good, self.build()
         self.commit_and_tag("later", "")
