@@ -30,9 +30,12 @@ def main() -> int:
     old = tree.policy(root)["python"]["untyped"]
     errors = [f"scripts/layers.toml: {path} is no Python file" for path in sorted(set(old) - set(found))]
     new = [path for path in found if path not in old and not path.startswith("tests/")]
-    for command in (["flake8", *found],
-                    ["mypy", "--disallow-untyped-defs", "--scripts-are-modules", "--follow-imports=silent",
-                     "--ignore-missing-imports", "--no-error-summary", "--cache-dir=/dev/null", *new]):
+    mypy = ["mypy", "--disallow-untyped-defs", "--scripts-are-modules", "--follow-imports=silent",
+            "--ignore-missing-imports", "--no-error-summary", "--cache-dir=/dev/null"]
+    # One run of mypy refuses two scripts with the same name, as packaging/ and scripts/ have.
+    packaging = [path for path in new if path.startswith("packaging/")]
+    others = [path for path in new if path not in packaging]
+    for command in (["flake8", *found], *([*mypy, *files] for files in (packaging, others) if files)):
         done = subprocess.run(command, cwd=root, capture_output=True, text=True)
         if done.returncode != 0:
             errors.append(done.stdout + done.stderr)

@@ -163,7 +163,8 @@ static enum err upload_in_parts(struct upload *u, const char *note, struct expla
     return err;
 }
 
-/* Azure's parts are blocks, which need neither a beginning nor an abort: it discards them after a week without a commit. Their ids must be base64 of one length, as eight digits are. */
+/* Azure's parts are blocks, which need neither a beginning nor an abort: it discards them after a
+ * week without a commit. Their ids must be base64 of one length, as eight digits are. */
 static enum err upload_in_blocks(struct upload *u, struct explain *why)
 {
     enum { LIST_MAX = (UPLOAD_PARTS_MAX + 4) * sizeof("<Latest>12345678</Latest>") };

@@ -2,7 +2,8 @@
 #ifndef ADMIN_BACKUP_S3_BACKUPS_H
 #define ADMIN_BACKUP_S3_BACKUPS_H
 
-/* Backups in S3-compatible storage or Azure's Blob Storage (BAK-10). Errors are those of s3_request.h. */
+/* Backups in S3-compatible storage or Azure's Blob Storage (BAK-10).
+ * Errors are those of s3_request.h. */
 
 #include "admin/backup/backup_list.h"
 #include "admin/backup/s3_request.h"

@@ -237,9 +237,8 @@ static enum err complete_token(struct s3_settings *s, struct explain *why)
     const char *token = s->text[S3_BEARER_TOKEN], *dir = s->text[S3_CREDENTIALS_DIR];
 
     if (s->text[S3_ENCRYPTION][0] != '\0' || s->text[S3_KMS_KEY][0] != '\0') {
-        explain(
-            why,
-            "AVOCADO_S3_SSE and its key work only with S3; remove them, and set the bucket's default encryption");
+        explain(why, "AVOCADO_S3_SSE and its key work only with S3; remove them, "
+                     "and set the bucket's default encryption");
         return ERR_USAGE;
     }
     if (token[0] == '\0') {
@@ -249,10 +248,10 @@ static enum err complete_token(struct s3_settings *s, struct explain *why)
         return OK;
     }
     if (dir[0] != '\0') {
-        explain(
-            why,
-            "%.200s has no AVOCADO_S3_TOKEN; check that this machine has an identity in its cloud",
-            dir);
+        explain(why,
+                "%.200s has no AVOCADO_S3_TOKEN; "
+                "check that this machine has an identity in its cloud",
+                dir);
     } else {
         explain(why, "this bucket needs a token; run: export AVOCADO_S3_TOKEN=$(%s)",
                 apis[s->api].token_command);

@@ -29,7 +29,7 @@ class Images(Case):
     def test_each_cloud_gets_its_format_with_the_same_bytes_each_time(self):
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="avocado-test-")))
         self.assertIn(b"has no disk-host.img", self.publish("first").stderr)
-        (self.dir / "avocado-host.efi").write_bytes(uki(cmdline=b"avocado_role=host"))
+        (self.dir / "avocado-host.efi").write_bytes(uki(cmdline=b"quiet avocado_role=host"))
         self.expect(self.command("sh", "-ec", "mformat -C -f 1440 -i esp; mmd -i esp ::EFI ::EFI/BOOT; "
                                               "mcopy -i esp avocado-host.efi ::EFI/BOOT/BOOTX64.EFI"), OK)
         with mock.patch("boot_images.ESP_SECTOR", 2048):
