@@ -171,10 +171,6 @@ class Bootstrap(PageCase):
         shutil.rmtree(self.dir / "disk2")
         c.type("avocado owner replace 2")
         self.serves()
-        c.boot(1, 2)
-        self.status_says("RECOVERY NEEDED")
-        c.type(RECOVER)
-        self.serves()
 
 
 class GoogleCase(PageCase):
@@ -209,6 +205,14 @@ class Recovery(GoogleCase):
                          [(f"{c.address(n)}:7000", f"us-central1-{zone}", True) for n, zone in enumerate("abc", 1)])
         self.metric_is(0)
         self.assertIn("needed no recovery", c.type(RECOVER))
+
+    @LONG
+    def test_one_command_after_two_vms_have_restarted(self):
+        self.cloud.power_off(1, 2)
+        self.cloud.boot(1, 2)
+        self.status_says("RECOVERY NEEDED")
+        self.cloud.type(RECOVER)
+        self.serves()
 
 
 class Firmware(GoogleCase):
@@ -265,8 +269,9 @@ class FolderCase(Case):
         return run("avocado", "owner", *words, "--dir", self.policy.parent)
 
     def init(self, cloud, *options):
-        tofu = () if cloud == "aws" else ("--tofu-dir", self.dir / "tofu")
-        return self.owner("init", "--cloud", cloud, "--region", "us-central1", "--accept", self.list, *tofu, *options)
+        region = "westeurope" if cloud == "azure" else "us-central1"
+        folder = () if cloud == "aws" else ("--tofu-dir", self.dir / "tofu")
+        return self.owner("init", "--cloud", cloud, "--region", region, "--accept", self.list, *folder, *options)
 
     def accept(self, key, value):
         self.policy.write_text(self.policy.read_text().replace(f" {key}: [", f' {key}: ["{value}", '))

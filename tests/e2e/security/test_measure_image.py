@@ -71,7 +71,7 @@ class MeasureImage(Case):
                 "pcr9": register("sha256", *LINUX_EVENTS), "pcr11": register("sha256", *sections),
                 "pcr12": register("sha256"), "pcr13": register("sha256")})
             self.assertEqual(said["roles"], {role: {"pcr15": register("sha256", f"avocado-role={role}".encode())}
-                                             for role in ("replica", "cas", "gateway")})
+                                             for role in ("replica", "cas", "gateway", "host")})
             first = [*BEGIN, "gpt", *loaders]
             rtmrs = {"rtmr1": register("sha384", *first, *EXIT)
                      + register("sha384", *first, b"Exit Boot Services Returned with Failure", *EXIT)}
