@@ -193,7 +193,7 @@ RESULT firmware_admit(const struct vms *v, const struct cas_link *cas, bool prun
     enum err err;
 
     collect(v, &all);
-    if (all.n == 0) {
+    if (g->cloud == NULL || all.n == 0) {
         return OK;
     }
     /* A vTPM's key ends with its instance, so the keys of replaced VMs are always removed. */
