@@ -12,6 +12,12 @@
 #include <unistd.h>
 
 enum { ADDRESSES_MAX = 16, FIRST_TRY_MS = 400, NOTHING_DONE = 502 };
+enum { PATIENT_TRY_MS = 2000, PATIENCE_MS = 30000 };
+
+/* QRM-13: an abandoned handshake has still cost the member its work. If all members are too slow,
+ * quick attempts only keep them so, and this process makes fewer and longer ones for a while. */
+static _Atomic uint64_t patient_until_ms;
+static _Atomic size_t patient_first; /* the member to begin with, which moves on after a failure */
 
 struct address {
     char host[HTTPS_HOST_MAX + 1];
@@ -56,14 +62,17 @@ RESULT https_line_call(const struct https_peer *peer, const struct https_ask *as
 
 /* The machine of a kept line may have died without a word, so time is left for other members. */
 static bool ask_over_line(const struct https_peer *peer, const struct https_ask *ask,
-                          const struct address *all, size_t n, struct https_answer *ret)
+                          const struct address *all, size_t n, bool is_patient,
+                          struct https_answer *ret)
 {
     struct https_peer one = *peer;
     struct https_ask brief = *ask;
     struct https_answer answer;
     struct explain why;
 
-    brief.timeout_ms /= n > 1 ? 4 : 1;
+    if (n > 1) {
+        brief.timeout_ms = (is_patient ? 3 : 1) * (brief.timeout_ms / 4);
+    }
     for (const struct address *a = all; a < all + n; a++) {
         memcpy(one.host, a->host, sizeof(one.host));
         one.port = a->port;
@@ -79,32 +88,40 @@ static bool ask_over_line(const struct https_peer *peer, const struct https_ask 
     return false;
 }
 
+static uint64_t handshake_deadline(uint64_t until_ms, size_t members_left, bool is_first_try,
+                                   bool is_patient)
+{
+    const uint64_t now_ms = clock_now_ms(), rest_ms = now_ms < until_ms ? until_ms - now_ms : 0;
+    const uint64_t share_ms = is_patient && is_first_try ? rest_ms : rest_ms / members_left;
+    const uint64_t most_ms = is_patient ? PATIENT_TRY_MS : FIRST_TRY_MS;
+
+    return now_ms + (is_first_try && share_ms > most_ms ? most_ms : share_ms);
+}
+
 /* First each gets a moment to shake hands, then those that were too slow share what is left. */
-RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
-                  struct https_answer *ret, struct explain *why)
+static enum err ask_members(const struct https_peer *peer, const struct https_ask *ask,
+                            bool is_patient, struct https_answer *ret, struct explain *why)
 {
     struct https_try try = {.until_ms = clock_now_ms() + ask->timeout_ms};
+    const size_t first = is_patient ? patient_first : 0;
     struct https_answer answer, refusal = {0};
     struct address all[ADDRESSES_MAX];
     struct https_peer one = *peer;
     size_t n = list(peer, all), left = n, forged = 0;
     enum err err = ERR_UNAVAILABLE;
 
-    if (peer->line != NULL && ask_over_line(peer, ask, all, n, ret)) {
+    if (peer->line != NULL && ask_over_line(peer, ask, all, n, is_patient, ret)) {
         return OK;
     }
     for (size_t k = 0; k < 2 * n && left > 0 && (k == 0 || clock_now_ms() < try.until_ms); k++) {
-        struct address *a = &all[k % n];
-        uint64_t now_ms = clock_now_ms();
-        uint64_t share_ms = now_ms < try.until_ms ? (try.until_ms - now_ms) / left : 0;
+        struct address *a = &all[(first + k) % n];
 
         if (a->is_spent || (k >= n && refusal.body != NULL)) {
             continue;
         }
         memcpy(one.host, a->host, sizeof(one.host));
         one.port = a->port;
-        try.greeted_ms =
-            now_ms + (k < n && n > 1 && share_ms > FIRST_TRY_MS ? FIRST_TRY_MS : share_ms);
+        try.greeted_ms = handshake_deadline(try.until_ms, left, k < n && n > 1, is_patient);
         err = peer->line != NULL ? https_line_try(&one, ask, &try, &answer, why)
                                  : https_try(&one, ask, &try, &answer, why);
         if (err == OK && answer.status == NOTHING_DONE) {
@@ -118,6 +135,9 @@ RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
         forged += err == ERR_AUTH;
         a->is_spent = k >= n || try.was_sent || err == ERR_AUTH || clock_now_ms() < try.greeted_ms;
         left -= a->is_spent;
+        if (is_patient) {
+            patient_first = (first + k + 1) % n;
+        }
     }
     if (peer->ret_is_occupied != NULL && (forged > 0 || refusal.body != NULL)) {
         *peer->ret_is_occupied = true;
@@ -127,6 +147,22 @@ RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
         return OK;
     }
     return err == ERR_AUTH && forged < n ? ERR_UNAVAILABLE : err;
+}
+
+RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
+                  struct https_answer *ret, struct explain *why)
+{
+    const uint64_t began_ms = clock_now_ms();
+    const bool is_patient = began_ms < patient_until_ms;
+    const enum err err = ask_members(peer, ask, is_patient, ret, why);
+    const uint64_t took_ms = clock_now_ms() - began_ms;
+
+    if (strchr(peer->members, ',') != NULL &&
+        (is_patient ? took_ms > FIRST_TRY_MS
+                    : err == ERR_UNAVAILABLE && took_ms >= ask->timeout_ms)) {
+        patient_until_ms = clock_now_ms() + PATIENCE_MS;
+    }
+    return err;
 }
 
 RESULT https_peer_resolve(struct https_peer *p, struct explain *why)
