@@ -75,7 +75,7 @@ static enum err store_ca(const struct machine *m, const struct cas_link *cas, co
 /* The CA does not exist when the machine is started, so the first one that names our owner is kept.
  * The fingerprint only guards against mistakes: the host could name any CA anyway, and its enclaves
  * get nothing of the real cluster from a false one. */
-static enum err fetch_first_ca(struct machine *m, struct explain *why)
+static enum err fetch_first_ca(struct machine *m, bool *ret_is_occupied, struct explain *why)
 {
     struct cas_link anybody = {0};
     struct explain reason;
@@ -83,6 +83,7 @@ static enum err fetch_first_ca(struct machine *m, struct explain *why)
 
     TRY(https_peer_parse(machine_text(m, "cas"), &anybody.at, why));
     https_members_read(&anybody.at, m->fd, "ca/ca.crt");
+    anybody.at.ret_is_occupied = ret_is_occupied;
     err = store_ca(m, &anybody, machine_text(m, "owner"), &reason);
     /* Only a CAS without a state gives this advice. */
     if (err == ERR_UNAVAILABLE && strstr(reason.text, "avocado owner bootstrap") != NULL) {
@@ -97,17 +98,18 @@ static enum err fetch_first_ca(struct machine *m, struct explain *why)
 
 static enum err find_ca(struct machine *m, struct explain *why)
 {
+    bool is_occupied = false; /* Members of the CAS answer, but have no majority. */
     enum err err;
 
-    if (m->is_place_unconfirmed && fetch_first_ca(m, why) == OK) {
+    if (m->is_place_unconfirmed && fetch_first_ca(m, NULL, why) == OK) {
         machine_guest_confirm_place(m);
     }
     if (machine_has(m, "ca/ca.crt")) {
         return OK;
     }
-    err = fetch_first_ca(m, why);
+    err = fetch_first_ca(m, &is_occupied, why);
     /* POLICY: the owner's key may have been rotated since the guest's settings were written. */
-    if (machine_is_guest(m) && (m->waits_for == MACHINE_WAITS_FOR_BOOTSTRAP || err == ERR_POLICY) &&
+    if (machine_is_guest(m) && ((err == ERR_UNAVAILABLE && is_occupied) || err == ERR_POLICY) &&
         machine_guest_restore_place(m)) {
         return OK;
     }
