@@ -26,7 +26,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { LOOK_MS = 5000, LOOK_TIMEOUT_MS = 500, ANSWER_MS = 10000 };
+enum { LOOK_MS = 5000, LOOK_TIMEOUT_MS = 500, HOST_TIMEOUT_MS = 2000, ANSWER_MS = 10000 };
 enum { YIELD_MS = LOOK_MS, FIND_S = 15, FIND_IN_BUCKET_MS = 10000, PASS_MAX = 128 };
 
 static const char pass_file[] = "cas/cas.db.pass";
@@ -56,18 +56,23 @@ static json_t *with_pass(int dir, json_t *body)
 }
 
 /* Takes `body` over; without one it is a GET. NULL: no answer. Status reports the backup that is
- * then overdue. */
-static json_t *ask_briefly(int dir, const char *path, json_t *body)
+ * then overdue. `line` may be NULL. */
+static json_t *ask_briefly(int dir, const char *path, json_t *body, struct https_line **line)
 {
+    /* The supervisor of a local cluster has urgent duties. That of a host's CAS can wait. */
     const struct cas_link_ask ask = {body == NULL ? "GET" : "POST", path, with_pass(dir, body),
-                                     LOOK_TIMEOUT_MS};
+                                     has_owner_key(dir) ? LOOK_TIMEOUT_MS : HOST_TIMEOUT_MS};
     struct cas_link cas = {0};
     struct explain unused;
     json_t *answer = NULL;
 
     if (open_cas(dir, &cas, &unused) != OK) {
         json_decref(body);
-    } else if (cas_link_call(&cas, &ask, &answer, &unused) != OK) {
+        cas_link_close(&cas);
+        return NULL;
+    }
+    cas.at.line = line;
+    if (cas_link_call(&cas, &ask, &answer, &unused) != OK) {
         json_decref(answer);
         answer = NULL;
     }
@@ -104,7 +109,7 @@ static void start_finder(int dir, struct backup_duty *d)
 /* Asks the CAS what is due. Returns whether this machine is to take a backup. */
 static bool poll_schedule(int dir, struct backup_duty *d)
 {
-    json_t *health = ask_briefly(dir, "/v1/health", NULL);
+    json_t *health = ask_briefly(dir, "/v1/health", NULL, d->line);
 
     if (d->finder > 0 && waitpid(d->finder, NULL, WNOHANG) != 0) {
         d->finder = 0;
@@ -143,7 +148,7 @@ RESULT backup_duty(struct supervision *v, void *duty, struct explain *why)
     is_our_turn = poll_schedule(v->dir, d);
     /* Renewing the attempt keeps other machines from beginning one beside a long backup. */
     if (d->child != NULL && service_runs(d->child)) {
-        json_decref(ask_briefly(v->dir, "/v1/backup", json_object()));
+        json_decref(ask_briefly(v->dir, "/v1/backup", json_object(), NULL));
         return OK;
     }
     if (!is_our_turn) {
@@ -309,7 +314,7 @@ static enum err follow_order(const struct cas_link *cas, struct backup_job *j, j
     } else if (err == ERR_INTEGRITY && j->broken.n != 0) { /* This has an alarm of its own. */
         (void)json_object_del(failures, "backup");
         json_decref(ask_briefly(AT_FDCWD, "/v1/backup",
-                                json_pack("{s:I}", "broken", (json_int_t)j->broken.n)));
+                                json_pack("{s:I}", "broken", (json_int_t)j->broken.n), NULL));
     }
     if (tell_cas(cas, json_pack("{s:i,s:o}", "found", 0, "failed", failures), NULL, &reason) !=
         OK) {
@@ -436,7 +441,7 @@ static enum err find_and_report(const struct cas_link *cas, const json_t *order,
     }
     if (err != ERR_NOT_FOUND) {
         json_decref(ask_briefly(AT_FDCWD, "/v1/backup",
-                                json_pack("{s:i,s:s}", "found", 0, "unchecked", why->text)));
+                                json_pack("{s:i,s:s}", "found", 0, "unchecked", why->text), NULL));
     }
     return err;
 }

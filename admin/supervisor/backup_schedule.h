@@ -8,10 +8,11 @@
 #include "admin/supervisor/supervision.h"
 
 struct backup_duty {
-    uint64_t asked_ms; /* of clock_now_ms */
-    bool yields;       /* It leaves a backup to the first machine for a while. */
-    bool is_attested;  /* The CAS says that avocado-backup takes them. */
-    uint64_t due_ms;   /* when the CAS first said that one is due; else 0 */
+    uint64_t asked_ms;        /* of clock_now_ms */
+    bool yields;              /* It leaves a backup to the first machine for a while. */
+    bool is_attested;         /* The CAS says that avocado-backup takes them. */
+    uint64_t due_ms;          /* when the CAS first said that one is due; else 0 */
+    struct https_line **line; /* a kept connection to the CAS; may be NULL */
     const struct service *child;
     pid_t finder; /* runs backup_find_last; or 0 */
 };

@@ -30,6 +30,7 @@ struct attested {
     struct gateway *gateway;
     struct worker worker;
     struct prove_options prove;
+    struct https_line *line; /* for polls and reports */
     struct evidence_source evidence;
     char *ca_pem;
     json_t *edition; /* of what is in force */
@@ -94,14 +95,24 @@ static enum err prove_self(struct attested *a)
     return err;
 }
 
+/* For the regular requests, which may arrive twice. It saves the CAS a handshake for each. */
+static enum err call_over_line(struct attested *a, const struct prove_ask *ask, json_t **ret,
+                               struct explain *why)
+{
+    struct prove_options options = a->prove;
+
+    options.cas.line = &a->line;
+    return prove_call(&options, ask, ret, why);
+}
+
 /* A failure only leaves a gap in the console. */
-static void send_report(const struct attested *a)
+static void send_report(struct attested *a)
 {
     const struct prove_ask ask = {"POST", REPORT_PATH, json_incref(a->report), a->key, a->cert};
     json_t *answer = NULL;
     struct explain why;
 
-    if (prove_call(&a->prove, &ask, &answer, &why) == OK) {
+    if (call_over_line(a, &ask, &answer, &why) == OK) {
         json_decref(answer);
     }
 }
@@ -142,7 +153,7 @@ static void ask_cas(void *job)
 
     https_members_read(&a->prove.cas, AT_FDCWD, a->gateway->options.cas_ca);
     a->request = REQUEST_POLL;
-    a->err = prove_call(&a->prove, &look, &news, &a->why);
+    a->err = call_over_line(a, &look, &news, &a->why);
     if (a->err == OK) {
         a->err = follow_news(a, news);
     }
@@ -412,6 +423,7 @@ void attested_stop(struct attested *a)
 {
     if (a != NULL) {
         worker_fini(&a->worker);
+        https_line_close(&a->line);
         forget_answer(a);
         forget_own(a);
         json_decref(a->edition);

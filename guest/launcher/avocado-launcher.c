@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * avocado-launcher starts the roles of a shared guest for its unprivileged supervisor (ADR 293).
- * It exists only in the guest image. There it is set-user-ID root, and the supervisor finds it under
- * the name of each role's program. It checks the arguments, enters the sandbox, and executes the
- * real program.
+ * It exists only in the guest image. There it is set-user-ID root, and the supervisor finds it
+ * under the name of each role's program. It checks the arguments, enters the sandbox, and executes
+ * the real program.
  */
 #include "guest/launcher/sandbox.h"
 

@@ -29,6 +29,7 @@ static const struct role roles[] = {
      .shares = {{AGENTS, AGENTS "/replica"}, {NODE "/ca", NULL}, {NODE "/disk", DISK "/journals"}}},
     {.program = "avocado-cas",
      .uid = 102,
+     .nice = -5, /* It needs little time, but loses its majority if busy roles keep it waiting. */
      .working_dir = MEMBER,
      .options = {{"--guest", NULL, true},
                  {"--evidence", "agent:" AGENTS "/cas", true},

@@ -25,6 +25,7 @@ struct role_share {
 struct role {
     const char *program; /* in /bin */
     uid_t uid;           /* also its group */
+    int nice;
     const char *working_dir;
     struct role_option options[ROLE_OPTIONS_MAX]; /* Both lists end with an empty entry. */
     struct role_share shares[ROLE_SHARES_MAX];

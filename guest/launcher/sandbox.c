@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -218,6 +219,7 @@ static void become(uid_t uid)
 void sandbox_enter(const struct role *role)
 {
     become(0);
+    (void)setpriority(PRIO_PROCESS, 0, role->nice);
     (void)umask(0022);
     isolate_files(role);
     (void)umask(0077);

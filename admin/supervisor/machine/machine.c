@@ -2,6 +2,7 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/folder_space.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -15,7 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { FILE_MAX = 1 << 20 };
+enum { FILE_MAX = 1 << 20, POLL_PAUSE_FACTOR = 10, POLL_PAUSE_MAX_MS = 5000 };
 
 static const char settings_file[] = "machine.json";
 
@@ -317,6 +318,13 @@ RESULT machine_health(const struct machine *m, json_t **ret, struct explain *why
     err = cas_link_call(&cas, &ask, ret, why);
     cas_link_close(&cas);
     return err;
+}
+
+uint64_t machine_next_poll_ms(uint64_t began_ms)
+{
+    const uint64_t now_ms = clock_now_ms(), pause_ms = POLL_PAUSE_FACTOR * (now_ms - began_ms);
+
+    return now_ms + (pause_ms < POLL_PAUSE_MAX_MS ? pause_ms : POLL_PAUSE_MAX_MS);
 }
 
 bool machine_sees_progress(const struct machine *m, struct progress_wait *wait)

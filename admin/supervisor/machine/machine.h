@@ -96,7 +96,7 @@ struct machine {
     bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
     struct incarnation incarnation; /* of the replica that runs */
-    uint64_t asked_at_ms, zone_at_ms, member_at_ms;
+    uint64_t asked_at_ms, zone_at_ms, member_at_ms, report_at_ms, find_at_ms;
     struct https_line *line; /* for the regular questions to the CAS */
     bool is_heir_refused;    /* recover.h */
     bool is_removed;
@@ -145,6 +145,9 @@ RESULT machine_link(const struct machine *m, const char *key, struct cas_link *r
 /* The same for the supervisor's regular questions, which may arrive twice. */
 RESULT machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why);
 RESULT machine_health(const struct machine *m, json_t **ret, struct explain *why);
+/* When to repeat a poll that has just ended. Each costs the CAS a TLS handshake, so a slow answer
+ * is followed by a longer pause. */
+uint64_t machine_next_poll_ms(uint64_t began_ms);
 /* Asks the CAS, and passes its answer to progress_wait_note. */
 bool machine_sees_progress(const struct machine *m, struct progress_wait *wait);
 /* This node in such an answer; NULL: it is no member. */
@@ -286,8 +289,8 @@ bool machine_pod_has_ipv6(void);
 const char *machine_pod_listen(const char *listen, const char *address,
                                char room[static ADDRESS_TEXT]);
 
-/* The duty that tells the service manager when the machine is ready, and until then why not. */
-RESULT machine_notify(struct supervision *v, void *machine, struct explain *why);
+/* Tells the service manager when the machine is ready, and until then why not. */
+void machine_notify(struct machine *m, struct explain *why);
 
 /* A rolling restart goes on when this says yes. So a node without a vote is ready only while the
  * cluster is whole without it, and no node is ready without the CAS, which the next one needs. */

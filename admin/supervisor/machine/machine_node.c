@@ -291,6 +291,18 @@ static void check_recovery(struct machine *m, struct service *replica)
     }
 }
 
+static enum err await_place(struct machine *m, struct explain *why)
+{
+    const uint64_t began_ms = clock_now_ms();
+    enum err err = OK;
+
+    if (began_ms >= m->find_at_ms) {
+        err = machine_find_place(m, why);
+        m->find_at_ms = machine_next_poll_ms(began_ms);
+    }
+    return err;
+}
+
 RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
@@ -299,7 +311,7 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     enum err err;
 
     if (machine_is_listed(m) && !field_flag(m->settings, "enrolled")) { /* It has no number yet. */
-        return machine_find_place(m, why);
+        return await_place(m, why);
     }
     TRY(supervision_service(v, machine_number(m), &replica, why));
     TRY(machine_is_guest(m) ? OK : supervision_service(v, NODE_LAS, &las, why));

@@ -7,6 +7,8 @@
 #include "os/notify.h"
 #include "trusted/config/explain.h"
 
+#include <stdlib.h>
+
 static bool is_gateway_starting(const struct machine *m, const json_t *node)
 {
     const char *state = gateways_state(node);
@@ -61,18 +63,14 @@ bool machine_is_ready(const struct machine *m, struct explain *why)
     return ready;
 }
 
-RESULT machine_notify(struct supervision *v, void *machine, struct explain *why)
+void machine_notify(struct machine *m, struct explain *why)
 {
-    struct machine *m = machine;
-
-    (void)v;
-    if (m->is_notified || (m->is_cas && !m->is_announced)) {
-        return OK;
+    if (m->is_notified || getenv("NOTIFY_SOCKET") == NULL || (m->is_cas && !m->is_announced)) {
+        return;
     }
     m->is_notified = machine_is_ready(m, why) && machine_member_is_ready(m, why);
     notify_status(m->is_notified ? "" : why->text);
     if (m->is_notified) {
         notify_ready();
     }
-    return OK;
 }

@@ -30,13 +30,19 @@ static enum err announce(const struct machine *m, struct explain *why)
     return OK;
 }
 
-/* In the foreground no command waits beside the supervisor, so it tells the user itself. */
-static enum err announce_once(struct supervision *v, void *machine, struct explain *why)
+/* In the foreground no command waits beside the supervisor, so it tells the user and the service
+ * manager itself. */
+static enum err report_start(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
+    const uint64_t began_ms = clock_now_ms();
 
     (void)v;
-    m->is_announced = m->is_announced || announce(m, why) == OK;
+    if (began_ms >= m->report_at_ms) {
+        m->is_announced = m->is_announced || announce(m, why) == OK;
+        machine_notify(m, why);
+        m->report_at_ms = machine_next_poll_ms(began_ms);
+    }
     return OK;
 }
 
@@ -62,7 +68,8 @@ static void extend_stop(void *stopping)
 static enum err run(struct machine *m, struct supervision *v, struct explain *why)
 {
     struct backup_duty backup = {.asked_ms = clock_now_ms(),
-                                 .yields = machine_has(m, MACHINE_JOINED)};
+                                 .yields = machine_has(m, MACHINE_JOINED),
+                                 .line = machine_is_listed(m) ? &m->line : NULL};
     struct stopping stopping = {.machine = m};
     struct service *unused;
     int heard;
@@ -86,8 +93,7 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
         (void)node_process_record(m->fd, NODE_SUPERVISOR); /* only `avocado down` misses it */
         TRY(machine_write(m, "run/foreground", "", 0, why));
         supervision_add(v, machine_member_step, m);
-        supervision_add(v, announce_once, m);
-        supervision_add(v, machine_notify, m);
+        supervision_add(v, report_start, m);
         node_process_choose_log();
     }
     heard = supervision_run(v);
