@@ -262,7 +262,8 @@ def guest(job: Job) -> None:
     if os.geteuid() != 0 or not os.environ.get("AVOCADO_GUEST_KERNEL"):
         job.leave_out("it takes root, and a kernel package in AVOCADO_GUEST_KERNEL (docs/operate/image.md)")
     job.prepare("scripts/packages", "scripts/packages", "guest")
-    processes(job, DEV.make(job), "test_guest.Guest", "test_guest_host", jobs=1)
+    processes(job, DEV.make(job), "test_guest_cloud.Google", jobs=1)  # Its three guests need two processors.
+    processes(job, DEV.make(job), "test_guest.", "test_guest_host", "test_guest_cloud.Azure", jobs=2)
 
 
 # Each queue runs in this order. The background makes the sanitizers' build early, and the foreground needs it last.

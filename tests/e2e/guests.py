@@ -20,6 +20,8 @@ CLONE_NEWNET = 0x40000000
 ROUTER, METADATA, WIRESERVER = "10.78.0.1", "169.254.169.254", "168.63.129.16"
 SMBIOS = {"aws": "type=1,manufacturer=Amazon EC2", "google": "type=1,product=Google Compute Engine",
           "azure": "type=3,asset=7783-7084-3265-9085-8269-3286-77"}
+# Linux knows that model 28 does not speculate, and so omits mitigations that are very slow to emulate.
+CPU = "Westmere,+rdrand,model=28"
 # QEMU has no devices of Hyper-V that its firmware boots from.
 CONTROLLERS = {"aws": "nvme,serial={id}", "google": "scsi-hd,bus=scsi.0"}
 
@@ -118,21 +120,23 @@ class Site(contextlib.ExitStack):
         return ["-chardev", f"socket,id=tpm,path={name}/socket", "-tpmdev", "emulator,id=tpm,chardev=tpm",
                 "-device", "tpm-crb,tpmdev=tpm"]
 
-    def uefi(self, name):
-        shutil.copy("/usr/share/OVMF/OVMF_VARS_4M.fd", self.dir / f"{name}.vars")
-        return ["-drive", "if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/OVMF_CODE_4M.fd",
+    def uefi(self, name, secure_boot):
+        (self.dir / f"{name}.vars").write_bytes(secure_boot or Path("/usr/share/OVMF/OVMF_VARS_4M.fd").read_bytes())
+        code = "OVMF_CODE_4M.secboot.fd" if secure_boot else "OVMF_CODE_4M.fd"
+        return ["-drive", f"if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/{code}",
                 "-drive", f"if=pflash,format=raw,file={name}.vars", *self.tpm(f"{name}.tpm")]
 
-    def boot(self, number, *disks, cloud=None, user_data=None, uefi=True, more=()):
-        """The firmware boots the first disk. Only disks whose names begin with "data" can be written."""
+    def boot(self, number, *disks, cloud=None, user_data=None, uefi=True, secure_boot=None, more=()):
+        """The firmware boots the first disk. Only disks whose names begin with "data" can be written.
+        `secure_boot` has the firmware's variables."""
         self.boots += 1
         name, mac, tap = f"guest{number}-{self.boots}", f"52:54:00:00:00:{number:02x}", f"tap{self.boots}"
         self.leases[mac] = self.lease(number, cloud)
         ip(f"tuntap add {tap} mode tap", f"link set {tap} master site up")
-        words = ["qemu-system-x86_64", "-accel", "tcg", "-machine", "q35", "-cpu", "Westmere,+rdrand", "-m", "1G",
+        words = ["qemu-system-x86_64", "-accel", "tcg", "-machine", "q35", "-cpu", CPU, "-m", "1G",
                  "-nodefaults", "-display", "none", "-no-reboot", "-serial", f"file:{name}.log", "-monitor", "stdio",
                  "-netdev", f"tap,id=net,ifname={tap},script=no,downscript=no",
-                 "-device", f"virtio-net-pci,netdev=net,mac={mac},romfile=", *(self.uefi(name) if uefi else ()), *more]
+                 "-device", f"virtio-net-pci,netdev=net,mac={mac},romfile=", *(self.uefi(name, secure_boot) if uefi else ()), *more]
         if cloud:
             self.instances[address_of(number)] = Instance(cloud, user_data)
             words += ["-smbios", SMBIOS[cloud], *(["-device", "virtio-scsi-pci,id=scsi"] if cloud == "google" else [])]

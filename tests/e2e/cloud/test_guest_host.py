@@ -13,13 +13,13 @@ from cluster import BUILD, OK
 from data_disks import format_as_0_5, mounted, mounted_as_0_5
 from guests import METADATA, ROUTER, address_of, ip
 from lossy_disk import LossyDisk
-from security.test_guest import BOOT_S, KERNEL, Guest
+from security.test_guest import BOOT_S, KERNEL, GuestCase
 from time_server import time_server
 
 AWS_TIME_SERVER = "169.254.169.123"
 
 
-class Host(Guest):
+class Host(GuestCase):
     def boot(self, *disks, days_off, more=(), **how):
         """Returns once the guest has corrected its clock, which starts wrong by that many days."""
         began = datetime.now(timezone.utc)
@@ -120,6 +120,6 @@ class Host(Guest):
         self.assertTrue([path.read_bytes() for path in others] == before)
 
 
-def load_tests(_loader, _tests, _pattern):
-    """One of the longer tests: it exists only where a kernel package is named. Guest lends only its helpers."""
-    return unittest.TestSuite(Host(name) for name in vars(Host) if KERNEL and name.startswith("test_"))
+def load_tests(_loader, tests, _pattern):
+    """One of the longer tests: it exists only where a kernel package is named."""
+    return tests if KERNEL else unittest.TestSuite()

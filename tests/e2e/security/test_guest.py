@@ -10,6 +10,7 @@ import tempfile
 import time
 import unittest
 from pathlib import Path
+from unittest import mock
 
 from cluster import BUILD, INDETERMINATE, OK, UNAVAILABLE, Case, run
 from gateway import Connection, tls_context
@@ -18,13 +19,14 @@ from guests import ROUTER, Site, address_of, tool
 
 KERNEL = os.environ.get("AVOCADO_GUEST_KERNEL")
 # An emulated boot takes a minute of a processor, and a busy machine gives each guest a few percent of one.
-BOOT_S, PAUSE_S = 1800, 2
+BOOT_S, PAUSE_S = 1800, 4
 CAS, GATEWAY = (6, 7, 8), 9
 PASSWORD = "a password for nobody else"
+OTHER_PROGRAMS = ("avocado", "avocado-backup", "avocado-disk", "avocado-launcher", "avocado-resolver")
 CLOUDS = {1: "aws", 2: "google", 3: "azure"}
 
 
-class Guest(Case):
+class GuestCase(Case):
     @classmethod
     def setUpClass(cls):
         cls.image = Path(cls.enterClassContext(tempfile.TemporaryDirectory()), "image")
@@ -32,6 +34,8 @@ class Guest(Case):
         cls.disk = cls.image / "disk.img"
 
     def setUp(self):
+        # A system may prefer a curve that costs an emulated guest several times as much.
+        self.enterContext(mock.patch.dict(os.environ, OPENSSL_CONF=os.devnull))
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.site = self.enterContext(Site(self.dir))
         self.expect(run("avocado", "attest", "found", self.dir / "sw"), OK)
@@ -75,6 +79,27 @@ class Guest(Case):
                                "--enclave-memory", "32M"), OK)
         return json.loads(self.owner("guests", "settings", "--json").stdout)["owner"]
 
+    def client(self, *words):
+        return run("avocado", "--cluster", self.dir / "owner/client.yaml", "--timeout", 50, *words, timeout=BOOT_S)
+
+    def voters(self):
+        done = self.owner("quorum", "--json")
+        return json.loads(done.stdout or "{}").get("cas_members", [])
+
+    def has_three_voters(self):
+        def states():
+            return [(member["live"], member["role"] in ("leader", "voter")) for member in self.voters()]
+        self.eventually("three guests vote, and no other seat is left", lambda: states() == [(True, True)] * 3)
+
+    def build_other_image(self):
+        for name in OTHER_PROGRAMS:
+            shutil.copy(BUILD / name, self.dir)
+        for name in PROGRAMS:
+            with open(shutil.copy(BUILD / name, self.dir), "ab") as program:
+                program.write(b"\0")
+        self.expect(tool("build", self.dir / "avocadod", os.path.abspath(KERNEL), self.dir / "new"), OK)
+        return self.dir / "new"
+
     def pcr_rules(self):
         self.measured = json.loads(run("avocado", "measure", "--json", self.disk).stdout)["files"][0]
         return "  vtpm: host\n" + "".join(f"  {name}: [{', '.join(values)}]\n" for name, values in self.measured["pcrs"].items())
@@ -104,9 +129,6 @@ class Guest(Case):
         text = self.settings(f"text{self.site.boots}", "--user-data", "--node", node, *self.joining(), "--disk", "512M")
         return self.site.boot(node, self.disk, f"data{node}", cloud=CLOUDS[node], user_data=text.read_bytes())
 
-    def client(self, *words):
-        return run("avocado", "--cluster", self.dir / "owner/client.yaml", "--timeout", 50, *words, timeout=BOOT_S)
-
     def add_client(self):
         """Each attempt takes a new name, since one whose answer came too late has used up its own."""
         def attempt():
@@ -126,6 +148,8 @@ class Guest(Case):
         except OSError:
             return None
 
+
+class Cluster(GuestCase):
     def test_all_guests_start_with_public_settings_and_the_owner_gets_a_url(self):
         self.cas = f"{address_of(CAS[0])}:7000"
         owner = self.init(self.pcr_rules(), "--nodes", address_of(1), "--gateway", address_of(GATEWAY), command="owner")
@@ -165,15 +189,6 @@ class Guest(Case):
         self.assertIn(b"hello", self.succeeds(self.client, "get", "greeting"))
         self.assertIn(b"too", self.succeeds(self.client, "get", "later"))
 
-    def voters(self):
-        done = self.owner("quorum", "--json")
-        return json.loads(done.stdout or "{}").get("cas_members", [])
-
-    def has_three_voters(self):
-        def states():
-            return [(member["live"], member["role"] in ("leader", "voter")) for member in self.voters()]
-        self.eventually("three guests vote, and no other seat is left", lambda: states() == [(True, True)] * 3)
-
     def test_a_cas_guest_restarts_and_gets_the_keys_from_the_others(self):
         first, second, _ = self.found(members=3)
         self.has_three_voters()
@@ -199,6 +214,8 @@ class Guest(Case):
         self.says(replica, "ready: node 1")
         self.assertIn(b"hello", self.succeeds(self.client, "get", "greeting"))
 
+
+class ClusterUpgrade(GuestCase):
     def rules_for(self, *images):
         """What `avocado measure` prints for the disk of each role. The test's two images have different programs."""
         disks = [image / f"disk-{role}.img" for image in images for role in ("replica", "cas", "gateway")]
@@ -208,14 +225,6 @@ class Guest(Case):
     def accept(self, *images):
         (self.dir / "rules").write_text(f"version: 2\nsoftware:\n{self.rules_for(*images)}")
         self.succeeds(self.owner, "guests", "accept", self.dir / "rules", "--timeout", 50)
-
-    def build_other_image(self):
-        shutil.copy(BUILD / "avocado-disk", self.dir)
-        for name in PROGRAMS:
-            with open(shutil.copy(BUILD / name, self.dir), "ab") as program:
-                program.write(b"\0")
-        self.expect(tool("build", self.dir / "avocadod", os.path.abspath(KERNEL), self.dir / "new"), OK)
-        return self.dir / "new"
 
     def test_an_upgrade_to_a_new_image_keeps_keys_and_data(self):
         """The steps of docs/operate/guests.md. Nothing has a disk, so all state passes from guest to guest."""
@@ -266,6 +275,8 @@ class Guest(Case):
         stop(GATEWAY)
         self.says(boot(old, GATEWAY), "refused by rule measurement: pcr4")
 
+
+class Image(GuestCase):
     def test_the_image_of_one_role_runs_no_other(self):
         settings = self.settings("cas.img", "--role", "cas", "--cas", f"{ROUTER}:7000", "--owner", "0" * 64)
         self.says(self.site.boot(1, self.image / "disk-gateway.img", settings), "this image runs only a gateway")
@@ -322,7 +333,7 @@ class Guest(Case):
         self.assertEqual(guest.qemu.wait(BOOT_S), 0)
 
     def test_two_builds_give_the_same_bytes(self):
-        for name in (*PROGRAMS, "avocado-disk"):
+        for name in PROGRAMS + OTHER_PROGRAMS:
             shutil.copy(BUILD / name, self.dir)
         again = tool("build", self.dir / "avocadod", os.path.abspath(KERNEL), self.dir / "again", umask=0o077)
         self.assertEqual(self.expect(again, OK).stdout, self.built)
