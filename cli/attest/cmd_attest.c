@@ -228,14 +228,14 @@ static int dispatch(const struct cli *c, const struct wishes *w, int n, char **w
         }
         return found(c, w, words[1]);
     }
-    return cli_fail(
-        c, CLI_USAGE, "USAGE",
-        "usage: avocado attest show FILE | avocado attest found DIR [--days N] "
-        "[--renew] | avocado attest verify --kind KIND "
-        "--evidence FILE --collateral DIR [--roots DIR] [--policy FILE] [--at TIME] |"
-        " avocado attest fetch [SET] --collateral DIR [--evidence FILE] --pcs URL "
-        "--kds URL | avocado attest list --collateral DIR | avocado attest make SOURCE "
-        "--evidence FILE --collateral DIR [--report-data HEX] | avocado attest serve SOURCE --role ROLE --socket PATH");
+    return cli_fail(c, CLI_USAGE, "USAGE",
+                    "usage: avocado attest show FILE | avocado attest found DIR [--days N] "
+                    "[--renew] | avocado attest verify --kind KIND "
+                    "--evidence FILE --collateral DIR [--roots DIR] [--policy FILE] [--at TIME] |"
+                    " avocado attest fetch [SET] --collateral DIR [--evidence FILE] --pcs URL "
+                    "--kds URL | avocado attest list --collateral DIR | avocado attest make SOURCE "
+                    "--evidence FILE --collateral DIR [--report-data HEX] | "
+                    "avocado attest serve SOURCE --role ROLE --socket PATH");
 }
 
 int cmd_attest(struct cli *c, int argc, char **argv)

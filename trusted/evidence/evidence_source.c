@@ -6,12 +6,12 @@
 
 RESULT evidence_refuse_source(const char *text, const char *reason, struct explain *why)
 {
-    explain(
-        why, "evidence '%s': %s", text,
-        reason != NULL
-            ? reason
-            : "permitted are software:DIR, sgx, snp and tdx, the last three also with "
-              ":DIR; with a vTPM snp+azure, tdx+azure, snp+host and software+host:DIR; and agent:SOCKET");
+    explain(why, "evidence '%s': %s", text,
+            reason != NULL
+                ? reason
+                : "permitted are software:DIR, sgx, snp and tdx, the last three also with "
+                  ":DIR; with a vTPM snp+azure, tdx+azure, snp+host and software+host:DIR; "
+                  "and agent:SOCKET");
     return ERR_USAGE;
 }
 
