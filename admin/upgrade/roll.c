@@ -9,6 +9,7 @@
 #include "admin/supervisor/comeback.h"
 #include "admin/supervisor/supervision.h"
 #include "client/profile.h"
+#include "common/arithmetic.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
@@ -19,6 +20,7 @@
 #include <unistd.h>
 
 enum { STILL_MS = 300000, MENTION_MS = 4000, ASK_MS = 2000, LOCAL_MS = 50, REMOTE_MS = 400 };
+enum { REMOTE_MAX_MS = 3000 };
 enum { FORMER_FILL_PERCENT = 90 };
 
 void roll_close(struct roll *r)
@@ -245,10 +247,18 @@ static int64_t keys_copied(const struct roll *r)
     return sum;
 }
 
+/* Each remote poll costs the CAS two handshakes, so one that answers slowly is asked less often. */
+static void pause_after_poll(const struct roll *r, uint64_t took_ms)
+{
+    const uint64_t remote_ms = lesser(greater(REMOTE_MS, 4 * took_ms), REMOTE_MAX_MS);
+
+    (void)usleep((useconds_t)(r->is_local ? LOCAL_MS : remote_ms) * 1000);
+}
+
 bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
 {
     const uint64_t patience_ms = r->cli->timeout_ms == 0 ? STILL_MS : r->cli->timeout_ms;
-    uint64_t moved_ms = clock_now_ms(), told_ms = moved_ms, copying_ms = 0;
+    uint64_t moved_ms = clock_now_ms(), told_ms = moved_ms, asked_ms = moved_ms, copying_ms = 0;
     struct explain why = {{0}}, told = {{0}};
     int64_t copied = 0;
     struct progress_wait work = {0};
@@ -287,7 +297,8 @@ bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
             told_ms = clock_now_ms();
             told = why;
         }
-        (void)usleep((r->is_local ? LOCAL_MS : REMOTE_MS) * 1000);
+        pause_after_poll(r, clock_now_ms() - asked_ms);
+        asked_ms = clock_now_ms();
     }
     return false;
 }

@@ -218,6 +218,10 @@ static bool is_restarted(struct roll *r, void *former, struct explain *why)
                                  field_is(former, "program", r->target.measured.avocadod) &&
                                  json_object_get(member, "gateway") != NULL;
 
+    /* An overloaded CAS may not have heard this supervisor when its turn began. */
+    if (r->run[0] == '\0' && r->target.id[0] == '\0' && !is_new && field_flag(member, "ready")) {
+        (void)snprintf(r->run, sizeof(r->run), "%s", field_text(supervisor, "run"));
+    }
     if (!is_new && strstr(field_text(supervisor, "trouble"), COMEBACK_REFUSAL) != NULL) {
         r->is_refused = true;
         return roll_fail(r, CLI_REFUSED, "POLICY", "%s", field_text(supervisor, "trouble"));
