@@ -199,7 +199,7 @@ class Google(CloudCase):
         """The second VM also loses its disk."""
         old, self.list = self.list, self.publish(self.build_other_image(), "next-release")
         request = self.dir / "request"
-        command = self.site.start(BUILD / "avocado", "owner", "upgrade", self.list, "--dir", "owner", "--timeout", BOOT_S, "--replace-with",
+        command = self.site.start(BUILD / "avocado", "owner", "upgrade", self.list, "--dir", "owner", "--timeout", "10m", "--replace-with",
                                   "echo $AVOCADO_VM >next; mv next request; while [ -e request ]; do sleep 1; done")
         for _ in VMS:
             self.eventually("a VM is to be replaced", lambda: request.exists() or command.poll() is not None)
@@ -217,7 +217,7 @@ class Google(CloudCase):
         self.assertIn(b"pcr4", self.verify(old).stderr)
 
     def grow(self):
-        self.succeeds(self.owner, "grow", "--host-memory", "64M", "--enclave-memory", "48M", "--timeout", BOOT_S)
+        self.succeeds(self.owner, "grow", "--host-memory", "64M", "--enclave-memory", "48M", "--timeout", "10m")
         self.is_whole()
         for guest in self.guests.values():
             self.assertEqual(guest.console().count("ready: node"), 2)
@@ -237,7 +237,7 @@ class Google(CloudCase):
             self.says(guest, "waiting to join")
         self.eventually("status asks for a recovery", lambda: "avocado recover" in str(self.owner("status")))
         self.eventually("the alert has data", lambda: self.metric("avocado_recovery_needed") == [1])
-        self.expect(self.owner("recover", "--timeout", BOOT_S), OK)
+        self.expect(self.owner("recover", "--timeout", "10m"), OK)
         self.is_whole()
 
     def watch(self):
