@@ -2,6 +2,7 @@
 """Evidence from an agent counts only for that agent's role, although all roles have the same measurement (EVD-11)."""
 
 import hashlib
+import re
 import socket
 import subprocess
 
@@ -24,8 +25,17 @@ class RoleBinding(SiteCase):
                    "--collateral", self.site.base / "collateral")
 
     def accept(self, rule):
+        """`guests init` refuses the rule for guests with one role, so it is added to the policy afterwards."""
         agent = hashlib.sha256((BUILD / "avocado").read_bytes()).hexdigest()
-        self.site.rules.write_text(f"version: 2\nsoftware:\n  mrenclave: [{agent}, {measurements(BUILD)}]\n  {rule}\n")
+        self.site.rules.write_text(f"version: 2\nsoftware:\n  mrenclave: [{agent}, {measurements(BUILD)}]\n")
+        self.expect(self.site.init(), OK)
+        policy = self.site.laptop / "policy.yaml"
+        policy.write_text(re.sub(r"(?m)^ +(?=mrenclave:)", rf"\g<0>{rule}\n\g<0>", policy.read_text()))
+
+    def bootstrap(self):
+        self.use("cas")
+        self.site.boot_cas(0, 1, 2)
+        self.expect(self.site.owner("guests", "found", "--timeout", "50"), OK)
 
     def use(self, role):
         self.site.evidence = ("--evidence", f"agent:{self.site.base / role}" if role else self.direct)
@@ -38,8 +48,7 @@ class RoleBinding(SiteCase):
 
     def test_a_replica_joins_only_with_the_evidence_of_its_role(self):
         self.accept("role_binding: required")
-        self.use("cas")
-        self.found()
+        self.bootstrap()
         for role in ("gateway", "cas", None):
             self.replica_is_refused(role, "rule role_binding")
         self.use("replica")
@@ -51,13 +60,11 @@ class RoleBinding(SiteCase):
 
     def test_roles_stay_apart_if_the_policy_lacks_the_rule(self):
         self.accept("")
-        self.use("cas")
-        self.found()
+        self.bootstrap()
         self.replica_is_refused("gateway", "relayed evidence")
 
     def test_the_owner_does_not_take_a_gateway_for_the_cas(self):
         self.accept("role_binding: required")
-        self.expect(self.site.init(), OK)
         self.use("gateway")
         self.site.boot_cas(0)
         self.expect(self.site.owner("guests", "found", "--timeout", "50"), REFUSED, "rule role_binding")
