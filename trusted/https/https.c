@@ -390,6 +390,7 @@ static enum err converse(struct call *c, struct https_answer *ret)
         TRY(connect_any(c));
         TRY(make_tls(c));
         TRY(handshake(c));
+        c->try->connected_ms = clock_now_ms();
         TRY(judge_peer(c, &answer));
     }
     c->try->was_sent = true;

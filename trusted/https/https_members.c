@@ -98,10 +98,28 @@ static uint64_t handshake_deadline(uint64_t until_ms, size_t members_left, bool 
     return now_ms + (is_first_try && share_ms > most_ms ? most_ms : share_ms);
 }
 
-/* First each gets a moment to shake hands, then those that were too slow share what is left. */
-static enum err ask_members(const struct https_peer *peer, const struct https_ask *ask,
-                            bool is_patient, struct https_answer *ret, struct explain *why)
+/* A prompt handshake ends the patience, because other members that are cut off would otherwise
+ * use up whole calls. A slow one prolongs it. */
+static enum err try_member(const struct https_peer *member, const struct https_ask *ask,
+                           struct https_try *try, struct https_answer *ret, struct explain *why)
 {
+    const uint64_t began_ms = clock_now_ms(), former_ms = try->connected_ms;
+    const enum err err = member->line != NULL ? https_line_try(member, ask, try, ret, why)
+                                              : https_try(member, ask, try, ret, why);
+
+    if (try->connected_ms != former_ms && began_ms < patient_until_ms) {
+        const bool is_prompt = try->connected_ms - began_ms < FIRST_TRY_MS;
+
+        patient_until_ms = is_prompt ? 0 : try->connected_ms + PATIENCE_MS;
+    }
+    return err;
+}
+
+/* First each gets a moment to shake hands, then those that were too slow share what is left. */
+RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
+                  struct https_answer *ret, struct explain *why)
+{
+    const bool is_patient = clock_now_ms() < patient_until_ms;
     struct https_try try = {.until_ms = clock_now_ms() + ask->timeout_ms};
     const size_t first = is_patient ? patient_first : 0;
     struct https_answer answer, refusal = {0};
@@ -122,8 +140,7 @@ static enum err ask_members(const struct https_peer *peer, const struct https_as
         memcpy(one.host, a->host, sizeof(one.host));
         one.port = a->port;
         try.greeted_ms = handshake_deadline(try.until_ms, left, k < n && n > 1, is_patient);
-        err = peer->line != NULL ? https_line_try(&one, ask, &try, &answer, why)
-                                 : https_try(&one, ask, &try, &answer, why);
+        err = try_member(&one, ask, &try, &answer, why);
         if (err == OK && answer.status == NOTHING_DONE) {
             https_answer_free(&refusal);
             refusal = answer;
@@ -139,6 +156,9 @@ static enum err ask_members(const struct https_peer *peer, const struct https_as
             patient_first = (first + k + 1) % n;
         }
     }
+    if (n > 1 && try.connected_ms == 0 && clock_now_ms() >= try.until_ms) {
+        patient_until_ms = clock_now_ms() + PATIENCE_MS;
+    }
     if (peer->ret_is_occupied != NULL && (forged > 0 || refusal.body != NULL)) {
         *peer->ret_is_occupied = true;
     }
@@ -147,22 +167,6 @@ static enum err ask_members(const struct https_peer *peer, const struct https_as
         return OK;
     }
     return err == ERR_AUTH && forged < n ? ERR_UNAVAILABLE : err;
-}
-
-RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
-                  struct https_answer *ret, struct explain *why)
-{
-    const uint64_t began_ms = clock_now_ms();
-    const bool is_patient = began_ms < patient_until_ms;
-    const enum err err = ask_members(peer, ask, is_patient, ret, why);
-    const uint64_t took_ms = clock_now_ms() - began_ms;
-
-    if (strchr(peer->members, ',') != NULL &&
-        (is_patient ? took_ms > FIRST_TRY_MS
-                    : err == ERR_UNAVAILABLE && took_ms >= ask->timeout_ms)) {
-        patient_until_ms = clock_now_ms() + PATIENCE_MS;
-    }
-    return err;
 }
 
 RESULT https_peer_resolve(struct https_peer *p, struct explain *why)
