@@ -4,7 +4,7 @@ store_fixture_dep = declare_dependency(link_with: store_fixture, include_directo
     dependencies: store_dep)
 
 foreach name : ['model', 'attack', 'memory', 'arena', 'page', 'parts', 'churn', 'cache', 'loan',
-        'burst', 'run', 'contract', 'evict', 'fill', 'count']
+        'burst', 'run', 'contract', 'evict', 'fill', 'count', 'large']
     test('store-' + name, executable('test_store_' + name, 'test_store_@0@.c'.format(name),
         include_directories: root, dependencies: [store_fixture_dep, check_dep, cmocka, libm]), timeout: 120,
         suite: name in ['churn', 'page', 'run'] ? ['unit', 'slow'] : 'unit')

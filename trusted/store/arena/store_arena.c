@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/store/arena/store_arena_internal.h"
 
+#include "common/arithmetic.h"
+
 #include <string.h>
 
-enum { WORD = 64 };
+enum { WORD = 64, HOST_PER_ENCLAVE_BYTE = 2048 };
 
 _Static_assert((STORE_PADDED_SLOT_MAX + STORE_BLOCK_EXTRA) * 7 <= STORE_SPAN,
                "the largest class wastes an eighth of its spans at most");
@@ -96,9 +98,10 @@ static void drop_span(struct store_arena *a, struct span *s)
 }
 
 /* The class has a span with a free slot. */
-static struct store_place take_slot(struct store_arena *a, unsigned class_, uint32_t block)
+static struct store_place take_slot(struct store_arena *a, unsigned class_)
 {
     struct span *s = span_of(a, a->partial[class_]);
+    const uint32_t block = s->block;
     unsigned word = s->hint;
 
     while (s->free_bits[word] == 0) {
@@ -113,14 +116,13 @@ static struct store_place take_slot(struct store_arena *a, unsigned class_, uint
     if (s->taken_n == STORE_SPAN / block) {
         store_span_unlink(a, s);
     }
-    return (struct store_place){.at = s->number * (STORE_SPAN / STORE_UNIT) +
-                                      slot * (block / STORE_UNIT)};
+    return place_at(a, (uint64_t)s->number * STORE_SPAN + (uint64_t)slot * block);
 }
 
 static void give_slot(struct store_arena *a, struct span *s, uint32_t place)
 {
     uint32_t slots_n = STORE_SPAN / s->block;
-    uint32_t off = place % (STORE_SPAN / STORE_UNIT) * STORE_UNIT;
+    uint32_t off = (uint32_t)(place * a->unit % STORE_SPAN);
     uint32_t slot = off / s->block;
     uint32_t word = slot / WORD;
     uint64_t bit = UINT64_C(1) << (slot % WORD);
@@ -142,10 +144,14 @@ static void give_slot(struct store_arena *a, struct span *s, uint32_t place)
 
 RESULT store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base, uint64_t bytes)
 {
-    uint64_t pages_n = (bytes < STORE_ARENA_MAX ? bytes : STORE_ARENA_MAX) / STORE_PAGE;
+    /* The tables take 12 bytes for each span, and must leave most of the heap for keys. */
+    const uint64_t most =
+        greater((uint64_t)STORE_UNIT << 32, heap_limit(heap) * (uint64_t)HOST_PER_ENCLAVE_BYTE);
+    uint64_t pages_n = lesser(bytes, lesser(most, STORE_ARENA_MAX)) / STORE_PAGE;
 
     *a = (struct store_arena){
         .heap = heap,
+        .unit = STORE_UNIT,
         .pages_n = pages_n,
         .pages_share = pages_n,
         .pages_taken = pages_n,
@@ -154,6 +160,9 @@ RESULT store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base,
         .idle_min = STORE_IDLE_MIN,
     };
     a->base = base;
+    while (a->unit << 32 < pages_n * STORE_PAGE) {
+        a->unit *= 2;
+    }
     store_arena_limit(a, pages_n);
     if (pages_n == 0) {
         return OK; /* a store that holds no values, only keys */
@@ -211,12 +220,12 @@ static RESULT take(struct store_arena *a, uint32_t padded, uint32_t block, struc
         return take_pages(a, block, !planted(a->plants, STORE_PLANT_NO_EXTENTS), ret);
     }
     if (a->partial[class_of(padded)] == 0) {
-        err = add_span(a, class_of(padded), block);
+        err = add_span(a, class_of(padded), (uint32_t)((block + a->unit - 1) & ~(a->unit - 1)));
     }
     if (err != OK) { /* Holes are better than a refusal. */
         return take_pages(a, block, false, ret) == OK ? OK : err;
     }
-    *ret = take_slot(a, class_of(padded), block);
+    *ret = take_slot(a, class_of(padded));
     return OK;
 }
 
@@ -241,7 +250,7 @@ RESULT store_arena_take_tight(struct store_arena *a, uint32_t padded, uint32_t b
     if (a->partial[class_of(padded)] == 0) {
         return ERR_HOST_MEMORY;
     }
-    *ret = take_slot(a, class_of(padded), block);
+    *ret = take_slot(a, class_of(padded));
     return OK;
 }
 
@@ -251,12 +260,12 @@ void store_arena_give(struct store_arena *a, struct store_place place, uint32_t 
         store_extents_give(a, place.at);
         return;
     }
-    uint32_t span = a->span_at[place.at / (STORE_SPAN / STORE_UNIT)];
+    uint32_t span = a->span_at[place.at * a->unit / STORE_SPAN];
 
     if (span != 0) {
         give_slot(a, span_of(a, span), place.at);
     } else {
-        store_runs_set(a, place.at / (STORE_PAGE / STORE_UNIT), pages_of(block), true);
+        store_runs_set(a, place.at * a->unit / STORE_PAGE, pages_of(block), true);
     }
 }
 
@@ -283,7 +292,7 @@ static void shorten_extents(struct store_arena *a, uint32_t ref, uint32_t pages_
 bool store_arena_reuse(struct store_arena *a, struct store_place place, uint32_t was,
                        uint32_t block)
 {
-    uint32_t span = place.is_scattered ? 0 : a->span_at[place.at / (STORE_SPAN / STORE_UNIT)];
+    uint32_t span = place.is_scattered ? 0 : a->span_at[place.at * a->unit / STORE_SPAN];
     uint32_t had = pages_of(was);
     uint32_t need = pages_of(block);
 
@@ -293,7 +302,7 @@ bool store_arena_reuse(struct store_arena *a, struct store_place place, uint32_t
     if (need < had && place.is_scattered) {
         shorten_extents(a, place.at, need);
     } else if (need < had) {
-        store_runs_set(a, place.at / (STORE_PAGE / STORE_UNIT) + need, had - need, true);
+        store_runs_set(a, place.at * a->unit / STORE_PAGE + need, had - need, true);
     }
     return need <= had;
 }

@@ -25,12 +25,13 @@
 #include <stdint.h>
 
 enum {
-    STORE_UNIT = 8, /* bytes that one step of a place stands for */
+    STORE_UNIT = 8, /* bytes that one step of a place stands for, at least */
+    STORE_UNIT_MAX = 64,
     STORE_PAGE = 1024,
     STORE_SPAN = 64 * STORE_PAGE,
     STORE_PADDED_SLOT_MAX = 7680, /* larger padded values take runs of pages */
     STORE_SLOT_CLASSES = 55,
-    STORE_EXTENT_PAGES = 64,    /* at most */
+    STORE_EXTENT_PAGES = 16,    /* at most, which leaves 28 bits for the first page */
     STORE_BLOCK_EXTRA = 24,     /* counter and one authentication tag */
     STORE_IDLE_MIN = 16,        /* spans that are kept for the next value rather than given back */
     STORE_IDLE_SHARE = 8,       /* or this part of those in use, if that is more */
@@ -44,11 +45,11 @@ enum {
     STORE_KEPT_MAX = 8,         /* but at most this part */
 };
 
-/* Places are 32 bits wide; host memory beyond this is not used. */
-static const uint64_t STORE_ARENA_MAX = (uint64_t)STORE_UNIT << 32;
+/* Places are 32 bits wide, so a larger arena has a larger unit. No more than this is used. */
+static const uint64_t STORE_ARENA_MAX = (uint64_t)STORE_UNIT_MAX << 32;
 
 struct store_place {
-    uint32_t at; /* in steps of STORE_UNIT; or the reference to a struct store_extents */
+    uint32_t at; /* in steps of the arena's unit; or the reference to a struct store_extents */
     bool is_scattered;
 };
 
@@ -73,6 +74,7 @@ static inline uint32_t store_extent_len(uint32_t extent)
 struct store_arena {
     struct heap *heap;
     uint8_t *base;        /* host memory */
+    uint64_t unit;        /* STORE-39: slots are rounded up to this. */
     uint32_t spans_n;     /* the last one may be partial */
     uint32_t cursor;      /* word in which the next search for a run begins */
     uint32_t hopeless;    /* no run of this many pages exists since the last give; 0: unknown */
@@ -196,7 +198,7 @@ static inline bool store_arena_has_idle(const struct store_arena *a)
 
 static inline uint8_t *store_arena_at(const struct store_arena *a, uint32_t place)
 {
-    return a->base + (uint64_t)place * STORE_UNIT;
+    return a->base + place * a->unit;
 }
 
 /* Goes through the bytes of a place, which may be scattered. */

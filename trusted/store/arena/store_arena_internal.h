@@ -51,6 +51,11 @@ static inline bool span_drains(const struct store_arena *a, uint32_t span)
     return a->draining_n != 0 && (a->draining[span / 64] >> (span % 64) & 1) != 0;
 }
 
+static inline struct store_place place_at(const struct store_arena *a, uint64_t offset)
+{
+    return (struct store_place){.at = (uint32_t)(offset >> __builtin_ctzll(a->unit))};
+}
+
 static inline uint32_t pages_of(uint32_t block)
 {
     return (block + STORE_PAGE - 1) / STORE_PAGE;

@@ -125,7 +125,7 @@ void store_arena_drain_end(struct store_arena *a)
 
 bool store_arena_is_draining(const struct store_arena *a, struct store_place place, uint32_t block)
 {
-    const uint64_t offset = (uint64_t)place.at * STORE_UNIT;
+    const uint64_t offset = place.at * a->unit;
 
     if (!place.is_scattered) { /* The spans between its first and its last are full. */
         return span_drains(a, (uint32_t)(offset / STORE_SPAN)) ||

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The pages of the arena: runs of them, lists of extents where no run is long enough (STORE-35),
  * and spans that go back to the host (STORE-24). */
+#include "common/arithmetic.h"
 #include "common/limits.h"
 #include "trusted/store/arena/store_arena_internal.h"
 
@@ -11,7 +12,7 @@ enum {
 };
 
 _Static_assert(2 * VALUE_MAX / STORE_PAGE <= UINT16_MAX, "extents are counted in 16 bits");
-_Static_assert((int)STORE_EXTENT_PAGES == (int)SPAN_PAGES, "an extent lies within one span");
+_Static_assert(STORE_EXTENT_PAGES *STORE_UNIT_MAX <= STORE_PAGE, "an extent can name every page");
 
 /* A whole span became free, or stops being so. */
 static void set_span(struct store_arena *a, uint32_t number, bool free)
@@ -199,7 +200,7 @@ static uint32_t gather(struct store_arena *a, uint32_t pages_n, enum reach reach
             const unsigned first = (unsigned)__builtin_ctzll(free);
             uint32_t len = free == UINT64_MAX ? WORD : (uint32_t)__builtin_ctzll(~(free >> first));
 
-            len = len < pages_n ? len : pages_n;
+            len = (uint32_t)lesser(len, lesser(pages_n, STORE_EXTENT_PAGES));
             /* NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): len is not 0. */
             free ^= UINT64_MAX >> (WORD - len) << first;
             pages_n -= len;
@@ -278,7 +279,7 @@ RESULT store_runs_take(struct store_arena *a, uint32_t pages_n, enum reach reach
     }
     store_runs_set(a, page, pages_n, false);
     a->cursor = (uint32_t)((page + pages_n - 1) / WORD);
-    *ret = (struct store_place){(uint32_t)(page * (STORE_PAGE / STORE_UNIT)), false};
+    *ret = place_at(a, page * STORE_PAGE);
     return OK;
 }
 
