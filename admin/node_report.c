@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/node_report.h"
 
+#include "common/arithmetic.h"
 #include "os/json_field.h"
 #include "trusted/membership/healing.h"
 
@@ -101,7 +102,7 @@ bool node_report_parse(const char *json_text, struct node_report *ret)
         r.evicted += counter(shard, "abd", "evicted");
         r.is_eviction_blocked |= counter(shard, "abd", "eviction_blocked") != 0;
         r.overdue += counter(shard, "abd", "expiry_overdue");
-        r.oldest_stage_ms += counter(shard, "abd", "oldest_stage_ms");
+        r.oldest_stage_ms = greater(r.oldest_stage_ms, counter(shard, "abd", "oldest_stage_ms"));
         r.divergences += counter(shard, "abd", "divergences");
         add_nodes(json_object_get(shard, "diverged_from"), r.diverged_from,
                   sizeof(r.diverged_from));

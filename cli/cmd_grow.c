@@ -4,9 +4,11 @@
  * done already is read from the CAS, so the command may be killed and given again.
  */
 #include "admin/policy_edit.h"
+#include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/room.h"
 #include "admin/upgrade/roll.h"
+#include "admin/upgrade/split_forecast.h"
 #include "cli/commands.h"
 #include "os/json_field.h"
 #include "os/replace.h"
@@ -26,7 +28,9 @@ struct growth {
     struct roll roll; /* first: is_due finds the rest by it */
     struct limits now, wanted;
     uint32_t shards, nodes, factor;
-    bool has_due_nodes;
+    int64_t level;
+    struct split_forecast forecast;
+    bool has_due_nodes, has_hash_tags, wants_hash_tags, is_dry_run;
 };
 
 /* Takes `body` over. NULL: see the roll's trouble. */
@@ -90,6 +94,9 @@ static bool read_cluster(struct growth *g)
                         or_else(w->value_max, g->now.value_max), or_else(w->groups, g->now.groups)};
     g->shards = (uint32_t)field_number(cluster, "shards");
     g->factor = (uint32_t)field_number(cluster, "replication_factor");
+    g->has_hash_tags = field_flag(cluster, "hash_tags");
+    g->level = level;
+    g->forecast = split_forecast_make(cluster, w->groups, g->wants_hash_tags);
     g->nodes = (uint32_t)json_array_size(members);
     for (size_t i = 0; i < g->nodes; i++) {
         g->has_due_nodes |= is_due(&g->roll, json_array_get(members, i));
@@ -204,7 +211,52 @@ static bool raise_memory(struct growth *g)
 static bool split(struct growth *g)
 {
     return tell(&g->roll, "/v1/member",
-                json_pack("{s:s,s:I}", "do", "split", "groups", (json_int_t)g->wanted.groups));
+                json_pack("{s:s,s:I,s:b}", "do", "split", "groups", (json_int_t)g->wanted.groups,
+                          "hash_tags", g->wants_hash_tags));
+}
+
+/* An older CAS would ignore the wish, and split without hash tags. */
+static bool check_hash_tags(struct growth *g)
+{
+    if (!g->wants_hash_tags || g->has_hash_tags) {
+        return true;
+    }
+    if (g->forecast.is_divided) {
+        return roll_fail(&g->roll, CLI_REFUSED, "POLICY",
+                         "the keys are already divided without hash tags; restore a backup into a "
+                         "cluster that was created with --hash-tags");
+    }
+    if (g->level < LEVEL_0_6) {
+        return roll_fail(
+            &g->roll, CLI_REFUSED, "POLICY",
+            "--hash-tags needs release 0.6 or later on every node; finish 'avocado upgrade' first");
+    }
+    return g->wanted.groups != g->now.groups ||
+           roll_fail(&g->roll, CLI_USAGE, "USAGE",
+                     "--hash-tags takes effect with a split; add --groups");
+}
+
+static bool will_split(const struct growth *g)
+{
+    return cluster_split_fits((uint32_t)g->now.groups, (uint32_t)g->wanted.groups, g->shards);
+}
+
+static int report_dry_run(const struct growth *g)
+{
+    if (!will_split(g)) {
+        return cli_fail(
+            g->roll.cli, CLI_USAGE, "USAGE",
+            "--dry-run describes a split, and needs --groups with a greater multiple of "
+            "the present %" PRIu64 " that is a multiple or divisor of the %u workers",
+            g->now.groups, g->shards);
+    }
+    if (g->roll.cli->json) {
+        cli_json_print(json_pack("{s:s,s:b,s:o}", "status", "OK", "dry_run", true, "forecast",
+                                 split_forecast_json(&g->forecast)));
+    } else {
+        cli_print("This was a dry run, and nothing has changed.\n");
+    }
+    return CLI_OK;
 }
 
 static bool grow(struct growth *g)
@@ -214,10 +266,7 @@ static bool grow(struct growth *g)
 
     /* What can never be had is left to the CAS to refuse, before anything else is done. */
     if ((wanted->value_max < now->value_max && !set_limits(g, wanted->value_max)) ||
-        (wanted->groups != now->groups &&
-         !cluster_split_fits((uint32_t)now->groups, (uint32_t)wanted->groups, g->shards) &&
-         !split(g)) ||
-        !raise_memory(g)) {
+        (wanted->groups != now->groups && !will_split(g) && !split(g)) || !raise_memory(g)) {
         return false;
     }
     if (wanted->value_max != now->value_max &&
@@ -241,10 +290,11 @@ static int report(const struct growth *g)
     char host[ROOM_SIZE], enclave[ROOM_SIZE];
 
     if (r->cli->json) {
-        cli_json_print(json_pack(
-            "{s:s,s:I,s:I,s:I,s:I,s:i}", "status", "OK", "host_memory", (json_int_t)w->host_memory,
-            "enclave_memory", (json_int_t)w->enclave_memory, "value_max", (json_int_t)w->value_max,
-            "groups", (json_int_t)w->groups, "restarted", r->restarted));
+        cli_json_print(
+            json_pack("{s:s,s:I,s:I,s:I,s:I,s:i,s:b}", "status", "OK", "host_memory",
+                      (json_int_t)w->host_memory, "enclave_memory", (json_int_t)w->enclave_memory,
+                      "value_max", (json_int_t)w->value_max, "groups", (json_int_t)w->groups,
+                      "restarted", r->restarted, "hash_tags", g->forecast.uses_hash_tags));
         return CLI_OK;
     }
     if (r->restarted == 0 && memcmp(w, &g->now, sizeof(*w)) == 0) {
@@ -254,10 +304,10 @@ static int report(const struct growth *g)
               "a value may have %" PRIu64 " bytes, and the keys are in %" PRIu64 " group%s\n",
               g->nodes, room_size(w->host_memory, host), room_size(w->enclave_memory, enclave),
               w->value_max, w->groups, w->groups == 1 ? "" : "s");
-    if (w->host_memory > g->shards * ROOM_WORKER_HOST_MAX) {
+    if (w->host_memory > room_host_max(g->shards, w->enclave_memory)) {
         cli_print(
-            "a node's workers can use only %s of that for values: add machines and --groups\n",
-            room_size(g->shards * ROOM_WORKER_HOST_MAX, host));
+            "a node's workers can use only %s of that for values: see docs/operate/sizing.md\n",
+            room_size(room_host_max(g->shards, w->enclave_memory), host));
     }
     if (w->groups == 1 && g->nodes > g->factor) {
         cli_print("with one group only %u nodes serve, and the others stand by: see --groups\n",
@@ -270,8 +320,14 @@ static int run(struct growth *g)
 {
     struct roll *r = &g->roll;
 
-    if (!read_cluster(g)) {
+    if (!read_cluster(g) || !check_hash_tags(g)) {
         return roll_report(r);
+    }
+    if (will_split(g) && !r->cli->json) {
+        split_forecast_print(&g->forecast);
+    }
+    if (g->is_dry_run) {
+        return report_dry_run(g);
     }
     if (grow(g)) {
         return report(g);
@@ -288,7 +344,7 @@ int cmd_grow(struct cli *c, int argc, char **argv)
     const uint64_t mib = UINT64_C(1) << 20;
     struct growth g = {.roll = {.cli = c, .folder = {.fd = -1}, .is_due = is_due}};
     struct limits *w = &g.wanted;
-    struct option_spec specs[OWNER_OPTIONS + 5] = {
+    struct option_spec specs[OWNER_OPTIONS + 7] = {
         [OWNER_OPTIONS] = {"host-memory", "BYTES", "each node's memory for values, e.g. 8G",
                            OPTION_BYTES, &w->host_memory, 8 * mib, mib << 24, NULL},
         {"enclave-memory", "BYTES", "each node's memory for its index and clients", OPTION_BYTES,
@@ -296,6 +352,9 @@ int cmd_grow(struct cli *c, int argc, char **argv)
         {"value-max", "BYTES", "largest value", OPTION_BYTES, &w->value_max, 1, VALUE_MAX, NULL},
         {"groups", "G", "split the keys into G groups, which all nodes share, e.g. 16",
          OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
+        HASH_TAGS_OPTION(&g.wants_hash_tags),
+        FLAG_OPTION("dry-run", &g.is_dry_run,
+                    "only say what the split would make faster or slower"),
     };
     struct owner owner = {0};
     int rest, code;

@@ -36,13 +36,21 @@ struct init {
 };
 
 /* Options that count only for the founding, in the order of wishes_of. */
-static const char *const fixed[] = {"nodes",         "rf",
-                                    "groups",        "workers",
-                                    "value-max",     "enclave-memory",
-                                    "host-memory",   "certificate-lifetime",
-                                    "replace-after", "accept",
-                                    "recovery-keys", "recovery-need",
-                                    "eviction",      NULL};
+static const char *const fixed[] = {"nodes",
+                                    "rf",
+                                    "groups",
+                                    "workers",
+                                    "value-max",
+                                    "enclave-memory",
+                                    "host-memory",
+                                    "certificate-lifetime",
+                                    "replace-after",
+                                    "accept",
+                                    "recovery-keys",
+                                    "recovery-need",
+                                    "eviction",
+                                    "hash-tags",
+                                    NULL};
 
 static json_t *wishes_of(const struct init *o)
 {
@@ -60,6 +68,9 @@ static json_t *wishes_of(const struct init *o)
     }
     if (w->eviction != NULL) {
         (void)json_object_set_new(wishes, "eviction", json_string(w->eviction));
+    }
+    if (w->hash_tags) {
+        (void)json_object_set_new(wishes, "hash-tags", json_true());
     }
     machine_cas_wishes(o->for_cas, wishes);
     if (o->holders != NULL) {
@@ -221,6 +232,13 @@ static int run(struct machine *m, struct init *o)
     return err == OK ? machine_start(m, NULL) : cli_fail_err(m->cli, err, why.text);
 }
 
+static void free_options(struct init *o)
+{
+    free(o->accepted.rules);
+    free(o->holders_pem);
+    json_decref(o->gateways.settings);
+}
+
 int cmd_init(struct cli *c, int argc, char **argv)
 {
     const uint64_t mib = UINT64_C(1) << 20, year_ms = UINT64_C(366) * 86400000;
@@ -258,6 +276,7 @@ int cmd_init(struct cli *c, int argc, char **argv)
         {"certificate-lifetime", "TIME", "lifetime of certificates (default 30d)", OPTION_MS,
          &o.certificate_ms, 10000, year_ms, NULL},
         EVICTION_OPTION(w),
+        HASH_TAGS_OPTION(&w->hash_tags),
         DURABLE_OPTIONS(&w->durable),
         {"nodes", "N", "machines that must join before the cluster serves (default: --rf)",
          OPTION_NUMBER, &w->nodes, 1, CLUSTER_MAX, NULL},
@@ -287,9 +306,7 @@ int cmd_init(struct cli *c, int argc, char **argv)
         o.listen = machine_pod_listen(o.listen, o.address, listen);
         code = run(&m, &o);
     }
-    free(o.accepted.rules);
-    free(o.holders_pem);
-    json_decref(o.gateways.settings);
+    free_options(&o);
     machine_close(&m);
     return code;
 }

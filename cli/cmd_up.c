@@ -597,6 +597,7 @@ int cmd_up(struct cli *c, int argc, char **argv)
         FLAG_OPTION("enclave", &u->in_enclave,
                     "run replicas, CAS and gateway under Gramine: in SGX if there is any"),
         EVICTION_OPTION(w),
+        HASH_TAGS_OPTION(&w->hash_tags),
         DURABLE_OPTIONS(&w->durable),
         FLAG_OPTION("accept-data-loss", &u->accept_data_loss,
                     "start an empty cluster after all replicas have lost their data"),

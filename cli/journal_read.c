@@ -31,7 +31,7 @@ struct reading {
     int fd[JOURNAL_FILES];
     int error;
     void *tree;
-    const uint8_t *cluster_id;
+    struct slot_rule rule;
     uint32_t groups_n;            /* after the last split */
     uint64_t life[UINT8_MAX + 1]; /* by group, in the shard that is being read */
     FILE *to;
@@ -89,7 +89,7 @@ static void renumber(const void *node, VISIT visit, void *reading)
 
     if (visit == postorder || visit == leaf) {
         item->entry.tombstone |= item->life != r->life[item->group];
-        item->group = (uint8_t)slot_run(slot_of(r->cluster_id, item->entry.key), r->groups_n);
+        item->group = (uint8_t)slot_run(slot_of(&r->rule, item->entry.key), r->groups_n);
         item->life = 0;
     }
 }
@@ -134,6 +134,7 @@ static RESULT on_record(void *reading, struct bytes record)
     }
     if (kind == DISK_GROUPS && group != 0) {
         r->groups_n = group;
+        r->rule.uses_hash_tags = get_u8(&rest) == DISK_HASH_TAGS;
         twalk_r(r->tree, renumber, r);
         memset(r->life, 0, sizeof(r->life));
     }
@@ -229,10 +230,10 @@ RESULT journal_export(const struct journal_source *from, FILE *to, struct journa
                       struct explain *why)
 {
     struct aead *aead = aead_open_impl(AEAD_OPENSSL);
-    struct reading r = {
-        .to = to, .cluster_id = from->cluster_id, .error = aead == NULL ? ENOMEM : 0};
+    struct reading r = {.to = to, .error = aead == NULL ? ENOMEM : 0};
     bool is_begun = false;
 
+    memcpy(r.rule.cluster_id, from->cluster_id, sizeof(r.rule.cluster_id));
     r.filter = (struct live_filter){write_record, note_incomplete, .context = &r,
                                     .spool.create_file = scratch_open};
     for (uint32_t i = 0; i < from->shards && r.error == 0; i++) {

@@ -137,6 +137,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/status_udp.c',
     'status/view.c',
     'status/view_alarms.c',
+    'status/view_parts.c',
     'status/view_facts.c',
     'status/watch.c',
     'status/watch_view.c',

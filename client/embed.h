@@ -8,6 +8,7 @@
 #include "client/near.h"
 #include "client/txn/fallback.h"
 #include "trusted/control/identity.h"
+#include "trusted/wire/key_slot.h"
 
 /* What client.yaml and its files would say, for a key that must not be written to a file. */
 struct client_papers {
@@ -48,6 +49,8 @@ uint64_t client_round_trip_ns(const struct avo_client *c);
 uint64_t client_nearest_ns(const struct avo_client *c);
 /* STG-1: whether a transaction commits in one round trip. */
 bool client_stages_commits(const struct avo_client *c);
+/* The keys of such a commit must lie in one of these parts. */
+struct partitioning client_partitioning(const struct avo_client *c);
 /* STG-19: whether a transaction is faster than a conditional write of its one key. */
 bool client_stages_single_keys(const struct avo_client *c);
 /* Whether it is even faster than a plain put. */

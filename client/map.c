@@ -118,7 +118,7 @@ void client_set_nodes(struct avo_client *c, const struct cluster *k, uint64_t no
 
 static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns)
 {
-    struct core_map map = {.groups_n = k->groups_n};
+    struct core_map map = {.groups_n = k->groups_n, .uses_hash_tags = k->uses_hash_tags};
     uint32_t places[CLUSTER_MAX];
 
     client_set_nodes(c, k, now_ns);
@@ -267,6 +267,11 @@ uint32_t client_replication_factor(const struct avo_client *c)
 bool client_stages_commits(const struct avo_client *c)
 {
     return c->core != NULL && core_stages_commits(c->core);
+}
+
+struct partitioning client_partitioning(const struct avo_client *c)
+{
+    return c->core == NULL ? (struct partitioning){0} : core_partitioning(c->core);
 }
 
 bool client_stages_puts(const struct avo_client *c)

@@ -18,12 +18,6 @@
 #include "common/limits.h"
 #include "common/siphash.h"
 
-/* SipHash-2-4 under the cluster's id. */
-static inline uint32_t slot_of(const uint8_t cluster_id[static SIPHASH_KEY_LEN], struct bytes key)
-{
-    return (uint32_t)(siphash(cluster_id, key) & (SLOTS_N - 1));
-}
-
 /* Which of n equal runs the slot lies in: groups, shards. */
 static inline uint32_t slot_run(uint32_t slot, uint32_t n)
 {

@@ -104,10 +104,8 @@ static void replay(struct fuzz *f, struct reader *r)
     for (uint8_t kind; (kind = get_u8(r)) == DISK_COMMIT || kind == DISK_NOTES;) {
         const struct bytes body = get_bytes(r, get_u8(r));
 
-        (void)!(kind == DISK_NOTES
-                    ? abd_notes_import(f->abd, body, &(uint64_t){0})
-                    : abd_disk_replay_commit(f->abd, body, &(struct slot_range){.end = SLOTS_N},
-                                             &f->out));
+        (void)!(kind == DISK_NOTES ? abd_notes_import(f->abd, body, &(uint64_t){0})
+                                   : abd_disk_replay_commit(f->abd, body, &f->out));
     }
 }
 
@@ -204,7 +202,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
                             .value_max = f.stages ? 512 : 128,
                             .ops_max = 8,
                             .level = LEVEL_NEWEST,
-                            .stages = f.stages,
+                            .slots.end = f.stages ? SLOTS_N : 0,
                             .clock_ns = f.stages ? ABD_CLOCK_NS : 0,
                             .notes_bytes = f.stages ? REGION / 8 : 0,
                             .hedge_ns = 1000000,

@@ -32,6 +32,7 @@ if not sanitized
     test('model-roster', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'roster.pml'])
     test('model-snapshot', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'snapshot.pml'])
     test('model-split', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'split.pml'])
+    test('model-stage-split', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'stage_split.pml'])
     test('model-stage', python, suite: 'proof', timeout: 300, args: [files('check_stage.py')])
     test('model-fields', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'fields.pml'])
     test('model-patches', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'patches.pml'])

@@ -51,6 +51,7 @@ void replicas_take_map(struct run *r, uint8_t client, uint64_t epoch)
     }
     k = registrar_config(r, epoch);
     map.groups_n = k->groups_n;
+    map.uses_hash_tags = k->uses_hash_tags;
     if (e->epoch != 0 && k->groups_n != core_groups(e->core)) {
         splits_end_sessions(r, client);
     }

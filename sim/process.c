@@ -54,6 +54,7 @@ static struct replica_members members_of(const struct run *r, uint64_t epoch, ui
         .eviction = r->swarm.eviction,
         .groups_n = c->groups_n,
         .groups_first = c->groups_first,
+        .uses_hash_tags = c->uses_hash_tags,
         .is_split_due = c->split_into != 0,
         .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};
 

@@ -319,7 +319,7 @@ struct register_wish registrar_wish(uint8_t host)
     return (struct register_wish){.node = registrar_node(host),
                                   .address = "127.0.0.1",
                                   .control_port = (uint16_t)(7000 + host),
-                                  .data_port = (uint16_t)(8000 + host)};
+                                  .data_port = (uint16_t)(8000 + SHARDS_MAX * host)};
 }
 
 void registrar_open(struct run *r, uint8_t nodes_n)
@@ -338,12 +338,13 @@ void registrar_open(struct run *r, uint8_t nodes_n)
                             .members_n = nodes_n};
     struct explain why;
 
+    first.uses_hash_tags = r->swarm.uses_hash_tags && cluster_is_divided(&first);
     memcpy(first.id, run_cluster_id, sizeof(first.id));
     for (uint8_t i = 0; i < nodes_n; i++) {
         first.members[i] = (struct cluster_member){.node = registrar_node(i),
                                                    .address = "127.0.0.1",
                                                    .control_port = (uint16_t)(7000 + i),
-                                                   .data_port = (uint16_t)(8000 + i)};
+                                                   .data_port = (uint16_t)(8000 + SHARDS_MAX * i)};
     }
     CHECK(register_found(&k->reg, &first, &why) == OK);
     store(r, k);

@@ -9,6 +9,7 @@
 #include "sim/faults/faults.h"
 #include "sim/faults/shortage.h"
 #include "trusted/store/store.h"
+#include "trusted/wire/key_slot.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -36,7 +37,10 @@ const uint8_t run_cluster_id[SIPHASH_KEY_LEN] = {1};
 
 uint32_t run_group_of(const struct run *r, struct bytes key)
 {
-    return slot_run(slot_of(run_cluster_id, key), run_groups(r));
+    struct slot_rule rule = {.uses_hash_tags = r->swarm.uses_hash_tags};
+
+    memcpy(rule.cluster_id, run_cluster_id, sizeof(rule.cluster_id));
+    return slot_run(slot_of(&rule, key), run_groups(r));
 }
 
 uint32_t run_key_group(const struct run *r, uint32_t key)

@@ -82,6 +82,7 @@ struct swarm {
     uint8_t nodes_n, hosts_n; /* the first members; where members can be */
     /* level replica: groups of slots, of GROUP_FACTOR nodes each; 0: every node holds everything */
     uint8_t groups_n;
+    bool uses_hash_tags;  /* from the first split on, if the cluster begins with one part */
     uint8_t groups_first; /* They begin as so many, and are split (splits.h); 0: they are not. */
     bool dynamic;         /* the keeper starts lost members again */
     bool tight;           /* memory may run out */

@@ -104,5 +104,6 @@ void shards_report(const struct end *e, struct replica_report *ret)
         ret->groups_voting |= second.groups_voting;
         ret->groups_copied |= second.groups_copied;
         ret->groups_copying |= second.groups_copying;
+        ret->groups_copied &= ~ret->groups_copying;
     }
 }

@@ -214,8 +214,10 @@ static RESULT compare_limits(const struct controller *c, struct explain *why)
         wanted(c, "groups") != present(c, "groups")) {
         explain(why,
                 "`valueMax` or `groups` is more than the cluster has; the owner runs 'avocado grow "
-                "--value-max=%" PRIu64 "K --groups=%" PRIu64 "'",
-                wanted(c, "value_max") >> 10, wanted(c, "groups"));
+                "--value-max=%" PRIu64 "K --groups=%" PRIu64 "%s'",
+                wanted(c, "value_max") >> 10, wanted(c, "groups"),
+                wanted(c, "groups") > 1 && field_flag(c->settings, "hash_tags") ? " --hash-tags"
+                                                                                : "");
         return ERR_POLICY;
     }
     return OK;

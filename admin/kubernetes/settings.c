@@ -183,6 +183,12 @@ static RESULT set_durability(struct controller *c, struct explain *why)
 
 RESULT settings_check_workers(const struct controller *c, struct explain *why)
 {
+    if (field_flag(c->settings, "hash_tags") && !field_flag(c->seen.health, "hash_tags") &&
+        (present(c, "groups") > 1 || present(c, "shards") > 1)) {
+        explain(why, "the keys are already divided without hash tags; set `hashTags` back to "
+                     "false, or restore a backup into a new installation");
+        return ERR_POLICY;
+    }
     if (wanted(c, "shards") != present(c, "shards")) {
         explain(
             why,
@@ -229,10 +235,11 @@ RESULT settings_after_rollout(struct controller *c, struct explain *why)
         return ERR_POLICY;
     }
     if (wanted(c, "groups") > present(c, "groups")) {
-        TRY(controller_call(
-            c, "/v1/member",
-            json_pack("{s:s,s:I}", "do", "split", "groups", (json_int_t)wanted(c, "groups")), NULL,
-            why));
+        TRY(controller_call(c, "/v1/member",
+                            json_pack("{s:s,s:I,s:b}", "do", "split", "groups",
+                                      (json_int_t)wanted(c, "groups"), "hash_tags",
+                                      field_flag(c->settings, "hash_tags")),
+                            NULL, why));
         explain(why, "splitting the groups");
         return ERR_UNAVAILABLE;
     }

@@ -145,13 +145,14 @@ RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct
 RESULT found_describe(const struct found_wishes *w, const struct cluster *previous,
                       struct cluster *ret, uint16_t *ret_cas_port, struct explain *why)
 {
-    struct cluster c = {.epoch = 1};
+    struct cluster c = {.epoch = 1, .uses_hash_tags = w->hash_tags};
 
     if (previous != NULL) {
         memcpy(c.id, previous->id, sizeof(c.id));
         memcpy(c.name, previous->name, sizeof(c.name));
         c.epoch = previous->epoch + 1;
         c.eviction = previous->eviction;
+        c.uses_hash_tags |= previous->uses_hash_tags;
     } else if (getrandom(c.id, sizeof(c.id), 0) != (ssize_t)sizeof(c.id)) {
         return fail(ERR_IO, why, "the kernel gives no random bytes");
     } else {
@@ -300,12 +301,17 @@ static char *format_roles(const struct found_measured *m, const char *accepted)
 /* In a policy, which people edit, the marker of a level (LVL-2) would look like a comment. */
 char *found_configuration(const struct cluster *c)
 {
-    static const char marker[] = "#@2 ";
-    char *yaml = cluster_format(c), *at = yaml == NULL ? NULL : strstr(yaml, "#@2 eviction:");
+    static const char *const lines[] = {"#@2 eviction:", "#@5 hash_tags:"};
+    const size_t marker_len = strlen("#@2 ");
+    char *yaml = cluster_format(c);
     char *block;
 
-    if (at != NULL) {
-        memmove(at, at + strlen(marker), strlen(at + strlen(marker)) + 1);
+    for (size_t i = 0; yaml != NULL && i < sizeof(lines) / sizeof(lines[0]); i++) {
+        char *at = strstr(yaml, lines[i]);
+
+        if (at != NULL) {
+            memmove(at, at + marker_len, strlen(at + marker_len) + 1);
+        }
     }
     block = yaml == NULL ? NULL : indent(yaml, 2);
     free(yaml);

@@ -20,7 +20,8 @@ struct found_wishes {
     uint64_t nodes, workers, base_port;
     uint64_t factor; /* replicas of each key */
     uint64_t groups; /* of slots */
-    bool is_vacant;  /* the members are seats for machines that join later, CAS-62 */
+    bool hash_tags;
+    bool is_vacant; /* the members are seats for machines that join later, CAS-62 */
     uint64_t value_max, enclave_memory, host_memory;
     const char *eviction; /* as eviction_parse takes it */
     struct durable_wishes durable;
@@ -31,6 +32,11 @@ struct found_wishes {
         "eviction", "POLICY", &(w)->eviction,                                                      \
         "when memory is full: noeviction (default), allkeys-lru, volatile-lru or volatile-ttl; "   \
         "'allkeys-lru cache:' evicts only keys with that prefix")
+
+#define HASH_TAGS_OPTION(flag)                                                                     \
+    FLAG_OPTION("hash-tags", flag,                                                                 \
+                "store the keys of a {hash tag} together; recommended with several groups "        \
+                "or workers, which then refuse clients before release 0.6")
 
 /* Leaves *ret as it is if no policy is wanted. USAGE */
 RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct explain *why);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/room.h"
 
+#include "common/arithmetic.h"
 #include "trusted/config/explain.h"
 
 #include <stdio.h>
@@ -11,8 +12,8 @@ static const uint64_t MIB = UINT64_C(1) << 20;
  * 58 do not), and with room for some ten thousand keys. */
 static const uint64_t WORKER_LEAST = 1690 << 10, WORKER_GOOD = 4 << 20;
 /* With the reserve of a full store, which is half as much again (STORE-29), this fits into
- * ROOM_WORKER_HOST_MAX. */
-static const uint64_t WORKER_HOST_GOOD = UINT64_C(20) << 30;
+ * the 256 GiB that a worker can address. */
+static const uint64_t WORKER_HOST_GOOD = UINT64_C(160) << 30;
 /* Of a replica besides its enclave memory: libraries, packets, OpenSSL. */
 static const uint64_t PROGRAM = 24 << 20;
 static const uint64_t HOST_LEAST = 8 << 20;
@@ -104,13 +105,23 @@ RESULT room_check(const struct quota *q, const struct room_wishes *w, struct clu
     return check_host(q, w, c, q->memory_free - need, note, why);
 }
 
+uint64_t room_host_max(uint64_t workers, uint64_t enclave_memory)
+{
+    enum { HOST_PER_ENCLAVE_BYTE = 2048, WORKER_GIB_LEAST = 32, WORKER_GIB_MOST = 256 };
+
+    return lesser(workers * WORKER_GIB_MOST << 30, greater(workers * WORKER_GIB_LEAST << 30,
+                                                           enclave_memory * HOST_PER_ENCLAVE_BYTE));
+}
+
 /* A power of two goes with any number of groups that is one (GROW-6). */
 uint32_t room_workers(uint64_t enclave_memory, uint64_t host_memory)
 {
+    const uint64_t enclave = enclave_memory == 0 ? ENCLAVE_MEMORY_DEFAULT : enclave_memory;
     uint32_t workers = 1;
 
     while (workers < SHARDS_MAX && (enclave_memory > workers * ENCLAVE_MEMORY_SHARD_MAX ||
-                                    host_memory > workers * WORKER_HOST_GOOD)) {
+                                    host_memory > workers * WORKER_HOST_GOOD ||
+                                    host_memory > room_host_max(workers, enclave))) {
         workers *= 2;
     }
     return workers;

@@ -22,11 +22,11 @@ enum { ROOM_SIZE = 24 };
 /* "94 MiB", "1.5 GiB". */
 const char *room_size(uint64_t bytes, char to[static ROOM_SIZE]);
 
-/* The host memory that one worker can address, as STORE_ARENA_MAX. */
-static const uint64_t ROOM_WORKER_HOST_MAX = UINT64_C(32) << 30;
+/* The host memory that the workers of a node can address, as in store_arena_init. */
+uint64_t room_host_max(uint64_t workers, uint64_t enclave_memory);
 
 /* The fewest workers that can use this memory of a node (0: the default). One worker serves several
- * gateways, and only with one does a commit of several keys take one round trip. */
+ * gateways, and only with one does a commit across hash tags take one round trip. */
 uint32_t room_workers(uint64_t enclave_memory, uint64_t host_memory);
 
 #endif

@@ -266,13 +266,14 @@ static void start_commit(struct transfer *t)
 static bool gather(struct transfer *t, uint16_t place)
 {
     enum { RECORD_OVERHEAD = 64 };
+    const struct partitioning parts = client_partitioning(t->order->client);
     const size_t half_value = avo_value_max(t->order->client) / 2;
     const size_t most = half_value < COMMIT_BYTES_MAX ? half_value : COMMIT_BYTES_MAX;
     struct slot *s = &t->slots[place];
     const size_t bytes = s->key_len + s->value_len + RECORD_OVERHEAD;
 
     if (t->order->is_check || t->result->done_n < t->commits_from_n || bytes > most / 2 ||
-        !client_stages_commits(t->order->client)) {
+        !client_stages_commits(t->order->client) || partitioning_is_divided(&parts)) {
         return false;
     }
     s->next_together = t->gathered;

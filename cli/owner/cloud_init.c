@@ -209,7 +209,7 @@ static enum err choose_sizes(struct cloud_init *o, struct found_wishes *w, struc
         return ERR_USAGE;
     }
     if (w->workers == 0) { /* Transactions across workers take more round trips. */
-        w->workers = MIN(howmany(w->host_memory, ROOM_WORKER_HOST_MAX), SHARDS_MAX);
+        w->workers = room_workers(w->enclave_memory, w->host_memory);
     }
     o->disk_gb = MAX((DISK_PER_MEMORY * (w->host_memory + w->enclave_memory)) >> 30, DISK_MIN_GB);
     return OK;

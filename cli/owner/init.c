@@ -567,6 +567,7 @@ int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
         {"recovery-need", "M", "how many of them it takes", OPTION_NUMBER, &o.need, 1, HOLDERS_MAX,
          NULL},
         EVICTION_OPTION(w),
+        HASH_TAGS_OPTION(&w->hash_tags),
         DURABLE_OPTIONS(&w->durable),
         {"rf", "R", "nodes that keep each key: 1, 3, 5 or 7 (default 3)", OPTION_NUMBER, &w->factor,
          1, NODES_MAX, NULL},

@@ -70,6 +70,9 @@ static void print_values(FILE *f, const struct owner_home *g, const char *owner)
                   p->is_durable ? p->flush_ms : 0);
     (void)fprintf(f, "valueMax: %uKi\neviction: \"%s\"\n", c->value_max >> KIB_SHIFT,
                   eviction_format(&c->eviction, eviction));
+    if (c->uses_hash_tags) {
+        (void)fputs("hashTags: true\n", f);
+    }
     print_backup(f, &p->backup);
 }
 

@@ -9,6 +9,7 @@
  *   view.c         the state of the cluster and of each node
  *   view_alarms.c  what needs attention, once for each cause
  *   view_facts.c   CAS, disks, backups, certificates, zones; and what could not be learned
+ *   view_parts.c   how the keys are divided among groups and workers
  */
 
 #include "cli/status/survey.h"
@@ -41,6 +42,10 @@ bool view_is_refused(const struct survey *s, const char **ret_why);
 json_t *view_alarms(const struct view *v);
 json_t *view_facts(const struct view *v);
 json_t *view_not_shown(const struct view *v);
+/* Returns whether a group or worker holds far more than the others, and says which. */
+bool view_uneven_parts(const struct view *v, struct explain *ret);
+/* NULL: the cluster has one group and one worker. */
+const char *view_placement(const struct view *v);
 const char *view_process_name(enum node_state process);
 /* "node 2", "nodes 1, 3", or "" for an empty list. */
 const char *view_name_nodes(const json_t *nodes, struct explain *room);

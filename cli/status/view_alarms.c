@@ -198,7 +198,11 @@ static void add_memory(json_t *list, const struct view *v)
 {
     json_t *nodes = nodes_where(v, is_short_of_memory);
     int64_t most = 0;
+    struct explain uneven;
 
+    if (view_uneven_parts(v, &uneven)) {
+        add(list, "UNEVEN", notice, NULL, "%s", uneven.text);
+    }
     for (size_t i = 0; i < v->nodes_n; i++) {
         int64_t percent = field_number(v->nodes[i].json, "memory_short_percent");
 

@@ -318,6 +318,9 @@ json_t *view_facts(const struct view *v)
     add_trust(list, v);
     add_rotation(list, v->survey);
     add_eviction(list, v);
+    if (view_placement(v) != NULL) {
+        add(list, "placement", true, "%s", view_placement(v));
+    }
     add_zones(list, v->survey->health);
     return list;
 }

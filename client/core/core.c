@@ -360,14 +360,21 @@ static void split(struct core *c, uint32_t groups_before)
 void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m)
 {
     const uint32_t groups_before = c->map.groups_n;
+    /* Operations that wait for the first map of a cluster were routed without hash tags. */
+    const bool has_new_rule =
+        m->uses_hash_tags != c->map.uses_hash_tags && (c->config.shards_n > 1 || m->groups_n > 1);
 
     CHECK(m->groups_n >= 1 && m->groups_n <= GROUPS_MAX);
     CHECK(!c->has_map || m->groups_n == groups_before || core_sessions_up(c) == 0);
     core_hear(c, now_ns);
     c->map = *m;
     c->has_map = true;
+    c->has_staging_group = false;
+    for (uint32_t group = 0; group < m->groups_n; group++) {
+        c->has_staging_group |= core_majority(c, group) == 2;
+    }
     core_find_near(c);
-    if (m->groups_n != groups_before) {
+    if (m->groups_n != groups_before || has_new_rule) {
         split(c, groups_before);
     }
     core_look_scatter(c);

@@ -21,6 +21,7 @@
 #include "trusted/config/cluster.h"
 #include "trusted/rpc/rpc.h"
 #include "trusted/wire/client_wire.h"
+#include "trusted/wire/key_slot.h"
 
 struct core;
 struct core_inner;
@@ -148,6 +149,7 @@ void core_node_down(struct core *c, uint64_t now_ns, uint32_t place, bool say);
 struct core_map {
     uint32_t groups_n;
     uint32_t at[GROUPS_MAX]; /* places (bits) that may coordinate */
+    bool uses_hash_tags;
 };
 void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
 /* The level of the cluster. From LEVEL_0_2 on writes have names, and from LEVEL_0_3 on
@@ -155,8 +157,11 @@ void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
 void core_set_level(struct core *c, uint32_t level);
 /* Whether the cluster is at a level that has kinds and key spaces. */
 bool core_has_kinds(const struct core *c);
-/* STG-1: whether the cluster stages commits. */
+/* STG-1: whether the cluster stages commits whose keys lie in one part. */
 bool core_stages_commits(const struct core *c);
+/* The slots of the key's part. Returns false if that part stages no commits at present. */
+bool core_staging_part(const struct core *c, struct bytes key, struct slot_range *ret);
+struct partitioning core_partitioning(const struct core *c);
 /* STG-19: whether that is also the fastest way to update one key. */
 bool core_stages_single_keys(const struct core *c);
 /* The same for a plain put, which waits for two flushes if there is no flush interval. */

@@ -83,6 +83,7 @@ struct core {
     uint32_t lost;  /* places */
     uint32_t level;
     bool has_map, has_names;
+    bool has_staging_group; /* The majority of some group is two voters. */
     bool knows_kinds, disowns_kinds;
     bool is_durable;       /* The replica that last told the time has a journal. */
     bool has_probed_disk;  /* So has the one that last told a probe. */

@@ -33,8 +33,10 @@ bool core_has_kinds(const struct core *c)
 
 bool core_stages_commits(const struct core *c)
 {
-    return c->level >= LEVEL_0_5 && c->knows_kinds && c->has_map && c->config.shards_n == 1 &&
-           c->map.groups_n == 1 && core_majority(c, 0) == 2 && !c->config.avoids_stages;
+    const bool is_divided = c->config.shards_n > 1 || c->map.groups_n > 1;
+
+    return c->level >= (is_divided ? LEVEL_0_6 : LEVEL_0_5) && c->knows_kinds &&
+           c->has_staging_group && !c->config.avoids_stages;
 }
 
 bool core_stages_single_keys(const struct core *c)

@@ -18,9 +18,31 @@ bool core_part(const struct core *c, uint32_t part, uint32_t *ret_shard, uint32_
     return slot_part_is(part, c->config.shards_n, c->map.groups_n, ret_shard, ret_group);
 }
 
+struct partitioning core_partitioning(const struct core *c)
+{
+    struct partitioning p = {.rule.uses_hash_tags = c->map.uses_hash_tags,
+                             .shards_n = c->config.shards_n,
+                             .groups_n = c->map.groups_n};
+
+    memcpy(p.rule.cluster_id, c->config.cluster, sizeof(p.rule.cluster_id));
+    return p;
+}
+
 uint32_t core_part_of(const struct core *c, struct bytes key)
 {
-    return slot_part(slot_of(c->config.cluster, key), c->config.shards_n, c->map.groups_n);
+    const struct partitioning p = core_partitioning(c);
+
+    return partitioning_part_of(&p, key);
+}
+
+bool core_staging_part(const struct core *c, struct bytes key, struct slot_range *ret)
+{
+    const struct partitioning p = core_partitioning(c);
+    const uint32_t slot = partitioning_is_divided(&p) ? slot_of(&p.rule, key) : 0;
+    const uint32_t group = slot_run(slot, p.groups_n);
+
+    *ret = partitioning_slots(&p, slot_run(slot, p.shards_n), group);
+    return core_stages_commits(c) && core_majority(c, group) == 2;
 }
 
 uint32_t core_shards(const struct core *c)

@@ -75,9 +75,9 @@ static bool may_meet(const struct op *o)
 
 static NOINLINE void route_by_slot(struct core *c, struct op *o)
 {
-    const uint32_t hash =
-        (uint32_t)siphash(c->config.cluster, (struct bytes){o->block, o->key_len});
-    const uint32_t slot = hash % SLOTS_N; /* as slot_of has it */
+    const struct bytes key = {o->block, o->key_len};
+    const struct partitioning parts = core_partitioning(c);
+    const uint32_t slot = slot_of(&parts.rule, key);
     const struct near *near;
     uint32_t places;
 
@@ -90,7 +90,7 @@ static NOINLINE void route_by_slot(struct core *c, struct op *o)
     }
     near = &c->speed.near[o->group]; /* If its majority is within the slack, no voter is far. */
     if ((near->majority_ns > ROUND_TRIP_SLACK_NS || c->is_durable) && may_meet(o)) {
-        o->key_hash = hash;
+        o->key_hash = (uint32_t)siphash(c->config.cluster, key);
         o->is_contended = core_is_contended(c, o);
     }
     o->start =

@@ -3,7 +3,7 @@
  * The bytes of a receipt:
  *
  *   of a write         RECEIPT_OF_WRITE u8 | lane u64 | number u16 | end_ms u64 | key
- *                      A staged commit is a write of commit_key().
+ *                      A staged commit is a write of its commit key.
  *   of a transaction   RECEIPT_OF_TXN u8 | record u64 | number u32 | ticket u64 | proof u64
  */
 #include "client/forwarding/receipt.h"
@@ -106,7 +106,9 @@ enum avo_status receipt_issue_for_txn(struct avo_txn *t, struct receipt **ret)
     }
     w = (struct writer){.to = {r->bytes, r->n}};
     if (r->txn.reservation.lane != NULL) {
-        put_write(&w, &r->txn.reservation.name, commit_key());
+        uint8_t key[TXN_RECORD_KEY_LEN];
+
+        put_write(&w, &r->txn.reservation.name, commit_key_write(r->txn.commit_slot, key));
     } else {
         put_u8(&w, RECEIPT_OF_TXN);
         put_u64(&w, r->txn.notice.record);
@@ -187,7 +189,7 @@ static enum avo_status inquire_write(struct avo_client *c, struct reader *r, uin
                                                        .rmw = CLIENT_RMW_COMMIT,
                                                        .timeout_ms = c->options.timeout_ms,
                                                        .user = user,
-                                                       .key = commit_key(),
+                                                       .key = r->rest,
                                                        .name = &name});
     }
     return client_start_named(c, &q, &name, user);

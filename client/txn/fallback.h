@@ -9,7 +9,7 @@
 
 enum __attribute__((packed)) txn_fallback {
     FALLBACK_NONE,
-    FALLBACK_CLUSTER,   /* The cluster's level or shape allows no staged commits. */
+    FALLBACK_CLUSTER,   /* Its keys lie in several parts, or in one that stages no commits. */
     FALLBACK_SIZE,      /* It has too many keys or bytes. */
     FALLBACK_SCAN,      /* It has read a range. */
     FALLBACK_LONG,      /* It has locked its keys, and is long or large (TXN-21, TXN-26). */

@@ -126,6 +126,7 @@ void txn_only_remove(struct txn *t);
 struct txn_receipt {
     struct txn_notice notice;
     uint64_t commit_proof;
+    uint32_t commit_slot;  /* of a staged commit */
     struct record *record; /* It serves no other attempt until the receipt is closed; or NULL. */
     bool is_record_idle;
     struct txn *txn; /* It is valid while it uses the record. With a name it may be NULL. */

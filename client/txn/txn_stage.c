@@ -76,11 +76,32 @@ static bool has_reads(const struct txn *t)
     return k != NULL;
 }
 
-static enum txn_fallback find_obstacle(const struct txn *t)
+/* Returns false unless all keys lie in one part that stages commits. */
+static bool find_part(struct txn *t)
+{
+    struct slot_range part;
+
+    CHECK(t->keys != NULL);
+    if (!core_staging_part(t->txns->config.core, t->keys->write.key, &part)) {
+        return false;
+    }
+    t->commit_slot = commit_slot_of(&part);
+    if (t->commit_slot == COMMIT_SLOT_ALL) {
+        return true;
+    }
+    for (const struct txn_key *k = t->keys->next; k != NULL; k = k->next) {
+        if (!slot_range_has(&part, k->write.key)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static enum txn_fallback find_obstacle(struct txn *t)
 {
     const struct core *core = t->txns->config.core;
 
-    if (!core_stages_commits(core)) {
+    if (!find_part(t)) {
         return FALLBACK_CLUSTER;
     }
     if (t->keys_n > COMMIT_KEYS_MAX ||
@@ -139,10 +160,11 @@ static enum err submit_commit(struct txns *x, struct job *j)
 {
     const struct txn *t = j->txn;
     struct writer w = {.to.n = body_len(t)};
+    uint8_t key[TXN_RECORD_KEY_LEN];
     struct core_request q = {.op = CLIENT_RMW,
                              .rmw = CLIENT_RMW_COMMIT,
                              .timeout_ms = txn_time_left(t),
-                             .key = commit_key(),
+                             .key = commit_key_write(t->commit_slot, key),
                              .is_pipelined = true,
                              .name = t->has_receipt ? &t->reserved_name : NULL};
     struct commit_item m;
@@ -210,6 +232,7 @@ void txn_stage(struct txn *t)
     CHECK(!t->is_committed && t->stages_n < ATTEMPTS_MAX);
     /* FWD-7: a receipt covers a single attempt, under the name that it has reserved. */
     CHECK(!t->has_receipt || (is_named(&t->reserved_name) && t->stages_n == 0));
+    CHECK(t->staged_receipt == NULL || t->staged_receipt->commit_slot == t->commit_slot);
     if (awaits_settle(t)) {
         t->txns->has_waiting_stages = true;
     } else if (!t->is_held_back) {
@@ -236,6 +259,7 @@ bool txn_reserve_name(struct txn *t, struct txn_receipt *r)
     struct txns *x = t->txns;
     const bool is_avoided = x->avoids_staged_receipt;
     const uint32_t wait_ms = t->timeout_ms < WAIT_MS_MAX ? t->timeout_ms : WAIT_MS_MAX;
+    uint8_t key[TXN_RECORD_KEY_LEN];
     struct core_reservation name;
 
     x->avoids_staged_receipt = false;
@@ -246,13 +270,13 @@ bool txn_reserve_name(struct txn *t, struct txn_receipt *r)
         note_fallback(t, FALLBACK_DECLINED);
         return false;
     }
-    if (core_reserve(x->config.core, x->now_ns, commit_key(),
+    if (core_reserve(x->config.core, x->now_ns, commit_key_write(t->commit_slot, key),
                      (uint32_t)((txn_deadline_from(t, x->now_ns) - x->now_ns) / MS + wait_ms),
                      &name) != OK) {
         note_fallback(t, FALLBACK_FORWARDED);
         return false;
     }
-    *r = (struct txn_receipt){.reservation = name, .txn = t};
+    *r = (struct txn_receipt){.reservation = name, .commit_slot = t->commit_slot, .txn = t};
     t->reserved_name = name.name;
     t->staged_receipt = r;
     return true;

@@ -32,6 +32,9 @@ static json_t *store_json(const struct renewal_standing *s)
     field_set_unsigned(o, "enclave_used", s->enclave_used);
     field_set_unsigned(o, "enclave_limit", s->enclave_limit);
     field_set_unsigned(o, "groups_lacking", s->groups_lacking);
+    field_set_unsigned(o, "commits_in_one_tag", s->commits_in_one_tag);
+    field_set_unsigned(o, "commits_across_tags", s->commits_across_tags);
+    field_set_unsigned(o, "old_clients", s->old_clients);
     return o;
 }
 

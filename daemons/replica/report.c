@@ -148,6 +148,19 @@ static json_t *latency_json(const struct replica_report *r)
         metrics_latency_json(r->rpc.rtt, RPC_RTT_BUCKETS, r->rpc.rtt_sum_us));
 }
 
+static json_t *groups_json(const struct replica_report *r)
+{
+    json_t *list = json_array();
+
+    for (int group = 0; group < GROUPS_MAX; group++) {
+        if ((r->groups_sized >> group & 1) != 0) {
+            (void)json_array_append_new(list, json_pack("{s:i,s:I}", "group", group, "value_bytes",
+                                                        (json_int_t)r->group_bytes[group]));
+        }
+    }
+    return list;
+}
+
 static json_t *shard_json(const struct node *n, uint32_t i)
 {
     const struct node_shard *s = &n->shards[i];
@@ -178,6 +191,7 @@ static json_t *shard_json(const struct node *n, uint32_t i)
     }
     (void)json_object_set_new(o, "aead", json_string(shard_aead_name(s->shard)));
     (void)json_object_set_new(o, "store", store_json(&s->report.store));
+    (void)json_object_set_new(o, "groups", groups_json(&s->report));
     (void)json_object_set_new(o, "abd", abd_json(&s->report.abd));
     (void)json_object_set_new(o, "diverged_from",
                               members_json(&n->cluster, s->report.abd.diverged_from));
@@ -313,6 +327,7 @@ json_t *node_report(const struct node *n, const struct control *control)
                {"uptime_s", (clock_now_ns() - n->started_ns) / 1000000000U});
     (void)json_object_set_new(o, "cluster", json_string(c->name));
     (void)json_object_set_new(o, "eviction", json_string(eviction_format(&c->eviction, eviction)));
+    (void)json_object_set_new(o, "hash_tags", json_boolean(c->uses_hash_tags));
     (void)json_object_set_new(o, "version", json_string(AVOCADO_VERSION));
     (void)json_object_set_new(o, "io",
                               json_string(n->rings != NULL     ? "ring"

@@ -53,6 +53,8 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
         now.enclave_used += n->shards[i].report.heap_used;
         now.enclave_limit += n->shards[i].report.heap_limit;
         now.is_eviction_blocked |= n->shards[i].report.abd.eviction_blocked != 0;
+        now.commits_in_one_tag += n->shards[i].report.abd.commits_in_one_tag;
+        now.commits_across_tags += n->shards[i].report.abd.commits_across_tags;
         blocking += n->shards[i].report.intents_blocking;
     }
     now.is_blocked = blocking != s->intents_blocking;
@@ -64,6 +66,7 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
 
         copies |= (uint64_t)(who >> n->self & 1) << g;
     }
+    now.old_clients = s->old_clients;
     now.misses = s->misses;
     now.gateways = s->gateways;
     renewal_report(n->options.renewal, &now, c);

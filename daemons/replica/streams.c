@@ -238,6 +238,7 @@ static void finish_reports(struct server *s)
     if (control_gateways(s->control, &s->standing.gateways)) {
         (void)event_add(s->soon, &POLL_GATEWAYS);
     }
+    s->standing.old_clients = control_old_clients(s->control);
     if (standing_tell(&s->standing, s->node, control_members_up(s->control), s->leave.wants)) {
         (void)event_add(s->soon, &POLL_SOON);
     }

@@ -233,6 +233,7 @@ static void collect(struct driver_user *d)
             d->user.round_trip_us = round_trip_us;
             d->user.nearest_us = client_nearest_ns(d->client) / 1000;
         }
+        d->user.parts = client_partitioning(d->client);
         d->user.stages_commits = client_stages_commits(d->client);
         d->user.stages_single_keys = client_stages_single_keys(d->client);
         d->user.stages_puts = d->user.stages_single_keys && client_stages_puts(d->client);

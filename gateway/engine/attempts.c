@@ -239,7 +239,7 @@ struct plan attempt_plan(const struct batch *b)
                             .previous_holds = b->plan.holds,
                             .keys_n = b->copies_n,
                             .writes = b->writes,
-                            .stages_commits = b->user->stages_commits,
+                            .stages_commits = batch_may_stage(b),
                             .has_scanned = b->ranges != NULL,
                             .can_forward =
                                 b->user->may_forward && batch_count_remote_steps(b) == 0};

@@ -43,9 +43,10 @@ bool batch_is_ahead(struct call *c)
 
 static bool takes(const struct batch *b, const struct user *user, const struct sequence *q)
 {
+    const size_t most = batch_steps_max_if(user, b->spans_parts || q->spans_parts);
+
     return b->user == user && b->writes == q->writes && !b->is_closed &&
-           b->steps_n + q->n <= batch_steps_max(user) &&
-           b->copies_n + q->keys_n <= batch_steps_max(user) &&
+           b->steps_n + q->n <= most && b->copies_n + q->keys_n <= most &&
            b->bytes + q->bytes <= batch_bytes_max(user);
 }
 
@@ -200,6 +201,7 @@ void batch_add(struct session *s, const struct sequence *q)
     }
     if (b != NULL) {
         b->bytes += q->bytes;
+        b->spans_parts |= q->spans_parts; /* Otherwise their common key puts them in one part. */
         b->engine->are_batches_due |= b->engine->resume_us != 0; /* It may have waited for these. */
     }
 }
@@ -215,6 +217,7 @@ bool batch_add_behind(const struct call *before, const struct sequence *q)
     pipeline_take(c, CALL_BATCHED);
     add_step(b, c, purpose_of(c, q) == PURPOSE_ATOMIC ? PURPOSE_ATOMIC : PURPOSE_KEEPS_ORDER);
     b->bytes += q->bytes;
+    b->spans_parts |= q->spans_parts;
     return true;
 }
 
@@ -392,7 +395,7 @@ static struct batch *follower_of(const struct batch *b)
                    !batch_has_failed(other) &&
                    takes(b, other->user,
                          &(struct sequence){other->steps_n, other->copies_n, other->bytes,
-                                            other->writes})
+                                            other->writes, other->spans_parts})
                ? other
                : NULL;
 }
@@ -407,6 +410,7 @@ static void absorb(struct batch *b, struct batch *other)
         add_step(b, c, other->purpose);
     }
     b->bytes += other->bytes;
+    b->spans_parts |= other->spans_parts;
     lock_all(other);
     attempt_dissolve(other);
 }

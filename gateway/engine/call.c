@@ -304,6 +304,12 @@ void call_fail(struct call *c, enum avo_status status)
     } else if (status == AVO_HOST_MEMORY && s->user != NULL && s->user->are_disks_full) {
         reply_error(&c->reply, "MISCONF The disks of the cluster are full; nothing was done. "
                                "Delete keys or enlarge the disks");
+    } else if (status_is_full_store(status) && s->user != NULL &&
+               s->user->parts.rule.uses_hash_tags && partitioning_is_divided(&s->user->parts)) {
+        reply_error(&c->reply,
+                    "%s The nodes of this key are full, and a collection or hash tag must fit "
+                    "one node. Spread the data over more keys and tags, or add memory",
+                    errors[status]);
     } else {
         reply_error(&c->reply, "%s", errors[status]);
     }

@@ -348,7 +348,7 @@ static void leave_turn_to_rivals(const struct batch *b, struct key_state *k,
     k->quiet_left = foreign > 0 ? QUIET_COMMITS : k->quiet_left - 1;
     k->rivals = (uint8_t)(foreign < RIVALS_MAX ? foreign : RIVALS_MAX);
     k->version = cell->version;
-    k->own_versions = b->plan.is_transaction && !b->user->stages_commits ? 2 : 1;
+    k->own_versions = b->plan.is_transaction && !batch_may_stage(b) ? 2 : 1;
     if (!cell->existed || k->quiet_left == 0) {
         k->own_versions = 0;
     }

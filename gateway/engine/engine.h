@@ -26,6 +26,7 @@
 #include "gateway/resp/buffer.h"
 #include "trusted/access/access.h"
 #include "trusted/config/gateway_habits.h"
+#include "trusted/wire/key_slot.h"
 
 #include <sys/queue.h>
 
@@ -84,6 +85,8 @@ enum gateway_plant {
     GATEWAY_PLANT_RERUNS_UNASKED,
     GATEWAY_PLANT_HANDOFF_UNCLAIMED,  /* FWD-12 */
     GATEWAY_PLANT_RIGHTS_OF_EXECUTOR, /* FWD-2 */
+    GATEWAY_PLANT_ONE_EXECUTOR,       /* FWD-13 */
+    GATEWAY_PLANT_IGNORES_MIXED_TAGS, /* FWD-13 */
     GATEWAY_PLANT_RANKS_BY_CLOCK,     /* FWD-3 */
     GATEWAY_PLANT_CLOCK_OF_EXECUTOR,  /* FWD-10 */
     GATEWAY_PLANT_LEASE_IGNORED,      /* OBJ-9 */
@@ -252,14 +255,15 @@ struct user {
     const struct eviction *eviction; /* NULL until then */
     bool shares_channels;            /* with other gateways; the driver serves its outbox */
     bool has_message_backlog;        /* Its writes wait until messages have left (PUB-16). */
-    bool stages_commits;             /* A transaction commits in one round trip (STG-1). */
-    bool stages_single_keys;         /* It is also faster than a conditional write (STG-19). */
-    bool stages_puts;                /* It is even faster than a plain put. */
-    bool may_forward;                /* The level has tunnels, and the program allows it. */
-    bool has_no_watches;             /* The cluster is below level 2. */
-    bool is_leaving;      /* It is being closed, and starts no further work in the background. */
-    bool are_disks_full;  /* That is what AVO_HOST_MEMORY means at present. */
-    bool is_store_silent; /* Requests are failing, and none has succeeded lately. */
+    struct partitioning parts;
+    bool stages_commits;     /* A commit within one part takes one round trip (STG-1). */
+    bool stages_single_keys; /* It is also faster than a conditional write (STG-19). */
+    bool stages_puts;        /* It is even faster than a plain put. */
+    bool may_forward;        /* The level has tunnels, and the program allows it. */
+    bool has_no_watches;     /* The cluster is below level 2. */
+    bool is_leaving;         /* It is being closed, and starts no further work in the background. */
+    bool are_disks_full;     /* That is what AVO_HOST_MEMORY means at present. */
+    bool is_store_silent;    /* Requests are failing, and none has succeeded lately. */
     bool has_default_timeout; /* The driver shortens it while the cluster is failing (GW-57). */
     enum quorum_state quorum;
     uint64_t quorum_lost_ms; /* when requests were last ended before their deadlines */

@@ -70,7 +70,7 @@ static inline struct copy *copy_of(struct cell *cell)
 /* Consecutive steps of one connection, which start together. */
 struct sequence {
     size_t n, keys_n, bytes; /* A key counts as often as it is named. */
-    bool writes;
+    bool writes, spans_parts;
 };
 
 /* What the steps of a batch would do without it. That decides when it is split (GW-19). */
@@ -120,6 +120,7 @@ struct batch {
     size_t steps_n, copies_n, bytes;
     enum batch_purpose purpose;
     bool writes;
+    bool spans_parts; /* The keys that its steps name lie in several parts. */
     bool opens;       /* A step may use keys that it does not name. */
     bool is_closed;   /* No other connection may join. */
     bool is_admitted; /* It is not postponed for memory any more (GW-53). */
@@ -157,6 +158,17 @@ static inline size_t batch_steps_max(const struct user *u)
     const uint64_t n = BATCH_COPIES_MAX + (u->stages_commits ? u->round_trip_us / STEP_US : 0);
 
     return n < BATCH_STEPS_MAX ? (size_t)n : BATCH_STEPS_MAX;
+}
+
+static inline size_t batch_steps_max_if(const struct user *u, bool spans_parts)
+{
+    return spans_parts ? BATCH_COPIES_MAX : batch_steps_max(u);
+}
+
+/* Whether its commit is expected to be staged. Pages and undeclared keys may still prevent that. */
+static inline bool batch_may_stage(const struct batch *b)
+{
+    return b->user->stages_commits && !b->spans_parts;
 }
 
 static inline size_t batch_bytes_max(const struct user *u)

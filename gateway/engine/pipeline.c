@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-4: the steps of a connection start when those before them have ended. This file chooses how
  * many start together (GW-17), which decides the cost and never the result. */
+#include "common/arithmetic.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
+#include "gateway/engine/key_names.h"
 
 enum {
     /* A transaction takes the round trips of two reads, or of three writes. */
@@ -162,13 +164,36 @@ static bool are_any(const struct call *a, const struct call *b)
     return true;
 }
 
-/* The first step, and those behind it that are `alike` and fit into one batch with it. */
-static struct sequence measure(const struct session *s,
-                               bool (*alike)(const struct call *first, const struct call *c))
+/* How many steps from the first on name only keys of one part, up to `most`. */
+static size_t count_steps_in_part(const struct session *s, size_t most)
+{
+    uint32_t first_part = UINT32_MAX;
+    size_t n = 0;
+
+    for (const struct call *c = TAILQ_FIRST(&s->ready); c != NULL && n < most;
+         c = TAILQ_NEXT(c, step_link), n++) {
+        for (size_t i = 0; i < c->uses_n; i++) {
+            const uint32_t part =
+                partitioning_part_of(&s->user->parts, key_in_store(c->uses[i].key));
+
+            if (first_part != UINT32_MAX && part != first_part) {
+                return n;
+            }
+            first_part = part;
+        }
+    }
+    return n;
+}
+
+/* The first step, and those behind it that are `alike` and fit into one batch with it. The batch
+ * has at most `steps_max` steps and `keys_max` keys. */
+static struct sequence measure_within(const struct session *s,
+                                      bool (*alike)(const struct call *first, const struct call *c),
+                                      size_t steps_max, size_t keys_max)
 {
     const struct call *first = TAILQ_FIRST(&s->ready), *c = first;
     const bool is_alone = first->company == COMPANY_NONE || s->step_wait.is_granted;
-    const size_t window = is_alone ? 1 : window_of(s);
+    const size_t window = is_alone ? 1 : lesser(window_of(s), steps_max);
     struct sequence q = {0};
 
     do {
@@ -178,8 +203,19 @@ static struct sequence measure(const struct session *s,
         q.writes |= c->writes;
         c = TAILQ_NEXT(c, step_link);
     } while (c != NULL && q.n < window && alike(first, c) && c->company != COMPANY_NONE &&
-             q.keys_n + c->uses_n <= batch_steps_max(s->user) &&
+             q.keys_n + c->uses_n <= keys_max &&
              q.bytes + c->request_bytes <= batch_bytes_max(s->user));
+    return q;
+}
+
+/* The same for a batch that commits with intents. */
+static struct sequence measure_across_parts(const struct session *s,
+                                            bool (*alike)(const struct call *first,
+                                                          const struct call *c))
+{
+    struct sequence q = measure_within(s, alike, BATCH_COPIES_MAX, BATCH_COPIES_MAX);
+
+    q.spans_parts = true;
     return q;
 }
 
@@ -219,22 +255,51 @@ static bool are_round_trips_filled(const struct session *s)
            others * key_cost_ns(s->engine, u) > write_ns;
 }
 
+/* How many steps from the first on a staged commit can carry, as far as their parts decide that. */
+static size_t count_stageable(const struct session *s)
+{
+    const struct call *first = TAILQ_FIRST(&s->ready);
+
+    if (!s->user->stages_commits) {
+        return 0;
+    }
+    if (!partitioning_is_divided(&s->user->parts) ||
+        (first->has_one_key && (s->steps_n == 1 || s->user->habits.pipeline == PIPELINE_PER_KEY))) {
+        return SIZE_MAX;
+    }
+    return count_steps_in_part(s, window_of(s));
+}
+
+/* Whether a transaction across parts is faster than `trips` rounds like the shorter sequence. */
+static bool saves_time(const struct sequence *longer, const struct sequence *shorter, size_t trips)
+{
+    return longer->n >= (shorter->spans_parts ? shorter->n + trips - 1 : shorter->n * trips);
+}
+
 static struct sequence choose(const struct session *s)
 {
     const struct call *first = TAILQ_FIRST(&s->ready);
-    struct sequence q = measure(s, first->has_one_key ? have_same_key : are_transactions), more;
+    const bool is_per_key = s->user->habits.pipeline == PIPELINE_PER_KEY;
+    const size_t stageable_n = count_stageable(s);
+    bool (*const alike)(const struct call *, const struct call *) =
+        first->has_one_key ? have_same_key : are_transactions;
+    struct sequence q, more;
 
-    if (q.n == s->steps_n || s->user->habits.pipeline == PIPELINE_PER_KEY) {
+    if (stageable_n == 0) {
+        q = measure_across_parts(s, alike);
+    } else { /* They take one round trip together, and cost less too. */
+        q = measure_within(s, is_per_key ? alike : are_any, stageable_n, batch_steps_max(s->user));
+    }
+    if (q.n == s->steps_n || q.n < stageable_n || is_per_key) {
         return q;
     }
-    if (s->user->stages_commits) { /* They take one round trip together, and cost less too. */
-        return measure(s, are_any);
+    if (!first->writes) {
+        more = measure_across_parts(s, are_reads);
+        q = saves_time(&more, &q, READS_MIN) ? more : q;
     }
-    if (!first->writes && (more = measure(s, are_reads)).n >= q.n + READS_MIN - 1) {
-        q = more;
-    }
-    if (!are_round_trips_filled(s) && (more = measure(s, are_any)).n >= q.n + WRITES_MIN - 1) {
-        q = more;
+    if (!are_round_trips_filled(s)) {
+        more = measure_across_parts(s, are_any);
+        q = saves_time(&more, &q, WRITES_MIN) ? more : q;
     }
     return q;
 }
@@ -357,7 +422,7 @@ static NOINLINE bool follow(struct session *s, struct call *c)
 {
     const bool is_shared =
         s->engine->now_ms < s->engine->shared_until_ms && step_goes_to_executor(c);
-    struct sequence q = {1, c->uses_n, c->writes ? c->request_bytes : 0, c->writes};
+    struct sequence q = {1, c->uses_n, c->writes ? c->request_bytes : 0, c->writes, false};
 
     if (s->user->habits.pipeline != PIPELINE_ORDERED || s->window != 0 || s->is_leaving ||
         s->step_wait.is_granted || s->is_stopped || s->last_words != NULL ||
@@ -365,6 +430,7 @@ static NOINLINE bool follow(struct session *s, struct call *c)
         return false;
     }
     if (s->forwarded == NULL) {
+        q.spans_parts = partitioning_is_divided(&s->user->parts) && count_steps_in_part(s, 1) == 0;
         return !is_shared && batch_add_behind(s->last_batched, &q);
     }
     if (!is_shared || !forwarder_of(c)->may_continue(s)) {
@@ -407,7 +473,7 @@ bool pipeline_start(struct session *s)
         batch_add(s, &q);
     }
     if (!TAILQ_EMPTY(&s->ready) && s->user->habits.pipeline == PIPELINE_ORDERED &&
-        !s->user->stages_commits) {
+        (!s->user->stages_commits || partitioning_is_divided(&s->user->parts))) {
         early_read_begin(TAILQ_FIRST(&s->ready));
     }
     return true;

@@ -190,6 +190,80 @@ void aim_commit_splits(struct swarm *s, struct prng *p, enum level level)
     avoid_ranges(s, p);
 }
 
+static void divide(struct swarm *s, struct prng *p)
+{
+    s->groups_n = (uint8_t)PICK(p, 2, 2, 4);
+    s->groups_first = s->dynamic && prng_chance(p, 1, 2) ? s->groups_n / 2 : 0;
+    s->two_shards = prng_chance(p, 1, 3);
+}
+
+/* A cluster of two groups is split again, either while a stage is kept open, or while clients that
+ * have not heard of the split go on making commits. */
+void aim_commit_resplits(struct swarm *s, struct prng *p, enum level level)
+{
+    only_ambushes(s, p, level, 1000);
+    s->groups_first = 2;
+    s->groups_n = 4;
+    s->dynamic = true;
+    s->durable = prng_chance(p, 1, 3);
+    s->ambush_loss_chance /= 4;
+    s->txn.range_chance = 0;
+    s->txn.keys_n = 8;
+    s->txn.stays_in_group = true;
+    if (prng_chance(p, 1, 2)) {
+        s->ambush_chance = 0;
+        s->txn.plain_chance = 0;
+        s->txn.replace_chance = 800;
+        s->txn.think_ns = 16 * ms;
+    }
+}
+
+void aim_commit_parts(struct swarm *s, struct prng *p, enum level level)
+{
+    if (prng_chance(p, 1, 4)) {
+        late_questions(s, p, level);
+    } else {
+        only_ambushes(s, p, level, (uint32_t)PICK(p, 20, 200, 200, 1000));
+    }
+    s->dynamic = true;
+    s->durable = prng_chance(p, 1, 2); /* An ambush can then end with a power cut. */
+    s->flush_ns = s->durable ? PICK(p, 0, 0, 0, 30 * ms) : 0;
+    divide(s, p);
+    s->uses_hash_tags = prng_chance(p, 1, 2);
+    s->txn.keys_n = (uint32_t)PICK(p, 3, 4, 8);
+    s->txn.range_chance = 0;
+    s->txn.stays_in_group = prng_chance(p, 2, 3);
+    s->relays = prng_chance(p, 2, 3);
+    if (s->relays && prng_chance(p, 1, 2)) { /* The gets of a transaction share looks (ABD-28). */
+        s->looks = true;
+        s->two_shards = false;
+        s->txn.stays_in_group = true;
+        s->txn.plain_chance = 0;
+        s->txn.replace_chance = 1000;
+        s->txn.think_ns = 2 * ms;
+        s->ambush_loss_chance = 0;
+        s->txn.snapshot_chance = 700;
+    } else if (prng_chance(p, 2, 3)) { /* After a split the groups move to the further nodes. */
+        s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 4, 5);
+    }
+}
+
+void aim_hash_tags(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"objects", "objects", "redis", NULL};
+
+    draw_one_of(s, p, level, names);
+    divide(s, p);
+    if (s->dynamic && prng_chance(p, 2, 3)) { /* The first split turns them on. */
+        s->groups_first = 1;
+        s->two_shards = false;
+    }
+    s->uses_hash_tags = true;
+    s->intent_clients = INTENTS_NO_CLIENT;
+    s->upgrades = s->ballast = false;
+    s->crash = s->crashes_max = s->leave = 0; /* as in aim_splits */
+}
+
 void aim_commit_timers(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const names[] = {"lifetimes", "lifetimes", "expiry", NULL};

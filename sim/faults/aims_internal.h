@@ -67,6 +67,9 @@ void aim_commit_races(struct swarm *s, struct prng *p, enum level level);
 void aim_commit_doubts(struct swarm *s, struct prng *p, enum level level);
 void aim_commit_power(struct swarm *s, struct prng *p, enum level level);
 void aim_commit_splits(struct swarm *s, struct prng *p, enum level level);
+void aim_commit_parts(struct swarm *s, struct prng *p, enum level level);
+void aim_commit_resplits(struct swarm *s, struct prng *p, enum level level);
+void aim_hash_tags(struct swarm *s, struct prng *p, enum level level);
 void aim_commit_timers(struct swarm *s, struct prng *p, enum level level);
 void aim_commit_snapshots(struct swarm *s, struct prng *p, enum level level);
 

@@ -4,6 +4,7 @@
 #include "sim/faults/faults.h"
 #include "sim/pick.h"
 #include "sim/replicas.h"
+#include "sim/txn/txn_job.h"
 #include "trusted/store/store_holds.h"
 
 static const uint64_t ms = UINT64_C(1000000);
@@ -96,11 +97,45 @@ static uint8_t draw_host(struct run *r, uint8_t not_this, uint8_t nor_this)
     for (uint8_t i = 0; i < n; i++) {
         const uint8_t host = (uint8_t)((first + i) % n);
 
-        if (host != not_this && host != nor_this && members_serve(r, host, 0)) {
+        if (host != not_this && host != nor_this &&
+            members_serve(r, host, replicas_of(r)->ambush.group)) {
             return host;
         }
     }
     return first;
+}
+
+/* The next ambush lies in wait at any group that holds keys here. */
+static void choose_group(struct run *r, uint8_t host)
+{
+    struct ambush *a = &replicas_of(r)->ambush;
+
+    for (uint32_t group = run_groups(r); !a->is_on && group-- > 0;) {
+        const struct store *store = r->ops->store(r, host, group);
+
+        if (store != NULL && store_has_holds(store)) {
+            a->group = group;
+        }
+    }
+}
+
+/* STG-32: readers of such a key would ask another group, and pass the hold. */
+static void check_holds(struct run *r, uint8_t host)
+{
+    for (uint32_t group = 0; group < run_groups(r); group++) {
+        const struct store *store = r->ops->store(r, host, group);
+
+        for (uint32_t i = 0; store != NULL && i < r->swarm.txn.keys_n; i++) {
+            const struct sim_key name = job_key(i);
+            const struct bytes key = {name.b, SIM_KEY_LEN};
+
+            if (store_holder(store, key, true) != 0 &&
+                store != r->ops->store(r, host, run_group_of(r, key))) {
+                run_fault(r, VERDICT_WRONG, "group %u of host %u holds a key of another group",
+                          group, host);
+            }
+        }
+    }
 }
 
 void ambush_watch(struct run *r, uint8_t process, uint8_t from)
@@ -108,11 +143,18 @@ void ambush_watch(struct run *r, uint8_t process, uint8_t from)
     struct replicas *c = replicas_of(r);
     struct ambush *a = &c->ambush;
     const uint8_t host = c->ends[process].host;
-    const struct store *store = r->swarm.ambush_chance == 0 ? NULL : r->ops->store(r, host, 0);
     const bool held = a->holds[host];
+    const struct store *store = NULL;
 
+    if (r->swarm.txn.stays_in_group) {
+        check_holds(r, host);
+    }
+    if (r->swarm.ambush_chance != 0) {
+        choose_group(r, host);
+        store = r->ops->store(r, host, a->group);
+    }
     a->holds[host] = store != NULL && store_has_holds(store);
-    if (a->awaits_successor && !r->healed && members_serve(r, a->other, 0)) {
+    if (a->awaits_successor && !r->healed && members_serve(r, a->other, a->group)) {
         a->awaits_successor = false;
         cut_links(r, MUTE_STAGER | DEAFEN_STAGER);
     }

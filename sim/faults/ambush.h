@@ -15,6 +15,7 @@ struct ambush {
     bool awaits_successor; /* of `other`. Once that votes, the stager is cut off. */
     uint8_t phases_left;
     uint8_t stager, other, third, victim; /* hosts */
+    uint32_t group;
     uint64_t rests_until_ns;
     bool holds[NODES_MAX]; /* by host: its store held keys when it was last seen */
 };

@@ -30,7 +30,8 @@ void splits_turn(struct run *r)
     struct explain why;
 
     if (now < run_groups(r) && (r->healed || (is_due && prng_chance(&r->faults, 1, 2))) &&
-        register_split(reg, prng_chance(&r->faults, 1, 2) ? 2 * now : run_groups(r), &why) == OK) {
+        register_split(reg, prng_chance(&r->faults, 1, 2) ? 2 * now : run_groups(r),
+                       r->swarm.uses_hash_tags, &why) == OK) {
         trace_event(&r->trace, r->world.now_ns, "split", now, reg->current.groups_n, 0);
     }
 }

@@ -191,6 +191,11 @@ bool client_stages_commits(const struct avo_client *c)
     return c->core != NULL && core_stages_commits(c->core);
 }
 
+struct partitioning client_partitioning(const struct avo_client *c)
+{
+    return c->core == NULL ? (struct partitioning){0} : core_partitioning(c->core);
+}
+
 bool client_stages_puts(const struct avo_client *c)
 {
     return core_stages_puts(c->core);

@@ -124,6 +124,24 @@ void job_draw(const struct swarm *s, struct prng *p, uint64_t worker, bool is_pl
     }
 }
 
+static uint32_t first_group_of(const struct run *r, uint32_t key)
+{
+    const struct sim_key name = job_key(key);
+    const uint32_t group = run_group_of(r, (struct bytes){name.b, SIM_KEY_LEN});
+
+    return r->swarm.groups_first == 0 ? group : group * r->swarm.groups_first / run_groups(r);
+}
+
+void job_keep_in_group(const struct run *r, struct job *job)
+{
+    CHECK(r->swarm.txn.range_chance == 0);
+    for (struct action *a = job->actions; a < job->actions + job->n; a++) {
+        while (first_group_of(r, a->key) != first_group_of(r, job->actions[0].key)) {
+            a->key = (a->key + 1) % r->swarm.txn.keys_n;
+        }
+    }
+}
+
 bool job_draw_cover(struct run *r, struct prng *p, struct job *ret)
 {
     uint32_t key = (uint32_t)prng_below(p, r->swarm.txn.keys_n);

@@ -247,6 +247,10 @@ static void next_job(struct run *r, struct worker *w)
     } else {
         if (!covers) {
             job_draw(&r->swarm, &l->prng, w->user, !has_txns, &w->job);
+            if (r->swarm.txn.stays_in_group && !w->job.is_read_only &&
+                prng_chance(&l->prng, 3, 4)) {
+                job_keep_in_group(r, &w->job);
+            }
         }
         job_start(w);
     }

@@ -49,6 +49,7 @@ struct txn_swarm {
     bool has_kinds;            /* Half of the values are no strings. */
     bool has_old_client;       /* The last client is of release 0.1. */
     bool clears_records; /* Clients remove a record after each use, as they do when they close. */
+    bool stays_in_group; /* Most jobs use only keys that began in one group, and can be staged. */
     bool covers_intents; /* The last worker does nothing but put keys that hold an intent. */
     bool moves_token;    /* One worker puts a key and deletes the other; the rest read both. */
     bool contends;       /* Jobs are transfers and audits, and must commit in turn. */

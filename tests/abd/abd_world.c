@@ -36,7 +36,7 @@ static void open_node(struct world *w, uint8_t i, const struct world_options *o)
                             .limits = o->limits,
                             .past = o->past,
                             .level = o->level,
-                            .stages = o->stages,
+                            .slots.end = o->stages ? SLOTS_N : 0,
                             .seed = i};
 
     n->region = aligned_alloc(64, heap_bytes);

@@ -79,10 +79,11 @@ static void one_worker_unless_memory_needs_more(void **state)
 
     (void)state;
     assert_int_equal(room_workers(0, 0), 1);
-    assert_int_equal(room_workers(32 * gib, 20 * gib), 1);
+    assert_int_equal(room_workers(32 * gib, 160 * gib), 1);
     assert_int_equal(room_workers(33 * gib, 0), 2);
-    assert_int_equal(room_workers(0, 21 * gib), 2);
-    assert_int_equal(room_workers(gib, 100 * gib), 8);
+    assert_int_equal(room_workers(0, 128 * gib), 1);
+    assert_int_equal(room_workers(0, 161 * gib), 2);
+    assert_int_equal(room_workers(gib, 1000 * gib), 8);
     assert_int_equal(room_workers(0, 16384 * gib), SHARDS_MAX);
 }
 

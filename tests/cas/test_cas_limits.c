@@ -157,8 +157,8 @@ static void report_no_stages(struct fixture *f)
 
     for (uint32_t node = 1; node <= WORLD_NODES; node++) {
         world_ask(&f->w, &f->member[node], "POST", "/v1/report",
-                  json_pack("{s:I,s:[i],s:[i,i]}", "installed", epoch, "copied", 0, "levels",
-                            LEVEL_OLDEST, LEVEL_NEWEST));
+                  json_pack("{s:I,s:[i,i,i,i],s:[i,i]}", "installed", epoch, "copied", 0, 1, 2, 3,
+                            "levels", LEVEL_OLDEST, LEVEL_NEWEST));
     }
 }
 
@@ -185,6 +185,9 @@ static void test_splits(void **state)
     world_expect(&f->w, "USAGE", "possible: 8 12 16");
     split(f, 8);
     world_expect(&f->w, "OK", "");
+    assert_int_equal(standing(f, "groups"), 4);
+    world_restart(&f->w);
+    report_no_stages(f);
     assert_int_equal(standing(f, "groups"), 8);
 }
 

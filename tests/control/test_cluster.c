@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/slots.h"
 #include "tests/control/fixture.h"
+#include "trusted/wire/key_slot.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -339,7 +339,10 @@ _Static_assert((int)CLUSTER_ID_LEN == (int)SIPHASH_KEY_LEN, "the id is the key o
 
 static uint32_t shard_of(const uint8_t *id, uint32_t shards, const uint8_t *key, size_t key_len)
 {
-    return slot_run(slot_of(id, (struct bytes){.p = key, .n = key_len}), shards);
+    struct slot_rule rule = {0};
+
+    memcpy(rule.cluster_id, id, sizeof(rule.cluster_id));
+    return slot_run(slot_of(&rule, (struct bytes){.p = key, .n = key_len}), shards);
 }
 
 /* CFG-6: a key's shard is a pure function, in range, and every shard owns keys. */

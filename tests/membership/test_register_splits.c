@@ -10,7 +10,7 @@ static struct config_register splitting(uint32_t level, uint32_t groups_n, uint3
 
     r.current.level = level;
     r.current.shards = shards;
-    assert_int_equal(register_split(&r, 4, &why), OK);
+    assert_int_equal(register_split(&r, 4, false, &why), OK);
     return r;
 }
 
@@ -36,7 +36,7 @@ static void test_a_split_waits_for_every_voter(void **state)
     for (uint32_t place = 0; place < 3; place++) {
         assert_false(register_advance(&r));
         assert_int_equal(register_health(&r), REGISTER_HEALTH_CHANGING);
-        assert_int_equal(register_split(&r, 8, &why), ERR_POLICY);
+        assert_int_equal(register_split(&r, 8, false, &why), ERR_POLICY);
         has_no_stage(&r, place);
     }
     assert_true(register_advance(&r));
@@ -58,7 +58,7 @@ static void test_a_report_from_before_the_announcement_does_not_count(void **sta
     for (uint32_t place = 0; place < 3; place++) {
         has_no_stage(&r, place);
     }
-    assert_int_equal(register_split(&r, 4, &why), OK);
+    assert_int_equal(register_split(&r, 4, false, &why), OK);
     install(&r);
     for (uint32_t place = 0; place < 3; place++) {
         register_on_copied(&r, r.current.members[place].incarnation, epoch, 1);
@@ -103,6 +103,55 @@ static void test_other_clusters_split_at_once(void **state)
     }
 }
 
+static void test_from_level_5_on_a_split_waits_for_every_group(void **state)
+{
+    struct config_register r = splitting(LEVEL_0_6, 2, 1);
+
+    (void)state;
+    assert_true(r.next.groups_n == 2 && r.next.split_into == 4);
+    install(&r);
+    for (uint32_t i = 0; i < 2 * 3; i++) {
+        assert_false(register_advance(&r));
+        register_on_copied(&r, r.current.members[i % 3].incarnation, r.current.epoch, 1U << i / 3);
+    }
+    assert_true(register_advance(&r));
+    assert_split(&r.next);
+}
+
+/* GROW-15 */
+static void test_only_the_first_split_turns_hash_tags_on(void **state)
+{
+    static const uint32_t cases[][3] = {
+        {LEVEL_0_6, 1, 1}, {LEVEL_0_5, 1, 1}, {LEVEL_0_6, 2, 1}, {LEVEL_0_6, 1, 2}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct config_register r = founded_groups(3, 3, cases[i][1]);
+        struct explain why = {0};
+
+        r.current.level = cases[i][0];
+        r.current.shards = cases[i][2];
+        assert_int_equal(register_split(&r, 4, true, &why), i == 0 ? OK : ERR_POLICY);
+        assert_int_equal(register_latest(&r)->uses_hash_tags, i == 0);
+    }
+}
+
+/* GROW-18 */
+static void test_the_loss_of_a_member_makes_moves_urgent(void **state)
+{
+    struct config_register r = founded_groups(5, 3, 8);
+    struct explain why = {0};
+
+    (void)state;
+    assert_false(register_is_rebalancing(&r));
+    assert_int_equal(register_wish_remove(&r, r.current.members[4].node, &why), OK);
+    assert_true(register_advance(&r));
+    install(&r);
+    assert_true(register_is_rebalancing(&r));
+    register_on_lost(&r, r.current.members[0].incarnation);
+    assert_false(register_is_rebalancing(&r));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -110,6 +159,9 @@ int main(void)
         cmocka_unit_test(test_a_report_from_before_the_announcement_does_not_count),
         cmocka_unit_test(test_an_announcement_outlasts_the_loss_of_a_voter),
         cmocka_unit_test(test_other_clusters_split_at_once),
+        cmocka_unit_test(test_from_level_5_on_a_split_waits_for_every_group),
+        cmocka_unit_test(test_only_the_first_split_turns_hash_tags_on),
+        cmocka_unit_test(test_the_loss_of_a_member_makes_moves_urgent),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -33,7 +33,7 @@ static inline void configure(struct replica_config *c, uint8_t node);
 
 enum { HEAP = 64 << 20, ARENA = 64 << 20, GROUPS = 4, VALUE = 100 };
 
-static const uint8_t cluster_id[SIPHASH_KEY_LEN] = {7};
+static const struct slot_rule slot_rule = {.cluster_id = {7}};
 
 struct ctx {
     struct test_cluster c;
@@ -69,7 +69,7 @@ static inline void configure(struct replica_config *c, uint8_t node)
     m.self = node;
     c->members = &m;
     c->collect_ns = GROUPS_COLLECT_NS;
-    memcpy(c->cluster_id, cluster_id, sizeof(cluster_id));
+    memcpy(c->cluster_id, slot_rule.cluster_id, sizeof(c->cluster_id));
 }
 
 static inline void on_done(void *self, const struct rpc_event *e)
@@ -102,7 +102,7 @@ static inline struct bytes key_of(uint32_t i, char to[16])
 
 static inline uint32_t group_of(struct bytes key)
 {
-    return slot_run(slot_of(cluster_id, key), GROUPS);
+    return slot_run(slot_of(&slot_rule, key), GROUPS);
 }
 
 static inline enum err put(struct ctx *x, uint8_t node, uint32_t i, uint8_t fill)

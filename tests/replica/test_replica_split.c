@@ -10,7 +10,7 @@ enum { KEYS = GROUPS_KEYS, CHILDREN = 2 * GROUPS };
 
 static uint32_t child_of(struct bytes key)
 {
-    return slot_run(slot_of(cluster_id, key), CHILDREN);
+    return slot_run(slot_of(&slot_rule, key), CHILDREN);
 }
 
 static uint32_t key_child(uint32_t i)
@@ -157,7 +157,7 @@ static void test_a_child_without_memory_takes_over_later(void **state)
     char text[16];
 
     for (uint32_t i = 0; i < KEYS; i++) {
-        of_last += slot_run(slot_of(cluster_id, key_of(i, text)), m.groups_n) == LAST;
+        of_last += slot_run(slot_of(&slot_rule, key_of(i, text)), m.groups_n) == LAST;
     }
     assert_true(of_last > 0);
     replica_reconfigure(n->replica, x->c.now_ns, &m);
@@ -172,7 +172,7 @@ static void test_a_child_without_memory_takes_over_later(void **state)
     assert_int_equal(report(x, 0).store.keys, keys - of_last);
     for (uint32_t i = 0; i < KEYS; i++) {
         const struct bytes key = key_of(i, text);
-        const uint32_t child = slot_run(slot_of(cluster_id, key), m.groups_n);
+        const uint32_t child = slot_run(slot_of(&slot_rule, key), m.groups_n);
         struct store *s = replica_group_store(n->replica, child == LAST ? LAST - 1 : child);
 
         if (s != NULL) {

@@ -37,8 +37,9 @@ static struct world_of_test {
     const char *prefix; /* of a connection's own keys */
 } w;
 
-/* A test that sets this is about clusters of several groups, whose commits are not staged. */
+/* A test that sets this is about commits across groups, which are not staged. */
 static bool uses_intents;
+static uint64_t replica_bug;
 
 static inline uint64_t now_ns(void)
 {
@@ -50,7 +51,7 @@ static inline void open_gateways_at(struct swarm s, uint8_t n, unsigned plants)
     s.clients_n = n;
     s.txn.inner_max = 2048;
     s.intent_clients = uses_intents ? INTENTS_ALL_CLIENTS : INTENTS_NO_CLIENT;
-    w = (struct world_of_test){.trips = trips_open(&s, 1), .prefix = "key"};
+    w = (struct world_of_test){.trips = trips_open_planted(&s, 1, replica_bug), .prefix = "key"};
     for (uint32_t i = 0; i < n; i++) {
         w.gateways[i] = trips_gateway(w.trips, i,
                                       (struct proxy_config){.habits.timeout_ms = 900,

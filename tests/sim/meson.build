@@ -6,6 +6,8 @@ test('gateway-round-trips', executable('test_gateway_trips', 'test_gateway_trips
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('pipeline-round-trips', executable('test_pipeline_trips', 'test_pipeline_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('part-round-trips', executable('test_part_trips', 'test_part_trips.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: root,
@@ -270,6 +272,9 @@ foreach aimed : [
     ['commit-power', '30', []],
     ['restarts', '20', []],
     ['commit-splits', '20', []],
+    ['commit-parts', '20', []],
+    ['commit-resplits', '20', []],
+    ['hash-tags', '10', []],
     ['commit-timers', '10', []],
     ['commit-snapshots', '10', []],
     ['slow-disks', '6', []],
@@ -289,10 +294,12 @@ foreach aimed : [
     ['full-disk', 'keeps-full-partner'],
     ['full-disk', 'return-waits-for-full'],
     ['slow-disks', 'waits-for-disk'],
+    ['hash-tags', 'split-ignores-tags'],
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1], '--seeds', '300'])
 endforeach
+# test_part_trips.c finds stage-passed-by-look.
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
 # tests/replica/test_replica_flushes.c finds look-unflushed, stage-votes-unflushed and stage-plain-unnoted.
 foreach aimed : [
@@ -301,6 +308,8 @@ foreach aimed : [
     ['power', ['held-read', 'held-written', 'held-scanned', 'unlogged', 'applies-alone', 'abort-returns',
         'answers-early']],
     ['splits', ['split']],
+    ['resplits', ['split', 'foreign-keys']],
+    ['parts', ['unreplayed', 'held-read']],
     ['snapshots', ['viewed']],
 ]
     foreach plant : aimed[1]

@@ -34,6 +34,7 @@
 #include "trusted/mem/heap.h"
 #include "trusted/store/store_burst.h"
 #include "trusted/wire/client_wire.h"
+#include "trusted/wire/key_slot.h"
 #include "trusted/wire/look_wire.h"
 #include "trusted/wire/peer_wire.h"
 
@@ -72,10 +73,10 @@ struct abd_config {
     uint64_t reap_ns;
     /* Between two readings of the voters' clocks (ONCE-9): 0 for none, and no named writes. */
     uint64_t clock_ns;
-    uint32_t groups_n;  /* that share heap and store; 0 counts as 1 */
-    size_t notes_bytes; /* ONCE-15 */
-    bool stages;        /* Its store has all keys of the cluster (STG-1). */
-    bool has_partner;   /* ABD-24 */
+    uint32_t groups_n;       /* that share heap and store; 0 counts as 1 */
+    size_t notes_bytes;      /* ONCE-15 */
+    struct slot_range slots; /* of its part; without any it stages no commits (STG-1) */
+    bool has_partner;        /* ABD-24 */
     uint64_t seed;
     struct abd_past past;              /* of our former lives in this group; zero: there was none */
     const struct abd_limits *limits;   /* NULL: ABD_LIMITS, as in production */

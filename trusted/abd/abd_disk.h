@@ -4,7 +4,6 @@
 
 /* What durable mode needs of a register besides what a copy takes (DUR-3, DUR-8). */
 
-#include "common/slot_range.h"
 #include "trusted/abd/abd.h"
 #include "trusted/wire/copy_wire.h"
 #include "trusted/wire/disk_wire.h"
@@ -61,9 +60,8 @@ void abd_disk_replay_time(struct abd *a, uint64_t ms);
 /* The head of the entry says how much time its lease has left. */
 RESULT abd_disk_replay_timer(struct abd *a, const struct copy_entry *e);
 RESULT abd_disk_replay_drop(struct abd *a, struct bytes key, struct tag tag);
-/* Applies those results of a DISK_COMMIT whose keys lie in these slots. */
-RESULT abd_disk_replay_commit(struct abd *a, struct bytes record, const struct slot_range *slots,
-                              struct abd_out *scratch);
+/* Applies those results of a DISK_COMMIT whose keys lie in its slots. */
+RESULT abd_disk_replay_commit(struct abd *a, struct bytes record, struct abd_out *scratch);
 /* Ends the replay with the last page of abd_gc_export, which may be empty. */
 RESULT abd_disk_resume(struct abd *a, struct bytes gc, bool is_sealed, struct abd_out *scratch);
 

@@ -4,8 +4,8 @@
 
 /* How the machine of a group hands over to those of its children (GROW-7). All share one heap. */
 
-#include "common/slot_range.h"
 #include "trusted/abd/abd.h"
+#include "trusted/wire/key_slot.h"
 
 /* With no peer up: ends all operations, without replies. The machine takes no step any more. */
 void abd_split_retire(struct abd *parent, uint64_t now_ns, struct abd_out *scratch);

@@ -6,6 +6,7 @@
  * named by the number that owns its holds (store_holds.h). */
 
 #include "trusted/abd/abd.h"
+#include "trusted/store/store_holds.h"
 
 /* This replica declines commits that write until then, or until the next configuration. */
 void abd_stages_forbid_until(struct abd *a, uint64_t at_ns);
@@ -21,14 +22,14 @@ void abd_pace_note_full(struct abd *a, uint8_t peer);
 /* SPC-7: a journal may get the results of a stage as accepted, as decided and as applied. */
 enum { STAGE_RECORDS_MAX = 3 };
 
-/* The results that open stages have yet to apply, with `overhead` bytes for each stage. */
-uint64_t abd_stages_unapplied_bytes(const struct abd *a, uint64_t overhead);
+/* No stage that has begun so far, in any group of the shard, has a greater number. */
+static inline uint64_t abd_stages_latest(const struct store_holders *holders)
+{
+    return holders->opened * OPS_MAX + OPS_MAX - 1;
+}
 
-/* No stage that has begun so far has a greater number. */
-uint64_t abd_stages_latest(const struct abd *a);
 /* Returns false if the stage holds no key any more. Otherwise its release counts as a wakeup. */
 bool abd_stage_await(struct abd *a, uint64_t number);
-uint64_t abd_stages_wakeups(const struct abd *a);
 
 /* The stage that the items of a client's commit have to wait for, or 0. */
 uint64_t abd_commit_blocker(const struct abd *a, struct bytes items);

@@ -71,6 +71,10 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
         explain(why, "eviction needs format level %d", LEVEL_0_3);
         return ERR_POLICY;
     }
+    if (c->policy->cluster.uses_hash_tags && f->level < LEVEL_0_6) {
+        explain(why, "hash_tags needs format level %d", LEVEL_0_6);
+        return ERR_POLICY;
+    }
     c->policy->cluster.level = f->level;
     TRY(register_found(&c->reg, &c->policy->cluster, why));
     c->cluster = *register_latest(&c->reg);

@@ -44,6 +44,7 @@ struct cas_claim {
     struct acl_gateways gateways;
     uint64_t shown_version; /* of the state of ours whose mark it showed last */
     struct node_memory memory;
+    uint64_t commits_in_one_tag, commits_across_tags, old_clients;
     bool outlives_losses;                /* it has reported since a member was lost */
     bool leaves;                         /* it was told that it may end */
     uint8_t heir[EVIDENCE_KEY_HASH_LEN]; /* who wants its place, and since when */
@@ -111,6 +112,7 @@ struct cas {
     json_t *gateways;           /* cas_gateway_list.c; may be NULL */
     struct cas_reports reports; /* not stored */
     struct config_register reg;
+    uint64_t gathers_until_s;               /* of clock.steady_s (GROW-18) */
     struct cluster cluster;                 /* what it hands out: register_latest */
     char *cluster_text, *cluster_signature; /* base64 */
     struct cas_trouble troubles[CLUSTER_MAX];
@@ -372,7 +374,8 @@ void cas_limits_describe_member(const struct cas_claim *claim, json_t *to); /* N
 bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
                         struct config_register *next);
 /* Whether all members have the memory for so many groups. POLICY */
-RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, struct explain *why);
+RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, bool uses_hash_tags,
+                              struct explain *why);
 /* GROW-4. POLICY: *why names the key. */
 RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
                              struct explain *why);

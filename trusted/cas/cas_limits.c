@@ -23,7 +23,11 @@ static unsigned long long mib(uint64_t bytes)
 void cas_limits_hear(struct cas_claim *claim, const json_t *report)
 {
     const json_t *memory = json_object_get(report, "memory");
+    const json_t *store = json_object_get(report, "store");
 
+    claim->commits_in_one_tag = field_unsigned(store, "commits_in_one_tag");
+    claim->commits_across_tags = field_unsigned(store, "commits_across_tags");
+    claim->old_clients = field_unsigned(store, "old_clients");
     claim->memory = (struct node_memory){.enclave = field_unsigned(memory, "enclave"),
                                          .host = field_unsigned(memory, "host"),
                                          .enclave_max = field_unsigned(memory, "enclave_max"),
@@ -77,6 +81,7 @@ void cas_limits_describe(const struct cas *c, json_t *to)
     }
     field_set_unsigned(to, "shards", c->cluster.shards);
     field_set_unsigned(to, "groups", c->cluster.groups_n);
+    (void)json_object_set_new(to, "hash_tags", json_boolean(c->cluster.uses_hash_tags));
     field_set_unsigned(to, "host_memory", c->cluster.host_memory);
     field_set_unsigned(to, "enclave_memory", c->cluster.enclave_memory);
     field_set_unsigned(to, "value_max", c->cluster.value_max);
@@ -90,6 +95,9 @@ void cas_limits_describe_member(const struct cas_claim *claim, json_t *to)
     if (claim != NULL && claim->memory.enclave != 0) {
         field_set_unsigned(to, "host_memory", claim->memory.host);
         field_set_unsigned(to, "enclave_memory", claim->memory.enclave);
+        field_set_unsigned(to, "commits_in_one_tag", claim->commits_in_one_tag);
+        field_set_unsigned(to, "commits_across_tags", claim->commits_across_tags);
+        field_set_unsigned(to, "old_clients", claim->old_clients);
     }
 }
 
@@ -189,7 +197,8 @@ static RESULT check(struct cas *c, const struct cluster *wanted, struct explain 
     return OK;
 }
 
-RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, struct explain *why)
+RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, bool uses_hash_tags,
+                              struct explain *why)
 {
     const uint64_t shards = c->cluster.shards;
     const uint64_t need =
@@ -202,6 +211,13 @@ RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, struct explain *
         if (has == 0 || claim->keys_lost != 0 || claim->leaves) {
             explain(why, "node %u is not ready for a split; see 'avocado status'",
                     c->cluster.members[i].node);
+            return ERR_POLICY;
+        }
+        if (uses_hash_tags && claim->old_clients != 0) { /* GROW-16 */
+            explain(why,
+                    "node %u serves %llu gateways or native clients of a release before 0.6, "
+                    "which a split by hash tags would lock out; upgrade them first",
+                    c->cluster.members[i].node, (unsigned long long)claim->old_clients);
             return ERR_POLICY;
         }
         if (has < need) {

@@ -263,8 +263,8 @@ static enum err order_factor(struct config_register *r, struct order *o, struct 
 static enum err order_split(struct config_register *r, struct order *o, struct explain *why)
 {
     o->node = cas_number(o->body, "groups"); /* for the audit log */
-    TRY(register_split(r, o->node, why));
-    return cas_limits_check_split(o->cas, o->node, why);
+    TRY(register_split(r, o->node, field_flag(o->body, "hash_tags"), why));
+    return cas_limits_check_split(o->cas, o->node, register_latest(r)->uses_hash_tags, why);
 }
 
 /* Somebody whom the owner trusts with it has seen the process end. */
@@ -418,6 +418,10 @@ static bool read_beginning(struct cas_turn *t, struct cluster *ret)
     }
     if (ret->eviction.mode != EVICTION_NONE && t->c->cluster.level < LEVEL_0_3) {
         cas_refuse(t, 409, "LEVEL", "eviction needs release 0.3; finish 'avocado upgrade' first");
+        return false;
+    }
+    if (ret->uses_hash_tags && t->c->cluster.level < LEVEL_0_6) {
+        cas_refuse(t, 409, "LEVEL", "hash tags need release 0.6; finish 'avocado upgrade' first");
         return false;
     }
     if (ret->groups_n == t->c->cluster.groups_n && ret->shards == t->c->cluster.shards) {

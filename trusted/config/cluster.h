@@ -67,6 +67,7 @@ struct cluster {
     uint32_t groups_n;
     uint32_t groups_first; /* before the first split, as older clients still see it; 0: no split */
     uint32_t split_into;   /* GROW-13: the number of groups after a split that is due; else 0 */
+    bool uses_hash_tags;   /* GROW-14; from level 5 on */
     struct cluster_group groups[GROUPS_MAX];
     struct cluster_return returning;
     struct eviction eviction; /* from level 2 on */
@@ -119,6 +120,18 @@ static inline bool cluster_split_fits(uint32_t first, uint32_t groups_n, uint32_
 {
     return groups_n > first && groups_n <= GROUPS_MAX && groups_n % first == 0 &&
            (groups_n % shards == 0 || shards % groups_n == 0);
+}
+
+/* Whether the slot of a key decides where it is stored. */
+static inline bool cluster_is_divided(const struct cluster *c)
+{
+    return c->groups_n > 1 || c->shards > 1;
+}
+
+/* STG-1: whether its level allows staged commits. */
+static inline bool cluster_may_stage(const struct cluster *c)
+{
+    return c->level >= (cluster_is_divided(c) ? LEVEL_0_6 : LEVEL_0_5);
 }
 
 /* Places of the members that vote in some group (bit = place). */

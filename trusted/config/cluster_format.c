@@ -114,8 +114,12 @@ char *cluster_format(const struct cluster *c)
                 LEVEL_0_3, c->returning.heirs, LEVEL_0_3, c->returning.sources, LEVEL_0_3,
                 (unsigned long long)c->returning.groups) < 0;
     }
-    if (c->split_into != 0) {
-        failed |= fprintf(f, "#@%d split_into: %u\n", LEVEL_0_5, c->split_into) < 0;
+    if (c->split_into != 0) { /* A client of level 4 refuses this key in a divided cluster. */
+        failed |= fprintf(f, "#@%d split_into: %u\n", cluster_is_divided(c) ? LEVEL_0_6 : LEVEL_0_5,
+                          c->split_into) < 0;
+    }
+    if (c->uses_hash_tags) {
+        failed |= fprintf(f, "#@%d hash_tags: yes\n", LEVEL_0_6) < 0;
     }
     if (c->eviction.mode != EVICTION_NONE) {
         failed |= fprintf(f, "#@%d eviction: \"%s\"\n", LEVEL_0_3,

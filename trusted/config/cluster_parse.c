@@ -23,7 +23,7 @@ struct raw {
     char *version, *cluster, *name, *epoch, *replication_factor, *shards;
     char *datagram_bytes, *value_max, *enclave_memory, *host_memory, *level, *data_since;
     char *return_successors, *return_sources, *return_groups, *split_groups, *split_into;
-    char *eviction;
+    char *eviction, *hash_tags;
     struct raw_member *members;
     struct raw_group *groups;
     uint32_t members_count, groups_count;
@@ -71,6 +71,7 @@ static const cyaml_schema_field_t cluster_fields[] = {
     TEXT(return_groups, CYAML_FLAG_OPTIONAL, raw),
     TEXT(split_groups, CYAML_FLAG_OPTIONAL, raw),
     TEXT(split_into, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(hash_tags, CYAML_FLAG_OPTIONAL, raw),
     TEXT(eviction, CYAML_FLAG_OPTIONAL, raw),
     CYAML_FIELD_SEQUENCE("members", CYAML_FLAG_POINTER, struct raw, members, &member_schema, 0,
                          CYAML_UNLIMITED),
@@ -238,6 +239,15 @@ static bool is_group(const struct cluster_group *g)
            __builtin_popcount(g->voters | g->learners) <= NODES_MAX;
 }
 
+static enum err get_flag(const struct schema *s, const char *key, const char *text, bool *ret)
+{
+    *ret = text != NULL && strcmp(text, "yes") == 0;
+    if (text != NULL && !*ret && strcmp(text, "no") != 0) {
+        return schema_refuse(s, key, text, "yes or no");
+    }
+    return OK;
+}
+
 static enum err get_group(const struct schema *s, const struct cluster *c,
                           const struct raw_group *r, struct cluster_group *ret)
 {
@@ -245,10 +255,7 @@ static enum err get_group(const struct schema *s, const struct cluster *c,
 
     TRY(get_nodes(s, c, "voters", r->voters, &g.voters));
     TRY(get_nodes(s, c, "learners", r->learners, &g.learners));
-    g.settle = r->settle != NULL && strcmp(r->settle, "yes") == 0;
-    if (r->settle != NULL && !g.settle && strcmp(r->settle, "no") != 0) {
-        return schema_refuse(s, "settle", r->settle, "yes or no");
-    }
+    TRY(get_flag(s, "settle", r->settle, &g.settle));
     if (!is_group(&g)) {
         return schema_refuse(s, "voters", r->voters,
                              "one voter at least, no node that is a learner too, and seven nodes "
@@ -298,13 +305,6 @@ static enum err get_split(const struct schema *s, const struct raw *r, struct cl
 {
     const char *at = r->split_groups;
 
-    TRY(schema_get_u32(s,
-                       &(struct schema_number){"split_into", r->split_into, 2, GROUPS_MAX, false},
-                       &c->split_into));
-    if (c->split_into != 0 &&
-        (at != NULL || c->groups_n != 1 || c->shards != 1 || c->level < LEVEL_0_5)) {
-        return schema_refuse(s, "split_into", r->split_into, "only what the CAS has written");
-    }
     if (at == NULL) {
         return OK;
     }
@@ -316,6 +316,18 @@ static enum err get_split(const struct schema *s, const struct raw *r, struct cl
     if (at == NULL || *at != '\0' || c->level < LEVEL_0_3 || c->groups_first == 0 ||
         !cluster_split_fits(c->groups_first, c->groups_n, c->shards)) {
         return schema_refuse(s, "split_groups", r->split_groups, "only what the CAS has written");
+    }
+    return OK;
+}
+
+/* GROW-13 */
+static enum err get_due_split(const struct schema *s, const char *text, struct cluster *c)
+{
+    TRY(schema_get_u32(s, &(struct schema_number){"split_into", text, 2, GROUPS_MAX, false},
+                       &c->split_into));
+    if (c->split_into != 0 &&
+        !(cluster_may_stage(c) && cluster_split_fits(c->groups_n, c->split_into, c->shards))) {
+        return schema_refuse(s, "split_into", text, "only what the CAS has written");
     }
     return OK;
 }
@@ -390,6 +402,8 @@ static enum err get_cluster(struct schema *s, const struct raw *r, struct cluste
     TRY(get_members(s, r, &c));
     TRY(get_groups(s, r, &c));
     TRY(get_split(s, r, &c));
+    TRY(get_due_split(s, r->split_into, &c));
+    TRY(get_flag(s, "hash_tags", r->hash_tags, &c.uses_hash_tags));
     TRY(get_return(s, r, &c));
     TRY(get_eviction(s, r->eviction, &c.eviction));
     *ret = c;

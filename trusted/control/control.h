@@ -152,6 +152,8 @@ RESULT control_configure(struct control *c, uint64_t now_ns, struct bytes text, 
 const struct cluster *control_cluster(const struct control *c);
 uint8_t control_self(const struct control *c);
 
+/* GROW-16: the connected clients that know no hash tags. */
+uint32_t control_old_clients(const struct control *c);
 /* Which members have a live control stream with us (bit = place; our own bit is set). */
 uint32_t control_members_up(const struct control *c);
 /* CTL-19: the host's Unix time, which clients are told. Set it before control_received. */

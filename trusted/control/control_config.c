@@ -110,6 +110,19 @@ static void end_clients(struct control *c)
     }
 }
 
+uint32_t control_old_clients(const struct control *c)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < c->streams_end; i++) {
+        const struct stream *s = c->streams[i];
+
+        n += s != NULL && s->phase == STREAM_LIVE && s->has_sessions && s->role == ROLE_CLIENT &&
+             tls_level(s->tls) < LEVEL_0_6;
+    }
+    return n;
+}
+
 bool control_is_bound_to_groups(const struct control *c, const struct stream *s)
 {
     return c->cluster.groups_first != 0 && !s->is_dialed && s->role == ROLE_CLIENT &&

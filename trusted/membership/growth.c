@@ -73,20 +73,48 @@ static void divide(struct config_register *r, uint32_t groups_n)
     (void)register_configure(r);
 }
 
+static void forget_reports_of_voters(struct config_register *r)
+{
+    for (uint32_t g = 0; g < r->current.groups_n; g++) {
+        r->groups[g].copied &= ~r->current.groups[g].voters;
+    }
+}
+
 bool register_split_if_due(struct config_register *r)
 {
-    const uint32_t voters = r->current.groups[0].voters;
-
-    if (r->current.split_into == 0 || r->lost != 0 || register_moves(r).groups != 0 ||
-        (voters & ~r->groups[0].copied) != 0) {
+    if (r->current.split_into == 0 || r->lost != 0 || register_moves(r).groups != 0) {
         return false;
     }
-    r->groups[0].copied &= ~voters;
+    for (uint32_t g = 0; g < r->current.groups_n; g++) {
+        if ((r->current.groups[g].voters & ~r->groups[g].copied) != 0) {
+            return false;
+        }
+    }
+    forget_reports_of_voters(r);
     divide(r, r->current.split_into);
     return true;
 }
 
-RESULT register_split(struct config_register *r, uint32_t groups_n, struct explain *why)
+/* GROW-15 */
+static RESULT check_new_hash_tags(const struct cluster *c, struct explain *why)
+{
+    if (cluster_is_divided(c)) {
+        explain(why, "hash tags cannot be turned on, because the keys are already divided among "
+                     "groups or workers; restore a backup into a cluster that was created with "
+                     "--hash-tags");
+        return ERR_POLICY;
+    }
+    if (c->level < LEVEL_0_6) {
+        explain(
+            why,
+            "hash tags need release 0.6 or later on every node; finish 'avocado upgrade' first");
+        return ERR_POLICY;
+    }
+    return OK;
+}
+
+RESULT register_split(struct config_register *r, uint32_t groups_n, bool wants_hash_tags,
+                      struct explain *why)
 {
     const struct cluster *c = &r->current;
 
@@ -98,19 +126,41 @@ RESULT register_split(struct config_register *r, uint32_t groups_n, struct expla
     if (!cluster_split_fits(c->groups_n, groups_n, c->shards)) {
         return refuse_number(c, groups_n, why);
     }
+    TRY(wants_hash_tags && !c->uses_hash_tags ? check_new_hash_tags(c, why) : OK);
     if (r->phase != REGISTER_ACTIVE || c->returning.heirs != 0 ||
         register_health(r) != REGISTER_HEALTH_WHOLE) {
         explain(why, "groups are split only while the cluster is whole; see 'avocado status'");
         return ERR_POLICY;
     }
-    if (c->level >= LEVEL_0_5 && c->groups_n == 1 && c->shards == 1) { /* GROW-13 */
+    if (cluster_may_stage(c)) { /* GROW-13 */
         struct cluster *next = register_configure(r);
 
         CHECK(next != NULL); /* The cluster is whole. */
         next->split_into = groups_n;
-        r->groups[0].copied &= ~c->groups[0].voters;
+        next->uses_hash_tags |= wants_hash_tags;
+        forget_reports_of_voters(r);
     } else {
         divide(r, groups_n);
     }
     return OK;
+}
+
+bool register_is_rebalancing(const struct config_register *r)
+{
+    const struct cluster *c = &r->current;
+    bool awaits_copy = false;
+
+    if (r->phase != REGISTER_ACTIVE || c->groups_n == 1 || r->lost != 0) {
+        return false;
+    }
+    for (uint32_t g = 0; g < c->groups_n; g++) {
+        const uint32_t coming = c->groups[g].learners & register_target(r, c, g);
+
+        if (register_count(c->groups[g].voters) < r->replication_factor) {
+            return false;
+        }
+        awaits_copy |=
+            (coming & ~r->groups[g].copied) != 0 || (c->groups[g].settle && !r->groups[g].settled);
+    }
+    return awaits_copy;
 }

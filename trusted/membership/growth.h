@@ -13,6 +13,11 @@ struct cluster *register_configure(struct config_register *r);
 /* GROW-5: proposes the same members in so many groups, and plans where those are to go. USAGE;
  * POLICY: *why says why not now. Where commits are staged, it only announces the split, and
  * register_advance proposes it later (GROW-13). */
-RESULT register_split(struct config_register *r, uint32_t groups_n, struct explain *why);
+RESULT register_split(struct config_register *r, uint32_t groups_n, bool wants_hash_tags,
+                      struct explain *why);
+
+/* GROW-18: whether several groups only move between nodes, and some are still being copied. No
+ * step is urgent then. */
+bool register_is_rebalancing(const struct config_register *r);
 
 #endif

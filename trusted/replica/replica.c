@@ -369,6 +369,7 @@ static RESULT init_parts(struct replica *r, const struct replica_config *c)
     secret_wipe(&store.master);
     TRY(err);
     replica_configure_markers(r);
+    r->waiters.holders = store_holders(r->store);
     TRY(init_tables(r));
     TRY(replica_groups_open(r));
     return rpc_init(&rpc, &r->rpc);
@@ -381,7 +382,8 @@ static void take_members(struct replica *r, const struct replica_config *c)
     CHECK(m->self < m->members_n && m->members_n <= CLUSTER_MAX);
     CHECK(m->groups_n >= 1 && m->groups_n <= GROUPS_MAX);
     r->members = *m;
-    memcpy(r->cluster_id, c->cluster_id, sizeof(r->cluster_id));
+    memcpy(r->rule.cluster_id, c->cluster_id, sizeof(r->rule.cluster_id));
+    r->rule.uses_hash_tags = m->uses_hash_tags;
     replica_find_groups(r);
 }
 

@@ -35,6 +35,7 @@ struct replica_members {
     uint32_t value_max;                 /* counts if it is above the one before */
     uint32_t groups_n;                  /* 1 to GROUPS_MAX */
     uint32_t groups_first;              /* as in struct cluster */
+    bool uses_hash_tags;                /* GROW-14 */
     bool is_split_due;                  /* GROW-13 */
     struct replica_group_members groups[GROUPS_MAX];
     struct {
@@ -131,6 +132,8 @@ struct replica_report {
     /* Bit = group: here, and as a voter; here, and copied from a majority in `epoch`; wanted here,
      * and not complete. */
     uint64_t groups_voting, groups_copied, groups_copying;
+    /* The bytes of values in `groups_sized`. Slices share their counts, and are left out. */
+    uint64_t groups_sized, group_bytes[GROUPS_MAX];
     uint64_t shedding; /* keys of groups that were left, still to be forgotten */
 };
 

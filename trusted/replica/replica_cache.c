@@ -13,8 +13,7 @@ static bool may_cache(const struct replica_group *g)
 /* The last record of a key counts, and its slot gives its group, which may have been split. */
 static void cache_entry(struct replica *r, const struct copy_entry *e)
 {
-    struct replica_group *g =
-        r->groups[slot_run(slot_of(r->cluster_id, e->key), r->members.groups_n)];
+    struct replica_group *g = r->groups[slot_run(slot_of(&r->rule, e->key), r->members.groups_n)];
 
     if (may_cache(g) && e->key.n - 1 < KEY_MAX &&
         value_is_legal(FORM_OF(e), e->value, r->value_max)) {

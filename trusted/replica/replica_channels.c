@@ -43,7 +43,7 @@ static bool start(struct replica *r)
                                    .port = {r, replica_session_rules, push, cancel}};
 
     /* Clients know this key, so it is the bound on a chain that limits a lookup. */
-    memcpy(config.hash_key, r->cluster_id, sizeof(config.hash_key));
+    memcpy(config.hash_key, r->rule.cluster_id, sizeof(config.hash_key));
     r->channels = heap_zalloc(r->heap, sizeof(*r->channels));
     if (r->channels != NULL && (r->channels->broker = broker_new(&config)) == NULL) {
         replica_channels_fini(r);

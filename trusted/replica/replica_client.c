@@ -68,7 +68,7 @@ static bool batch_is_of(const struct replica *r, const struct client_request *m)
         return true; /* The ABD machine refuses a malformed list. */
     }
     while (batch_list_next(&list, &i)) {
-        if (slot_run(slot_of(r->cluster_id, i.key), r->members.groups_n) != m->group) {
+        if (slot_run(slot_of(&r->rule, i.key), r->members.groups_n) != m->group) {
             return false;
         }
     }
@@ -88,7 +88,7 @@ static bool find_group(const struct replica *r, const struct client_request *m, 
     if (m->key.n == 0) {
         return m->group >= r->first_group && m->group < r->groups_end && batch_is_of(r, m);
     }
-    slot = slot_of(r->cluster_id, m->key);
+    slot = slot_of(&r->rule, m->key);
     *ret = slot_run(slot, r->members.groups_n);
     return slot_run(slot, r->shards_n) == r->shard;
 }
@@ -311,7 +311,7 @@ static ALWAYS_INLINE void serve(struct replica_group *g, const struct rpc_event 
 static NOINLINE void serve_or_wait(struct replica_group *g, const struct rpc_event *e,
                                    struct client_request *m)
 {
-    if (!replica_client_must_wait(g->replica, e, m)) {
+    if (!replica_client_must_wait(g, e, m)) {
         serve(g, e, m);
     }
     replica_waiters_reset(g->replica);

@@ -218,29 +218,36 @@ static void add_hint(void *group, uint8_t home, struct tag tag, const struct wri
 {
     const struct replica_group *g = group;
     const uint32_t session = g->replica->member_session[g->member_at[home]];
-    struct disk_hint *hints = g->replica->disk->hints;
+    struct replica_disk *d = g->replica->disk;
+    struct disk_hint *h = d->hints;
+    struct writer w;
 
-    for (struct disk_hint *h = hints; h < hints + HINT_HOMES; h++) {
-        struct writer w = {.to = {h->body, sizeof(h->body)}, .len = h->len};
-
-        if (h->len == 0 || h->session == session) {
-            put_tag(&w, tag);
-            commit_name_put(&w, name);
-            h->session = session;
-            h->len = (uint32_t)w.len;
-            return;
-        }
+    while (h < d->hints + d->hints_n && h->session != session) {
+        h++;
     }
+    if (h == d->hints + HINT_HOMES) {
+        return;
+    }
+    d->hints_n += h == d->hints + d->hints_n;
+    h->session = session;
+    w = (struct writer){.to = {h->body, sizeof(h->body)}, .len = h->len};
+    if (g->replica->members.groups_n > 1) {
+        put_u8(&w, g->number);
+    }
+    put_tag(&w, tag);
+    commit_name_put(&w, name);
+    h->len = w.failed ? h->len : (uint32_t)w.len;
 }
 
 bool replica_disk_transmit_hint(struct replica *r, struct mbytes to, struct abi_addr *ret_addr,
                                 size_t *ret_len)
 {
-    for (struct disk_hint *h = r->disk->hints; h < r->disk->hints + HINT_HOMES; h++) {
+    while (r->disk->hints_n != 0) {
+        struct disk_hint *h = &r->disk->hints[--r->disk->hints_n];
         const struct bytes body = {h->body, h->len};
 
         h->len = 0;
-        if (body.n != 0 && rpc_transmit_hint(r->rpc, h->session, body, to, ret_addr, ret_len)) {
+        if (rpc_transmit_hint(r->rpc, h->session, body, to, ret_addr, ret_len)) {
             return true;
         }
     }
@@ -249,12 +256,17 @@ bool replica_disk_transmit_hint(struct replica *r, struct mbytes to, struct abi_
 
 void replica_disk_on_hint(struct replica *r, const struct rpc_event *e)
 {
-    const struct replica_group *g = r->groups[0]; /* Commits are staged only in a single group. */
-    const bool is_expected = r->disk != NULL && g != NULL && replica_is_member(e->user);
-    const uint8_t peer = is_expected ? g->place_of[replica_member_of(e->user)] : REPLICA_NOWHERE;
+    struct reader body = {.rest = e->body};
 
-    if (peer != REPLICA_NOWHERE) {
-        abd_disk_on_hint(g->abd, peer, e->body);
+    while (r->disk != NULL && replica_is_member(e->user) && !body.failed && body.rest.n != 0) {
+        const uint8_t number = r->members.groups_n > 1 ? get_u8(&body) : 0;
+        const struct bytes hint = get_bytes(&body, HINT_LEN);
+        const struct replica_group *g = number < GROUPS_MAX ? r->groups[number] : NULL;
+        const uint8_t peer = g == NULL ? REPLICA_NOWHERE : g->place_of[replica_member_of(e->user)];
+
+        if (peer != REPLICA_NOWHERE) {
+            abd_disk_on_hint(g->abd, peer, hint);
+        }
     }
 }
 
@@ -295,10 +307,11 @@ void replica_disk_add_child(struct replica_group *g)
 
 void replica_disk_put_groups(struct replica *r)
 {
-    const uint8_t record[] = {DISK_GROUPS, (uint8_t)r->members.groups_n};
+    const uint8_t record[] = {DISK_GROUPS, (uint8_t)r->members.groups_n, DISK_HASH_TAGS};
+    const size_t n = sizeof(record) - !r->rule.uses_hash_tags;
 
     if (r->members.groups_first != 0) {
-        journal_put(&r->disk->journal, &(struct bytes){record, sizeof(record)}, 1);
+        journal_put(&r->disk->journal, &(struct bytes){record, n}, 1);
     }
 }
 

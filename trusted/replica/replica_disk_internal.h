@@ -11,7 +11,7 @@
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/disk_wire.h"
 
-enum { HINT_HOMES = 2, HINT_MAX = 32 * (TAG_WIRE_LEN + COMMIT_NAME_LEN) };
+enum { HINT_HOMES = 16, HINT_LEN = TAG_WIRE_LEN + COMMIT_NAME_LEN, HINT_MAX = 32 * HINT_LEN };
 
 /* STG-17: the commits of one home that this replica has accepted in this poll. */
 struct disk_hint {
@@ -39,6 +39,7 @@ struct replica_disk {
     uint64_t flushed_at_ns; /* when the last flush began */
     uint64_t growth_bytes;
     struct disk_hint hints[HINT_HOMES];
+    uint32_t hints_n;
     struct abd_gc_summary gc[GROUPS_MAX]; /* as recorded last */
     struct disk_snapshot snapshot;
     struct replica_flush flush;

@@ -18,7 +18,7 @@ struct own_fence {
 static uint32_t bit_of(const struct replica *r, struct bytes key)
 {
     /* The keys of a shard agree in the bits that give their slot. */
-    return (uint32_t)(siphash(r->cluster_id, key) >> 24) % FENCE_BITS;
+    return (uint32_t)(siphash(r->rule.cluster_id, key) >> 24) % FENCE_BITS;
 }
 
 static bool has_bit(const struct replica *r, const struct fenced_keys *set, struct bytes key)

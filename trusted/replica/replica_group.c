@@ -342,6 +342,7 @@ static void give_store(struct replica_group *g)
 static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
 {
     struct replica *r = g->replica;
+    const struct partitioning parts = replica_partitioning(r);
     struct abd_config c = r->abd_config;
     uint32_t share = r->groups_end - r->first_group;
 
@@ -355,7 +356,7 @@ static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
     c.seed ^= (uint64_t)g->number << 8;
     c.reap_ns = (uint64_t)ABD_REAP_NS * share;
     c.groups_n = share;
-    c.stages = r->shards_n == 1 && r->members.groups_n == 1;
+    c.slots = partitioning_slots(&parts, r->shard, g->number);
     c.notes_bytes = heap_limit(r->heap) / 16 / share; /* ONCE-15 */
     if (share > 1) {
         c.ops_max =
@@ -521,6 +522,7 @@ void replica_group_retire(struct replica_group *g)
     struct replica *r = g->replica;
 
     end_requests(g);
+    replica_waiters_forget_group(g);
     replica_views_end(g);
     replica_watches_end(g);
     r->past[g->number] = abd_past(g->abd);

@@ -20,7 +20,6 @@
  */
 
 #include "common/plant.h"
-#include "common/slot_range.h"
 #include "trusted/copy/copy.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_channels.h"
@@ -33,6 +32,7 @@
 #include "trusted/replica/replica_watch.h"
 #include "trusted/store/store_holds.h"
 #include "trusted/wire/bundle_wire.h"
+#include "trusted/wire/key_slot.h"
 #include "trusted/wire/txn_wire.h"
 
 enum {
@@ -161,7 +161,6 @@ struct replica {
     uint64_t intents_blocking;
     struct replica_clocks clocks;
     uint32_t shard, shards_n;
-    uint8_t cluster_id[SIPHASH_KEY_LEN];
     uint64_t kinds_asked; /* noted only where plants are built */
     uint64_t plants;
     struct replica_members members;   /* in force */
@@ -191,7 +190,8 @@ struct replica {
     uint16_t pending_places[OPS_MAX]; /* The free ones stand from pending_n on. */
     uint32_t pending_n;
     uint64_t pending_bytes; /* of their requests */
-    bool is_leaving;        /* MEM-14 */
+    struct slot_rule rule;
+    bool is_leaving; /* MEM-14 */
     uint64_t leaving_at_ns;
     uint64_t requests_leaving;
     struct latency reads, writes;
@@ -294,10 +294,9 @@ static inline uint8_t replica_member_of(uint64_t user)
     return (uint8_t)(user & 0xff);
 }
 
-/* Only a shard that has all keys stages commits, so the group is then `only`. */
 static inline bool replica_holds_keys(const struct replica *r)
 {
-    return store_has_holds(r->store);
+    return r->waiters.holders->n != 0;
 }
 
 /* A request of a client or a member. */

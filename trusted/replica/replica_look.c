@@ -22,7 +22,7 @@ static NOINLINE RESULT find_groups(const struct replica_group *named)
     struct replica *r = named->replica;
 
     for (uint32_t i = 0; i < r->look_ask.n; i++) {
-        const uint32_t slot = slot_of(r->cluster_id, r->look_ask.keys[i]);
+        const uint32_t slot = slot_of(&r->rule, r->look_ask.keys[i]);
         struct replica_group *g = r->groups[slot_run(slot, r->members.groups_n)];
 
         if (slot_run(slot, r->shards_n) != r->shard || (g != named && !r->look_ask.spans_groups)) {

@@ -241,6 +241,10 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
     if (r->disk != NULL) {
         replica_flush_barrier(r); /* STG-18 */
     }
+    if (r->shards_n == 1 && r->members.groups_n == 1 &&
+        !planted(r->plants, REPLICA_PLANT_SPLIT_KEEPS_SLOTS)) { /* GROW-15 */
+        r->rule.uses_hash_tags = m->uses_hash_tags;
+    }
     if (m->groups_n > r->members.groups_n) {
         replica_split(r, m);
     }

@@ -10,10 +10,9 @@ static void expect_body(const struct replica *r, struct abd_expected *run, struc
     struct peer_ask m;
 
     if (!replica_is_member(user) && client_request_decode(body, &request) == OK) {
-        const uint32_t group =
-            r->only != NULL || request.key.n == 0
-                ? request.group
-                : slot_run(slot_of(r->cluster_id, request.key), r->members.groups_n);
+        const uint32_t group = r->only != NULL || request.key.n == 0
+                                   ? request.group
+                                   : slot_run(slot_of(&r->rule, request.key), r->members.groups_n);
 
         abd_expect_request(replica_prefetch_group(r, group)->abd, run, &request);
         return;

@@ -68,8 +68,8 @@ static RESULT replay_entries(struct disk_replay *p, uint32_t number, enum disk_r
         if (!copy_entry_get(entries, &e) || e.damaged || e.is_timer) {
             return ERR_MALFORMED;
         }
-        g = voting_group(
-            r, is_current ? number : slot_run(slot_of(r->cluster_id, e.key), r->members.groups_n));
+        g = voting_group(r, is_current ? number
+                                       : slot_run(slot_of(&r->rule, e.key), r->members.groups_n));
         if (g != NULL) {
             abd_set_time(g->abd, r->now_ns);
             /* The record was written up to a millisecond later than the journal says. */
@@ -80,36 +80,35 @@ static RESULT replay_entries(struct disk_replay *p, uint32_t number, enum disk_r
     return OK;
 }
 
-/* Commits are staged only in a single group. After a split, their results go to the children. */
-static RESULT replay_commit(struct disk_replay *p, enum disk_record kind, struct bytes body)
+/* After a split the results go to the children. No stage was open then (GROW-13), so the notes of
+ * the parent decide nothing any more. */
+static RESULT replay_commit(struct disk_replay *p, struct replica_group *g, enum disk_record kind,
+                            struct bytes body)
 {
     struct replica *r = p->replica;
 
-    for (uint32_t i = r->first_group; i < r->groups_end; i++) {
-        struct replica_group *g = voting_group(r, i);
-        const struct slot_range slots = replica_slots(r, i);
-
-        if (g == NULL) {
-            continue;
-        }
-        abd_set_time(g->abd, r->now_ns);
-        abd_disk_replay_time(g->abd, p->ms + 1);
-        while (store_tidy_is_wanted(r->store)) {
-            store_tidy(r->store);
-        }
-        if (kind == DISK_COMMIT) {
-            TRY(abd_disk_replay_commit(g->abd, body, &slots, &r->out));
-        } else if (r->members.groups_n == 1) {
-            TRY(abd_notes_import(g->abd, body, &(uint64_t){0}));
-        }
+    abd_set_time(g->abd, r->now_ns);
+    abd_disk_replay_time(g->abd, p->ms + 1);
+    while (store_tidy_is_wanted(r->store)) {
+        store_tidy(r->store);
     }
-    return OK;
+    if (kind == DISK_COMMIT) {
+        return abd_disk_replay_commit(g->abd, body, &r->out);
+    }
+    if (p->groups_n != r->members.groups_n ||
+        (p->groups_n > 1 && planted(r->plants, REPLICA_PLANT_SPLIT_REPLAYS_NO_NOTES))) {
+        return OK;
+    }
+    return abd_notes_import(g->abd, body, &(uint64_t){0});
 }
 
 /* A record that is about a whole group. */
 static RESULT replay_state(struct disk_replay *p, struct replica_group *g, enum disk_record kind,
                            struct bytes body)
 {
+    if (kind == DISK_NOTES || kind == DISK_COMMIT) {
+        return replay_commit(p, g, kind, body);
+    }
     if (kind != DISK_GROUP_EMPTY) {
         return keep_gc(p, g->number, kind == DISK_GC_SEALED, body);
     }
@@ -168,7 +167,6 @@ RESULT replica_replay(void *replay, struct bytes record)
         return replay_entries(p, number, kind, &r);
     case DISK_NOTES:
     case DISK_COMMIT:
-        return replay_commit(p, kind, r.rest);
     case DISK_GC:
     case DISK_GC_SEALED:
     case DISK_GROUP_EMPTY:

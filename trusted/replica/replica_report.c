@@ -117,20 +117,33 @@ static uint64_t finished_keys(const struct replica_group *g)
     return lesser(s.keys, copy_finished_keys(g->copy));
 }
 
+static void add_size(struct replica_report *ret, const struct replica_group *g)
+{
+    struct store_stats s;
+
+    if (store_base(g->store) == g->store && replica_group_votes(g)) {
+        store_stats(g->store, &s);
+        ret->group_bytes[g->number] = s.value_bytes;
+        ret->groups_sized |= UINT64_C(1) << g->number;
+    }
+}
+
 static void add_group(struct replica_report *ret, const struct replica_group *g)
 {
     uint64_t bit = UINT64_C(1) << g->number;
 
     add_abd(&ret->abd, g);
     ret->finished_keys += finished_keys(g);
-    /* Only a single group stages commits. */
-    ret->abd.oldest_stage_ms += abd_stages_oldest_ms(g->abd, g->replica->now_ns);
+    ret->abd.oldest_stage_ms =
+        greater(ret->abd.oldest_stage_ms, abd_stages_oldest_ms(g->abd, g->replica->now_ns));
     if (g->store != g->replica->store) {
         add_store(&ret->store, g);
+        add_size(ret, g);
     }
     ret->groups_voting |= replica_group_votes(g) && !g->is_paused ? bit : 0;
     if (is_asked_to_split(g) && abd_stages_are_open(g->abd) &&
         !planted(g->replica->plants, ABD_PLANT_STAGE_SPLIT)) {
+        ret->groups_copying |= bit; /* This outweighs the reports of the other shards. */
         return;
     }
     if (g->copy == NULL) {

@@ -104,7 +104,7 @@ static void become_full(struct replica *r)
 static void check(struct replica *r, uint64_t coming)
 {
     const struct replica_disk *d = r->disk;
-    const struct replica_group *g = r->groups[0]; /* Only a single group stages commits. */
+    const struct store_holders *stages = store_holders(r->store);
     const unsigned file = d->journal.file;
     struct replica_space *s = r->space;
     uint64_t needed = d->journal.size[file] + d->journal.next.used, more;
@@ -112,8 +112,7 @@ static void check(struct replica *r, uint64_t coming)
     s->data_bytes = data_bytes(r);
     s->unit = (int64_t)(s->config.unit_bytes + s->data_bytes / DATA_PER_UNIT);
     s->written = 0;
-    s->promised_bytes =
-        g == NULL ? 0 : STAGE_RECORDS_MAX * abd_stages_unapplied_bytes(g->abd, JOURNAL_SECTOR);
+    s->promised_bytes = STAGE_RECORDS_MAX * (stages->result_bytes + stages->n * JOURNAL_SECTOR);
     more = UNITS_WANTED * (uint64_t)s->unit + coming + s->promised_bytes;
     if (is_in_snapshot(r)) {
         needed += s->data_bytes > d->snapshot.bytes ? s->data_bytes - d->snapshot.bytes : 0;

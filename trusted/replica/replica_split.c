@@ -5,20 +5,21 @@
 #include "trusted/store/store_markers.h"
 #include "trusted/store/store_slice.h"
 
+struct partitioning replica_partitioning(const struct replica *r)
+{
+    return (struct partitioning){r->rule, r->shards_n, r->members.groups_n};
+}
+
 struct slot_range replica_slots(const struct replica *r, uint32_t group)
 {
-    struct slot_range slots = {.first = slot_first(group, r->members.groups_n),
-                               .end = slot_first(group + 1, r->members.groups_n)};
-
-    memcpy(slots.cluster_id, r->cluster_id, sizeof(slots.cluster_id));
-    return slots;
+    return (struct slot_range){r->rule, slot_first(group, r->members.groups_n),
+                               slot_first(group + 1, r->members.groups_n)};
 }
 
 void replica_configure_markers(struct replica *r)
 {
-    struct store_partitioning p = {.shards_n = r->shards_n, .groups_n = r->members.groups_n};
+    const struct partitioning p = replica_partitioning(r);
 
-    memcpy(p.cluster_id, r->cluster_id, sizeof(p.cluster_id));
     if (r->members.level >= LEVEL_0_4) {
         store_enable_markers(r->store, &p);
     }

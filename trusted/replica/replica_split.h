@@ -4,14 +4,15 @@
 
 /* Within a shard: splits of groups, and the requests of clients that do not know of them. */
 
-#include "common/slot_range.h"
 #include "trusted/replica/replica.h"
+#include "trusted/wire/key_slot.h"
 
 struct replica_group;
 struct replica_errand;
 
 /* ---- replica_split.c ---- */
 
+struct partitioning replica_partitioning(const struct replica *r);
 struct slot_range replica_slots(const struct replica *r, uint32_t group);
 /* OBJ-8: from level 3 on, tells the store how the present configuration divides the keys. */
 void replica_configure_markers(struct replica *r);

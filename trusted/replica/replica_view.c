@@ -282,7 +282,7 @@ static struct view **free_slot(struct replica_group *g)
 /* STG-15: a staged commit may be decided, and missing from this store. */
 static bool has_stages(const struct replica_group *g)
 {
-    return replica_holds_keys(g->replica) && !planted(g->replica->plants, ABD_PLANT_STAGE_VIEWED);
+    return store_has_holds(g->store) && !planted(g->replica->plants, ABD_PLANT_STAGE_VIEWED);
 }
 
 /* SNAP-1 */

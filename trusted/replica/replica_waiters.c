@@ -8,9 +8,10 @@ enum { WAIT_MS_MAX = 1000, HEAP_SHARE = 32 };
 
 struct replica_waiter {
     struct replica_waiter *next;
-    struct rpc_event event; /* Its body lies behind. */
-    uint64_t stage;         /* that it waits for */
-    uint64_t horizon;       /* the latest stage at its arrival */
+    struct rpc_event event;            /* Its body lies behind. */
+    const struct replica_group *group; /* NULL: it has gone. */
+    uint64_t stage;                    /* of that group, for which it waits */
+    uint64_t horizon;                  /* the latest stage at its arrival */
     uint64_t until_ns;
     bool waits_again;
     uint8_t body[];
@@ -19,9 +20,22 @@ struct replica_waiter {
 /* Finds a stage that a request has to wait for. A request of several keys ignores the stages that
  * began after its arrival, or it might never find all its keys free. */
 struct search {
-    const struct replica_group *group;
+    struct replica *replica;
+    const struct replica_group *group; /* It stays once a stage is found. */
     uint64_t horizon, found;
 };
+
+/* Returns false if the search is over, or that group holds nothing here. */
+static bool enter_group(struct search *s, uint32_t number)
+{
+    const struct replica_group *g = number < GROUPS_MAX ? s->replica->groups[number] : NULL;
+
+    if (s->found != 0 || g == NULL || !store_has_holds(g->store)) {
+        return false;
+    }
+    s->group = g;
+    return true;
+}
 
 static void look_at_key(struct search *s, struct bytes key, bool is_write)
 {
@@ -51,9 +65,29 @@ static void look_at_range(struct search *s, struct bytes body, bool is_of_peer)
     }
 }
 
+/* ABD-28: the keys of a look may belong to other groups than the one that it names. */
+static void look_at_look(struct search *s, const struct client_request *m)
+{
+    struct replica *r = s->replica;
+    struct look_ask *look = &r->look_ask;
+
+    if (look_ask_decode(m->value, look) != OK || look->is_fence) {
+        return;
+    }
+    for (uint32_t i = 0; i < look->n; i++) {
+        uint32_t group = m->group;
+
+        if (look->spans_groups && !planted(r->plants, REPLICA_PLANT_LOOK_WAITS_IN_ONE_GROUP)) {
+            group = slot_run(slot_of(&r->rule, look->keys[i]), r->members.groups_n);
+        }
+        if (enter_group(s, group)) {
+            look_at_key(s, look->keys[i], false);
+        }
+    }
+}
+
 static void look_at_request(struct search *s, const struct client_request *m)
 {
-    struct look_ask *look = &s->group->replica->look_ask;
     struct view_request view;
 
     if (m->rmw == CLIENT_RMW_COMMIT) {
@@ -64,10 +98,8 @@ static void look_at_request(struct search *s, const struct client_request *m)
         look_at_list(s, m->value, m->op == CLIENT_MGET ? BATCH_MGET : BATCH_MPUT);
     } else if (m->op == CLIENT_SCAN) {
         look_at_range(s, m->value, false);
-    } else if (m->op == CLIENT_LOOK && look_ask_decode(m->value, look) == OK) {
-        for (uint32_t i = 0; i < look->n && !look->is_fence; i++) {
-            look_at_key(s, look->keys[i], false);
-        }
+    } else if (m->op == CLIENT_LOOK) {
+        look_at_look(s, m);
     } else if (m->op == CLIENT_VIEW && view_request_decode(m->value, &view) == OK &&
                view.step == VIEW_COUNT) {
         s->found = store_range_holder(s->group->store, (struct bytes){0}, (struct bytes){0});
@@ -105,13 +137,13 @@ static void append(struct replica_waiters *all, struct replica_waiter *w)
     all->due_ns = lesser(all->due_ns, w->until_ns);
 }
 
-static struct search begin_search(struct replica *r)
+static struct search begin_search(struct replica *r, const struct replica_group *g)
 {
     const struct replica_waiter *w = r->waiters.running;
-    const struct search s = {r->only, w != NULL ? w->horizon : abd_stages_latest(r->only->abd), 0};
+    struct store_holders *holders = r->waiters.holders;
 
-    store_set_horizon(r->only->store, s.horizon);
-    return s;
+    holders->horizon = w != NULL ? w->horizon : abd_stages_latest(holders);
+    return (struct search){.replica = r, .group = g, .horizon = holders->horizon};
 }
 
 static bool wait_for(struct replica *r, const struct rpc_event *e, const struct search *s,
@@ -135,9 +167,10 @@ static bool wait_for(struct replica *r, const struct rpc_event *e, const struct 
         all->bytes += size_of(e);
         append(all, w);
     }
+    w->group = s->group;
     w->stage = s->found;
     w->waits_again = true;
-    return abd_stage_await(r->only->abd, s->found);
+    return abd_stage_await(s->group->abd, s->found);
 }
 
 /* Only reads may pass later stages. Whatever else a replica reads, it reads in order to write. */
@@ -148,13 +181,14 @@ static void keep_horizon_if(struct replica *r, bool is_read)
     }
 }
 
-bool replica_client_must_wait(struct replica *r, const struct rpc_event *e,
+bool replica_client_must_wait(const struct replica_group *g, const struct rpc_event *e,
                               const struct client_request *m)
 {
-    struct search s = begin_search(r);
+    struct replica *r = g->replica;
+    struct search s = begin_search(r, g);
 
     if (r->relayed.n != 0) { /* It has waited before it was relayed. */
-        store_set_horizon(r->only->store, 0);
+        r->waiters.holders->horizon = 0;
         return false;
     }
     keep_horizon_if(r, m->op == CLIENT_GET || (client_op_is_batch(m->op) && m->op != CLIENT_MPUT));
@@ -171,9 +205,8 @@ bool replica_client_must_wait(struct replica *r, const struct rpc_event *e,
 
 bool replica_member_must_wait(struct replica *r, const struct rpc_event *e)
 {
-    const uint8_t peer = r->only->place_of[replica_member_of(e->user)];
     struct reader items = {.rest = {e->body.p + 1, e->body.n - 1}};
-    struct search s = begin_search(r);
+    struct search s = begin_search(r, NULL);
     struct client_request look;
     struct peer_ask m;
     struct bytes body;
@@ -182,22 +215,26 @@ bool replica_member_must_wait(struct replica *r, const struct rpc_event *e)
     if (bundle_is(e->body)) {
         replica_waiters_reset(r);
         while (bundle_next(&items, &group, &body) && peer_ask_decode(body, &m) == OK) {
-            look_at_key(&s, m.key, m.kind != PEER_QUERY);
+            if (enter_group(&s, group)) {
+                look_at_key(&s, m.key, m.kind != PEER_QUERY);
+            }
         }
     } else if (e->body.p[0] == LOOK_RELAY_MARK) {
         if (client_request_decode(items.rest, &look) == OK && look.op == CLIENT_LOOK) {
-            look_at_request(&s, &look);
+            look_at_look(&s, &look);
         }
-    } else if (e->body.p[0] == r->only->number && peer_ask_decode(items.rest, &m) == OK) {
+    } else if (enter_group(&s, e->body.p[0]) && peer_ask_decode(items.rest, &m) == OK) {
         keep_horizon_if(r, m.kind == PEER_READ || m.kind == PEER_RANGE || m.kind == PEER_LOOK);
-        look_at_question(&s, peer, &m);
+        look_at_question(&s, s.group->place_of[replica_member_of(e->user)], &m);
+    } else {
+        replica_waiters_reset(r);
     }
     return wait_for(r, e, &s, WAIT_MS_MAX);
 }
 
 void replica_waiters_reset(struct replica *r)
 {
-    store_set_horizon(r->store, UINT64_MAX);
+    r->waiters.holders->horizon = UINT64_MAX;
 }
 
 /* ---- going on ---- */
@@ -223,25 +260,34 @@ static void run(struct replica *r, struct replica_waiter *w)
     r->waiters.running = NULL;
 }
 
-static uint64_t wakeups_of(const struct replica *r)
+void replica_waiters_forget_group(const struct replica_group *g)
 {
-    return r->only != NULL ? abd_stages_wakeups(r->only->abd) : UINT64_MAX;
+    struct replica_waiters *all = &g->replica->waiters;
+
+    CHECK(all->running == NULL);
+    for (struct replica_waiter *w = all->oldest; w != NULL; w = w->next) {
+        if (w->group == g) {
+            w->group = NULL;
+            all->due_ns = g->replica->now_ns;
+        }
+    }
 }
 
 void replica_waiters_run(struct replica *r)
 {
     struct replica_waiters *all = &r->waiters;
 
-    while (all->oldest != NULL && (all->wakeups != wakeups_of(r) || all->due_ns <= r->now_ns)) {
+    while (all->oldest != NULL &&
+           (all->wakeups != all->holders->wakeups || all->due_ns <= r->now_ns)) {
         struct replica_waiter *w = all->oldest;
 
-        all->wakeups = wakeups_of(r);
+        all->wakeups = all->holders->wakeups;
         all->oldest = NULL;
         all->due_ns = UINT64_MAX;
         for (struct replica_waiter *next; w != NULL; w = next) {
             next = w->next;
-            if (r->only == NULL || w->until_ns <= r->now_ns ||
-                !abd_stage_await(r->only->abd, w->stage)) {
+            if (w->group == NULL || w->until_ns <= r->now_ns ||
+                !abd_stage_await(w->group->abd, w->stage)) {
                 run(r, w);
             }
             if (w->waits_again) {

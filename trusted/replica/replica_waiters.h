@@ -8,28 +8,33 @@
  */
 
 #include "trusted/rpc/rpc.h"
+#include "trusted/store/store_holds.h"
 #include "trusted/wire/client_wire.h"
 
 struct replica;
+struct replica_group;
 struct replica_waiter;
 
 struct replica_waiters {
     struct replica_waiter *oldest;
     struct replica_waiter *running; /* It is being looked at again, and is in no list. */
     struct replica_waiter **end;    /* where a further one is added, if `oldest` is not NULL */
-    uint64_t wakeups;               /* as the group had counted them at the last look */
-    uint64_t due_ns;                /* when the first has waited for too long */
+    struct store_holders *holders;
+    uint64_t wakeups; /* as the holders had counted them at the last look */
+    uint64_t due_ns;  /* when the first has waited for too long */
     size_t bytes;
 };
 
 /* Each returns true if the request now waits. It is handed to its usual function again later.
  * Otherwise a read may have been given its horizon, which replica_waiters_reset takes back. */
-bool replica_client_must_wait(struct replica *r, const struct rpc_event *e,
+bool replica_client_must_wait(const struct replica_group *g, const struct rpc_event *e,
                               const struct client_request *m);
 bool replica_member_must_wait(struct replica *r, const struct rpc_event *e);
 void replica_waiters_reset(struct replica *r);
 /* Executes those whose commits have ended, and those that have waited for too long. */
 void replica_waiters_run(struct replica *r);
+/* The group is about to go, and its stages with it. */
+void replica_waiters_forget_group(const struct replica_group *g);
 void replica_waiters_fini(struct replica *r);
 
 #endif

@@ -31,7 +31,6 @@ static struct store *open(struct heap *heap, struct store_core *core)
         s->sealer = &core->sealer;
         s->arena = &core->arena;
         s->tally.counts.is_complete = true;
-        s->horizon = UINT64_MAX;
     }
     return s;
 }
@@ -46,6 +45,7 @@ RESULT store_init(const struct store_config *c, struct store **ret)
         goto no_store;
     }
     s->owns = true;
+    core->holders.horizon = UINT64_MAX;
     if (store_arena_init(&core->arena, c->heap, c->arena, c->arena_bytes) != OK) {
         goto no_arena;
     }

@@ -7,7 +7,6 @@
 #include "common/check.h"
 #include "common/plant.h"
 #include "common/siphash.h"
-#include "common/slot_range.h"
 #include "trusted/store/arena/store_arena.h"
 #include "trusted/store/store_count.h"
 #include "trusted/store/store_holds.h"
@@ -15,6 +14,7 @@
 #include "trusted/store/store_markers.h"
 #include "trusted/store/store_seal.h"
 #include "trusted/store/store_tidy.h"
+#include "trusted/wire/key_slot.h"
 #include "trusted/wire/paged_value.h"
 
 /* What a store and its parts share. */
@@ -25,9 +25,10 @@ struct store_core {
     struct store_tidier tidier;
     bool (*allows)(void *ctx, const struct store_write *w); /* may be NULL */
     void *allows_ctx;
-    struct store_partitioning partitioning; /* all zero while markers are off */
+    struct partitioning partitioning; /* all zero while markers are off */
     uint64_t garbage_bytes;
     size_t tallies_n; /* of prefixes, in all parts */
+    struct store_holders holders;
     uint8_t hold_secret[SIPHASH_KEY_LEN];
 };
 
@@ -63,8 +64,7 @@ struct store {
     void *changing_ctx;
     uint64_t greatest_ts; /* of all tags that were ever applied */
     uint64_t key_bytes;
-    struct hash_table holds; /* This and the next: store_holds.h */
-    uint64_t horizon;
+    struct hash_table holds;   /* store_holds.h */
     struct store_slice *slice; /* NULL: it is none */
     uint32_t sliced_slots;     /* of all its slices */
     unsigned plants;

@@ -32,7 +32,7 @@ static bool stops(const struct store *s, const struct store_hold *h, bool is_wri
     if (is_write) {
         return !planted(s->plants, STORE_PLANT_HELD_WRITTEN);
     }
-    return h->writes && h->owner <= s->horizon;
+    return h->writes && h->owner <= s->core->holders.horizon;
 }
 
 uint64_t store_holder(const struct store *s, struct bytes key, bool is_write)
@@ -68,7 +68,7 @@ uint64_t store_range_holder(const struct store *s, struct bytes low, struct byte
     return 0;
 }
 
-void store_set_horizon(struct store *s, uint64_t owner)
+struct store_holders *store_holders(struct store *s)
 {
-    s->horizon = owner;
+    return &s->core->holders;
 }

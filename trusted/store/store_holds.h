@@ -28,7 +28,15 @@ uint64_t store_holder(const struct store *s, struct bytes key, bool is_write);
 /* The same for a read of [low, high). An empty `high` is above all keys. */
 uint64_t store_range_holder(const struct store *s, struct bytes low, struct bytes high);
 
-/* STG-5: reads pass the holds of owners above this one, until it is reset to UINT64_MAX. */
-void store_set_horizon(struct store *s, uint64_t owner);
+/* The owners of holds in a store and all its parts. Their groups share memory, a journal and the
+ * requests that wait, so they keep these figures together. */
+struct store_holders {
+    uint64_t n, result_bytes; /* of those that hold keys now */
+    uint64_t opened;          /* It numbers the owners. */
+    uint64_t wakeups;         /* releases for which a request was waiting */
+    uint64_t horizon;         /* STG-5: reads pass the holds of owners above this one. */
+};
+
+struct store_holders *store_holders(struct store *s);
 
 #endif

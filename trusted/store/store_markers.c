@@ -5,7 +5,7 @@
 #include "trusted/store/store_core.h"
 #include "trusted/wire/deadline_index.h"
 
-void store_enable_markers(struct store *s, const struct store_partitioning *p)
+void store_enable_markers(struct store *s, const struct partitioning *p)
 {
     s->core->partitioning = *p;
 }
@@ -79,22 +79,17 @@ void store_find_orphans(struct store *s, const struct store_write *w, uint32_t o
     heap_free(s->heap, copy, old_len);
 }
 
-static uint32_t part_of(const struct store_partitioning *p, struct bytes key)
-{
-    return slot_part(slot_of(p->cluster_id, key), p->shards_n, p->groups_n);
-}
-
 /* Counts on from `number` until the key lies in the same group and shard as its owner. */
 static struct bytes key_beside(const struct store *s, unsigned spaces, struct bytes owner,
                                uint64_t id, uint64_t number, uint8_t to[static KEY_MAX])
 {
-    const struct store_partitioning *p = &s->core->partitioning;
-    const uint32_t part = part_of(p, owner);
+    const struct partitioning *p = &s->core->partitioning;
+    const uint32_t part = partitioning_part_of(p, owner);
     struct bytes key;
 
     do {
         key = owned_key(spaces, owner, id, ++number, to);
-    } while (part_of(p, key) != part);
+    } while (!p->rule.uses_hash_tags && partitioning_part_of(p, key) != part);
     return key;
 }
 

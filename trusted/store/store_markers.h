@@ -9,15 +9,10 @@
  */
 
 #include "trusted/store/store.h"
-
-/* How the cluster divides its keys. A marker has to belong to the same part as its root. */
-struct store_partitioning {
-    uint8_t cluster_id[SIPHASH_KEY_LEN];
-    uint32_t shards_n, groups_n;
-};
+#include "trusted/wire/key_slot.h"
 
 /* Turns markers on for the store and all its parts. Call it again when the partitioning changes. */
-void store_enable_markers(struct store *s, const struct store_partitioning *p);
+void store_enable_markers(struct store *s, const struct partitioning *p);
 /* The bytes of the pages of the key at which the walk stands, as its root states them. */
 uint64_t store_walk_page_bytes(struct store *s, struct store_walk *w);
 

@@ -8,8 +8,8 @@
  * statistics of keys are its share of those of its base, rounded up.
  */
 
-#include "common/slot_range.h"
 #include "trusted/store/store.h"
+#include "trusted/wire/key_slot.h"
 
 /* A slice of `of`, or of its base if that is a slice itself. A base that is a part may be given to
  * store_fini before its slices. ENCLAVE_MEMORY */

@@ -9,15 +9,17 @@
  *          | [left_ms u64] | key | value
  *          The low bits of `form` are the kind of the value.
  *
- * A client sends one or more items as the value of a CLIENT_RMW_COMMIT, whose key is commit_key().
+ * A client sends one or more items as the value of a CLIENT_RMW_COMMIT, with a commit key.
  * An inquiry has none. Between replicas and in a journal, the name of the commit comes first:
  *
  *   name   lane u64 | end_ms u64 | number u16        all zero if the commit only reads
  *
- * A hint (STG-17) lists the commits that a partner has accepted, each as tag 16 | name.
+ * A hint (STG-17) lists the commits that a partner has accepted, each as
+ * [group u8] | tag 16 | name. The group is there if the cluster has several.
  */
 
 #include "common/result.h"
+#include "trusted/wire/key_slot.h"
 #include "trusted/wire/tag.h"
 #include "trusted/wire/value_head.h"
 #include "trusted/wire/write_name.h"
@@ -62,15 +64,44 @@ struct commit_item {
     struct bytes key, value;
 };
 
-/* Deduplication records need a key. No operation but a step of a transaction reaches this one. */
+/* STG-32: each part has a commit key, which the deduplication records of its commits name.
+ * The key ends with the first slot of the part. No other request may use such a key. */
+#define COMMIT_KEY_PREFIX TXN_RECORD_PREFIX "commit"
+
+enum {
+    COMMIT_KEY_SLOT_AT = sizeof(COMMIT_KEY_PREFIX) - 1,
+    COMMIT_SLOT_ALL = 's' | '.' << 8, /* in place of the slot, if the part has all slots */
+};
+
+static inline uint32_t commit_slot_of(const struct slot_range *part)
+{
+    return part->end - part->first == SLOTS_N ? COMMIT_SLOT_ALL : part->first;
+}
+
+static inline struct bytes commit_key_write(uint32_t slot, uint8_t to[static TXN_RECORD_KEY_LEN])
+{
+    bytes_copy(to, (struct bytes){(const uint8_t *)COMMIT_KEY_PREFIX, COMMIT_KEY_SLOT_AT});
+    to[COMMIT_KEY_SLOT_AT] = (uint8_t)slot;
+    to[COMMIT_KEY_SLOT_AT + 1] = (uint8_t)(slot >> 8);
+    return (struct bytes){to, TXN_RECORD_KEY_LEN};
+}
+
+/* The commit key of a cluster with one part. */
 static inline struct bytes commit_key(void)
 {
-    return (struct bytes){(const uint8_t *)TXN_RECORD_PREFIX "commits.", TXN_RECORD_KEY_LEN};
+    return (struct bytes){(const uint8_t *)COMMIT_KEY_PREFIX "s.", TXN_RECORD_KEY_LEN};
+}
+
+static inline uint32_t commit_key_slot(struct bytes key)
+{
+    return key.p[COMMIT_KEY_SLOT_AT] | (uint32_t)key.p[COMMIT_KEY_SLOT_AT + 1] << 8;
 }
 
 static inline bool is_commit_key(struct bytes key)
 {
-    return bytes_equal(key, commit_key());
+    return key.n == TXN_RECORD_KEY_LEN &&
+           memcmp(key.p, COMMIT_KEY_PREFIX, COMMIT_KEY_SLOT_AT) == 0 &&
+           (commit_key_slot(key) < SLOTS_N || commit_key_slot(key) == COMMIT_SLOT_ALL);
 }
 
 static inline bool commit_item_has(const struct commit_item *m, unsigned flags)

@@ -25,4 +25,7 @@ enum disk_record {
     DISK_DATE = 12,
 };
 
+/* From level 5 on, this byte ends a DISK_GROUPS if hash tags decide the slots (GROW-14). */
+enum { DISK_HASH_TAGS = 1 };
+
 #endif

@@ -13,6 +13,7 @@ wire_lib = static_library('wire', files(
     'client/client_wire_client.c',
     'commit_wire.c',
     'client/commit_wire_client.c',
+    'key_slot.c',
     'hello_wire.c',
     'look_wire.c',
     'client/look_wire_client.c',

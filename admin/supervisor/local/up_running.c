@@ -76,6 +76,13 @@ static int check_configuration(const struct up *u)
                             ? by_restoring
                             : settings[i].how);
     }
+    if (w->hash_tags && !c->uses_hash_tags) {
+        return cli_fail(u->cli, CLI_USAGE, "USAGE",
+                        "--hash-tags: the cluster in %s runs without them; %s", u->folder.path,
+                        cluster_is_divided(c)
+                            ? "restore a backup into a new one"
+                            : "'avocado grow --groups G --hash-tags' turns them on");
+    }
     return check_eviction(u);
 }
 

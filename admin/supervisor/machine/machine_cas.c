@@ -267,12 +267,12 @@ static void print_limits(const json_t *health)
     char host_text[ROOM_SIZE], enclave_text[ROOM_SIZE], most[ROOM_SIZE];
 
     cli_print("Fixed for the life of the cluster: %llu worker%s on each node (--workers),\n"
-              "which can use up to %s of each kind of memory.\n",
+              "which can use up to %s for values.\n",
               (unsigned long long)workers, workers == 1 ? "" : "s",
-              room_size(workers * ROOM_WORKER_HOST_MAX, most));
-    if (workers > 1) {
-        cli_print("%sWith several workers, a commit of several keys takes about three round trips\n"
-                  "instead of one.\n",
+              room_size(room_host_max(workers, workers * ENCLAVE_MEMORY_SHARD_MAX), most));
+    if ((workers > 1 || field_unsigned(health, "groups") > 1) && !field_flag(health, "hash_tags")) {
+        cli_print("%sWith several workers or groups, a commit of several keys takes\n"
+                  "about three round trips. With --hash-tags it takes one within a {hash tag}.\n",
                   room_workers(enclave, host) > 1 ? "This memory is too much for one worker.\n"
                                                   : "");
     }

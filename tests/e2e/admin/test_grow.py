@@ -160,7 +160,7 @@ class Local(Case):
 
 class OnMachines(Case):
     def test_init_says_what_several_workers_cost(self):
-        for options, workers, is_forced in ((("--host-memory", "64G"), 4, True), (("--workers", "2"), 2, False)):
+        for options, workers, is_forced in ((("--host-memory", "512G", "--enclave-memory", "1G"), 4, True), (("--workers", "2"), 2, False)):
             with self.subTest(options), Machines(*options) as m:
                 said = m.start_cas()
                 self.expect(said, OK, f"{workers} workers on each node", "about three round trips")

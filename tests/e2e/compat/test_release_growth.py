@@ -29,6 +29,27 @@ class Growth(ReleaseCase):
             self.assertEqual(c.avocado("scan", "--prefix", "row/", "--values", programs=OLD).stdout,
                              table.read_bytes())
 
+    def test_hash_tags_wait_for_older_clients_and_then_refuse_them(self):
+        """GROW-15, GROW-16"""
+        rows = "".join(f"row/{{{i:03}}}/name\t{i}\n" for i in range(200)).encode()
+        with OldCluster() as c:
+            def split(*more):
+                return run("avocado", "grow", "--dir", c.dir, "--groups", 4, "--hash-tags", *more, timeout=3 * HANG_S)
+
+            self.expect(c.avocado("import", "-", stdin=rows, programs=OLD), OK)
+            self.expect(split(), REFUSED, "avocado upgrade")
+            self.expect(c.upgrade("--to", NEW), OK)
+            with Load(c, OLD, "--workload", "mix", "--rate", 100, "--timeout", 30):
+                self.await_load(c)
+                self.eventually("the CAS knows of it", lambda: b"connected: 0" not in split("--dry-run").stdout)
+                self.expect(split(), REFUSED, "upgrade them first")
+            self.eventually("it has gone", lambda: b"connected: 0" in split("--dry-run").stdout)
+            self.expect(split(), OK)
+            self.expect(c.avocado("check", "-", stdin=rows), OK)
+            refused = c.avocado("get", "row/{007}/name", programs=OLD)
+            self.assertNotEqual(refused.returncode, OK)
+            self.assertIn(b"release 0.6", refused.stderr)
+
 
 @only("0.1", "0.2")
 class Eviction(ReleaseCase):

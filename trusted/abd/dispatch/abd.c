@@ -229,6 +229,7 @@ RESULT abd_init(const struct abd_config *c, struct abd **ret)
     a->prng = (struct prng){.state = c->seed};
     a->rotor = (uint8_t)prng_below(&a->prng, c->members_n);
     set_members(a, &(struct abd_members){c->self, c->members_n, c->voters, c->epoch, c->level});
+    abd_stages_init(a);
     abd_clock_init(a);
     abd_pace_init(a);
     abd_sync_init(a);

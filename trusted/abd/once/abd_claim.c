@@ -106,13 +106,13 @@ void abd_log_commit_note(struct abd *a, struct write_note *m, bool may_wait)
     struct writer w = {.to = {head, sizeof(head)}};
     const struct clock_marks marks = abd_clock_marks(a);
 
-    if (a->disk == NULL || a->config.level < LEVEL_0_5 || !a->config.stages) {
+    if (a->disk == NULL || !abd_level_has_stages(a)) {
         return;
     }
     put_clock_marks(&w, &marks);
     put_u64(&w, 0);
     if (m != NULL) {
-        m->key = commit_key();
+        CHECK(is_commit_key(m->key));
         put_note_head(&w, m);
     }
     a->disk->commit(a->disk_ctx, DISK_NOTES, (struct bytes){head, w.len},
@@ -122,10 +122,12 @@ void abd_log_commit_note(struct abd *a, struct write_note *m, bool may_wait)
 void abd_log_commit_plan(struct abd *a, const struct abd_note *n)
 {
     if ((n->plan.claim != 0 || is_convoy(&n->name)) && is_commit_key(note_key(n))) {
-        abd_log_commit_note(
-            a,
-            &(struct write_note){.name = n->name, .plan = n->plan, .data = {n->data, n->data_len}},
-            false);
+        abd_log_commit_note(a,
+                            &(struct write_note){.name = n->name,
+                                                 .key = note_key(n),
+                                                 .plan = n->plan,
+                                                 .data = {n->data, n->data_len}},
+                            false);
     }
 }
 

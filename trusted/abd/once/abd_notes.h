@@ -7,9 +7,9 @@
  * tag of a value that may not travel without it. The rules are in abd_plan.c.
  */
 
-#include "common/slot_range.h"
 #include "trusted/abd/state/abd_once_state.h"
 #include "trusted/wire/commit_wire.h"
+#include "trusted/wire/key_slot.h"
 #include "trusted/wire/note_wire.h"
 
 enum abd_fate {

@@ -118,4 +118,23 @@ static inline void abd_attempt_plan_first(struct abd *a, struct abd_op *op)
 enum err abd_attempt_end(struct abd *a, const struct write_name *name, struct bytes key,
                          enum err status, struct tag tag);
 
+/* ---- staged commits ---- */
+
+static inline struct bytes abd_commit_key(const struct abd *a)
+{
+    return (struct bytes){a->once.stages.key, sizeof(a->once.stages.key)};
+}
+
+static inline bool abd_has_all_slots(const struct abd *a)
+{
+    return a->config.slots.end - a->config.slots.first == SLOTS_N;
+}
+
+/* STG-1 */
+static inline bool abd_level_has_stages(const struct abd *a)
+{
+    return a->config.slots.end != 0 &&
+           a->config.level >= (abd_has_all_slots(a) ? LEVEL_0_5 : LEVEL_0_6);
+}
+
 #endif

@@ -43,7 +43,7 @@ static void drop(struct abd *a, struct abd_op *op, enum err status, struct abd_o
 /* STG-13: an inquiry may be told "done" from now on. */
 static void note_durable(struct abd *a, const struct write_name *name)
 {
-    struct abd_note *n = notes_find(&a->once.notes, name, commit_key());
+    struct abd_note *n = notes_find(&a->once.notes, name, abd_commit_key(a));
 
     if (n != NULL) {
         n->is_durable = true;
@@ -165,7 +165,7 @@ static void on_spread_answer(struct abd *a, struct abd_op *op, uint8_t bit,
 RESULT abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag)
 {
     const struct write_plan done = {.kind = PLAN_DONE, .tag = tag};
-    const enum err err = abd_plan_accept(a, name, commit_key(), &done, (struct bytes){0});
+    const enum err err = abd_plan_accept(a, name, abd_commit_key(a), &done, (struct bytes){0});
 
     return err == ERR_REPLAY && abd_has_plant(a, ABD_PLANT_STAGE_IGNORES_PROMISE) ? OK : err;
 }
@@ -257,7 +257,8 @@ static void seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out)
         fetch_next(a, op, out);
         return;
     }
-    err = notes_need(&a->once.notes, &op->name, commit_key(), (uint32_t)a->config.epoch, false, &n);
+    err = notes_need(&a->once.notes, &op->name, abd_commit_key(a), (uint32_t)a->config.epoch, false,
+                     &n);
     if (err == ERR_REPLAY || (err == OK && n->fate == FATE_DONE)) {
         conclude(a, op, s->tag, out); /* Its lane has a later write, so the home has said OK. */
         return;
@@ -286,7 +287,7 @@ static void seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out)
 
 static bool may_stage(const struct abd *a, bool writes)
 {
-    return a->config.stages && a->config.level >= LEVEL_0_5 && a->quorum.need == 2 &&
+    return abd_level_has_stages(a) && a->quorum.need == 2 &&
            (a->quorum.voters & a->self_bit) != 0 &&
            (!writes || a->now_ns >= a->once.stages.allowed_ns);
 }
@@ -307,13 +308,7 @@ static RESULT stage(struct abd *a, struct abd_op *op, struct bytes items, enum s
     if (!may_stage(a, size.writes_n != 0)) {
         return abd_stage_decline(&a->counters.declined_paused);
     }
-    /* STORE-29: each result is admitted alone, and each other home may be staging as much. The
-     * partner checks this too, because the home may lack the latest commits. */
-    if (size.writes_n > 1 &&
-        (size.result_bytes + abd_stages_unapplied_bytes(a, 0)) * a->config.members_n >
-            store_headroom(a->store)) {
-        return ERR_HOST_MEMORY;
-    }
+    TRY(abd_stage_admit(a, op, &size));
     TRY(abd_stage_open(a, op, &size, role == STAGE_HOME ? COMMIT_NAME_LEN + items.n : 0, out));
     s = op->stage;
     s->role = role;
@@ -350,7 +345,7 @@ RESULT abd_stage_start(struct abd *a, struct abd_op *op, const struct client_req
         return ERR_UNAVAILABLE;
     }
     err = stage(a, op, r->value, STAGE_HOME, out);
-    err = err == OK ? abd_next_tag(a, commit_key(), &above) : err;
+    err = err == OK ? abd_next_tag(a, abd_commit_key(a), &above) : err;
     if (err != OK) {
         return abd_stage_refusal(a, err);
     }
@@ -384,7 +379,7 @@ static RESULT check_again(struct abd *a, const struct abd_op *op)
 
 bool abd_stage_tag_is_valid(struct abd *a, const struct abd_op *op, struct tag tag)
 {
-    return tag.ts > op->vote.tag.ts && abd_tag_plausible(a, commit_key(), tag);
+    return tag.ts > op->vote.tag.ts && abd_tag_plausible(a, abd_commit_key(a), tag);
 }
 
 static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_answer *m,
@@ -402,6 +397,8 @@ static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_
     } else if (is_yes && abd_stage_accept(a, &op->name, m->tag) == OK) {
         a->counters.commits_staged++;
         a->counters.txn_commits += op->stage->holds_n > 1;
+        a->counters.commits_in_one_tag += op->stage->holds_n > 1 && !op->stage->has_several_tags;
+        a->counters.commits_across_tags += op->stage->has_several_tags;
         decide(a, op, m->tag, out);
         abd_stage_enter(op->stage, STAGE_APPLYING);
         spread(a, op, out);
@@ -421,12 +418,12 @@ static RESULT stage_as_partner(struct abd *a, struct abd_op *op, const struct pe
     op->kind = ABD_OP_GET;
     op->phase = ABD_PHASE_STAGED;
     op->name = commit_name_get(&r);
-    if (r.failed || !abd_tag_plausible(a, commit_key(), ask->tag)) {
+    if (r.failed || !abd_tag_plausible(a, abd_commit_key(a), ask->tag)) {
         return ERR_MALFORMED;
     }
     TRY(stage(a, op, r.rest, STAGE_PARTNER, out));
     *ret_tag = ask->tag;
-    TRY(abd_next_tag(a, commit_key(), ret_tag));
+    TRY(abd_next_tag(a, abd_commit_key(a), ret_tag));
     return is_named(&op->name) ? abd_stage_accept(a, &op->name, *ret_tag) : OK;
 }
 
@@ -434,7 +431,7 @@ void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     struct abd_op *op = NULL;
     struct tag tag = {0};
-    enum err err = abd_op_take(a, commit_key(), ABD_NEVER, out, &op);
+    enum err err = abd_op_take(a, abd_commit_key(a), ABD_NEVER, out, &op);
 
     if (err != OK) {
         abd_refuse(out, err);
@@ -518,7 +515,7 @@ void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out)
     enum err err = OK;
 
     if (r.failed || tag_is_zero(in->ask->tag) ||
-        !abd_tag_plausible(a, commit_key(), in->ask->tag)) {
+        !abd_tag_plausible(a, abd_commit_key(a), in->ask->tag)) {
         err = ERR_MALFORMED;
     } else if (s != NULL) {
         err = apply_staged(a, s, in, out);

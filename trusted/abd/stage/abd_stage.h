@@ -26,6 +26,8 @@ enum __attribute__((packed)) stage_role { STAGE_HOME, STAGE_PARTNER, STAGE_OTHER
 struct stage_size {
     uint32_t keys_n, writes_n, deletes_n;
     size_t result_bytes; /* at most, with the name */
+    /* Only the home finds these out. */
+    bool has_foreign_key, has_several_tags;
 };
 
 /* Counts the reason where it is known, because the partner's answer does not carry it. */
@@ -38,6 +40,8 @@ static inline enum err abd_stage_decline(uint64_t *reason)
 /* Measures the items. MALFORMED, or TOO_BIG. */
 RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
                          struct stage_size *ret);
+/* Whether the commit belongs to this part, and the store has room for all its results. */
+RESULT abd_stage_admit(struct abd *a, const struct abd_op *op, const struct stage_size *size);
 /* STG-2: checks the items, and appends the result of each one that writes. The home also appends
  * the items as the other replicas are to get them to `request`. MISMATCH: a key has a later
  * version. HELD: another commit holds a key. BUSY: ask again soon. */
@@ -104,6 +108,7 @@ struct abd_stage {
     enum stage_state state;
     enum stage_log log;
     enum stage_client client;
+    bool has_several_tags;
     bool has_waiters; /* STG-5: requests wait for its keys. */
     struct store_hold holds[];
 };
@@ -157,6 +162,7 @@ void abd_stage_restart(struct abd *a, struct abd_op *op, struct abd_out *out);
 
 /* ---- abd_stage_holds.c: the keys of a stage, and who waits for them ---- */
 
+void abd_stages_init(struct abd *a);
 /* Gives the operation a stage that holds nothing yet, and room for its results. ENCLAVE_MEMORY. */
 RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size *size,
                       size_t request_len, struct abd_out *out);

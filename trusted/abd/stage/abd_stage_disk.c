@@ -20,6 +20,7 @@ static struct write_name derived_name(const struct write_name *name)
 static struct write_note note_of(const struct abd_stage *s)
 {
     struct write_note m = {.name = derived_name(&s->op->name),
+                           .key = abd_key(s->op),
                            .plan = {.kind = PLAN_DONE, .tag = s->tag, .has_data = true},
                            .data = abd_value(s->op)};
 
@@ -37,7 +38,7 @@ static bool is_accepted_commit(const struct abd_note *n)
 
 RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_deletes)
 {
-    const struct store_write w = {.key = commit_key(),
+    const struct store_write w = {.key = abd_commit_key(a),
                                   .value.n = bytes,
                                   .form = only_deletes ? VALUE_TOMBSTONE : VALUE_PLAIN};
 
@@ -122,18 +123,17 @@ void abd_stage_log_finished(struct abd *a, struct abd_stage *s, struct bytes res
 /* The commit is decided now, but the home shows nothing of it until the partner has flushed. */
 void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
 {
-    for (struct reader r = {.rest = hint}; r.rest.n >= TAG_WIRE_LEN + COMMIT_NAME_LEN;) {
-        const struct tag tag = get_tag(&r);
-        const struct write_name name = commit_name_get(&r);
-        struct abd_stage *s = abd_stage_find(a, &name);
+    struct reader r = {.rest = hint};
+    const struct tag tag = get_tag(&r);
+    const struct write_name name = commit_name_get(&r);
+    struct abd_stage *s = r.failed ? NULL : abd_stage_find(a, &name);
 
-        if (s != NULL && s->partner == abd_bit(peer) && s->epoch == a->config.epoch &&
-            tag_is_zero(s->tag) && abd_stage_tag_is_valid(a, s->op, tag) &&
-            abd_stage_accept(a, &name, tag) == OK) {
-            s->tag = tag;
-            abd_stage_enter_log(s, STAGE_LOG_AHEAD);
-            log_results(a, &name, tag, abd_stage_results(s->op), false);
-        }
+    if (s != NULL && s->partner == abd_bit(peer) && s->epoch == a->config.epoch &&
+        tag_is_zero(s->tag) && abd_stage_tag_is_valid(a, s->op, tag) &&
+        abd_stage_accept(a, &name, tag) == OK) {
+        s->tag = tag;
+        abd_stage_enter_log(s, STAGE_LOG_AHEAD);
+        log_results(a, &name, tag, abd_stage_results(s->op), false);
     }
 }
 
@@ -160,13 +160,12 @@ void abd_disk_put_commits(struct abd *a)
 
 /* ---- replaying ---- */
 
-RESULT abd_disk_replay_commit(struct abd *a, struct bytes record, const struct slot_range *slots,
-                              struct abd_out *scratch)
+RESULT abd_disk_replay_commit(struct abd *a, struct bytes record, struct abd_out *scratch)
 {
     struct reader r = {.rest = record};
     const struct tag tag = get_tag(&r);
     const struct write_name name = commit_name_get(&r), derived = derived_name(&name);
-    struct abd_note *n = notes_find(&a->once.notes, &derived, commit_key());
+    struct abd_note *n = notes_find(&a->once.notes, &derived, abd_commit_key(a));
     struct commit_item m;
 
     if (r.failed) {
@@ -179,7 +178,8 @@ RESULT abd_disk_replay_commit(struct abd *a, struct bytes record, const struct s
     for (struct bytes at = r.rest; commit_item_next(&r, &m); at = r.rest) {
         at.n -= r.rest.n;
         abd_note_ts(a, m.base.ts);
-        if (slot_range_has(slots, m.key) && abd_stage_apply(a, at, tag, 0, scratch) == 0) {
+        if (slot_range_has(&a->config.slots, m.key) &&
+            abd_stage_apply(a, at, tag, 0, scratch) == 0) {
             return ERR_HOST_MEMORY;
         }
     }
@@ -198,7 +198,7 @@ void abd_stage_keep_for_return(struct abd *a, struct abd_stage *s)
         return;
     }
     abd_stage_enter_log(s, STAGE_LOG_NONE); /* The note stands for it from now on. */
-    if (notes_need(&a->once.notes, &m.name, commit_key(), 0, false, &n) != OK) {
+    if (notes_need(&a->once.notes, &m.name, abd_commit_key(a), 0, false, &n) != OK) {
         a->once.stages.has_lost_one = true; /* Nobody may copy from this replica any more. */
         return;
     }
@@ -212,7 +212,7 @@ static RESULT decide(struct abd *a, const struct abd_note *accepted, struct abd_
 {
     struct reader r = {.rest = {accepted->data, accepted->data_len}};
     const struct write_name name = commit_name_get(&r);
-    const struct abd_note *n = notes_find(&a->once.notes, &name, commit_key());
+    const struct abd_note *n = notes_find(&a->once.notes, &name, abd_commit_key(a));
     const bool is_aborted =
         accepted->plan.claim == 0 && n != NULL && n->plan.claim != 0 && n->plan.kind != PLAN_DONE;
 

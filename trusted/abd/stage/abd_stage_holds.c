@@ -2,6 +2,12 @@
 /* The memory of a stage, the keys that it holds, and which stage a message has to wait for. */
 #include "trusted/abd/stage/abd_stage.h"
 
+void abd_stages_init(struct abd *a)
+{
+    a->once.stages.holders = store_holders(a->store);
+    (void)commit_key_write(commit_slot_of(&a->config.slots), a->once.stages.key);
+}
+
 RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size *size,
                       size_t request_len, struct abd_out *out)
 {
@@ -17,12 +23,13 @@ RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size 
     }
     *s = (struct abd_stage){.link.end_ms = op->name.end_ms,
                             .op = op,
-                            .number = ++a->once.stages.opened * OPS_MAX + abd_place(a, op),
+                            .number = ++a->once.stages.holders->opened * OPS_MAX + abd_place(a, op),
                             .staged_ns = a->now_ns,
                             .skipped_ms = a->expiry.skipped_ms,
                             .epoch = a->config.epoch,
                             .voters_n = abd_set_n(a->quorum.voters),
                             .request = {(uint8_t *)s->holds + holds_len, request_len},
+                            .has_several_tags = size->has_several_tags,
                             .bytes = bytes};
     op->stage = s;
     op->phase = ABD_PHASE_STAGED;
@@ -40,6 +47,8 @@ RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items)
     s->link.at = all->oldest == NULL ? &all->oldest : all->end;
     *s->link.at = &s->link;
     all->end = &s->link.next;
+    all->holders->n++;
+    all->holders->result_bytes += s->op->vote.value_len;
     while (commit_item_next(&r, &m)) {
         struct store_hold *h = &s->holds[s->holds_n];
 
@@ -67,7 +76,14 @@ RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items)
 
 void abd_stage_release(struct abd *a, struct abd_stage *s)
 {
-    a->once.stages.wakeups += s->has_waiters && s->holds_n != 0;
+    struct store_holders *holders = a->once.stages.holders;
+
+    if (s->holds_n != 0) {
+        holders->n--;
+        holders->result_bytes -= s->op->vote.value_len;
+        holders->wakeups += s->has_waiters;
+        CHECK(holders->n != 0 || holders->result_bytes == 0);
+    }
     while (s->holds_n != 0) {
         store_release(a->store, &s->holds[--s->holds_n]);
     }
@@ -158,18 +174,6 @@ uint64_t abd_stages_oldest_ms(const struct abd *a, uint64_t now_ns)
     return oldest == NULL ? 0 : (now_ns - oldest->staged_ns) / ABD_MS;
 }
 
-uint64_t abd_stages_unapplied_bytes(const struct abd *a, uint64_t overhead)
-{
-    uint64_t sum = 0;
-
-    for (const struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
-        const struct abd_stage *s = (const struct abd_stage *)l;
-
-        sum += s->state == STAGE_APPLIED ? 0 : s->op->vote.value_len + overhead;
-    }
-    return sum;
-}
-
 bool abd_stages_stop_copy(const struct abd *a, uint8_t copier)
 {
     for (const struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
@@ -181,16 +185,6 @@ bool abd_stages_stop_copy(const struct abd *a, uint8_t copier)
         }
     }
     return a->once.stages.has_lost_one;
-}
-
-uint64_t abd_stages_latest(const struct abd *a)
-{
-    return a->once.stages.opened * OPS_MAX + OPS_MAX - 1;
-}
-
-uint64_t abd_stages_wakeups(const struct abd *a)
-{
-    return a->once.stages.wakeups;
 }
 
 /* NULL: it holds nothing any more. */

@@ -18,11 +18,27 @@ static size_t body_len(const struct commit_item *m)
     return commit_item_has(m, COMMIT_IS_PATCH) ? patch_result_len(m->value) : m->value.n;
 }
 
+/* A key with the hash tag of the first one needs no hashing, if tags decide the slot. */
+static void locate_key(const struct abd *a, struct bytes key, struct bytes *first_tag,
+                       struct stage_size *size)
+{
+    if (size->keys_n == 0) {
+        *first_tag = key_hash_tag(key);
+    } else if (!size->has_several_tags) {
+        size->has_several_tags = !bytes_equal(key_hash_tag(key), *first_tag);
+    }
+    if (!abd_has_all_slots(a) &&
+        (size->keys_n == 0 || size->has_several_tags || !a->config.slots.rule.uses_hash_tags)) {
+        size->has_foreign_key |= !slot_range_has(&a->config.slots, key);
+    }
+}
+
 RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
                          struct stage_size *ret)
 {
     const unsigned plain_bit = a->config.level >= LEVEL_0_6 ? COMMIT_IS_PLAIN : 0U;
     struct reader r = {.rest = items};
+    struct bytes first_tag = {0};
     struct commit_item m;
 
     *ret = (struct stage_size){.result_bytes = COMMIT_NAME_LEN};
@@ -32,6 +48,9 @@ RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_rol
         if (is_result ? role != STAGE_OTHER || (m.flags & ~RESULT_FLAGS) != 0
                       : (m.form & ~plain_bit) > VALUE_KIND_MAX) {
             return ERR_MALFORMED;
+        }
+        if (role == STAGE_HOME) {
+            locate_key(a, m.key, &first_tag, ret);
         }
         ret->keys_n++;
         if (commit_item_has(&m, COMMIT_WRITES)) {
@@ -52,6 +71,23 @@ RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_rol
     if (ret->keys_n > COMMIT_KEYS_MAX || ret->result_bytes > a->config.value_max ||
         ret->result_bytes > COMMIT_BYTES_MAX) {
         return ERR_TOO_BIG;
+    }
+    return OK;
+}
+
+RESULT abd_stage_admit(struct abd *a, const struct abd_op *op, const struct stage_size *size)
+{
+    const uint64_t bytes = size->result_bytes + a->once.stages.holders->result_bytes;
+
+    /* STG-32: the client may have made the commit before it learnt of a split. */
+    if (!bytes_equal(abd_key(op), abd_commit_key(a)) ||
+        (size->has_foreign_key && !abd_has_plant(a, ABD_PLANT_STAGE_FOREIGN_KEYS))) {
+        return abd_stage_decline(&a->counters.declined_paused);
+    }
+    /* STORE-29: each result is admitted alone, and each other home may be staging as much. The
+     * partner checks this too, because the home may lack the latest commits. */
+    if (size->writes_n > 1 && bytes * a->config.members_n > store_headroom(a->store)) {
+        return ERR_HOST_MEMORY;
     }
     return OK;
 }

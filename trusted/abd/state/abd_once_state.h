@@ -44,11 +44,12 @@ struct abd_stage_link {
 
 struct abd_stages {
     struct abd_stage_link *oldest, **end;
-    uint64_t opened, wakeups; /* so far */
-    uint64_t allowed_ns;      /* No commit that writes is staged before. */
-    uint64_t longest_ns;      /* that a recent commit was staged for */
-    bool are_paused;          /* by a return from disks */
-    bool has_lost_one;        /* There was no memory to keep it for that return. */
+    struct store_holders *holders;   /* of all groups of the shard */
+    uint8_t key[TXN_RECORD_KEY_LEN]; /* the commit key (STG-32) */
+    uint64_t allowed_ns;             /* No commit that writes is staged before. */
+    uint64_t longest_ns;             /* that a recent commit was staged for */
+    bool are_paused;                 /* by a return from disks */
+    bool has_lost_one;               /* There was no memory to keep it for that return. */
 };
 
 enum { ABD_REPEATERS = 32 };

@@ -504,6 +504,9 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
         strstr(raw->configuration, eviction_name(EVICTION_NONE)) != NULL) {
         cas_policy_needs(to, LEVEL_0_3);
     }
+    if (to->cluster.uses_hash_tags || strstr(raw->configuration, "hash_tags:") != NULL) {
+        cas_policy_needs(to, LEVEL_0_6);
+    }
     for (s->nth = 0; s->nth < raw->roles_count; s->nth++) {
         TRY(get_role(s, &raw->roles[s->nth], to));
     }

@@ -112,6 +112,9 @@ spec:
             - init
             - --or-join={{ $name }}-join:7000  # Once the invite exists, an empty volume joins.
             - --workers={{ .Values.workers }}
+            {{- if and .Values.hashTags (gt (int .Values.workers) 1) }}
+            - --hash-tags  # With one worker, the first split turns them on.
+            {{- end }}
             - --host-memory={{ trimSuffix "i" .Values.memory }}
             - --enclave-memory={{ trimSuffix "i" .Values.enclaveMemory }}
             - --value-max={{ trimSuffix "i" .Values.valueMax }}

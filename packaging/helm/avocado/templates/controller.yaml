@@ -17,6 +17,9 @@ port: {{ quote .service.port }}
 names: {{ concat (list (print $short ".svc") (print $short ".svc." .clusterDomain) $short (print $name "-redis") "localhost") (.service.extraNames | default list) | join "," | quote }}
 shards: {{ .workers }}
 groups: {{ .groups }}
+{{- if .hashTags }}
+hash_tags: true
+{{- end }}
 host_memory: {{ include "avocado.bytes" .memory }}
 enclave_memory: {{ include "avocado.bytes" .enclaveMemory }}
 value_max: {{ include "avocado.bytes" .valueMax }}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Which keys share a slot (GROW-14), and the commit keys of parts (STG-32). */
+#include "common/prng.h"
+#include "trusted/wire/commit_wire.h"
+#include "trusted/wire/page_keys.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static const struct slot_rule with_tags = {{1, 2, 3}, true}, without_tags = {{1, 2, 3}, false};
+
+static struct bytes text(const char *s)
+{
+    return (struct bytes){(const uint8_t *)s, strlen(s)};
+}
+
+static void tags_follow_the_rule_of_redis_cluster(void **state)
+{
+    static const char *const cases[][2] = {{"plain", "plain"},
+                                           {"{queue}:wait", "queue"},
+                                           {"bull:{queue}", "queue"},
+                                           {"a{b}{c}", "b"},
+                                           {"a{}{c}", "a{}{c}"},
+                                           {"a{{b}}c", "{b"},
+                                           {"a{b", "a{b"},
+                                           {"a}b{", "a}b{"},
+                                           {"}{b}", "b"},
+                                           {"{", "{"},
+                                           {"", ""}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct bytes key = text(cases[i][0]), tag = text(cases[i][1]);
+
+        assert_int_equal(slot_of(&with_tags, key), siphash(with_tags.cluster_id, tag) % SLOTS_N);
+        assert_int_equal(slot_of(&without_tags, key), siphash(with_tags.cluster_id, key) % SLOTS_N);
+    }
+}
+
+static void pages_and_markers_have_the_slot_of_their_key(void **state)
+{
+    enum { LONGEST = KEY_MAX - KEY_SPACE_HEAD_LEN };
+    const uint64_t braces = UINT64_C(0x7d7b417d7b417d7b);
+    uint8_t name[KEY_MAX], root[KEY_MAX], owned[KEY_MAX];
+    struct prng p = {1};
+
+    (void)state;
+    for (unsigned i = 0; i < 5000; i++) {
+        const size_t n = i % 2 == 0 ? 1 + prng_below(&p, 12) : LONGEST - prng_below(&p, 24);
+        const unsigned database = (unsigned)prng_below(&p, KEY_SPACE_DATABASES);
+        const unsigned spaces[] = {KEY_SPACE_PAGES, KEY_SPACE_MARKERS,
+                                   KEY_SPACE_DEADLINES - database};
+        struct bytes key;
+
+        for (size_t k = 0; k < n; k++) {
+            name[k] = (uint8_t) "abcd{}"[prng_below(&p, n - k < 30 ? 6 : 4)];
+        }
+        key = key_space_join(database, (struct bytes){name, n}, root);
+        assert_int_equal(slot_of(&with_tags, owned_key(spaces[i % 3], key, braces, i, owned)),
+                         slot_of(&with_tags, (struct bytes){name, n}));
+        assert_int_equal(slot_of(&with_tags, key), slot_of(&with_tags, (struct bytes){name, n}));
+    }
+}
+
+static void each_part_contains_its_commit_key(void **state)
+{
+    uint8_t key[TXN_RECORD_KEY_LEN];
+
+    (void)state;
+    /* Release 0.5 knows only this one, and looks for it by its hash after a split. */
+    assert_memory_equal(commit_key_write(COMMIT_SLOT_ALL, key).p, TXN_RECORD_PREFIX "commits.",
+                        sizeof(key));
+    assert_int_equal(slot_of(&with_tags, commit_key()),
+                     siphash(with_tags.cluster_id, commit_key()) % SLOTS_N);
+    for (uint32_t slot = 0; slot < SLOTS_N; slot++) {
+        const struct partitioning p = {slot % 2 == 0 ? with_tags : without_tags, 1 + slot % 7,
+                                       1 + slot % GROUPS_MAX};
+        const struct slot_range part =
+            partitioning_slots(&p, slot_run(slot, p.shards_n), slot_run(slot, p.groups_n));
+
+        assert_in_range(slot, part.first, part.end - 1);
+        assert_true(slot_range_has(&part, commit_key_write(commit_slot_of(&part), key)));
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(tags_follow_the_rule_of_redis_cluster),
+        cmocka_unit_test(pages_and_markers_have_the_slot_of_their_key),
+        cmocka_unit_test(each_part_contains_its_commit_key),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
