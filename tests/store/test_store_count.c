@@ -130,6 +130,42 @@ static void counters_follow_writes_in_parts_and_slices(void **state)
     assert_true(fixture_close(&f));
 }
 
+/* GROW-17 */
+static void a_slice_skips_the_large_tags_of_other_slices(void **state)
+{
+    enum { TAGS = 20 };
+    const struct slot_range half = {.rule.uses_hash_tags = true, .end = SLOTS_N / 2};
+    struct store *slice;
+    struct fixture f;
+    uint32_t own_n = 0;
+
+    (void)state;
+    fixture_open(&f, &paged);
+    for (unsigned i = 0; i < KEYS; i++) {
+        char name[32];
+
+        /* The first ones sort right before and behind a tag, and have none themselves. */
+        (void)snprintf(name, sizeof(name), "q{%u%c%.0u", i % TAGS,
+                       i < 2 * TAGS ? "|~"[i / TAGS] : '}', i < 3 * TAGS ? 0 : i);
+        write_one(f.store, text(name), 7);
+        own_n += slot_range_has(&half, text(name));
+    }
+    assert_int_equal(store_open_slice(f.store, &half, &slice), OK);
+    for (int down = 0; down < 2; down++) {
+        struct store_walk w;
+        uint32_t n = 0;
+
+        store_walk_begin((struct bytes){0}, (struct bytes){0}, down, &w);
+        for (; store_walk_next(slice, &w) == OK; n++) {
+            assert_true(slot_range_has(&half, w.key));
+        }
+        assert_int_equal(n, own_n);
+        assert_in_range(w.skipped_n, 1, (KEYS - own_n) / 10);
+    }
+    store_fini(slice);
+    assert_true(fixture_close(&f));
+}
+
 static uint64_t digest_of(struct store *s)
 {
     const struct count_answer *counts;
@@ -181,6 +217,7 @@ static void many_prefixes_take_bounded_memory(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_slice_skips_the_large_tags_of_other_slices),
         cmocka_unit_test(counters_follow_writes_in_parts_and_slices),
         cmocka_unit_test(the_digest_tells_keys_apart_but_not_their_history),
         cmocka_unit_test(many_prefixes_take_bounded_memory),

@@ -6,6 +6,7 @@
  */
 #include "trusted/cas/cas_internal.h"
 
+#include "trusted/membership/growth.h"
 #include "trusted/membership/keeping.h"
 
 #include <stdlib.h>
@@ -57,15 +58,24 @@ static void put_next(struct cas_turn *t, const struct config_register *next, con
                     __builtin_popcount(cluster_voters(latest)), why.text);
 }
 
+/* GROW-18: each configuration makes all members connect anew, while clients wait. */
+static bool gathers_steps(const struct cas *c, const struct config_register *next)
+{
+    return c->clock.steady_s < c->gathers_until_s && register_is_rebalancing(next);
+}
+
 bool cas_register_commit(struct cas_turn *t, struct config_register *next, struct cas_batch *b)
 {
+    enum { GATHER_S = 3 };
     struct cas *c = t->c;
+    const bool waits = b->n == 0 && gathers_steps(c, next); /* An order comes with rows. */
     const struct cas_disks disks = c->disks;
     char *yaml = NULL, *signature = NULL;
     struct explain why = {0};
 
     cas_disks_return(t, next, b);
-    for (int i = 0; i < STEPS_MAX && cas_disks_may_advance(c, next) && keeping_advance(next, true);
+    for (int i = 0;
+         !waits && i < STEPS_MAX && cas_disks_may_advance(c, next) && keeping_advance(next, true);
          i++) {
     }
     cas_level_raise(t, next, b);
@@ -91,6 +101,7 @@ bool cas_register_commit(struct cas_turn *t, struct config_register *next, struc
         free(c->cluster_signature);
         c->cluster_text = yaml;
         c->cluster_signature = signature;
+        c->gathers_until_s = c->clock.steady_s + GATHER_S;
         drop_claims(c);
     }
     return true;

@@ -2,8 +2,10 @@
 /* The member that copies: the phases of its streams, and taking their pages over. */
 #include "common/check.h"
 #include "trusted/copy/copy_internal.h"
+#include "trusted/store/store_slice.h"
 
 enum { LIST_KEYS_MIN = 16 };
+enum { SLICE_QUESTIONS = 2, SLICE_QUESTION_NS = 2000000, SLICE_WAIT_NS = 20000000 };
 
 static const uint64_t COPY_RETRY_NS = UINT64_C(5000000);
 static const uint64_t COPY_WAIT_NS = UINT64_C(200000000); /* for memory, or for a repair there */
@@ -101,8 +103,21 @@ static bool is_at_work(const struct copy *c, const struct copy_stream *s)
            (s->leads || !copy_is_by_ranges(c, s));
 }
 
+/* GROW-17: a question about a slice takes processor time rather than bandwidth, so more of them at
+ * once would only queue in front of the clients. Questions to a stalled voter stop nobody. */
+static bool awaits_other_slices(const struct copy *c, const struct copy_stream *s, uint64_t now_ns)
+{
+    return copy_is_by_ranges(c, s) && store_base(c->own.store) != c->own.store &&
+           c->budget->asked_n >= SLICE_QUESTIONS + s->rtt_ns / SLICE_QUESTION_NS &&
+           now_ns - c->budget->asked_ns < SLICE_WAIT_NS;
+}
+
 static RESULT ask(struct copy *c, struct copy_stream *s, uint64_t now_ns, struct copy_question *ret)
 {
+    if (awaits_other_slices(c, s, now_ns)) {
+        s->not_before_ns = s->asked_n == 0 ? now_ns + COPY_RETRY_NS : s->not_before_ns;
+        return ERR_BUSY;
+    }
     if (s->ranges_n == 0) {
         if (copy_range_open(c, s, (struct bytes){s->behind_key, s->behind_len}) == NULL) {
             return ERR_ENCLAVE_MEMORY;

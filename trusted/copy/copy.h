@@ -58,6 +58,8 @@ struct copy_budget {
     size_t used;
     size_t asked_of[CLUSTER_MAX]; /* by member */
     uint32_t questions;
+    uint32_t asked_n;  /* questions under way */
+    uint64_t asked_ns; /* when the last one left */
 };
 
 enum copy_phase { COPY_GC, COPY_ABSENT, COPY_KEYS, COPY_NOTES, COPY_COMPLETE };

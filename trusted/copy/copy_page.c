@@ -279,7 +279,14 @@ static RESULT add_keys(struct maker *m, const struct peer_ask *ask)
     end[high.n] = 0; /* the first key above it */
     store_walk_begin(ask->key, (struct bytes){end, high.n == 0 ? 0 : high.n + 1}, false, &at);
     while (m->page.last && (err = store_walk_next(m->from->store, &at)) == OK) {
+        const size_t len = m->w.len;
+
         TRY(add_key(m, ask, &at, &m->page.last));
+        /* GROW-17: clients wait while a page is made. The next one begins behind its last entry. */
+        if (m->w.len > len && at.skipped_n > 2 * copy_limits(m->from)->copy_keys &&
+            ask->kind != PEER_COPY) {
+            m->page.last = false;
+        }
     }
     return err == ERR_LOST ? err : OK; /* ABD-20: who has lost keys cannot say that this is all */
 }

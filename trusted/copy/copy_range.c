@@ -112,6 +112,7 @@ static RESULT list_held(struct copy *c, const struct copy_stream *s, struct copy
     end[r->high.n] = 0; /* the first key above it */
     store_walk_begin(after, (struct bytes){end, r->high.n == 0 ? 0U : r->high.n + 1U}, false,
                      &walk);
+    walk.skipped_max = copy_limits(&c->own)->copy_keys;
     while ((err = store_walk_next(c->own.store, &walk)) == OK) {
         if (n == s->list_keys || w->to.n - w->len < LIST_END_BYTES ||
             cached_bytes > (size_t)LIST_CACHED_PAGES * copy_limits(&c->own)->copy_bytes) {
@@ -123,6 +124,11 @@ static RESULT list_held(struct copy *c, const struct copy_stream *s, struct copy
             cached_bytes += copy_tag_is_cached(walk.entry.tag) ? walk.entry.value_len : 0;
             n++;
         }
+    }
+    if (err == ERR_BUSY) { /* GROW-17: the question ends at a key of another slice. */
+        bytes_copy(last->key, walk.key);
+        last->key_len = (uint16_t)walk.key.n;
+        r->is_list_full = true;
     }
     return err == ERR_LOST && copy_has_cache(c) ? err : OK;
 }
@@ -228,6 +234,8 @@ RESULT copy_range_ask(struct copy *c, struct copy_stream *s, uint64_t now_ns,
     r->asked_ns = now_ns;
     r->cost = body_n + room_of(c, r);
     s->asked_n++;
+    c->budget->asked_n++;
+    c->budget->asked_ns = now_ns;
     c->budget->used += r->cost;
     c->budget->asked_of[s->member] += r->cost;
     return OK;
@@ -251,6 +259,7 @@ void copy_range_end_question(struct copy *c, struct copy_stream *s, struct copy_
     r->held = r->reach = (struct bytes){0};
     r->is_asked = r->is_list_full = false;
     s->asked_n--;
+    c->budget->asked_n--;
     c->budget->used -= r->cost;
     c->budget->asked_of[s->member] -= r->cost;
 }

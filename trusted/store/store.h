@@ -212,7 +212,9 @@ uint64_t store_greatest_ts(const struct store *s);
 struct store_walk {
     struct bytes low, high; /* borrowed from the caller */
     bool down, begun;
-    struct bytes key; /* in `buffer`, until the next step */
+    uint32_t skipped_n;   /* keys of other slices that it has looked at (GROW-8) */
+    uint32_t skipped_max; /* Beyond so many, the walk stops at such a key with BUSY. */
+    struct bytes key;     /* in `buffer`, until the next step */
     struct store_entry entry;
     uint8_t buffer[KEY_MAX + 1];
 };
