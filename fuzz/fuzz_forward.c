@@ -147,7 +147,7 @@ static void begin(void)
     for (int i = 0; i < 3; i++) {
         answer_calls();
     }
-    CHECK(r->user.forwarding->current->state == OUTGOING_OPEN);
+    CHECK(LIST_FIRST(&r->user.forwarding->current)->state == OUTGOING_OPEN);
     push(&(struct tunnel_request){.op = TUNNEL_OPEN,
                                   .tunnel = INCOMING_ID,
                                   .label = r->user.forwarding->pool.label,

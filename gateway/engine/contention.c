@@ -461,14 +461,13 @@ void contention_note_commit(const struct batch *b)
 static uint64_t executor_expected_us(const struct batch *b)
 {
     const struct engine *e = b->engine;
-    const uint64_t until_us =
-        b->user->forwarding == NULL ? 0 : e->commands->forwarder->searches_until_us(b->user);
-    const struct call *c = until_us > e->now_us ? TAILQ_FIRST(&b->steps) : NULL;
+    const bool has_shared_keys = b->user->forwarding != NULL && e->now_ms < e->shared_until_ms;
+    const struct call *c = has_shared_keys ? TAILQ_FIRST(&b->steps) : NULL;
 
     while (c != NULL && (c->route == ROUTE_LOCAL || !contention_is_shared(c))) {
         c = TAILQ_NEXT(c, step_link);
     }
-    return c == NULL ? 0 : until_us;
+    return c == NULL ? 0 : e->commands->forwarder->searches_until_us(c);
 }
 
 static uint64_t later(uint64_t a_us, uint64_t b_us)

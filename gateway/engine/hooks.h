@@ -102,14 +102,16 @@ struct forwarder {
     void (*serve)(struct engine *e);
     void (*flush)(struct engine *e);
 
-    /* A tunnel to the executor is expected to open by this time, on the engine's clock; or 0. */
-    uint64_t (*searches_until_us)(const struct user *u);
+    /* A tunnel to its executor is expected to open by this time, on the engine's clock; or 0. */
+    uint64_t (*searches_until_us)(const struct call *shared);
     /* Whether the step can go to an executor now. */
     bool (*may_forward)(struct call *c);
-    /* Whether further steps may follow those of the session that are at the executor. */
-    bool (*may_continue)(const struct session *s);
-    /* Sends the session's next n steps, each of which can. False: out of memory. */
-    bool (*forward)(struct session *s, size_t n);
+    /* Whether it can go along with such a step, to the executor of that one. */
+    bool (*may_accompany)(struct call *c);
+    /* Whether this step may follow those of its session that are at an executor. */
+    bool (*may_continue)(const struct call *next);
+    /* Sends the next n steps of its session to the executor of this one. False: out of memory. */
+    bool (*forward)(const struct call *shared, size_t n);
     /* The client of a forwarded blocking command waits no longer. */
     void (*recall)(struct call *c);
 

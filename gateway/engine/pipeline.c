@@ -391,6 +391,7 @@ bool step_goes_to_executor(struct call *c)
 static NOINLINE bool forward(struct session *s, struct sequence *q)
 {
     struct call *c = TAILQ_FIRST(&s->ready);
+    const struct call *shared;
     size_t shared_at = 0, n = 0;
 
     for (; shared_at < q->n && !step_goes_to_executor(c); shared_at++) {
@@ -399,8 +400,9 @@ static NOINLINE bool forward(struct session *s, struct sequence *q)
     if (shared_at == q->n) {
         return false;
     }
+    shared = c;
     for (c = TAILQ_FIRST(&s->ready);
-         n < q->n && (n == shared_at || forwarder_of(c)->may_forward(c)); n++) {
+         n < q->n && (n == shared_at || forwarder_of(c)->may_accompany(c)); n++) {
         c = TAILQ_NEXT(c, step_link);
     }
     if (n <= shared_at) {
@@ -408,7 +410,7 @@ static NOINLINE bool forward(struct session *s, struct sequence *q)
         return false;
     }
     c = TAILQ_FIRST(&s->ready);
-    if (forwarder_of(c)->forward(s, n)) {
+    if (forwarder_of(c)->forward(shared, n)) {
         return true;
     }
     q->n = 1;
@@ -433,7 +435,7 @@ static NOINLINE bool follow(struct session *s, struct call *c)
         q.spans_parts = partitioning_is_divided(&s->user->parts) && count_steps_in_part(s, 1) == 0;
         return !is_shared && batch_add_behind(s->last_batched, &q);
     }
-    if (!is_shared || !forwarder_of(c)->may_continue(s)) {
+    if (!is_shared || !forwarder_of(c)->may_continue(c)) {
         return false;
     }
     q = choose(s);

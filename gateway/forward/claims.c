@@ -111,6 +111,17 @@ static size_t size_of_claim(size_t parts_n)
     return sizeof(struct claim) + parts_n * sizeof(struct claim_part);
 }
 
+/* FWD-13: only the executor sees the keys that a script has not declared. */
+static void note_written_tags(struct forwarding *f, const struct batch *b)
+{
+    struct tag_set tags = {0};
+
+    for (struct batch_write w = {0}; batch_next_write(b, &w);) {
+        tags_add_key(f, &tags, w.key);
+    }
+    tags_note_use(f, &tags);
+}
+
 struct claim *claims_make(struct forwarding *f, struct batch *b, struct receipt *receipt,
                           struct bytes bytes, bool is_transaction)
 {
@@ -126,6 +137,7 @@ struct claim *claims_make(struct forwarding *f, struct batch *b, struct receipt 
                             .receipt = receipt,
                             .number = ++f->claims_made,
                             .is_of_transaction = is_transaction};
+    note_written_tags(f, b);
     write_claims(b, in, claim->number, bytes);
     for (; in != NULL; in = in->next_listed) {
         claim->parts[claim->parts_n++] = (struct claim_part){in, tunnel_written(&in->tunnel)};

@@ -150,6 +150,13 @@ static void tell_moved(struct incoming *in)
     }
 }
 
+static bool is_for_other_executor(struct forwarding *f, const struct call *step)
+{
+    const uint64_t id = step == NULL ? 0 : tags_executor_of(f, step).id;
+
+    return id != 0 && id != f->pool.self.id;
+}
+
 static bool take_steps(struct incoming *in, struct reader *r)
 {
     struct forwarding *f = in->tunnel.forwarding;
@@ -171,7 +178,7 @@ static bool take_steps(struct incoming *in, struct reader *r)
     if (is_welcome(in)) {
         pool_stay(f);
     }
-    if (!is_welcome(in) || pool_has_other_executor(&f->pool)) {
+    if (!is_welcome(in) || is_for_other_executor(f, TAILQ_FIRST(&rs->session.ready))) {
         tell_moved(in);
     }
     return is_well_formed;

@@ -8,6 +8,7 @@
  *
  *   forward.c    a user's state, and when its parts run
  *   pool.c       who the executor is (FWD-2, FWD-3)
+ *   tags.c       who the executor of a hash tag is (FWD-13)
  *   tunnel.c     a stream of records through a replica (FWD-4)
  *   steps.c      which steps can travel, and their encoding (FWD-10)
  *   results.c    the encoding of their replies and effects

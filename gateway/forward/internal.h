@@ -18,10 +18,19 @@ struct control_call {
 struct pool_voter {
     struct control_call find; /* first */
     struct pool_member oldest;
+    struct pool_list for_tags;
+    uint64_t mixed_tags;
     uint64_t asked_us, answered_ms;
     uint64_t asked_joined; /* what the last question said of this user */
     uint32_t node;
     bool is_mute; /* It has refused the last question, or could not be asked. */
+};
+
+/* FWD-13: masks of the hash tags whose keys were used together with other keys. */
+struct mixed_tags {
+    uint64_t recent, earlier; /* at this gateway, in this period and the one before */
+    uint64_t ages_at_ms;
+    uint64_t of_pool; /* as the voters say */
 };
 
 struct pool {
@@ -31,9 +40,15 @@ struct pool {
     struct access access;
     uint8_t secret[SIPHASH_KEY_LEN];
     struct pool_label label;
-    struct pool_member self; /* `joined` is its rank, or 0 while the user is no member. */
-    uint64_t last_rank;      /* It rises with each join, so that no rank is used twice. */
-    struct pool_member executor, silent;
+    struct pool_member self;     /* `joined` is its rank, or 0 while the user is no member. */
+    uint64_t last_rank;          /* It rises with each join, so that no rank is used twice. */
+    struct pool_member executor; /* for the steps that have no executor of their tag */
+    struct pool_list for_tags;
+    struct mixed_tags mixed;
+    struct pool_member silent; /* It is being reported to the voters. */
+    struct pool_list avoided;  /* All that were silent lately, which may be several at once. */
+    uint64_t avoided_until_ms;
+    uint64_t takes_tags_from_ms;
     uint64_t member_until_ms, asked_ms, ask_at_ms;
     uint64_t search_began_us;         /* when it has joined, or has reported the executor */
     uint32_t near;                    /* the places of the voters in its zone */
@@ -51,10 +66,9 @@ struct forwarding {
     LIST_HEAD(, tunnel) tunnels;
     TAILQ_HEAD(, tunnel) due;
 
-    struct outgoing *current; /* to the executor, or NULL */
-    uint64_t opened_us;       /* when that was */
-    uint64_t open_at_ms;      /* After a failure, no tunnel is opened before this. */
-    uint64_t forwarded_n;     /* These three are only for struct pool_status. */
+    LIST_HEAD(, outgoing) current; /* Those that take new steps, at most one for each executor. */
+    uint64_t open_at_ms;           /* After a failure, no tunnel is opened before this. */
+    uint64_t forwarded_n;          /* These three are only for struct pool_status. */
     size_t last_key_n;
     uint8_t last_key[WORD_QUOTED_MAX];
 
@@ -91,7 +105,9 @@ void pool_report_silent(struct forwarding *f, struct pool_member m);
 /* Whether answers are still expected after the user has joined, or has reported the executor. */
 bool pool_is_searching(const struct forwarding *f);
 /* The place of the executor's relay, or CLUSTER_MAX. */
-uint32_t pool_choose_relay(const struct forwarding *f);
+uint32_t pool_choose_relay(const struct forwarding *f, struct pool_member executor);
+/* NULL: this member executes nothing at present. */
+const struct pool_member *pool_find_executor(const struct pool *p, uint64_t id);
 /* Whether the user may forward, and its label is still right. */
 bool pool_is_current(const struct forwarding *f);
 void pool_leave(struct forwarding *f);
@@ -102,6 +118,23 @@ static inline bool pool_has_other_executor(const struct pool *p)
 {
     return p->executor.id != 0 && p->executor.id != p->self.id;
 }
+
+/* ---- tags.c ---- */
+
+/* The hash tags of keys that are used together. All keys without a tag count as one more tag. */
+struct tag_set {
+    struct bytes last;
+    uint64_t hash, mask; /* of the last tag, and of all */
+    bool has_keys, is_mixed;
+};
+
+void tags_add_key(const struct forwarding *f, struct tag_set *set, struct bytes stored);
+void tags_add_step(const struct forwarding *f, struct tag_set *set, const struct call *c);
+/* If the set has several tags, the pool gives them up to its common executor for a while. */
+void tags_note_use(struct forwarding *f, const struct tag_set *set);
+uint64_t tags_mixed_here(struct forwarding *f);
+/* For a shared step. It may be this user, or nobody. */
+struct pool_member tags_executor_of(struct forwarding *f, const struct call *c);
 
 /* ---- sender.c and recovery.c ---- */
 
@@ -140,6 +173,9 @@ struct outgoing {
     struct tunnel tunnel; /* first */
     struct pool_member executor;
     enum outgoing_state state;
+    bool is_current;
+    LIST_ENTRY(outgoing) current_link;
+    uint64_t opened_us, used_ms;
     struct control_call control;
     uint32_t sequences_made; /* A tunnel is replaced long before this runs over. */
     TAILQ_HEAD(forwarded_list, forwarded) sequences;
@@ -152,7 +188,9 @@ struct outgoing {
 };
 
 void sender_free(struct outgoing *o);
-/* Opens a tunnel to the executor if none leads there. */
+/* It takes no new steps, and is closed when its steps have ended. */
+void sender_retire(struct outgoing *o);
+/* Retires the tunnels to former executors, and opens one to the common executor. */
 void sender_follow_pool(struct forwarding *f);
 /* Reads a tunnel that is due. False: it is to be freed. */
 bool sender_serve(struct outgoing *o);
@@ -165,10 +203,11 @@ void sender_take_back(struct forwarded *q, enum step_route route);
 /* Calls results_apply unless the outcome is AVO_CONFLICT, and frees the claim. */
 bool sender_end_claim(struct open_claim *claim, enum avo_status outcome);
 /* These are members of `forwarder`. */
-uint64_t sender_searches_until_us(const struct user *u);
+uint64_t sender_searches_until_us(const struct call *shared);
 bool sender_may_forward(struct call *c);
-bool sender_may_continue(const struct session *s);
-bool sender_forward(struct session *s, size_t n);
+bool sender_may_accompany(struct call *c);
+bool sender_may_continue(const struct call *next);
+bool sender_forward(const struct call *shared, size_t n);
 void sender_recall(struct call *c);
 
 /* Sends no more steps through it, and finds out what became of those that it has. */

@@ -7,5 +7,6 @@ gateway_sources += files(
     'results.c',
     'sender.c',
     'steps.c',
+    'tags.c',
     'tunnel.c',
 )

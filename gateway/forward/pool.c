@@ -5,9 +5,15 @@
  * executor. A member joins as a candidate, behind everybody, and then takes a rank just above that
  * of the executor that it finds.
  */
+#include "common/level.h"
 #include "gateway/forward/internal.h"
 
 enum { ASK_MS = 500, ANSWER_LASTS_MS = 1200, MEMBER_MS = 10000 };
+
+enum {
+    AVOIDED_MS = 3000, /* By then the voters have forgotten a member that has ended. */
+    WITHOUT_TAGS_MS = 60000,
+};
 
 /* It is part of the label, because gateways of two versions would misread each other's records. */
 enum { TUNNEL_VERSION = 2 };
@@ -62,17 +68,54 @@ static bool is_mute(const struct forwarding *f, const struct pool_voter *v)
            (v->find.call.is_pending && f->engine->now_us - v->asked_us >= forwarding_search_us(f));
 }
 
+static bool is_avoided(const struct pool *p, struct pool_member m)
+{
+    for (uint32_t i = 0; i < p->avoided.n; i++) {
+        if (pool_member_is_same(m, p->avoided.members[i])) {
+            return true;
+        }
+    }
+    return pool_member_is_same(m, p->silent);
+}
+
+const struct pool_member *pool_find_executor(const struct pool *p, uint64_t id)
+{
+    for (uint32_t i = 0; id != p->executor.id && i < p->for_tags.n; i++) {
+        if (p->for_tags.members[i].id == id) {
+            return &p->for_tags.members[i];
+        }
+    }
+    return id == p->executor.id ? &p->executor : NULL;
+}
+
+static void take_answer(struct pool *p, const struct pool_voter *v)
+{
+    if (!pool_member_is_same(v->oldest, p->silent) &&
+        pool_member_is_older(v->oldest, p->executor)) {
+        p->executor = v->oldest;
+    }
+    for (uint32_t i = 0; i < v->for_tags.n; i++) {
+        if (!is_avoided(p, v->for_tags.members[i])) {
+            pool_list_add(&p->for_tags, v->for_tags.members[i]);
+        }
+    }
+    p->mixed.of_pool |= v->mixed_tags;
+}
+
 static void choose_executor(struct forwarding *f)
 {
     struct pool *p = &f->pool;
 
     p->executor = (struct pool_member){0};
+    p->for_tags.n = 0;
+    p->mixed.of_pool = 0;
+    if (f->engine->now_ms >= p->avoided_until_ms) {
+        p->avoided.n = 0;
+    }
     for (const struct pool_voter *v = p->voters; v < p->voters + CLUSTER_MAX; v++) {
         if (p->self.joined != 0 && !is_mute(f, v) &&
-            f->engine->now_ms - v->answered_ms < ANSWER_LASTS_MS &&
-            !pool_member_is_same(v->oldest, p->silent) &&
-            pool_member_is_older(v->oldest, p->executor)) {
-            p->executor = v->oldest;
+            f->engine->now_ms - v->answered_ms < ANSWER_LASTS_MS) {
+            take_answer(p, v);
         }
     }
     f->engine->are_batches_due = true;
@@ -120,6 +163,9 @@ static void take_rank(struct forwarding *f)
 
 static void join(struct forwarding *f)
 {
+    if (f->pool.self.joined != 0) { /* It was too slow, or has lost its nearest replica. */
+        f->pool.takes_tags_from_ms = f->engine->now_ms + WITHOUT_TAGS_MS;
+    }
     f->pool.self.joined = CANDIDATE + ++f->pool.last_rank;
     if (planted(f->engine->plants, GATEWAY_PLANT_RANKS_BY_CLOCK)) {
         f->pool.self.joined = (uint64_t)f->engine->unix_us;
@@ -138,6 +184,10 @@ static void on_found(struct relay_call *call, enum err status, struct bytes answ
     const struct pool_member oldest = pool_member_get(&r);
     const bool was_reported = get_u8(&r) != 0;
 
+    v->mixed_tags = r.rest.n != 0 ? get_u64(&r) : 0;
+    for (v->for_tags.n = 0; r.rest.n != 0 && !r.failed;) {
+        pool_list_add(&v->for_tags, pool_member_get(&r));
+    }
     v->is_mute = status != OK || !reader_done(&r);
     if (v->is_mute) {
         return;
@@ -172,12 +222,12 @@ static uint32_t choose_place(const struct forwarding *f, const struct relay_view
 }
 
 /* The executor's nearest voter relays its tunnels, because every commit waits for that relay. */
-uint32_t pool_choose_relay(const struct forwarding *f)
+uint32_t pool_choose_relay(const struct forwarding *f, struct pool_member executor)
 {
     struct relay_view view;
 
     f->engine->relay_driver->view(f->user, &view);
-    return choose_place(f, &view, view.able, f->pool.executor.node);
+    return choose_place(f, &view, view.able, executor.node);
 }
 
 /* Members that join together do not yet see each other. So they ask again soon. */
@@ -188,6 +238,20 @@ static uint64_t ask_interval_ms(const struct forwarding *f)
     const uint64_t ms = (age_us > least_us ? age_us : least_us) / 1000 + 1;
 
     return ms < ASK_MS ? ms : ASK_MS;
+}
+
+static void ask_voter(struct forwarding *f, uint32_t place)
+{
+    struct pool *p = &f->pool;
+    const struct tunnel_request m = {.op = TUNNEL_FIND,
+                                     .label = p->label,
+                                     .member = p->self,
+                                     .silent = p->silent,
+                                     .knows_tags = f->user->level >= LEVEL_0_6,
+                                     .takes_tags = f->engine->now_ms >= p->takes_tags_from_ms,
+                                     .mixed_tags = tags_mixed_here(f)};
+
+    control_call_start(f, place, &m, &p->voters[place].find);
 }
 
 static void ask_voters(struct forwarding *f)
@@ -218,11 +282,7 @@ static void ask_voters(struct forwarding *f)
             v->asked_joined = p->self.joined;
             v->find.call.done = on_found;
             v->find.owner = f;
-            control_call_start(
-                f, place,
-                &(struct tunnel_request){
-                    .op = TUNNEL_FIND, .label = p->label, .member = p->self, .silent = p->silent},
-                &v->find);
+            ask_voter(f, place);
         } else {
             v->oldest = (struct pool_member){0};
             v->is_mute = true;
@@ -262,6 +322,8 @@ void pool_refresh(struct forwarding *f)
 void pool_report_silent(struct forwarding *f, struct pool_member m)
 {
     f->pool.silent = m;
+    pool_list_add(&f->pool.avoided, m);
+    f->pool.avoided_until_ms = f->engine->now_ms + AVOIDED_MS;
     choose_executor(f);
     begin_search(f);
 }
@@ -291,16 +353,16 @@ static bool has_lost_its_node(const struct forwarding *f)
 
 /* Whether the executor is beside the one that was reported, and their voter is silent too. Their
  * zone is then probably lost, and waiting for each of its gateways in turn would add up. */
-static bool is_executor_in_lost_zone(const struct forwarding *f)
+static bool is_executor_in_lost_zone(const struct forwarding *f, struct pool_member executor)
 {
     const struct pool *p = &f->pool;
 
-    if (!pool_has_other_executor(p) || p->silent.id == 0 || p->executor.node != p->silent.node ||
-        pool_is_searching(f)) {
+    if (executor.id == 0 || executor.id == p->self.id || p->silent.id == 0 ||
+        executor.node != p->silent.node || pool_is_searching(f)) {
         return false;
     }
     for (const struct pool_voter *v = p->voters; v < p->voters + CLUSTER_MAX; v++) {
-        if (v->node == p->executor.node) {
+        if (v->node == executor.node) {
             return is_mute(f, v);
         }
     }
@@ -317,7 +379,12 @@ void pool_tick(struct forwarding *f)
     if (p->self.joined == 0) {
         return;
     }
-    if (is_executor_in_lost_zone(f)) {
+    for (uint32_t i = 0; i < p->for_tags.n; i++) {
+        if (is_executor_in_lost_zone(f, p->for_tags.members[i])) {
+            pool_list_add(&p->avoided, p->for_tags.members[i]);
+        }
+    }
+    if (is_executor_in_lost_zone(f, p->executor)) {
         pool_report_silent(f, p->executor);
     }
     take_rank(f);

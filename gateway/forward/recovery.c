@@ -42,7 +42,7 @@ void recovery_close(struct outgoing *o)
     if (o->state >= OUTGOING_CLOSED) {
         return;
     }
-    f->current = f->current == o ? NULL : f->current;
+    sender_retire(o);
     if (has_plant(o, GATEWAY_PLANT_RERUNS_UNCLOSED) && LIST_EMPTY(&o->claims) &&
         !TAILQ_EMPTY(&o->sequences)) {
         sender_take_back(TAILQ_FIRST(&o->sequences), ROUTE_ANY);

@@ -8,6 +8,8 @@
 
 /* ---- tunnels ---- */
 
+enum { IDLE_MS = 30000 }; /* An executor forgets an idle tunnel after more than twice this. */
+
 static void on_opened(struct relay_call *call, enum err status, struct bytes answer)
 {
     struct outgoing *o = ((struct control_call *)call)->owner;
@@ -30,6 +32,10 @@ static struct outgoing *open_tunnel(struct forwarding *f, struct pool_member exe
     tunnel_init(&o->tunnel, f, forwarding_draw(f), place);
     TAILQ_INIT(&o->sequences);
     o->executor = executor;
+    o->opened_us = f->engine->now_us;
+    o->used_ms = f->engine->now_ms;
+    o->is_current = true;
+    LIST_INSERT_HEAD(&f->current, o, current_link);
     o->control.call.done = on_opened;
     o->control.owner = o;
     control_call_start(
@@ -41,6 +47,14 @@ static struct outgoing *open_tunnel(struct forwarding *f, struct pool_member exe
     return o;
 }
 
+void sender_retire(struct outgoing *o)
+{
+    if (o->is_current) {
+        o->is_current = false;
+        LIST_REMOVE(o, current_link);
+    }
+}
+
 void sender_free(struct outgoing *o)
 {
     struct forwarding *f = o->tunnel.forwarding;
@@ -49,40 +63,62 @@ void sender_free(struct outgoing *o)
     while (!LIST_EMPTY(&o->claims)) {
         (void)sender_end_claim(LIST_FIRST(&o->claims), AVO_CONFLICT);
     }
-    f->current = f->current == o ? NULL : f->current;
+    sender_retire(o);
     relay_call_cancel(f, &o->control.call);
     tunnel_fini(&o->tunnel);
     memory_give(&f->engine->memory, o, sizeof(*o));
 }
 
-void sender_follow_pool(struct forwarding *f)
+/* Opens one if there is none. NULL: this user is that executor, or cannot reach it now. */
+static struct outgoing *tunnel_to(struct forwarding *f, struct pool_member executor)
 {
-    const struct pool_member executor = f->pool.executor;
+    struct outgoing *o;
     uint32_t place;
 
-    if (f->current != NULL &&
-        (f->current->sequences_made > INT32_MAX || f->current->executor.id != executor.id ||
-         f->current->executor.node != executor.node)) {
-        tunnel_wake(&f->current->tunnel); /* It is closed when its steps have ended. */
-        f->current = NULL;
+    LIST_FOREACH (o, &f->current, current_link) {
+        if (o->executor.id == executor.id) {
+            return o;
+        }
     }
-    if (f->current != NULL) {
-        f->current->executor = executor; /* It may have joined again. */
-        return;
+    if (executor.id == 0 || executor.id == f->pool.self.id || f->engine->now_ms < f->open_at_ms ||
+        pool_is_searching(f)) {
+        return NULL;
     }
-    if (pool_has_other_executor(&f->pool) && f->engine->now_ms >= f->open_at_ms &&
-        !pool_is_searching(f) && (place = pool_choose_relay(f)) < CLUSTER_MAX) {
-        f->current = open_tunnel(f, executor, place);
-        f->opened_us = f->engine->now_us;
-    }
+    place = pool_choose_relay(f, executor);
+    return place < CLUSTER_MAX ? open_tunnel(f, executor, place) : NULL;
 }
 
-uint64_t sender_searches_until_us(const struct user *u)
+static struct outgoing *tunnel_for(const struct call *shared)
 {
-    const struct forwarding *f = u->forwarding;
+    struct forwarding *f = shared->session->user->forwarding;
 
-    if (f->current != NULL) {
-        return f->current->state == OUTGOING_OPENING ? f->opened_us + forwarding_search_us(f) : 0;
+    return tunnel_to(f, tags_executor_of(f, shared));
+}
+
+void sender_follow_pool(struct forwarding *f)
+{
+    for (struct outgoing *o = LIST_FIRST(&f->current), *next; o != NULL; o = next) {
+        const struct pool_member *executor = pool_find_executor(&f->pool, o->executor.id);
+
+        next = LIST_NEXT(o, current_link);
+        if (executor == NULL || executor->node != o->executor.node ||
+            o->sequences_made > INT32_MAX || f->engine->now_ms - o->used_ms > IDLE_MS) {
+            tunnel_wake(&o->tunnel);
+            sender_retire(o);
+        } else {
+            o->executor = *executor; /* It may have joined again. */
+        }
+    }
+    (void)tunnel_to(f, f->pool.executor);
+}
+
+uint64_t sender_searches_until_us(const struct call *shared)
+{
+    const struct forwarding *f = shared->session->user->forwarding;
+    const struct outgoing *o = tunnel_for(shared);
+
+    if (o != NULL) {
+        return o->state == OUTGOING_OPENING ? o->opened_us + forwarding_search_us(f) : 0;
     }
     return pool_is_searching(f) ? f->pool.search_began_us + forwarding_search_us(f) : 0;
 }
@@ -108,21 +144,30 @@ static void free_sequence(struct forwarded *q)
     memory_give(&q->session->memory, q, sizeof(*q));
 }
 
+bool sender_may_accompany(struct call *c)
+{
+    return c->route != ROUTE_LOCAL && steps_can_travel(c);
+}
+
 bool sender_may_forward(struct call *c)
 {
     const struct forwarding *f = c->session->user->forwarding;
+    const struct outgoing *o = f == NULL || c->session->is_remote ? NULL : tunnel_for(c);
 
-    return f != NULL && f->current != NULL && f->current->state == OUTGOING_OPEN &&
-           c->route != ROUTE_LOCAL && !c->session->is_remote && steps_can_travel(c) &&
-           pool_is_current(f);
+    return o != NULL && o->state == OUTGOING_OPEN && sender_may_accompany(c) && pool_is_current(f);
 }
 
-bool sender_may_continue(const struct session *s)
+/* Steps keep their order only within one tunnel. */
+static bool continues_through(const struct session *s, const struct outgoing *o)
 {
     const struct forwarded *q = s->forwarded;
 
-    return q->left == s->running_n && q->n < BATCH_STEPS_MAX &&
-           q->tunnel == s->user->forwarding->current;
+    return q != NULL && q->left == s->running_n && q->n < BATCH_STEPS_MAX && q->tunnel == o;
+}
+
+bool sender_may_continue(const struct call *next)
+{
+    return continues_through(next->session, tunnel_for(next));
 }
 
 /* NULL: out of memory. */
@@ -190,15 +235,19 @@ bool forwarding_status(const struct user *u, struct pool_status *ret)
     return true;
 }
 
-bool sender_forward(struct session *s, size_t n)
+bool sender_forward(const struct call *shared, size_t n)
 {
+    struct session *s = shared->session;
     struct forwarding *f = s->user->forwarding;
-    struct outgoing *o = f->current;
-    struct forwarded *q =
-        s->forwarded != NULL && sender_may_continue(s) ? s->forwarded : new_sequence(o, s);
-    const uint32_t first = q == NULL ? 0 : q->n;
+    struct outgoing *o = tunnel_for(shared);
+    struct forwarded *q;
+    struct tag_set tags = {0};
+    uint32_t first;
     size_t at;
 
+    CHECK(o != NULL && o->state == OUTGOING_OPEN); /* sender_may_forward has said so. */
+    q = continues_through(s, o) ? s->forwarded : new_sequence(o, s);
+    first = q == NULL ? 0 : q->n;
     if (q == NULL || !make_room(q, n)) {
         if (q != NULL && first == 0) {
             free_sequence(q);
@@ -209,7 +258,10 @@ bool sender_forward(struct session *s, size_t n)
     for (; q->n < first + n; q->n++, q->left++) {
         q->steps[q->n] = TAILQ_FIRST(&s->ready);
         pipeline_take(q->steps[q->n], CALL_FORWARDED);
+        tags_add_step(f, &tags, q->steps[q->n]);
     }
+    tags_note_use(f, &tags);
+    o->used_ms = f->engine->now_ms;
     at = tunnel_begin_record(&o->tunnel, RECORD_SENDER);
     append_u64(&o->tunnel.log, (uint64_t)dates_now_ms(f->engine));
     append_u64(&o->tunnel.log, (uint64_t)dates_cluster_ms(f->engine, f->user));
@@ -396,17 +448,17 @@ static void check_executor(struct outgoing *o)
     const bool is_silent = is_waiting && f->clock_ms - t->heard_ms > forwarding_patience_ms(f);
 
     if (is_silent || t->is_refused || t->memory.failed) {
-        if (o == f->current && (is_silent || (t->is_refused && o->state == OUTGOING_OPEN))) {
+        if (o->is_current && (is_silent || (t->is_refused && o->state == OUTGOING_OPEN))) {
             f->engine->counters.executors_lost++;
             pool_report_silent(f, o->executor);
-        } else if (o == f->current) {
+        } else if (o->is_current) {
             f->open_at_ms = f->engine->now_ms + forwarding_patience_ms(f);
             pool_refresh(f);
         }
         recovery_close(o);
-    } else if (o != f->current && TAILQ_EMPTY(&o->sequences)) {
+    } else if (!o->is_current && TAILQ_EMPTY(&o->sequences)) {
         recovery_close(o);
-    } else if (o != f->current) {
+    } else if (!o->is_current) {
         recall_waiters(o);
     }
 }

@@ -281,6 +281,8 @@ static void sum_up_gateways(struct shared *s)
             const struct engine_counters *n = proxy_counters(g->proxy);
 
             s->result.batches += n->batches - g->before.batches;
+            s->result.most_batches =
+                greater(s->result.most_batches, n->batches - g->before.batches);
             s->result.conflicts += n->updates_repeated - g->before.updates_repeated;
             s->result.forwarded += n->commands_forwarded - g->before.commands_forwarded;
             s->result.executors_lost += n->executors_lost - g->before.executors_lost;

@@ -46,6 +46,7 @@ struct shared_result {
     char first_error[SHARED_ERROR_MAX];
     /* What the gateways have counted meanwhile. */
     uint64_t batches, conflicts, forwarded, executors_lost;
+    uint64_t most_batches; /* of one gateway */
 };
 
 struct shared;

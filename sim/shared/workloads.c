@@ -52,7 +52,7 @@ static const char *const scripts[] = {
     [LIMITER] = LIMITER_TEXT,
     [LIMITER_WITH_TOTAL] = "redis.call('INCR', KEYS[2]) " LIMITER_TEXT,
     [SUM_COUNTS] = "local keys, sum = {}, 0 "
-                   "for i = 1, ARGV[1] do keys[i] = 's:count:' .. i - 1 end "
+                   "for i = 1, ARGV[1] do keys[i] = string.format(ARGV[2], i - 1) end "
                    "for _, n in ipairs(redis.call('MGET', unpack(keys))) do "
                    "  sum = sum + (n or 0) "
                    "end return sum",
@@ -297,7 +297,35 @@ static void limit_two_keys(struct workload_writer *w)
 
 static void audit_counters(struct workload_writer *w)
 {
-    call_script(w, SUM_COUNTS, "0 %d", TALLY_COUNTERS);
+    call_script(w, SUM_COUNTS, "0 %d s:count:%%d", TALLY_COUNTERS);
+}
+
+enum { TAGS = 24 };
+
+/* Each tag has clients at two gateways. */
+static void limit_tags(struct workload_writer *w)
+{
+    const uint32_t counter = w->client->number / 2 % TAGS;
+
+    w->request.effect = (struct tally_effect){.amount = 1, .counts = true, .counter = counter};
+    call_script(w, LIMITER, "1 s:count:{%u}", counter);
+}
+
+static void limit_mixed_tags(struct workload_writer *w)
+{
+    const uint32_t counter = (uint32_t)prng_below(w->prng, 4);
+
+    w->request.effect = (struct tally_effect){.amount = 1, .counts = true, .counter = counter};
+    if (prng_chance(w->prng, 1, 4)) {
+        call_script(w, LIMITER_WITH_TOTAL, "2 s:count:{%u} s:total", counter);
+    } else {
+        call_script(w, LIMITER, "1 s:count:{%u}", counter);
+    }
+}
+
+static void audit_tags(struct workload_writer *w)
+{
+    call_script(w, SUM_COUNTS, "0 %d s:count:{%%d}", TAGS);
 }
 
 /* ---- a consumer group ---- */
@@ -398,4 +426,6 @@ const struct workload workloads[WORKLOADS_N] = {
     [WORKLOAD_SIDEKIQ] = {"sidekiq", true, fill_sidekiq, run_sidekiq_worker, audit_queue},
     [WORKLOAD_UNSHARED] = {"unshared", false, NULL, limit_own_key, audit_counters},
     [WORKLOAD_TWO_KEYS] = {"two keys", false, NULL, limit_two_keys, audit_counters},
+    [WORKLOAD_TAGS] = {"tags", false, NULL, limit_tags, audit_tags},
+    [WORKLOAD_MIXED_TAGS] = {"mixed tags", false, NULL, limit_mixed_tags, audit_tags},
 };

@@ -8,7 +8,7 @@
  */
 #include "client/core/core.h"
 #include "sim/faults/replica_plants.h"
-#include "sim/shared/shared.h"
+#include "tests/sim/shared_shapes.h"
 #include "trusted/abd/abd.h"
 
 #include <inttypes.h>
@@ -20,8 +20,8 @@
 
 #include <cmocka.h>
 
-enum { WARM_UP_TRIPS = 100, NAME_BYTES = 64, LONG_PAUSE_TRIPS = 3000, SHORT_PAUSE_TRIPS = 60 };
-enum { LONGEST_WAIT_TRIPS = 100, MACHINE_WAIT_TRIPS = 150, CUTS = 12, ZONE_CUT_TRIPS = 150 };
+enum { WARM_UP_TRIPS = 100, NAME_BYTES = 64 };
+enum { LONGEST_WAIT_TRIPS = 100, MACHINE_WAIT_TRIPS = 150, CUTS = 12 };
 enum { SEARCHED_SEEDS = 12 }; /* for an injected bug */
 
 /* Each instance gets at least so much of the mean rate. */
@@ -29,125 +29,6 @@ static const double FAIR_SHARE = 0.4;
 /* FWD-8, FWD-12. A push from another zone takes over three round trips: to the executor and back,
  * the claim, and the commit. So 16 pushers and their pops make fewer than 10 requests in one. */
 static const double HANDOFF_RATE = 9;
-
-enum shape_name {
-    ONE,
-    ONE_FAR,
-    THREE,
-    TWELVE,
-    TWO_USERS,
-    TWELVE_USERS,
-    SOME_OLD,
-    ALL_OLD,
-    NATIVE,
-    MOSTLY_NATIVE,
-    CROWDED,
-    REORDERED,
-    KILLED,
-    PAUSED,
-    WOKEN,
-    RELAY_KILLED,
-    SKEWED,
-    SKEWED_USERS,
-    LONE_BEHIND,
-    LONE_AHEAD,
-    MACHINE_KILLED,
-    SENDER_KILLED,
-    NEAR_KILLED,
-    ZONE_KILLED,
-    ZONE_CUT,
-    SENDERS_CUT,
-    BESIDE_KILLED,
-    SHAPES_N,
-};
-
-static void kill_executor(struct shared *s)
-{
-    shared_kill_gateway(s, shared_executor(s));
-}
-
-static void pause_executor(struct shared *s)
-{
-    shared_pause_gateway(s, shared_executor(s), LONG_PAUSE_TRIPS);
-}
-
-static void pause_executor_briefly(struct shared *s)
-{
-    shared_pause_gateway(s, shared_executor(s), SHORT_PAUSE_TRIPS);
-}
-
-static void kill_relay(struct shared *s)
-{
-    shared_kill_replica_beside(s, shared_executor(s));
-}
-
-static void kill_machine(struct shared *s)
-{
-    shared_kill_machine(s, shared_executor(s));
-}
-
-static void kill_other_machine(struct shared *s)
-{
-    shared_kill_machine(s, (shared_executor(s) + 1) % 3);
-}
-
-static void kill_zone(struct shared *s)
-{
-    shared_kill_zone(s, shared_executor(s));
-}
-
-static void cut_zone(struct shared *s)
-{
-    shared_cut_zone(s, shared_executor(s), ZONE_CUT_TRIPS);
-}
-
-static void cut_other_zone(struct shared *s)
-{
-    shared_cut_zone(s, shared_executor(s) + 1, ZONE_CUT_TRIPS);
-}
-
-/* The wall clocks of the gateways differ by milliseconds to hours. */
-#define SKEWS .skew_ms = {0, -5000, 7200000, 3, -300, 0, 2500, -3600000, 0, -40, 0, 30000}
-
-static const struct shape {
-    const char *name;
-    struct shared_setup setup;
-    void (*fault)(struct shared *s); /* It happens after the warm-up. */
-} shapes[SHAPES_N] = {
-    [ONE] = {"1", {.gateways_n = 1}, NULL},
-    [ONE_FAR] = {"1 far", {.gateways_n = 1, .is_far = true}, NULL},
-    [THREE] = {"3", {.gateways_n = 3}, NULL},
-    [TWELVE] = {"12", {.gateways_n = 12}, NULL},
-    [TWO_USERS] = {"12, 2 users", {.gateways_n = 12, .users_n = 2}, NULL},
-    [TWELVE_USERS] = {"12, 12 users", {.gateways_n = 12, .users_n = 12}, NULL},
-    [SOME_OLD] = {"12, 3 old", {.gateways_n = 12, .old_n = 3}, NULL},
-    [ALL_OLD] = {"12, 12 old", {.gateways_n = 12, .old_n = 12}, NULL},
-    [NATIVE] = {"12, 3 native", {.gateways_n = 12, .native_n = 3}, NULL},
-    [MOSTLY_NATIVE] = {"4, 3 native", {.gateways_n = 4, .native_n = 3, .clients_n = 12}, NULL},
-    [CROWDED] = {"12, 480 clients", {.gateways_n = 12, .clients_n = 480}, NULL},
-    [REORDERED] = {"12, reordered", {.gateways_n = 12, .reorders = true}, NULL},
-    [KILLED] = {"12, executor killed", {.gateways_n = 12}, kill_executor},
-    [PAUSED] = {"12, executor paused", {.gateways_n = 12}, pause_executor},
-    [WOKEN] = {"12, executor woken", {.gateways_n = 12}, pause_executor_briefly},
-    [RELAY_KILLED] = {"12, relay killed", {.gateways_n = 12}, kill_relay},
-    [SKEWED] = {"12, skewed", {.gateways_n = 12, SKEWS}, NULL},
-    [SKEWED_USERS] = {"12, 2 users, skewed", {.gateways_n = 12, .users_n = 2, SKEWS}, NULL},
-    [LONE_BEHIND] = {"3, 2 users, one behind",
-                     {.gateways_n = 3, .users_n = 2, .skew_ms[1] = -5000},
-                     NULL},
-    [LONE_AHEAD] = {"3, 2 users, one ahead",
-                    {.gateways_n = 3, .users_n = 2, .skew_ms[1] = 7200000},
-                    NULL},
-    [MACHINE_KILLED] = {"3, machine killed", {.gateways_n = 3, SKEWS}, kill_machine},
-    [SENDER_KILLED] = {"3, other machine killed", {.gateways_n = 3, SKEWS}, kill_other_machine},
-    [NEAR_KILLED] = {"3 near, machine killed",
-                     {.gateways_n = 3, .is_one_zone = true},
-                     kill_machine},
-    [ZONE_KILLED] = {"12, zone killed", {.gateways_n = 12}, kill_zone},
-    [ZONE_CUT] = {"12, zone cut", {.gateways_n = 12, SKEWS}, cut_zone},
-    [SENDERS_CUT] = {"12, other zone cut", {.gateways_n = 12}, cut_other_zone},
-    [BESIDE_KILLED] = {"12, machine killed", {.gateways_n = 12}, kill_machine},
-};
 
 static uint32_t measured_trips = 200;
 static uint64_t seed = 1;
@@ -285,7 +166,32 @@ static void rates_hold_through_any_number_of_gateways(void **state)
     assert_true(measure_without_errors(WORKLOAD_HANDOFF, TWELVE).rate >= HANDOFF_RATE);
 }
 
-/* Clusters of several groups or workers cannot stage their commits. */
+/* FWD-13 */
+static void each_hash_tag_has_its_own_executor(void **state)
+{
+    const struct shared_result own = measure_without_errors(WORKLOAD_TAGS, TWELVE);
+    struct shared_result common;
+
+    (void)state;
+    plants_of_gateways = GATEWAY_PLANT_ONE_EXECUTOR;
+    common = measure_without_errors(WORKLOAD_TAGS, TWELVE);
+    plants_of_gateways = 0;
+    assert_true(own.most_batches < own.batches / 3 && common.most_batches > common.batches / 2);
+    assert_true(own.rate > 0.9 * common.rate && own.slowest_share >= FAIR_SHARE);
+}
+
+static void tags_that_are_used_together_share_an_executor(void **state)
+{
+    const struct shared_result together = measure_without_errors(WORKLOAD_MIXED_TAGS, TWELVE);
+
+    (void)state;
+    assert_true(together.most_batches > together.batches / 2);
+    plants_of_gateways = GATEWAY_PLANT_IGNORES_MIXED_TAGS;
+    assert_true(measure(WORKLOAD_MIXED_TAGS, TWELVE).rate < 0.75 * together.rate);
+    plants_of_gateways = 0;
+}
+
+/* Commits across groups or workers cannot be staged. */
 static void rates_hold_with_intents(void **state)
 {
     static const enum workload_kind kinds[] = {WORKLOAD_QUEUE, WORKLOAD_LEADERBOARD, WORKLOAD_GROUP,
@@ -428,7 +334,8 @@ static void others_go_on_when_a_machine_or_zone_is_lost(void **state)
         {WORKLOAD_COUNTER, SENDER_KILLED}, {WORKLOAD_LIMITER, NEAR_KILLED},
         {WORKLOAD_QUEUE, ZONE_KILLED},     {WORKLOAD_SIDEKIQ, ZONE_KILLED},
         {WORKLOAD_LIMITER, ZONE_CUT},      {WORKLOAD_QUEUE, SENDERS_CUT},
-        {WORKLOAD_LIMITER, BESIDE_KILLED},
+        {WORKLOAD_LIMITER, BESIDE_KILLED}, {WORKLOAD_TAGS, ZONE_KILLED},
+        {WORKLOAD_TAGS, BESIDE_KILLED},
     };
 
     (void)state;
@@ -573,6 +480,8 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rates_hold_through_any_number_of_gateways),
+        cmocka_unit_test(each_hash_tag_has_its_own_executor),
+        cmocka_unit_test(tags_that_are_used_together_share_an_executor),
         cmocka_unit_test(rates_hold_with_intents),
         cmocka_unit_test(rates_hold_on_links_that_reorder),
         cmocka_unit_test(no_gateway_starves_before_forwarding_begins),

@@ -4,7 +4,7 @@
 enum {
     BUCKETS = 64,
     QUEUE_BYTES_MAX = 256 << 10, /* FWD-4 */
-    TUNNELS_PER_SESSION = 8,
+    TUNNELS_PER_SESSION = 8 + POOL_LIST_MAX,
 };
 
 static const uint64_t MEMBER_NS = UINT64_C(2000000000); /* FWD-3 */
@@ -16,8 +16,9 @@ struct member {
     struct member *next;
     struct pool_member m;
     struct pool_label label;
-    uint64_t heard_ns;
+    uint64_t heard_ns, mixed_tags;
     uint32_t session;
+    bool takes_tags;
     bool is_reported; /* as silent */
 };
 
@@ -117,9 +118,32 @@ static struct member *renew(struct tunnels *all, uint32_t session, const struct 
     if (own != NULL) {
         own->m = m->member;
         own->label = m->label;
+        own->takes_tags = m->takes_tags;
+        own->mixed_tags = m->mixed_tags;
         own->heard_ns = all->now_ns;
     }
     return own;
+}
+
+/* FWD-13 */
+static void list_executors_for_tags(const struct tunnels *all, uint32_t session,
+                                    struct pool_label label, struct writer *answer)
+{
+    struct pool_list list = {0};
+    uint64_t mixed_tags = 0;
+
+    for (const struct member *x = all->members; x != NULL; x = x->next) {
+        if (is_in_pool(all, x, session, label)) {
+            mixed_tags |= x->mixed_tags;
+            if (x->takes_tags && !x->is_reported) {
+                pool_list_add(&list, x->m);
+            }
+        }
+    }
+    put_u64(answer, mixed_tags);
+    for (uint32_t i = 0; i < list.n; i++) {
+        pool_member_put(answer, list.members[i]);
+    }
 }
 
 static void find_executor(struct tunnels *all, uint32_t session, const struct tunnel_request *m,
@@ -139,6 +163,9 @@ static void find_executor(struct tunnels *all, uint32_t session, const struct tu
     }
     pool_member_put(answer, oldest);
     put_u8(answer, own != NULL && own->is_reported);
+    if (m->knows_tags) {
+        list_executors_for_tags(all, session, m->label, answer);
+    }
 }
 
 /* ---- messages, FWD-4 ---- */

@@ -1,6 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/wire/tunnel_wire.h"
 
+void pool_list_add(struct pool_list *list, struct pool_member m)
+{
+    struct pool_member *youngest = list->members;
+
+    for (struct pool_member *other = list->members; other < list->members + list->n; other++) {
+        if (other->id == m.id) {
+            *other = m;
+            return;
+        }
+        if (pool_member_is_older(*youngest, *other)) {
+            youngest = other;
+        }
+    }
+    if (list->n < POOL_LIST_MAX) {
+        list->members[list->n++] = m;
+    } else if (pool_member_is_older(m, *youngest)) {
+        *youngest = m;
+    }
+}
+
 void pool_member_put(struct writer *w, struct pool_member m)
 {
     put_u64(w, m.id);
@@ -36,6 +56,10 @@ RESULT tunnel_request_decode(struct bytes from, struct tunnel_request *ret)
     if (op == TUNNEL_FIND) {
         ret->member = pool_member_get(&r);
         ret->silent = pool_member_get(&r);
+        ret->knows_tags = r.rest.n != 0;
+        ret->takes_tags = ret->knows_tags && get_u8(&r) != 0;
+        /* An older gateway sends the steps of all tags to one executor. */
+        ret->mixed_tags = ret->knows_tags ? get_u64(&r) : UINT64_MAX;
     } else if (op == TUNNEL_OPEN) {
         ret->member.id = get_u64(&r);
     } else if (op == TUNNEL_SEND) {

@@ -8,6 +8,8 @@
  *   member   id u64 | joined u64 | node u32
  *   FIND     op u8 | label 16 | the asker, a member | a silent member
  *            answer: the oldest member | was_reported u8
+ *            From LEVEL_0_6 on, takes_tags u8 | mixed_tags u64 may follow (FWD-13). The answer then
+ *            goes on with the mixed_tags u64 of the whole pool, and the members that take tags.
  *   OPEN     op u8 | tunnel u64 | label 16 | the id of a member u64
  *   SEND     op u8 | tunnel u64 | a message, which the relay does not read
  *   CLOSE    op u8 | tunnel u64
@@ -28,8 +30,9 @@ enum {
     TUNNEL_MESSAGE_MAX = 16 << 10,
     POOL_MEMBER_LEN = 8 + 8 + 4,
     TUNNEL_SEND_HEAD_LEN = 1 + 8,
-    TUNNEL_HEAD_MAX = 1 + 16 + 2 * POOL_MEMBER_LEN,
-    TUNNEL_ANSWER_MAX = POOL_MEMBER_LEN + 1,
+    TUNNEL_HEAD_MAX = 1 + 16 + 2 * POOL_MEMBER_LEN + 1 + 8,
+    POOL_LIST_MAX = 16,
+    TUNNEL_ANSWER_MAX = POOL_MEMBER_LEN + 1 + 8 + POOL_LIST_MAX * POOL_MEMBER_LEN,
 };
 
 struct pool_label {
@@ -43,12 +46,19 @@ struct pool_member {
     uint32_t node;   /* its nearest voter */
 };
 
+struct pool_list {
+    uint32_t n;
+    struct pool_member members[POOL_LIST_MAX];
+};
+
 struct tunnel_request {
     enum tunnel_op op;
     uint64_t tunnel;
     struct pool_label label;
     struct pool_member member; /* FIND: the asker. OPEN: the other end, of which the id counts. */
     struct pool_member silent;
+    bool knows_tags, takes_tags;
+    uint64_t mixed_tags;
     struct bytes message;
 };
 
@@ -69,6 +79,8 @@ static inline bool pool_member_is_same(struct pool_member a, struct pool_member 
     return a.id == b.id && a.joined == b.joined;
 }
 
+/* It replaces a member with the same id. A full list keeps the oldest members. */
+void pool_list_add(struct pool_list *list, struct pool_member m);
 void pool_member_put(struct writer *w, struct pool_member m);
 struct pool_member pool_member_get(struct reader *r);
 

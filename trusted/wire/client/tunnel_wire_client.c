@@ -18,5 +18,9 @@ void tunnel_request_encode(struct writer *w, const struct tunnel_request *m)
     } else if (m->op == TUNNEL_OPEN) {
         put_u64(w, m->member.id);
     }
+    if (m->knows_tags) {
+        put_u8(w, m->takes_tags);
+        put_u64(w, m->mixed_tags);
+    }
     put_bytes(w, m->message);
 }
