@@ -58,9 +58,16 @@ class Resp:
             return None if int(rest) < 0 else [self.reply() for _ in range(int(rest))]
         return int(rest) if kind == b":" else rest
 
+    @staticmethod
+    def encode(*commands: tuple[object, ...]) -> bytes:
+        pieces = []
+        for words in commands:
+            parts = [word if isinstance(word, bytes) else str(word).encode() for word in words]
+            pieces += [b"*%d\r\n" % len(parts), *(b"$%d\r\n%s\r\n" % (len(p), p) for p in parts)]
+        return b"".join(pieces)
+
     def ask(self, *words: object) -> Any:
-        parts = [word if isinstance(word, bytes) else str(word).encode() for word in words]
-        self.socket.sendall(b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%s\r\n" % (len(p), p) for p in parts))
+        self.socket.sendall(self.encode(words))
         return self.reply()
 
 

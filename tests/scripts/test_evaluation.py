@@ -54,6 +54,8 @@ def made_up(name):
         return figures
     if name == "zone_loss":
         return {"a": 100, "b": 87.5, "c": 100}
+    if name == "scale_redis":
+        return {"Avocado, MULTI": {str(n): [run(1000 * n)] for n in (3, 6, 9)}}
     if name == "scale_out":
         return {load: {str(n): [run(1000 * n) | {"evenness": 0.9, "busiest_us": 2.5}] for n in scale.ScaleOut.sizes} | {scale.NO_QUOTA: [run(27000)]}
                 for load in scale.ScaleOut.loads}
