@@ -114,7 +114,7 @@ const char *view_placement(const struct view *v)
     if (workers <= 1 && field_unsigned(facts, "groups") <= 1) {
         return NULL;
     }
-    if (field_flag(facts, "hash_tags")) {
+    if (field_flag(facts, "hash_tags") || field_is(facts, "slots_by", "tag")) {
         return "keys with the same {hash tag} are stored together";
     }
     return "hash tags are ignored. With them and three replicas, a transaction within one tag "

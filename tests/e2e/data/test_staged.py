@@ -96,13 +96,15 @@ class Default(GatewayCase):
 
 
 class Others(Case):
-    def test_two_groups_or_workers_use_intents(self):
+    def test_keys_in_two_groups_or_workers_use_intents(self):
         for options in ("--groups", 2), ("--workers", 2):
             with Cluster(*options) as c, Gateway(c) as gateway, gateway.connect() as redis:
                 for name, write in writes_of_several_keys(redis):
                     write()
                     self.assertEqual(redis("MGET", "a", "b"), [name.encode()] * 2)
-                self.assertEqual(staged(c), 0)
+                before = staged(c)  # Two keys share a part in every second cluster, but forty never do.
+                self.assertEqual(multi(redis, *(f"SET key{i} value" for i in range(40))), ["OK"] * 40)
+                self.assertEqual(staged(c), before)
 
     def test_transfers_go_on_through_a_split(self):
         with Cluster("--durable") as c:
