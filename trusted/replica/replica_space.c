@@ -124,7 +124,8 @@ static void check(struct replica *r, uint64_t coming)
         }
         return;
     }
-    s->journal_margin = reserve(s, file, needed, more);
+    /* After a restart from the disk (DUR-30), the data is still to be written to the journal. */
+    s->journal_margin = reserve(s, file, needed, more + greater(s->data_bytes, needed) - needed);
     s->snapshot_margin = reserve(s, 1 - file, s->data_bytes, more);
     if (margin(s) >= UNITS_FULL * s->unit + s->unit / 2) {
         if (s->is_full) {

@@ -151,6 +151,9 @@ class Disks(Case):
         with Cluster("--durable", env=self.env, restart=True) as c:
             self.fill(c)
             before, former = c.avocado("export").stdout, c.pid(3)
+            # Another program takes the rest, so the successor has only what its predecessor reserved.
+            reserved = sum(f.stat().st_blocks * 512 for f in c.dir.glob("disk/node-3/shard-*"))
+            self.set_disks(3, size=32 * MIB, taken=max(0, 32 * MIB - reserved - MIB // 4))
             c.kill(3)
             self.eventually("it votes again", lambda: c.pid(3) != former and c.whole(), 120)
             self.status_says(c, "node 3 last ended")
