@@ -94,6 +94,30 @@ static void places_reach_the_end_of_large_arenas(void **state)
     assert_int_equal(munmap(region, HEAP_BYTES), 0);
 }
 
+/* A store that release 0.5 has filled must fit, although its arena may now be longer. */
+static void short_values_are_as_dense_in_large_arenas(void **state)
+{
+    static const uint64_t sizes_gib[] = {32, 48, 128};
+    const uint32_t padded = store_padded(1), block = store_seal_block(padded);
+    uint8_t *region = map_sparse(HEAP_BYTES);
+    struct store_place place;
+    struct store_arena a;
+    struct heap *heap;
+
+    (void)state;
+    assert_int_equal(heap_init(region, HEAP_BYTES, &heap), OK);
+    for (size_t i = 0; i < sizeof(sizes_gib) / sizeof(sizes_gib[0]); i++) {
+        assert_int_equal(store_arena_init(&a, heap, NULL, sizes_gib[i] * GIB), OK);
+        for (uint32_t offset = 0; offset + block <= STORE_SPAN; offset += block) {
+            assert_int_equal(store_arena_take(&a, padded, block, &place), OK);
+            assert_int_equal(store_arena_offset(&a, place.at) % STORE_SPAN, offset);
+        }
+        store_arena_fini(&a);
+    }
+    heap_fini(heap);
+    assert_int_equal(munmap(region, HEAP_BYTES), 0);
+}
+
 /* Such a node has always started, and used 32 GiB. */
 static void a_small_heap_limits_the_arena(void **state)
 {
@@ -115,6 +139,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(places_reach_the_end_of_large_arenas),
+        cmocka_unit_test(short_values_are_as_dense_in_large_arenas),
         cmocka_unit_test(a_small_heap_limits_the_arena),
     };
 

@@ -86,7 +86,7 @@ static STORE_INLINE void store_fetch_value(const struct store_index *x, const ui
     if (store_record_is_outside(&r)) {
         size_t block = store_padded(store_record_len(&r)) + STORE_BLOCK_EXTRA;
 
-        prefetch(store_arena_at(x->pager.arena, r.place),
+        prefetch(store_arena_near(x->pager.arena, r.place),
                  block < STORE_PREFETCH_BYTES ? block : STORE_PREFETCH_BYTES);
     }
 }
@@ -99,7 +99,7 @@ static STORE_INLINE bool store_fetch_page(const struct store_index *x, uint32_t 
     if (cold->block == 0 || cold->block > STORE_COPY_MAX) {
         return false;
     }
-    prefetch(store_arena_at(x->pager.arena, cold->place), cold->block + (size_t)AEAD_TAG_LEN);
+    prefetch(store_arena_near(x->pager.arena, cold->place), cold->block + (size_t)AEAD_TAG_LEN);
     return true;
 }
 

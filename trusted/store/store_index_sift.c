@@ -171,7 +171,7 @@ static void touch_values(const struct store_index *x, const struct store_sieve *
 
     for (uint32_t i = from; i < from + TOUCHES_MAX && i < STORE_SIEVE_MAX; i++) {
         if (store_sieve_has(s->found, i) && store_record_is_outside(&s->records[i])) {
-            addresses[n++] = store_arena_at(x->pager.arena, s->records[i].place);
+            addresses[n++] = store_arena_near(x->pager.arena, s->records[i].place);
         }
     }
     touch(addresses, n);

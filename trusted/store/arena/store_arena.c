@@ -57,6 +57,13 @@ void store_span_unlink(struct store_arena *a, struct span *s)
     }
 }
 
+static void note_slot_bytes(struct store_arena *a, uint32_t span, uint16_t bytes)
+{
+    if (a->slot_bytes != NULL) {
+        a->slot_bytes[span] = bytes;
+    }
+}
+
 static RESULT add_span(struct store_arena *a, unsigned class_, uint32_t block)
 {
     uint32_t slots_n = STORE_SPAN / block;
@@ -78,6 +85,7 @@ static RESULT add_span(struct store_arena *a, unsigned class_, uint32_t block)
         s->free_bits[i / WORD] |= UINT64_C(1) << (i % WORD);
     }
     a->span_at[number] = store_ref(a->heap, s);
+    note_slot_bytes(a, number, s->block);
     a->slots_bytes += STORE_SPAN;
     a->slots_free += (uint64_t)slots_n * block;
     store_runs_set(a, (uint64_t)number * WORD, WORD, false);
@@ -93,6 +101,7 @@ static void drop_span(struct store_arena *a, struct span *s)
     a->slots_bytes -= STORE_SPAN;
     a->slots_free -= (uint64_t)(STORE_SPAN / s->block) * s->block;
     a->span_at[s->number] = 0;
+    note_slot_bytes(a, s->number, 0);
     store_runs_set(a, (uint64_t)s->number * WORD, WORD, true);
     heap_free(a->heap, s, span_bytes(s->block));
 }
@@ -122,7 +131,7 @@ static struct store_place take_slot(struct store_arena *a, unsigned class_)
 static void give_slot(struct store_arena *a, struct span *s, uint32_t place)
 {
     uint32_t slots_n = STORE_SPAN / s->block;
-    uint32_t off = (uint32_t)(place * a->unit % STORE_SPAN);
+    uint32_t off = (uint32_t)(store_arena_offset(a, place) % STORE_SPAN);
     uint32_t slot = off / s->block;
     uint32_t word = slot / WORD;
     uint64_t bit = UINT64_C(1) << (slot % WORD);
@@ -144,7 +153,7 @@ static void give_slot(struct store_arena *a, struct span *s, uint32_t place)
 
 RESULT store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base, uint64_t bytes)
 {
-    /* The tables take 12 bytes for each span, and must leave most of the heap for keys. */
+    /* The tables take 14 bytes for each span, and must leave most of the heap for keys. */
     const uint64_t most =
         greater((uint64_t)STORE_UNIT << 32, heap_limit(heap) * (uint64_t)HOST_PER_ENCLAVE_BYTE);
     uint64_t pages_n = lesser(bytes, lesser(most, STORE_ARENA_MAX)) / STORE_PAGE;
@@ -172,8 +181,12 @@ RESULT store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base,
     a->touched = heap_zalloc(heap, summary_words(a) * sizeof(*a->touched));
     a->draining = heap_zalloc(heap, summary_words(a) * sizeof(*a->draining));
     a->span_at = heap_zalloc(heap, a->spans_n * sizeof(*a->span_at));
+    if (a->unit > STORE_UNIT) {
+        a->slot_bytes = heap_zalloc(heap, a->spans_n * sizeof(*a->slot_bytes));
+    }
     if (a->free_pages == NULL || a->free_spans == NULL || a->touched == NULL ||
-        a->draining == NULL || a->span_at == NULL) {
+        a->draining == NULL || a->span_at == NULL ||
+        (a->unit > STORE_UNIT && a->slot_bytes == NULL)) {
         store_arena_fini(a);
         return ERR_ENCLAVE_MEMORY;
     }
@@ -198,6 +211,7 @@ void store_arena_fini(struct store_arena *a)
     heap_free(a->heap, a->touched, summary_words(a) * sizeof(*a->touched));
     heap_free(a->heap, a->draining, summary_words(a) * sizeof(*a->draining));
     heap_free(a->heap, a->span_at, a->spans_n * sizeof(*a->span_at));
+    heap_free(a->heap, a->slot_bytes, a->spans_n * sizeof(*a->slot_bytes));
     *a = (struct store_arena){0};
 }
 
@@ -220,7 +234,7 @@ static RESULT take(struct store_arena *a, uint32_t padded, uint32_t block, struc
         return take_pages(a, block, !planted(a->plants, STORE_PLANT_NO_EXTENTS), ret);
     }
     if (a->partial[class_of(padded)] == 0) {
-        err = add_span(a, class_of(padded), (uint32_t)((block + a->unit - 1) & ~(a->unit - 1)));
+        err = add_span(a, class_of(padded), (uint32_t)greater(block, a->unit));
     }
     if (err != OK) { /* Holes are better than a refusal. */
         return take_pages(a, block, false, ret) == OK ? OK : err;

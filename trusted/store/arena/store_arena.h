@@ -74,7 +74,8 @@ static inline uint32_t store_extent_len(uint32_t extent)
 struct store_arena {
     struct heap *heap;
     uint8_t *base;        /* host memory */
-    uint64_t unit;        /* STORE-39: slots are rounded up to this. */
+    uint64_t unit;        /* STORE-39 */
+    uint16_t *slot_bytes; /* of each span, or 0 if it has runs; NULL with the least unit */
     uint32_t spans_n;     /* the last one may be partial */
     uint32_t cursor;      /* word in which the next search for a run begins */
     uint32_t hopeless;    /* no run of this many pages exists since the last give; 0: unknown */
@@ -196,7 +197,26 @@ static inline bool store_arena_has_idle(const struct store_arena *a)
     return a->idle_n > (cushion > a->idle_min ? cushion : a->idle_min);
 }
 
+/* STORE-39: in a large arena, a place names the slot that begins within its unit. */
+static inline uint64_t store_arena_offset(const struct store_arena *a, uint32_t place)
+{
+    if (__builtin_expect(a->slot_bytes == NULL, 1)) {
+        return (uint64_t)place * STORE_UNIT;
+    }
+    const uint64_t offset = place * a->unit;
+    const uint32_t slot_bytes = a->slot_bytes[offset / STORE_SPAN];
+    const uint32_t past = slot_bytes == 0 ? 0 : (uint32_t)(offset % STORE_SPAN) % slot_bytes;
+
+    return past == 0 ? offset : offset + slot_bytes - past;
+}
+
 static inline uint8_t *store_arena_at(const struct store_arena *a, uint32_t place)
+{
+    return a->base + store_arena_offset(a, place);
+}
+
+/* For prefetching: the address of a place, or one that is less than a unit before it. */
+static inline const uint8_t *store_arena_near(const struct store_arena *a, uint32_t place)
 {
     return a->base + place * a->unit;
 }
