@@ -33,7 +33,8 @@ struct key_state {
     uint32_t gather_n, useful_n; /* With fewer than `useful_n` the wait was in vain. */
     uint8_t gather_skips;
     uint8_t near_skips; /* So many more batches wait for far clients too. */
-    bool gathers_near;  /* This one waits only for those of its zone. */
+    /* Not 0: this one waits only for those of its zone, and the one after it for so many. */
+    uint32_t all_zones_n;
 };
 
 /* NULL: nothing is known of it. */
@@ -397,12 +398,13 @@ static uint32_t count_answered(const struct batch *b, bool only_near)
 static bool has_time_for_near_batch(const struct batch *b, struct key_state *k,
                                     const struct copy *next)
 {
-    if (k->gathers_near && count_far_steps(b) > 0) {
+    if (k->all_zones_n != 0 && count_far_steps(b) > 0) {
         k->near_skips = GATHER_SKIPS;
     } else if (k->near_skips > 0) {
         k->near_skips--;
     }
-    if (b->plan.is_transaction || (next != NULL && count_far_steps(next->batch) > 0)) {
+    if (b->plan.is_transaction || k->all_zones_n != 0 ||
+        (next != NULL && count_far_steps(next->batch) > 0)) {
         return false;
     }
     return k->near_skips == 0 || b->attempt.claim == NULL;
@@ -423,20 +425,24 @@ static void await_clients(const struct batch *b, struct key_state *k, const stru
     uint64_t most_us = GATHER_TRIPS_MAX * trip_us + b->attempt.bytes_read / GATHER_BYTES_PER_US;
 
     if (is_near) {
-        most_us = trip_us / 4;
+        most_us = trip_us / 2;
     }
-    if (k->gather_n != 0 && b->steps_n < k->useful_n) {
+    /* Clients that are too slow for the short wait may still be worth the long one. */
+    if (k->gather_n != 0 && k->all_zones_n == 0 && b->steps_n < k->useful_n) {
         k->gather_skips = GATHER_SKIPS;
     }
     k->gather_n = 0;
     if (k->gather_skips > 0) {
         k->gather_skips--;
     } else if (!is_near || b->attempt.claim != NULL) {
-        k->gather_n = waiting_n + expected_n;
-        k->useful_n = k->gather_n - expected_n / 4;
+        k->gather_n = (uint32_t)greater(waiting_n + expected_n, k->all_zones_n);
+        k->useful_n = k->gather_n - (k->gather_n - waiting_n) / 4;
         k->gather_until_us = now_us + (took_us < most_us ? took_us : most_us);
     }
-    k->gathers_near = is_near && k->gather_n != 0;
+    k->all_zones_n = 0;
+    if (is_near && k->gather_n != 0 && count_far_steps(b) > 0) {
+        k->all_zones_n = waiting_n + count_answered(b, false);
+    }
 }
 
 void contention_note_commit(const struct batch *b)

@@ -92,7 +92,8 @@ static uint64_t draw_hop_ns(struct shared *s, const struct client *c)
 {
     const bool crosses_zones = s->setup.is_far && c->workload.number % ZONES != 0;
 
-    return HOP_NS / 2 + prng_below(&s->prng, HOP_NS) + (crosses_zones ? ZONE_DISTANCE_NS / 2 : 0);
+    return HOP_NS / 2 + prng_below(&s->prng, HOP_NS) + s->setup.client_delay_ns +
+           (crosses_zones ? ZONE_DISTANCE_NS / 2 : 0);
 }
 
 static void enter_state(struct shared *s, struct client *c, enum client_state state,

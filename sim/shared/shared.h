@@ -30,6 +30,7 @@ struct shared_setup {
     bool is_one_zone;   /* The three machines are as near to each other as their own processes. */
     bool is_durable;    /* without a flush interval */
     bool uses_intents;  /* as in a cluster of several groups */
+    uint32_t client_delay_ns;          /* of each request and reply, as by a busy application */
     int64_t skew_ms[SHARED_INSTANCES]; /* The wall clock of each gateway is ahead by so much. */
     unsigned plants;                   /* of gateways and their clients */
     uint64_t replica_plants;

@@ -166,6 +166,13 @@ static void rates_hold_through_any_number_of_gateways(void **state)
     assert_true(measure_without_errors(WORKLOAD_HANDOFF, TWELVE).rate >= HANDOFF_RATE);
 }
 
+/* GW-39. If the clients fall into two halves that take turns, they make at most 12 requests. */
+static void slow_clients_still_share_their_commits(void **state)
+{
+    (void)state;
+    assert_true(measure_without_errors(WORKLOAD_LIMITER, SLOW_CLIENTS).rate >= 14);
+}
+
 /* FWD-13 */
 static void each_hash_tag_has_its_own_executor(void **state)
 {
@@ -480,6 +487,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rates_hold_through_any_number_of_gateways),
+        cmocka_unit_test(slow_clients_still_share_their_commits),
         cmocka_unit_test(each_hash_tag_has_its_own_executor),
         cmocka_unit_test(tags_that_are_used_together_share_an_executor),
         cmocka_unit_test(rates_hold_with_intents),
