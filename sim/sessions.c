@@ -87,12 +87,12 @@ static struct rpc_session_params params_of(struct run *r, uint8_t end, uint8_t p
         .peer_index = index_of(c, peer, end, shard),
         .send = sessions_secret(r, end, peer, generation),
         .recv = sessions_secret(r, peer, end, generation),
-        .slots = members ? RPC_SLOTS_PEER : RPC_SLOTS_CLIENT,
         .replay_bits = members ? REPLAY_BITS_PEER : REPLAY_BITS_CLIENT,
         .addr = {.family = 4, .port = peer},
         .level = level_of(r, end) < level_of(r, peer) ? level_of(r, end) : level_of(r, peer),
     };
 
+    p.slots = rpc_slots_for(members, p.level);
     p.send.b[0] ^= (uint8_t)shard;
     p.recv.b[0] ^= (uint8_t)shard;
     return p;

@@ -290,12 +290,14 @@ RESULT core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t
 
     CHECK(place < c->config.nodes_n && shard < c->config.shards_n);
     CHECK((p->index & ((1U << 20) - 1)) == place * SHARDS_MAX + shard);
-    CHECK(p->slots == RPC_SLOTS_CLIENT);
+    CHECK(p->slots >= RPC_SLOTS_CLIENT);
     core_hear(c, now_ns);
     s = core_session(c, place, shard);
     end_session(c, s, false);
     TRY(rpc_session_open(c->rpc, c->now_ns, p));
     s->index = p->index;
+    s->slots = p->slots;
+    s->limit = RPC_SLOTS_CLIENT;
     s->in_rpc = s->crowd = 0;
     s->open = true;
     s->up = true;

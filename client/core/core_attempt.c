@@ -124,11 +124,12 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
         .knows_kinds = c->knows_kinds,
         .needs_flush = o->needs_flush && c->asks_for_flushes,
     };
+    const bool is_extra = core_has_extra_slot(s, o);
     struct rpc_question q = {0};
     struct op_call *call = NULL;
     uint32_t i;
 
-    if (s->in_rpc + s->reserved >= RPC_SLOTS_CLIENT) {
+    if (!is_extra && s->in_rpc + s->reserved >= s->limit) {
         return ERR_FULL;
     }
     for (i = 0; i < CORE_CALLS_MAX && call == NULL; i++) {
@@ -158,10 +159,12 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     call->sent_before = c->sent;
     call->began_ns = core_speed_clock(c);
     call->live = true;
+    call->has_extra_slot = is_extra;
     o->calls_n++;
     o->tried |= bit(place);
     o->state = OP_CALLED;
     s->in_rpc++;
+    s->limit += is_extra;
     s->called_at = c->speed.called_at = c->sent + 1;
     if (c->is_durable) {
         core_stall_watch(c);
@@ -368,7 +371,8 @@ static NOINLINE void overtake_bulk(struct op *o)
 /* Tries to hand the operation to the session; it waits in its queue when there is no slot. */
 static void enter(struct core *c, struct op *o, uint32_t place, struct session *s)
 {
-    enum err err = core_has_room(s) ? start_call(c, o, place, s) : ERR_FULL;
+    enum err err =
+        core_has_room(s) || core_has_extra_slot(s, o) ? start_call(c, o, place, s) : ERR_FULL;
 
     if (err == ERR_FULL) {
         wait_in(c, o, &s->waiting, OP_WAITING);

@@ -26,6 +26,8 @@ struct silence {
 struct session {
     uint32_t index; /* ours */
     uint32_t in_rpc;
+    uint32_t slots;
+    uint32_t limit;     /* of in_rpc: RPC_SLOTS_CLIENT, and the extra slots that are in use */
     uint64_t called_at; /* core.sent + 1 while a call to it has not left */
     uint32_t crowd;     /* as the replica said last (ABD-26) */
     uint8_t reserved;   /* slots that operations leave to tunnels and channels */
@@ -188,6 +190,7 @@ static inline void core_drop_call(struct core *c, struct op *o, struct op_call *
     o->calls_n--;
     if (s->index == call->call.session && s->in_rpc > 0) {
         s->in_rpc--;
+        s->limit -= call->has_extra_slot;
     }
 }
 
@@ -197,10 +200,15 @@ void core_drop_late_writes(struct core *c);
 void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once);
 /* Whether there is a coordinator that was not asked yet. */
 bool core_has_other(const struct core *c, const struct op *o);
+/* CLI-6: the steps of transactions have further slots, because they cannot be sent as batches. */
+static inline bool core_has_extra_slot(const struct session *s, const struct op *o)
+{
+    return o->op == CLIENT_RMW && o->rmw == CLIENT_RMW_TXN && s->limit < s->slots;
+}
 /* The session to place and shard can take one more call. */
 static inline bool core_has_room(const struct session *s)
 {
-    return s->in_rpc + s->reserved < RPC_SLOTS_CLIENT && s->waiting.n == 0;
+    return s->in_rpc + s->reserved < s->limit && s->waiting.n == 0;
 }
 
 /* core_route.c */

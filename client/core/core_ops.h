@@ -50,6 +50,7 @@ struct op_call {
     uint64_t began_ns;    /* by core_speed_clock */
     uint8_t place;
     bool live;
+    bool has_extra_slot;
 };
 
 /* ONCE-1 */

@@ -39,7 +39,7 @@ RESULT core_tunnels_call(struct core *c, uint64_t now_ns, uint32_t place, struct
     while (i < CORE_TUNNEL_CALLS_MAX && calls[i].owner != NULL) {
         i++;
     }
-    if (i == CORE_TUNNEL_CALLS_MAX || s->in_rpc >= RPC_SLOTS_CLIENT) {
+    if (i == CORE_TUNNEL_CALLS_MAX || s->in_rpc >= s->limit) {
         return ERR_BUSY;
     }
     q.cookie = (uint64_t)TUNNELS_CALL_COOKIE << 24 | (uint32_t)++calls[i].serial << 8 | i;

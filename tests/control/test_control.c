@@ -109,7 +109,7 @@ static void test_client(void **state)
             net_assert_joined(&p[i][s], &at->a.params);
             assert_int_equal(at->a.role, ROLE_CLIENT);
             assert_int_equal(at->a.params.addr.family, 0);
-            assert_int_equal(at->a.params.slots, RPC_SLOTS_CLIENT);
+            assert_int_equal(at->a.params.slots, 8 * RPC_SLOTS_CLIENT);
             assert_int_equal(p[i][s].addr.port, 7301 + s);
             assert_int_equal(p[i][s].addr.family, 4);
         }

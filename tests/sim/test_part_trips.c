@@ -142,6 +142,7 @@ static void commits_across_tags_are_served_too(void **state)
     (void)state;
     assert_true(measure(six_nodes, transaction_across_tags, 8).trips <= 4.5);
     assert_true(measure(six_nodes, pipeline_without_tags, 16).trips <= 4.5);
+    assert_true(measure(six_nodes, pipeline_without_tags, 50).trips <= 4.5);
 }
 
 enum { READERS = 6 };

@@ -268,7 +268,7 @@ static bool open_sessions(struct control *c, struct stream *s, const struct cont
         p[i].index = s->index[i];
         p[i].peer_index = hello->index[i];
         p[i].level = tls_level(s->tls);
-        p[i].slots = is_replica ? RPC_SLOTS_PEER : RPC_SLOTS_CLIENT;
+        p[i].slots = rpc_slots_for(is_replica, p[i].level);
         p[i].replay_bits = is_replica ? REPLAY_BITS_PEER : REPLAY_BITS_CLIENT;
         if (is_replica) {
             p[i].addr = c->addr[s->member];

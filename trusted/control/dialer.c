@@ -326,7 +326,7 @@ RESULT dialer_session(struct dialer *d, uint32_t shard, struct abi_addr host,
 {
     bool is_replica = d->c.role == ROLE_REPLICA;
     struct rpc_session_params p = {
-        .slots = is_replica ? RPC_SLOTS_PEER : RPC_SLOTS_CLIENT,
+        .slots = rpc_slots_for(is_replica, dialer_level(d)),
         .replay_bits = is_replica ? REPLAY_BITS_PEER : REPLAY_BITS_CLIENT,
         .addr = host,
         .level = dialer_level(d),

@@ -27,6 +27,8 @@
 
 #include "boundary/abi.h"
 #include "common/bytes.h"
+#include "common/level.h"
+#include "common/limits.h"
 #include "common/result.h"
 #include "trusted/crypto/aead.h"
 #include "trusted/mem/heap.h"
@@ -54,7 +56,7 @@ struct rpc_session_params {
     uint32_t peer_index;  /* theirs */
     struct secret send;   /* traffic secret of our direction */
     struct secret recv;   /* traffic secret of theirs */
-    uint32_t slots;       /* RPC_SLOTS_PEER or RPC_SLOTS_CLIENT, both ends the same */
+    uint32_t slots;       /* rpc_slots_for; both ends the same */
     uint32_t replay_bits; /* REPLAY_BITS_PEER or REPLAY_BITS_CLIENT */
     struct abi_addr addr; /* where to send; family 0: learn it from the first authentic datagram */
     uint64_t user;        /* comes back in events */
@@ -140,6 +142,16 @@ void rpc_raise_message_max(struct rpc *r, uint32_t message_max, uint32_t message
 
 /* FULL: index slot out of range or taken. ENCLAVE_MEMORY. The secrets are copied; wipe yours. */
 RESULT rpc_session_open(struct rpc *r, uint64_t now_ns, const struct rpc_session_params *p);
+/* The slots of a session whose ends have agreed on this level. */
+static inline uint32_t rpc_slots_for(bool is_between_replicas, uint32_t level)
+{
+    enum { WITH_EXTRA_SLOTS = 8 * RPC_SLOTS_CLIENT }; /* CLI-6 */
+
+    if (is_between_replicas) {
+        return RPC_SLOTS_PEER;
+    }
+    return level >= LEVEL_0_6 ? WITH_EXTRA_SLOTS : RPC_SLOTS_CLIENT;
+}
 /* Calls in flight end with FAILED(CLOSED) events; wipes keys. With `say` a CLOSE frame is sent as
  * the very next datagram. Unknown index: nothing happens. */
 void rpc_session_close(struct rpc *r, uint32_t index, bool say);
