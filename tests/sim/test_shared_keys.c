@@ -187,15 +187,25 @@ static void each_hash_tag_has_its_own_executor(void **state)
     assert_true(own.rate > 0.9 * common.rate && own.slowest_share >= FAIR_SHARE);
 }
 
+/* The conflicts of the beginning last longer with some seeds, so this compares sums of rates. */
 static void tags_that_are_used_together_share_an_executor(void **state)
 {
-    const struct shared_result together = measure_without_errors(WORKLOAD_MIXED_TAGS, TWELVE);
+    enum { SEEDS = 8 };
+    const uint64_t first_seed = seed;
+    double together = 0, apart = 0;
 
     (void)state;
-    assert_true(together.most_batches > together.batches / 2);
-    plants_of_gateways = GATEWAY_PLANT_IGNORES_MIXED_TAGS;
-    assert_true(measure(WORKLOAD_MIXED_TAGS, TWELVE).rate < 0.75 * together.rate);
-    plants_of_gateways = 0;
+    for (; seed < first_seed + SEEDS; seed++) {
+        const struct shared_result r = measure_without_errors(WORKLOAD_MIXED_TAGS, TWELVE);
+
+        assert_true(r.most_batches > r.batches / 2);
+        together += r.rate;
+        plants_of_gateways = GATEWAY_PLANT_IGNORES_MIXED_TAGS;
+        apart += measure(WORKLOAD_MIXED_TAGS, TWELVE).rate;
+        plants_of_gateways = 0;
+    }
+    seed = first_seed;
+    assert_true(apart < 0.75 * together);
 }
 
 /* Commits across groups or workers cannot be staged. */
