@@ -387,7 +387,7 @@ static void note_reading(struct core *c, const struct op *o, const struct client
     struct part_names *names = names_of(c, o);
 
     c->is_durable = m->tag.writer == 1;
-    c->is_synchronous = m->tag.rmwc == 1;
+    c->is_synchronous = (m->tag.rmwc & 1) != 0;
     names->clock_ms = m->tag.ts;
     names->read_at_ns = c->now_ns;
     names->good_until_ns = c->now_ns + READING_LASTS_NS;

@@ -12,16 +12,42 @@ static const uint64_t UNANSWERED_NS = UINT64_C(125000000);
 _Static_assert((int)CORE_CALLS_MAX <= (int)PROBE_COOKIE && (int)PROBE_COOKIE < (int)LOOK_COOKIE,
                "kept apart");
 
+/* CLI-35. The limit is lower for a disk that already counts as slow, so that clients seldom
+ * disagree. The fastest majority is never slow. */
+static uint32_t find_slow_disks(const struct core *c, uint32_t group)
+{
+    const uint32_t voters = c->map.at[group];
+    uint64_t flush_ns[CLUSTER_MAX], usual_ns;
+    uint32_t slow = 0;
+
+    for (uint32_t place = 0; place < CLUSTER_MAX; place++) {
+        const uint32_t *us = c->speed.probes[place].flush_us;
+
+        flush_ns[place] = 1000 * lesser(us[0], us[1]);
+    }
+    usual_ns = outliers_nth(flush_ns, voters, core_majority(c, group));
+    for (uint32_t left = usual_ns == 0 ? 0 : voters; left != 0; left &= left - 1) {
+        const uint32_t place = (uint32_t)__builtin_ctz(left);
+        const bool was_slow = (c->speed.near[group].slow_disks >> place & 1) != 0;
+
+        if (flush_ns[place] > usual_ns + (was_slow ? usual_ns / 2 : usual_ns) + OUTLIER_SLACK_NS) {
+            slow |= UINT32_C(1) << place;
+        }
+    }
+    return slow;
+}
+
 void core_find_near(struct core *c)
 {
     for (uint32_t group = 0; group < c->map.groups_n; group++) {
         const uint32_t voters = c->map.at[group], need = core_majority(c, group);
         const uint32_t nearest = outliers_near(c->speed.peers, voters, 1);
 
-        c->speed.near[group] =
-            (struct near){.one = nearest,
-                          .majority = outliers_near(c->speed.peers, voters, need),
-                          .majority_ns = outliers_round_trip(c->speed.peers, voters, need)};
+        c->speed.near[group] = (struct near){
+            .one = nearest,
+            .majority = outliers_near(c->speed.peers, voters, need),
+            .slow_disks = c->has_probed_disk && c->spill ? find_slow_disks(c, group) : 0,
+            .majority_ns = outliers_round_trip(c->speed.peers, voters, need)};
     }
     core_choose_first(c);
 }
@@ -98,7 +124,7 @@ static void end_probe(struct core *c, uint32_t place)
 void core_probe_ended(struct core *c, const struct rpc_event *e)
 {
     const uint32_t place = (uint32_t)e->cookie % CLUSTER_MAX;
-    const struct probe *p = &c->speed.probes[place];
+    struct probe *p = &c->speed.probes[place];
     struct round_trip *trip = &c->speed.peers[place].round_trip;
     const uint64_t took_ns = c->now_ns - p->sent_at_ns;
     struct client_response m;
@@ -110,6 +136,8 @@ void core_probe_ended(struct core *c, const struct rpc_event *e)
         c->unserving[p->group] &= ~(UINT32_C(1) << place);
         c->unserving[p->group] |= (uint32_t)(m.status != OK) << place;
         c->has_probed_disk = m.status == OK ? m.tag.writer == 1 : c->has_probed_disk;
+        p->flush_us[1] = p->flush_us[0];
+        p->flush_us[0] = m.status == OK ? m.tag.rmwc >> 1 : 0;
     }
     /* An answer that has mostly waited for the application says nothing of the network. */
     if (e->kind == RPC_EVENT_RESPONSE && c->speed.absent_ns - p->absent_ns <= took_ns / 2) {

@@ -94,7 +94,8 @@ static NOINLINE void route_by_slot(struct core *c, struct op *o)
         o->is_contended = core_is_contended(c, o);
     }
     o->start =
-        hashed_place(c, o->group, slot, core_meets_rivals(c, o) ? near->majority : near->one);
+        hashed_place(c, o->group, slot,
+                     core_meets_rivals(c, o) ? near->majority & ~near->slow_disks : near->one);
 }
 
 void core_route(struct core *c, struct op *o)
@@ -133,7 +134,7 @@ uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
     if (c->speed.outliers.ejected != 0 || c->speed.near[group].majority != c->map.at[group]) {
         can = core_speed_prefer(c, can, need) | (c->spill ? 0 : can & UINT32_C(1) << from);
     }
-    slow = c->speed.outliers.ejected;
+    slow = c->speed.outliers.ejected | c->speed.near[group].slow_disks;
     while (n < need && n < LOOK_CALLS_MAX && can != 0) {
         to[n] = next_place((can & ~slow) != 0 ? can & ~slow : can, from);
         can &= ~(UINT32_C(1) << to[n++]);

@@ -24,11 +24,13 @@ struct probe {
     struct rpc_call call;
     uint64_t sent_at_ns, absent_ns;
     uint32_t group;
+    uint32_t flush_us[2]; /* as the replica said in its last two answers; 0: unknown */
 };
 
 /* A group's voters that are not far beside the nearest one, and beside the nearest majority. */
 struct near {
     uint32_t one, majority;
+    uint32_t slow_disks;  /* Contended keys and quorum reads avoid these. */
     uint64_t majority_ns; /* the round trip to that majority; 0: unknown */
     uint8_t first;        /* the place that this client asks first */
 };

@@ -27,6 +27,18 @@ static RESULT admit(const struct abd *a, const struct client_request *r)
     return r->op != CLIENT_MPUT || abd_quota_admits_batch(a, r) ? OK : ERR_FULL;
 }
 
+/* CLI-35: bit 0 says that every write is flushed, and the others how long a flush takes. */
+static NOINLINE uint32_t describe_disk(const struct abd *a)
+{
+    uint64_t flush_us;
+
+    if (a->disk == NULL || a->config.level < LEVEL_0_6) {
+        return 0;
+    }
+    flush_us = lesser(a->disk->speed(a->disk_ctx).usual_ns / 1000, INT32_MAX);
+    return (uint32_t)flush_us << 1 | a->disk->is_synchronous(a->disk_ctx);
+}
+
 static ALWAYS_INLINE bool answer_by_name(struct abd *a, const struct abd_in *in,
                                          struct abd_out *out)
 {
@@ -38,10 +50,7 @@ static ALWAYS_INLINE bool answer_by_name(struct abd *a, const struct abd_in *in,
     }
     abd_reply_now(a, in->user, err, out);
     out->reply.response.tag =
-        (struct tag){.ts = abd_clock_now(a),
-                     .writer = a->disk != NULL,
-                     .rmwc = a->disk != NULL && a->config.level >= LEVEL_0_6 &&
-                             a->disk->is_synchronous(a->disk_ctx)};
+        (struct tag){.ts = abd_clock_now(a), .writer = a->disk != NULL, .rmwc = describe_disk(a)};
     return true;
 }
 
