@@ -72,7 +72,8 @@ class Kubelets(Lab):
         self.until("claims grow", lambda: self.get("pvc", "data-avocado-2")["spec"]["resources"]["requests"]["storage"] == "12Gi")
         self.stop_and_roll_back({"memory": "1Gi"}, "set `memory` back to 2048Mi")
 
-        self.change("five nodes", {"nodes": 5, "groups": 16})
+        self.change("five nodes", {"nodes": 5, "groups": 16, "hashTags": "true"})
+        self.assertTrue(self.cluster()["hash_tags"])
         self.assertEqual([m["slots"] > 0 for m in self.cluster()["members"]], [True] * 5)
         self.change("three nodes", {"nodes": 3})
         self.assertEqual(sorted(m["node"] for m in self.cluster()["members"]), [1, 2, 3])
