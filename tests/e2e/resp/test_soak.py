@@ -186,7 +186,7 @@ class Soak(Case):
         self.expect(run("avocado", "client", "add", "shop", "--prefix", "shop:", "--password-file", "-", "--dir", c.dir,
                         stdin=self.password.encode()), OK)
         options = ("--memory", MEMORY_MIB, "--client-certificates", "optional", "--cluster", c.yaml)
-        # They have the default timeout, which time in a queue must not use up.
+        # They have a short timeout, which time in a queue must not use up.
         self.one, self.two = (self.enterContext(Gateway(c, *options, tls=True, timeout_ms=900)) for _ in range(2))
         self.tls = tls_context(self.one.cert)
         with Gateway(c, timeout_ms=PATIENT_MS) as gateway, gateway.connect() as r:
