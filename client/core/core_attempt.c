@@ -124,7 +124,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
         .knows_kinds = c->knows_kinds,
         .needs_flush = o->needs_flush && c->asks_for_flushes,
     };
-    const bool is_extra = core_has_extra_slot(s, o);
+    const bool is_extra = core_has_extra_slot(c, s, o);
     struct rpc_question q = {0};
     struct op_call *call = NULL;
     uint32_t i;
@@ -372,7 +372,7 @@ static NOINLINE void overtake_bulk(struct op *o)
 static void enter(struct core *c, struct op *o, uint32_t place, struct session *s)
 {
     enum err err =
-        core_has_room(s) || core_has_extra_slot(s, o) ? start_call(c, o, place, s) : ERR_FULL;
+        core_has_room(s) || core_has_extra_slot(c, s, o) ? start_call(c, o, place, s) : ERR_FULL;
 
     if (err == ERR_FULL) {
         wait_in(c, o, &s->waiting, OP_WAITING);

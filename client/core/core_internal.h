@@ -200,10 +200,16 @@ void core_drop_late_writes(struct core *c);
 void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once);
 /* Whether there is a coordinator that was not asked yet. */
 bool core_has_other(const struct core *c, const struct op *o);
-/* CLI-6: the steps of transactions have further slots, because they cannot be sent as batches. */
-static inline bool core_has_extra_slot(const struct session *s, const struct op *o)
+/* CLI-6: a divided cluster commits pipelines with intents, whose steps cannot be sent as batches.
+ * Long steps get no further slots, because so many of them would exhaust a small enclave. */
+static inline bool core_has_extra_slot(const struct core *c, const struct session *s,
+                                       const struct op *o)
 {
-    return o->op == CLIENT_RMW && o->rmw == CLIENT_RMW_TXN && s->limit < s->slots;
+    enum { STEP_BYTES_MAX = 256 };
+
+    return o->op == CLIENT_RMW && o->rmw == CLIENT_RMW_TXN && s->limit < s->slots &&
+           (size_t)o->key_len + o->value_len <= STEP_BYTES_MAX &&
+           (c->map.groups_n > 1 || c->config.shards_n > 1);
 }
 /* The session to place and shard can take one more call. */
 static inline bool core_has_room(const struct session *s)
