@@ -96,6 +96,7 @@ struct avo_client {
     uint64_t map_epoch;      /* of the configuration that the core goes by; 0: none yet */
     uint32_t factor;         /* of replication, in that configuration */
     uint32_t level;          /* of that configuration */
+    uint32_t slots_max;      /* of a session, by the enclave memory in that configuration */
     struct net *net;
     struct link_env env;
     struct link links[CLUSTER_MAX];

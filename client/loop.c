@@ -5,6 +5,7 @@
 #include "client/relay.h"
 #include "client/tenant.h"
 #include "client/watch/watch.h"
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "os/clock.h"
 #include "os/patience.h"
@@ -121,6 +122,7 @@ static enum err open_sessions(struct avo_client *c, struct link *l, uint64_t now
         enum err err = dialer_session(l->dialer, shard, c->profile.members[l->place].host, &p);
 
         if (err == OK) {
+            p.slots = (uint32_t)lesser(p.slots, greater(c->slots_max, RPC_SLOTS_CLIENT));
             err = core_session_up(c->core, now_ns, l->place, shard, &p);
         }
         secret_wipe(&p.send);

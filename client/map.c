@@ -118,6 +118,7 @@ void client_set_nodes(struct avo_client *c, const struct cluster *k, uint64_t no
 
 static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns)
 {
+    enum { ENCLAVE_BYTES_PER_SLOT = 64 << 10 }; /* CLI-6: this leaves room for other clients. */
     struct core_map map = {.groups_n = k->groups_n, .uses_hash_tags = k->uses_hash_tags};
     uint32_t places[CLUSTER_MAX];
 
@@ -135,6 +136,7 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     core_set_map(c->core, now_ns, &map);
     c->map_epoch = k->epoch;
     c->level = k->level;
+    c->slots_max = (uint32_t)(k->enclave_memory / k->shards / ENCLAVE_BYTES_PER_SLOT);
     c->factor = k->replication_factor;
     c->profile.host_memory = k->host_memory;
     c->profile.eviction = k->eviction;
