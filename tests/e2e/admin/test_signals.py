@@ -118,7 +118,7 @@ class Signals(Case):
             report = Path(d) / "report"
             bench = subprocess.Popen(
                 [BUILD / "avocado-bench", "--cluster", c.yaml, "--workload", "mix", "--records", "500",
-                 "--seconds", "6", "--clients", "2", "--depth", "4", "--json", report],
+                 "--seconds", "6", "--clients", "2", "--depth", "4", "--coordinator", "spread", "--json", report],
                 stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
             self.eventually("there is load", lambda: sum(s["abd"]["puts"] for s in c.shards(2)) > 100)
             done = run("avocado", "restart", "--dir", c.dir)
