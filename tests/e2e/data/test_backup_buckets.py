@@ -114,10 +114,13 @@ class Buckets(BucketCase):
 
         def end_first_session(r):
             ended.extend(r.headers.get_all("x-amz-security-token", []) if not ended else [])
-            return ended and ended[0] == r.headers["x-amz-security-token"] and r.refuse(400, "ExpiredToken", "It has expired.")
+            if not ended or ended[0] != r.headers["x-amz-security-token"]:
+                return False
+            token.write_text(self.s3.identity_token())  # The client reads the file as soon as it has the reply.
+            return r.refuse(400, "ExpiredToken", "It has expired.")
 
         token.write_text(self.s3.identity_token())
-        self.s3.rule = lambda r: end_first_session(r) and token.write_text(self.s3.identity_token())
+        self.s3.rule = end_first_session
         self.expect(self.verify(), OK)
         self.assertTrue(ended)
 
