@@ -140,6 +140,35 @@ static enum err find_guest(struct recover *r, struct explain *why)
     return worst;
 }
 
+static uint64_t deadline_ms(const struct recover *r)
+{
+    return clock_now_ms() + (r->cli->timeout_ms == 0 ? PATIENCE_MS : r->cli->timeout_ms);
+}
+
+/* Prints the reason for a wait, unless it is the one that was printed last. */
+static void say_why(const struct recover *r, const struct explain *why, struct explain *said)
+{
+    if (!r->cli->json && strcmp(said->text, why->text) != 0) {
+        cli_print("%s\n", why->text);
+        (void)fflush(stdout);
+        *said = *why;
+    }
+}
+
+/* After a power cut the guests may still be starting. */
+static enum err wait_for_guest(struct recover *r, struct explain *why)
+{
+    const uint64_t until_ms = deadline_ms(r);
+    struct explain said = {{0}};
+    enum err err;
+
+    while ((err = find_guest(r, why)) == ERR_UNAVAILABLE && clock_now_ms() < until_ms) {
+        say_why(r, why, &said);
+        (void)usleep(PAUSE_US);
+    }
+    return err;
+}
+
 static enum err begin_at_guest(struct recover *r, struct explain *why)
 {
     const struct recover_place *p = &r->place;
@@ -167,7 +196,7 @@ static enum err begin_at_guest(struct recover *r, struct explain *why)
     if (r->is_cas_serving) {
         return OK;
     }
-    TRY(find_guest(r, why));
+    TRY(wait_for_guest(r, why));
     TRY(https_peer_parse(r->remote, &r->cas.at, why));
     r->cas.at.key_hash = r->key_hash;
     return OK;
@@ -372,10 +401,8 @@ static enum err converse(struct recover *r, struct explain *why)
     /* A CAS here that was started again has another key, and soon writes its new code. */
     while (((err = step(r, why)) == ERR_UNAVAILABLE || (err == ERR_AUTH && r->remote == NULL)) &&
            clock_now_ms() < r->until_ms && !has_done_its_part(r)) {
-        if (!r->cli->json && err != ERR_AUTH && strcmp(said.text, why->text) != 0) {
-            cli_print("%s\n", why->text);
-            (void)fflush(stdout);
-            said = *why;
+        if (err != ERR_AUTH) {
+            say_why(r, why, &said);
         }
         (void)usleep(PAUSE_US);
     }
@@ -452,7 +479,7 @@ static int run(struct recover *r)
     if (code != CLI_OK) {
         return code;
     }
-    r->until_ms = clock_now_ms() + (r->cli->timeout_ms == 0 ? PATIENCE_MS : r->cli->timeout_ms);
+    r->until_ms = deadline_ms(r);
     err = r->is_cas_serving ? OK : converse(r, &why);
     if (err == ERR_UNAVAILABLE) {
         return cli_fail(r->cli, CLI_UNAVAILABLE, "WAITING", "%s%s",

@@ -62,9 +62,11 @@ class Losses(SiteCase):
         self.expect(s.owner("client", "add", "brief", "--all", "--out", s.base / "brief/client.yaml"), OK)
         self.expect(s.owner("client", "revoke", "brief"), OK)
         s.stop("cas0", "cas2")
+        # The command waits for guests that do not answer yet, and says so while it waits.
+        self.assertIn(b"does not answer", self.expect(s.owner("recover", "--timeout", 5), UNAVAILABLE).stdout)
         s.boot_cas(0, 2)
-        self.says("cas0", "or its owner", 3)
         self.expect(s.owner("recover"), OK, "The CAS is recovered")
+        self.says("cas0", "or its owner", 3)
         self.has_three_voters()
         self.expect(s.owner("client", "add", "later", "--all", "--out", s.base / "client.yaml"), OK)
         self.expect(run("avocado", "--cluster", s.base / "client.yaml", "get", "greeting"), OK, "a value")
