@@ -257,6 +257,7 @@ static enum err open_space(struct disk *d, const struct disk_user *user)
 {
     const struct replica_space_config c = {.ctx = d->writers[user->number],
                                            .reserve = disk_writer_reserve,
+                                           .transfer = disk_writer_transfer,
                                            .unit_bytes = (uint64_t)user->value_max + UNIT_SPARE};
 
     d->health.files = d->files;

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 enum { EXIT_UNAVAILABLE = 3, ALLOCATE_STEP = 1 << 20, SURPLUS_LEAST = 4 << 20, STAT_BLOCK = 512 };
+enum { BLOCK_MAX = 64 << 10 }; /* of ext4 and XFS */
 
 /* On a disk with ample space, a file is kept from half of this to all of it ahead of its needs. */
 enum { AHEAD_BYTES = SURPLUS_LEAST, AMPLE_BYTES = 64 * AHEAD_BYTES };
@@ -290,6 +291,26 @@ uint64_t disk_files_reserve(struct disk_files *f, unsigned file, uint64_t size)
     /* Both files then count on the same free space. */
     f->allocated[file] = (uint64_t)stat_of(f, file).st_size;
     return f->allocated[file] + available / JOURNAL_FILES;
+}
+
+void disk_files_transfer(struct disk_files *f, unsigned from, uint64_t bytes)
+{
+    const unsigned to = 1 - from;
+
+    bytes -= bytes % BLOCK_MAX; /* Only whole blocks become free. */
+    if (f->cannot_allocate || pthread_mutex_trylock(&f->lock[from]) != 0) {
+        return;
+    }
+    if (pthread_mutex_trylock(&f->lock[to]) == 0) {
+        const uint64_t length = (uint64_t)stat_of(f, from).st_size, had = f->allocated[from];
+
+        if (had >= length + bytes) {
+            shrink(f, from, length, had - bytes);
+            (void)allocate(f, to, f->allocated[to] + bytes);
+        }
+        (void)pthread_mutex_unlock(&f->lock[to]);
+    }
+    (void)pthread_mutex_unlock(&f->lock[from]);
 }
 
 /* ---- writing ---- */

@@ -45,6 +45,8 @@ void disk_files_cut(struct disk_files *f, unsigned file, uint64_t size);
 
 /* As replica_space_config.reserve. It makes no system call while the file has that much. */
 uint64_t disk_files_reserve(struct disk_files *f, unsigned file, uint64_t size);
+/* As replica_space_config.transfer. It does nothing while another thread uses a file. */
+void disk_files_transfer(struct disk_files *f, unsigned from, uint64_t bytes);
 /* After a reservation: whether to allocate ahead of the next one, or to free a surplus. */
 bool disk_files_needs_adjusting(const struct disk_files *f, unsigned file);
 void disk_files_adjust(struct disk_files *f, unsigned file);

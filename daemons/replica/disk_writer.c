@@ -235,6 +235,11 @@ uint64_t disk_writer_reserve(void *writer, unsigned file, uint64_t size)
     return reserved;
 }
 
+void disk_writer_transfer(void *writer, unsigned from, uint64_t bytes)
+{
+    disk_files_transfer(((struct disk_writer *)writer)->files, from, bytes);
+}
+
 /* ---- life ---- */
 
 struct disk_writer *disk_writer_new(struct disk_files *files, void (*wake)(void *ctx), void *ctx)

@@ -310,8 +310,8 @@ void disks_watch(struct run *r, uint8_t process)
     }
     if (d->boot != e->boot) {
         d->boot = e->boot;
-        CHECK(replica_space_open(e->replica, &(struct replica_space_config){d, reserve, UNIT}) ==
-              OK);
+        CHECK(replica_space_open(e->replica,
+                                 &(struct replica_space_config){d, reserve, UNIT, NULL}) == OK);
     }
 }
 

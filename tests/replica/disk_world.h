@@ -26,7 +26,7 @@ struct test_disk {
     uint64_t frozen_ns, period_ns; /* No call returns in the first part of each period. */
     uint64_t busy_until_ns;
     struct journal_calls begun, completed;
-    bool loses_hints, stalls_cuts;
+    bool loses_hints, stalls_cuts, ignores_transfers;
     struct waiting in;
 };
 
@@ -44,6 +44,17 @@ static inline uint64_t disk_reserve(void *disk, unsigned file, uint64_t size)
     size = size < most ? size : most;
     d->allocated[file] = size > d->allocated[file] ? size : d->allocated[file];
     return d->allocated[file];
+}
+
+static inline void disk_transfer(void *disk, unsigned from, uint64_t bytes)
+{
+    struct test_disk *d = disk;
+
+    if (!d->ignores_transfers) {
+        CHECK(d->allocated[from] >= d->length[from] + bytes);
+        d->allocated[from] -= bytes;
+        d->allocated[1 - from] += bytes;
+    }
 }
 
 static inline void disk_wait(struct test_disk *d, uint64_t ns)
@@ -117,8 +128,8 @@ static inline struct disk_world *disk_world_open(const uint64_t capacity[static 
                                 .in.at = cluster_map(WAITING_MAX * sizeof(*d->in.at))};
         replica_plant(n->replica, plant);
         CHECK(replica_disk_open(n->replica, *d->now_ns, &disk) == OK);
-        CHECK(replica_space_open(n->replica,
-                                 &(struct replica_space_config){d, disk_reserve, DISK_UNIT}) == OK);
+        CHECK(replica_space_open(n->replica, &(struct replica_space_config){
+                                                 d, disk_reserve, DISK_UNIT, disk_transfer}) == OK);
     }
     return x;
 }

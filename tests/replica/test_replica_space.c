@@ -164,6 +164,33 @@ static void test_deletes_never_end(void **state)
     assert_false(deletes_never_end(REPLICA_PLANT_SPACE_NO_DELETES));
 }
 
+/* SPC-1: after a burst, the journal's present file holds nearly all of each disk. */
+static bool writes_go_on_after_a_burst(bool ignores_transfers)
+{
+    bool goes_on = true;
+
+    begin(SMALL, SMALL, SMALL, 0);
+    for (unsigned i = 0; i < CLUSTER_NODES; i++) {
+        struct test_disk *d = &x->disks[i];
+        const unsigned present = d->length[1] > d->length[0];
+
+        d->allocated[present] = SMALL - DISK_UNIT;
+        d->allocated[1 - present] = DISK_UNIT;
+        d->ignores_transfers = ignores_transfers;
+    }
+    for (unsigned i = 0; i < 300 && goes_on; i++) {
+        goes_on = put(i % 20) == OK;
+    }
+    return end() && goes_on;
+}
+
+static void test_the_files_share_the_last_space(void **state)
+{
+    (void)state;
+    assert_true(writes_go_on_after_a_burst(false));
+    assert_false(writes_go_on_after_a_burst(true));
+}
+
 static void test_a_small_disk_takes_any_number_of_overwrites(void **state)
 {
     (void)state;
@@ -350,6 +377,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_full_disks_refuse_writers_and_nobody_else),
         cmocka_unit_test(test_deletes_never_end),
+        cmocka_unit_test(test_the_files_share_the_last_space),
         cmocka_unit_test(test_a_small_disk_takes_any_number_of_overwrites),
         cmocka_unit_test(test_one_full_disk_stops_nothing),
         cmocka_unit_test(test_staged_commits_stay_within_the_reserved_space),

@@ -5,6 +5,7 @@
  *
  *   below 4 units   a snapshot is taken early, if it gives space back (SPC-2)
  *   below 3         clients may only read and delete (SPC-3)
+ *   below 2         the journal's two files share their margins equally (SPC-1)
  *   below 1         only deletions are stored, whoever sends them (SPC-5)
  */
 #include "trusted/replica/replica_space.h"
@@ -18,6 +19,7 @@
 enum {
     UNITS_WANTED = 4,
     UNITS_FULL = 3,
+    UNITS_SHARED = 2,
     DATA_PER_UNIT = 16,
     ENTRY_BYTES = 40,    /* An entry of a snapshot takes at most this beside its key and value. */
     CHECKS_PER_UNIT = 8, /* The margin is computed again so often while one unit is written. */
@@ -100,6 +102,29 @@ static void become_full(struct replica *r)
     }
 }
 
+/* The file that asked first may hold all of the disk's last space. Another program can take space
+ * while it is transferred, so that is done only when the shard is about to stop storing. Returns
+ * whether the margins must be computed again. */
+static bool share_margins(const struct replica_space *s, unsigned journal_file)
+{
+    const int64_t mean = (s->journal_margin + s->snapshot_margin) / 2, gain = mean - margin(s);
+
+    if (s->config.transfer == NULL || margin(s) >= UNITS_SHARED * s->unit || gain < s->unit / 4 ||
+        mean < s->unit + (int64_t)s->promised_bytes) {
+        return false;
+    }
+    s->config.transfer(s->config.ctx, s->journal_margin > mean ? journal_file : 1 - journal_file,
+                       (uint64_t)gain);
+    return true;
+}
+
+static void reserve_both(struct replica_space *s, unsigned file, uint64_t needed, uint64_t more)
+{
+    /* After a restart from the disk (DUR-30), the data is still to be written to the journal. */
+    s->journal_margin = reserve(s, file, needed, more + greater(s->data_bytes, needed) - needed);
+    s->snapshot_margin = reserve(s, 1 - file, s->data_bytes, more);
+}
+
 /* `coming` bytes are about to be written. */
 static void check(struct replica *r, uint64_t coming)
 {
@@ -116,7 +141,11 @@ static void check(struct replica *r, uint64_t coming)
     more = UNITS_WANTED * (uint64_t)s->unit + coming + s->promised_bytes;
     if (is_in_snapshot(r)) {
         needed += s->data_bytes > d->snapshot.bytes ? s->data_bytes - d->snapshot.bytes : 0;
-        s->journal_margin = s->snapshot_margin = reserve(s, file, needed, more);
+        s->journal_margin = reserve(s, file, needed, more);
+        /* The data must not outgrow the former file, in which the next snapshot will be. */
+        s->snapshot_margin =
+            reserve(s, 1 - file, s->data_bytes,
+                    greater(s->data_bytes + more, d->journal.size[1 - file]) - s->data_bytes);
         /* The former file is about to go, so the disk may not be full after all. But that can take
          * long, and other coordinators must stop while a new time to live still fits. */
         if (margin(s) < s->unit + s->unit / 2) {
@@ -124,9 +153,10 @@ static void check(struct replica *r, uint64_t coming)
         }
         return;
     }
-    /* After a restart from the disk (DUR-30), the data is still to be written to the journal. */
-    s->journal_margin = reserve(s, file, needed, more + greater(s->data_bytes, needed) - needed);
-    s->snapshot_margin = reserve(s, 1 - file, s->data_bytes, more);
+    reserve_both(s, file, needed, more);
+    if (share_margins(s, file)) {
+        reserve_both(s, file, needed, more);
+    }
     if (margin(s) >= UNITS_FULL * s->unit + s->unit / 2) {
         if (s->is_full) {
             catch_up(r);

@@ -16,6 +16,8 @@ struct replica_space_config {
      * can grow to, which may be more or less. */
     uint64_t (*reserve)(void *ctx, unsigned file, uint64_t size);
     uint64_t unit_bytes; /* the margin of an empty store; at least the longest record */
+    /* Gives so much of one file's reserved space to the other. NULL if the files share no space. */
+    void (*transfer)(void *ctx, unsigned from, uint64_t bytes);
 };
 
 /* Right after replica_disk_open. ENCLAVE_MEMORY */

@@ -5,8 +5,10 @@ import errno
 import json
 import os
 import random
+import signal
 import socket
 import struct
+import subprocess
 import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -152,7 +154,8 @@ class Disks(Case):
             self.fill(c)
             before, former = c.avocado("export").stdout, c.pid(3)
             # Another program takes the rest, so the successor has only what its predecessor reserved.
-            reserved = sum(f.stat().st_blocks * 512 for f in c.dir.glob("disk/node-3/shard-*"))
+            # The sum is too low while a file is being truncated, but a full node leaves only 4 MiB.
+            reserved = max(28 * MIB, sum(f.stat().st_blocks * 512 for f in c.dir.glob("disk/node-3/shard-*")))
             self.set_disks(3, size=32 * MIB, taken=max(0, 32 * MIB - reserved - MIB // 4))
             c.kill(3)
             self.eventually("it votes again", lambda: c.pid(3) != former and c.whole(), 120)
@@ -164,6 +167,22 @@ class Disks(Case):
             # Writes whose outcome the full disks left unknown may take effect later.
             self.assertGreater(before.count(b"\n"), 100)
             self.assertFalse(set(before.splitlines()) - set(c.avocado("export").stdout.splitlines()))
+
+    def test_a_successor_uses_the_space_that_either_file_has_reserved(self):
+        """A burst of writes can leave most of a small disk to one of the journal's two files."""
+        with Cluster("--durable", env=self.env, restart=True) as c:
+            self.expect(c.avocado("import", "-", stdin=records(0, 920)), OK)
+            self.eventually("it has all keys", lambda: total(c.shards(3), "keys") == 920, 60)
+            former = c.pid(3)
+            os.kill(former, signal.SIGSTOP)
+            spare, journal = sorted(c.dir.glob("disk/node-3/shard-*"), key=lambda f: f.stat().st_size)
+            for file, reserved in (spare, 8 * MIB), (journal, 18 * MIB):
+                os.truncate(file, file.stat().st_size)
+                subprocess.run(["fallocate", "--keep-size", "--length", str(reserved), file], check=True)
+            self.set_disks(3, size=26 * MIB + MIB // 4)
+            c.kill(3)
+            self.eventually("it votes again", lambda: c.pid(3) != former and c.whole(), 120)
+            self.assertEqual(total(c.shards(3), "keys"), 920)
 
     def test_one_disk_is_filled_by_another_program_and_catches_up(self):
         with Cluster("--flush-interval", 0, env=self.env) as c:
