@@ -3,6 +3,7 @@
 
 #include "common/arithmetic.h"
 #include "common/check.h"
+#include "sim/faults/allocations.h"
 #include "sim/faults/plants.h"
 #include "sim/grow.h"
 #include "sim/pick.h"
@@ -158,7 +159,9 @@ bool power_attach(struct run *r, uint8_t process)
     for (uint32_t s = 0; s < run_shards(r); s++) {
         config.journal.disk = power_calls(&d->journal[s]);
         config.journal.shard = s;
+        allocations_pause(false); /* A process also starts if it has no memory for this. */
         returns_load_cache(r, process, &config);
+        allocations_pause(true);
         opened = replica_disk_open(shards_at(e, s), replicas_clock(r, process), &config);
         err = err == OK ? opened : err;
         d->journal[s].is_asynchronous = true;

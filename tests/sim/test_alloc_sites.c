@@ -25,9 +25,9 @@ extern const struct alloc_site __start_alloc_sites[], __stop_alloc_sites[];
 /* These allocate only while a process starts, which it then refuses to do. */
 static const char *const AT_START[] = {"replica_disk.c", "replica_replay.c", "replica_space.c"};
 /* One site for each of these may stay unreached: the two that try again what has failed at another
- * site, and those for keys and roots that are longer than the simulator's. */
+ * site, and those for keys, roots and arenas that are larger than the simulator's. */
 static const char *const RARE[] = {"store_index_page.c", "abd_pool.c", "abd_pool.c",
-                                   "store_markers.c"};
+                                   "store_markers.c", "store_arena.c"};
 
 enum { RARE_N = sizeof(RARE) / sizeof(RARE[0]) };
 
@@ -60,7 +60,7 @@ static const struct aim evictors = {"evictors", "", true, draw_evictors};
 static const char *const WORLDS[] = {
     "allocations", "long-reads", "evictors",    "greed",      "splits", "allocations",
     "caches",      "rights",     "allocations", "answers",    "power",  "snapshots",
-    "watches",     "channels",   "patches",     "forwarding", "pages"};
+    "watches",     "channels",   "patches",     "forwarding", "pages",  "restarts"};
 
 enum { WORLDS_N = sizeof(WORLDS) / sizeof(WORLDS[0]) };
 
