@@ -426,6 +426,27 @@ static enum err finish_here(struct recover *r, struct explain *why)
     return err;
 }
 
+/* A guest starts to serve a moment after it has accepted the recovery, and the owner's next command
+ * should find it. The recovery has succeeded even if this wait does not. */
+static void wait_until_guest_serves(const struct recover *r)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, ANSWER_MS};
+    const uint64_t until_ms = clock_now_ms() + ANSWER_MS;
+    struct cas_link cas;
+    struct explain why;
+    json_t *health = NULL;
+
+    if (owner_home_link(&r->guests, &cas, &why) != OK) {
+        return;
+    }
+    while (cas_link_call(&cas, &ask, &health, &why) == ERR_UNAVAILABLE &&
+           clock_now_ms() < until_ms) {
+        (void)usleep(PAUSE_US);
+    }
+    json_decref(health);
+    cas_link_close(&cas);
+}
+
 static int report(const struct recover *r)
 {
     bool is_alone = field_is(r->progress, "waits_for", "nothing") ? field_flag(r->progress, "alone")
@@ -489,6 +510,8 @@ static int run(struct recover *r)
     }
     if (err == OK && r->vms.home != NULL) {
         err = vms_finish_recovery(&r->vms, &why);
+    } else if (err == OK && r->guests.policy != NULL) {
+        wait_until_guest_serves(r);
     } else if (err == OK && r->remote == NULL) {
         err = finish_here(r, &why);
     }
