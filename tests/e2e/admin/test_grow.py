@@ -101,7 +101,7 @@ class Local(Case):
             self.expect(c.avocado("put", "--ttl", "1h", "lease", "x"), OK)
             with subprocess.Popen([BUILD / "avocado", "grow", "--dir", c.dir, "--groups", "8"],
                                   stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as first:
-                self.assertIn(b"8 groups", first.stdout.readline())
+                self.assertTrue(any(b"8 groups, which move" in line for line in first.stdout))
                 self.expect(c.avocado("del", "--timeout", 30, "row/00000"), OK)
                 kill_all(c.dir)
                 first.kill()

@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import signal
 import sqlite3
@@ -181,8 +182,11 @@ class Returns(Case):
         with Cluster("--flush-interval", 0, "--host-memory", "8M", restart=True) as c:
             self.expect(c.avocado("put", "k", "v"), OK)
             c.pause(3)
-            self.expect(c.avocado("import", "-", "--timeout", 30, stdin=lines), UNAVAILABLE, "memory is used up")
+            done = self.expect(c.avocado("import", "-", "--timeout", 30, stdin=lines), UNAVAILABLE, "memory is used up")
+            refused = int(re.search(rb"(\d+) failed", done.stderr)[1])  # Any line may be among them, also the first.
+            self.assertLess(refused, 300)
             kill_all(c.dir)
             shutil.rmtree(c.dir / "disk/node-2")
             self.expect(c.up("--timeout", 55), OK)
-            self.expect(c.avocado("get", "a0"), OK)
+            kept = self.expect(c.avocado("scan", "--prefix", "a", "--values"), OK).stdout.splitlines()
+            self.assertGreaterEqual(len(set(kept) & set(lines.splitlines())), 400 - refused)
