@@ -75,5 +75,8 @@ struct write_name commit_name_get(struct reader *r)
 
     name.end_ms = get_u64(r);
     name.number = get_u16(r);
+    if (!is_named(&name) && (name.end_ms != 0 || name.number != 0)) {
+        r->failed = true; /* A commit without a name has only zeros here. */
+    }
     return name;
 }
