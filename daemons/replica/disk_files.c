@@ -274,6 +274,11 @@ uint64_t disk_files_reserve(struct disk_files *f, unsigned file, uint64_t size)
         return allocated;
     }
     usage = disk_usage_of(f->fd[file]);
+    /* An allocation would wait for the truncation, so it is postponed while space is ample. */
+    if (!f->cannot_allocate && f->is_cut_pending[file] &&
+        usage.free_bytes >= size - allocated + AMPLE_BYTES) {
+        return size;
+    }
     available = usage.free_bytes > DISK_LEFT_TO_OTHERS ? usage.free_bytes - DISK_LEFT_TO_OTHERS : 0;
     available = usage.size_bytes == 0 ? size : available;
     most = f->allocated[file] + available;
@@ -354,6 +359,7 @@ void disk_files_cut(struct disk_files *f, unsigned file, uint64_t size)
     if ((uint64_t)stat_of(f, file).st_size != size) {
         shrink(f, file, size, wanted != 0 && wanted < had ? wanted : had);
     }
+    f->is_cut_pending[file] = false;
     (void)pthread_mutex_unlock(&f->lock[file]);
     require(TEMP_FAILURE_RETRY(fdatasync(f->fd[file])) == 0, f->folder);
 }

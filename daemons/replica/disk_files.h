@@ -21,6 +21,7 @@ struct disk_files {
     _Atomic uint64_t wanted[JOURNAL_FILES];
     _Atomic uint64_t needed_at_ns[JOURNAL_FILES]; /* when a file last had no great surplus */
     _Atomic bool cannot_allocate;                 /* The file system allocates nothing ahead. */
+    _Atomic bool is_cut_pending[JOURNAL_FILES];   /* set by the thread that reserves */
     uint64_t unflushed_bytes;
     /* Any thread adds to these. */
     _Atomic uint64_t read_bytes;

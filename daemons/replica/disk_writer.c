@@ -201,7 +201,10 @@ static void append(void *writer, unsigned file, struct bytes block)
 
 static void cut(void *writer, unsigned file, uint64_t size)
 {
-    submit(writer, (struct call){CALL_CUT, file, size}, (struct bytes){0});
+    struct disk_writer *w = writer;
+
+    w->files->is_cut_pending[file] = true;
+    submit(w, (struct call){CALL_CUT, file, size}, (struct bytes){0});
 }
 
 static void flush(void *writer, unsigned file)

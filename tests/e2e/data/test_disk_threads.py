@@ -85,6 +85,9 @@ class DiskThreads(Case):
             self.set_disks(cuts_hang=True)
             try:
                 self.eventually("all nodes write far beyond their first snapshot", overwrite, 90)
+                reserved = max(f.stat().st_blocks * 512 for f in c.dir.glob("disk/node-*/shard-0.*"))
+                for i in range(reserved // 900_000):  # The data outgrows the file that is being truncated.
+                    self.eventually("new keys are stored", lambda i=i: r("SET", f"new{i}", "v" * 900_000) == "OK", 30)
                 self.expect(c.avocado("put", "last", "kept"), OK)
                 kill_all(c.dir)
             finally:
