@@ -11,7 +11,8 @@ from released import ReleaseCase, must, need
 
 LIBRARY_FOLDERS = ["boundary", "client", "client/core", "client/discovery", "client/identity", "client/scan", "client/txn",
                    "client/watch", "common", "host/shm", "os", "os/net", "trusted/access", "trusted/config", "trusted/control",
-                   "trusted/crypto", "trusted/https", "trusted/mem", "trusted/pki", "trusted/rpc", "trusted/wire"]
+                   "trusted/crypto", "trusted/https", "trusted/mem", "trusted/pki", "trusted/rpc", "trusted/wire",
+                   "trusted/wire/client"]
 
 
 def snippet(language):
