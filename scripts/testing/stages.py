@@ -182,8 +182,7 @@ def dpdk(job: Job) -> None:
     """packet I/O by DPDK, and the build with -O2"""
     if subprocess.run(["pkg-config", "--exists", "libdpdk"]).returncode != 0:
         job.leave_out("DPDK is not installed (scripts/packages dpdk)")
-    folder = O2.make(job, "avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-hostd", "avocado-bench",
-                     "avocadod-enclave", "avocado-sim", "avocado-dpdk.so", "tests/host/test_dpdk")
+    folder = O2.make(job, "programs", "avocado-sim", "avocado-dpdk.so", "tests/host/test_dpdk")
     meson(job, folder, "dpdk")
     processes(job, folder, "test_dpdk", jobs=1)
 
