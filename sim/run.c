@@ -381,12 +381,13 @@ static void take_answer(struct run *r, size_t op, enum err status, struct bytes 
 
 void run_answer(struct run *r, size_t op, enum err status, struct bytes value)
 {
-    struct history_op *o = &r->history.ops[op];
+    struct history_op *o;
 
     if (r->story != NULL && op >= r->history.n) {
         r->story_answer(r, op, status, value);
         return;
     }
+    o = &r->history.ops[op];
     if (o->returned || o->gave_up) {
         return; /* a duplicate, or too late: nobody listens */
     }
