@@ -4,9 +4,11 @@
 import contextlib
 import json
 import os
+import re
 import select
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import time
@@ -18,6 +20,7 @@ from typing import Any, TypeVar
 from .programs import BUILD, HANG_S, Done, free_ports, kill_all, processes, public_programs, run
 
 D = TypeVar("D", bound="Deployment")
+PORT_BLOCK = 16  # as in os/net/ports.c
 
 
 def pid_in(folder: Path, name: str) -> int:
@@ -81,6 +84,7 @@ class Cluster(Deployment):
         self.dir = self.base / "d"
         self.options = ["--nodes", nodes, "--restart", "yes" if restart else "no", *options]
         self.stopped: list[int] = []
+        self.reservations = contextlib.ExitStack()
 
     @classmethod
     def of_build(cls, build: Path, *options: object) -> "Cluster":
@@ -103,8 +107,21 @@ class Cluster(Deployment):
 
     def up(self, *more: object) -> Done:
         """Port 6379 is left alone: there is a gateway only if the options ask for one."""
-        return run("avocado", "up", "--dir", self.dir, *self.options, *more, user=self.user,
+        done = run("avocado", "up", "--dir", self.dir, *self.options, *more, user=self.user,
                    keep=self.keep, programs=self.programs, env={"AVOCADO_REDIS": "no", **(self.env or {})})
+        if done.returncode == 0:
+            self.reserve_ports()
+        return done
+
+    def reserve_ports(self) -> None:
+        """`avocado up` reserves its ports only while it runs. This takes the reservation over, so that no
+        other cluster chooses them while this one is down."""
+        files = [self.dir / name for name in ("cluster.yaml", "cas/address", "run/gateway.address")]
+        text = "\n".join(file.read_text() for file in files if file.exists())
+        for block in {int(port) // PORT_BLOCK for port in re.findall(r"(?:_port: |127\.0\.0\.1:)(\d+)", text)}:
+            reservation = self.reservations.enter_context(socket.socket(socket.AF_UNIX))
+            with contextlib.suppress(OSError):  # It is reserved already.
+                reservation.bind(f"\0avocado-ports-{block * PORT_BLOCK}")
 
     def down(self) -> Done:
         return run("avocado", "down", "--dir", self.dir, user=self.user, programs=self.tools)
@@ -115,6 +132,7 @@ class Cluster(Deployment):
                 os.kill(pid, signal.SIGCONT)
         if self.dir.exists():
             self.down()
+        self.reservations.close()
 
     @property
     def yaml(self) -> Path:
