@@ -228,6 +228,17 @@ static void shrink(struct disk_files *f, unsigned file, uint64_t length, uint64_
     (void)allocate(f, file, kept);
 }
 
+/* Reduces the reserve to `kept`, on which queued writes may rely. A disk that is over its limit
+ * would give nothing back after the truncation, so the file must first be able to grow. */
+static bool reduce_reserve(struct disk_files *f, unsigned file, uint64_t kept)
+{
+    if (!allocate(f, file, f->allocated[file] + BLOCK_MAX)) {
+        return false;
+    }
+    shrink(f, file, (uint64_t)stat_of(f, file).st_size, kept);
+    return true;
+}
+
 static bool has_old_surplus(const struct disk_files *f, unsigned file)
 {
     const uint64_t needed_at_ns = f->needed_at_ns[file];
@@ -252,7 +263,7 @@ void disk_files_adjust(struct disk_files *f, unsigned file)
 {
     (void)pthread_mutex_lock(&f->lock[file]);
     if (has_surplus(f, file) && has_old_surplus(f, file)) {
-        shrink(f, file, (uint64_t)stat_of(f, file).st_size, f->wanted[file]);
+        (void)reduce_reserve(f, file, f->wanted[file]);
     }
     if (disk_usage_of(f->fd[file]).free_bytes >= AMPLE_BYTES) {
         (void)allocate(f, file, f->wanted[file] + AHEAD_BYTES);
@@ -309,8 +320,7 @@ void disk_files_transfer(struct disk_files *f, unsigned from, uint64_t bytes)
     if (pthread_mutex_trylock(&f->lock[to]) == 0) {
         const uint64_t length = (uint64_t)stat_of(f, from).st_size, had = f->allocated[from];
 
-        if (had >= length + bytes) {
-            shrink(f, from, length, had - bytes);
+        if (had >= length + bytes && reduce_reserve(f, from, had - bytes)) {
             (void)allocate(f, to, f->allocated[to] + bytes);
         }
         (void)pthread_mutex_unlock(&f->lock[to]);

@@ -191,6 +191,24 @@ static void test_the_files_share_the_last_space(void **state)
     assert_false(writes_go_on_after_a_burst(true));
 }
 
+/* SPC-2: a snapshot takes more than its data, and the journal continues behind it. */
+static void test_no_snapshot_begins_in_a_file_that_has_lost_its_reserve(void **state)
+{
+    struct test_disk *d;
+
+    (void)state;
+    begin(SMALL, LARGE, LARGE, 0);
+    d = &x->disks[0];
+    d->capacity = 0;
+    d->ignores_transfers = true;
+    d->allocated[d->length[0] > d->length[1]] = JOURNAL_SECTOR;
+    for (unsigned i = 0; i < KEYS_MOST; i++) {
+        assert_int_equal(plain(CLIENT_DELETE, 0), OK);
+    }
+    assert_true(is_full(0));
+    assert_true(end());
+}
+
 static void test_a_small_disk_takes_any_number_of_overwrites(void **state)
 {
     (void)state;
@@ -378,6 +396,7 @@ int main(void)
         cmocka_unit_test(test_full_disks_refuse_writers_and_nobody_else),
         cmocka_unit_test(test_deletes_never_end),
         cmocka_unit_test(test_the_files_share_the_last_space),
+        cmocka_unit_test(test_no_snapshot_begins_in_a_file_that_has_lost_its_reserve),
         cmocka_unit_test(test_a_small_disk_takes_any_number_of_overwrites),
         cmocka_unit_test(test_one_full_disk_stops_nothing),
         cmocka_unit_test(test_staged_commits_stay_within_the_reserved_space),

@@ -181,9 +181,12 @@ bool replica_space_is_short(const struct replica *r)
     return r->space != NULL && margin(r->space) < UNITS_WANTED * r->space->unit;
 }
 
+/* Even the snapshot of an empty store takes space, and the journal continues behind it. */
 bool replica_space_fits_snapshot(const struct replica *r)
 {
-    return r->space == NULL || r->space->snapshot_margin >= (int64_t)r->space->promised_bytes;
+    const struct replica_space *s = r->space;
+
+    return s == NULL || s->snapshot_margin >= s->unit / 4 + (int64_t)s->promised_bytes;
 }
 
 bool replica_space_wants_snapshot(const struct replica *r)

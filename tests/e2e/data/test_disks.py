@@ -199,6 +199,35 @@ class Disks(Case):
             self.status_says(c, "DISK FULL", says=False)
             self.eventually("it catches up", lambda: total(c.shards(2), "keys") == 1506, 120)
 
+    def test_a_node_keeps_its_reserve_on_a_disk_that_would_not_give_it_back(self):
+        """Whatever node 2 frees is lost, as when root has written into the reserved blocks of ext4."""
+        def is_full():
+            self.expect(c.avocado("import", "-", stdin=records(0, 100)), OK)
+            return self.disk(c, 2)["full"]
+
+        with Cluster("--durable", env=self.env) as c:
+            self.set_disks(2, taken=1000 * MIB)
+            self.eventually("it is full", is_full, 60)
+            self.expect(c.avocado("del", "--prefix", "k", "--yes"), OK)
+            self.eventually("it stores the deletions", lambda: total(c.shards(2), "keys") == 0, 60)
+            self.set_disks(2)
+            self.status_says(c, "DISK FULL", says=False)
+            self.assertTrue(c.whole())
+
+    def test_a_node_keeps_a_surplus_on_a_disk_that_would_give_nothing_back(self):
+        """Node 2 starts with empty files, which it need not truncate, and far more space than it needs."""
+        with Cluster("--durable", env=self.env, restart=True) as c:
+            self.expect(c.avocado("import", "-", stdin=records(0, 100)), OK)
+            former = c.pid(2)
+            with c.crashed(2):
+                for file in c.dir.glob("disk/node-2/shard-*"):
+                    os.truncate(file, 0)
+                    subprocess.run(["fallocate", "--keep-size", "--length", str(32 * MIB), file], check=True)
+                self.set_disks(2, taken=1000 * MIB)
+            self.eventually("it votes again", lambda: c.pid(2) != former and c.whole(), 60)
+            self.assertEqual(total(c.shards(2), "keys"), 100)
+            self.assertNotIn("No space left", (c.dir / "log/node-2.log").read_text())
+
     def test_two_replicas_flush_a_commit_at_the_same_time(self):
         value = "v" * 100000
 
