@@ -95,6 +95,11 @@ static struct stat stat_of(const struct disk_files *f, unsigned file)
     return s;
 }
 
+static uint64_t bytes_on_disk(const struct disk_files *f, unsigned file)
+{
+    return (uint64_t)stat_of(f, file).st_blocks * STAT_BLOCK;
+}
+
 bool disk_files_open(const char *folder, uint32_t shard, struct disk_files *ret)
 {
     bool good = true;
@@ -108,7 +113,7 @@ bool disk_files_open(const char *folder, uint32_t shard, struct disk_files *ret)
         ret->fd[i] = open_in(folder, name, O_RDWR | O_CREAT | O_APPEND);
         good = good && ret->fd[i] >= 0;
         /* What the predecessor has reserved is still there, however full the disk is now. */
-        ret->allocated[i] = good ? (uint64_t)stat_of(ret, (unsigned)i).st_blocks * STAT_BLOCK : 0;
+        ret->allocated[i] = good ? bytes_on_disk(ret, (unsigned)i) : 0;
     }
     return good && sync_folder(folder, ".");
 }
@@ -208,11 +213,13 @@ static bool allocate(struct disk_files *f, unsigned file, uint64_t size)
     if (f->cannot_allocate || size <= from) {
         return size <= from;
     }
-    /* The count of blocks at the start includes the file system's own, so the ranges overlap. */
+    /* The count of blocks includes the file system's own, so the ranges overlap. */
     from = from > ALLOCATE_STEP ? from - ALLOCATE_STEP : 0;
     if (TEMP_FAILURE_RETRY(
             fallocate(f->fd[file], FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(size - from))) != 0) {
         f->cannot_allocate = errno != ENOSPC && errno != EDQUOT && errno != EFBIG;
+        /* On ext4 the file keeps what the call has allocated before it ran out of space. */
+        f->allocated[file] = greater(f->allocated[file], lesser(bytes_on_disk(f, file), size));
         return false;
     }
     f->allocated[file] = size;

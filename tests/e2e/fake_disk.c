@@ -123,11 +123,18 @@ int fstatfs(int fildes, struct statfs *buf)
     return err;
 }
 
+/* As on ext4, a call that does not fit takes all free space before it fails. */
 int fallocate(int fd, int mode, off_t offset, off_t len)
 {
-    return is_ours(fd) && !fits(fd, offset + len)
-               ? -1
-               : (int)syscall(SYS_fallocate, fd, mode, offset, len);
+    if (!is_ours(fd) || fits(fd, offset + len)) {
+        return (int)syscall(SYS_fallocate, fd, mode, offset, len);
+    }
+    if (free_bytes() > 0) {
+        len = stat_of(fd).st_blocks * STAT_BLOCK + free_bytes() - offset;
+        (void)syscall(SYS_fallocate, fd, mode, offset, len);
+    }
+    errno = ENOSPC;
+    return -1;
 }
 
 ssize_t write(int fd, const void *buf, size_t n)

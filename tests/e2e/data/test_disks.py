@@ -228,6 +228,17 @@ class Disks(Case):
             self.assertEqual(total(c.shards(2), "keys"), 100)
             self.assertNotIn("No space left", (c.dir / "log/node-2.log").read_text())
 
+    def test_writes_go_on_if_a_truncated_file_gets_only_most_of_its_reserve_back(self):
+        def overwrite():
+            return c.avocado("import", "-", stdin=records(0, 30)).returncode == OK
+
+        with Cluster("--durable", env=self.env) as c:
+            self.assertTrue(overwrite())
+            for node in (1, 2, 3):
+                self.set_disks(node, size=self.disk(c, node)["reserved_bytes"] - 4 * MIB)
+            for _ in range(60):
+                self.eventually("the keys are overwritten", overwrite, 30)
+
     def test_two_replicas_flush_a_commit_at_the_same_time(self):
         value = "v" * 100000
 
