@@ -202,7 +202,7 @@ const struct plant plants[] = {
      0, false, true},
     {"get-unflushed", "a transaction reads a put that is not flushed", ABD_PLANT_GET_UNFLUSHED, 0,
      false, true},
-    {"look-unflushed", "a quorum read shows a write whose flush has not ended",
+    {"look-unflushed", "a read shows a write whose flush has not ended",
      REPLICA_PLANT_LOOK_UNFLUSHED, 0, false, true},
     {"success-unflushed", "a coordinator reports success before its own flush has ended",
      REPLICA_PLANT_COMMIT_UNFLUSHED, 0, false, true},

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* STG-17 to STG-19: the flushes that a staged commit waits for, in virtual time. */
+#include "client/core/core_internal.h"
 #include "sim/faults/replica_plants.h"
 #include "tests/replica/disk_world.h"
 #include "trusted/replica/replica_disk_internal.h"
@@ -366,6 +367,75 @@ static void test_a_read_waits_only_for_the_flush_of_its_key(void **state)
     assert_true(shows_unflushed_value(REPLICA_PLANT_LOOK_UNFLUSHED, true));
 }
 
+/* Returns ERR_BUSY if no coordinator answers within 100 ms. */
+static enum err read_at_coordinator(const char *key, bool needs_flush)
+{
+    const struct core_request get = {
+        .op = CLIENT_GET, .key = text(key), .timeout_ms = 5000, .needs_flush = needs_flush};
+    struct core_completion done;
+
+    core_release(user->core);
+    assert_int_equal(core_submit(user->core, x->w->c.now_ns, &get), OK);
+    core_look_scatter(user->core); /* as when a quorum read is late */
+    x->hop_ns = 100 * US;
+    disk_world_pass(x, 100 * MS);
+    return core_take(user->core, &done) ? done.status : ERR_BUSY;
+}
+
+static void change_b_at(unsigned node, bool is_delete)
+{
+    const struct abd_copied write = {.tag = {.ts = UINT32_MAX, .writer = 1},
+                                     .key = text("b"),
+                                     .value = text(is_delete ? "" : "v"),
+                                     .tombstone = is_delete};
+
+    assert_int_equal(abd_copy_in(replica_at(node)->groups[0]->abd, &write, &(bool){false}), OK);
+}
+
+static void test_a_coordinated_read_does_not_wait_for_other_keys(void **state)
+{
+    (void)state;
+    begin(0);
+    for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+        x->disks[node].flush_ns = 1000 * MS;
+        change_b_at(node, false);
+    }
+    for (unsigned needs_flush = 0; needs_flush < 2; needs_flush++) {
+        assert_int_equal(read_at_coordinator("a", needs_flush), OK);
+        assert_int_equal(read_at_coordinator("absent", needs_flush), ERR_NOT_FOUND);
+    }
+    disk_world_close(x);
+}
+
+/* DUR-23: two replicas have a change, and only one of them can flush. The third replica gets the
+ * change from the read, and cannot flush it either. */
+static bool shows_what_one_disk_has(void (*begin_world)(uint64_t), bool is_delete, uint64_t plant)
+{
+    bool is_shown = false;
+
+    for (unsigned fast = 0; fast < CLUSTER_NODES; fast++) {
+        begin_world(plant);
+        for (unsigned node = 0; node < CLUSTER_NODES; node++) {
+            x->disks[node].flush_ns = node == fast ? 0 : 1000 * MS;
+        }
+        change_b_at(fast, is_delete);
+        change_b_at((fast + 1) % CLUSTER_NODES, is_delete);
+        is_shown |= read_at_coordinator("b", true) != ERR_BUSY;
+        disk_world_close(x);
+    }
+    return is_shown;
+}
+
+static void test_a_coordinated_read_waits_for_a_majority_of_disks(void **state)
+{
+    (void)state;
+    for (unsigned is_delete = 0; is_delete < 2; is_delete++) {
+        assert_false(shows_what_one_disk_has(begin, is_delete, 0));
+        assert_false(shows_what_one_disk_has(begin_with_interval, is_delete, 0));
+        assert_true(shows_what_one_disk_has(begin, is_delete, REPLICA_PLANT_LOOK_UNFLUSHED));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -379,6 +449,8 @@ int main(void)
         cmocka_unit_test(test_the_partner_flushes_before_the_name_can_end),
         cmocka_unit_test(test_the_partner_flushes_for_a_new_configuration),
         cmocka_unit_test(test_a_read_waits_only_for_the_flush_of_its_key),
+        cmocka_unit_test(test_a_coordinated_read_does_not_wait_for_other_keys),
+        cmocka_unit_test(test_a_coordinated_read_waits_for_a_majority_of_disks),
         cmocka_unit_test(test_only_the_partner_can_hint),
     };
 

@@ -154,11 +154,11 @@ void replica_hold_for_look(struct replica *r, bool is_plain)
     hold_for(r, planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED) ? (struct dependency){0} : d);
 }
 
-/* Whether the question belongs to a plain read or write of one key (DUR-20). */
-static bool is_plain_question(const struct peer_ask *ask)
+/* Whether the question reads one key, or belongs to a plain write of one (DUR-20). */
+static bool concerns_one_key(const struct peer_ask *ask)
 {
-    return !ask->needs_flush &&
-           (ask->kind == PEER_QUERY || ask->kind == PEER_READ || peer_ask_is_write(ask->kind));
+    return ask->kind == PEER_READ ||
+           (!ask->needs_flush && (ask->kind == PEER_QUERY || peer_ask_is_write(ask->kind)));
 }
 
 static void hold_for_hash(struct replica *r, uint16_t hash)
@@ -168,6 +168,17 @@ static void hold_for_hash(struct replica *r, uint16_t hash)
     if (!planted(r->plants, REPLICA_PLANT_COMMIT_UNFLUSHED)) {
         depend_on(&r->disk->flush, hash, &d);
     }
+    hold_for(r, d);
+}
+
+static void hold_for_key_and_collection(struct replica *r, uint16_t hash)
+{
+    struct dependency d = {0};
+
+    if (!planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED)) {
+        depend_on(&r->disk->flush, hash, &d);
+    }
+    depend_on_collection(r, &d);
     hold_for(r, d);
 }
 
@@ -189,12 +200,8 @@ static void hold_for_stage(struct replica *r, struct bytes request)
 
 void replica_hold_for_question(struct replica *r, const struct peer_ask *ask)
 {
-    if (is_plain_question(ask)) {
-        struct dependency d = {0};
-
-        depend_on(&r->disk->flush, key_hash(ask->key), &d);
-        depend_on_collection(r, &d);
-        hold_for(r, d);
+    if (concerns_one_key(ask)) {
+        hold_for_key_and_collection(r, key_hash(ask->key));
     } else if (ask->kind == PEER_STAGE) {
         hold_for_stage(r, ask->value);
     } else if (ask->kind == PEER_SPREAD && ask->decides) {
@@ -207,7 +214,7 @@ void replica_hold_for_question(struct replica *r, const struct peer_ask *ask)
 void replica_hold_for_answer(struct replica *r, const struct peer_ask *ask,
                              const struct peer_answer *answer)
 {
-    if (is_plain_question(ask) || (ask->kind == PEER_STAGE && answer->kind == PEER_TAG)) {
+    if (concerns_one_key(ask) || (ask->kind == PEER_STAGE && answer->kind == PEER_TAG)) {
         replica_hold_for_question(r, ask);
     }
 }
@@ -224,7 +231,7 @@ void replica_hold_for_bundle(struct replica *r, struct bytes bundle)
         return; /* It will hardly wait, so it is not worth decoding. */
     }
     for (uint8_t group; bundle_next(&items, &group, &body);) {
-        if (peer_ask_decode(body, &ask) != OK || !is_plain_question(&ask)) {
+        if (peer_ask_decode(body, &ask) != OK || !concerns_one_key(&ask)) {
             return;
         }
         depend_on(f, key_hash(ask.key), &d);
@@ -241,17 +248,22 @@ void replica_flush_note_request(const struct client_request *m, struct replica_p
     if (m->rmw == CLIENT_RMW_COMMIT) {
         to->has_flush_hash = true;
         to->flush_hash = name_hash(is_named(&m->name) ? &m->name : &(struct write_name){0});
-    } else if (!m->needs_flush &&
-               (m->op == CLIENT_GET || m->op == CLIENT_PUT || m->op == CLIENT_DELETE)) {
+    } else if (m->op == CLIENT_GET ||
+               (!m->needs_flush && (m->op == CLIENT_PUT || m->op == CLIENT_DELETE))) {
+        to->is_get = m->op == CLIENT_GET;
         to->has_flush_hash = true;
         to->flush_hash = key_hash(m->key);
     }
 }
 
-void replica_hold_for_success(struct replica *r, const struct replica_pending *p)
+void replica_hold_for_response(struct replica *r, const struct replica_pending *p, enum err status)
 {
     CHECK(p->has_flush_hash);
-    hold_for_hash(r, p->flush_hash);
+    if (p->is_get && (status == OK || status == ERR_NOT_FOUND)) {
+        hold_for_key_and_collection(r, p->flush_hash);
+    } else if (status == OK) {
+        hold_for_hash(r, p->flush_hash);
+    }
 }
 
 void replica_hold_for_all(struct replica *r)

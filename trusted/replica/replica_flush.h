@@ -61,8 +61,8 @@ void replica_hold_for_answer(struct replica *r, const struct peer_ask *ask,
                              const struct peer_answer *answer);
 /* For a bundle of questions, or for their answers. */
 void replica_hold_for_bundle(struct replica *r, struct bytes bundle);
-/* For the answer that a client's request has succeeded. */
-void replica_hold_for_success(struct replica *r, const struct replica_pending *p);
+/* For the answer to a client's request. A failure still waits for all records. */
+void replica_hold_for_response(struct replica *r, const struct replica_pending *p, enum err status);
 void replica_hold_for_all(struct replica *r);
 
 /* Notes what the success of this request will depend on. */

@@ -203,8 +203,8 @@ void replica_respond_pending(struct replica *r, const struct abd_out *out)
 
     if (head != NULL) {
         client_response_encode_head(m, head);
-    } else if (m->status == OK && r->pending[out->reply.user].has_flush_hash) {
-        replica_hold_for_success(r, &r->pending[out->reply.user]);
+    } else if (r->pending[out->reply.user].has_flush_hash) {
+        replica_hold_for_response(r, &r->pending[out->reply.user], m->status);
         respond_pending(r, out, to, group);
         replica_hold_for_all(r);
     } else {
