@@ -164,6 +164,7 @@ foreach aimed : [
     ['flushes', 'rmw-unflushed', 'replica', '3000'],
     ['flushes', 'own-vote-unflushed', 'replica', '3000'],
     ['held-answers', 'flush-releases-all', 'replica', '3000'],
+    ['held-answers', 'look-unflushed', 'replica', '3000'],
     ['commit-power', 'success-unflushed', 'replica', '3000'],
     ['tears', 'step-unflushed', 'replica', '3000'],
     ['tears', 'get-unflushed', 'replica', '3000'],
@@ -301,7 +302,7 @@ foreach aimed : [
 endforeach
 # test_part_trips.c finds stage-passed-by-look.
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
-# tests/replica/test_replica_flushes.c finds look-unflushed, stage-votes-unflushed and stage-plain-unnoted.
+# tests/replica/test_replica_flushes.c finds stage-votes-unflushed and stage-plain-unnoted.
 foreach aimed : [
     ['races', ['held-read', 'held-written', 'reads-unchecked', 'reads-unheld', 'ignores-proposals']],
     ['doubts', ['held-scanned', 'ignores-promise', 'gives-up', 'copied']],

@@ -250,7 +250,6 @@ void replica_flush_note_request(const struct client_request *m, struct replica_p
         to->flush_hash = name_hash(is_named(&m->name) ? &m->name : &(struct write_name){0});
     } else if (m->op == CLIENT_GET ||
                (!m->needs_flush && (m->op == CLIENT_PUT || m->op == CLIENT_DELETE))) {
-        to->is_get = m->op == CLIENT_GET;
         to->has_flush_hash = true;
         to->flush_hash = key_hash(m->key);
     }
@@ -259,7 +258,7 @@ void replica_flush_note_request(const struct client_request *m, struct replica_p
 void replica_hold_for_response(struct replica *r, const struct replica_pending *p, enum err status)
 {
     CHECK(p->has_flush_hash);
-    if (p->is_get && (status == OK || status == ERR_NOT_FOUND)) {
+    if (p->is_read && (status == OK || status == ERR_NOT_FOUND)) {
         hold_for_key_and_collection(r, p->flush_hash);
     } else if (status == OK) {
         hold_for_hash(r, p->flush_hash);

@@ -56,7 +56,6 @@ struct replica_pending {
     uint8_t group;     /* GROUPS_MAX: free */
     bool is_read : 1, knows_intents : 1, knows_kinds : 1, omits_value : 1, is_clock : 1;
     bool has_flush_hash : 1; /* Its success waits only for the records of that hash (DUR-23). */
-    bool is_get : 1;         /* set together with has_flush_hash */
     uint16_t flush_hash;
 };
 
