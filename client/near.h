@@ -28,6 +28,10 @@ enum {
     CLIENT_YIELDS = 1 << 15,
 };
 
+/* A flag of avo_watch beside AVO_WATCH_FROM_VERSION, after client_show_tombstones: the key is
+ * absent, and `version` is the tag of its tombstone (WCH-13). */
+enum { CLIENT_WATCH_FROM_TOMBSTONE = 1 << 8 };
+
 enum { CLIENT_NEAR_WORD = 1 }; /* the index of a reserved word of a result */
 
 /* Whether one replica has answered this get alone. It may then be stale, or stand at a minority. */

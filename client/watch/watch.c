@@ -39,7 +39,9 @@ static RESULT add_only_key(struct watcher *w)
     if (k == NULL) {
         return ERR_FULL;
     }
-    k->shown = (struct key_state){o->version, o->has_version, tag_is_zero(o->version)};
+    k->shown =
+        (struct key_state){o->version, o->has_version, o->is_tombstone || tag_is_zero(o->version)};
+    k->has_baseline = o->is_tombstone;
     return OK;
 }
 

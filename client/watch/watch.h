@@ -18,6 +18,7 @@ struct watch_options {
     bool is_keys_only;  /* Events name the key, and nothing is read for them. */
     bool has_version;   /* No event is due while the key has `version`, */
     struct tag version; /* which is zero for an absent key. */
+    bool is_tombstone;  /* The key is absent, and `version` is the tag of its tombstone. */
     uint32_t timeout_ms;
     uint64_t user;
 };

@@ -538,7 +538,7 @@ void watch_on_answer(struct core *c, const struct rpc_event *e)
 static void take_push(struct watches *s, struct watch_part *p, uint32_t place,
                       const struct watch_head *head, struct reader *r)
 {
-    struct watch_notice notice;
+    struct watch_notice notice, previous = {0};
 
     if (head->event == WATCH_FEED_ENDED) {
         close_feed(s, p, place, 0);
@@ -553,8 +553,9 @@ static void take_push(struct watches *s, struct watch_part *p, uint32_t place,
         struct watcher *w = watcher_find(s, notice.id);
 
         if (w != NULL) {
-            watch_key_hear(w, p, place, &notice);
+            watch_key_hear(w, p, place, &notice, &previous);
         }
+        previous = notice;
     }
     if (r->failed) {
         close_feed(s, p, place, REOPEN_MS);

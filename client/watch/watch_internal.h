@@ -189,8 +189,9 @@ void watch_timers_free(struct watches *s);
 /* NULL: there is no memory. */
 struct watch_key *watch_key_new(struct watcher *w, struct bytes key);
 void watch_key_free(struct watch_key *k);
+/* `previous` precedes `n` in the same push, or is all zero. */
 void watch_key_hear(struct watcher *w, struct watch_part *p, uint32_t place,
-                    const struct watch_notice *n);
+                    const struct watch_notice *n, const struct watch_notice *previous);
 /* It is the key's turn. False: it has no event after all. */
 bool watch_key_take(struct watch_key *k, struct watch_event *ret);
 /* Returns when it is due again. */

@@ -176,7 +176,9 @@ static bool show(struct watch_key *k, struct key_state now)
 {
     const bool was_news = is_news(k, now);
 
-    k->shown = now;
+    if (was_news || !tag_is_zero(now.tag)) { /* WCH-13: a collected tombstone stays known. */
+        k->shown = now;
+    }
     k->has_baseline = true;
     return was_news;
 }
@@ -304,8 +306,19 @@ static bool is_known_already(const struct watch_key *k, const struct watch_notic
            (k->shown.is_known && k->shown.is_absent && k->probe == NULL && k->fetch == NULL);
 }
 
+/* WCH-13: a notice of absence may follow only a late copy of the delete that has been shown. */
+static bool follows_unknown_write(const struct watch_key *k, const struct watch_notice *n,
+                                  const struct watch_notice *previous)
+{
+    const bool names_shown_tombstone = !k->watcher->options.is_prefix && previous->id == n->id &&
+                                       previous->state == LOOK_TOMBSTONE &&
+                                       tag_compare_fields(previous->tag, k->shown.tag) == 0;
+
+    return n->follows_write && !names_shown_tombstone;
+}
+
 void watch_key_hear(struct watcher *w, struct watch_part *p, uint32_t place,
-                    const struct watch_notice *n)
+                    const struct watch_notice *n, const struct watch_notice *previous)
 {
     const struct watch_hint h = {n->tag, p->feeds[place].generation, (uint8_t)place,
                                  (uint8_t)n->state};
@@ -320,7 +333,8 @@ void watch_key_hear(struct watcher *w, struct watch_part *p, uint32_t place,
         watch_request_rescan(w);
         return;
     }
-    if (n->state == LOOK_ABSENT && (n->follows_write || k->may_have_been_read)) {
+    if (n->state == LOOK_ABSENT &&
+        (follows_unknown_write(k, n, previous) || k->may_have_been_read)) {
         k->shown.is_known = k->may_have_been_read = false;
     }
     prune_hints(k, p, place);

@@ -20,9 +20,10 @@ struct avo_watcher {
     struct watcher *watcher;
 };
 
-static const char *fault_of(const struct avo_watch_options *o)
+static const char *fault_of(const struct avo_client *c, const struct avo_watch_options *o)
 {
-    const uint32_t known = AVO_WATCH_PREFIX | AVO_WATCH_FROM_VERSION | AVO_WATCH_KEYS_ONLY;
+    const uint32_t known = AVO_WATCH_PREFIX | AVO_WATCH_FROM_VERSION | AVO_WATCH_KEYS_ONLY |
+                           (c->shows_tombstones ? CLIENT_WATCH_FROM_TOMBSTONE : 0U);
     const bool is_prefix = (o->flags & AVO_WATCH_PREFIX) != 0;
     uint32_t reserved = 0;
 
@@ -49,11 +50,12 @@ static const char *fault_of(const struct avo_watch_options *o)
 static enum avo_status admit(struct avo_client *c, const struct avo_watch_options *o)
 {
     const enum avo_status status = client_admit(c, 0);
-    const char *fault = o == NULL ? "the options are NULL" : fault_of(o);
+    const char *fault;
 
     if (status != AVO_OK) {
         return status;
     }
+    fault = o == NULL ? "the options are NULL" : fault_of(c, o);
     if (fault != NULL) {
         return client_refuse(c, AVO_USAGE, fault);
     }
@@ -90,6 +92,7 @@ AVO_API enum avo_status avo_watch(struct avo_client *c, const struct avo_watch_o
         .is_keys_only = (o->flags & AVO_WATCH_KEYS_ONLY) != 0,
         .has_version = (o->flags & AVO_WATCH_FROM_VERSION) != 0,
         .version = {o->version.ts, o->version.writer, o->version.rmwc},
+        .is_tombstone = (o->flags & CLIENT_WATCH_FROM_TOMBSTONE) != 0,
         .timeout_ms = c->options.timeout_ms,
         .user = o->user,
     };

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/key_watch.h"
 
+#include "client/near.h"
 #include "common/check.h"
 #include "gateway/engine/key_names.h"
 #include "gateway/engine/table.h"
@@ -63,6 +64,23 @@ struct key_watch *key_watch_start(struct engine *e, struct user *u, struct bytes
                                   .has_stood = true,
                                   .options = {.flags = AVO_WATCH_FROM_VERSION, .version = version}};
 
+    return start(&how, key_in_store(key));
+}
+
+struct key_watch *key_watch_start_absent(struct engine *e, struct user *u, struct bytes key,
+                                         struct avo_tag proof, key_watch_fn *changed, void *arg)
+{
+    struct key_watch how = {.engine = e,
+                            .user = u,
+                            .changed = changed,
+                            .arg = arg,
+                            .has_stood = true,
+                            .options.flags = AVO_WATCH_FROM_VERSION};
+
+    if (proof.writer != 0) { /* Only a tombstone has a writer (TXN-8). */
+        how.options.flags |= CLIENT_WATCH_FROM_TOMBSTONE;
+        how.options.version = proof;
+    }
     return start(&how, key_in_store(key));
 }
 

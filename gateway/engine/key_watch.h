@@ -15,6 +15,9 @@ typedef void key_watch_fn(void *arg, struct bytes key);
  * It is never called from within these functions. NULL: out of memory. */
 struct key_watch *key_watch_start(struct engine *e, struct user *u, struct bytes key,
                                   struct avo_tag version, key_watch_fn *changed, void *arg);
+/* The same for an absent key. `proof` is the version that its read has returned. */
+struct key_watch *key_watch_start_absent(struct engine *e, struct user *u, struct bytes key,
+                                         struct avo_tag proof, key_watch_fn *changed, void *arg);
 /* The same for all keys with a prefix. The first call has an empty key, and says that the watch
  * stands. */
 struct key_watch *key_watch_start_prefix(struct engine *e, struct user *u, struct bytes prefix,

@@ -190,8 +190,8 @@ static void on_watched(struct ask *a, const struct avo_result *result)
     w->version = result->version;
     if (result->status == AVO_NOT_FOUND && !s->user->has_no_watches &&
         !planted(s->engine->plants, GATEWAY_PLANT_WATCH_UNSUBSCRIBED)) {
-        w->subscription = key_watch_start(s->engine, s->user, w->key, (struct avo_tag){0},
-                                          on_absent_key_changed, w);
+        w->subscription = key_watch_start_absent(s->engine, s->user, w->key, w->version,
+                                                 on_absent_key_changed, w);
     }
     if (result_is_failure(result) && !m->has_changed) {
         m->has_changed = true;

@@ -471,6 +471,8 @@ const struct plant plants[] = {
      GATEWAY_PLANT_EXPIRES_WAITING, false, true},
     {"watch-loses-wake-up", "a new subscription is not told what the key holds already",
      REPLICA_PLANT_WATCH_LOSES_WAKE_UP, 0, false, true},
+    {"watch-forgets-tombstone", "a notice does not name the tombstone collected while it waited",
+     REPLICA_PLANT_WATCH_FORGETS_TOMBSTONE, 0, false, true},
     {"watch-no-probe", "a notice that no majority confirms is never followed up", 0,
      CORE_PLANT_WATCH_NO_PROBE, false, true},
     {"watch-hides-gap", "a prefix is not scanned again after its subscriptions were lost", 0,

@@ -114,6 +114,20 @@ static inline void take_replies(struct connection *c)
     }
 }
 
+/* Returns the whole round trips that it has taken. */
+static inline uint64_t ask(struct connection *c, const char *text)
+{
+    const uint64_t sent_ns = now_ns();
+
+    command(c, "%s", text);
+    proxy_send(c->gateway, c->session);
+    while (c->owed_n > 0) {
+        trips_step(w.trips);
+        take_replies(c);
+    }
+    return (now_ns() - sent_ns) / RTT_NS;
+}
+
 /* Connections send for so many round trips, at least once. Then their last replies come. */
 static inline void run_for(uint64_t trips)
 {

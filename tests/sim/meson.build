@@ -4,6 +4,8 @@ test('serial', executable('test_serial', 'test_serial.c', include_directories: r
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('gateway-round-trips', executable('test_gateway_trips', 'test_gateway_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('absent-watches', executable('test_absent_watches', 'test_absent_watches.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('pipeline-round-trips', executable('test_pipeline_trips', 'test_pipeline_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('part-round-trips', executable('test_part_trips', 'test_part_trips.c', include_directories: root,
@@ -374,6 +376,7 @@ endforeach
 test('sim-aim-machines-finds-trusts-relay', python, suite: 'plants', timeout: 600,
     args: [find_bug, avocado_sim, '--aim', 'machines', '--plant', 'forwarding-trusts-relay',
         '--seeds', '2000'])
+# test_absent_watches.c finds watch-forgets-tombstone.
 foreach plant : ['loses-wake-up', 'no-probe', 'hides-gap']
     test('sim-aim-watches-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', 'watches', '--plant', 'watch-' + plant,

@@ -197,20 +197,6 @@ static void shared_keys_commit_together(void **state)
 
 /* ---- single commands ---- */
 
-/* Returns the whole round trips that it has taken. */
-static uint64_t ask(struct connection *c, const char *text)
-{
-    const uint64_t sent_ns = now_ns();
-
-    command(c, "%s", text);
-    proxy_send(c->gateway, c->session);
-    while (c->owed_n > 0) {
-        trips_step(w.trips);
-        take_replies(c);
-    }
-    return (now_ns() - sent_ns) / RTT_NS;
-}
-
 /* Sends commands that are separated by " ; " in one write. Returns the round trips. */
 static double time_of(struct connection *c, const char *text)
 {
@@ -289,45 +275,6 @@ static void unchanged_keys_are_read_once(void **state)
     trips_close(w.trips);
 }
 
-/* GW-33. The pauses end before, while and after the tombstone is collected. */
-static uint32_t missed_lives(unsigned plants)
-{
-    struct connection *c, *rival;
-    struct swarm s = trips_swarm(3, RTT_NS);
-    uint32_t missed_n = 0;
-
-    s.collect_ns = 20 * RTT_NS;
-    open_gateways_at(s, 2, plants);
-    c = add_connection(0, NULL);
-    rival = add_connection(1, NULL);
-    for (uint32_t turn = 0; turn < 80; turn++) {
-        const bool has_rival = turn % 2 == 0;
-
-        c->null_n = 0;
-        (void)ask(c, "watch claim");
-        if (has_rival) {
-            (void)ask(rival, "set claim theirs");
-            (void)ask(rival, "del claim");
-        }
-        trips_pass(w.trips, turn * RTT_NS);
-        (void)ask(c, "multi");
-        (void)ask(c, "set claim mine");
-        (void)ask(c, "exec");
-        (void)ask(c, "del claim");
-        assert_true(has_rival || c->null_n == 0);
-        missed_n += has_rival && c->null_n == 0;
-    }
-    trips_close(w.trips);
-    return missed_n;
-}
-
-static void exec_notices_a_key_that_came_and_went(void **state)
-{
-    (void)state;
-    assert_int_equal(missed_lives(0), 0);
-    assert_in_range(missed_lives(GATEWAY_PLANT_WATCH_UNSUBSCRIBED), 1, 39);
-}
-
 static void write_many_keys(struct connection *c)
 {
     command(c, "multi");
@@ -369,7 +316,6 @@ int main(void)
         cmocka_unit_test(lone_commands_take_one_round_trip_for_one_key),
         cmocka_unit_test(unchanged_keys_are_read_once),
         cmocka_unit_test(a_large_commit_does_not_hold_up_other_keys),
-        cmocka_unit_test(exec_notices_a_key_that_came_and_went),
     };
     const int failed_n = cmocka_run_group_tests(tests, NULL, NULL);
 

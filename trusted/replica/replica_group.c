@@ -214,6 +214,8 @@ static void before_change(void *group, struct bytes key, const struct tag *tag)
     }
     if (tag != NULL && g->watches.keys_n + g->watches.prefixes_n > 0) {
         replica_watches_before_write(g, key, *tag);
+    } else if (tag == NULL && g->watches.keys_n > 0) {
+        replica_watches_before_removal(g, key);
     }
 }
 

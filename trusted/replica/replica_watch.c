@@ -24,12 +24,16 @@ struct feed {
     struct rpc_call call;
 };
 
-enum item_kind { ITEM_KEY, ITEM_PREFIX, ITEM_CHANGE };
+enum item_kind { ITEM_KEY, ITEM_PREFIX, ITEM_CHANGE, ITEM_COLLECTED };
 
 /*
- * A subscription, or a key that has changed under a prefix. A KEY is either in the table by key or
- * in its feed's queue, so that further writes pass it by until it has been pushed. A CHANGE is in
- * both. `link` of a PREFIX is in its group's list.
+ * A subscription, or a key that has changed under a prefix. A KEY that a write has put in its feed's
+ * queue is in the table by key under the inverted hash, so that further writes pass it by until it
+ * has been pushed. A CHANGE is in both the table and the queue. `link` of a PREFIX is in its
+ * group's list.
+ *
+ * A COLLECTED item precedes a queued KEY. Its `key` holds the tag of the last tombstone that was
+ * collected while the KEY waited (WCH-13).
  */
 struct item {
     struct hash_node by_key, by_id;
@@ -92,7 +96,7 @@ static void count(const struct item *i, int by)
     struct replica_watches *s = watches_of(f);
     const size_t one = (size_t)by, bytes = one * cost_of(key_of(i));
 
-    if (i->kind == ITEM_CHANGE) {
+    if (i->kind == ITEM_CHANGE || i->kind == ITEM_COLLECTED) {
         f->change_bytes += bytes;
         s->change_bytes += bytes;
         return;
@@ -118,6 +122,58 @@ static void free_item(struct item *i)
     link_take(&i->link);
     link_take(&i->in_feed);
     heap_free(i->feed->group->replica->heap, i, sizeof(*i) + i->key_len);
+}
+
+/* Returns a CHANGE or COLLECTED item, or NULL if the feed has no room for it (WCH-9). */
+static struct item *new_queue_item(const struct item *subscription, enum item_kind kind,
+                                   struct bytes key)
+{
+    struct feed *f = subscription->feed;
+    const struct replica *r = f->group->replica;
+    struct item *i = NULL;
+
+    if (is_within_share(f->change_bytes, r->watches.change_bytes, cost_of(key),
+                        heap_limit(r->heap) / CHANGES_SHARE)) {
+        i = new_item(f, kind, subscription->id, key);
+    }
+    if (i != NULL) {
+        count(i, 1);
+    }
+    return i;
+}
+
+/* Returns the first subscription of `key` with this hash from `n` on, or NULL. */
+static struct item *find_key_item(struct hash_node *n, uint64_t hash, struct bytes key)
+{
+    for (n = hash_chain_find(n, hash); n != NULL; n = hash_chain_find(n->next, hash)) {
+        struct item *i = LINK_OWNER(n, struct item, by_key);
+
+        if (i->kind == ITEM_KEY && bytes_equal(key_of(i), key)) {
+            return i;
+        }
+    }
+    return NULL;
+}
+
+static void set_key_hash(struct item *i, uint64_t hash)
+{
+    struct replica *r = i->feed->group->replica;
+
+    hash_table_remove(&r->watches.by_key, &i->by_key);
+    i->by_key.hash = hash;
+    hash_table_add(&r->watches.by_key, heap_buckets(r->heap), &i->by_key);
+}
+
+/* Returns the COLLECTED item of a queued item, or NULL. */
+static struct item *collected_item_of(const struct item *i)
+{
+    struct item *previous;
+
+    if (!i->was_pushed || i->link.prev == &i->feed->queue) {
+        return NULL;
+    }
+    previous = LINK_OWNER(i->link.prev, struct item, link);
+    return previous->kind == ITEM_COLLECTED && previous->id == i->id ? previous : NULL;
 }
 
 static void wake(struct feed *f)
@@ -332,9 +388,9 @@ static RESULT subscribe(struct feed *f, const struct watch_order *o)
         link_put(&g->watches.prefixes, &i->link);
         return OK;
     }
-    i->by_key.hash = siphash(r->watches.hash_key, o->key);
+    i->by_key.hash = ~siphash(r->watches.hash_key, o->key);
     if (planted(r->plants, REPLICA_PLANT_WATCH_LOSES_WAKE_UP)) {
-        hash_table_add(&r->watches.by_key, heap_buckets(r->heap), &i->by_key);
+        set_key_hash(i, ~i->by_key.hash);
     } else {
         enqueue(i); /* WCH-2: the key may have changed before the order came. */
     }
@@ -424,7 +480,7 @@ static void note_change(const struct item *prefix, struct bytes key, uint64_t ke
     const uint64_t hash = key_hash ^ prefix->by_id.hash;
     struct feed *f = prefix->feed;
     struct replica *r = f->group->replica;
-    struct item *i = NULL;
+    struct item *i;
 
     for (struct hash_node *n = hash_table_find(&r->watches.by_key, hash); n != NULL;
          n = hash_chain_find(n->next, hash)) {
@@ -434,17 +490,12 @@ static void note_change(const struct item *prefix, struct bytes key, uint64_t ke
             return;
         }
     }
-    if (is_within_share(f->change_bytes, r->watches.change_bytes, cost_of(key),
-                        heap_limit(r->heap) / CHANGES_SHARE)) {
-        i = new_item(f, ITEM_CHANGE, prefix->id, key);
-    }
+    i = new_queue_item(prefix, ITEM_CHANGE, key);
     if (i == NULL) {
         overflow(f);
         return;
     }
-    count(i, 1);
-    i->by_key.hash = hash;
-    hash_table_add(&r->watches.by_key, heap_buckets(r->heap), &i->by_key);
+    set_key_hash(i, hash);
     enqueue(i);
 }
 
@@ -468,15 +519,11 @@ void replica_watches_before_write(struct replica_group *g, struct bytes key, str
     struct replica_watches *s = &g->replica->watches;
     const uint64_t hash = siphash(s->hash_key, key);
     bool is_known_newer = false;
+    struct item *i;
 
-    for (struct hash_node *n = hash_table_find(&s->by_key, hash), *next; n != NULL; n = next) {
-        struct item *i = LINK_OWNER(n, struct item, by_key);
-
-        next = hash_chain_find(n->next, hash);
-        if (i->kind == ITEM_KEY && bytes_equal(key_of(i), key)) {
-            hash_table_remove(&s->by_key, n);
-            enqueue(i);
-        }
+    while ((i = find_key_item(hash_table_find(&s->by_key, hash), hash, key)) != NULL) {
+        set_key_hash(i, ~hash);
+        enqueue(i);
     }
     for (struct rpc_link *l = g->watches.prefixes.next; l != &g->watches.prefixes; l = l->next) {
         const struct item *prefix = LINK_OWNER(l, struct item, link);
@@ -491,7 +538,47 @@ void replica_watches_before_write(struct replica_group *g, struct bytes key, str
     }
 }
 
+/* WCH-13. Without room for the tag, the client treats the absence as a change (WCH-12). */
+static void remember_tombstone(struct item *subscription, struct tag tag)
+{
+    const struct bytes bytes = {(const uint8_t *)&tag, sizeof(tag)};
+    struct item *collected = collected_item_of(subscription);
+
+    if (collected != NULL) {
+        bytes_copy(collected->key, bytes);
+        return;
+    }
+    collected = new_queue_item(subscription, ITEM_COLLECTED, bytes);
+    if (collected != NULL) {
+        link_put(&subscription->link, &collected->link);
+    }
+}
+
+void replica_watches_before_removal(struct replica_group *g, struct bytes key)
+{
+    const struct replica_watches *s = &g->replica->watches;
+    const uint64_t hash = ~siphash(s->hash_key, key);
+    struct item *i = find_key_item(hash_table_find(&s->by_key, hash), hash, key);
+    struct store_entry held;
+
+    if (i == NULL || store_find_with(g->store, key, HOLDS_BYPASSED, &held) != OK ||
+        !held.tombstone || planted(g->replica->plants, REPLICA_PLANT_WATCH_FORGETS_TOMBSTONE)) {
+        return;
+    }
+    for (; i != NULL; i = find_key_item(i->by_key.next, hash, key)) {
+        remember_tombstone(i, held.tag);
+    }
+}
+
 /* ---- pushes (WCH-2) ---- */
+
+static void put_collected_notice(const struct item *collected, struct writer *w)
+{
+    struct watch_notice n = {.id = collected->id, .state = LOOK_TOMBSTONE, .follows_write = true};
+
+    memcpy(&n.tag, collected->key, sizeof(n.tag));
+    watch_notice_put(w, &n);
+}
 
 /* Writes as many notices as fit. Returns the first item that is left, or the head of the queue. */
 static struct rpc_link *put_notices(struct feed *f, struct writer *w)
@@ -501,15 +588,23 @@ static struct rpc_link *put_notices(struct feed *f, struct writer *w)
     abd_set_time(f->group->abd, f->group->replica->now_ns);
     for (; l != &f->queue; l = l->next) {
         const struct item *i = LINK_OWNER(l, struct item, link);
+        const struct item *collected = collected_item_of(i);
+        const size_t notices_n = i->kind == ITEM_COLLECTED ? 2 : 1;
         struct watch_notice n = {.id = i->id,
                                  .follows_write = i->kind == ITEM_CHANGE || i->was_pushed};
         struct look_item held;
 
         n.key = i->kind == ITEM_CHANGE ? key_of(i) : (struct bytes){0};
-        if (w->to.n - w->len < WATCH_NOTICE_LEN + n.key.n) {
+        if (w->to.n - w->len < notices_n * WATCH_NOTICE_LEN + n.key.n) {
             break;
         }
+        if (i->kind == ITEM_COLLECTED) {
+            continue; /* It is sent with the next item, and there is room for both. */
+        }
         held = abd_show_version(f->group->abd, key_of(i), &n.ttl_ms);
+        if (held.state == LOOK_ABSENT && collected != NULL) {
+            put_collected_notice(collected, w);
+        }
         n.state = held.state;
         n.tag = held.tag;
         watch_notice_put(w, &n);
@@ -546,13 +641,13 @@ static RESULT push(struct feed *f)
     while (f->queue.next != rest) {
         struct item *i = LINK_OWNER(f->queue.next, struct item, link);
 
-        r->watches.notices++;
-        if (i->kind == ITEM_CHANGE) {
+        r->watches.notices += i->kind != ITEM_COLLECTED;
+        if (i->kind != ITEM_KEY) {
             free_item(i);
         } else {
             i->was_pushed = true;
             link_take(&i->link);
-            hash_table_add(&r->watches.by_key, heap_buckets(r->heap), &i->by_key);
+            set_key_hash(i, ~i->by_key.hash);
         }
     }
     return OK;

@@ -29,7 +29,7 @@ struct replica_watches {
     struct rpc_link due;        /* feeds that have something to push */
     struct hash_table feeds;    /* by session */
     struct hash_table by_id;    /* subscriptions */
-    struct hash_table by_key;   /* subscriptions of keys that have not changed, and changes */
+    struct hash_table by_key;   /* subscriptions of keys, and changes */
     size_t bytes, change_bytes; /* of subscriptions; of changes under prefixes */
     uint64_t n, notices, overflows, refused;
     uint8_t hash_key[16];
@@ -53,6 +53,8 @@ void replica_on_watch(struct replica_group *g, const struct rpc_event *e,
 void replica_watches_pushed(struct replica *r, const struct rpc_event *e);
 /* The key is about to be written with this tag, unless it holds a later one. */
 void replica_watches_before_write(struct replica_group *g, struct bytes key, struct tag tag);
+/* The key's tombstone is about to be collected. */
+void replica_watches_before_removal(struct replica_group *g, struct bytes key);
 void replica_watches_tick(struct replica *r);
 
 #endif
