@@ -289,11 +289,12 @@ void returns_join(struct run *r, uint8_t process, struct replica_disk_config *c)
     c->mark_least = marks_get(&t->ledger.marks, m.node);
     if (!d->is_inherited && h->is_left_out && t->hidden.served_epoch != 0 &&
         t->hidden.witness == e->host && marks_get(&h->seen, t->hidden.node) == t->hidden.mark &&
-        ledger_to_keep(&t->ledger, m.node) == 0) {
+        !t->hidden.has_new_journal && ledger_to_keep(&t->ledger, m.node) == 0) {
         run_fault(r, VERDICT_WRONG, "node %u erases a journal that may know more than the others",
                   m.node);
     }
     if (!d->is_inherited) {
+        t->hidden.has_new_journal |= t->hidden.served_epoch != 0 && t->hidden.witness == e->host;
         h->is_bad = h->is_left_out = false;
         h->was_cut = true;
         t->copy_of.incarnation = e->host == COPIED ? 0 : t->copy_of.incarnation;
@@ -383,7 +384,8 @@ static void hide_mark(struct run *r, uint8_t host)
     if (t->hidden.node != 0 || !h->has_marked || c->runs[witness] == NOBODY) {
         return;
     }
-    t->hidden = (struct returns_hidden){registrar_node(host), witness, h->mark + 1, 0, false};
+    t->hidden =
+        (struct returns_hidden){registrar_node(host), witness, h->mark + 1, 0, false, false};
     (void)marks_raise(&t->host[witness].seen, t->hidden.node, t->hidden.mark);
     h->is_bad = true;
     delay(r, witness);

@@ -32,6 +32,7 @@ struct returns_hidden {
     uint64_t mark;
     uint64_t served_epoch; /* 0: not yet */
     bool was_shown;
+    bool has_new_journal; /* The witness has begun one since `served_epoch`. */
 };
 
 /* A return has ended, which had paused these groups. */
