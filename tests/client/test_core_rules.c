@@ -183,6 +183,26 @@ static void test_put_to_a_cut_node_is_unknown(void **state)
     world_close(w);
 }
 
+/* CLI-9: two nodes refuse a named write once, and the third is lost. */
+static void test_put_returns_to_nodes_that_have_refused_it(void **state)
+{
+    struct world *w = world_open(&(struct world_setup){.seed = 11, .prefer = 1});
+
+    (void)state;
+    core_set_level(w->core, LEVEL_NEWEST);
+    world_put(w, "k", "first", 900);
+    assert_int_equal(world_one(w, 900).status, OK);
+    for (int i = 0; i < 2; i++) {
+        w->nodes[i].mode = NODE_SAYS;
+        w->nodes[i].says = ERR_UNAVAILABLE;
+        w->nodes[i].says_times = 1;
+    }
+    w->nodes[2].cut = true;
+    world_put(w, "k", "second", 10000);
+    assert_int_equal(world_one(w, 10001).status, OK);
+    world_close(w);
+}
+
 static void test_put_is_unknown_when_the_node_leaves(void **state)
 {
     struct world *w = world_open(&(struct world_setup){.seed = 12, .prefer = 1});
@@ -528,6 +548,7 @@ int main(void)
         cmocka_unit_test(test_get_survives_babble),
         cmocka_unit_test(test_put_to_a_silent_node_is_unknown),
         cmocka_unit_test(test_put_to_a_cut_node_is_unknown),
+        cmocka_unit_test(test_put_returns_to_nodes_that_have_refused_it),
         cmocka_unit_test(test_put_is_unknown_when_the_node_leaves),
         cmocka_unit_test(test_put_that_never_left_moves),
         cmocka_unit_test(test_put_that_waits_for_a_slot_moves),

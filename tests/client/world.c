@@ -18,7 +18,7 @@ struct world_value *world_find(struct world *w, struct bytes key, bool make)
 
     for (uint32_t i = 0; i < w->values_n; i++) {
         v = &w->values[i];
-        if (v->key_len == key.n && memcmp(v->key, key.p, key.n) == 0) {
+        if (bytes_equal((struct bytes){v->key, v->key_len}, key)) {
             return v;
         }
     }
@@ -27,7 +27,7 @@ struct world_value *world_find(struct world *w, struct bytes key, bool make)
     }
     assert_true(w->values_n < WORLD_KEYS);
     v = &w->values[w->values_n++];
-    memcpy(v->key, key.p, key.n);
+    bytes_copy(v->key, key);
     v->key_len = key.n;
     return v;
 }
