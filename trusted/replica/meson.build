@@ -33,6 +33,7 @@ replica_sources = files(
     'replica_view_read.c',
     'replica_waiters.c',
     'replica_watch.c',
+    'replica_watch_item.c',
 )
 replica_lib = static_library('replica', replica_sources,
     include_directories: root, c_args: hot_args + archive_plant_args)

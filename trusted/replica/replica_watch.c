@@ -2,70 +2,14 @@
 #include "trusted/replica/replica_watch.h"
 
 #include "trusted/replica/replica_internal.h"
+#include "trusted/replica/replica_watch_item.h"
 #include "trusted/wire/key_space.h"
 #include "trusted/wire/watch_wire.h"
 
-/* WCH-9: the parts of the heap that subscriptions, and changes under prefixes, may take. */
-enum { SUBSCRIPTIONS_SHARE = 8, CHANGES_SHARE = 64 };
 static const uint64_t RETRY_NS = UINT64_C(10000000);
 
 _Static_assert((int)WATCH_HEAD_LEN <= (int)MESSAGE_HEAD_MAX, "a push without notices is a head");
 _Static_assert((int)WATCH_HEAD_LEN + WATCH_BODY_MAX <= (int)LOOK_BODY_MAX, "built in r->look");
-
-struct feed {
-    struct hash_node by_session;
-    struct rpc_link in_group, in_due;
-    struct rpc_link subscriptions, queue;
-    struct replica_group *group;
-    uint32_t session, generation;
-    size_t bytes, change_bytes, prefixes_n;
-    bool has_overflowed;
-    struct mbytes push; /* under way, if not NULL */
-    struct rpc_call call;
-};
-
-enum item_kind { ITEM_KEY, ITEM_PREFIX, ITEM_CHANGE, ITEM_COLLECTED };
-
-/*
- * A subscription, or a key that has changed under a prefix. A KEY that a write has put in its feed's
- * queue is in the table by key under the inverted hash, so that further writes pass it by until it
- * has been pushed. A CHANGE is in both the table and the queue. `link` of a PREFIX is in its
- * group's list.
- *
- * A COLLECTED item precedes a queued KEY. Its `key` holds the tag of the last tombstone that was
- * collected while the KEY waited (WCH-13).
- */
-struct item {
-    struct hash_node by_key, by_id;
-    struct rpc_link link, in_feed;
-    struct feed *feed;
-    uint64_t id;
-    uint16_t key_len;
-    uint8_t kind;
-    bool was_pushed; /* Only a write queues it again. */
-    uint8_t key[];
-};
-
-static struct replica_watches *watches_of(const struct feed *f)
-{
-    return &f->group->replica->watches;
-}
-
-static struct bytes key_of(const struct item *i)
-{
-    return (struct bytes){i->key, i->key_len};
-}
-
-static size_t cost_of(struct bytes key)
-{
-    return heap_block_bytes(sizeof(struct item) + key.n);
-}
-
-/* WCH-9: a feed gets no more than it leaves to the others. */
-static bool is_within_share(size_t own, size_t all, size_t more, size_t limit)
-{
-    return own + all + 2 * more <= limit;
-}
 
 static uint64_t hash_of_id(const struct feed *f, uint64_t id)
 {
@@ -74,107 +18,7 @@ static uint64_t hash_of_id(const struct feed *f, uint64_t id)
     return siphash(watches_of(f)->hash_key, (struct bytes){(const uint8_t *)name, sizeof(name)});
 }
 
-/* ---- items ---- */
-
-static struct item *new_item(struct feed *f, enum item_kind kind, uint64_t id, struct bytes key)
-{
-    struct item *i = heap_alloc(f->group->replica->heap, sizeof(*i) + key.n);
-
-    if (i != NULL) {
-        *i = (struct item){.feed = f, .id = id, .key_len = (uint16_t)key.n, .kind = (uint8_t)kind};
-        link_init(&i->link);
-        link_init(&i->in_feed);
-        bytes_copy(i->key, key);
-    }
-    return i;
-}
-
-/* `by` is 1 or -1. */
-static void count(const struct item *i, int by)
-{
-    struct feed *f = i->feed;
-    struct replica_watches *s = watches_of(f);
-    const size_t one = (size_t)by, bytes = one * cost_of(key_of(i));
-
-    if (i->kind == ITEM_CHANGE || i->kind == ITEM_COLLECTED) {
-        f->change_bytes += bytes;
-        s->change_bytes += bytes;
-        return;
-    }
-    f->bytes += bytes;
-    s->bytes += bytes;
-    s->n += one;
-    if (i->kind == ITEM_PREFIX) {
-        f->prefixes_n += one;
-        f->group->watches.prefixes_n += one;
-    } else {
-        f->group->watches.keys_n += one;
-    }
-}
-
-static void free_item(struct item *i)
-{
-    struct replica_watches *s = watches_of(i->feed);
-
-    count(i, -1);
-    hash_table_remove(&s->by_key, &i->by_key);
-    hash_table_remove(&s->by_id, &i->by_id);
-    link_take(&i->link);
-    link_take(&i->in_feed);
-    heap_free(i->feed->group->replica->heap, i, sizeof(*i) + i->key_len);
-}
-
-/* Returns a CHANGE or COLLECTED item, or NULL if the feed has no room for it (WCH-9). */
-static struct item *new_queue_item(const struct item *subscription, enum item_kind kind,
-                                   struct bytes key)
-{
-    struct feed *f = subscription->feed;
-    const struct replica *r = f->group->replica;
-    struct item *i = NULL;
-
-    if (is_within_share(f->change_bytes, r->watches.change_bytes, cost_of(key),
-                        heap_limit(r->heap) / CHANGES_SHARE)) {
-        i = new_item(f, kind, subscription->id, key);
-    }
-    if (i != NULL) {
-        count(i, 1);
-    }
-    return i;
-}
-
-/* Returns the first subscription of `key` with this hash from `n` on, or NULL. */
-static struct item *find_key_item(struct hash_node *n, uint64_t hash, struct bytes key)
-{
-    for (n = hash_chain_find(n, hash); n != NULL; n = hash_chain_find(n->next, hash)) {
-        struct item *i = LINK_OWNER(n, struct item, by_key);
-
-        if (i->kind == ITEM_KEY && bytes_equal(key_of(i), key)) {
-            return i;
-        }
-    }
-    return NULL;
-}
-
-static void set_key_hash(struct item *i, uint64_t hash)
-{
-    struct replica *r = i->feed->group->replica;
-
-    hash_table_remove(&r->watches.by_key, &i->by_key);
-    i->by_key.hash = hash;
-    hash_table_add(&r->watches.by_key, heap_buckets(r->heap), &i->by_key);
-}
-
-/* Returns the COLLECTED item of a queued item, or NULL. */
-static struct item *collected_item_of(const struct item *i)
-{
-    struct item *previous;
-
-    if (!i->was_pushed || i->link.prev == &i->feed->queue) {
-        return NULL;
-    }
-    previous = LINK_OWNER(i->link.prev, struct item, link);
-    return previous->kind == ITEM_COLLECTED && previous->id == i->id ? previous : NULL;
-}
+/* ---- queues ---- */
 
 static void wake(struct feed *f)
 {
@@ -247,10 +91,10 @@ static void free_feed(struct feed *f)
     }
     heap_free(r->heap, f->push.p, f->push.n);
     while (!link_empty(&f->queue)) {
-        free_item(LINK_OWNER(f->queue.next, struct item, link));
+        watch_item_free(LINK_OWNER(f->queue.next, struct item, link));
     }
     while (!link_empty(&f->subscriptions)) {
-        free_item(LINK_OWNER(f->subscriptions.next, struct item, in_feed));
+        watch_item_free(LINK_OWNER(f->subscriptions.next, struct item, in_feed));
     }
     link_take(&f->in_group);
     link_take(&f->in_due);
@@ -376,11 +220,11 @@ static RESULT subscribe(struct feed *f, const struct watch_order *o)
          !is_within_share(f->prefixes_n, g->watches.prefixes_n, 1, WATCH_PREFIXES_MAX))) {
         return ERR_ENCLAVE_MEMORY;
     }
-    i = new_item(f, kind, o->id, o->key);
+    i = watch_item_new(f, kind, o->id, o->key);
     if (i == NULL) {
         return ERR_BUSY;
     }
-    count(i, 1);
+    watch_item_count(i, 1);
     link_put(&f->subscriptions, &i->in_feed);
     i->by_id.hash = hash_of_id(f, o->id);
     hash_table_add(&r->watches.by_id, heap_buckets(r->heap), &i->by_id);
@@ -390,7 +234,7 @@ static RESULT subscribe(struct feed *f, const struct watch_order *o)
     }
     i->by_key.hash = ~siphash(r->watches.hash_key, o->key);
     if (planted(r->plants, REPLICA_PLANT_WATCH_LOSES_WAKE_UP)) {
-        set_key_hash(i, ~i->by_key.hash);
+        watch_item_set_hash(i, ~i->by_key.hash);
     } else {
         enqueue(i); /* WCH-2: the key may have changed before the order came. */
     }
@@ -407,7 +251,7 @@ static RESULT obey(struct feed *f, struct bytes orders, struct writer *answer)
         enum err err;
 
         if (former != NULL) {
-            free_item(former);
+            watch_item_free(former);
         }
         err = o.kind == WATCH_DROP ? OK : subscribe(f, &o);
         if (err == ERR_BUSY) {
@@ -467,7 +311,7 @@ static void overflow(struct feed *f)
 
         next = l->next;
         if (i->kind == ITEM_CHANGE) {
-            free_item(i);
+            watch_item_free(i);
         }
     }
     f->has_overflowed = true;
@@ -490,12 +334,12 @@ static void note_change(const struct item *prefix, struct bytes key, uint64_t ke
             return;
         }
     }
-    i = new_queue_item(prefix, ITEM_CHANGE, key);
+    i = watch_item_new_for_queue(prefix, ITEM_CHANGE, key);
     if (i == NULL) {
         overflow(f);
         return;
     }
-    set_key_hash(i, hash);
+    watch_item_set_hash(i, hash);
     enqueue(i);
 }
 
@@ -521,8 +365,8 @@ void replica_watches_before_write(struct replica_group *g, struct bytes key, str
     bool is_known_newer = false;
     struct item *i;
 
-    while ((i = find_key_item(hash_table_find(&s->by_key, hash), hash, key)) != NULL) {
-        set_key_hash(i, ~hash);
+    while ((i = watch_item_find_key(hash_table_find(&s->by_key, hash), hash, key)) != NULL) {
+        watch_item_set_hash(i, ~hash);
         enqueue(i);
     }
     for (struct rpc_link *l = g->watches.prefixes.next; l != &g->watches.prefixes; l = l->next) {
@@ -542,13 +386,13 @@ void replica_watches_before_write(struct replica_group *g, struct bytes key, str
 static void remember_tombstone(struct item *subscription, struct tag tag)
 {
     const struct bytes bytes = {(const uint8_t *)&tag, sizeof(tag)};
-    struct item *collected = collected_item_of(subscription);
+    struct item *collected = watch_item_collected(subscription);
 
     if (collected != NULL) {
         bytes_copy(collected->key, bytes);
         return;
     }
-    collected = new_queue_item(subscription, ITEM_COLLECTED, bytes);
+    collected = watch_item_new_for_queue(subscription, ITEM_COLLECTED, bytes);
     if (collected != NULL) {
         link_put(&subscription->link, &collected->link);
     }
@@ -558,14 +402,14 @@ void replica_watches_before_removal(struct replica_group *g, struct bytes key)
 {
     const struct replica_watches *s = &g->replica->watches;
     const uint64_t hash = ~siphash(s->hash_key, key);
-    struct item *i = find_key_item(hash_table_find(&s->by_key, hash), hash, key);
+    struct item *i = watch_item_find_key(hash_table_find(&s->by_key, hash), hash, key);
     struct store_entry held;
 
     if (i == NULL || store_find_with(g->store, key, HOLDS_BYPASSED, &held) != OK ||
         !held.tombstone || planted(g->replica->plants, REPLICA_PLANT_WATCH_FORGETS_TOMBSTONE)) {
         return;
     }
-    for (; i != NULL; i = find_key_item(i->by_key.next, hash, key)) {
+    for (; i != NULL; i = watch_item_find_key(i->by_key.next, hash, key)) {
         remember_tombstone(i, held.tag);
     }
 }
@@ -588,7 +432,7 @@ static struct rpc_link *put_notices(struct feed *f, struct writer *w)
     abd_set_time(f->group->abd, f->group->replica->now_ns);
     for (; l != &f->queue; l = l->next) {
         const struct item *i = LINK_OWNER(l, struct item, link);
-        const struct item *collected = collected_item_of(i);
+        const struct item *collected = watch_item_collected(i);
         const size_t notices_n = i->kind == ITEM_COLLECTED ? 2 : 1;
         struct watch_notice n = {.id = i->id,
                                  .follows_write = i->kind == ITEM_CHANGE || i->was_pushed};
@@ -643,11 +487,11 @@ static RESULT push(struct feed *f)
 
         r->watches.notices += i->kind != ITEM_COLLECTED;
         if (i->kind != ITEM_KEY) {
-            free_item(i);
+            watch_item_free(i);
         } else {
             i->was_pushed = true;
             link_take(&i->link);
-            set_key_hash(i, ~i->by_key.hash);
+            watch_item_set_hash(i, ~i->by_key.hash);
         }
     }
     return OK;
