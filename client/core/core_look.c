@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/core/core_internal.h"
 #include "client/core/core_progress.h"
+#include "common/arithmetic.h"
 #include "common/check.h"
 
 enum {
@@ -216,8 +217,11 @@ static uint64_t expected_at(const struct core *c, const struct look *l)
     uint64_t ns = 0;
 
     for (uint32_t i = 0; i < l->calls_n; i++) {
-        const uint64_t trip_ns = c->speed.peers[l->calls[i].place].round_trip.ns;
+        uint64_t trip_ns = c->speed.peers[l->calls[i].place].round_trip.ns;
 
+        if (trip_ns > HEDGE_MAX_NS) {
+            trip_ns = lesser(trip_ns, core_round_trip_limit_ns(c, l->shard, l->group));
+        }
         ns = l->is_relayed ? ns + trip_ns : trip_ns > ns ? trip_ns : ns;
     }
     /* Giving a near look up costs a round trip between zones, so it gets half of one. */

@@ -2,6 +2,7 @@
 /* Measures the round trip to each node while the client is in use (CLI-34). A probe reads the
  * group's clock, which a replica answers at once and to any client. */
 #include "client/core/core_internal.h"
+#include "client/core/core_reach.h"
 #include "common/arithmetic.h"
 
 /* The first samples are taken beside handshakes and may be too long, so more follow soon. */
@@ -50,6 +51,16 @@ void core_find_near(struct core *c)
             .majority_ns = outliers_round_trip(c->speed.peers, voters, need)};
     }
     core_choose_first(c);
+}
+
+uint64_t core_round_trip_limit_ns(const struct core *c, uint32_t shard, uint32_t group)
+{
+    const uint32_t able = core_places_able(c, shard, group), need = core_majority(c, group);
+
+    if (!core_has_seen_disks(c) || !c->spill || (uint32_t)__builtin_popcount(able) <= need) {
+        return UINT64_MAX;
+    }
+    return 2 * outliers_round_trip(c->speed.peers, able, need) + HEDGE_MAX_NS;
 }
 
 static void probe(struct core *c, uint32_t place, uint32_t shard, uint32_t group)

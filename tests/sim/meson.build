@@ -302,6 +302,11 @@ foreach aimed : [
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1], '--seeds', '300'])
 endforeach
+# SPC-9: a quorum read asks a replica whose stalled disk has lengthened its round trip.
+foreach seed : ['7000165', '7000326']
+    test('sim-read-beside-stalled-disk-' + seed, avocado_sim, suite: 'sim', timeout: 600,
+        args: ['--level', 'replica', '--aim', 'slow-disks', '--seed', seed])
+endforeach
 # test_part_trips.c finds stage-passed-by-look.
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
 # tests/replica/test_replica_flushes.c finds stage-votes-unflushed and stage-plain-unnoted.
