@@ -181,7 +181,9 @@ void core_move_operations(struct core *c, struct session *s)
 
         for (uint32_t k = 0; o->state == OP_CALLED && k < CORE_CALLS_MAX; k++) {
             if (o->calls[k].live && o->calls[k].call.session == index) {
-                if (!core_has_other(c, o)) { /* A node that has refused it may take it by now. */
+                /* A node that has refused a write may take it by now. Other operations must keep
+                 * `tried`: it alone shows that a hedged DECIDE was repeated (TXN-4). */
+                if (!op_is_read(o) && !core_has_other(c, o)) {
                     o->tried = UINT32_C(1) << o->calls[k].place;
                 }
                 core_hedge(c, o);
