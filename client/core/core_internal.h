@@ -244,10 +244,10 @@ void core_find_near(struct core *c);
 void core_probe_all(struct core *c);
 /* Sends a probe unless one is under way, and returns its age. UINT64_MAX: none can be sent. */
 uint64_t core_probe_wait_ns(struct core *c, uint32_t place, uint32_t shard, uint32_t group);
-/* A RESPONSE or FAILED event whose cookie has PROBE_COOKIE. */
 /* SPC-9: probes also wait for disks, so a longer round trip than this may be a stall. UINT64_MAX if
  * there are no disks, or the client has no choice of replicas. */
 uint64_t core_round_trip_limit_ns(const struct core *c, uint32_t shard, uint32_t group);
+/* A RESPONSE or FAILED event whose cookie has PROBE_COOKIE. */
 void core_probe_ended(struct core *c, const struct rpc_event *e);
 /* The session went silent. */
 void core_probe_down(struct core *c, uint32_t index);
