@@ -15,7 +15,7 @@ from pathlib import Path
 from cluster import HANG_S, ROOT, Cluster, run, wait_for
 from gateway import Connection
 
-RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5")
+RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5", "0.6")
 
 # These tables say what each release has added.
 PROGRAMS = {"0.1": "avocado | avocado-bench | avocadod | avocado-cas | avocado-las | avocado-hostd",
@@ -53,7 +53,10 @@ eviction volatile-ttl cache: --dir D | eviction nonsense --dir D | grow --dir D 
 client add app --all --password --deny flushall --dir D | client rotate app --overlap 1h --dir D | client show app --dir D
 client rotate app --end-overlap --dir D | client pause --dir D | client resume --dir D""", "0.5": """\
 client add old --all --out ADDED --old-library --dir D | renew --cluster ADDED --client-only
-verify CAS --ca CA --ca-out REDIS_CA"""}
+verify CAS --ca CA --ca-out REDIS_CA""", "0.6": """\
+client add cache --prefix cache: --password --timeout-ms 200 --dir D | client show cache --dir D
+client grant cache --timeout-ms default --dir D | grow --dir D --groups 16 --hash-tags --dry-run
+gateway --dir D --ca-kind redis --ca-out REDIS_CA | get K2 --dir D"""}
 
 # These are there or not by the machine and the moment, and not by the release.
 VARYING = re.compile(r"json: .*(copy_waits_for|\.checks\[\]\.(remedy|hint))")

@@ -4,7 +4,9 @@
 import subprocess
 
 from cluster import HANG_S, OK, REFUSED, run
-from releases import NEW, OLD, Load, OldCluster, ReleaseCase, only
+from releases import NEW, OLD, Load, OldCluster, ReleaseCase, only, since
+
+TAGGED_ROWS = "".join(f"row/{{{i:03}}}/name\t{i}\n" for i in range(200)).encode()
 
 
 class Growth(ReleaseCase):
@@ -29,14 +31,26 @@ class Growth(ReleaseCase):
             self.assertEqual(c.avocado("scan", "--prefix", "row/", "--values", programs=OLD).stdout,
                              table.read_bytes())
 
+    @since("0.6")
+    def test_its_clients_follow_a_split_by_hash_tags(self):
+        """GROW-15"""
+        with OldCluster() as c:
+            self.expect(c.avocado("import", "-", stdin=TAGGED_ROWS, programs=OLD), OK)
+            self.expect(c.upgrade("--to", NEW), OK)
+            with Load(c, OLD, "--workload", "mix", "--rate", 100, "--timeout", 30):
+                self.await_load(c)
+                self.expect(run("avocado", "grow", "--dir", c.dir, "--groups", 4, "--hash-tags", timeout=3 * HANG_S), OK)
+            for programs in OLD, NEW:
+                self.expect(c.avocado("check", "-", stdin=TAGGED_ROWS, programs=programs), OK)
+
+    @only("0.1", "0.2", "0.3", "0.4", "0.5")
     def test_hash_tags_wait_for_older_clients_and_then_refuse_them(self):
         """GROW-15, GROW-16"""
-        rows = "".join(f"row/{{{i:03}}}/name\t{i}\n" for i in range(200)).encode()
         with OldCluster() as c:
             def split(*more):
                 return run("avocado", "grow", "--dir", c.dir, "--groups", 4, "--hash-tags", *more, timeout=3 * HANG_S)
 
-            self.expect(c.avocado("import", "-", stdin=rows, programs=OLD), OK)
+            self.expect(c.avocado("import", "-", stdin=TAGGED_ROWS, programs=OLD), OK)
             self.expect(split(), REFUSED, "avocado upgrade")
             self.expect(c.upgrade("--to", NEW), OK)
             with Load(c, OLD, "--workload", "mix", "--rate", 100, "--timeout", 30):
@@ -45,7 +59,7 @@ class Growth(ReleaseCase):
                 self.expect(split(), REFUSED, "upgrade them first")
             self.eventually("it has gone", lambda: b"connected: 0" in split("--dry-run").stdout)
             self.expect(split(), OK)
-            self.expect(c.avocado("check", "-", stdin=rows), OK)
+            self.expect(c.avocado("check", "-", stdin=TAGGED_ROWS), OK)
             refused = c.avocado("get", "row/{007}/name", programs=OLD)
             self.assertNotEqual(refused.returncode, OK)
             self.assertIn(b"release 0.6", refused.stderr)

@@ -54,7 +54,7 @@ class Commands(ReleaseCase):
                         "--gateway-port", port, programs=OLD)
         cls.printed = json.loads(cls.succeed("gateway", "--json", programs=OLD))
         cls.succeed("gateway", "--ca-out", "saved.pem", programs=OLD)
-        cls.saved = (m.base / "saved.pem").read_text()
+        cls.saved = {name: (m.base / name).read_text() for name in ("saved.pem", *cls.write_ca_files(OLD))}
         cls.succeed("upgrade", "--to", install(NEW, m.base / "new", "avocado-gateway", "avocado-resolver"))
         cls.succeed("login", "--invite", cls.invite("--client", "owner"), "--out", "owner/client.yaml")
 
@@ -83,7 +83,7 @@ class Commands(ReleaseCase):
         self.python(OLD_SOURCE, OLD, PYTHON_PUT, client_yaml)
 
     def test_added_and_rotated_clients_suit_its_library(self):
-        for words in documented(r"client add .* --out"):
+        for words in documented(r"client add (?!monitor ).* --out"):  # That client may write no key.
             name, out = words[2], words[words.index("--out") + 1]
             for step in (words, ["renew", "--cluster", out], ["client", "rotate", name, "--out", out]):
                 self.succeed(*step)
@@ -91,6 +91,19 @@ class Commands(ReleaseCase):
             self.succeed("client", "rotate", name, "--out", f"next-{out}")
             self.expect_old_library_works(f"next-{out}")
         for words in documented(r"client (grant|rotate) web"):
+            self.succeed(*words)
+
+    @since("0.6")
+    def test_clients_for_monitoring_and_caches(self):
+        for words in documented(r"client (add monitor .*--out|(add|grant) cache )"):
+            self.succeed(*words)
+        for programs in OLD, NEW:
+            metrics = self.succeed("status", "--metrics", "--cluster", "monitor/client.yaml", programs=programs)
+            self.assertIn("# TYPE avocado_", metrics)
+
+    @since("0.6")
+    def test_a_split_can_be_planned(self):
+        for words in documented(r"grow .*--dry-run"):
             self.succeed(*words)
 
     def test_logins_suit_its_library(self):
@@ -105,20 +118,21 @@ class Commands(ReleaseCase):
             self.python(source, NEW, PYTHON_LOGIN, self.m.address, self.invite(), f"{name}/client.yaml")
             self.expect_old_library_works(f"{name}/client.yaml")
 
-    def write_ca_files(self):
+    @classmethod
+    def write_ca_files(cls, programs=NEW):
         """Returns the names of the files that the manual's commands have made."""
         names = set()
         for words in documented(r"gateway .*--ca-out"):
             name = words[words.index("--ca-out") + 1]
-            (self.m.base / name).unlink(missing_ok=True)
-            self.succeed(*(self.m.cas if word == "/var/lib/avocado-cas" else word for word in words))
+            (cls.m.base / name).unlink(missing_ok=True)
+            cls.succeed(*(cls.m.cas if word == "/var/lib/avocado-cas" else word for word in words), programs=programs)
             names.add(name)
         return names
 
     def test_redis_clients_get_the_ca_that_the_release_gave_them(self):
         self.succeed("gateway", "--ca-out", "saved.pem")
         for name in "saved.pem", *self.write_ca_files():
-            self.assertEqual((self.m.base / name).read_text(), self.saved, name)
+            self.assertEqual((self.m.base / name).read_text(), self.saved[name], name)
             self.assertTrue(python_accepts(self.m.base / name, self.ports[0], "127.0.0.1"))
         self.assertEqual(json.loads(self.succeed("gateway", "--json"))["ca_file"], self.printed["ca_file"])
 
@@ -146,6 +160,8 @@ class ChartValues(ReleaseCase):
             "nodePods.resources.limits.memory=1630Mi,tolerations[0].operator=Exists,podAnnotations.a=b",
             "service.type=LoadBalancer,service.extraNames={redis.example},eviction=allkeys-lru cache:",
             "monitoring.podMonitor=true,monitoring.prometheusRule=true,monitoring.labels.release=x")
+    if RELEASE not in ("0.4", "0.5"):
+        MORE += ("nodes=6,groups=16,hashTags=true", "users.cache.prefixes={cache:},users.cache.timeoutMs=200")
 
     def documented_values(self, folder):
         """Yields each example alone, and with the file before it, which it may need."""
