@@ -43,6 +43,7 @@ gateway_server = files(
     'server/directory.c',
             'server/files.c',
     'server/gateway.c',
+    'server/health.c',
     'server/io.c',
     'server/io_socket.c',
     'server/listener.c',

@@ -216,18 +216,6 @@ bool account_is_open(const struct account *a)
            !a->gateway->is_behind;
 }
 
-bool accounts_any_ready(const struct gateway *g)
-{
-    const struct account *a;
-
-    TAILQ_FOREACH (a, &g->accounts, link) {
-        if (!a->is_retired && a->driver.readiness == AVO_OK) {
-            return !g->engine.lacks_users;
-        }
-    }
-    return false;
-}
-
 /* A user of the gateway's own source goes before a guest. */
 struct account *account_by_name(const struct gateway *g, struct bytes name)
 {

@@ -81,7 +81,6 @@ void accounts_note_default(struct gateway *g);
 
 /* It is not retired, and neither the replicas nor the access list refuse it. */
 bool account_is_open(const struct account *a);
-bool accounts_any_ready(const struct gateway *g);
 /* These find open accounts only. */
 struct account *account_by_name(const struct gateway *g, struct bytes name); /* with a password */
 struct account *account_by_uid(const struct gateway *g, uint32_t uid);

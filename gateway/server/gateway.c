@@ -9,6 +9,7 @@
 #include "gateway/server/address_check.h"
 #include "gateway/server/audit_lines.h"
 #include "gateway/server/connection.h"
+#include "gateway/server/health.h"
 #include "gateway/server/listener.h"
 #include "gateway/server/passwords.h"
 #include "gateway/server/report.h"
@@ -134,6 +135,7 @@ void gateway_free(struct gateway *g)
     passwords_stop(g->passwords);
     attested_stop(g->attested);
     address_check_free(g->address_check);
+    health_free(g->health);
     files_stop(g->files);
     accounts_close(g);
     audit_write_lines(&g->engine, true);
@@ -160,6 +162,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     }
     address_check_tick(g);
     accounts_tick(g);
+    health_tick(g);
     connections_tick(g);
     audit_write_lines(&g->engine, false);
     g->engine.counters.log_lines_dropped = log_queue_dropped();
@@ -200,6 +203,10 @@ static void begin_ending(struct gateway *g)
     notify_stopping();
     g->is_ending = true;
     listeners_close(g);
+    if (g->options.reuses_port) { /* The balancer must ask the successor from now on. */
+        metrics_port_close(g->health_port);
+        g->health_port = NULL;
+    }
     address_check_tick(g);
     accounts_tick(g);
     connections_tick(g);
@@ -222,7 +229,7 @@ static bool on_metrics(void *arg, const struct metrics *m)
     struct gateway *g = arg;
 
     report_write_metrics(g, m);
-    return !g->is_ending && accounts_any_ready(g);
+    return health_is_ready(g);
 }
 
 /* Sleeping and being woken takes longer than the replicas need to answer, so the loop first looks
@@ -338,12 +345,11 @@ RESULT gateway_run(struct gateway *g, struct explain *why)
     good = good && listeners_announce(g, why) == OK;
     if (good) {
         struct metrics_port *metrics = metrics_port_open(g->base, METRICS_GATEWAY, on_metrics, g);
-        struct metrics_port *health =
-            metrics_port_open_health(g->base, g->options.health_listen, on_metrics, g);
 
+        g->health_port = metrics_port_open_health(g->base, g->options.health_listen, on_metrics, g);
         notify_ready();
         serve(g, events[EVENT_SOON], events[EVENT_DUE]);
-        metrics_port_close(health);
+        metrics_port_close(g->health_port);
         metrics_port_close(metrics);
     }
     if (g->rings != NULL && rings_is_host_gone(g->rings)) {

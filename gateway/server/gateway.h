@@ -30,6 +30,8 @@ struct gateway {
     bool watches_clients; /* The loop waits for their sockets and deadlines, and not for avo_fd. */
     struct passwords *passwords;
     struct address_check *address_check;
+    struct health *health;
+    struct metrics_port *health_port;
     struct files *files;
     struct attested *attested;
     struct acl_poll *acl_poll;   /* with files */

@@ -57,6 +57,7 @@ static const struct role roles[] = {
                  {"--host", ANY, false},
                  {"--announce", ANY, false},
                  {"--health-listen", ANY, false},
+                 {"--close-when-cut-off", NULL, false},
                  {"--threads", ANY, false},
                  {"--address-file", "run/gateway.address", false},
                  {"--redis-cluster", NULL, false},

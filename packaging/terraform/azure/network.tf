@@ -190,7 +190,8 @@ resource "azurerm_lb_probe" "ready" {
   protocol            = "Http"
   port                = local.health_port
   request_path        = "/ready"
-  interval_in_seconds = 5
+  interval_in_seconds = 5 # Azure allows no less.
+  probe_threshold     = 1
 }
 
 resource "azurerm_lb_rule" "redis" {

@@ -135,10 +135,13 @@ resource "google_compute_instance_group_membership" "vm" {
 }
 
 resource "google_compute_region_health_check" "ready" {
-  name               = "${var.name}-ready"
-  region             = var.region
-  check_interval_sec = 2
-  timeout_sec        = 2
+  name   = "${var.name}-ready"
+  region = var.region
+
+  # A gateway that is cut off fails the check after 1.5 s, and gets no new connection 2 s later.
+  check_interval_sec  = 1
+  timeout_sec         = 1
+  unhealthy_threshold = 2
 
   http_health_check {
     port         = local.health_port

@@ -5,23 +5,13 @@ import contextlib
 import json
 import os
 import select
-import shutil
 import signal
 import socket
-import subprocess
 import time
 
-from cluster import HANG_S, OK, USAGE, Case, Cluster, run
+from cluster import OK, USAGE, Case, Cluster, run
 from gateway import DEFAULT_TIMEOUT, Connection, Gateway, request
-from queues.run import end_group
-from test_gateway_clients import APPS, DEBIAN_PYTHON, require
-
-PYTHON_PRODUCER = [DEBIAN_PYTHON, "stock_jobs.py"]
-LIBRARIES = {
-    "celery": ([DEBIAN_PYTHON, "-m", "celery", "-A", "stock_jobs", "worker"], PYTHON_PRODUCER),
-    "rq": ([DEBIAN_PYTHON, "-c", "import os, rq.cli; rq.cli.main(['worker', '--url', os.environ['REDIS_URL']])"], PYTHON_PRODUCER),
-    "sidekiq": (["sidekiq", "-r", "./stock_jobs.rb"], ["ruby", "stock_jobs.rb"]),
-}
+from stock_workers import WorkersCase
 
 
 @contextlib.contextmanager
@@ -39,44 +29,11 @@ def has_reply(connection, seconds=0):
     return bool(select.select([connection.socket], [], [], seconds)[0])
 
 
-class Workers(Case):
-    def spawn(self, name, words, url):
-        folder = self.cluster.base / name
-        folder.mkdir(exist_ok=True)
-        for app in APPS.glob("stock_jobs.*"):
-            if not (folder / app.name).exists():
-                shutil.copy(app, folder)
-        with open(folder / "log", "a") as log:
-            process = subprocess.Popen(words, cwd=folder, env=os.environ | {"REDIS_URL": url, "LIBRARY": name},
-                                       stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
-        self.addCleanup(end_group, process)
-        return process
-
-    def numbers(self, name, file):
-        path = self.cluster.base / name / file
-        return set(path.read_text().split()) if path.exists() else set()
-
-    def await_jobs(self, is_enough):
-        def check():
-            for name, process in self.running:
-                self.assertIsNone(process.poll(), (self.cluster.base / name / "log").read_text()[-3000:])
-            return all(map(is_enough, LIBRARIES))
-
-        self.eventually("the workers do their jobs", check, 2 * HANG_S)
-
-    def await_more_jobs(self):
-        before = {name: len(self.numbers(name, "done")) for name in LIBRARIES}
-        self.await_jobs(lambda name: len(self.numbers(name, "done")) >= before[name] + 5)
-
+class Workers(WorkersCase):
     def test_celery_rq_and_sidekiq_lose_no_worker_and_no_job(self):
-        require("python3-celery and python3-rq", DEBIAN_PYTHON, "-c", "import celery, rq")
-        require("ruby-sidekiq", "sidekiq", "--version")
-        c = self.cluster = self.enterContext(Cluster(restart=True))
+        c = self.enterContext(Cluster(restart=True))
         gateway = self.enterContext(Gateway(c, timeout_ms=DEFAULT_TIMEOUT))
-        url = f"redis://127.0.0.1:{gateway.port}"
-        workers, producers = ([(name, self.spawn(name, words[i], url)) for name, words in LIBRARIES.items()] for i in (0, 1))
-        self.running = workers + producers
-        self.await_more_jobs()
+        self.start_workers(c.base, f"redis://127.0.0.1:{gateway.port}")
         for nodes in (1, 2), (1, 2, 3):
             with paused(c, *nodes):
                 time.sleep(3)
@@ -85,11 +42,7 @@ class Workers(Case):
         self.await_more_jobs()
         os.kill(c.pid(1), signal.SIGKILL)
         self.await_more_jobs()
-        for name, producer in producers:
-            (c.base / name / "enough").touch()
-            self.assertEqual(producer.wait(HANG_S), 0)
-        self.running = workers
-        self.await_jobs(lambda name: self.numbers(name, "done") == self.numbers(name, "added"))
+        self.expect_all_jobs_done()
 
 
 class Stalls(Case):
