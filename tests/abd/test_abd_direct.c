@@ -138,6 +138,39 @@ static void a_direct_ballot_is_void_only_if_its_partner_has_promised(void **stat
     assert_false(keeps_what_a_silent_partner_applied(ABD_PLANT_DIRECT_DROPPED));
 }
 
+static void pass_ms_without(struct world *w, uint64_t ms, uint8_t away)
+{
+    for (const uint64_t until_ns = w->now_ns + ms * 1000000; w->now_ns < until_ns;) {
+        run_without(w, away);
+    }
+}
+
+/* RMW-27. Node 1 loses power, so it still counts as up. The timer of node 2 runs out, so both other
+ * nodes suspect the proposal of node 0. Each prepares while the other waits for node 1. */
+static void two_proposers_get_past_a_lost_partner(void **state)
+{
+    struct world *w = open_with(
+        (struct world_options){.n = 3, .level = LEVEL_0_4, .hedge_ns = UINT64_C(5000000)}, 0);
+    uint32_t first, second;
+
+    (void)state;
+    (void)ask(w, 0,
+              (struct client_request){.op = CLIENT_PUT,
+                                      .timeout_ms = 1000,
+                                      .key = {(const uint8_t *)"k", 1},
+                                      .value = {(const uint8_t *)"5", 1},
+                                      .terms.ttl_ms = 500},
+              NOBODY);
+    w->nodes[2].ahead_ns += UINT64_C(600000000);
+    second = add(w, 2, "1"); /* It first waits 50 ms for a third timer (EXP-2). */
+    pass_ms_without(w, 20, 1);
+    first = add(w, 0, "10");
+    pass_ms_without(w, 150, 1);
+    assert_true(world_is(w, first, OK, "15"));
+    assert_true(world_is(w, second, OK, "16"));
+    world_close(w);
+}
+
 /* Places the intent of attempt n, whose commit has the proof 10 n. */
 static enum err place(struct world *w, uint32_t n, uint64_t earlier_proof)
 {
@@ -186,6 +219,7 @@ int main(void)
         cmocka_unit_test(one_exchange_is_enough_at_every_coordinator),
         cmocka_unit_test(a_coordinator_that_is_behind_adds_to_the_newest_value),
         cmocka_unit_test(a_direct_ballot_is_void_only_if_its_partner_has_promised),
+        cmocka_unit_test(two_proposers_get_past_a_lost_partner),
         cmocka_unit_test(only_the_proof_of_its_commit_replaces_an_intent),
         cmocka_unit_test(two_voters_know_whose_proposal_may_have_won),
         cmocka_unit_test(a_decision_of_an_earlier_configuration_stands),

@@ -9,6 +9,7 @@
  *
  * In any other case the operation is in doubt, and goes on with PREPARE (abd_rmw.c).
  */
+#include "common/check.h"
 #include "trusted/abd/rmw/abd_record.h"
 #include "trusted/abd/rmw/abd_txn.h"
 
@@ -35,6 +36,7 @@ void abd_direct_reconfigure(struct abd *a)
 {
     memset(a->rmw.direct.leftovers, 0xff, sizeof(a->rmw.direct.leftovers));
     a->rmw.direct.barred = UINT64_MAX;
+    memset(a->rmw.direct.silences, 0, sizeof(a->rmw.direct.silences));
 }
 
 uint64_t abd_direct_report(struct abd *a)
@@ -60,6 +62,35 @@ void abd_direct_on_report(struct abd *a, uint8_t peer, uint64_t leftovers)
     for (uint8_t i = 0; i < a->config.members_n; i++) {
         a->rmw.direct.barred |= is_in_ring(a, i) ? a->rmw.direct.leftovers[i] : 0;
     }
+}
+
+/* ---- silent partners (RMW-27) ---- */
+
+enum { SILENCE_MS = 50, RECHECK_MS = 5 };
+
+/* The round trips are those of the proposal and of the PREPARE after it, and one to spare. */
+static uint64_t silence_limit_ns(const struct abd *a)
+{
+    return SILENCE_MS * ABD_MS + 3 * (a->pace.round_trip_ns + abd_pace_disk_ns(a));
+}
+
+/* The member has not answered the operation's round. Returns for how long it has been silent. A
+ * silence that nobody has seen for a while may have ended unnoticed, so it does not count. */
+static uint64_t note_silence(struct abd *a, const struct abd_op *op, uint8_t bit)
+{
+    struct abd_silence *s = &a->rmw.direct.silences[__builtin_ctz(bit)];
+
+    if (s->seen_ns == 0 || op->round.began_ns > s->seen_ns + silence_limit_ns(a)) {
+        s->since_ns = op->round.began_ns;
+    }
+    CHECK(s->since_ns <= a->now_ns);
+    s->seen_ns = a->now_ns;
+    return a->now_ns - s->since_ns;
+}
+
+void abd_direct_note_answer(struct abd *a, uint8_t bit)
+{
+    a->rmw.direct.silences[__builtin_ctz(bit)].seen_ns = 0;
 }
 
 /* ---- the coordinator ---- */
@@ -158,6 +189,9 @@ bool abd_direct_propose(struct abd *a, struct abd_op *op, struct abd_out *out)
 void abd_direct_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     if (op->round.wide || (op->round.outstanding & a->up) == 0) {
+        if (op->round.outstanding != 0) {
+            (void)note_silence(a, op, op->round.outstanding);
+        }
         abd_rmw_pause(a, op, out);
     }
 }
@@ -216,6 +250,7 @@ void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
 
     (void)m;
     a->counters.rmw_direct++;
+    abd_direct_note_answer(a, bit);
     if (a->disk != NULL) {
         abd_rmw_note_flushes(a, op);
     }
@@ -274,9 +309,29 @@ static RESULT propose_no_change(struct abd *a, struct abd_op *op, struct abd_out
     return OK;
 }
 
-bool abd_direct_review(struct abd *a, struct abd_op *op, bool may_wait, struct abd_out *out)
+/* Returns false if there is no reason to wait any longer for the decider's promise. Its silence is
+ * counted across rounds and operations. If each round began a new wait, two proposers would outbid
+ * each other during their waits for as long as a lost partner counts as up. */
+static bool await_decider(struct abd *a, struct abd_op *op, uint8_t decider, struct abd_out *out)
 {
-    enum { PATIENCE_MS = 50 };
+    const uint64_t silent_ns = note_silence(a, op, decider), limit_ns = silence_limit_ns(a);
+    struct store_entry own;
+
+    if (silent_ns >= limit_ns || (a->up & decider) == 0) {
+        return false;
+    }
+    if (abd_find(a, abd_key(op), &own) == OK && tag_compare(own.tag, op->rmw->base) > 0) {
+        return false; /* Another proposer has closed the instance meanwhile. */
+    }
+    abd_round_widen(a, &op->round);
+    abd_pursue(a, op, out);
+    abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE,
+                        lesser(limit_ns - silent_ns, RECHECK_MS * ABD_MS));
+    return true;
+}
+
+bool abd_direct_review(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
     struct abd_rmw *rmw = op->rmw;
     uint8_t decider;
 
@@ -288,14 +343,7 @@ bool abd_direct_review(struct abd *a, struct abd_op *op, bool may_wait, struct a
     }
     decider = decider_of(a, rmw->other_ballot);
     if ((op->vote.voted & decider) == 0 && !abd_has_plant(a, ABD_PLANT_DIRECT_DROPPED)) {
-        if (!may_wait || (a->up & decider) == 0) {
-            return true;
-        }
-        abd_round_widen(a, &op->round);
-        abd_pursue(a, op, out);
-        abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE,
-                            PATIENCE_MS * ABD_MS + a->pace.round_trip_ns);
-        return false;
+        return !await_decider(a, op, decider, out);
     }
     if (!rmw->in_doubt) {
         rmw->other_ballot = 0;

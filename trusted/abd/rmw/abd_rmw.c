@@ -185,11 +185,11 @@ static void propose(struct abd *a, struct abd_op *op, bool helping, struct abd_o
 
 /* ---- PREPARE ---- */
 
-static void conclude_prepare(struct abd *a, struct abd_op *op, bool may_wait, struct abd_out *out)
+static void conclude_prepare(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
 
-    if (!abd_direct_review(a, op, may_wait, out)) {
+    if (!abd_direct_review(a, op, out)) {
         return;
     }
     if (rmw->finishes && (rmw->other_ballot == 0 || !is_same_write(&rmw->other.name, &op->name))) {
@@ -204,7 +204,7 @@ static void conclude_prepare(struct abd *a, struct abd_op *op, bool may_wait, st
 static void check_prepared(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     if (abd_is_quorum(a->quorum, op->vote.voted)) {
-        conclude_prepare(a, op, true, out);
+        conclude_prepare(a, op, out);
     } else if ((op->rmw->in_doubt || op->rmw->is_late) && op->round.outstanding == 0) {
         abd_rmw_pause(a, op, out);
     }
@@ -213,7 +213,7 @@ static void check_prepared(struct abd *a, struct abd_op *op, struct abd_out *out
 bool abd_rmw_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     if (abd_is_quorum(a->quorum, op->vote.voted)) {
-        conclude_prepare(a, op, false, out);
+        conclude_prepare(a, op, out);
     } else if (abd_gc_is_listed(a, abd_key(op)) &&
                !abd_has_plant(a, ABD_PLANT_PREPARE_BLOCKS_BARRIER)) {
         abd_rmw_pause(a, op, out); /* COL-3: with its old stamp it would hold up the barrier. */
@@ -422,6 +422,7 @@ void abd_rmw_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct 
         abd_no_vote(a, op, bit, out);
         return;
     }
+    abd_direct_note_answer(a, bit);
     if (a->disk != NULL && op->phase == ABD_PHASE_ACCEPT) {
         abd_rmw_note_flushes(a, op);
     }

@@ -291,7 +291,9 @@ void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
                            const struct peer_answer *m, struct abd_out *out);
 /* RMW-27: a majority has promised. If the best acceptance is a direct proposal that its partner may
  * have refused for its lease, this drops or replaces it. False: the operation waits. */
-bool abd_direct_review(struct abd *a, struct abd_op *op, bool may_wait, struct abd_out *out);
+bool abd_direct_review(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* RMW-27: the member has answered a proposal or a PREPARE. */
+void abd_direct_note_answer(struct abd *a, uint8_t bit);
 void abd_on_direct(struct abd *a, const struct abd_in *in, struct abd_out *out);
 /* Sends the decided result to these members: as a patch if it has one, but only the first time. */
 void abd_direct_spread(struct abd *a, struct abd_op *op, uint8_t members, struct abd_out *out);

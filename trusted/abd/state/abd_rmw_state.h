@@ -20,6 +20,10 @@ struct abd_rival {
 struct abd_direct {
     uint64_t leftovers[NODES_MAX]; /* as each member has reported them; all until it has */
     uint64_t barred;               /* These begin with PREPARE. */
+    /* RMW-27: when each member began to leave proposals unanswered, and when that was last seen. */
+    struct abd_silence {
+        uint64_t since_ns, seen_ns; /* seen_ns is 0 if it has answered since */
+    } silences[NODES_MAX];
 };
 
 struct abd_rmw_state {
