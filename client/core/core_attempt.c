@@ -422,13 +422,14 @@ static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
 void core_dispatch(struct core *c, struct op *o)
 {
     struct session *s = core_session(c, o->start, o->shard);
+    /* CLI-43: the ejection of a silent replica can end before its silence does. */
+    const uint32_t passed_over = o->tried | c->speed.outliers.ejected | c->silence.avoided;
 
     CHECK(o->in == NULL && o->calls_n == 0);
     if (c->now_ns >= o->deadline_at_ns || too_late(c, o)) {
         core_expire(c, o);
-    } else if ((c->map.at[o->group] & ~(o->tried | c->speed.outliers.ejected) & bit(o->start)) !=
-                   0 &&
-               s->up && !s->leaving && core_has_room(s)) {
+    } else if ((c->map.at[o->group] & ~passed_over & bit(o->start)) != 0 && s->up && !s->leaving &&
+               core_has_room(s)) {
         enter(c, o, o->start, s);
     } else {
         dispatch_elsewhere(c, o);
