@@ -216,7 +216,7 @@ static uint64_t count_commits(uint64_t flush_ns, uint64_t replica_plant, unsigne
 /* SPC-9, CLI-45: the node that was slow before is still ejected when the next one stalls. */
 static void test_a_stall_that_moves_is_followed(void **state)
 {
-    const uint64_t enough = count_commits(5 * MS, 0, 0) * 3 / 4;
+    const uint64_t enough = count_commits(5 * MS, 0, 0) * 4 / 5;
 
     (void)state;
     assert_in_range(count_commits(400 * MS, 0, 0), enough, UINT32_MAX);

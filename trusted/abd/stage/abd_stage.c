@@ -57,7 +57,7 @@ static void apply(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_stage *s = op->stage;
     struct bytes rest = abd_stage_unapplied(op);
-    uint64_t *longest_ns = &a->once.stages.longest_ns;
+    uint64_t *longest_ns = abd_stage_longest_ns(a, s);
 
     CHECK(s->state == STAGE_APPLYING);
     rest.n = abd_stage_apply(a, rest, s->tag, abd_timer_since(a, s->staged_ns, s->skipped_ms), out);
@@ -353,6 +353,7 @@ RESULT abd_stage_start(struct abd *a, struct abd_op *op, const struct client_req
     CHECK(a->quorum.need == 2 && partner != a->config.self);
     op->stage->client = STAGE_CLIENT_WAITING;
     op->stage->partner = abd_bit(partner);
+    op->stage->other = partner;
     op->vote.tag = above;
     abd_round_ask_one(a, &op->round, partner, out)->ask = (struct peer_ask){
         .kind = PEER_STAGE, .gc = op->gc, .tag = above, .value = op->stage->request};
@@ -450,6 +451,7 @@ void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out)
     if (a->disk != NULL && !abd_stage_is_plain(a, abd_stage_results(op))) {
         a->disk->hint(a->disk_ctx, in->peer, tag, &op->name);
     }
+    op->stage->other = in->peer;
     abd_stage_await_other_replica(a, op);
 }
 

@@ -101,7 +101,8 @@ struct abd_stage {
     size_t bytes;         /* of this block */
     size_t applied_len;   /* of the results */
     uint32_t holds_n;
-    uint8_t partner;       /* a set; it has the results, and needs only the name */
+    uint8_t partner; /* a set; it has the results, and needs only the name */
+    uint8_t other;   /* the place of the partner at the home, and of the home at the partner */
     uint8_t needs_results; /* These members lack a base. */
     uint8_t voters_n;      /* when it began; 0: that number has changed since (STG-20) */
     enum stage_role role;
@@ -178,6 +179,8 @@ struct abd_stage *abd_stage_find(const struct abd *a, const struct write_name *n
 
 /* ---- abd_stage_patience.c ---- */
 
+/* The estimate for stages with this role and this other replica. */
+uint64_t *abd_stage_longest_ns(struct abd *a, const struct abd_stage *s);
 void abd_stage_await_other_replica(struct abd *a, struct abd_op *op);
 /* Whether disks as slow as this replica's explain why the stage is still undecided. */
 bool abd_stage_is_late_for_disks(const struct abd *a, const struct abd_op *op);

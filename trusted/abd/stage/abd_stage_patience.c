@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* For how long a stage waits for the other replica before it settles the commit (STG-7). */
+#include "common/check.h"
 #include "trusted/abd/abd_disk.h"
 #include "trusted/abd/stage/abd_stage.h"
 
@@ -10,10 +11,19 @@ enum {
     FLUSH_MS_MAX = 2000,
 };
 
+/* The commits that a lost replica was part of take long, and so do those that wait for their keys.
+ * A single estimate would carry that over to the next stages, which then hold their keys several
+ * times as long before they are settled. */
+uint64_t *abd_stage_longest_ns(struct abd *a, const struct abd_stage *s)
+{
+    CHECK((unsigned)s->role < STAGE_ROLES_N && s->other < NODES_MAX);
+    return &a->once.stages.longest_ns[s->role][s->other];
+}
+
 void abd_stage_await_other_replica(struct abd *a, struct abd_op *op)
 {
     abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK,
-                        abd_stuck_ns(a) + 2 * a->once.stages.longest_ns +
+                        abd_stuck_ns(a) + 2 * *abd_stage_longest_ns(a, op->stage) +
                             (uint64_t)PATIENCE_NS_PER_BYTE * op->vote.value_len);
 }
 

@@ -42,14 +42,17 @@ struct abd_stage_link {
     uint64_t end_ms;
 };
 
+enum { STAGE_ROLES_N = 3 }; /* enum stage_role */
+
 struct abd_stages {
     struct abd_stage_link *oldest, **end;
     struct store_holders *holders;   /* of all groups of the shard */
     uint8_t key[TXN_RECORD_KEY_LEN]; /* the commit key (STG-32) */
     uint64_t allowed_ns;             /* No commit that writes is staged before. */
-    uint64_t longest_ns;             /* that a recent commit was staged for */
     bool are_paused;                 /* by a return from disks */
     bool has_lost_one;               /* There was no memory to keep it for that return. */
+    /* The longest time that a recent commit was staged for, by role and by the other replica. */
+    uint64_t longest_ns[STAGE_ROLES_N][NODES_MAX];
 };
 
 enum { ABD_REPEATERS = 32 };
