@@ -302,13 +302,22 @@ static void audit_counters(struct workload_writer *w)
 
 enum { TAGS = 24 };
 
-/* Each tag has clients at two gateways. */
-static void limit_tags(struct workload_writer *w)
+static void limit_tag(struct workload_writer *w, uint32_t counter)
 {
-    const uint32_t counter = w->client->number / 2 % TAGS;
-
     w->request.effect = (struct tally_effect){.amount = 1, .counts = true, .counter = counter};
     call_script(w, LIMITER, "1 s:count:{%u}", counter);
+}
+
+/* Each tag has clients at two gateways. */
+static void limit_own_tag(struct workload_writer *w)
+{
+    limit_tag(w, w->client->number / 2 % TAGS);
+}
+
+/* Every gateway writes every tag, so each executor's commits depend on all the other gateways. */
+static void limit_random_tag(struct workload_writer *w)
+{
+    limit_tag(w, (uint32_t)prng_below(w->prng, TAGS));
 }
 
 static void limit_mixed_tags(struct workload_writer *w)
@@ -426,6 +435,7 @@ const struct workload workloads[WORKLOADS_N] = {
     [WORKLOAD_SIDEKIQ] = {"sidekiq", true, fill_sidekiq, run_sidekiq_worker, audit_queue},
     [WORKLOAD_UNSHARED] = {"unshared", false, NULL, limit_own_key, audit_counters},
     [WORKLOAD_TWO_KEYS] = {"two keys", false, NULL, limit_two_keys, audit_counters},
-    [WORKLOAD_TAGS] = {"tags", false, NULL, limit_tags, audit_tags},
+    [WORKLOAD_TAGS] = {"tags", false, NULL, limit_own_tag, audit_tags},
+    [WORKLOAD_ROAMING] = {"roaming", false, NULL, limit_random_tag, audit_tags},
     [WORKLOAD_MIXED_TAGS] = {"mixed tags", false, NULL, limit_mixed_tags, audit_tags},
 };

@@ -22,6 +22,7 @@ enum workload_kind {
     WORKLOAD_UNSHARED,    /* The limiter, on a key for each client. */
     WORKLOAD_TWO_KEYS,    /* The limiter, which also increments a second key. */
     WORKLOAD_TAGS,        /* The limiter, on keys with 24 hash tags. */
+    WORKLOAD_ROAMING,     /* The same, with a random tag for each request. */
     WORKLOAD_MIXED_TAGS,  /* Some of its scripts also increment a key without a tag. */
     WORKLOADS_N,
 };

@@ -352,7 +352,7 @@ static void others_go_on_when_a_machine_or_zone_is_lost(void **state)
         {WORKLOAD_QUEUE, ZONE_KILLED},     {WORKLOAD_SIDEKIQ, ZONE_KILLED},
         {WORKLOAD_LIMITER, ZONE_CUT},      {WORKLOAD_QUEUE, SENDERS_CUT},
         {WORKLOAD_LIMITER, BESIDE_KILLED}, {WORKLOAD_TAGS, ZONE_KILLED},
-        {WORKLOAD_TAGS, BESIDE_KILLED},
+        {WORKLOAD_TAGS, BESIDE_KILLED},    {WORKLOAD_ROAMING, ZONE_CUT},
     };
 
     (void)state;
@@ -367,6 +367,41 @@ static void others_go_on_when_a_machine_or_zone_is_lost(void **state)
     plants_of_replicas = ABD_PLANT_WAITS_FOR_SILENT;
     assert_true(some_seed_waits_long(WORKLOAD_QUEUE, ZONE_KILLED));
     plants_of_replicas = 0;
+}
+
+/* RMW-27, STG-7, CLI-43. Sooner or later each of these clients needs every executor and every key,
+ * so one slow key stops them all. */
+static void clients_that_roam_over_tags_go_on_whichever_machine_is_lost(void **state)
+{
+    enum { MACHINES = 3, SEEDS = 2 };
+    static const struct {
+        uint32_t gateways_n;
+        bool is_durable;
+        void (*lose)(struct shared *s, uint32_t gateway);
+    } cases[] = {{3, false, shared_kill_machine},
+                 {12, false, shared_kill_machine},
+                 {12, false, shared_kill_zone},
+                 {3, true, shared_kill_machine}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        for (uint32_t run = 0; run < SEEDS * MACHINES; run++) {
+            struct shared *s = shared_open(&(struct shared_setup){.workload = WORKLOAD_ROAMING,
+                                                                  .gateways_n = cases[i].gateways_n,
+                                                                  .is_durable = cases[i].is_durable,
+                                                                  .seed = seed + run / MACHINES});
+            struct shared_result r;
+
+            (void)shared_run(s, WARM_UP_TRIPS);
+            cases[i].lose(s, run % MACHINES);
+            r = shared_run(s, measured_trips);
+            printf("roaming, case %zu, machine %u: rate %.2f, longest wait %.1f\n", i,
+                   run % MACHINES, r.rate, r.longest);
+            assert_null(shared_close(s));
+            assert_int_equal(r.errors_n, 0);
+            assert_true(r.longest < MACHINE_WAIT_TRIPS && r.slowest_share >= FAIR_SHARE);
+        }
+    }
 }
 
 /* FWD-1, FWD-11. With these seeds some workers begin to wait before the executor is settled. */
@@ -508,6 +543,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(staged_commits_do_not_starve_a_proposer),
         cmocka_unit_test(others_go_on_when_the_executor_or_its_relay_fails),
         cmocka_unit_test(others_go_on_when_a_machine_or_zone_is_lost),
+        cmocka_unit_test(clients_that_roam_over_tags_go_on_whichever_machine_is_lost),
         cmocka_unit_test(no_worker_waits_while_others_get_every_job),
         cmocka_unit_test(wrong_clocks_slow_nobody_down),
         cmocka_unit_test(only_shared_keys_are_forwarded),
