@@ -39,7 +39,7 @@ def wait_for(what: str, check: Callable[[], T], seconds: float = HANG_S) -> T:
         now = time.monotonic()
         if asked > began + seconds:
             raise Overdue(f"not within {seconds} s: {what}")
-        time.sleep(max(0.05, min(0.5, (now - began) / 8, 8 * (now - asked))))
+        time.sleep(max(0.05, min(1.0, (now - began) / 4, 8 * (now - asked))))
 
 
 def run(*args: Any, stdin: bytes = b"", env: Mapping[str, str] | None = None, timeout: float = HANG_S,

@@ -126,11 +126,11 @@ class Case(unittest.TestCase):
 class ClusterCase(Case):
     """One cluster for all tests of a class; they use keys of their own."""
 
-    options = ()
+    options, nodes = (), 3
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(*cls.options)
+        cls.cluster = Cluster(*cls.options, nodes=cls.nodes)
         cls.cluster.__enter__()
 
     @classmethod

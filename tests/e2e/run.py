@@ -6,7 +6,7 @@ usage: run.py [--build DIR] [--results FILE] [--jobs N] [--campaign MINUTES] [PA
 
 A PATTERN is a part of a test's name, or @FILE for the patterns in FILE; without one all tests run. With --campaign the campaigns run
 instead, each for so long. Tests mostly wait, so --jobs N runs N classes of tests at a time, each in
-a process of its own.
+a process of its own, and the longest first.
 """
 
 import argparse
@@ -20,6 +20,8 @@ import tempfile
 import time
 import unittest
 from pathlib import Path
+
+import schedule
 
 HERE = Path(__file__).resolve().parent
 
@@ -107,20 +109,16 @@ class Job:
         return [{"name": t.id(), "result": "ERROR", "stdout": why, "duration": 0} for t in self.tests]
 
 
-def weight(tests):
-    """A cluster on several machines has about twice the processes of another test, and its CAS holds elections."""
-    return 1.5 if tests[0].id().startswith("test_hosts_") else 1
-
-
 def run_side_by_side(tests, jobs):
-    waiting = [list(group) for _, group in itertools.groupby(tests, type)]
+    waiting = schedule.longest_first([list(group) for _, group in itertools.groupby(tests, type)])
     running, lines = {}, []
     while waiting or running:
-        while waiting and sum(weight(job.tests) for job in running.values()) < jobs:
-            job = Job(waiting.pop(0))
+        while chosen := schedule.take_next(waiting, [job.tests for job in running.values()], jobs):
+            job = Job(chosen)
             running[job.process.sentinel] = job
         for ended in multiprocessing.connection.wait(running):
             lines += running.pop(ended).finish()
+    schedule.remember_durations(lines)
     return lines
 
 

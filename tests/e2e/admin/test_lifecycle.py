@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from cluster import BUILD, NOT_FOUND, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
+from cluster import BUILD, NOT_FOUND, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase, run
 
 
 def is_running(pid):
@@ -87,12 +87,6 @@ class Lifecycle(Case):
             self.assertEqual(code, UNAVAILABLE)
             self.assertEqual([n["state"] for n in status["nodes"]], ["stopped"] * 3)
 
-    def test_up_again_while_running(self):
-        with Cluster() as c:
-            pids = [c.pid(n) for n in (1, 2, 3)]
-            self.expect(c.up(), OK, "already running")
-            self.assertEqual([c.pid(n) for n in (1, 2, 3)], pids)
-
     def test_up_after_down_is_empty_and_new(self):
         with Cluster() as c:
             self.expect(c.avocado("put", "k", "v"), OK)
@@ -160,24 +154,6 @@ class Lifecycle(Case):
             for start in ("1", own):  # a wrong start time, then a wrong program
                 (c.dir / "run/node-1.pid").write_text(f"{os.getpid()} {start} {boot}\n")
                 self.expect(c.down(), OK, "1 had ended before")
-
-    def test_nothing_secret_is_readable_by_others(self):
-        with Cluster() as c:
-            private = b"PRIVATE KEY"
-            for path in [c.dir, *c.dir.rglob("*")]:
-                mode = stat.S_IMODE(path.stat().st_mode)
-                if path.is_dir():
-                    self.assertEqual(mode, 0o700, path)
-                elif path.is_file() and private in path.read_bytes():
-                    self.assertEqual(mode, 0o600, path)
-            keys = {p.name for p in c.dir.rglob("*") if p.is_file() and private in p.read_bytes()}
-            self.assertEqual(keys, {"owner.key", "recovery.key", "client.key", "root_key.pem", "pck_key.pem"},
-                             "a replica's or the CA's key is on disk")
-            for name in ("cas/seal.key", "policy.yaml"):  # a policy may have secrets
-                self.assertEqual(stat.S_IMODE((c.dir / name).stat().st_mode), 0o600, name)
-            for node in (1, 2, 3):
-                line = Path(f"/proc/{c.pid(node)}/cmdline").read_bytes()
-                self.assertNotIn(private, line)
 
     def test_failed_up_leaves_nothing(self):
         with tempfile.TemporaryDirectory() as base, socket.socket() as taken:
@@ -253,3 +229,31 @@ class Lifecycle(Case):
         with Cluster() as c:
             self.expect(c.down(), OK)
             self.expect(c.avocado("--timeout", "500ms", "get", "k"), UNAVAILABLE)
+
+
+class Running(ClusterCase):
+    """These tests leave their cluster as it was."""
+
+    def test_up_again_while_running(self):
+        c = self.cluster
+        pids = [c.pid(n) for n in (1, 2, 3)]
+        self.expect(c.up(), OK, "already running")
+        self.assertEqual([c.pid(n) for n in (1, 2, 3)], pids)
+
+    def test_nothing_secret_is_readable_by_others(self):
+        c = self.cluster
+        private = b"PRIVATE KEY"
+        for path in [c.dir, *c.dir.rglob("*")]:
+            mode = stat.S_IMODE(path.stat().st_mode)
+            if path.is_dir():
+                self.assertEqual(mode, 0o700, path)
+            elif path.is_file() and private in path.read_bytes():
+                self.assertEqual(mode, 0o600, path)
+        keys = {p.name for p in c.dir.rglob("*") if p.is_file() and private in p.read_bytes()}
+        self.assertEqual(keys, {"owner.key", "recovery.key", "client.key", "root_key.pem", "pck_key.pem"},
+                         "a replica's or the CA's key is on disk")
+        for name in ("cas/seal.key", "policy.yaml"):  # a policy may have secrets
+            self.assertEqual(stat.S_IMODE((c.dir / name).stat().st_mode), 0o600, name)
+        for node in (1, 2, 3):
+            line = Path(f"/proc/{c.pid(node)}/cmdline").read_bytes()
+            self.assertNotIn(private, line)

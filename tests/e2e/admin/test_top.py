@@ -9,7 +9,7 @@ import subprocess
 import termios
 from urllib.parse import urlsplit
 
-from cluster import BUILD, HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
+from cluster import BUILD, HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase, run
 from watching import console, get, running
 
 FAST = ["--interval", "200ms"]
@@ -51,6 +51,12 @@ class Top(Case):
                             "--client", "web", "--out", other), OK)
             self.expect(run("avocado", "top", "--cluster", other, "--keys"), REFUSED, "owner")
 
+
+class Viewers(ClusterCase):
+    """These tests leave their cluster as it was."""
+
+    nodes = 1
+
     def test_it_leaves_the_terminal_as_it_was(self):
         master, terminal = pty.openpty()
         self.addCleanup(os.close, master)
@@ -63,18 +69,19 @@ class Top(Case):
                 self.assertTrue(select.select([master], [], [], HANG_S)[0], seen)
                 seen += os.read(master, 4096)
 
-        with Cluster(nodes=1) as c:
-            for end in (lambda top: os.write(master, b"q")), subprocess.Popen.terminate:
-                with running(BUILD / "avocado", "top", "--dir", c.dir, stdin=terminal, stdout=terminal,
-                             env={"TERM": "xterm"}) as top:
-                    read_until(b"q quits")
-                    end(top)
-                    read_until(b"\x1b[?1049l")
-                    top.wait(HANG_S)
-                self.assertEqual(termios.tcgetattr(terminal), before)
+        c = self.cluster
+        for end in (lambda top: os.write(master, b"q")), subprocess.Popen.terminate:
+            with running(BUILD / "avocado", "top", "--dir", c.dir, stdin=terminal, stdout=terminal,
+                         env={"TERM": "xterm"}) as top:
+                read_until(b"q quits")
+                end(top)
+                read_until(b"\x1b[?1049l")
+                top.wait(HANG_S)
+            self.assertEqual(termios.tcgetattr(terminal), before)
 
     def test_the_console_tells_only_who_has_its_address(self):
-        with Cluster(nodes=1) as c, console(c) as address:
+        c = self.cluster
+        with console(c) as address:
             url = urlsplit(address)
             token = f"Bearer {url.fragment}"
             for wrong in "", token[:-1], token[:-1] + "x":
