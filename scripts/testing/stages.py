@@ -20,6 +20,8 @@ FROM_NPM = ("test_node_redis", "test_node_cluster", "test_node_sentinel")
 SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
 FUZZ_SECONDS = 60
 SOAK_MINUTES = 20
+# The stage sim has the seeds from 1 on.
+FIRST_FIXED_SEED, FIXED_SEEDS, NEW_SEEDS, SEARCHED_SEEDS = 1_000_001, 200, 10, 5000
 # meson gives each test a session of its own. Where the kernel schedules by session (autogroup in sched(7)), the
 # test's nice value has no effect on other programs, so the session needs one too.
 NICE_SESSION = """sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' sh"""
@@ -54,8 +56,8 @@ def unit(job: Job) -> None:
 
 
 def sim(job: Job) -> None:
-    """the simulator with fixed seeds, and its scenarios"""
-    left_to_ci = ["--no-suite=aims"] if job.run.size == Size.QUICK else []
+    """the simulator with fixed seeds, and its scenarios; the longest from --ci on"""
+    left_to_ci = ["--no-suite=aims", "--no-suite=long"] if job.run.size == Size.QUICK else []
     meson(job, DEV.make(job), "--suite=sim", "--suite=scenario", *left_to_ci)
 
 
@@ -90,9 +92,12 @@ def slow(job: Job) -> None:
 
 
 def seeds(job: Job) -> None:
-    """the simulator with seeds that follow from the commit"""
-    job.test("new seeds", "scripts/campaign", "--sim", DEV.make(job) / "avocado-sim", "--nice", 0, "--quiet",
-             "--seeds", 2000 if job.run.size == Size.FULL else 1000)
+    """the simulator with further fixed seeds, and a few that follow from the commit; with --full a wide search"""
+    campaign: list[Word] = ["scripts/campaign", "--sim", DEV.make(job) / "avocado-sim", "--nice", 0, "--quiet"]
+    job.test("fixed seeds", *campaign, "--first", FIRST_FIXED_SEED, "--seeds", FIXED_SEEDS)
+    job.test("new seeds", *campaign, "--seeds", NEW_SEEDS)
+    if job.run.size == Size.FULL:  # These seeds follow from the time, so each night tries others.
+        job.test("a wide search", *campaign, "--first", time.time_ns() // 10_000, "--seeds", SEARCHED_SEEDS)
 
 
 def upgrade_from(job: Job, release: str) -> None:

@@ -1,9 +1,10 @@
+# The suites `long` and `aims` run from scripts/test --ci on. A simulation is long if it computes for over 5 s.
 test('linear', executable('test_linear', 'test_linear.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit')
 test('serial', executable('test_serial', 'test_serial.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('gateway-round-trips', executable('test_gateway_trips', 'test_gateway_trips.c', include_directories: root,
-    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('absent-watches', executable('test_absent_watches', 'test_absent_watches.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('pipeline-round-trips', executable('test_pipeline_trips', 'test_pipeline_trips.c', include_directories: root,
@@ -11,19 +12,19 @@ test('pipeline-round-trips', executable('test_pipeline_trips', 'test_pipeline_tr
 test('part-round-trips', executable('test_part_trips', 'test_part_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include_directories: root,
-    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: root,
-    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('field-expiry', executable('test_field_expiry', 'test_field_expiry.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('fences', executable('test_fences', 'test_fences.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('page-life', executable('test_page_life', 'test_page_life.c', include_directories: root,
-    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 # The tools for objects, with their injected bugs, on the simulator's clock and random numbers.
 test('restores', executable('test_restores', 'test_restores.c', 'restore_world.c', object_tool_sources,
     c_args: ['-DAVOCADO_PLANTS', '-Dclock_gettime=sim_client_clock_gettime', '-Dentropy_fill=sim_client_entropy_fill'],
-    include_directories: root, dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+    include_directories: root, dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('collection-waits', executable('test_collection_waits', 'test_collection_waits.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('near-reads', executable('test_near_reads', 'test_near_reads.c', include_directories: root,
@@ -37,7 +38,7 @@ test('group-cost', executable('test_group_cost', 'test_group_cost.c', include_di
 test('command-cost', executable('test_command_cost', 'test_command_cost.c', 'shared_cache.c',
     include_directories: root, dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('blocking', executable('test_blocking', 'test_blocking.c', include_directories: root,
-    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('round-trips', executable('test_round_trips', 'test_round_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('receipts', executable('test_receipts', 'test_receipts.c', include_directories: root,
@@ -400,7 +401,7 @@ test('sim-aim-needs-its-level', python, suite: 'sim', args: [expect, '64', 'need
     avocado_sim, '--aim', 'votes', '--level', 'protocol'])
 # Rounds that break off, which other seeds have too seldom.
 foreach clean : [['protocol', '400'], ['replica', '100']]
-    test('sim-clean-collect-' + clean[0], avocado_sim, suite: 'sim', timeout: 600,
+    test('sim-clean-collect-' + clean[0], avocado_sim, suite: ['sim', 'long'], timeout: 600,
         args: ['--seeds', clean[1], '--twice', '20', '--level', clean[0], '--collect'])
 endforeach
 test('sim-finds-look-strangers-replica', python, suite: ['plants', 'slow'], timeout: 600, args: [find_bug,
