@@ -120,6 +120,11 @@ class HAProxy(BalancerCase, WorkersCase):
     def survive_stalls(self):
         """Each gateway also has an idle client, which shows whether the balancer has closed its connections."""
         connections = self.connect_to_each()
+        busy = connections[self.servers[1].ip]
+        with self.nodes_paused():  # The idle gateways must not look healthier than this one.
+            busy.socket.sendall(Resp.encode(("INCR", "stalled")))
+            time.sleep(STALL_S)
+        self.assertEqual(busy.reply(), 1)
         url = self.url.replace(urlsplit(self.url).hostname, self.owner.ip)
         self.owner.inside(lambda: self.start_workers(self.owner.dir, url, SSL_CERT_FILE=self.ca))
         with self.nodes_paused():
