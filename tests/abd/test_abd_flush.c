@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Which answers make a majority flush a plain put (DUR-20), in schedules that the simulator seldom
- * draws. */
+ * draws. Also how a stalled disk bears on turns among coordinators (RMW-30). */
 #include "common/level.h"
 #include "sim/faults/replica_plants.h"
 #include "tests/abd/abd_world.h"
@@ -17,12 +17,14 @@ static struct disk {
     struct world *world;
     uint8_t node;
     bool has_put;
+    uint64_t flush_ns;
 } disks[NODES_MAX];
 
-static struct abd_disk_speed instant(const void *ctx)
+static struct abd_disk_speed speed(const void *ctx)
 {
-    (void)ctx;
-    return (struct abd_disk_speed){0};
+    const struct disk *d = ctx;
+
+    return (struct abd_disk_speed){.usual_ns = d->flush_ns, .latest_ns = d->flush_ns};
 }
 
 static void accepted(void *ctx, const struct abd_rmw_item *item)
@@ -42,7 +44,7 @@ static void flush(void *ctx, struct bytes key)
 static struct world *open_world(uint8_t n, uint64_t plant)
 {
     static const struct abd_disk_calls calls = {
-        .accepted = accepted, .speed = instant, .needs_flush = flush};
+        .accepted = accepted, .speed = speed, .needs_flush = flush};
     struct world *w = world_open(&(struct world_options){.n = n, .level = LEVEL_0_3});
 
     for (uint8_t i = 0; i < n; i++) {
@@ -131,12 +133,75 @@ static void only_the_get_of_a_transaction_flushes(void **state)
     assert_false(gets(false));
 }
 
+static const uint64_t MS = 1000000;
+
+/* Whether an append at node 0 asks another node at once, and does not wait for a rival's turn. */
+static bool begins_at_once(struct world *w)
+{
+    bool has_begun;
+
+    (void)world_rmw(w, 0, CLIENT_RMW_APPEND, "k", NULL, "+");
+    has_begun = world_call(w, 0, 1) != NULL || world_call(w, 0, 2) != NULL;
+    world_close(w);
+    return has_begun;
+}
+
+/* Node 2 prepares at node 0, whose disk takes 400 ms for a flush. */
+static struct world *prepare_at_stalled_node(uint32_t *ret_user)
+{
+    struct world *w = open_world(3, 0);
+    struct peer_answer held;
+
+    disks[0].flush_ns = 400 * MS;
+    world_tick(w, 0, MS);
+    *ret_user = world_rmw(w, 2, CLIENT_RMW_APPEND, "k", NULL, "+");
+    if (world_call(w, 2, 0) == NULL) {
+        world_fail(w, world_call(w, 2, 1));
+        world_tick(w, 2, 10 * MS);
+    }
+    world_ask(w, world_call(w, 2, 0), &held);
+    assert_int_equal(held.instance, PEER_PROMISED);
+    return w;
+}
+
+static void a_turn_does_not_outlast_the_stall_of_a_disk(void **state)
+{
+    uint32_t user;
+    struct world *w = prepare_at_stalled_node(&user);
+
+    (void)state;
+    world_tick(w, 0, 100 * MS);
+    assert_false(begins_at_once(w));
+    w = prepare_at_stalled_node(&user);
+    disks[0].flush_ns = MS;
+    world_tick(w, 0, 100 * MS);
+    assert_true(begins_at_once(w));
+}
+
+/* The promise of node 0 waits for its disk, so node 2 wins the instance with node 1. */
+static void a_turn_ends_when_the_rival_has_committed(void **state)
+{
+    uint32_t user;
+    struct world *w = prepare_at_stalled_node(&user);
+
+    (void)state;
+    world_fail(w, world_call(w, 2, 0));
+    while (!w->replies[user].have) {
+        assert_true(world_exchange(w, 2, 1));
+    }
+    assert_true(world_exchange(w, 2, 0));
+    assert_true(world_holds(w, 0, "k", "old+"));
+    assert_true(begins_at_once(w));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_refusal_flushes_what_it_writes_back),
         cmocka_unit_test(a_commit_flushes_the_put_that_covers_it),
         cmocka_unit_test(only_the_get_of_a_transaction_flushes),
+        cmocka_unit_test(a_turn_does_not_outlast_the_stall_of_a_disk),
+        cmocka_unit_test(a_turn_ends_when_the_rival_has_committed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -153,9 +153,16 @@ void abd_rmw_note_flushes(struct abd *a, const struct abd_op *op)
     p->flush_ns = 1 + (p->flush_ns == 0 ? ns : ((SMOOTHING - 1) * p->flush_ns + ns) / SMOOTHING);
 }
 
+/* The round trips are measured now and not at the event. Otherwise a turn that began while this
+ * replica's disk stalled would go on for seconds after the disk has recovered. */
+static bool is_within(const struct abd *a, uint64_t event_ns, uint64_t trips)
+{
+    return event_ns != 0 && a->now_ns - event_ns < trips * trip_ns(a);
+}
+
 static bool is_active(const struct abd *a, const struct abd_rival *r)
 {
-    return a->now_ns < r->loses_until_ns || a->now_ns < r->promised_until_ns;
+    return is_within(a, r->lost_ns, RIVAL_TRIPS) || is_within(a, r->promised_ns, PROMISE_TRIPS);
 }
 
 void abd_rmw_note_rival(struct abd *a, struct bytes key, enum peer_instance answer)
@@ -165,15 +172,25 @@ void abd_rmw_note_rival(struct abd *a, struct bytes key, enum peer_instance answ
     struct abd_rival *r = &a->rmw.rivals[hash % ABD_RIVALS];
 
     if (r->hash != hash) {
-        if (!has_lost && a->now_ns < r->loses_until_ns) {
+        if (!has_lost && is_within(a, r->lost_ns, RIVAL_TRIPS)) {
             return; /* Promises for quiet keys must not displace a contended one. */
         }
         *r = (struct abd_rival){.hash = hash};
     }
     if (has_lost) {
-        r->loses_until_ns = a->now_ns + RIVAL_TRIPS * trip_ns(a);
+        r->lost_ns = a->now_ns;
     } else {
-        r->promised_until_ns = answer == PEER_PROMISED ? a->now_ns + PROMISE_TRIPS * trip_ns(a) : 0;
+        r->promised_ns = answer == PEER_PROMISED ? a->now_ns : 0;
+    }
+}
+
+void abd_rmw_note_commit(struct abd *a, struct bytes key)
+{
+    const uint32_t hash = abd_key_hash(a, key);
+    struct abd_rival *r = &a->rmw.rivals[hash % ABD_RIVALS];
+
+    if (r->hash == hash) {
+        r->promised_ns = 0;
     }
 }
 
@@ -198,7 +215,7 @@ void abd_rmw_note_failure(struct abd *a, const struct abd_op *op, enum err statu
         if (r->hash != hash) {
             *r = (struct abd_rival){.hash = hash};
         }
-        r->thwarted_until_ns = a->now_ns + RIVAL_TRIPS * trip_ns(a);
+        r->thwarted_ns = a->now_ns;
     }
 }
 
@@ -207,7 +224,7 @@ bool abd_rmw_was_thwarted(const struct abd *a, struct bytes key)
     const uint32_t hash = abd_key_hash(a, key);
     const struct abd_rival *r = &a->rmw.rivals[hash % ABD_RIVALS];
 
-    return r->hash == hash && a->now_ns < r->thwarted_until_ns &&
+    return r->hash == hash && is_within(a, r->thwarted_ns, RIVAL_TRIPS) &&
            !abd_has_plant(a, ABD_PLANT_NEVER_YIELDS);
 }
 
@@ -234,7 +251,7 @@ bool abd_rmw_yields(struct abd *a, struct abd_op *op)
     }
     is_new_write = rmw->own.op.number == 0 && rmw->request.op == CLIENT_RMW &&
                    rmw->ride.state == ABD_RIDE_NONE;
-    is_outbidding = rmw->ballot != 0 && a->now_ns < r->promised_until_ns;
+    is_outbidding = rmw->ballot != 0 && is_within(a, r->promised_ns, PROMISE_TRIPS);
     if (!(is_new_write || is_outbidding) || rmw->yields == YIELDS_MAX || holds_intent(a, op) ||
         abd_has_plant(a, ABD_PLANT_NEVER_YIELDS)) {
         return false;

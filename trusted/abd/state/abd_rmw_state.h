@@ -8,11 +8,11 @@
 
 enum { ABD_LANES_KEPT = 32, ABD_RIVALS = 64 };
 
-/* RMW-30: a key that another coordinator is trying to write. */
+/* RMW-30: a key that another coordinator is trying to write. A time of 0 means never. */
 struct abd_rival {
-    uint64_t loses_until_ns;    /* It has lost a round, and will prepare again by then. */
-    uint64_t promised_until_ns; /* It has this replica's promise, and will have used it by then. */
-    uint64_t thwarted_until_ns; /* A hold has made an operation fail, which will be sent again. */
+    uint64_t lost_ns;     /* It has lost a round, and will prepare again. */
+    uint64_t promised_ns; /* It has got this replica's promise, and has not used it yet. */
+    uint64_t thwarted_ns; /* A hold has made an operation fail, which will be sent again. */
     uint32_t hash;
 };
 
