@@ -381,11 +381,13 @@ void rig_answer_round(struct rig *r)
 
 void rig_put(struct rig *r, const char *key, const char *value)
 {
-    const struct avo_request q = {.op = AVO_PUT,
-                                  .key = key,
-                                  .key_len = strlen(key),
-                                  .value = value,
-                                  .value_len = strlen(value)};
+    rig_put_bytes(r, (struct bytes){(const uint8_t *)key, strlen(key)}, value);
+}
+
+void rig_put_bytes(struct rig *r, struct bytes key, const char *value)
+{
+    const struct avo_request q = {
+        .op = AVO_PUT, .key = key.p, .key_len = key.n, .value = value, .value_len = strlen(value)};
 
     CHECK(serve_request(r, &q).status == AVO_OK);
 }

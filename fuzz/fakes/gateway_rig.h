@@ -41,6 +41,7 @@ void rig_answer(struct rig *r, enum avo_status fault);
 void rig_answer_round(struct rig *r);
 /* Puts a value as another client of the store would. */
 void rig_put(struct rig *r, const char *key, const char *value);
+void rig_put_bytes(struct rig *r, struct bytes key, const char *value);
 /* Answers until nothing is left to do. Each pause of a batch takes a millisecond. */
 void rig_answer_all(struct rig *r);
 void rig_pass_time(struct rig *r, uint64_t ms);

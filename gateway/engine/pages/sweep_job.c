@@ -384,19 +384,16 @@ static void list_markers(struct sweep_job *j)
 
 /* ---- the steps, from the last to the first ---- */
 
-/* OBJ-8: the marker of a live object or of a staged write may have been put again just before this
- * delete, for new garbage. So such an object is checked once more. */
+/* OBJ-8: the marker may have been put again just before this delete, for new garbage. So the object
+ * is checked once more. That also holds if it had no root, because a transaction that was aborted
+ * can commit the same object in its next attempt. */
 static void on_marker_deleted(struct sweep_job *j)
 {
     j->round->freed_n++;
     j->has_marker = false;
-    if (j->is_live || owned_key_number((struct bytes){j->marker_key, j->key_len}) == 0) {
-        j->is_live = false;
-        j->start_len = 0;
-        read_lease(j);
-    } else {
-        end_job(j);
-    }
+    j->is_live = false;
+    j->start_len = 0;
+    read_lease(j);
 }
 
 static void delete_marker(struct sweep_job *j)

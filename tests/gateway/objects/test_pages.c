@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Objects with pages in the gateway's engine (OBJ-4, OBJ-5, OBJ-6). */
+#include "common/level.h"
 #include "gateway/engine/pages/pages.h"
 #include "tests/gateway/talk.h"
+#include "trusted/wire/page_keys.h"
 
 enum { SWEEP_MS = 1000 };
 
@@ -145,6 +147,40 @@ TEST(the_sweep_frees_what_is_gone_and_nothing_else)
     TALK(me, "lpos kept element099;lpos again element099", ":99 :99");
 }
 
+/* OBJ-8. An aborted transaction has left the marker. While the sweep works, the next attempt
+ * commits the same object, and a client deletes that. So a page appears behind the sweep. */
+TEST(the_sweep_looks_again_after_it_has_deleted_a_marker)
+{
+    struct rig_key *late = rig->keys;
+    uint8_t marker[KEY_MAX];
+
+    fill("list", 50);
+    TALK(me, "del list", ":1");
+    while (!is_page(late)) {
+        late++;
+    }
+    rig_put_bytes(rig,
+                  owned_key(KEY_SPACE_MARKERS, word_of("list"),
+                            owned_key_id(buffer_bytes(&late->name)), 1 << MARKER_NONCE_BITS,
+                            marker),
+                  "");
+    late->cell.exists = false;
+    rig->user.level = LEVEL_0_4;
+    rig->engine.skips_scrub = true;
+    rig->engine.sweep_ms = SWEEP_MS;
+    engine_wake_at(&rig->engine, rig->engine.now_ms);
+    while (pages() > 1) { /* until only the marker is left */
+        if (rig_asks(rig) > 0) {
+            rig_answer(rig, AVO_OK);
+        } else {
+            rig_pass_time(rig, SWEEP_MS / 10);
+        }
+    }
+    late->cell.exists = true;
+    sweep(3);
+    assert_int_equal(pages(), 0);
+}
+
 TEST(a_user_with_rules_sweeps_its_own_prefixes)
 {
     size_t others;
@@ -239,6 +275,7 @@ int main(void)
         PAGES_TEST(an_object_moves_with_its_pages),
         PAGES_TEST(objects_change_databases_with_their_pages),
         PAGES_TEST(the_sweep_frees_what_is_gone_and_nothing_else),
+        PAGES_TEST(the_sweep_looks_again_after_it_has_deleted_a_marker),
         PAGES_TEST(a_user_with_rules_sweeps_its_own_prefixes),
         PAGES_TEST(a_reader_that_misses_a_page_begins_again),
         PAGES_TEST(the_pages_of_many_names_are_fetched_together),
