@@ -118,6 +118,34 @@ static void release(struct heap *heap, void **list)
     }
 }
 
+/* Leaves half of the heap free, but in no run that is longer than `run_bytes`. */
+static void **fragment(struct heap *heap, size_t run_bytes)
+{
+    void **lists[2] = {NULL, NULL};
+    void **p;
+
+    for (unsigned i = 0; (p = heap_alloc(heap, run_bytes)) != NULL; i ^= 1) {
+        p[0] = lists[i];
+        p[1] = (void *)run_bytes;
+        lists[i] = p;
+    }
+    release(heap, lists[1]);
+    return lists[0];
+}
+
+/* GROW-7: the whole table of operations would need a run of 288 KiB. */
+static void test_a_member_with_a_fragmented_heap_gains_a_group(void **state)
+{
+    struct ctx *x = *state;
+    struct heap *heap = x->c.nodes[3].heap;
+    void **taken = fragment(heap, 144 << 10);
+
+    x->members.groups[0].learners = 8;
+    reconfigure(x);
+    assert_int_equal(report(x, 3).groups_copied & 1, 1);
+    release(heap, taken);
+}
+
 /* The configuration after a split of each group into so many. */
 static struct replica_members divided(const struct ctx *x, uint32_t factor)
 {
@@ -257,6 +285,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_children_take_the_memory_of_their_parent, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_child_without_memory_takes_over_later, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_member_with_a_fragmented_heap_gains_a_group, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_an_older_client_is_forwarded, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_batch_of_the_parent_is_handed_back, setup, teardown),

@@ -347,6 +347,7 @@ static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
     const struct partitioning parts = replica_partitioning(r);
     struct abd_config c = r->abd_config;
     uint32_t share = r->groups_end - r->first_group;
+    const bool is_starting = r->rpc == NULL;
 
     c.store = g->store;
     c.self = l->self;
@@ -366,9 +367,10 @@ static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
         c.sync_ns *= share;
         c.collect_ns *= share; /* COL-11 */
     }
-    /* GROW-7: no member serves a child that waits, so it makes do with fewer operations. */
+    /* GROW-7: the table of operations is one block. A heap that has been in use may never have so
+     * long a run again, so a group that comes later makes do with fewer operations. */
     for (enum err err; (err = abd_init(&c, &g->abd)) != OK; c.ops_max /= 2) {
-        if (r->parents[g->number] == NULL || c.ops_max / 2 < REPLICA_GROUP_OPS_MIN) {
+        if (is_starting || c.ops_max / 2 < REPLICA_GROUP_OPS_MIN) {
             return err;
         }
     }
