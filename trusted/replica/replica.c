@@ -62,6 +62,7 @@ static NOINLINE void on_closed(struct replica *r, const struct rpc_event *e)
 
 void replica_on_request(struct replica *r, const struct rpc_event *e)
 {
+    replica_check_hold(r); /* A request that has waited for a key comes here without an event. */
     if (!replica_is_member(e->user)) {
         replica_on_client_request(r, e);
     } else if (!replica_holds_keys(r) || e->body.n == 0) {
@@ -88,6 +89,7 @@ static NOINLINE void on_pushed(struct replica *r, const struct rpc_event *e)
 
 static void on_event(struct replica *r, const struct rpc_event *e)
 {
+    replica_check_hold(r);
     switch (e->kind) {
     case RPC_EVENT_REQUEST:
         if (!replica_is_member(e->user)) {
@@ -156,6 +158,7 @@ static void drain(struct replica *r)
 static void advance(struct replica *r, uint64_t now_ns)
 {
     CHECK(now_ns >= r->now_ns);
+    replica_check_hold(r);
     r->now_ns = now_ns;
 }
 

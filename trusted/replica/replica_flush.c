@@ -272,6 +272,11 @@ void replica_hold_for_all(struct replica *r)
     }
 }
 
+void replica_check_hold(const struct replica *r)
+{
+    CHECK(r->disk == NULL || rpc_hold_ticket(r->rpc) == r->disk->flush.next_ticket);
+}
+
 /* ---- flushes ---- */
 
 static void begin_flush(struct replica *r)
@@ -311,6 +316,7 @@ void replica_disk_poll(struct replica *r, uint64_t now_ns)
     struct replica_flush *f = &r->disk->flush;
 
     CHECK(now_ns >= r->now_ns);
+    replica_check_hold(r);
     r->now_ns = now_ns;
     replica_bundles_send(r);
     replica_disk_put_gc_changes(r);

@@ -64,6 +64,9 @@ void replica_hold_for_bundle(struct replica *r, struct bytes bundle);
 /* For the answer to a client's request. A failure still waits for all records. */
 void replica_hold_for_response(struct replica *r, const struct replica_pending *p, enum err status);
 void replica_hold_for_all(struct replica *r);
+/* Asserts that messages wait for all required records. After a missing replica_hold_for_all, the
+ * answers to the next event would leave before their records are flushed. */
+void replica_check_hold(const struct replica *r);
 
 /* Notes what the success of this request will depend on. */
 void replica_flush_note_request(const struct client_request *m, struct replica_pending *to);

@@ -221,6 +221,8 @@ uint8_t *rpc_reply_small(struct rpc *r, struct rpc_request q, size_t n);
 /* RPC-33: further requests and answers get this ticket, and are not sent until it is released.
  * 0: they are not held. Tickets wrap as sequence numbers do. */
 void rpc_hold(struct rpc *r, uint32_t ticket);
+/* What rpc_hold has set last. */
+uint32_t rpc_hold_ticket(const struct rpc *r);
 /* Releases the messages that are held now with this ticket or an earlier one. */
 void rpc_release(struct rpc *r, uint64_t now_ns, uint32_t ticket);
 /* Whether a message may be held. */

@@ -7,6 +7,11 @@ void rpc_hold(struct rpc *r, uint32_t ticket)
     r->ticket = ticket;
 }
 
+uint32_t rpc_hold_ticket(const struct rpc *r)
+{
+    return r->ticket;
+}
+
 bool rpc_has_held(const struct rpc *r)
 {
     return !link_empty(&r->holding);
