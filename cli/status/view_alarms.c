@@ -114,6 +114,7 @@ NODE_TEST(is_short_of_memory,
 NODE_TEST(cannot_copy, (says(n, "copy_waits_for", "ENCLAVE_MEMORY") ||
                         says(n, "copy_waits_for", "HOST_MEMORY")) &&
                            !has_full_disk(v, n) && !lacks_groups(v, n))
+NODE_TEST(awaits_damaged_value, says(n, "copy_waits_for", "INTEGRITY"))
 NODE_TEST(has_stuck_stage, n->report->oldest_stage_ms >= STUCK_STAGE_MS)
 NODE_TEST(keeps_tombstones,
           node_report_is_held_up(n->report) && n->report->members_up < n->report->members)
@@ -141,6 +142,10 @@ static const struct {
      "differs from the others ('diverged_from' in --json)."},
     {"INTEGRITY", critical, was_tampered_with,
      "the host has altered or destroyed encrypted data; move the node to another host."},
+    {"NO INTACT COPY", critical, awaits_damaged_value,
+     "the rebuild waits for a value that a host has damaged and no replica has repaired; if this "
+     "persists, overwrite or delete the keys whose reads fail with INTEGRITY, and it resumes "
+     "automatically (docs/operate/operations.md)."},
     {"GROUPS WITHOUT MEMORY", critical, lacks_groups,
      "enclave memory does not suffice to serve every group; raise it with 'avocado grow'."},
     {"DISK FULL", critical, has_full_disk,

@@ -255,6 +255,42 @@ static void test_damaged(void **state)
     world_close(w);
 }
 
+static void copy_for_a_second(struct copier *c)
+{
+    for (const uint64_t until_ns = c->now_ns + 1000000000; c->now_ns < until_ns;) {
+        c->now_ns += one_page(c) ? 0 : 10000000;
+    }
+}
+
+/* MEM-38: the newest version is damaged at the only voter that has it. Other keys change meanwhile,
+ * which must not make the report come and go. */
+static void test_a_value_without_an_intact_copy_is_reported(void **state)
+{
+    struct world *w = open_three();
+    struct tag tag = later;
+    struct copier c;
+
+    (void)state;
+    world_plant(w, 0, "k", later, "newer");
+    world_plant(w, 1, "k", base, "old");
+    world_damage(w, 0);
+    start(&c, w);
+    while (one_page(&c)) {
+    }
+    assert_int_equal(copy_waits_for(&c.copy), OK); /* The voter may yet repair it. */
+    copy_for_a_second(&c);
+    for (int i = 0; i < 20; i++) {
+        tag.ts++;
+        world_plant(w, 0, "z", tag, "busy");
+        c.now_ns += one_page(&c) ? 0 : 100000000;
+        assert_int_equal(copy_waits_for(&c.copy), ERR_INTEGRITY);
+    }
+    world_plant(w, 0, "k", tag, "overwritten");
+    run(&c);
+    assert_true(world_holds(w, 2, "k", "overwritten"));
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -263,6 +299,7 @@ int main(void)
         cmocka_unit_test(test_greater_ballot_stays),
         cmocka_unit_test(test_many),
         cmocka_unit_test(test_damaged),
+        cmocka_unit_test(test_a_value_without_an_intact_copy_is_reported),
     };
     int failed = 0;
 

@@ -170,14 +170,14 @@ static const char *one_of(const json_t *report, const char *name, const char *co
 void cas_troubles_hear_report(struct cas *c, uint32_t incarnation, const json_t *report)
 {
     static const char *const disks[] = {"ok", "slow", "nearly_full", "full", NULL};
-    static const char *const memories[] = {"ENCLAVE_MEMORY", "HOST_MEMORY", NULL};
+    static const char *const obstacles[] = {"ENCLAVE_MEMORY", "HOST_MEMORY", "INTEGRITY", NULL};
     const json_t *store = json_object_get(report, "store");
     int place = keeping_place(&c->cluster, incarnation);
 
     if (place >= 0) {
         of_member(c, (uint32_t)place)->usage =
             (struct cas_usage){.disk = one_of(report, "disk_state", disks),
-                               .waits_for = one_of(store, "copy_waits_for", memories),
+                               .waits_for = one_of(store, "copy_waits_for", obstacles),
                                .keys = field_unsigned(store, "keys"),
                                .internal_keys = field_unsigned(store, "internal_keys"),
                                .host_used = field_unsigned(store, "host_used"),
@@ -246,11 +246,16 @@ static int loaded_percent(struct cas *c, uint32_t place)
     return p->is_loading && cas_troubles_is_starting(c, place) ? percent_of(p->done) : -1;
 }
 
+static bool waits_for_space(const struct cas_usage *u)
+{
+    return u->waits_for != NULL && strcmp(u->waits_for, "INTEGRITY") != 0;
+}
+
 void cas_troubles_estimate(struct cas *c, uint32_t place, struct ledger_member *to)
 {
     const struct cas_progress *p = &of_member(c, place)->progress;
 
-    to->lacks_space = of_member(c, place)->usage.waits_for != NULL;
+    to->lacks_space = waits_for_space(&of_member(c, place)->usage);
     to->is_advancing = is_advancing(c, p);
     to->left_ms = 1000 * seconds_left(c, p);
 }
@@ -283,6 +288,9 @@ static const char *copy_obstacle(const struct cas_usage *u)
 {
     if (u->waits_for == NULL) {
         return "";
+    }
+    if (!waits_for_space(u)) {
+        return " and waits for a damaged value";
     }
     if (u->disk != NULL && strcmp(u->disk, "full") == 0) {
         return " and waits for disk space";

@@ -17,7 +17,7 @@ enum { CAS_END_TEXT = 96 };
 /* From the last report of one process. */
 struct cas_usage {
     const char *disk;      /* static; NULL: it has not said */
-    const char *waits_for; /* likewise: the memory that its copy waits for */
+    const char *waits_for; /* likewise: what its copy waits for */
     uint64_t keys, internal_keys, host_used, host_limit, enclave_used, enclave_limit;
     uint64_t finished_keys;  /* `keys`, less those that a copy has yet to compare */
     uint64_t groups_lacking; /* bits, in the epoch that it has installed */

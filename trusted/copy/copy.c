@@ -44,6 +44,21 @@ bool copy_is_complete(const struct copy *c)
     return c->complete_n >= c->need;
 }
 
+/* A voter begins its repair when a page meets the damaged value, so the second pass gets it. */
+enum err copy_waits_for(const struct copy *c)
+{
+    enum { PASSES_WITHOUT_REPAIR = 2 };
+    unsigned usable_n = 0;
+
+    if (c->err != OK && c->err != ERR_INTEGRITY) {
+        return c->err;
+    }
+    for (const struct copy_stream *s = c->streams; s < c->streams + NODES_MAX; s++) {
+        usable_n += s->wanted && s->passes_behind < PASSES_WITHOUT_REPAIR;
+    }
+    return usable_n < c->need ? ERR_INTEGRITY : OK;
+}
+
 /* The first stream brings the values, and so weighs more than those that only compare. */
 uint64_t copy_finished_keys(const struct copy *c)
 {
@@ -453,10 +468,11 @@ static void end_phase(struct copy *c, struct copy_stream *s, uint64_t now_ns)
     }
     if (s->phase == COPY_KEYS && s->behind) {
         s->not_before_ns = now_ns + COPY_WAIT_NS;
-        c->err = ERR_INTEGRITY;
+        s->passes_behind++;
         copy_lead_yield(c, s, now_ns);
         return;
     }
+    s->passes_behind = 0;
     s->phase++;
     s->behind_len = 0;
     if (s->phase == COPY_NOTES && !abd_has_notes(c->own.abd)) {

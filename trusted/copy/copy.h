@@ -69,9 +69,10 @@ struct copy_stream {
     uint8_t witness; /* a bit that stays with the voter when places change (EXP-6) */
     uint8_t member;  /* its place in the cluster, while it is up */
     bool up;
-    bool leads;      /* It is this stream's turn to copy keys. */
-    bool has_failed; /* The last page was not taken, so one is asked for at a time. */
-    bool behind;     /* a page held a value that did not open there and is not held here */
+    bool leads;             /* It is this stream's turn to copy keys. */
+    bool has_failed;        /* The last page was not taken, so one is asked for at a time. */
+    bool behind;            /* a page held a value that did not open there and is not held here */
+    uint32_t passes_behind; /* in a row that ended so */
     enum copy_phase phase;
     uint64_t not_before_ns;
     uint64_t rtt_ns, answer_ns; /* the shortest time of an answer, and a moving average */
@@ -98,7 +99,7 @@ struct copy {
     uint64_t dropped;        /* cached values that the voters do not hold */
     uint64_t compared;       /* the sum of all streams */
     uint64_t short_until_ns; /* If no page is taken by then, the cache is given up. 0: not set */
-    enum err err; /* why it stands still: ENCLAVE_MEMORY, HOST_MEMORY, INTEGRITY; else OK */
+    enum err err;            /* why the last entry was not taken, or OK */
     struct copy_stream streams[NODES_MAX];
 };
 
@@ -116,6 +117,9 @@ void copy_begin(struct copy *c, const struct copy_member *own, struct copy_budge
 /* Right after copy_begin: from every one of these places instead, learners too. */
 void copy_from_all(struct copy *c, uint8_t places);
 bool copy_is_complete(const struct copy *c);
+/* Why an incomplete copy stands still, or OK. INTEGRITY: it needs a value that is damaged at a
+ * voter and is not being repaired there (MEM-38). */
+enum err copy_waits_for(const struct copy *c);
 /* Rises from 0 to about the number of keys, roughly in step with the time that the copy takes. */
 uint64_t copy_finished_keys(const struct copy *c);
 /* copy_stop, and gives all memory back. */

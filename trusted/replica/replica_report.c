@@ -157,8 +157,10 @@ static void add_group(struct replica_report *ret, const struct replica_group *g)
     if (copy_is_complete(g->copy) || planted(g->replica->plants, REPLICA_PLANT_VOTE_UNFINISHED)) {
         ret->groups_copied |= bit;
     } else {
+        const enum err err = copy_waits_for(g->copy);
+
         ret->groups_copying |= bit;
-        ret->copy_err = g->copy->err != OK ? g->copy->err : ret->copy_err;
+        ret->copy_err = err != OK ? err : ret->copy_err;
     }
 }
 

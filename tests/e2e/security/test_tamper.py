@@ -86,6 +86,26 @@ class Tamper(Case):
             for n in (1, 2, 3):
                 self.expect(c.avocado("check", "--coordinator", n, "-", stdin=lines), OK)
 
+    def test_a_rebuild_names_a_value_without_an_intact_copy(self):
+        """Two hosts destroy their values, and the third node loses its memory. The test follows the
+        alarm's remedy, as docs/operate/operations.md describes it."""
+        def alarmed():
+            return [a["nodes"] for a in c.status()[1]["alarms"] if a["name"] == "NO INTACT COPY"]
+
+        with Cluster("--arena-dir", self.folder, "--host-memory", "64M", "--workers", 1, restart=True) as c:
+            self.expect(c.avocado("import", "-", stdin=b"first\tvalue\nsecond\tvalue\n"), OK)
+            with c.crashed(3):
+                for key in ("first", "second"):
+                    self.expect(c.avocado("get", key), OK)  # Both other nodes have it now.
+                self.strike(c, (1, 2), "erase")
+            self.eventually("the alarm names the node that waits", lambda: alarmed() == [[3]])
+            self.assertIn(b"NO INTACT COPY (node 3)", c.avocado("status").stdout)
+            self.assertEqual(self.expect(c.avocado("scan"), OK).stdout.split(), [b"first", b"second"])
+            self.expect(c.avocado("get", "first"), INTEGRITY)
+            self.expect(c.avocado("put", "first", "again"), OK)
+            self.expect(c.avocado("del", "second"), OK)
+            self.eventually("the node votes", lambda: c.status()[1]["voting"] == 3 and not alarmed())
+
     def test_pages_of_the_index(self):
         """Cold pages lie in host memory: the replica says what it lost, the others serve it."""
         with Cluster("--arena-dir", self.folder, "--enclave-memory", "8M", "--host-memory", "64M") as c:
