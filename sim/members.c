@@ -328,12 +328,64 @@ void members_heal(struct run *r)
     }
 }
 
+/* Whether some host has this version of the key intact, or a newer one. */
+static bool can_be_repaired(struct run *r, uint32_t group, const struct store_walk *damaged)
+{
+    for (uint8_t host = 0; host < r->swarm.hosts_n; host++) {
+        struct store *store = r->ops->store(r, host, group);
+        struct store_entry e;
+
+        if (store != NULL && store_find(store, damaged->key, &e) == OK && !e.damaged &&
+            tag_compare(e.tag, damaged->entry.tag) >= 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool holds_destroyed_value(struct run *r, uint8_t host, uint32_t group)
+{
+    struct store *store = r->ops->store(r, host, group);
+    struct store_walk w;
+
+    store_walk_begin((struct bytes){0}, (struct bytes){0}, false, &w);
+    while (store != NULL && store_walk_next(store, &w) == OK) {
+        if (w.entry.damaged && !can_be_repaired(r, group, &w)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* MEM-38: such a copy must not end, because the destroyed write may have been acknowledged. Only an
+ * operator can go on, so the member has to report it, and the value has to be really gone. */
+static bool copy_awaits_operator(struct run *r)
+{
+    const struct replicas *c = replicas_of(r);
+    bool is_reported = false, is_destroyed = false;
+
+    for (uint8_t host = 0; r->swarm.tampered_n != 0 && host < r->swarm.hosts_n; host++) {
+        struct replica_report report;
+
+        if (c->runs[host] != NOBODY) {
+            shards_report(&c->ends[c->runs[host]], &report);
+            is_reported |= report.copy_err == ERR_INTEGRITY;
+        }
+    }
+    for (uint8_t host = 0; is_reported && host < r->swarm.hosts_n; host++) {
+        for (uint32_t group = 0; group < run_groups(r); group++) {
+            is_destroyed |= holds_destroyed_value(r, host, group);
+        }
+    }
+    return is_destroyed;
+}
+
 const char *members_want(struct run *r)
 {
     const struct replicas *c = replicas_of(r);
     const struct config_register *k = &c->keeper.reg;
 
-    if (!r->swarm.dynamic) {
+    if (!r->swarm.dynamic || copy_awaits_operator(r)) {
         return NULL;
     }
     if (c->keeper.is_away || register_health(k) != REGISTER_HEALTH_WHOLE) {
