@@ -7,6 +7,7 @@ signal can interrupt the main thread while it works for others, so another threa
 
 import concurrent.futures
 import contextlib
+import importlib
 import itertools
 import math
 import os
@@ -99,7 +100,7 @@ class Dispatcher:
 
         self.connect(needs_majority=False)
         future = None
-        if threading.active_count() > 1:
+        if threading.active_count() > 1 or self._waiters:  # That count leaves out green threads.
             with contextlib.suppress(UsageError):  # The program may have lost access to the client's files.
                 future = self._write_ids.request(key, life_ms)
         if future is None:
@@ -240,13 +241,10 @@ class Dispatcher:
                 waiter.bell.acquire(timeout=seconds)
 
     def _poll(self, fd: int, ms: float) -> None:
-        poll = select.poll()
-        poll.register(self._poller_bell, select.POLLIN)
-        if fd >= 0:
-            poll.register(fd, select.POLLIN)
-        if (self._poller_bell, select.POLLIN) in poll.poll(ms if fd >= 0 else min(ms, 1)):
+        wait = _wait_with_poll if hasattr(select, "poll") else _wait_under_eventlet
+        if self._poller_bell in (wait([self._poller_bell, fd], ms) if fd >= 0 else wait([self._poller_bell], min(ms, 1))):
             with contextlib.suppress(BlockingIOError):
-                os.read(self._poller_bell, 4096)
+                os.readv(self._poller_bell, [bytearray(4096)])  # Eventlet's os.read would wait if the pipe is empty.
 
     def _serve(self, c: c_void_p, wait_ms: int) -> None:
         """Takes one result at a time, because avo_last_error speaks only of the last."""
@@ -295,6 +293,31 @@ class Dispatcher:
                 self._wake(self._poller)
             if not self.handle.raw and not self._waiters:
                 self._close_bell()
+
+
+def _wait_with_poll(descriptors: list[int], ms: float) -> list[int]:
+    """Returns the descriptors that are readable."""
+    poll = select.poll()
+    for fd in descriptors:
+        poll.register(fd, select.POLLIN)
+    return [fd for fd, events in poll.poll(ms) if events == select.POLLIN]
+
+
+def _wait_under_eventlet(descriptors: list[int], ms: float) -> list[int]:
+    """The same where eventlet has removed select.poll.
+
+    Its select.select wakes a green thread twice if two descriptors are ready, and refuses one that an overdue poller still
+    waits for. So this waits for a single descriptor of its own.
+    """
+    try:
+        with importlib.import_module("eventlet.patcher").original("select").epoll() as epoll:
+            for fd in descriptors:
+                epoll.register(fd, select.POLLIN)
+            select.select([epoll], [], [], ms / 1000)
+            return [fd for fd, _ in epoll.poll(0)]
+    except OSError:  # The process has no free descriptor, or the client has just been closed.
+        time.sleep(min(ms, 1) / 1000)
+        return []
 
 
 def _close_all(*descriptors: int) -> None:
