@@ -35,6 +35,11 @@ extern "C" {
 
 #define AVO_API __attribute__((visibility("default")))
 
+/* The reserved words of a struct become a union when a release names one of them. A positional
+ * initializer from before that ends in {0}, and a later one in {{0}}. No declaration accepts both
+ * silently, so this turns the warning off. A pragma after this header can turn it on again. */
+#pragma GCC diagnostic ignored "-Wmissing-braces"
+
 /* Stable values. */
 enum avo_status {
     AVO_OK = 0,

@@ -16,6 +16,8 @@ avocado_h = meson.project_source_root() / 'client/avocado.h'
 strict = ['-Wall', '-Wextra', '-Wpedantic', '-Werror', '-fsyntax-only']
 test('client_header_c99', find_program(cc.cmd_array()[-1]), suite: 'unit',
     args: ['-std=c99'] + strict + ['-x', 'c', avocado_h])
+test('client_old_initializers', find_program(cc.cmd_array()[-1]), suite: 'unit',
+    args: ['-std=c99', '-I' + meson.project_source_root()] + strict + files('old_initializers.c'))
 cxx = find_program('g++', 'clang++', required: false)
 if cxx.found()
     test('client_header_cxx', cxx, suite: 'unit',
