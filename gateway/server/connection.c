@@ -18,7 +18,6 @@ enum {
     /* GW-3: held replies leave when none has been added for so long, or the first is that old. */
     HELD_PAUSE_MS = 10,
     HELD_MS = 100,
-    LOGIN_MS = 5000, /* GW-12 */
     /* GW-8 */
     STALL_MS = 60000,
     JAM_MS = 3000,
@@ -571,8 +570,10 @@ static void check(struct connection *c, uint64_t now_ms)
     }
     if (c->state == HANDSHAKING && c->leaving_ms != 0) {
         lose(c);
-    } else if (s->user == NULL && s->started_n == 0 && now_ms - s->anonymous_since_ms > LOGIN_MS) {
-        drop(c, "it did not log in within 5 s");
+    } else if (s->user == NULL && s->started_n == 0 &&
+               now_ms - s->anonymous_since_ms >
+                   s->engine->options->login_timeout_s * UINT64_C(1000)) {
+        drop(c, "it did not log in within --login-timeout"); /* GW-12 */
     } else if (now_ms - c->moved_ms > STALL_MS ||
                (c->leaving_ms != 0 && buffer_length(&s->sending) > 0 &&
                 now_ms - c->leaving_ms > LEAVE_MS + GRACE_MS)) {

@@ -93,6 +93,13 @@ class FromFiles(UsersCase):
         self.assertEqual(self.codes("ping", tls=web), "NOAUTH")
         self.assertEqual(silent.rest(), [])
 
+    def test_the_login_timeout_can_be_raised(self):
+        users = [{"user": "admin", "password_hash": hashed("secret")}]
+        patient = self.enterContext(self.start("--login-timeout", 600, users=users).connect())
+        self.assertEqual(patient("PING").code, "NOAUTH")
+        self.assertEqual(self.enterContext(self.start(users=users).connect()).rest(), [])  # This lasts the default timeout.
+        self.assertEqual(patient("AUTH", "admin", "secret"), "OK")
+
     def test_traffic_keys_are_updated_without_the_keys_of_the_handshake(self):
         g = self.start("--client-certificates", "optional", tls=True, users=[{"user": "admin"}])
         with subprocess.Popen(["timeout", "60", "openssl", "s_client", "-brief", "-connect", f"127.0.0.1:{g.tls_port}"],
