@@ -27,7 +27,9 @@ bool batch_writes(const struct batch *b);
 struct memory *batch_memory(struct batch *b);
 /* The stored key of one of its cells. */
 struct bytes cell_key(struct cell *cell);
-/* For a call that runs on copies: whether it is part of a script or a MULTI. */
+/* For a call that runs on copies: its step, which is the call itself, its script or its EXEC. */
+struct call *call_step(const struct call *c);
+/* Whether such a call is part of a script or a MULTI. */
 bool call_is_within_step(const struct call *c);
 /* Adds to the hash fields that this evaluation has expired, and returns their total. */
 uint64_t batch_count_expired_fields(struct batch *b, uint64_t n);

@@ -27,9 +27,14 @@ struct bytes cell_key(struct cell *cell)
     return copy_of(cell)->lock->key;
 }
 
+struct call *call_step(const struct call *c)
+{
+    return c->batch->evaluation->step;
+}
+
 bool call_is_within_step(const struct call *c)
 {
-    return c != c->batch->evaluation->step;
+    return c != call_step(c);
 }
 
 uint64_t batch_count_expired_fields(struct batch *b, uint64_t n)

@@ -4,6 +4,7 @@
 #include "gateway/engine/evaluate.h"
 
 #include "gateway/engine/fiber/fiber.h"
+#include "gateway/engine/hooks.h"
 
 enum { FIBERS_MAX = 256, FIBERS_KEPT = 16 };
 /* GW-36 */
@@ -490,6 +491,7 @@ void evaluation_conclude(struct batch *b, bool has_committed)
 {
     if (has_committed) {
         run_effects(&b->effects);
+        b->engine->commands->observer.effects_ended(b);
     }
     buffer_clear(&b->effects);
 }

@@ -28,11 +28,13 @@ struct observer {
     /* A request of the call has had this result, from a copy or from the store. */
     void (*request_ended)(struct call *c, const struct avo_request *q,
                           const struct avo_result *result);
-    /* These two are called only for connections that have CLIENT TRACKING on. */
+    /* These three are called only for connections that have CLIENT TRACKING on. */
     void (*dispatching)(struct call *c);
     void (*evaluated)(struct call *c);
-    /* The deferred effects of the batch follow. */
+    void (*replied)(const struct call *c); /* Its reply has just been added to the output. */
+    /* The deferred effects of a batch that has committed run between these two. */
     void (*committed)(const struct batch *b);
+    void (*effects_ended)(const struct batch *b);
     /* The call's reply is about to be sent. */
     void (*replying)(const struct call *c);
     /* ACL-15. `subject` is the name of a failed login, a key or a channel; otherwise it is

@@ -444,6 +444,9 @@ static void retire_calls(struct session *s)
         } else {
             buffer_move(&s->output, &c->reply.buffer);
         }
+        if (s->tracking != NULL) {
+            s->engine->commands->observer.replied(c);
+        }
         if (c->holds_messages && --s->awaited_n == 0) {
             blocks_transfer(&s->held, &s->backlog, &s->output);
         }

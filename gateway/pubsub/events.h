@@ -54,6 +54,8 @@ void notify_note_request(struct call *c, const struct avo_request *q,
 void notify_note_commit(const struct batch *b);
 void tracking_note_dispatch(struct call *c);
 void tracking_note_evaluation(struct call *c);
+void tracking_note_reply(const struct call *c);
+void tracking_note_writes(const struct batch *b);
 bool tracking_needs_versions(const struct engine *e);
 
 #endif

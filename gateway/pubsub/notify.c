@@ -334,7 +334,7 @@ void notify_note_request(struct call *c, const struct avo_request *q,
             expiries_note(s->engine, s->user, key, q->ttl_ms, c->began_us / 1000);
         }
         tracking_note_changes(
-            s->engine, s,
+            s->engine, c,
             &(struct change){key, q->op == AVO_DELETE ? (struct avo_tag){0} : result->version}, 1);
     }
     notify_of_request(c, key_name(key), q);

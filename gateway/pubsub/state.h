@@ -207,9 +207,9 @@ struct change {
 
 /* The store has answered a read of the call. */
 void tracking_note_read(struct call *c, struct bytes key, struct avo_tag version);
-/* `writer` is NULL unless one connection has made all of them. */
-void tracking_note_changes(struct engine *e, const struct session *writer,
-                           const struct change *changes, size_t n);
+/* If one connection has made all of them, `step` is the last command that did; otherwise NULL. */
+void tracking_note_changes(struct engine *e, const struct call *step, const struct change *changes,
+                           size_t n);
 void tracking_note_commit(const struct batch *b);
 
 #endif

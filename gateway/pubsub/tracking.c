@@ -77,6 +77,10 @@ void tracking_invalidate(struct tracking *t, struct bytes keys, size_t n)
         reply_array(&r, n);
         buffer_append(&r.buffer, keys);
     }
+    if (t->cause != NULL && s == t->session) {
+        tracking_order_add(t, &r.buffer);
+        return;
+    }
     await_replies(s);
     push_end(s, &r);
 }
@@ -142,17 +146,24 @@ void tracking_configure(struct user *u)
     }
 }
 
+static struct tracked_key *find_tracked(const struct tracking *t, struct bytes key)
+{
+    struct name_entry *k = name_map_find(&trackers_of(t->session->engine)->keys, key);
+
+    while (k != NULL && ((struct tracked_key *)k)->tracking != t) {
+        k = name_map_find_next(k);
+    }
+    return (struct tracked_key *)k;
+}
+
 /* A key that is tracked already keeps its watch, whose version is the same or older. One that
  * cannot be watched is invalid at once. */
 static void track(struct tracking *t, struct bytes key, struct avo_tag version)
 {
     struct session *s = t->session;
     struct name_map *keys = &trackers_of(s->engine)->keys;
-    struct tracked_key *k = (struct tracked_key *)name_map_find(keys, key);
+    struct tracked_key *k = find_tracked(t, key);
 
-    while (k != NULL && k->tracking != t) {
-        k = (struct tracked_key *)name_map_find_next(&k->entry);
-    }
     if (k != NULL || (k = memory_take(&s->memory, sizeof(*k) + key.n)) == NULL) {
         return;
     }
@@ -215,19 +226,74 @@ static void track_after_commit(struct call *step, struct bytes data)
     }
 }
 
-static void invalidate_after_commit(struct call *step, struct bytes key)
+/* The data of the next two effects. The reply of `step` contains that of the command. */
+struct key_effect {
+    const struct call *step;
+    struct bytes key;
+};
+
+static void defer_for_key(struct call *c, call_effect *effect, struct bytes key)
 {
-    if (step->session->tracking != NULL) {
-        tracking_invalidate_key(step->session->tracking, key);
+    const struct call *step = call_step(c);
+    const struct bytes parts[] = {{(const uint8_t *)&step, sizeof(const struct call *)}, key};
+
+    call_defer(c, effect, parts, 2);
+}
+
+static struct key_effect key_effect_of(struct bytes data)
+{
+    const size_t n = sizeof(const struct call *);
+    struct key_effect effect = {.key = {data.p + n, data.n - n}};
+
+    memcpy((void *)&effect.step, data.p, n);
+    return effect;
+}
+
+static void invalidate_read(struct call *c, struct bytes data)
+{
+    const struct key_effect read = key_effect_of(data);
+    struct tracking *t = c->session->tracking;
+
+    if (t != NULL) {
+        t->cause = read.step;
+        tracking_invalidate_key(t, read.key);
+        t->cause = NULL;
     }
 }
 
-/* If the batch changes the key too, the version is outdated, and its watch reports at once. But a
- * key that the batch creates and deletes again is never written, so no watch would report it. */
+/* tracking_note_writes reports the changes of a whole batch after its last step. That is too late
+ * for the connection of any other step, which has further replies to come. */
+static void invalidate_write(struct call *c, struct bytes data)
+{
+    const struct key_effect write = key_effect_of(data);
+    struct tracking *t = c->session->tracking;
+    struct tracked_key *k;
+
+    if (t == NULL || write.step == trackers_of(c->session->engine)->last_step) {
+        return;
+    }
+    k = find_tracked(t, write.key);
+    if ((t->mode & TRACKING_NOLOOP) == 0) {
+        t->cause = write.step;
+        if (k != NULL) {
+            tracking_invalidate_key(t, write.key);
+        }
+        feeds_tell_one(t, write.key);
+        t->cause = NULL;
+    }
+    if (k != NULL) {
+        forget(k);
+    }
+}
+
+/* A value that the batch has changed has no version yet, and may never be written. No watch could
+ * report its end, so a read of it is invalidated at once. */
 void tracking_note_evaluation(struct call *c)
 {
-    /* The keys of a script count when its commands read them. */
-    if (!is_tracked_read(c) || c->command->keys == KEYS_COUNTED) {
+    const bool writes = (c->command->flags & COMMAND_WRITE) != 0;
+
+    /* The keys of a script count when its commands use them. */
+    if ((!writes && !is_tracked_read(c)) || c->command->keys == KEYS_COUNTED) {
         return;
     }
     for (size_t i = 0; i < c->keys.n; i++) {
@@ -235,10 +301,11 @@ void tracking_note_evaluation(struct call *c)
         const struct avo_tag version = cell->existed ? cell->version : (struct avo_tag){0};
         const struct bytes parts[] = {{(const uint8_t *)&version, sizeof(version)},
                                       call_stored_key(c, i)};
+        struct avo_request unused;
 
-        if (cell->exists && !cell->existed) {
-            call_defer(c, invalidate_after_commit, &parts[1], 1);
-        } else {
+        if (cell_write_request(cell, &unused)) {
+            defer_for_key(c, writes ? invalidate_write : invalidate_read, parts[1]);
+        } else if (!writes) {
             call_defer(c, track_after_commit, parts, 2);
         }
     }
@@ -246,12 +313,24 @@ void tracking_note_evaluation(struct call *c)
 
 /* ---- changes through this gateway ---- */
 
-void tracking_note_changes(struct engine *e, const struct session *writer,
-                           const struct change *changes, size_t n)
+static void set_cause(const struct call *step, const struct call *cause)
+{
+    if (step != NULL && step->session->tracking != NULL) {
+        step->session->tracking->cause = cause;
+    }
+}
+
+void tracking_note_changes(struct engine *e, const struct call *step, const struct change *changes,
+                           size_t n)
 {
     const struct trackers *all = trackers_of(e);
+    const struct session *writer = step == NULL ? NULL : step->session;
 
-    for (size_t i = 0; all != NULL && i < n; i++) {
+    if (all == NULL) {
+        return;
+    }
+    set_cause(step, step);
+    for (size_t i = 0; i < n; i++) {
         struct tracked_key *k;
 
         while ((k = (struct tracked_key *)name_map_find(&all->keys, changes[i].key)) != NULL) {
@@ -262,9 +341,8 @@ void tracking_note_changes(struct engine *e, const struct session *writer,
             forget(k);
         }
     }
-    if (all != NULL) {
-        feeds_note_changes(e, writer, changes, n);
-    }
+    feeds_note_changes(e, writer, changes, n);
+    set_cause(step, NULL);
 }
 
 /* A BCAST feed recognizes the echo of a change by its version. */
@@ -280,7 +358,7 @@ void tracking_note_forwarded(const struct call *step)
     struct engine *e = step->session->engine;
 
     for (size_t i = 0; step->writes && trackers_of(e) != NULL && i < step->uses_n; i++) {
-        tracking_note_changes(e, step->session, &(struct change){step->uses[i].key, unknown}, 1);
+        tracking_note_changes(e, step, &(struct change){step->uses[i].key, unknown}, 1);
     }
 }
 
@@ -293,33 +371,37 @@ void tracking_note_flush(const struct call *c)
     }
 }
 
-static const struct session *only_session(const struct batch *b)
+void tracking_note_commit(const struct batch *b)
 {
-    const struct session *session = NULL;
+    struct call *first = batch_first_step(b);
+    const struct call *last = NULL;
+    bool has_one_session = true;
 
-    for (const struct call *c = batch_first_step(b); c != NULL; c = TAILQ_NEXT(c, step_link)) {
-        if (session != NULL && c->session != session) {
-            return NULL;
+    for (struct call *c = first; c != NULL; c = TAILQ_NEXT(c, step_link)) {
+        has_one_session &= c->session == first->session;
+        if (call_is_blocked(c)) {
+            continue;
         }
-        session = c->session;
+        if (c->session->tracking != NULL) {
+            push_await(c);
+        }
+        last = c;
     }
-    return session;
+    trackers_of(first->session->engine)->last_step = has_one_session ? last : NULL;
 }
 
-void tracking_note_commit(const struct batch *b)
+/* This follows the batch's effects, so it also covers the keys that the batch itself has read. */
+void tracking_note_writes(const struct batch *b)
 {
     enum { CHANGES_MAX = 64 };
     struct engine *e = batch_first_step(b)->session->engine;
     struct trackers *all = trackers_of(e);
-    const struct session *writer = only_session(b);
     struct change changes[CHANGES_MAX];
     struct tracking *t;
     size_t n = 0;
 
-    for (struct call *c = batch_first_step(b); c != NULL; c = TAILQ_NEXT(c, step_link)) {
-        if (c->session->tracking != NULL && !call_is_blocked(c)) {
-            push_await(c);
-        }
+    if (all == NULL) {
+        return;
     }
     if (all->flushing == batch_number(b) + 1) {
         all->flushing = 0;
@@ -332,11 +414,11 @@ void tracking_note_commit(const struct batch *b)
     for (struct batch_write w = {0}; batch_next_write(b, &w);) {
         changes[n++] = (struct change){w.key, w.version};
         if (n == CHANGES_MAX) {
-            tracking_note_changes(e, writer, changes, n);
+            tracking_note_changes(e, all->last_step, changes, n);
             n = 0;
         }
     }
-    tracking_note_changes(e, writer, changes, n);
+    tracking_note_changes(e, all->last_step, changes, n);
 }
 
 /* ---- life ---- */
@@ -357,6 +439,7 @@ struct tracking *tracking_start(struct session *s)
         return NULL;
     }
     *t = (struct tracking){.session = s, .user = s->user, .target = s};
+    TAILQ_INIT(&t->own);
     t->user->references++;
     LIST_INSERT_HEAD(&all->all, t, link);
     tracking_configure(s->user);
@@ -371,6 +454,7 @@ void tracking_stop(struct session *s)
     if (t != NULL) {
         forget_all(t);
         feeds_leave_all(t);
+        tracking_order_clear(t);
         t->user->references--;
         LIST_REMOVE(t, link);
         memory_give(&s->memory, t, sizeof(*t));

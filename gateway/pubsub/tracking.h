@@ -7,6 +7,7 @@
  * gateway is told at once as well, so that its writer never reads its own stale cache.
  *
  *   tracking.c           invalidations, and the keys that connections have read
+ *   tracking_order.c     the place of a connection's own invalidations among its replies
  *   tracking_feeds.c     the prefixes of the mode BCAST
  *   tracking_commands.c  the subcommands of CLIENT
  */
@@ -33,6 +34,9 @@ struct tracking {
     bool has_caching;       /* CLIENT CACHING applies to the next command. */
     LIST_HEAD(, tracked_key) keys;
     LIST_HEAD(, member) feeds;
+    /* While the changes of one of its own commands are reported, this is that command. */
+    const struct call *cause;
+    TAILQ_HEAD(own_invalidations, own_invalidation) own; /* in the order of their commands */
 };
 
 /* A prefix that connections of one user follow, in all databases. */
@@ -64,6 +68,8 @@ struct trackers {
     LIST_HEAD(, tracking) all;
     struct name_map keys;
     uint64_t flushing; /* the number of a batch that empties databases, plus one */
+    /* During a commit: the last step of the batch, if all steps are of one connection. */
+    const struct call *last_step;
 
     LIST_HEAD(, feed) feeds;
     struct name_map echoes;
@@ -81,6 +87,12 @@ void tracking_invalidate_key(struct tracking *t, struct bytes stored_key);
 void tracking_reset_session(struct session *s);
 void tracking_end_engine(struct engine *e);
 
+/* ---- tracking_order.c ---- */
+
+/* Takes an invalidation, and sends it right after the reply to `t->cause`. */
+void tracking_order_add(struct tracking *t, struct buffer *invalidation);
+void tracking_order_clear(struct tracking *t);
+
 /* ---- tracking_feeds.c ---- */
 
 /* The call waits until the feed stands. False: out of memory. */
@@ -88,6 +100,8 @@ bool feeds_join(struct call *c, struct bytes prefix);
 void feeds_leave_all(struct tracking *t);
 void feeds_note_changes(struct engine *e, const struct session *writer,
                         const struct change *changes, size_t n);
+/* Reports a change to this connection alone, if one of its prefixes covers the key. */
+void feeds_tell_one(const struct tracking *t, struct bytes stored_key);
 void feeds_tick(struct engine *e);
 
 #endif

@@ -154,6 +154,15 @@ void feeds_note_changes(struct engine *e, const struct session *writer,
     }
 }
 
+void feeds_tell_one(const struct tracking *t, struct bytes stored_key)
+{
+    const struct member *m;
+
+    LIST_FOREACH (m, &t->feeds, of_tracking) {
+        tell_together(m, &(struct change){.key = stored_key}, 1);
+    }
+}
+
 static void release_waiter(struct member *m, enum avo_status status)
 {
     struct call *c = m->waiter;

@@ -137,6 +137,12 @@ class Channels(TwoGateways, ClusterCase):
         third("SET", "last", 1, "PX", 1)
         self.assertEqual(listener.reply()[2], b"last")
 
+    def test_an_own_write_is_invalidated_before_the_next_reply(self):
+        self.here("SET", "own", "old")
+        cache = self.track(self.one)
+        cache.send(requests("GET own", "SET own new", "GET other", "PING"))
+        self.assertEqual([cache.reply() for _ in range(5)], [b"old", "OK", [b"invalidate", [b"own"]], None, "PONG"])
+
     def test_caches_hear_of_every_writer(self):
         cache, everything = self.track(self.one), self.track(self.one, "BCAST", "PREFIX", "c:")
         for change in (lambda: self.there("SET", "c:k", 2), lambda: self.there("PEXPIRE", "c:k", 1),

@@ -84,7 +84,42 @@ TEST(an_invalidation_follows_the_reply_that_it_outdates)
 TEST(a_key_that_exists_only_within_a_batch_is_invalidated)
 {
     track("client tracking on");
-    TALK(me, "set k 1;get k;del k", "+OK $1 1 :1 >2 $10 invalidate *1 $1 k");
+    TALK(me, "set k 1;get k;del k", "+OK $1 1 >2 $10 invalidate *1 $1 k :1");
+}
+
+#define INVALIDATE(key) ">2 $10 invalidate *1 $1 " key
+
+TEST(an_own_write_is_invalidated_before_any_later_reply)
+{
+    track("client tracking on");
+    TALK(me, "get a;set a 1;ping", "_ +OK " INVALIDATE("a") " +PONG");
+    TALK(me, "get a;set a 2;get b;set b 1;get c",
+         "$1 1 +OK " INVALIDATE("a") " _ +OK " INVALIDATE("b") " _");
+    TALK(me, "incr c;incr d;incr c", ":1 " INVALIDATE("c") " :1 :2");
+    TALK(me, "multi;get a;del a;ping;exec;get e",
+         "+OK +QUEUED +QUEUED +QUEUED *3 $1 2 :1 +PONG " INVALIDATE("a") " _");
+    TALK(me, "eval return{redis.call('get','b'),redis.call('del','b')} 0;exists e",
+         "*2 $1 1 :1 " INVALIDATE("b") " :0");
+    TALK(me, "set e 1", "+OK " INVALIDATE("e"));
+    TALK(me, "hlen h;hset h f 1;get f", ":0 :1 " INVALIDATE("h") " _");
+}
+
+TEST(a_prefix_hears_of_an_own_write_before_any_later_reply)
+{
+    track("client tracking on bcast prefix a");
+    TALK(me, "set a 1", "+OK " INVALIDATE("a"));
+    say(me, "set a 2;strlen a");
+    assert_non_null(strstr(heard(me), "+OK " INVALIDATE("a"))); /* It may come again later. */
+}
+
+TEST(noloop_hides_only_own_writes)
+{
+    track("client tracking on noloop");
+    rig_put(rig, "k", "0");
+    TALK(me, "get k;set k 1;ping", "$1 0 +OK +PONG");
+    /* This value is cached, and the next change of the key must not go unreported. */
+    TALK(me, "set k 2;get k", "+OK $1 2 " INVALIDATE("k"));
+    TALK(me, "hset h f 1;hlen h", ":1 :1 " INVALIDATE("h"));
 }
 
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -98,6 +133,9 @@ int main(void)
         CASE(a_cache_hears_of_another_client_of_the_store),
         CASE(an_invalidation_follows_the_reply_that_it_outdates),
         CASE(a_key_that_exists_only_within_a_batch_is_invalidated),
+        CASE(an_own_write_is_invalidated_before_any_later_reply),
+        CASE(a_prefix_hears_of_an_own_write_before_any_later_reply),
+        CASE(noloop_hides_only_own_writes),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
