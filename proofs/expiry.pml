@@ -2,7 +2,7 @@
 /*
  * One key that expires, at three replicas: docs/internals/protocol/expiry.md. Reads and the decisions of
  * read-modify-writes are single steps here, since avocado.pml shows that they are linearizable.
- * Stopwatches, late values, the round LEASE and the replacement of members are spelled out.
+ * Stopwatches, late values, their comparison, the round LEASE and the replacement of members are spelled out.
  * Replica 0 may lie about time, and with ALL_LIE any may.
  *
  * With TXN the renewal is the commit of a transaction (TXN-30). Version 2 is then its intent, which
@@ -21,6 +21,7 @@
 #define GONE 0        /* in the place of a lease: the tombstone */
 #define NOTHING 9     /* likewise: the value has not arrived */
 #define MAX(a, b) ((a) > (b) -> (a) : (b))
+#define MIN(a, b) ((a) < (b) -> (a) : (b))
 
 byte version = 1, lease = 1; /* what was decided last; a lease is named by its first version */
 byte holds[3], held[3] = NOTHING, left[3]; /* version, lease and stopwatch of each replica */
@@ -180,6 +181,17 @@ inline replace()
     fi
 }
 
+/* EXP-14: replica 1 compares its stopwatch with those of the two others, which are a majority. */
+inline compare()
+{
+#if defined(LATE_TIMER_ONE_WITNESS)
+    left[1] = MIN(left[1], left[0]);
+#elif !defined(LATE_TIMER_STAYS)
+    left[1] = MIN(left[1], MAX(left[0], left[2]));
+#endif
+    grace = (lied -> grace : MIN(grace, MAX(left[0], left[2])))
+}
+
 active proctype world()
 {
 end:
@@ -222,6 +234,7 @@ end:
            !INTENT && lease != GONE && held[1] == lease && held[2] == lease && left[1] + left[2] == 0 ->
            version++; lease = GONE
        }
+    :: atomic { lease != GONE && held[0] == lease && held[1] == lease && held[2] == lease -> compare() }
     :: atomic { !replaced_one && MAX(holds[0], holds[1]) == version -> replace() }
     od
 }

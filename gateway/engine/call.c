@@ -6,6 +6,7 @@
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
+#include "gateway/engine/late_dates.h"
 #include "gateway/engine/string_limits.h"
 #include "gateway/engine/transaction.h"
 
@@ -174,6 +175,7 @@ static void go_on(struct ask *a, const struct avo_result *result)
             cell_set_date(call_cell(c, 0), c->date_ms, c->keeps_date);
         } else if (c->keeps_date) {
             dates_keep(e, siphash(e->secret, call_stored_key(c, 0)), c->date_ms, a->since_ms);
+            late_dates_correct_request(c, a, result->version);
         }
     }
     observer_of(c)->request_ended(c, &a->request, result);

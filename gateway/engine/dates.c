@@ -2,6 +2,7 @@
 #include "gateway/engine/dates.h"
 
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/late_dates.h"
 #include "gateway/objects/key_cache.h"
 
 enum {
@@ -178,10 +179,11 @@ void dates_delete_ended_keys(struct batch *b)
 void dates_prepare_writes(struct batch *b)
 {
     const uint64_t passed_ms = b->engine->now_ms - b->evaluation->began_ms;
-    bool is_time_used = false;
+    bool is_time_used = false, has_slow_read = false;
 
     for (const struct copy *k = b->copies; k != NULL; k = k->next) {
         is_time_used |= k->cell.is_time_used;
+        has_slow_read |= k->cell.is_time_used && late_dates_is_slow(b->user, k->ttl_read_took_ms);
     }
     for (struct copy *k = b->copies; k != NULL; k = k->next) {
         struct cell *cell = &k->cell;
@@ -196,6 +198,14 @@ void dates_prepare_writes(struct batch *b)
             /* The duration may be derived from another key's, so it stands for a date too. */
             cell->keeps_date = true;
             cell->ttl_ms = cell->ttl_ms > passed_ms ? cell->ttl_ms - passed_ms : 1;
+            b->attempt.writes_dates = true;
         }
+    }
+    b->attempt.dates_converted_ms = b->engine->now_ms;
+    /* GW-66: a slow read tells the time left at some moment during its wait, but not when. */
+    if (has_slow_read && b->attempt.writes_dates && !b->has_reread_ends && !b->has_effects &&
+        !batch_has_plant(b, GATEWAY_PLANT_SLOW_READ_DATES)) {
+        b->has_reread_ends = true;
+        batch_interrupt(b);
     }
 }

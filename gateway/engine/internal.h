@@ -100,6 +100,10 @@ struct attempt {
     bool has_awaited_room; /* A full store has refused it, and it has waited for the sweep. */
     bool needs_claim;      /* It has run a step of a remote session, and writes (FWD-8). */
     struct claim *claim;   /* or NULL */
+
+    bool writes_dates;           /* It gives keys dates, and has not corrected them yet (GW-66). */
+    uint64_t dates_converted_ms; /* when those became durations */
+
     struct keyspace_counts {
         uint64_t hits, misses, fields_expired;
     } counts; /* They are added to the engine's if it commits. */
@@ -131,6 +135,7 @@ struct batch {
     uint64_t resume_us;          /* It does not start before this (GW-38). */
     uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
     bool has_restarted_timeout;  /* Its attempts are limited by their number instead. */
+    bool has_reread_ends;        /* It has repeated an attempt for a slow read (GW-66). */
 
     struct plan_history history;
     struct plan plan;

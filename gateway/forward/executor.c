@@ -193,8 +193,9 @@ static bool take_sender(struct incoming *in, struct reader *r)
     const struct forwarding *f = in->tunnel.forwarding;
     const uint64_t clocks_ms = get_u64(r) - (uint64_t)dates_now_ms(f->engine);
     const uint64_t dates_ms = get_u64(r) - (uint64_t)dates_cluster_ms(f->engine, f->user);
-    const bool have_one_date =
-        (int64_t)dates_ms >= -TRAVEL_MS_MAX && (int64_t)dates_ms <= TRAVEL_MS_MAX;
+    /* A stall can hold the record up for any time, which only makes the sender's date earlier. */
+    const bool have_one_date = (int64_t)dates_ms <= TRAVEL_MS_MAX &&
+                               (f->user->has_cluster_clock || (int64_t)dates_ms >= -TRAVEL_MS_MAX);
 
     in->clock_offset_ms = (int64_t)(have_one_date ? clocks_ms - dates_ms : clocks_ms);
     in->is_far = get_u8(r) != 0;

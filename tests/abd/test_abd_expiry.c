@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Conditions (CLI-40) and keys that expire, on replicas whose clocks the test sets one by one. */
+#include "sim/faults/replica_plants.h"
 #include "tests/abd/abd_world.h"
 #include "tests/copy/pages.h"
 #include "trusted/wire/batch_wire.h"
@@ -381,6 +382,55 @@ static void test_a_copy_takes_the_time_of_a_majority(void **state)
     world_close(w);
 }
 
+static uint64_t own_time_left(struct world *w, uint8_t node)
+{
+    return abd_show_time_left(w->nodes[node].abd, text("k"));
+}
+
+/* The last node gets a value 5 s after the others. Before it can compare its timer, the clocks of
+ * the nodes in `fast` gain 20 s. Returns what its timer has left 3 s later. */
+static uint64_t left_after_catching_up(uint8_t n, unsigned fast, uint64_t plant)
+{
+    struct world *w = OPEN(.n = n, .sync_ns = 20 * MS);
+    const uint8_t late = n - 1;
+    uint64_t left_ms;
+
+    abd_plant(w->nodes[late].abd, plant);
+    for (uint8_t i = 0; i < late; i++) {
+        world_up(w, i, late, false);
+        world_up(w, late, i, false);
+    }
+    put(w, "k", "v", 60000);
+    pass(w, ALL, 5000);
+    for (uint8_t i = 0; i < late; i++) {
+        world_up(w, i, late, true);
+        world_up(w, late, i, true);
+    }
+    assert_true(is(GET(w, late), OK, "v"));
+    assert_int_equal(own_time_left(w, late), 60000);
+    pass(w, fast, 20000);
+    for (int i = 0; i < 30; i++) {
+        pass(w, ALL, 100);
+    }
+    left_ms = own_time_left(w, late);
+    world_close(w);
+    return left_ms;
+}
+
+static void test_a_late_timer_takes_the_time_of_a_majority(void **state) /* EXP-14 */
+{
+    (void)state;
+    assert_int_equal(left_after_catching_up(3, 0, 0), 52000);
+    assert_int_equal(left_after_catching_up(3, 1, 0), 52000);
+    assert_int_equal(left_after_catching_up(3, 2, 0), 52000);
+    assert_int_equal(left_after_catching_up(5, 3, 0), 52000);
+    assert_int_equal(left_after_catching_up(5, 12, 0), 52000);
+    assert_int_equal(left_after_catching_up(3, 0, ABD_PLANT_LATE_TIMER_STAYS), 57000);
+    assert_int_equal(lesser(left_after_catching_up(3, 1, ABD_PLANT_LATE_TIMER_ONE_WITNESS),
+                            left_after_catching_up(3, 2, ABD_PLANT_LATE_TIMER_ONE_WITNESS)),
+                     32000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -396,6 +446,7 @@ int main(void)
         cmocka_unit_test(test_keys_that_nobody_reads),
         cmocka_unit_test(test_anti_entropy_leaves_stopwatches_alone),
         cmocka_unit_test(test_a_copy_takes_the_time_of_a_majority),
+        cmocka_unit_test(test_a_late_timer_takes_the_time_of_a_majority),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,6 +15,8 @@ test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
+test('dates', executable('test_dates', 'test_dates.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('field-expiry', executable('test_field_expiry', 'test_field_expiry.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('fences', executable('test_fences', 'test_fences.c', include_directories: root,

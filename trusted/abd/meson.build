@@ -46,6 +46,7 @@ abd_sources = files(
     'batch/abd_scan.c',
     'batch/abd_sync.c',
     'eviction/abd_evict.c',
+    'expiry/abd_late_timers.c',
     'expiry/abd_reaper.c',
     'reclaim/abd_reclaim.c',
     'gc/abd_collect.c',

@@ -44,7 +44,7 @@ enum abd_phase {
     ABD_PHASE_WAIT,   /* asks nobody: a read-modify-write that waits for its turn or after OUTBID */
     ABD_PHASE_STAGED, /* this and the next: abd_stage.c */
     ABD_PHASE_SPREAD,
-    ABD_PHASE_LEASE, /* a read-modify-write asks whether its base has expired (abd_rmw_lease.c) */
+    ABD_PHASE_LEASE, /* asks what the timers have left (abd_rmw_lease.c, abd_late_timers.c) */
     ABD_PHASE_CLOCK, /* abd_clock.c */
     ABD_PHASE_CLAIM, /* this and the next: abd_repeat.c */
     ABD_PHASE_VERDICT,
@@ -60,6 +60,7 @@ enum abd_op_kind {
     ABD_OP_REPAIR, /* a get without client, to replace a damaged value */
     ABD_OP_RMW,    /* has `rmw` */
     ABD_OP_CLOCK,
+    ABD_OP_TIMER, /* compares a timer with those of the other voters (abd_late_timers.c) */
 };
 
 enum {

@@ -145,6 +145,7 @@ static bool serve(struct abd *a, struct abd_out *out)
     }
     if (abd_sync_deadline(a) <= a->now_ns) {
         abd_sync_begin(a, out);
+        abd_late_timers_step(a, out);
         return true;
     }
     if (abd_collect_deadline(a) <= a->now_ns) {

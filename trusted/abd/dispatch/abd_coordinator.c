@@ -77,6 +77,12 @@ static void on_instance(struct abd *a, struct abd_op *op, uint8_t bit, const str
     (op->phase == ABD_PHASE_CLAIM ? abd_repeat_on_note : abd_rmw_answer)(a, op, bit, m, out);
 }
 
+static void on_time_left(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
+                         struct abd_out *out)
+{
+    (op->kind == ABD_OP_TIMER ? abd_late_timer_answer : abd_expiry_answer)(a, op, bit, m, out);
+}
+
 #define IN(phase) (1U << ABD_PHASE_##phase)
 
 /* In which phases each answer can come, and what takes it. Any other is no vote (ABD-9). */
@@ -94,7 +100,7 @@ static const struct {
     [PEER_DECIDED] = {IN(DIRECT), abd_direct_on_decided},
     [PEER_NOTE] = {IN(CLAIM), abd_repeat_on_note},
     [PEER_MARKS] = {IN(CLOCK), abd_clock_on_marks},
-    [PEER_LEFT] = {IN(LEASE), abd_expiry_answer},
+    [PEER_LEFT] = {IN(LEASE), on_time_left},
 };
 
 static bool is_answer(const struct abd_op *op, const struct abd_in *in)
@@ -192,7 +198,11 @@ void abd_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_attempt_on_stuck_alarm(a, op, out);
         return;
     }
-    if ((op->phase == ABD_PHASE_LEASE && abd_expiry_nudge(a, op, out)) ||
+    if (op->kind == ABD_OP_TIMER && alarm == ABD_ALARM_PAUSE) {
+        abd_late_timer_ask(a, op, out);
+        return;
+    }
+    if ((op->phase == ABD_PHASE_LEASE && op->rmw != NULL && abd_expiry_nudge(a, op, out)) ||
         (op->phase == ABD_PHASE_PREPARE && abd_rmw_nudge(a, op, out))) {
         return;
     }
@@ -226,7 +236,8 @@ void abd_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_stage_restart(a, op, out);
         return;
     }
-    if (op->repeat != NULL || op->kind == ABD_OP_CLOCK || op->has_plan) { /* ONCE-12 */
+    if (op->repeat != NULL || op->kind == ABD_OP_CLOCK || op->kind == ABD_OP_TIMER ||
+        op->has_plan) { /* ONCE-12 */
         abd_finish(a, op, op->has_plan ? ERR_INDETERMINATE : ERR_EPOCH, out);
         return;
     }

@@ -6,6 +6,7 @@
 
 #include "trusted/abd/eviction/abd_evict.h"
 #include "trusted/abd/expiry/abd_expiry.h"
+#include "trusted/abd/expiry/abd_late_timers.h"
 #include "trusted/abd/expiry/abd_reaper.h"
 #include "trusted/abd/gc/abd_gc.h"
 #include "trusted/abd/once/abd_once.h"

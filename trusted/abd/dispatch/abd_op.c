@@ -47,7 +47,7 @@ static void put_question(const struct abd_op *op, uint8_t peer, struct peer_ask 
         ask->tag = abd_vote_asks_with(&op->vote);
     } else if (op->phase == ABD_PHASE_LEASE) {
         ask->kind = PEER_LEASE;
-        ask->tag = abd_lease_of(op);
+        ask->tag = op->kind == ABD_OP_TIMER ? op->vote.tag : abd_lease_of(op);
     } else if (op->phase == ABD_PHASE_CLOCK) {
         *ask = (struct peer_ask){.kind = PEER_CLOCK, .tag = op->vote.tag};
     } else if (op->phase >= ABD_PHASE_CLAIM) {
@@ -112,6 +112,8 @@ static NOINLINE void finish_any(struct abd *a, struct abd_op *op, enum err statu
     }
     if (op->kind == ABD_OP_CLOCK) {
         a->once.clock.op = ABD_NONE;
+    } else if (op->kind == ABD_OP_TIMER) {
+        abd_late_timer_ended(a, status);
     } else if (op->kind == ABD_OP_REPAIR) {
         abd_repair_ended(a, op, status);
     } else if (abd_is_carrier(op)) {

@@ -49,6 +49,11 @@ static void pack(const struct abd *a, struct intent_watch w, struct value_head *
     }
 }
 
+uint64_t abd_intent_age_ms(const struct abd *a, const struct value_head *intent)
+{
+    return unpack(a, intent).age_ms;
+}
+
 /* The end of a lease that the commit of this intent begins. */
 static uint64_t end_after_commit(const struct abd *a, const struct value_head *intent,
                                  uint64_t ttl_ms)
@@ -407,6 +412,24 @@ void abd_copy_in_timer(struct abd *a, const struct abd_copied *m)
         pack(a, leads, &h);
     }
     save(a, m->key, &h);
+}
+
+void abd_take_time_left(struct abd *a, struct bytes key, struct tag lease, uint64_t left_ms)
+{
+    struct intent_watch leads = {0};
+    struct value_head h;
+    struct tag tag;
+
+    if (store_head(a->store, key, &tag, &h) != OK || h.ttl_ms == 0 ||
+        tag_compare(value_lease(tag, &h), lease) != 0) {
+        return;
+    }
+    leads.lease_lead_ms = excess(h.watch.ends_ms, end_after(a, left_ms));
+    if (has_lead(leads)) {
+        catch_up(a, leads, &h);
+        tell_disk(a, key, tag, &h);
+        save(a, key, &h);
+    }
 }
 
 RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied)

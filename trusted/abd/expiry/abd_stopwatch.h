@@ -24,6 +24,10 @@ RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_a
 /* Takes the timers of this value from a head of the own disk, where they are ahead. */
 void abd_shorten_timer(struct abd *a, struct bytes key, struct tag tag,
                        const uint8_t head[static VALUE_HEAD_LEN]);
+/* EXP-14: shortens the timer of this lease to what a majority of the voters has left. */
+void abd_take_time_left(struct abd *a, struct bytes key, struct tag lease, uint64_t left_ms);
+/* How long an intent has stood here. */
+uint64_t abd_intent_age_ms(const struct abd *a, const struct value_head *intent);
 /* After a repair, which has brought the stopwatch of another replica. */
 void abd_restart_stopwatch(struct abd *a, struct bytes key);
 /* abd_show for a value with a head, which stands in `room` if `values`. Returns its length. */

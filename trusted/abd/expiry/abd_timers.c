@@ -197,6 +197,9 @@ void abd_timer_add(struct abd *a, struct bytes key, struct tag tag, const struct
     struct abd_reaper *r = &a->expiry.reaper;
     const uint64_t ttl_ms = h->ttl_ms, ends_ms = h->watch.ends_ms;
 
+    if (ttl_ms != 0) { /* The start of a timer is rounded up. */
+        a->expiry.late.newest_ms = abd_timer_now(a) + 1;
+    }
     /* Most long timers end after the next pass has begun, and then their turn does not matter. */
     if (ttl_ms > SHORT_TTL_MS && ends_ms + GRACE_MS >= r->soonest_ms) {
         add_to(r->classes, ttl_ms, ends_ms, size);

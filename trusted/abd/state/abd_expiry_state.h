@@ -38,6 +38,17 @@ struct abd_reaper {
     uint8_t low[BOUND_MAX];
 };
 
+/* EXP-14: the walk that compares timers with those of the other voters. */
+struct abd_late_timers {
+    uint64_t from_ms, until_ms; /* The pass compares the timers that have started in this range. */
+    uint64_t newest_ms;         /* No timer has started later. */
+    uint32_t comparisons_n;     /* under way */
+    bool is_walking;
+    bool is_incomplete; /* A comparison has failed, so the next pass covers this range again. */
+    uint16_t low_n;
+    uint8_t low[BOUND_MAX];
+};
+
 /* EXP-9 */
 struct abd_throttle {
     uint64_t until_ns;            /* Until then a write with a time to live needs credit. */
@@ -59,6 +70,7 @@ struct abd_expiry_state {
     struct abd_wheel wheel;
     struct abd_reaper reaper;
     struct eviction policy;
+    struct abd_late_timers late;
 };
 
 #endif
