@@ -17,6 +17,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "busy.pml": ["ANY_PROOF", "LEFT_TO_FAILED", "PASSES_FIRST", "PASSES_OTHER_KEY", "WITNESS"],
              "held.pml": ["RELEASES_ALL", "READS_EARLY", "ONE_FILTER", "SKIPS_RUNNING", "WITNESS"],
              "fences.pml": ["NO_FENCE", "TRUSTS_FENCE", "OWNERS_WAIT", "NEVER_ENDS", "WITNESS"],
+             "withdraw.pml": ["NO_INQUIRY", "NO_PROMISE", "ONE_SUFFICES", "FIRST_QUORUM", "WITNESS"],
              "early_read.pml": ["TRUSTED", "WITNESS"],
              "revocation.pml": ["NO_DEADLINE", "AFTER_HELLO", "COUNTS_OUTAGE", "WITNESS"],
              "near.pml": ["UNCONFIRMED", "VALIDATES_EARLY", "WITNESS"],
@@ -59,7 +60,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 # These take longer to compile than to search.
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
-                "patches", "unseal", "fences", "held", "readers", "restart", "revocation")
+                "patches", "unseal", "fences", "held", "readers", "restart", "revocation", "withdraw")
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"
 
 

@@ -7,6 +7,7 @@ if not sanitized
     test('model-flush', python, suite: 'proof', timeout: 300, args: [files('check_levels.py'), 'flush.pml'])
     test('model-held', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'held.pml'])
     test('model-forwarding', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'forwarding.pml'])
+    test('model-withdraw', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'withdraw.pml'])
     test('model-blocking', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'blocking.pml'])
     test('model-channels', python, suite: 'proof', timeout: 600, args: [files('check_levels.py'), 'channels.pml'])
     test('model-unseal', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'unseal.pml'])

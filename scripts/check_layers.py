@@ -108,8 +108,9 @@ def check_words(layers, path, text):
 
 def check_lengths(limits: dict[str, int], path: str, text: str) -> Iterator[str]:
     source = Source(text)
-    if (n := source.file_lines()) > limits["file_lines"]:
-        yield f"{path}:1: {n} lines, at most {limits['file_lines']}; split the file by subject"
+    file_lines = limits.get(path, limits["file_lines"])
+    if (n := source.file_lines()) > file_lines:
+        yield f"{path}:1: {n} lines, at most {file_lines}; split the file by subject"
     for line, n in source.functions():
         if n > limits["function_lines"]:
             yield f"{path}:{line + 1}: a function of {n} lines, at most {limits['function_lines']}; split it"

@@ -55,6 +55,7 @@ abd_sources = files(
     'once/abd_repeat.c',
     'once/abd_repeat_memory.c',
     'once/abd_request.c',
+    'once/abd_withdraw.c',
     'stage/abd_stage.c',
     'stage/abd_stage_disk.c',
     'stage/abd_stage_holds.c',

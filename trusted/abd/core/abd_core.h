@@ -344,6 +344,8 @@ RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, stru
 void abd_op_give(struct abd *a, struct abd_op *op);
 /* The client was answered; the calls left go on for a while. */
 void abd_op_linger(struct abd *a, struct abd_op *op);
+/* Moves its deadline to now, unless it has none. */
+void abd_op_expire_soon(struct abd *a, struct abd_op *op);
 /* The operation does not end at expires_at_ns. */
 void abd_op_remove_deadline(struct abd *a, struct abd_op *op);
 /* Room for n bytes in op->value; the old content is lost when it has to move. */

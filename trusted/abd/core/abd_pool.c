@@ -245,6 +245,14 @@ void abd_op_remove_deadline(struct abd *a, struct abd_op *op)
     timer_leave(a, op);
 }
 
+void abd_op_expire_soon(struct abd *a, struct abd_op *op)
+{
+    if (op->timer_at != ABD_NONE) {
+        op->expires_at_ns = a->now_ns;
+        timer_fix(a, op->timer_at);
+    }
+}
+
 void abd_op_linger(struct abd *a, struct abd_op *op)
 {
     timer_leave(a, op);

@@ -264,7 +264,8 @@ FLATTEN RESULT notes_need(struct abd_notes *t, const struct write_name *name, st
     n->epoch = epoch;
     n->fate = FATE_UNKNOWN;
     n->is_hearsay = n->is_final = n->is_tended = n->is_urgent = n->is_durable = false;
-    n->age = 0;
+    n->is_withdrawn = false;
+    n->age = n->waits_n = 0;
     n->key_len = (uint16_t)key.n;
     bytes_copy(n->key, key);
     *ret = n;

@@ -40,6 +40,8 @@ struct abd_note {
     bool is_tended;      /* An operation of this replica works on it. */
     bool is_urgent;      /* Another write has met its plan, or its operation has failed. */
     bool is_durable;     /* A commit that is known to outlast a return (STG-13). */
+    bool is_withdrawn;   /* Its client no longer wants it to happen (ONCE-22). */
+    uint8_t waits_n;     /* pauses for the promises of further members, since then */
     uint8_t age;         /* rounds of the clock since its last plan or promise */
     uint8_t fate;
     uint8_t key[];

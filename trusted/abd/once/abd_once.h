@@ -35,7 +35,7 @@ struct abd_repeat {
     struct tag held[NODES_MAX], passed[NODES_MAX];
     uint64_t yields_until_ns; /* ONCE-20; 0 if it has not yielded since its last claim. */
     uint32_t outbid;
-    uint8_t promised, collected; /* sets of members */
+    uint8_t promised, collected, without_plan; /* sets of members */
     uint8_t step, claims_n;
     uint8_t value[];
 };
@@ -55,6 +55,15 @@ struct peer_ask abd_repeat_question(const struct abd_op *op);
 void abd_repeat_on_note(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
                         struct abd_out *out);
 void abd_repeat_on_recorded(struct abd *a, struct abd_op *op, uint8_t bit, struct abd_out *out);
+
+/* ---- abd_withdraw.c (ONCE-22) ---- */
+
+/* The request is a withdrawal, which may yet be refused. This ends the attempts at its write. */
+void abd_withdraw(struct abd *a, const struct client_request *r);
+/* A majority has promised, and some of it has a plan of the withdrawn write. Returns true if the
+ * operation waits for further promises, which may make a majority without any plan. */
+bool abd_withdrawal_awaits_promises(struct abd *a, struct abd_op *op, struct abd_note *n,
+                                    struct abd_out *out);
 
 /* ---- abd_clock.c: the rounds that advance the group's time, and the sweep over the notes ---- */
 

@@ -14,6 +14,7 @@
  */
 #include "common/check.h"
 #include "trusted/abd/once/abd_once.h"
+#include "trusted/wire/withdrawal.h"
 
 enum step {
     STEP_CLAIM,
@@ -120,7 +121,14 @@ static void give_verdict(struct abd *a, struct abd_op *op, struct write_plan ver
 
 static void had_no_effect(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    if (has_client(op)) {
+    const struct abd_note *n = own_note(a, op);
+    /* ONCE-22: a late repetition must not carry out what has been withdrawn since. */
+    const bool is_outdated =
+        n != NULL && n->is_withdrawn && !client_request_is_withdrawal(&op->repeat->request);
+
+    if (has_client(op) && is_outdated) {
+        end_unknown(a, op, out);
+    } else if (has_client(op)) {
         go_to(a, op, STEP_ATTEMPT, out);
     } else {
         give_verdict(a, op, (struct write_plan){.kind = PLAN_NOTHING}, (struct bytes){0}, out);
@@ -273,9 +281,14 @@ static RESULT take_promise(struct abd *a, struct abd_op *op, uint8_t bit,
     r->held[__builtin_ctz(bit)] = held;
     r->passed[__builtin_ctz(bit)] = m->passed;
     r->collected |= m->is_collected ? bit : 0;
+    r->without_plan |= m->plan.kind == PLAN_NONE ? bit : 0;
     r->promised = op->vote.voted |= bit;
     if (!abd_is_quorum(a->quorum, r->promised)) {
         abd_pursue(a, op, out);
+    } else if (abd_is_quorum(a->quorum, r->without_plan)) {
+        had_no_effect(a, op, out);
+    } else if (abd_withdrawal_awaits_promises(a, op, n, out)) {
+        return OK;
     } else if (best->kind == PLAN_RIDE) {
         go_to(a, op, STEP_FOLLOW, out);
     } else if (plan_is_attempt(best)) {
@@ -357,7 +370,7 @@ static RESULT claim(struct abd *a, struct abd_op *op, struct abd_out *out)
     r->claims_n++;
     r->yields_until_ns = 0;
     r->best.plan = (struct write_plan){0};
-    r->promised = r->collected = 0;
+    r->promised = r->collected = r->without_plan = 0;
     abd_op_enter(a, op, ABD_PHASE_CLAIM, out);
     TRY(abd_promise(a, &op->name, abd_key(op), &note, &held));
     abd_round_choose(a, &op->round, a->quorum);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Admits a request on one key, and begins it: as the first attempt, or as a repetition. */
 #include "trusted/abd/once/abd_once.h"
+#include "trusted/wire/withdrawal.h"
 
 /* Clients and replicas estimate the group's time, and may differ by so much. */
 enum { ESTIMATES_DIFFER_MS = 3000 };
@@ -170,6 +171,7 @@ static ALWAYS_INLINE RESULT start_named(struct abd *a, struct abd_op *op, const 
     note->is_tended = true;
     op->name = r->name;
     if (r->name.claim != 0) {
+        note->is_withdrawn |= client_request_is_withdrawal(r);
         return abd_repeat_start(a, op, r, out);
     }
     a->once.blank_note = note->name.claim == 0 && note->plan.kind == PLAN_NONE ? note : NULL;
@@ -194,6 +196,9 @@ void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
     struct abd_op *op = NULL;
     enum err err;
 
+    if (client_request_is_withdrawal(r)) {
+        abd_withdraw(a, r);
+    }
     if (answer_by_name(a, in, out)) {
         return;
     }

@@ -257,6 +257,10 @@ static void seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out)
         fetch_next(a, op, out);
         return;
     }
+    /* ONCE-22: a partner that returns after a partition must not stage the commit only then. */
+    if ((op->round.outstanding & ~a->up) != 0 && !abd_has_plant(a, ABD_PLANT_PURSUES_WITHDRAWN)) {
+        abd_round_cancel(&op->round, out);
+    }
     err = notes_need(&a->once.notes, &op->name, abd_commit_key(a), (uint32_t)a->config.epoch, false,
                      &n);
     if (err == ERR_REPLAY || (err == OK && n->fate == FATE_DONE)) {
