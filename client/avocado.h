@@ -183,6 +183,10 @@ AVO_API size_t avo_poll(struct avo_client *c, struct avo_completion *to, size_t 
 AVO_API int avo_fd(const struct avo_client *c);
 /* Milliseconds until avo_poll must be called even if nothing is readable; -1: never. */
 AVO_API int avo_next_ms(const struct avo_client *c);
+/* Since 0.7. Stops sending the writes and commits that were started with this `user`. Each still
+ * has its result: AVO_UNAVAILABLE if it was prevented, the usual one if it had happened, and
+ * AVO_INDETERMINATE if that cannot be found out. Reads go on. */
+AVO_API void avo_cancel(struct avo_client *c, uint64_t user);
 /* Operations started and not yet collected. */
 AVO_API size_t avo_in_flight(const struct avo_client *c);
 
@@ -351,7 +355,8 @@ AVO_API enum avo_status avo_mput(struct avo_client *c, struct avo_item *items, s
  * client by avo_fd and avo_next_ms; -1: wait until all have ended, at their deadline at the
  * latest). Moves packets of the whole client; completions of other operations wait for avo_poll. */
 AVO_API enum avo_status avo_batch_wait(struct avo_batch *b, int timeout_ms);
-/* Frees the values that were read. What is still under way may happen or not. NULL is allowed. */
+/* Frees the values that were read. Writes that are still under way are cancelled, but may have
+ * happened. NULL is allowed. */
 AVO_API void avo_batch_free(struct avo_batch *b);
 
 /* ---- scans ---- */

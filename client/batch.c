@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/calls.h"
+#include "client/core/core_withdraw.h"
 #include "client/embed.h"
 #include "client/status.h"
+#include "client/withdraw.h"
 #include "common/check.h"
 #include "os/clock.h"
 #include "trusted/wire/batch_wire.h"
@@ -40,7 +42,7 @@ struct avo_batch {
     uint32_t *queue; /* numbers of items that are to be asked, in the order of asking */
     uint32_t queue_n, queue_cap, next;
     uint32_t under_way;
-    bool is_put, ready;
+    bool is_put, ready, is_withdrawn;
     uint64_t until_ns;
     struct block *blocks;
     struct chunk chunks[UNDER_WAY_MAX];
@@ -164,7 +166,7 @@ static void end_rest(struct avo_batch *b)
 /* Sends what may be under way; `ready` when nothing is left. */
 static void pump(struct avo_batch *b)
 {
-    if (clock_now_ns() >= b->until_ns) {
+    if (b->is_withdrawn || clock_now_ns() >= b->until_ns) {
         end_rest(b);
     }
     for (uint32_t which = 0; which < UNDER_WAY_MAX && b->next < b->queue_n; which++) {
@@ -379,12 +381,28 @@ AVO_API enum avo_status avo_batch_wait(struct avo_batch *b, int timeout_ms)
     return b->ready ? AVO_OK : AVO_BUSY;
 }
 
+static bool is_call_of(void *batch, uint64_t user)
+{
+    return ((const struct client_call *)(uintptr_t)user)->owner == batch;
+}
+
+void client_withdraw_batch(struct avo_batch *b)
+{
+    if (b->is_put && b->under_way > 0 && !b->is_withdrawn && !client_is_dead(b->client)) {
+        b->is_withdrawn = true;
+        core_withdraw_batches(b->client->core, clock_now_ns(),
+                              (struct core_selection){is_call_of, b});
+        b->client->unsent++; /* Inquiries may be ready to leave. */
+    }
+}
+
 AVO_API void avo_batch_free(struct avo_batch *b)
 {
     if (b == NULL) {
         return;
     }
     if (b->client != NULL) {
+        client_withdraw_batch(b);
         client_calls_forget(b->client, b);
         client_untie(&b->tie);
     }

@@ -28,6 +28,7 @@ client_core_sources = files(
     'core/core_take.c',
     'core/core_tunnels.c',
     'core/core_turns.c',
+    'core/core_withdraw.c',
     'txn/txn.c',
     'txn/txn_commit.c',
     'txn/txn_fence.c',
@@ -37,6 +38,7 @@ client_core_sources = files(
     'txn/txn_range.c',
     'txn/txn_stage.c',
     'txn/txn_validate.c',
+    'txn/txn_withdraw.c',
     'watch/watch.c',
     'watch/watch_feed.c',
     'watch/watch_key.c',
@@ -69,6 +71,7 @@ client_call_sources = files(
     'txn/transaction.c',
     'txn/transaction_result.c',
     'watch/watcher.c',
+    'withdraw.c',
     'write_id.c',
 )
 client_lib = static_library('client', client_call_sources, files(

@@ -37,8 +37,12 @@ struct quorum_view client_quorum_view(const struct avo_client *c)
             view.ended |= has_disks || is_majority(voters, ~closed) ? 0 : bit;
         }
     }
-    view.has_late_request = has_map && core_has_late_operation(c->core);
     return view;
+}
+
+uint64_t client_longest_wait_ms(const struct avo_client *c)
+{
+    return c->core == NULL ? 0 : core_longest_wait_ns(c->core, clock_now_ns()) / 1000000;
 }
 
 void client_probe_groups(struct avo_client *c, uint64_t groups)

@@ -15,10 +15,11 @@ struct quorum_view {
     uint64_t silent;    /* Nor does one answer any voter that this client reaches. */
     uint64_t ended;     /* A majority's processes have ended, and are not known to have disks. */
     bool reaches_no_node;
-    bool has_late_request; /* One has had no answer or progress for a second. */
 };
 
 struct quorum_view client_quorum_view(const struct avo_client *c);
+/* The longest time for which an operation has had neither an answer nor progress. */
+uint64_t client_longest_wait_ms(const struct avo_client *c);
 /* Finds out whether these unreached groups are silent. A later view has the answers. */
 void client_probe_groups(struct avo_client *c, uint64_t groups);
 /* Ends the operations of these groups as if their deadlines had come. */

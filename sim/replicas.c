@@ -58,6 +58,9 @@ static void send_all(struct run *r, struct replicas *c, uint8_t end)
     while (transmit(r, e, replicas_clock(r, end), &addr, &n)) {
         uint8_t to = (uint8_t)addr.port;
 
+        if (c->wiretap.sent != NULL && e->core != NULL) {
+            wiretap_report(r, end, (struct bytes){c->buffer, n});
+        }
         if (e->proxy != NULL ? proxy_is_cut(e->proxy, c->host_of[to])
                              : txn_load_is_cut(r, end, c->host_of[to])) {
             continue;
@@ -162,7 +165,7 @@ bool replicas_awake(struct run *r, uint8_t end, struct event *e)
         until = at->is_ghost ? 0 : r->paused_until_ns[at->host];
         until = at->asleep_until_ns > until ? at->asleep_until_ns : until;
     } else {
-        until = at->proxy == NULL ? 0 : proxy_paused_until(at->proxy);
+        until = at->proxy == NULL ? 0 : proxy_client_runs_at(at->proxy);
     }
     if (until > r->world.now_ns) {
         world_push(&r->world, until, e->kind, e->a, e->b, e->p);

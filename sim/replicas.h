@@ -28,6 +28,7 @@
 #include "sim/faults/power.h"
 #include "sim/faults/releases.h"
 #include "sim/faults/tamper.h"
+#include "sim/gateway/wiretap.h"
 #include "sim/registrar.h"
 #include "sim/run.h"
 #include "sim/shards.h"
@@ -128,6 +129,7 @@ struct replicas {
     struct dates dates;
     struct bad_disks bad_disks;
     struct datagrams datagrams;
+    struct wiretap wiretap;
     uint8_t buffer[DATAGRAM_MAX];
 };
 

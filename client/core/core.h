@@ -262,6 +262,8 @@ enum core_plant {
     CORE_PLANT_WAITS_FOR_DISK,
     CORE_PLANT_NO_PACE, /* CLI-46, like the next */
     CORE_PLANT_FIXED_PACE,
+    CORE_PLANT_NO_INQUIRY, /* CLI-51, like the next */
+    CORE_PLANT_WITHDRAWAL_ASSUMES,
 };
 void core_plant(struct core *c, unsigned plants);
 

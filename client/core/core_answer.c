@@ -169,6 +169,9 @@ static bool answers(const struct op *o, const struct client_response *m)
     if (m->status == ERR_INTENT) {
         return m->value.n >= TXN_NOTICE_LEN && !o->is_help;
     }
+    if (o->is_withdrawn && m->status != OK) {
+        return true; /* Any refusal fits an inquiry, and its value is not used. */
+    }
     if ((m->value.n != 0 && !has_value(o, m)) ||
         (m->absent && rule.result != RMW_RESULT_OLD_VALUE)) {
         return false;

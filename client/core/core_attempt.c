@@ -315,6 +315,9 @@ static uint64_t overdue_at(const struct core *c, const struct op *o)
     if (o->naming == OP_UNNAMED || c->now_ns + MS >= o->deadline_at_ns) {
         return o->deadline_at_ns;
     }
+    if (core_spreads_withdrawal(c, o)) {
+        return c->now_ns + CORE_WITHDRAWAL_NS;
+    }
     left_ns = core_is_paced(c, o) ? CORE_PACE_NS : o->deadline_at_ns - c->now_ns;
     at_ns = c->now_ns + left_ns / 8 * 5;
     /* Equal times need no sorting among the alarms. */
@@ -443,7 +446,8 @@ static void move_write(struct core *c, struct op *o)
     struct session *s = core_session(c, call->place, o->shard);
 
     /* A coordinator that had no room for a new lane may well take a repetition (ONCE-17). */
-    if (o->naming == OP_REPEATS || o->cause == ERR_FULL || core_is_paced(c, o)) {
+    if ((o->naming == OP_REPEATS || o->cause == ERR_FULL || core_is_paced(c, o)) &&
+        !core_spreads_withdrawal(c, o)) {
         o->tried = bit(call->place);
     }
     /* The transaction of a step can make another attempt, with or without a name (TXN-2). */

@@ -422,6 +422,20 @@ void core_unknown(struct core *c, struct op *o, enum err cause);
 /* The write ends. Returns the status that it is to have. */
 enum err core_name_end(struct core *c, struct op *o, enum err status);
 
+/* core_withdraw.c */
+
+/* Turns the repetition of a write into a request that can only learn or refuse it. */
+void core_make_inquiry(struct client_request *m);
+
+/* ONCE-22: any coordinator may be at work on a withdrawn write. So the inquiry waits only for so
+ * long at each, until all have been asked. */
+static const uint64_t CORE_WITHDRAWAL_NS = UINT64_C(50000000);
+
+static inline bool core_spreads_withdrawal(const struct core *c, const struct op *o)
+{
+    return o->is_withdrawn && core_has_other(c, o);
+}
+
 /* core_turns.c */
 
 /* The operation was answered BUSY. */

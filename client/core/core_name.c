@@ -264,6 +264,9 @@ static NOINLINE void repetition(const struct op *o, struct client_request *m)
     if (o->op == CLIENT_MPUT) {
         ask_for_item(o, m);
     }
+    if (o->is_withdrawn) {
+        core_make_inquiry(m);
+    }
 }
 
 bool core_name_request(struct core *c, struct op *o, struct client_request *m)
@@ -355,10 +358,12 @@ static NOINLINE void end_item(struct core *c, struct op *o, enum err status)
         o->no_room = 0;
         o->naming = OP_FIRST;
     }
-    if (find_unknown(o)) {
-        ask_same_again(c, o);
-    } else {
+    if (!find_unknown(o)) {
         core_finish(c, o, OK, OK);
+    } else if (o->is_split && o->is_withdrawn) {
+        core_finish(c, o, ERR_UNAVAILABLE, OK); /* The other items have not been sent. */
+    } else {
+        ask_same_again(c, o);
     }
 }
 
@@ -367,9 +372,14 @@ static NOINLINE bool takes_repeated(struct core *c, struct op *o, const struct c
     bool is_denied = m->status == ERR_POLICY || m->status == ERR_USAGE;
     bool has_ended = m->status == ERR_TIMEOUT && (o->lane == NULL || core_is_paced(c, o)) &&
                      !core_has_other(c, o);
+    /* CLI-51: the refusal may be of the inquiry's condition, and says nothing about the key. */
+    const bool is_prevented = o->is_withdrawn && m->status != OK;
 
     if (is_final(m) && o->op == CLIENT_MPUT) {
-        end_item(c, o, m->status);
+        end_item(c, o, is_prevented ? ERR_UNAVAILABLE : m->status);
+    } else if (is_final(m) && is_prevented) {
+        o->naming = OP_FIRST;
+        core_finish(c, o, ERR_UNAVAILABLE, ERR_TIMEOUT);
     } else if (is_final(m) || (is_denied && !o->is_unknown)) {
         o->naming = OP_FIRST; /* The outcome is known. */
         return false;

@@ -99,6 +99,7 @@ struct op {
     bool yields : 1;       /* TXN-33 */
     bool has_proof : 1;    /* Its delta is a proof (TXN-28), or a word of TXN-29. */
     bool is_settling : 1;  /* It is the SETTLE of such a commit. */
+    bool is_withdrawn : 1; /* It only inquires about its outcome (CLI-51). */
 
     enum err status, cause;
     enum client_rmw rmw;
@@ -150,6 +151,11 @@ _Static_assert(sizeof(struct op) >= 512, "The heap aligns blocks of this size to
 static inline bool op_is_read(const struct op *o)
 {
     return o->is_read;
+}
+
+static inline bool op_is_under_way(const struct op *o)
+{
+    return o->state != OP_FREE && o->state != OP_DONE;
 }
 
 /* CLI-41 */

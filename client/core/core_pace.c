@@ -44,7 +44,8 @@ uint64_t core_pace_moves_at_ns(const struct core *c, const struct op *o)
     const struct op_call *call = &o->calls[0];
     uint64_t allowed_ns, waited_ns;
 
-    if (!core_is_paced(c, o) || op_is_read(o) || !core_session(c, call->place, o->shard)->up) {
+    if (!core_is_paced(c, o) || op_is_read(o) || !core_session(c, call->place, o->shard)->up ||
+        core_spreads_withdrawal(c, o)) {
         return 0;
     }
     allowed_ns = (core_pace_ns(c, o) + core_allowance_ns(c, o->value_len, 0)) / 8 * 5;

@@ -96,8 +96,7 @@ static uint64_t later(uint64_t a_ns, uint64_t b_ns)
     return a_ns > b_ns ? a_ns : b_ns;
 }
 
-/* Of the operation's own calls. 0: none has made any. */
-static uint64_t own_progress_ns(const struct core *c, const struct op *o)
+uint64_t core_own_progress_ns(const struct core *c, const struct op *o)
 {
     uint64_t at_ns = 0;
 
@@ -124,7 +123,7 @@ uint64_t core_progress_alarm(const struct core *c, struct op *o)
     if (!may_extend(c, o)) {
         return 0;
     }
-    own_ns = own_progress_ns(c, o);
+    own_ns = core_own_progress_ns(c, o);
     any_ns = is_queued ? rpc_progress_ns(c->rpc) : own_ns;
     /* A repetition keeps the end of the first attempt, and is refused after it (ONCE-2). */
     if (any_ns != 0 && o->naming != OP_REPEATS) {

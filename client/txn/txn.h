@@ -13,6 +13,7 @@
  */
 
 #include "client/core/core_reserve.h"
+#include "client/core/core_withdraw.h"
 #include "client/txn/fallback.h"
 #include "common/siphash.h"
 #include "trusted/wire/batch_wire.h"
@@ -51,6 +52,8 @@ bool txns_step_is_due(const struct txns *x);
 void txns_retire(struct txns *x);
 /* Spoils every transaction whose commit has not begun. */
 void txns_abort_all(struct txns *x);
+/* CLI-51: withdraws the selected commits. Each still has its ENDED. */
+void txns_withdraw(struct txns *x, uint64_t now_ns, struct core_selection selection);
 /* Nothing is under way, not even in the background. */
 bool txns_are_idle(const struct txns *x);
 /* Steps that are under way or queued. */

@@ -20,7 +20,10 @@ uint32_t txn_time_left(const struct txn *t)
     if (t->state == TXN_RUNNING) {
         return t->timeout_ms;
     }
-    return t->state == TXN_SETTLING ? 0 : core_ms_until(t->deadline_at_ns, t->txns->now_ns);
+    if (t->state == TXN_SETTLING || t->is_withdrawn) {
+        return 0;
+    }
+    return core_ms_until(t->deadline_at_ns, t->txns->now_ns);
 }
 
 static void tell_end(struct txn *t)
@@ -345,12 +348,12 @@ static enum err submit_decide(struct txns *x, struct job *j)
     return err;
 }
 
-static void was_decided(struct txns *x, struct job *j, const struct core_completion *done)
+/* Takes the record's answer to DECIDE, or to the transaction's own ABORT. */
+static void take_decision(struct txns *x, struct job *j, const struct core_completion *done)
 {
     struct txn *t = j->txn;
     uint64_t proof = get_u64(&(struct reader){.rest = done->value});
 
-    (void)x;
     if (t->state != TXN_DECIDING) {
         return;
     }
@@ -365,7 +368,7 @@ static void was_decided(struct txns *x, struct job *j, const struct core_complet
         txn_fail(t, ERR_CONFLICT, 0);
     } else if (done->status == ERR_NOT_FOUND) {
         t->abandons_record = t->lost_record = true; /* TXN-12 */
-        t->is_in_doubt = j->inner.was_repeated;
+        t->is_in_doubt = j->inner.was_repeated || t->is_withdrawn;
         (t->is_in_doubt ? txn_validate : end_attempt)(t);
     } else {
         for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
@@ -374,6 +377,19 @@ static void was_decided(struct txns *x, struct job *j, const struct core_complet
         t->abandons_record = true;
         txn_fail(t, txn_has_plant(t, CORE_PLANT_TXN_DOUBT_FAILS) ? ERR_CONFLICT : ERR_INDETERMINATE,
                  0);
+    }
+}
+
+/* CLI-51: a DECIDE that was withdrawn may still arrive, unless an ABORT comes first. */
+static void was_decided(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    static const struct job_kind abort = {txn_submit_abort, take_decision};
+    struct txn *t = j->txn;
+
+    if (t->is_withdrawn && t->state == TXN_DECIDING && done->status != OK) {
+        txn_job_start(x, t, &t->job, &abort);
+    } else {
+        take_decision(x, j, done);
     }
 }
 
@@ -493,6 +509,9 @@ void txn_commit_unstaged(struct txn *t)
 static void after_settling(struct txn *t)
 {
     leave_record(t);
+    if (t->is_withdrawn && !t->is_committed && t->failure == OK) {
+        t->failure = ERR_UNAVAILABLE;
+    }
     if (t->has_receipt && !t->is_committed && t->failure == OK) {
         t->failure = ERR_CONFLICT; /* FWD-7: the receipt does not cover another attempt. */
     }

@@ -133,6 +133,7 @@ struct txn {
     bool is_committed; /* SETTLING without this and without a failure leads to another attempt. */
     bool is_unproven;  /* TXN-8 */
     bool is_in_doubt;  /* The record is gone, and an earlier DECIDE may have succeeded. */
+    bool is_withdrawn; /* CLI-51: it sends no further step that could commit it. */
     bool abandons_record;
     bool lost_record; /* A sweep has cleared it, and probably the other idle ones too. */
 };
@@ -260,6 +261,11 @@ void txn_stage(struct txn *t);
 void txns_resume_stages(struct txns *x);
 /* Fills in the receipt with the name of a staged commit. False: it has to use intents. */
 bool txn_reserve_name(struct txn *t, struct txn_receipt *r);
+
+/* ---- txn_withdraw.c ---- */
+
+/* Submits ABORT for the record of the job's own transaction. */
+enum err txn_submit_abort(struct txns *x, struct job *j);
 
 /* ---- txn_validate.c ---- */
 

@@ -199,6 +199,8 @@ static void was_staged(struct txns *x, struct job *j, const struct core_completi
         txn_succeed(t);
     } else if (done->status == ERR_INDETERMINATE || done->status == ERR_UNAVAILABLE) {
         txn_fail(t, txn_has_plant(t, CORE_PLANT_TXN_DOUBT_FAILS) ? ERR_CONFLICT : done->status, 0);
+    } else if (t->is_withdrawn) {
+        txn_fail(t, ERR_UNAVAILABLE, 0);
     } else if (t->has_receipt) { /* FWD-7: it covers no other attempt. */
         x->avoids_staged_receipt = !may_succeed;
         txn_fail(t, ERR_CONFLICT, 0);

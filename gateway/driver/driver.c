@@ -5,6 +5,7 @@
 #include "client/forwarding/client_tunnels.h"
 #include "client/forwarding/rivals.h"
 #include "gateway/driver/internal.h"
+#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 
 enum {
@@ -144,6 +145,8 @@ static void start_asks(struct driver_user *d)
         if (is_tidying(ask)) {
             tidy(ask);
             status = AVO_OK;
+        } else if (ask_is_withdrawn(ask)) {
+            status = AVO_UNAVAILABLE;
         } else if (status == AVO_OK) {
             status = is_connected(d) ? start_ask(d, ask) : AVO_BUSY;
             d->is_blocked = status == AVO_BUSY || (status == AVO_NO_MEMORY && ask->txn == NULL &&
@@ -183,6 +186,14 @@ static void count_fallbacks(const struct driver_user *d)
     n->fallbacks_forwarded += taken.by_reason[FALLBACK_FORWARDED];
 }
 
+static void note_result(struct driver_user *d, struct ask *ask, const struct avo_result *result)
+{
+    window_note_result(d, ask, result);
+    if (ask->locked_n > 0) {
+        abandon_unlock_keys(d->engine, ask);
+    }
+}
+
 static void collect(struct driver_user *d)
 {
     static struct avo_result
@@ -208,7 +219,7 @@ static void collect(struct driver_user *d)
             results[i].status = window_judge_failure(d, ask->started_ms, results[i].status);
         }
         if (ask->kind != ASK_RECEIPT) {
-            window_note_result(d, ask, &results[i]);
+            note_result(d, ask, &results[i]);
         }
         if (results[i].status == AVO_UNAVAILABLE) {
             d->user.wait_text = client_wait_text(d->client);
@@ -333,7 +344,7 @@ static void step_multi_puts(struct driver_user *d)
            avo_batch_wait(put->handle, 0) == AVO_OK) {
         STAILQ_REMOVE_HEAD(&d->multi_puts, link);
         avo_batch_free(put->handle);
-        window_note_result(d, &put->ask, &(struct avo_result){.status = AVO_OK});
+        note_result(d, &put->ask, &(struct avo_result){.status = AVO_OK});
         ask_finish(&put->ask, &(struct avo_result){.status = AVO_OK});
     }
     d->is_due |= avo_next_ms(d->client) == 0;
@@ -343,11 +354,17 @@ void driver_serve(struct engine *e)
 {
     struct user *u;
 
+    if (!driver_begin_turn(e)) {
+        return;
+    }
     engine_start_batches(e);
     LIST_FOREACH (u, &e->users, link) {
         struct driver_user *d = (struct driver_user *)u;
 
         window_note_turn(d);
+        if (u->has_withdrawn_asks) {
+            driver_cancel_withdrawn(d);
+        }
         if (driver_channels_backlog(d) != BACKLOG_NONE) {
             driver_serve_channels(d);
         }
@@ -390,6 +407,9 @@ enum backlog driver_backlog(const struct engine *e)
     enum backlog backlog = admission_has_waiters(e) ? BACKLOG_SOON : BACKLOG_NONE;
     const struct user *u;
 
+    if (e->resume_left_ms != 0) {
+        return BACKLOG_SOON;
+    }
     if (e->are_batches_due) {
         return BACKLOG_NOW;
     }
@@ -397,7 +417,7 @@ enum backlog driver_backlog(const struct engine *e)
         const struct driver_user *d = (const struct driver_user *)u;
         const enum backlog channels = driver_channels_backlog(d);
 
-        if (d->is_due || channels == BACKLOG_NOW ||
+        if (d->is_due || u->has_withdrawn_asks || channels == BACKLOG_NOW ||
             (!d->is_blocked && !STAILQ_EMPTY(&d->user.asks)) ||
             (!TAILQ_EMPTY(&u->queues[RESOURCE_SLOT].waits) && window_has_room(d))) {
             return BACKLOG_NOW;

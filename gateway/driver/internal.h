@@ -32,6 +32,13 @@ void driver_take_events(struct driver_user *d);
 /* quorum.c. It is due at `check_ms`, and in every turn while a group is silent. */
 void quorum_check(struct driver_user *d);
 
+/* abandoned.c */
+/* Abandons the sessions whose clients have given up. Returns false if this process has just not run
+ * for a while, and nothing may be sent in this turn (engine_is_resuming). */
+bool driver_begin_turn(struct engine *e);
+/* For a user that `has_withdrawn_asks`, before its client sends anything more. */
+void driver_cancel_withdrawn(struct driver_user *d);
+
 /* window.c */
 void window_init(struct window *w);
 void window_note_start(struct driver_user *d, struct ask *ask);

@@ -8,7 +8,6 @@
 
 #include "gateway/commands/cluster/gateways.h"
 #include "gateway/driver/internal.h"
-#include "gateway/engine/admission.h"
 
 enum {
     CHECK_MS = 100,
@@ -102,7 +101,7 @@ static void choose_timeout(struct driver_user *d)
     }
 }
 
-/* These walk all operations or connections, so they do not run in every turn. */
+/* This walks all operations, so it does not run in every turn. */
 static void end_hopeless_work(struct driver_user *d, const struct quorum_view *view,
                               const struct outage *outage)
 {
@@ -110,11 +109,6 @@ static void end_hopeless_work(struct driver_user *d, const struct quorum_view *v
         d->user.quorum_lost_ms = d->engine->now_ms;
         client_expire_groups(d->client, outage->lost);
         d->is_due |= avo_next_ms(d->client) == 0;
-    }
-    if (outage->away == view->groups && has_connected(d)) {
-        admission_drop_abandoned(d->engine, &d->user, 0);
-    } else if (view->has_late_request) {
-        admission_drop_abandoned(d->engine, &d->user, GATEWAY_SHORT_TIMEOUT_MS);
     }
     if (outage->away != 0 && d->readiness != AVO_REFUSED && is_cut_off(d, view)) {
         gateways_step_down(d->engine);
@@ -131,6 +125,7 @@ void quorum_check(struct driver_user *d)
         window_note_answer(d, AVO_OK);
     }
     d->user.quorum = state_of(d, &view, &outage);
+    d->quorum.is_unreachable = outage.away == view.groups && has_connected(d);
     choose_timeout(d);
     if (d->engine->now_ms >= d->quorum.check_ms) {
         d->quorum.check_ms = d->engine->now_ms + CHECK_MS;
@@ -139,7 +134,7 @@ void quorum_check(struct driver_user *d)
             client_probe_groups(d->client, view.unreached);
         }
     }
-    if (view.unreached != 0 || view.has_late_request) {
+    if (view.unreached != 0) {
         engine_wake_at(d->engine, d->quorum.check_ms);
     }
 }

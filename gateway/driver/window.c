@@ -5,6 +5,7 @@
  * requests end in time, and shrinks when they become slow, whoever is the cause.
  */
 #include "gateway/driver/internal.h"
+#include "gateway/engine/abandon.h"
 
 enum {
     /* In slots. A request takes one, and further ones for its keys and bytes. */
@@ -54,6 +55,7 @@ void window_note_start(struct driver_user *d, struct ask *ask)
     struct window *w = &d->window;
 
     ask->slots = (uint32_t)slots_of(ask);
+    ask->locked_n = 0;
     ask->started_ms = w->moved_ms = d->engine->now_ms;
     w->used += ask->slots;
     w->peak = w->used > w->peak ? w->used : w->peak;
@@ -85,7 +87,9 @@ void window_note_result(struct driver_user *d, const struct ask *ask,
     struct window *w = &d->window;
     const uint64_t now_ms = d->engine->now_ms;
 
-    window_note_answer(d, result->status);
+    if (result->status == AVO_OK || !ask_is_withdrawn(ask)) { /* That is no failure of the store. */
+        window_note_answer(d, result->status);
+    }
     w->result_bytes += result->value_len - w->result_bytes / RESULT_SMOOTHING;
     if (ask->kind == ASK_COMMIT || ask->request.op != AVO_GET ||
         now_ms - ask->started_ms > d->user.write_ms) { /* Reads also wait for writes. */

@@ -343,20 +343,6 @@ static void serve_resource(struct engine *e, enum resource resource)
     }
 }
 
-void admission_drop_abandoned(struct engine *e, const struct user *u, uint64_t waited_ms)
-{
-    struct session *s;
-
-    LIST_FOREACH (s, &e->sessions, link) {
-        if (s->user == u && s->has_input_ended && !s->is_abandoned &&
-            e->now_ms - s->heard_ms >= waited_ms && e->now_ms - s->replied_ms >= waited_ms &&
-            !planted(e->plants, GATEWAY_PLANT_RUNS_ABANDONED)) {
-            s->is_abandoned = true;
-            session_wake(s);
-        }
-    }
-}
-
 void admission_serve(struct engine *e)
 {
     for (enum resource r = 0; r < RESOURCES_N && admission_has_waiters(e); r++) {

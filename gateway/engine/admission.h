@@ -22,9 +22,6 @@ static inline bool memory_is_short(const struct engine *e)
 
 /* Admits what fits now, and refuses what has waited for too long. */
 void admission_serve(struct engine *e);
-/* GW-58: the store stalls. Connections of this user that their clients have closed, and that have
- * waited for so long, start no further step. */
-void admission_drop_abandoned(struct engine *e, const struct user *u, uint64_t waited_ms);
 /* Whether somebody waits for memory that clients hold. */
 bool admission_lacks_memory(const struct engine *e);
 

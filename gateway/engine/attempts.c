@@ -27,6 +27,7 @@ void batch_expect_answer(struct batch *b)
 void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store_txn *txn)
 {
     a->call = NULL;
+    a->batch = b;
     a->txn = txn;
     a->kind = kind;
     a->since_ms = b->since_ms; /* Waiting and all attempts share one deadline. */
@@ -340,6 +341,12 @@ static void conclude(struct batch *b)
 {
     const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
 
+    /* GW-58: nothing was written, so the other clients' steps run again. */
+    if (b->attempt.is_withdrawn && b->failure.kind == FAILURE_STORE &&
+        b->failure.status != AVO_INDETERMINATE) {
+        batch_clear_failure(b);
+        batch_interrupt(b);
+    }
     if (b->failure.status == AVO_BUSY && !b->has_effects &&
         admission_count_repeat(TAILQ_FIRST(&b->steps))) {
         batch_clear_failure(b);

@@ -29,6 +29,9 @@ bool batch_is_ahead(struct call *c)
     if (l == NULL) {
         return false;
     }
+    if (l->withdrawn_n > 0) {
+        return true;
+    }
     /* Such writes do not queue behind each other, or a busy key would never return to them. */
     TAILQ_FOREACH (k, &l->waiters, lock_link) {
         if (k->batch->purpose != PURPOSE_SAVES_REQUESTS) {
@@ -238,6 +241,9 @@ static bool may_lock(const struct copy *k)
 {
     const struct copy *other = TAILQ_FIRST(&k->lock->holders);
 
+    if (k->lock->withdrawn_n > 0 && k->batch->writes) {
+        return false;
+    }
     while (other != NULL && other->batch->shares_keys) {
         other = TAILQ_NEXT(other, lock_link);
     }

@@ -105,7 +105,11 @@ enum gateway_plant {
     GATEWAY_PLANT_NO_WINDOW,             /* GW-54 */
     GATEWAY_PLANT_KEEPS_SLOW_READERS,    /* PUB-15 */
     GATEWAY_PLANT_STARTS_WITHOUT_QUORUM, /* GW-57 */
-    GATEWAY_PLANT_RUNS_ABANDONED,        /* GW-58 */
+    GATEWAY_PLANT_RUNS_ABANDONED,        /* GW-58, like the next three */
+    GATEWAY_PLANT_PURSUES_BATCHES,
+    GATEWAY_PLANT_WITHDRAWAL_UNLOCKED,
+    GATEWAY_PLANT_RESUMES_AT_ONCE,
+    GATEWAY_PLANT_EXECUTOR_PURSUES, /* FWD-14 */
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
@@ -138,12 +142,14 @@ enum ask_kind {
 /* One request for the store. */
 struct ask {
     STAILQ_ENTRY(ask) link;
-    struct call *call; /* NULL: it is a batch's */
+    struct call *call;   /* NULL: it is a batch's, or background work */
+    struct batch *batch; /* if `call` is NULL; NULL for background work */
     void (*done)(struct ask *a, const struct avo_result *result);
     uint64_t
         since_ms; /* While the store is silent, it has the user's timeout from here to start. */
-    uint64_t started_ms; /* for the driver, like the next */
+    uint64_t started_ms; /* for the driver, like the next two */
     uint32_t slots;
+    uint32_t locked_n;     /* keys, while it is withdrawn (abandon.h) */
     struct store_txn *txn; /* or NULL */
     enum ask_kind kind;
     struct receipt *receipt; /* only of the kinds that say so */
@@ -267,6 +273,7 @@ struct user {
     bool is_leaving;         /* It is being closed, and starts no further work in the background. */
     bool are_disks_full;     /* That is what AVO_HOST_MEMORY means at present. */
     bool is_store_silent;    /* Requests are failing, and none has succeeded lately. */
+    bool has_withdrawn_asks; /* The driver has yet to cancel them (GW-58). */
     bool has_default_timeout; /* The driver shortens it while the cluster is failing (GW-57). */
     enum quorum_state quorum;
     uint64_t quorum_lost_ms; /* when requests were last ended before their deadlines */
@@ -375,6 +382,8 @@ struct engine {
     uint64_t began_ms, users_made, keys_drawn;
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
+    LIST_HEAD(, session) closed; /* Their input has ended, and they have commands left (GW-58). */
+    uint64_t served_ms, resume_turn_ms, resume_left_ms; /* of the driver, for engine_is_resuming */
     LIST_HEAD(, key_watch) refused_watches;
     TAILQ_HEAD(, session) woken, woken_internal, awaiting_pieces;
     size_t background_n; /* internal calls and other work that must end before engine_fini */

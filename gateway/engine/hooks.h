@@ -116,6 +116,8 @@ struct forwarder {
     bool (*forward)(const struct call *shared, size_t n);
     /* The client of a forwarded blocking command waits no longer. */
     void (*recall)(struct call *c);
+    /* The client of a forwarded write has gone during a stall (FWD-14). */
+    void (*withdraw)(struct call *c);
 
     /* The rest is for remote sessions. This takes the place of the driver. */
     void (*woken)(struct session *s);

@@ -9,6 +9,7 @@
  *   pieces.c     when they wait for the rest of their pipeline (GW-61)
  *   batch.c      which batch they join, and when it has its keys (GW-18)
  *   attempts.c   the course of a batch, and what follows a failure (GW-5, GW-19)
+ *   abandon.c    what becomes of steps whose client has gone (GW-58)
  *   plan.c       how an attempt reads, what it holds and how it commits
  *   failure.c    why an attempt has failed
  *   contention.c which keys other gateways write too (GW-38, FWD-1)
@@ -98,6 +99,7 @@ struct attempt {
     bool is_validated;     /* Its reads stand, so it must neither read more nor write. */
     bool has_run_all;      /* Its last step has ended without a failure. */
     bool has_awaited_room; /* A full store has refused it, and it has waited for the sweep. */
+    bool is_withdrawn;     /* It has run a step whose client has gone since (GW-58). */
     bool needs_claim;      /* It has run a step of a remote session, and writes (FWD-8). */
     struct claim *claim;   /* or NULL */
 

@@ -15,7 +15,8 @@ struct lock {
     struct hash_node node; /* first, so that the node leads back to the lock */
     struct copies holders; /* one writer or any readers, and then those that settle */
     struct copies waiters;
-    struct bytes key; /* its bytes follow */
+    size_t withdrawn_n; /* withdrawn writes that hold it until they have their result (GW-58) */
+    struct bytes key;   /* its bytes follow */
 };
 
 struct locks {

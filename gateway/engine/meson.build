@@ -1,6 +1,7 @@
 # Fibers are apart from the pure archive, because they map their stacks.
 gateway_needs += declare_dependency(link_with: static_library('fiber', 'fiber/fiber.c', include_directories: root))
 gateway_sources += files(
+    'abandon.c',
     'admission.c',
     'attempts.c',
     'batch.c',

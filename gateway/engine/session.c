@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
@@ -67,6 +68,7 @@ void session_fini(struct session *s)
                                 &s->name,  &s->library_name, &s->library_version};
 
     CHECK(s->calls_n == 0);
+    abandon_forget(s);
     pieces_end_wait(s);
     session_reset(s);
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
@@ -242,7 +244,7 @@ size_t session_room(const struct session *s)
 
         return left > 0 && left < READ_MAX ? left : READ_MAX;
     }
-    return has_room_for_call(s) || may_read_ahead(s) ? READ_MAX : 0;
+    return has_room_for_call(s) || may_read_ahead(s) || abandon_reads_on(s) ? READ_MAX : 0;
 }
 
 void session_receive(struct session *s, struct bytes input)
@@ -313,7 +315,7 @@ static void parse_input(struct session *s)
         if (event.kind == RESP_MALFORMED) {
             s->engine->counters.protocol_errors++;
             s->complaint = event.complaint;
-            s->has_input_ended = true;
+            session_note_input_end(s);
             blocks_clear(&s->read_ahead);
             event.length = buffer_length(&s->input);
         }
@@ -535,7 +537,7 @@ void session_fini_remote(struct session *s)
 
 void session_end_input(struct session *s)
 {
-    s->has_input_ended = true;
+    session_note_input_end(s);
     session_wake(s);
 }
 
@@ -574,7 +576,7 @@ void session_stop(struct session *s)
     s->calls_n = s->started_n;
     s->waiting = NULL;
     s->is_stopped = true;
-    s->has_input_ended = true;
+    session_note_input_end(s);
     admission_end_request(s);
     buffer_clear(&s->input);
     blocks_clear(&s->read_ahead);

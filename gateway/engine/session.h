@@ -92,7 +92,9 @@ struct session {
     struct engine *engine;
     LIST_ENTRY(session) link;
     TAILQ_ENTRY(session) woken_link;
+    LIST_ENTRY(session) closed_link;
     uint64_t id, began_ms, heard_ms, replied_ms;
+    uint64_t ended_ms; /* when its input ended */
 
     struct user *user;      /* NULL: not logged in */
     struct user *peer_user; /* whom the certificate or the kernel vouched for */
@@ -113,6 +115,7 @@ struct session {
     bool is_request_refused; /* The request that is arriving is answered OVERLOADED. */
     bool has_turn;           /* Its next step is being started from a queue. */
     bool is_abandoned;       /* Its client has gone during a stall (GW-58). */
+    bool is_in_closed_list;
     bool has_input_ended, is_stopped, is_woken, is_pipelining;
     uint64_t received;      /* bytes, ever */
     uint64_t pipelines_n;   /* how often input has come while the connection was quiet */

@@ -5,6 +5,7 @@
  * learn what has happened by itself. A transaction places and validates meanwhile, and only its
  * decision waits.
  */
+#include "gateway/engine/abandon.h"
 #include "gateway/engine/blocking/blocking.h"
 #include "gateway/forward/internal.h"
 
@@ -244,6 +245,22 @@ static void decide(struct forwarding *f, struct claim *claim, bool may_commit)
     }
 }
 
+/* FWD-14: such a sender has closed its tunnel, and makes an inquiry as soon as it can. Its client
+ * may have gone, and it cannot tell the executor. */
+static bool has_lost_sender(const struct forwarding *f, const struct claim *claim)
+{
+    enum { SILENT_MS = 100 }; /* beyond the patience, because a withdrawal delays the whole batch */
+
+    for (const struct claim_part *p = claim->parts; p < claim->parts + claim->parts_n; p++) {
+        const struct tunnel *t = &p->tunnel->tunnel;
+
+        if (t->is_stopped || f->clock_ms - t->heard_ms > forwarding_patience_ms(f) + SILENT_MS) {
+            return !planted(f->engine->plants, GATEWAY_PLANT_EXECUTOR_PURSUES);
+        }
+    }
+    return false;
+}
+
 static void free_claim(struct forwarding *f, struct claim *claim, bool is_settled)
 {
     if (claim->receipt != NULL) {
@@ -271,6 +288,8 @@ void claims_advance(struct forwarding *f)
             decide(f, claim, true);
         } else if (verdict == ERR_CLOSED) {
             decide(f, claim, false);
+        } else if (claim->state == CLAIM_ACCEPTED && has_lost_sender(f, claim)) {
+            attempt_withdraw(claim->batch);
         }
     }
 }

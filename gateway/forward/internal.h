@@ -182,6 +182,7 @@ struct outgoing {
     LIST_HEAD(, forwarded) buckets[SEQUENCE_BUCKETS];
     LIST_HEAD(, open_claim) claims;
 
+    bool has_withdrawn_step; /* It is to be closed before it acknowledges anything more. */
     uint64_t closed_ms;
     bool must_close;  /* The relay has yet to be told. */
     bool is_in_doubt; /* It may lack a claim that it has acknowledged. */
@@ -212,6 +213,8 @@ void sender_recall(struct call *c);
 
 /* Sends no more steps through it, and finds out what became of those that it has. */
 void recovery_close(struct outgoing *o);
+/* Has the tunnel of this step closed in its next turn (FWD-14). */
+void recovery_withdraw(struct call *c);
 /* For a tunnel that is closed. False: it is to be freed. */
 bool recovery_advance(struct outgoing *o);
 

@@ -63,6 +63,27 @@ void recovery_close(struct outgoing *o)
     }
 }
 
+/* FWD-14: a closed tunnel acknowledges no further claim, and its inquiries prevent the commits that
+ * have not happened. The steps of other clients then run again. A connection may have steps in
+ * several tunnels, so this looks at all of them. */
+void recovery_withdraw(struct call *c)
+{
+    struct tunnel *t;
+
+    LIST_FOREACH (t, &c->session->user->forwarding->tunnels, link) {
+        struct outgoing *o = (struct outgoing *)t;
+        const struct forwarded *q = t->is_incoming ? NULL : TAILQ_FIRST(&o->sequences);
+
+        while (q != NULL && !o->has_withdrawn_step && o->state < OUTGOING_CLOSED) {
+            if (q->session == c->session) {
+                o->has_withdrawn_step = true;
+                tunnel_wake(t);
+            }
+            q = TAILQ_NEXT(q, link);
+        }
+    }
+}
+
 /* ---- inquiries, FWD-7 ---- */
 
 static void inquire(struct open_claim *claim);

@@ -469,6 +469,9 @@ bool sender_serve(struct outgoing *o)
         o->state = OUTGOING_OPEN;
         blocking_note_executor(o->tunnel.forwarding->engine);
     }
+    if (o->has_withdrawn_step) {
+        recovery_close(o);
+    }
     if (o->state != OUTGOING_INQUIRING) {
         tunnel_read(&o->tunnel, take_record);
     }

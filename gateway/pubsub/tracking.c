@@ -374,7 +374,6 @@ void tracking_note_flush(const struct call *c)
 void tracking_note_commit(const struct batch *b)
 {
     struct call *first = batch_first_step(b);
-    struct trackers *all = trackers_of(first->session->engine);
     const struct call *last = NULL;
     bool has_one_session = true;
 
@@ -388,7 +387,7 @@ void tracking_note_commit(const struct batch *b)
         }
         last = c;
     }
-    all->last_step = has_one_session ? last : NULL;
+    trackers_of(first->session->engine)->last_step = has_one_session ? last : NULL;
 }
 
 /* This follows the batch's effects, so it also covers the keys that the batch itself has read. */

@@ -2,6 +2,7 @@
 #include "gateway/server/connection.h"
 
 #include "gateway/commands/server/audit.h"
+#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 #include "gateway/resp/word.h"
 #include "gateway/server/directory.h"
@@ -410,7 +411,7 @@ static void serve(struct connection *c)
     if (c->is_broken || (c->has_peer_ended && c->state == LINGERING)) {
         lose(c);
     } else if (c->has_peer_ended) {
-        s->has_input_ended = true;
+        session_note_input_end(s);
     }
     if (c->is_surplus && c->state == SERVING) {
         judge_surplus(c);
@@ -564,6 +565,9 @@ static void check(struct connection *c, uint64_t now_ms)
         c->moved_ms = now_ms;
     } else {
         session_wake(s); /* It may wait for memory that others have freed. */
+    }
+    if (!c->is_reading && abandon_reads_on(s)) {
+        session_wake(s);
     }
     if (s->user == NULL && io_was_kept_waiting(&c->socket)) {
         s->anonymous_since_ms = now_ms;

@@ -4,6 +4,7 @@
 #include "common/hex.h"
 #include "common/sanitizer.h"
 #include "gateway/commands/commands.h"
+#include "gateway/engine/abandon.h"
 #include "gateway/forward/forward.h"
 #include "gateway/server/account.h"
 #include "gateway/server/address_check.h"
@@ -161,8 +162,10 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
         attested_tick(g->attested);
     }
     address_check_tick(g);
-    accounts_tick(g);
-    health_tick(g);
+    if (!engine_is_resuming(&g->engine)) { /* These would send requests again (GW-58). */
+        accounts_tick(g);
+        health_tick(g);
+    }
     connections_tick(g);
     audit_write_lines(&g->engine, false);
     g->engine.counters.log_lines_dropped = log_queue_dropped();
@@ -282,7 +285,8 @@ static void serve(struct gateway *g, struct event *soon, struct event *due)
     struct courtesy courtesy = {.gap_ns = COURTESY_GAP_MAX_NS};
 
     while (!g->is_ending || g->engine.counters.connections > 0 || g->engine.locks.table.n > 0 ||
-           g->engine.background_n > 0 || forwarding_has_work(&g->engine)) {
+           g->engine.background_n > 0 || forwarding_has_work(&g->engine) ||
+           g->engine.resume_left_ms != 0) {
         const uint64_t due_ms = next_due_ms(g);
         const enum backlog backlog = driver_backlog(&g->engine);
         const bool is_due =

@@ -6,6 +6,7 @@
 #include "gateway/commands/commands.h"
 #include "gateway/commands/server/usage.h"
 #include "gateway/driver/driver.h"
+#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
@@ -202,6 +203,21 @@ uint64_t proxy_paused_until(const struct proxy *p)
     return p->paused_until_ns;
 }
 
+uint64_t proxy_client_runs_at(struct proxy *p)
+{
+    const uint64_t now_ns = p->run->world.now_ns;
+    const uint64_t engine_ms = p->engine.now_ms;
+    bool is_resuming;
+
+    if (now_ns < p->paused_until_ns) {
+        return p->paused_until_ns;
+    }
+    p->engine.now_ms = now_ns / MS;
+    is_resuming = engine_is_resuming(&p->engine);
+    p->engine.now_ms = engine_ms;
+    return is_resuming ? now_ns + SOON_MS * MS : p->paused_until_ns;
+}
+
 static void plan_next_turn(struct proxy *p)
 {
     const uint64_t now_ns = p->system.now_ns;
@@ -236,7 +252,7 @@ void proxy_event(struct proxy *p, const struct event *e)
     p->computed_ns = 0;
     for (int i = 0; i < TURNS_AT_ONCE && turn(p) && p->computed_ns == 0; i++) {
     }
-    if (p->stall_ns == 0) {
+    if (p->stall_ns == 0 && p->engine.resume_left_ms == 0) {
         replicas_flush(p->run, p->config.end);
     }
     p->computed_ns += p->stall_ns;
@@ -570,6 +586,7 @@ uint64_t proxy_client_id(const struct proxy *p, size_t session)
 
 void proxy_hang_up(struct proxy *p, size_t session)
 {
+    read_clock(p, p->run->world.now_ns);
     session_end_input(&p->sessions[session]);
     wake_at(p, 0);
 }

@@ -68,6 +68,8 @@ void proxy_pause(struct proxy *p, uint64_t until_ns);
 void proxy_stall(struct proxy *p, uint64_t ns);
 /* The process handles no event before this time. */
 uint64_t proxy_paused_until(const struct proxy *p);
+/* The same for its client of the replicas, which after a long pause waits longer (GW-58). */
+uint64_t proxy_client_runs_at(struct proxy *p);
 
 const struct engine *proxy_engine(const struct proxy *p);
 const struct engine_counters *proxy_counters(const struct proxy *p);

@@ -17,6 +17,10 @@ test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: r
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('dates', executable('test_dates', 'test_dates.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test_abandoned = executable('test_abandoned', 'test_abandoned.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka])
+test('abandoned', test_abandoned, suite: ['sim', 'long'], timeout: 300)
+test('abandoned-seeds', test_abandoned, args: ['3', '100'], suite: 'slow', timeout: 900)
 test('field-expiry', executable('test_field_expiry', 'test_field_expiry.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('fences', executable('test_fences', 'test_fences.c', include_directories: root,
