@@ -38,7 +38,7 @@ class AsyncClient:
     """As Client, for any number of tasks of one event loop. It connects in the background.
 
     It belongs to the loop in which it is made or first used, until that loop is closed.
-    A write whose task is cancelled may still happen.
+    A write whose task is cancelled is not sent again. It may have happened already.
     """
 
     def __init__(self, path: str | os.PathLike[str] | None = None, *, timeout: Duration = 5,
@@ -212,9 +212,14 @@ class AsyncClient:
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         self._pending[number] = operation, future
         self._schedule()
-        if is_late:  # The library's own timeout counts from the start.
-            await self._await_in_time(future, called_at, has_begun_write=operation.request.op != native.GET)
-        return await future
+        is_write = operation.request.op != native.GET
+        try:
+            if is_late:  # The library's own timeout counts from the start.
+                await self._await_in_time(future, called_at, has_begun_write=is_write)
+            return await future
+        finally:
+            if is_write and number in self._pending and self._handle.cancel(number):
+                self._schedule()
 
     def _time_left(self, called_at: float) -> float:
         """A long queue of tasks is no failure as long as the cluster answers."""

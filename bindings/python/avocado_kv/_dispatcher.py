@@ -77,7 +77,11 @@ class Dispatcher:
                               min(deadline, time.monotonic() + SLEEP_MIN_S))
             self._wait(waiter, until)
         finally:
-            self._leave(number, waiter)
+            try:
+                if not waiter.outcomes and operation.request.op != native.GET:
+                    self.handle.cancel(number)
+            finally:
+                self._leave(number, waiter)
         if not waiter.outcomes:
             raise timeout_error(has_begun_write=operation.request.op != native.GET)
         result: T = _unwrap(waiter.outcomes[0])

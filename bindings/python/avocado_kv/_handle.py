@@ -140,6 +140,15 @@ class Handle:
             with self._lock:
                 _free_and_clear(free, pointer)
 
+    def cancel(self, number: int) -> bool:
+        """Stops sending a write or commit that nobody waits for. False: the client is closed, or its library is too old."""
+        if self.is_inherited or not hasattr(quick, "avo_cancel"):
+            return False
+        with self._lock:
+            if self.is_open:
+                quick.avo_cancel(self.raw, number)
+            return self.is_open
+
     def ready(self) -> bool:
         with self.locked():
             status = lib.avo_ready(self.pointer(), 0)

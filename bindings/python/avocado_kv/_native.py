@@ -105,6 +105,7 @@ _FUNCTIONS: dict[str, list[Any]] = {
 # The first is an option of the build, and release 0.2 lacks the others.
 _OPTIONAL: dict[str, list[Any]] = {
     "avo_login": [c_int, c_char_p, POINTER(LoginOptions), c_char_p, c_size_t],
+    "avo_cancel": [None, c_void_p, c_uint64],
     "avo_renewal_warning": [c_int, c_char_p, c_char_p, c_size_t],
     "avo_watch": [c_int, c_void_p, POINTER(WatchOptions), POINTER(c_void_p)],
     "avo_watch_next": [c_int, c_void_p, POINTER(Event), c_int],
