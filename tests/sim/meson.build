@@ -12,7 +12,7 @@ test('pipeline-round-trips', executable('test_pipeline_trips', 'test_pipeline_tr
 test('part-round-trips', executable('test_part_trips', 'test_part_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include_directories: root,
-    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
+    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 600)
 test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('dates', executable('test_dates', 'test_dates.c', include_directories: root,

@@ -188,7 +188,7 @@ void abd_on_instance(struct abd *a, uint8_t from, const struct peer_ask *ask, st
         *ret = (struct peer_answer){.kind = PEER_REFUSED, .err = err};
     } else if (from != a->config.self && ret->kind == PEER_INSTANCE) {
         abd_rmw_note_rival(a, ask->key, ret->instance);
-    } else if (from != a->config.self && ask->kind == PEER_COMMIT) {
+    } else if (from != a->config.self && ask->kind == PEER_COMMIT && a->disk != NULL) {
         abd_rmw_note_commit(a, ask->key);
     }
 }

@@ -355,7 +355,8 @@ struct abd_op *abd_rmw_next(const struct abd *a, const struct abd_op *op);
 bool abd_rmw_is_first(const struct abd *a, const struct abd_op *op);
 /* RMW-30: this replica has answered a peer's PREPARE or ACCEPT. */
 void abd_rmw_note_rival(struct abd *a, struct bytes key, enum peer_instance answer);
-/* A rival has committed, perhaps without this replica's vote. Its turn is over. */
+/* A rival has committed, perhaps without this replica's vote. In durable mode that ends its turn,
+ * which would otherwise last for flushes of this replica that the rival has not needed. */
 void abd_rmw_note_commit(struct abd *a, struct bytes key);
 /* RMW-30: whether another coordinator is trying to write the key. */
 bool abd_rmw_has_rival(const struct abd *a, struct bytes key);
