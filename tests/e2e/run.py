@@ -21,9 +21,9 @@ import time
 import unittest
 from pathlib import Path
 
-import schedule
-
 HERE = Path(__file__).resolve().parent
+sys.path.append(str(HERE.parents[1] / "scripts"))
+from testing import schedule  # noqa: E402
 
 
 class Result(unittest.TestResult):

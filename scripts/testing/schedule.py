@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The order in which run.py starts classes of tests side by side.
+"""The order in which tests/e2e/run.py starts classes of tests side by side.
 
 The longest start first, so that none runs alone at the end. Classes with several machines mostly wait, and the others
 mostly compute, so both kinds run together.
