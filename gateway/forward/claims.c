@@ -249,12 +249,15 @@ static void decide(struct forwarding *f, struct claim *claim, bool may_commit)
  * may have gone, and it cannot tell the executor. */
 static bool has_lost_sender(const struct forwarding *f, const struct claim *claim)
 {
-    enum { SILENT_MS = 100 }; /* beyond the patience, because a withdrawal delays the whole batch */
+    /* Beyond the patience, because a withdrawal delays the whole batch. If the sender was lost with
+     * a replica, the commit ends sooner by itself (RMW-27). */
+    enum { SILENT_MS = 100, DROPPED_MS = 20 };
 
     for (const struct claim_part *p = claim->parts; p < claim->parts + claim->parts_n; p++) {
         const struct tunnel *t = &p->tunnel->tunnel;
+        const uint64_t grace_ms = t->is_stopped ? DROPPED_MS : SILENT_MS;
 
-        if (t->is_stopped || f->clock_ms - t->heard_ms > forwarding_patience_ms(f) + SILENT_MS) {
+        if (f->clock_ms - t->heard_ms > forwarding_patience_ms(f) + grace_ms) {
             return !planted(f->engine->plants, GATEWAY_PLANT_EXECUTOR_PURSUES);
         }
     }
