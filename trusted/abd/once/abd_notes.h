@@ -31,8 +31,9 @@ struct abd_note {
     struct tag passed;
     uint8_t *data;
     uint32_t data_len;
-    uint32_t data_cap; /* 0: the data is borrowed from an operation, or lies behind the key. */
-    uint32_t epoch;    /* in which it was made here; 0: it was copied */
+    uint32_t data_cap;   /* 0: the data is borrowed from an operation, or lies behind the key. */
+    uint32_t epoch;      /* in which it was made here; 0: it was copied */
+    uint32_t planned_ms; /* The host's time of its first plan here, or an earlier one. It wraps. */
     uint16_t key_len, key_cap;
     bool is_unconfirmed; /* `passed` may stand here alone. */
     bool is_hearsay;     /* `passed` was copied, and may never have stood here. */

@@ -76,6 +76,9 @@ void abd_plan_set(struct abd *a, struct abd_note *n, const struct write_plan *p,
         n->is_urgent = false;
         n->age = 0;
     }
+    if (n->plan.kind == PLAN_NONE) {
+        n->planned_ms = (uint32_t)(a->now_ns / ABD_MS);
+    }
     n->plan = *p;
     n->name.claim = p->claim > n->name.claim ? p->claim : n->name.claim;
     notes_set_data(&a->once.notes, n, data.p, (uint32_t)data.n, (uint32_t)cap);

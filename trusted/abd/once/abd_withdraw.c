@@ -13,7 +13,7 @@
 
 /* Members return one after the other when a network heals. One that is really gone delays the
  * verdict by WAITS_MAX pauses. */
-enum { WAITS_MAX = 40, PAUSE_MS = 100 };
+enum { WAITS_MAX = 40, PAUSE_MS = 100, RECENT_MS = 150 };
 
 /* A settlement has no client, and goes on. */
 static void end_operations(struct abd *a, const struct client_request *r)
@@ -78,6 +78,15 @@ static bool has_passed(const struct abd *a, const struct abd_repeat *r)
     return false;
 }
 
+/* A plan this recent has not outlasted a stall, so its write is no later than any slow write. The
+ * missing member has then probably just failed, and a wait for it would delay the whole batch. */
+static bool is_recent(const struct abd *a, const struct abd_note *n)
+{
+    const uint32_t age_ms = (uint32_t)(a->now_ns / ABD_MS) - n->planned_ms;
+
+    return n->plan.kind != PLAN_NONE && age_ms < RECENT_MS;
+}
+
 bool abd_withdrawal_awaits_promises(struct abd *a, struct abd_op *op, struct abd_note *n,
                                     struct abd_out *out)
 {
@@ -85,7 +94,7 @@ bool abd_withdrawal_awaits_promises(struct abd *a, struct abd_op *op, struct abd
 
     CHECK(abd_is_quorum(a->quorum, r->promised));
     CHECK(!abd_is_quorum(a->quorum, r->without_plan) && (r->without_plan & ~r->promised) == 0);
-    if (n == NULL || !n->is_withdrawn || n->waits_n == WAITS_MAX ||
+    if (n == NULL || !n->is_withdrawn || n->waits_n == WAITS_MAX || is_recent(a, n) ||
         !plan_is_attempt(&r->best.plan) || has_passed(a, r) ||
         abd_has_plant(a, ABD_PLANT_FINISHES_WITHDRAWN) ||
         !abd_is_quorum(a->quorum, r->without_plan | (uint8_t)~r->promised)) {
