@@ -377,6 +377,7 @@ void tracking_note_commit(const struct batch *b)
     const struct call *last = NULL;
     bool has_one_session = true;
 
+    CHECK(first != NULL);
     for (struct call *c = first; c != NULL; c = TAILQ_NEXT(c, step_link)) {
         has_one_session &= c->session == first->session;
         if (call_is_blocked(c)) {

@@ -333,9 +333,9 @@ static void plan_impatient(struct impatient *s, uint32_t number)
 
 static void part_nodes(struct impatient *s, bool are_parted)
 {
-    for (uint8_t from = 0; from < ZONES; from++) {
-        for (uint8_t to = 0; to < ZONES; to++) {
-            faults_set_blocked(s->run, from, to, are_parted && from != to);
+    for (uint32_t from = 0; from < ZONES; from++) {
+        for (uint32_t to = 0; to < ZONES; to++) {
+            faults_set_blocked(s->run, (uint8_t)from, (uint8_t)to, are_parted && from != to);
         }
     }
 }

@@ -283,10 +283,12 @@ static RESULT take_promise(struct abd *a, struct abd_op *op, uint8_t bit,
     r->collected |= m->is_collected ? bit : 0;
     r->without_plan |= m->plan.kind == PLAN_NONE ? bit : 0;
     r->promised = op->vote.voted |= bit;
+    if (abd_is_quorum(a->quorum, r->without_plan)) {
+        had_no_effect(a, op, out);
+        return OK;
+    }
     if (!abd_is_quorum(a->quorum, r->promised)) {
         abd_pursue(a, op, out);
-    } else if (abd_is_quorum(a->quorum, r->without_plan)) {
-        had_no_effect(a, op, out);
     } else if (abd_withdrawal_awaits_promises(a, op, n, out)) {
         return OK;
     } else if (best->kind == PLAN_RIDE) {
