@@ -269,7 +269,7 @@ static void invalidate_write(struct call *c, struct bytes data)
     struct tracking *t = c->session->tracking;
     struct tracked_key *k;
 
-    if (t == NULL || write.step == trackers_of(c->session->engine)->last_step) {
+    if (t == NULL || write.step == c->session->engine->pubsub->trackers->last_step) {
         return;
     }
     k = find_tracked(t, write.key);
@@ -388,7 +388,7 @@ void tracking_note_commit(const struct batch *b)
         }
         last = c;
     }
-    trackers_of(first->session->engine)->last_step = has_one_session ? last : NULL;
+    first->session->engine->pubsub->trackers->last_step = has_one_session ? last : NULL;
 }
 
 /* This follows the batch's effects, so it also covers the keys that the batch itself has read. */

@@ -256,7 +256,7 @@ static void without_corrections_dates_move(void **state)
 /* Returns the most that a key ends before the date of the write that has set its value. */
 static int64_t earliness_beside_other_writer_ms(struct setup setup)
 {
-    enum { LATER_MS = 1500 };
+    enum { LATER_MS = 1500, RESUME_MS = 100 }; /* After a pause, a gateway first reads (GW-58). */
     int64_t date, most_ms = 0;
 
     open_cluster(setup);
@@ -265,7 +265,7 @@ static int64_t earliness_beside_other_writer_ms(struct setup setup)
         send_lines(0, i, i % 2 == 0 ? "SET k# 0 PXAT @" : "MSETEX 2 k# 0 other# 0 PXAT @", date);
     }
     proxy_stall(gateways[0], 2000 * MS); /* The writes leave late, */
-    trips_pass(trips, 2000 * MS + MS / 2);
+    trips_pass(trips, (2000 + RESUME_MS) * MS + MS / 2);
     proxy_pause(gateways[0], now_ns() + 100 * MS); /* and others follow before their answers. */
     trips_pass(trips, 10 * MS);
     for (size_t i = 0; i < SESSIONS; i++) {

@@ -164,8 +164,11 @@ static void one_node_that_reaches_the_others_is_enough(void **state)
     close_and_audit(s);
 }
 
-/* Returns whether a SET has run whose client left while it waited. */
-static bool runs_abandoned_command(unsigned plants)
+enum fate { FATE_NEVER_SENT, FATE_WITHDRAWN, FATE_HAS_RUN };
+
+/* What happens to a SET whose client leaves while it waits. A withdrawal needs a majority, so only
+ * a command that was never sent can end during the stall. */
+static enum fate abandon_command(unsigned plants)
 {
     static const uint8_t set[] = "SET abandoned 1\r\n";
     const size_t session = CLIENTS / GATEWAYS; /* No client of the workload has it. */
@@ -173,27 +176,31 @@ static bool runs_abandoned_command(unsigned plants)
         open_busy((struct shared_setup){.workload = WORKLOAD_COUNTER, .plants = plants});
     struct proxy *gateway = shared_gateway(s, 0);
     struct bytes reply;
-    bool has_run;
+    enum fate fate;
 
     begin_stall(s, STALL_MAJORITY, 0, 4000);
     (void)run_without_errors(s, 3000);
     (void)proxy_offer(gateway, session, (struct bytes){set, sizeof(set) - 1});
     (void)run_without_errors(s, 500);
     proxy_hang_up(gateway, session);
+    (void)run_without_errors(s, 300);
+    fate = buffer_length(proxy_replies(gateway, session)) > 0 ? FATE_NEVER_SENT : FATE_WITHDRAWN;
     (void)await_recovery(s, RECOVERY_MS_MAX);
     reply = buffer_bytes(proxy_replies(gateway, session));
     assert_true(reply.n > 0);
-    has_run = resp_first(reply).kind == '+';
+    if (resp_first(reply).kind == '+') {
+        fate = FATE_HAS_RUN;
+    }
     close_and_audit(s);
-    return has_run;
+    return fate;
 }
 
 static void a_command_whose_client_has_gone_is_dropped(void **state)
 {
     (void)state;
-    assert_false(runs_abandoned_command(0));
-    assert_true(runs_abandoned_command(GATEWAY_PLANT_RUNS_ABANDONED));
-    assert_true(runs_abandoned_command(GATEWAY_PLANT_STARTS_WITHOUT_QUORUM));
+    assert_int_equal(abandon_command(0), FATE_NEVER_SENT);
+    assert_int_equal(abandon_command(GATEWAY_PLANT_RUNS_ABANDONED), FATE_HAS_RUN);
+    assert_int_equal(abandon_command(GATEWAY_PLANT_STARTS_WITHOUT_QUORUM), FATE_WITHDRAWN);
 }
 
 static uint32_t wait_beside_one_stalled_disk_ms(unsigned plants)
