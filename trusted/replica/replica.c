@@ -60,9 +60,16 @@ static NOINLINE void on_closed(struct replica *r, const struct rpc_event *e)
     }
 }
 
+static ALWAYS_INLINE void check_hold(const struct replica *r)
+{
+    if (r->disk != NULL) {
+        replica_check_hold(r);
+    }
+}
+
 void replica_on_request(struct replica *r, const struct rpc_event *e)
 {
-    replica_check_hold(r); /* A request that has waited for a key comes here without an event. */
+    check_hold(r); /* A request that has waited for a key comes here without an event. */
     if (!replica_is_member(e->user)) {
         replica_on_client_request(r, e);
     } else if (!replica_holds_keys(r) || e->body.n == 0) {
@@ -89,7 +96,7 @@ static NOINLINE void on_pushed(struct replica *r, const struct rpc_event *e)
 
 static void on_event(struct replica *r, const struct rpc_event *e)
 {
-    replica_check_hold(r);
+    check_hold(r);
     switch (e->kind) {
     case RPC_EVENT_REQUEST:
         if (!replica_is_member(e->user)) {
@@ -158,7 +165,6 @@ static void drain(struct replica *r)
 static void advance(struct replica *r, uint64_t now_ns)
 {
     CHECK(now_ns >= r->now_ns);
-    replica_check_hold(r);
     r->now_ns = now_ns;
 }
 
@@ -263,6 +269,7 @@ bool replica_transmit(struct replica *r, uint64_t now_ns, struct mbytes to,
 void replica_tick(struct replica *r, uint64_t now_ns)
 {
     advance(r, now_ns);
+    check_hold(r);
     store_balance(r->store);
     if (r->lazy.due_ns <= now_ns) {
         replica_lazy_send(r);

@@ -274,7 +274,7 @@ void replica_hold_for_all(struct replica *r)
 
 void replica_check_hold(const struct replica *r)
 {
-    CHECK(r->disk == NULL || rpc_hold_ticket(r->rpc) == r->disk->flush.next_ticket);
+    CHECK(rpc_hold_ticket(r->rpc) == r->disk->flush.next_ticket);
 }
 
 /* ---- flushes ---- */

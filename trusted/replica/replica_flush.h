@@ -65,7 +65,7 @@ void replica_hold_for_bundle(struct replica *r, struct bytes bundle);
 void replica_hold_for_response(struct replica *r, const struct replica_pending *p, enum err status);
 void replica_hold_for_all(struct replica *r);
 /* Asserts that messages wait for all required records. After a missing replica_hold_for_all, the
- * answers to the next event would leave before their records are flushed. */
+ * answers to the next event would leave before their records are flushed. Only with a disk. */
 void replica_check_hold(const struct replica *r);
 
 /* Notes what the success of this request will depend on. */
