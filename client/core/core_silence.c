@@ -21,6 +21,7 @@ enum {
     STALL_MS = 100,
     LISTEN_MS = 20,
     LISTEN_TRIPS = 4,
+    LISTEN_REPEATS = 3,
 };
 
 void core_avoid_silent_replicas(struct core *c)
@@ -119,7 +120,13 @@ void core_silence_check(struct core *c)
     avoid(c, suspected != 0 && core_is_majority(c, core_places_up(c) & ~suspected) ? suspected : 0);
 }
 
-/* Answers may be waiting to be read. The timers run after one such wait, however late that ends. */
+static uint64_t end_of_listening_ns(const struct core *c)
+{
+    return c->now_ns + LISTEN_MS * MS + LISTEN_TRIPS * core_rtt_ns(c);
+}
+
+/* Answers may be waiting to be read. If the process has not run during that wait either, as when
+ * its gateway reads the connections first (GW-58), the wait is repeated a few times. */
 bool core_listens_after_stall(struct core *c)
 {
     uint64_t *until_ns = &c->silence.listens_until_ns;
@@ -128,8 +135,12 @@ bool core_listens_after_stall(struct core *c)
         const struct alarm *first = alarms_first(&c->alarms);
 
         if (first != NULL && first->at_ns + STALL_MS * MS < c->now_ns) {
-            *until_ns = c->now_ns + LISTEN_MS * MS + LISTEN_TRIPS * core_rtt_ns(c);
+            *until_ns = end_of_listening_ns(c);
+            c->silence.listens_left = LISTEN_REPEATS;
         }
+    } else if (c->silence.listens_left > 0 && c->now_ns >= *until_ns + LISTEN_MS * MS) {
+        *until_ns = end_of_listening_ns(c);
+        c->silence.listens_left--;
     } else if (c->now_ns >= *until_ns) {
         *until_ns = 0;
     }
