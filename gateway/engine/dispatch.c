@@ -220,6 +220,19 @@ bool step_is_still_allowed(struct call *c)
     return c->multi != NULL ? transaction_is_allowed(c) : call_has_good_keys(c);
 }
 
+/* A later command can reach the queue timeout first, while this one waits to be repeated. */
+static NOINLINE bool precedes_overloaded_command(const struct call *c)
+{
+    const struct call *other;
+
+    STAILQ_FOREACH (other, &c->session->calls, link) {
+        if (other->failure == AVO_BUSY) {
+            return other->ends_at > c->ends_at;
+        }
+    }
+    return false;
+}
+
 bool call_may_take_effect(struct call *c)
 {
     struct session *s = c->session;
@@ -235,6 +248,10 @@ bool call_may_take_effect(struct call *c)
     if ((c->command->flags & ACCESS_RIGHTS) == 0 ||
         (s->last_words == NULL && c->ends_at > s->doomed_up_to && !s->is_stopped)) {
         return true;
+    }
+    if (s->last_words == NULL && precedes_overloaded_command(c)) {
+        call_fail(c, AVO_BUSY);
+        return false;
     }
     s->engine->counters.commands_unavailable++;
     reply_error(&c->reply, "UNAVAILABLE %s; nothing was done",
