@@ -191,7 +191,11 @@ class SiteCase(Case):
             self.fail("\n".join([str(failure), str(self.site.health().get("cas_members")), *logs]))
 
     def is_healthy(self):
-        self.eventually("all replicas serve", lambda: self.site.health().get("state") == "whole", 2 * HANG_S)
+        try:
+            self.eventually("all replicas serve", lambda: self.site.health().get("state") == "whole", 2 * HANG_S)
+        except self.failureException as failure:
+            logs = (f"{name}:\n{self.site.console(name)[-2000:]}" for name in self.site.running)
+            self.fail("\n".join([str(failure), str(self.site.health()), *logs]))
 
     def has_the_data(self):
         self.expect(self.site.client("get", "greeting", "--timeout", "30"), OK, "a value for nobody else")
