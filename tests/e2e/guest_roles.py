@@ -190,9 +190,16 @@ class SiteCase(Case):
             logs = (f"cas{i}:\n{self.site.console(f'cas{i}')[-2000:]}" for i in range(3))
             self.fail("\n".join([str(failure), str(self.site.health().get("cas_members")), *logs]))
 
-    def is_healthy(self):
+    def is_healthy(self, reboots=False):
+        """With `reboots`, a replica that was given up and has stopped starts again, as its guest would."""
+        def is_whole():
+            for node in (1, 2, 3) if reboots else ():
+                has_stopped = self.site.running[f"node{node}"].poll() is not None
+                if has_stopped and self.site.console(f"node{node}").endswith("replaced or removed, and stops\n"):
+                    self.site.boot_replicas(node)
+            return self.site.health().get("state") == "whole"
         try:
-            self.eventually("all replicas serve", lambda: self.site.health().get("state") == "whole", 2 * HANG_S)
+            self.eventually("all replicas serve", is_whole, 2 * HANG_S)
         except self.failureException as failure:
             logs = (f"{name}:\n{self.site.console(name)[-2000:]}" for name in self.site.running)
             self.fail("\n".join([str(failure), str(self.site.health()), *logs]))

@@ -115,7 +115,7 @@ class Durable(SiteCase):
         for node in (1, 2, 3):  # Or else the CAS waits 30 s for the former processes.
             self.eventually("it is given up, or back", lambda: s.console(f"node{node}").count("ready: node") == 2
                             or s.owner("member", "lost", node, "--no-wait").returncode == OK, HANG_S)
-        self.is_healthy()
+        self.is_healthy(reboots=True)  # The last `member lost` can meet a node that has just returned.
         self.has_the_data()
         self.eventually("Redis clients are served again", self.gateway_serves, HANG_S)
 
