@@ -126,7 +126,7 @@ class HAProxy(BalancerCase, WorkersCase):
             time.sleep(STALL_S)
         self.assertEqual(busy.reply(), 1)
         url = self.url.replace(urlsplit(self.url).hostname, self.owner.ip)
-        self.owner.inside(lambda: self.start_workers(self.owner.dir, url, SSL_CERT_FILE=self.ca))
+        self.owner.inside(lambda: self.start_workers(self.owner.dir, url, SSL_CERT_FILE=self.ca, SIDEKIQ_TIMEOUT="30"))
         with self.nodes_paused():
             time.sleep(STALL_S)
         self.await_more_jobs()

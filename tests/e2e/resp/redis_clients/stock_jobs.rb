@@ -2,6 +2,9 @@
 # A job for Sidekiq with its default settings. As a program it adds jobs until the file `enough` exists.
 require "sidekiq"
 
+# For stalls as long as its default of 5 s. It cannot repeat a pipeline that has had its first reply.
+Sidekiq.redis = { network_timeout: Integer(ENV["SIDEKIQ_TIMEOUT"]) } if ENV["SIDEKIQ_TIMEOUT"] && !Sidekiq.server?
+
 class Note
   include Sidekiq::Worker
   def perform(name, number) = File.write(name, "#{number}\n", mode: "a")
