@@ -3,6 +3,7 @@
  * batch takes all its locks at once, and waits only for older ones and those under way. */
 #include "gateway/engine/internal.h"
 
+#include "common/arithmetic.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/ranges.h"
 
@@ -44,6 +45,49 @@ bool batch_is_ahead(struct call *c)
 
 /* ---- gathering ---- */
 
+/* GW-17: a staged commit carries the whole new values, however short the commands are. Their
+ * lengths are not known before the keys are read, so the last lengths stand in for them. Keys that
+ * share an entry get the length of another recent key, which is right on average. */
+static uint16_t *expected_length_of(struct engine *e, uint64_t hash)
+{
+    return &e->value_lengths[hash % ENGINE_VALUE_LENGTHS];
+}
+
+/* Returns the last waiter at the lock that is not younger than the batch, or NULL. */
+static struct copy *last_waiter_up_to(const struct lock *l, const struct batch *b)
+{
+    struct copy *k = l == NULL ? NULL : TAILQ_LAST(&l->waiters, copies);
+
+    while (k != NULL && k->batch->number > b->number) {
+        k = TAILQ_PREV(k, copies, lock_link);
+    }
+    return k;
+}
+
+/* Whether a staged commit is expected to hold the values of the session's next steps too. Keys that
+ * the batch has already add nothing. */
+static bool has_room_for_values(const struct batch *b, const struct session *s,
+                                const struct sequence *q)
+{
+    const struct call *c = TAILQ_FIRST(&s->ready);
+    size_t added = 0;
+
+    if (!b->writes || !batch_may_stage(b)) {
+        return true;
+    }
+    for (size_t i = 0; i < q->n; i++, c = TAILQ_NEXT(c, step_link)) {
+        for (const struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+            const struct copy *k =
+                last_waiter_up_to(locks_find(&b->engine->locks, u->key, u->hash), b);
+
+            if (u->need != NEED_NOTHING && (k == NULL || k->batch != b)) {
+                added += *expected_length_of(b->engine, u->hash);
+            }
+        }
+    }
+    return added == 0 || b->bytes + b->value_bytes + q->bytes + added <= batch_bytes_max(b->user);
+}
+
 static bool takes(const struct batch *b, const struct user *user, const struct sequence *q)
 {
     const size_t most = batch_steps_max_if(user, b->spans_parts || q->spans_parts);
@@ -64,23 +108,47 @@ static struct batch *find_at(const struct lock *l, const struct user *user,
     return k == NULL ? NULL : k->batch;
 }
 
-/* Returns a batch that waits for one of the keys and has room, or NULL. Sets the keys' hashes. */
-static struct batch *find_batch(const struct session *s, const struct sequence *q)
+static void hash_keys(const struct session *s, const struct sequence *q)
 {
-    const struct engine *e = s->engine;
     struct call *c = TAILQ_FIRST(&s->ready);
-    const bool may_join = c->company == COMPANY_ANY && !TAILQ_EMPTY(&e->batches);
-    struct batch *b = NULL;
 
     for (size_t i = 0; i < q->n; i++, c = TAILQ_NEXT(c, step_link)) {
         for (struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
-            u->hash = hash_of(e, u->key);
-            if (b == NULL && may_join) {
-                b = find_at(locks_find(&e->locks, u->key, u->hash), s->user, q);
-            }
+            u->hash = hash_of(s->engine, u->key);
         }
     }
-    return b;
+}
+
+/* Returns a batch that waits for one of the keys and has room, or NULL. Sets the keys' hashes. */
+static struct batch *find_batch(const struct session *s, const struct sequence *q)
+{
+    enum { FULL_BATCHES_MAX = 4 }; /* Each costs a pass over the keys. */
+    const struct engine *e = s->engine;
+    const struct call *c = TAILQ_FIRST(&s->ready);
+    const struct batch *full = NULL;
+    unsigned full_n = 0;
+
+    hash_keys(s, q);
+    if (c->company != COMPANY_ANY || TAILQ_EMPTY(&e->batches)) {
+        return NULL;
+    }
+    for (size_t i = 0; i < q->n; i++, c = TAILQ_NEXT(c, step_link)) {
+        for (const struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+            struct batch *b = find_at(locks_find(&e->locks, u->key, u->hash), s->user, q);
+
+            if (b == NULL || b == full) {
+                continue;
+            }
+            if (has_room_for_values(b, s, q)) {
+                return b;
+            }
+            if (++full_n == FULL_BATCHES_MAX) {
+                return NULL;
+            }
+            full = b;
+        }
+    }
+    return NULL;
 }
 
 static struct batch *new_batch(const struct session *s, const struct sequence *q)
@@ -137,13 +205,13 @@ static struct copy *new_copy(struct batch *b, struct lock *l)
 static struct copy *copy_for(struct batch *b, const struct key_use *u)
 {
     struct lock *l = locks_take(&b->engine->locks, u->key, u->hash);
-    struct copy *k = l == NULL ? NULL : TAILQ_LAST(&l->waiters, copies), *before;
+    struct copy *k = last_waiter_up_to(l, b), *before;
 
-    while (k != NULL && k->batch->number > b->number) {
-        k = TAILQ_PREV(k, copies, lock_link);
-    }
     if (k != NULL && k->batch == b) {
         return k;
+    }
+    if (u->need != NEED_NOTHING) {
+        b->value_bytes += *expected_length_of(b->engine, u->hash);
     }
     before = k;
     k = new_copy(b, l);
@@ -359,6 +427,10 @@ static void free_copy(struct copy *k)
 
     if (b->writes) {
         early_read_note_write(k);
+    }
+    if (b->writes && k->origin == COPY_NAMED && k->need != NEED_NOTHING && k->cell.exists) {
+        *expected_length_of(b->engine, k->lock->node.hash) =
+            (uint16_t)lesser(buffer_length(&k->cell.value), UINT16_MAX);
     }
     TAILQ_REMOVE(&k->lock->holders, k, lock_link);
     b->engine->are_batches_due |= !TAILQ_EMPTY(&k->lock->waiters);

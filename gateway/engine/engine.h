@@ -341,6 +341,8 @@ struct watch_driver {
 
 struct command_set;
 
+enum { ENGINE_VALUE_LENGTHS = 1024 };
+
 struct engine {
     /* Set by the driver before engine_init; all else is zero then. */
     struct allocator allocator;
@@ -427,6 +429,8 @@ struct engine {
     struct key_cache *versions;
     struct cursors *cursors;
     uint8_t key_writes[4096]; /* Counts the writing batches by the hashes of their keys (GW-42). */
+    /* The lengths of the values that batches have changed last, by the hashes of their keys. */
+    uint16_t value_lengths[ENGINE_VALUE_LENGTHS];
 };
 
 void engine_init(struct engine *e, const struct command_set *commands);

@@ -124,6 +124,7 @@ struct batch {
     struct steps steps;
     struct copy *copies;
     size_t steps_n, copies_n, bytes;
+    size_t value_bytes; /* the expected length of the values that its steps read */
     enum batch_purpose purpose;
     bool writes;
     bool spans_parts; /* The keys that its steps name lie in several parts. */

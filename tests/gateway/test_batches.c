@@ -224,6 +224,38 @@ TEST(connections_that_share_a_key_commit_together) /* GW-18 */
     }
 }
 
+/* How many commits two pipelines take that wait for one key, and change 30 values each. */
+static uint64_t commits_of_two_pipelines(const char *first, const char *second)
+{
+    const uint64_t before = rig->commits;
+
+    say(&rig->sessions[3], "setbit hot 1 1");
+    say(me, times(30, first));
+    say(other, times(30, second));
+    rig_answer_all(rig);
+    return rig->commits - before;
+}
+
+TEST(pipelines_merge_only_while_their_values_fit_a_staged_commit) /* GW-17 */
+{
+    static const char a[] = "setbit hot 1 1;setbit a# 1 1;", b[] = "setbit hot 1 1;setbit b# 1 1;";
+
+    rig_free(rig);
+    rig = rig_new_with(RIG_KEYS_MAX, 2000);
+    me = &rig->sessions[0];
+    other = &rig->sessions[1];
+    for (size_t i = 0; i < RIG_SESSIONS; i++) {
+        session_vouch(&rig->sessions[i], &rig->user, &rig->user.access);
+    }
+    rig->user.value_max = 50000;
+    rig->user.stages_commits = true;
+    assert_int_equal(commits_of_two_pipelines(a, b), 1);
+    say(me, times(30, "setrange a# 1000 x;setrange b# 1000 x;"));
+    rig_answer_all(rig);
+    assert_int_equal(commits_of_two_pipelines(a, b), 2);
+    assert_int_equal(commits_of_two_pipelines(a, a), 1);
+}
+
 TEST(writes_wait_for_a_reader_and_readers_not_for_each_other)
 {
     say(me, "mget a b");
@@ -453,6 +485,7 @@ int main(void)
         CASE(an_early_read_does_not_hide_a_later_write),
         CASE(a_pipeline_of_reads_is_validated_only_once),
         CASE(connections_that_share_a_key_commit_together),
+        CASE(pipelines_merge_only_while_their_values_fit_a_staged_commit),
         CASE(writes_wait_for_a_reader_and_readers_not_for_each_other),
         CASE(a_watch_notices_a_write_in_its_own_batch),
         CASE(a_watch_of_a_stream_ignores_its_consumers),
