@@ -336,16 +336,14 @@ static uint32_t foreign_commits(const struct key_state *k, const struct cell *ce
     return versions <= k->own_versions ? 0 : (versions - 1) / k->own_versions;
 }
 
-static void leave_turn_to_rivals(const struct batch *b, struct key_state *k,
+/* Returns true if another gateway has written the key since this one's last commit. */
+static bool leave_turn_to_rivals(const struct batch *b, struct key_state *k,
                                  const struct cell *cell)
 {
     const uint64_t now_us = b->engine->now_us, trip_us = b->user->round_trip_us;
     const uint64_t took_us = now_us - b->attempt.began_us, most_us = TURN_TRIPS_MAX * trip_us;
     const uint32_t foreign = foreign_commits(k, cell);
 
-    if (foreign > 0) { /* Taking turns avoids conflicts, but the rival may be the executor. */
-        mark_steps(b);
-    }
     k->quiet_left = foreign > 0 ? QUIET_COMMITS : k->quiet_left - 1;
     k->rivals = (uint8_t)(foreign < RIVALS_MAX ? foreign : RIVALS_MAX);
     k->version = cell->version;
@@ -357,6 +355,7 @@ static void leave_turn_to_rivals(const struct batch *b, struct key_state *k,
         /* A rival's replica learns of the commit up to a round trip later, as ours will of its. */
         k->resume_us = now_us + 2 * trip_us + (took_us < most_us ? took_us : most_us);
     }
+    return foreign > 0;
 }
 
 void contention_forget_rivals(struct engine *e)
@@ -370,41 +369,48 @@ void contention_forget_rivals(struct engine *e)
 
 /* ---- gathering, GW-39 ---- */
 
-static uint32_t count_far_steps(const struct batch *b)
+static bool has_far_steps(const struct batch *b)
 {
     const struct call *c = b->user->forwarding == NULL ? NULL : TAILQ_FIRST(&b->steps);
-    uint32_t n = 0;
 
-    for (; c != NULL; c = TAILQ_NEXT(c, step_link)) {
-        n += c->session->is_far;
+    while (c != NULL && !c->session->is_far) {
+        c = TAILQ_NEXT(c, step_link);
     }
-    return n;
+    return c != NULL;
 }
 
-/* The clients that this batch answers. One whose command goes on waiting sends no other. */
-static uint32_t count_answered(const struct batch *b, bool only_near)
+/* The clients of a batch that has committed. They are counted once for all its keys. */
+struct clients {
+    bool is_counted, has_far;
+    uint32_t answered_n, near_answered_n; /* One whose command goes on waiting sends no other. */
+};
+
+static struct clients count_clients(const struct batch *b)
 {
+    struct clients all = {.is_counted = true, .has_far = has_far_steps(b)};
     const struct call *c;
-    uint32_t n = 0;
 
     TAILQ_FOREACH (c, &b->steps, step_link) {
-        n += !blocker_of(c)->is_blocked(c) && !(only_near && c->session->is_far);
+        if (!blocker_of(c)->is_blocked(c)) {
+            all.answered_n++;
+            all.near_answered_n += !c->session->is_far;
+        }
     }
-    return n;
+    return all;
 }
 
 /* Whether the clients of this zone can have a quick commit to themselves while the replies and next
  * commands of the others travel. That fails if it serves far waiters, as a push to a queue does. */
-static bool has_time_for_near_batch(const struct batch *b, struct key_state *k,
-                                    const struct copy *next)
+static bool has_time_for_near_batch(const struct batch *b, const struct clients *clients,
+                                    struct key_state *k, const struct copy *next)
 {
-    if (k->all_zones_n != 0 && count_far_steps(b) > 0) {
+    if (k->all_zones_n != 0 && clients->has_far) {
         k->near_skips = GATHER_SKIPS;
     } else if (k->near_skips > 0) {
         k->near_skips--;
     }
     if (b->plan.is_transaction || k->all_zones_n != 0 ||
-        (next != NULL && count_far_steps(next->batch) > 0)) {
+        (next != NULL && has_far_steps(next->batch))) {
         return false;
     }
     return k->near_skips == 0 || b->attempt.claim == NULL;
@@ -413,12 +419,13 @@ static bool has_time_for_near_batch(const struct batch *b, struct key_state *k,
 /* The clients that were just answered would miss the next batch, and have to sit it out. Waiting
  * for them pays if that batch takes several round trips. A transaction does, and so does a single
  * write that waits for a gateway in another zone (FWD-8). */
-static void await_clients(const struct batch *b, struct key_state *k, const struct lock *l)
+static void await_clients(const struct batch *b, const struct clients *clients, struct key_state *k,
+                          const struct lock *l)
 {
     const struct copy *next = TAILQ_FIRST(&l->waiters);
     const uint32_t waiting_n = next == NULL ? 0 : (uint32_t)next->batch->steps_n;
-    const bool is_near = has_time_for_near_batch(b, k, next);
-    const uint32_t expected_n = count_answered(b, is_near);
+    const bool is_near = has_time_for_near_batch(b, clients, k, next);
+    const uint32_t expected_n = is_near ? clients->near_answered_n : clients->answered_n;
     const uint64_t now_us = b->engine->now_us, took_us = now_us - b->attempt.began_us;
     const uint64_t trip_us = b->user->round_trip_us;
     /* A commit of large values takes its time for their bytes, however near the replicas are. */
@@ -440,13 +447,16 @@ static void await_clients(const struct batch *b, struct key_state *k, const stru
         k->gather_until_us = now_us + (took_us < most_us ? took_us : most_us);
     }
     k->all_zones_n = 0;
-    if (is_near && k->gather_n != 0 && count_far_steps(b) > 0) {
-        k->all_zones_n = waiting_n + count_answered(b, false);
+    if (is_near && k->gather_n != 0 && clients->has_far) {
+        k->all_zones_n = waiting_n + clients->answered_n;
     }
 }
 
 void contention_note_commit(const struct batch *b)
 {
+    struct clients clients = {0};
+    bool has_rival = false;
+
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
         const bool is_awaited = b->plan.is_transaction && !TAILQ_EMPTY(&copy->lock->waiters);
         const bool has_changed = copy->cell.has_new_value || copy->cell.has_new_ttl;
@@ -454,12 +464,19 @@ void contention_note_commit(const struct batch *b)
                               : is_awaited ? keep(b->engine, copy->lock->node.hash)
                                            : find(b->engine, copy->lock->node.hash);
 
-        if (k != NULL && k->quiet_left > 0) {
-            leave_turn_to_rivals(b, k, &copy->cell);
+        if (k == NULL) {
+            continue;
         }
-        if (k != NULL) {
-            await_clients(b, k, copy->lock);
+        if (k->quiet_left > 0) {
+            has_rival |= leave_turn_to_rivals(b, k, &copy->cell);
         }
+        if (!clients.is_counted) {
+            clients = count_clients(b);
+        }
+        await_clients(b, &clients, k, copy->lock);
+    }
+    if (has_rival) { /* Taking turns avoids conflicts, but the rival may be the executor. */
+        mark_steps(b);
     }
 }
 
