@@ -5,6 +5,7 @@
  * leave expanded keys and connection states on the ordinary heap
  * (ADR 112).
  */
+#include "trusted/crypto/key.h"
 #include "trusted/mem/heap.h"
 #include "trusted/port/port.h"
 #include "trusted/port/port_internal.h"
@@ -84,7 +85,9 @@ static void release(void *p, const char *file, int line)
     if (p == NULL) {
         return;
     }
-    OPENSSL_cleanse(p, size_of(p)); /* CRY-7: OpenSSL does not wipe the secrets of a connection */
+    /* CRY-7: OpenSSL does not wipe the secrets of a connection. One that is not busy frees 33 KiB of
+     * buffers for each command, for which OPENSSL_cleanse would take ten times as long. */
+    wipe(p, size_of(p));
     if (is_spilled(p)) {
         atomic_fetch_sub(&openssl.spilled, size_of(p));
         free(p);
