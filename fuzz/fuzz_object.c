@@ -33,8 +33,12 @@ static void damage(struct object_store *s, struct reader *r)
 
 static void read_some(struct object *o, unsigned tree, uint64_t rank)
 {
+    struct tree_walk w;
     struct entry e;
 
+    for (tree_walk_begin(&w, o, tree, rank / 4, 100, rank % 4); tree_walk_next(&w);) {
+        (void)tree_rank(o, tree, w.entries[w.n - 1].value);
+    }
     tree_prefetch(o, tree, rank, 20);
     for (unsigned i = 0; i < 40 && tree_at(o, tree, rank + i, &e); i++) {
         (void)tree_find(o, tree, e.key, &e.value);
@@ -134,7 +138,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct object_store s = {.page_bytes = OBJECT_PAGE_BYTES_MIN,
                              .memory_max = MEMORY_MAX,
                              .value_max = SMALL_VALUE_MAX,
-                             .allows_large = true};
+                             .allows_large = true,
+                             .has_marks = size % 3 != 0};
     const bool is_string = size % 4 == 0;
     struct reader r = {.rest = {data, size}};
     struct object *o = object_store_open(&s);
@@ -159,7 +164,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     object_free(o);
     verify(&s);
-    o = object_open(&s.memory, NULL, (struct bytes){data, size});
+    o = object_open_borrowed(&s.memory, NULL, (struct bytes){data, size});
     for (unsigned tree = 0; o != NULL && tree < OBJECT_TREES; tree++) {
         read_some(o, tree, 0);
     }

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "gateway/objects/builder.h"
 #include "gateway/objects/copy.h"
+#include "gateway/objects/page.h"
 
 #include <stdlib.h>
 
@@ -55,8 +56,22 @@ static bool read_page(void *context, const struct page_name *name, struct bytes 
     }
     s->waits += !p->is_fetched;
     p->is_fetched = true;
+    s->last_read = p;
     *ret = (struct bytes){p->bytes.p, p->bytes.n};
     return true;
+}
+
+/* It scans each time, because the fuzzer changes pages. */
+static const struct table_place *marks_of(void *context, const struct page *inner)
+{
+    struct stored_page *p = ((struct object_store *)context)->last_read;
+
+    CHECK(p->bytes.p == inner->bytes.p);
+    if (p->marks == NULL) {
+        p->marks = calloc(p->bytes.n / TABLE_MARK_BYTES + 1, sizeof(*p->marks));
+        CHECK(p->marks != NULL);
+    }
+    return page_mark_tables(inner, p->marks) ? p->marks : NULL;
 }
 
 static void prefetch(void *context, const struct page_name *names, size_t n)
@@ -101,6 +116,7 @@ struct object *object_store_open(struct object_store *s)
     s->memory.allocator = &s->allocator;
     s->memory.limit = s->memory_max == 0 ? SIZE_MAX : s->memory_max;
     s->source = (struct page_source){.read = read_page, .prefetch = prefetch, .context = s};
+    s->source.marks_of = s->has_marks ? marks_of : NULL;
     return object_open(&s->memory, &s->source, (struct bytes){s->root.p, s->root.n});
 }
 
@@ -136,6 +152,7 @@ static bool save(struct object_store *s, struct object *o, encoder *encode)
     for (size_t i = 0; i < s->pages_n; i++) {
         if (is_saved && (s->pages[i].is_dropped || is_moved)) {
             free(s->pages[i].bytes.p);
+            free(s->pages[i].marks);
         } else {
             s->pages[i].is_dropped = false;
             pages[v.n++] = s->pages[i];
@@ -181,6 +198,7 @@ void object_store_clear(struct object_store *s)
 {
     for (size_t i = 0; i < s->pages_n; i++) {
         free(s->pages[i].bytes.p);
+        free(s->pages[i].marks);
     }
     free(s->pages);
     free(s->root.p);

@@ -11,6 +11,7 @@ enum { OBJECT_STORE_VALUE_MAX = 1 << 20 };
 struct stored_page {
     struct page_name name;
     struct mbytes bytes;
+    struct table_place *marks;
     bool is_dropped, is_fetched;
 };
 
@@ -18,11 +19,13 @@ struct object_store {
     size_t page_bytes, memory_max; /* 0: the default; no limit */
     size_t value_max;              /* 0: OBJECT_STORE_VALUE_MAX */
     bool allows_large;
+    bool has_marks;  /* The source marks the tables of inner pages, as the gateway's does. */
     bool is_damaged; /* Pages may be missing or named twice. */
 
     struct mbytes root;
     struct stored_page *pages; /* in the order of their names */
     size_t pages_n;
+    struct stored_page *last_read;
     uint64_t ids, next_serial;
     size_t puts, puts_sorted;
     size_t waits;                /* rounds of reads */

@@ -1,105 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/objects/collection_layout.h"
 
+#include "common/check.h"
+#include "gateway/objects/collection_numbers.h"
 #include "gateway/objects/storage.h"
 #include "gateway/resp/word.h"
 
 #include <math.h>
 
-enum {
-    SCORE_BYTES = 8,
-    DEADLINE_BYTES = 8,
-    VARINT_MAX = 10,
-    FIELD_HEAD_MAX = 2 + 2 * VARINT_MAX,
-    SMALL_BYTES = 8 << 20,
-};
-
-#define SIGN (UINT64_C(1) << 63)
+enum { SMALL_BYTES = 8 << 20 };
 
 /* ---- encodings ---- */
-
-static void put_big_endian(uint8_t *to, size_t n, uint64_t value)
-{
-    for (size_t i = n; i-- > 0; value >>= 8) {
-        to[i] = (uint8_t)value;
-    }
-}
-
-static struct bytes put_varint(uint8_t to[static VARINT_MAX], uint64_t value)
-{
-    size_t n = 0;
-
-    for (; value >= 0x80; value >>= 7) {
-        to[n++] = (uint8_t)(value | 0x80);
-    }
-    to[n] = (uint8_t)value;
-    return (struct bytes){to, n + 1};
-}
-
-static struct bytes behind(struct bytes b, size_t n)
-{
-    return b.n > n ? (struct bytes){b.p + n, b.n - n} : (struct bytes){(const uint8_t *)"", 0};
-}
-
-/* Returns the bytes that follow. */
-static struct bytes take_varint(struct bytes b, uint64_t *ret)
-{
-    size_t n = 0;
-
-    *ret = 0;
-    while (n < b.n && n < VARINT_MAX) {
-        *ret |= (uint64_t)(b.p[n] & 0x7f) << (7 * n);
-        if (b.p[n++] < 0x80) {
-            break;
-        }
-    }
-    return behind(b, n);
-}
-
-/* What stands before the value of a field. */
-static struct bytes put_field_head(uint8_t to[static FIELD_HEAD_MAX], int64_t deadline_ms,
-                                   uint64_t arrival)
-{
-    size_t n = 0;
-
-    if (deadline_ms != 0) {
-        to[n++] = 0x80;
-        to[n++] = 0;
-        n += put_varint(to + n, (uint64_t)deadline_ms).n;
-    }
-    return (struct bytes){to, n + put_varint(to + n, arrival).n};
-}
-
-static uint64_t get_big_endian(struct bytes b)
-{
-    uint64_t value = 0;
-
-    for (size_t i = 0; i < sizeof(value) && i < b.n; i++) {
-        value = value << 8 | b.p[i];
-    }
-    return value;
-}
-
-/* The two zeros are one score. */
-static uint64_t score_code(double score)
-{
-    uint64_t bits = 0;
-
-    if (score != 0) {
-        memcpy(&bits, &score, sizeof(bits));
-    }
-    return (bits & SIGN) != 0 ? ~bits : bits | SIGN;
-}
-
-static double score_of(struct bytes b)
-{
-    uint64_t bits = get_big_endian(b);
-    double score;
-
-    bits = (bits & SIGN) != 0 ? bits & ~SIGN : ~bits;
-    memcpy(&score, &bits, sizeof(score));
-    return isnan(score) ? 0 : score;
-}
 
 /* Two byte strings in one piece, which needs no allocation if it is short. */
 struct joined {
@@ -149,36 +60,69 @@ static bool score_key(struct joined *j, const struct collection *s, double score
     return s->object != NULL && join(j, s->memory, (struct bytes){head, sizeof(head)}, name);
 }
 
-static struct element element_of(const struct collection *s, struct bytes name, struct bytes stored)
+static ALWAYS_INLINE void get_element(enum avo_kind kind, struct bytes name, struct bytes stored,
+                                      struct element *e)
 {
-    struct element e = {.name = name, .score = 1};
+    uint64_t deadline = 0, arrival = 0;
 
-    if (s->kind == AVO_ZSET) {
-        e.score = score_of(stored);
-        return e;
-    }
-    if (s->kind == AVO_HASH && stored.n > 2 && stored.p[0] == 0x80 && stored.p[1] == 0) {
-        uint64_t deadline;
-
+    if (kind == AVO_HASH && stored.n > 2 && stored.p[0] == 0x80 && stored.p[1] == 0) {
         stored = take_varint(behind(stored, 2), &deadline);
-        e.deadline_ms = (int64_t)(deadline & ~SIGN);
     }
-    e.value = take_varint(stored, &e.arrival);
-    return e;
+    e->name = name;
+    e->score = kind == AVO_ZSET ? score_of(stored) : 1;
+    e->value = kind == AVO_ZSET ? (struct bytes){0} : take_varint(stored, &arrival);
+    e->arrival = arrival;
+    e->position = 0;
+    e->deadline_ms = (int64_t)(deadline & ~SIGN);
+}
+
+static ALWAYS_INLINE uint64_t position_in(struct bytes key)
+{
+    const size_t n = key.n < sizeof(uint64_t) ? key.n : sizeof(uint64_t);
+
+    return n < POSITION_BYTES ? 0 : get_big_endian(key) >> 8 * (n - POSITION_BYTES);
+}
+
+static ALWAYS_INLINE void decode_by_name(enum avo_kind kind, const struct entry *entries, size_t n,
+                                         struct element *ret)
+{
+    for (const struct entry *e = entries; e < entries + n; e++, ret++) {
+        const struct bytes key = e->key;
+
+        get_element(kind, behind(key, POSITION_BYTES), e->value, ret);
+        ret->position = position_in(key);
+    }
+}
+
+/* Each kind gets a loop of its own. */
+static void decode(enum avo_kind kind, unsigned tree, const struct entry *entries, size_t n,
+                   struct element *ret)
+{
+    if (tree == BY_SCORE) {
+        for (size_t i = 0; i < n; i++) {
+            const struct bytes key = entries[i].key;
+
+            ret[i] = (struct element){.name = behind(key, SCORE_BYTES), .score = score_of(key)};
+        }
+    } else if (kind == AVO_ZSET) {
+        decode_by_name(AVO_ZSET, entries, n, ret);
+    } else if (kind == AVO_HASH) {
+        decode_by_name(AVO_HASH, entries, n, ret);
+    } else {
+        decode_by_name(AVO_SET, entries, n, ret);
+    }
 }
 
 struct element collection_decode(enum avo_kind kind, unsigned tree, struct entry entry)
 {
+    struct element e;
+
     if (tree == BY_DEADLINE) {
         return (struct element){.name = behind(entry.key, DEADLINE_BYTES),
                                 .deadline_ms = (int64_t)(get_big_endian(entry.key) & ~SIGN)};
     }
-    if (tree == BY_SCORE) {
-        return (struct element){.name = behind(entry.key, SCORE_BYTES),
-                                .score = score_of(entry.key)};
-    }
-    return element_of(&(struct collection){.kind = kind}, behind(entry.key, POSITION_BYTES),
-                      entry.value);
+    decode(kind, tree, &entry, 1, &e);
+    return e;
 }
 
 bool collection_encode(enum avo_kind kind, unsigned tree, const struct element *e,
@@ -238,34 +182,43 @@ bool collection_find(const struct collection *s, struct bytes name, struct eleme
 
     joined_fini(&key);
     if (is_there && ret != NULL) {
-        *ret = element_of(s, name, stored);
+        get_element(s->kind, name, stored, ret);
     }
     return is_there;
-}
-
-bool position_at(const struct collection *s, uint64_t rank, struct element *ret)
-{
-    struct entry entry;
-
-    if (s->object == NULL || !tree_at(s->object, BY_NAME, rank, &entry)) {
-        return false;
-    }
-    *ret = element_of(s, behind(entry.key, POSITION_BYTES), entry.value);
-    return true;
 }
 
 bool collection_at(const struct collection *s, uint64_t rank, struct element *ret)
 {
     struct entry entry;
 
-    if (s->kind != AVO_ZSET) {
-        return position_at(s, rank, ret);
-    }
-    if (s->object == NULL || !tree_at(s->object, BY_SCORE, rank, &entry)) {
+    if (s->object == NULL || !tree_at(s->object, ranked_tree(s), rank, &entry)) {
         return false;
     }
-    *ret = collection_decode(AVO_ZSET, BY_SCORE, entry);
+    decode(s->kind, ranked_tree(s), &entry, 1, ret);
     return true;
+}
+
+void collection_walk_begin(struct collection_walk *w, const struct collection *s, uint64_t rank,
+                           uint64_t n, unsigned flags)
+{
+    w->kind = s->kind;
+    tree_walk_begin(&w->entries, s->object, ranked_tree(s), rank, n, flags);
+}
+
+void position_walk_begin(struct collection_walk *w, const struct collection *s, uint64_t rank,
+                         uint64_t n, unsigned flags)
+{
+    w->kind = s->kind;
+    tree_walk_begin(&w->entries, s->object, BY_NAME, rank, n, flags);
+}
+
+size_t collection_walk_next(struct collection_walk *w, struct element *ret)
+{
+    if (!tree_walk_next(&w->entries)) {
+        return 0;
+    }
+    decode(w->kind, w->entries.tree, w->entries.entries, w->entries.n, ret);
+    return w->entries.n;
 }
 
 void collection_prefetch(const struct collection *s, uint64_t rank, uint64_t n)
@@ -294,7 +247,8 @@ void collection_expect(const struct collection *s, uint64_t n, name_source *name
     }
 }
 
-static uint64_t rank_of_head(const struct collection *s, unsigned tree, size_t n, uint64_t value)
+static ALWAYS_INLINE uint64_t rank_of_head(const struct collection *s, unsigned tree, size_t n,
+                                           uint64_t value)
 {
     uint8_t head[sizeof(value)];
 
@@ -311,6 +265,9 @@ uint64_t position_rank(const struct collection *s, uint64_t position)
 
 uint64_t zset_rank_of_score(const struct collection *s, double score, bool or_equal)
 {
+    if (isinf(score) && (score > 0) == or_equal) {
+        return or_equal ? collection_count(s) : 0;
+    }
     return rank_of_head(s, BY_SCORE, SCORE_BYTES, score_code(score) + or_equal);
 }
 
@@ -434,12 +391,13 @@ static void put_score(const struct collection *s, struct bytes key, const struct
     if (old != NULL && old->score == e->score) {
         return;
     }
-    if (old != NULL) {
-        unlist_score(s, old->score, e->name);
-    }
     if (score_key(&listed, s, e->score, e->name)) {
-        (void)tree_put(s->object, BY_SCORE, listed.bytes, word_of(""));
+        /* The name comes first, because its search has just been made. */
         (void)tree_put(s->object, BY_NAME, key, (struct bytes){listed.bytes.p, SCORE_BYTES});
+        if (old != NULL) {
+            unlist_score(s, old->score, e->name);
+        }
+        (void)tree_put(s->object, BY_SCORE, listed.bytes, word_of(""));
         joined_fini(&listed);
     }
 }
@@ -478,8 +436,9 @@ bool collection_put(const struct collection *s, const struct element *e)
         return false;
     }
     bool is_new = !tree_find(s->object, BY_NAME, key.bytes, &stored);
-    struct element old = element_of(s, e->name, stored);
+    struct element old;
 
+    get_element(s->kind, e->name, stored, &old);
     if (s->kind == AVO_ZSET) {
         put_score(s, key.bytes, e, is_new ? NULL : &old);
     } else if (s->kind == AVO_HASH) {
@@ -512,12 +471,18 @@ bool collection_remove(const struct collection *s, struct bytes name)
 {
     struct element e;
 
-    if (s->kind == AVO_ZSET && collection_find(s, name, &e)) {
+    if (s->kind != AVO_ZSET && hash_next_deadline(s) == 0) {
+        return remove_name(s, name);
+    }
+    if (!collection_find(s, name, &e) || !remove_name(s, name)) {
+        return false;
+    }
+    if (s->kind == AVO_ZSET) {
         unlist_score(s, e.score, name);
-    } else if (hash_next_deadline(s) != 0 && collection_find(s, name, &e)) {
+    } else {
         index_deadline(s, &e, false);
     }
-    return remove_name(s, name);
+    return true;
 }
 
 static struct bytes name_by_deadline(const void *s, uint64_t rank)

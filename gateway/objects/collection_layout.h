@@ -44,6 +44,7 @@ struct element {
     struct bytes value;  /* in a hash */
     double score;        /* in a sorted set, never NaN; 1 in a set */
     uint64_t arrival;    /* only read */
+    uint64_t position;   /* only read, and only in the order of positions */
     int64_t deadline_ms; /* of a field, in Unix time; 0: it does not expire */
 };
 
@@ -64,6 +65,22 @@ bool collection_at(const struct collection *s, uint64_t rank, struct element *re
 void collection_prefetch(const struct collection *s, uint64_t rank, uint64_t n);
 void collection_remove_range(const struct collection *s, uint64_t rank, uint64_t n);
 
+/* ---- walking, a block of elements at a time ---- */
+
+struct collection_walk {
+    struct tree_walk entries;
+    enum avo_kind kind;
+};
+
+/* tree_walk_begin for these ranks. */
+void collection_walk_begin(struct collection_walk *w, const struct collection *s, uint64_t rank,
+                           uint64_t n, unsigned flags);
+/* The same in the order of positions. */
+void position_walk_begin(struct collection_walk *w, const struct collection *s, uint64_t rank,
+                         uint64_t n, unsigned flags);
+/* Returns how many elements it has read: up to TREE_WALK_BLOCK, and 0 at the end. */
+size_t collection_walk_next(struct collection_walk *w, struct element *ret);
+
 /* ---- in the order of positions, for every kind ---- */
 
 enum { POSITION_BYTES = 6 };
@@ -81,7 +98,6 @@ static inline uint64_t name_position(struct bytes name)
 
 /* The number of elements with a lower position. */
 uint64_t position_rank(const struct collection *s, uint64_t position);
-bool position_at(const struct collection *s, uint64_t rank, struct element *ret);
 /* Fetches the pages together in which n names will be looked up. */
 typedef struct bytes name_source(const void *arg, uint64_t i);
 void collection_expect(const struct collection *s, uint64_t n, name_source *name_at,

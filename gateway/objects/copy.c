@@ -69,8 +69,9 @@ static bool visit_once(struct walk *w, uint64_t serial)
     return true;
 }
 
-static void release_pages(const struct object *o)
+static void release_pages(struct object *o)
 {
+    object_forget_pages(o);
     if (o->source.release != NULL) {
         o->source.release(o->source.context);
     }
@@ -144,17 +145,8 @@ static void pass_on_large_leaf(struct walk *w, const struct large_leaf *l)
 static bool read_child(struct object *o, const struct page *inner, uint32_t i, struct child *ret,
                        uint32_t *ret_from)
 {
-    struct table_reader table;
-    struct piece p;
-    uint64_t count = 0;
-
-    if (object_has_failed(o) || !base_child(o, inner, i, ret, ret_from)) {
-        return false;
-    }
-    for (table = table_open(ret); table_next(&table, &p);) {
-        count += p.n;
-    }
-    return (!table.reader.failed && count == ret->count) || object_fail(o, OBJECT_DAMAGED);
+    return !object_has_failed(o) &&
+           (page_scanned_child(inner, i, ret, ret_from) || object_fail(o, OBJECT_DAMAGED));
 }
 
 /* ---- verifying ---- */
@@ -428,6 +420,7 @@ static void copy_tree(struct walk *w, struct tree *t)
 {
     struct copied top = {.table = live_table_new(w->object)};
 
+    tree_unpack(w->object, t);
     if (planted(w->flush.sink->plants, OBJECT_PLANT_COPIES_HIDDEN)) {
         add_range(w->object, &top.table, (struct range){0, t->base.count});
     } else {
@@ -437,6 +430,7 @@ static void copy_tree(struct walk *w, struct tree *t)
         copy_subtree(w, &t->base, &top);
     }
     t->base = top.child.base;
+    t->fingers = NULL;
     t->base.separator = (struct bytes){0};
     buffer_clear(&top.table.ranges);
 }

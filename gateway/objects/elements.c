@@ -3,7 +3,7 @@
 
 #include "gateway/resp/word.h"
 
-enum { MERGES_PER_POLL = 8 };
+enum { MERGES_PER_POLL = 8, RADIX_BITS = 10 };
 
 int by_name(const struct element *a, const struct element *b)
 {
@@ -18,6 +18,12 @@ int by_score(const struct element *a, const struct element *b)
 int by_arrival(const struct element *a, const struct element *b)
 {
     return (a->arrival > b->arrival) - (a->arrival < b->arrival);
+}
+
+int by_position(const struct element *a, const struct element *b)
+{
+    return a->position != b->position ? (a->position > b->position) - (a->position < b->position)
+                                      : by_name(a, b);
 }
 
 static bool reserve(struct elements *list, size_t capacity)
@@ -45,32 +51,112 @@ bool elements_add(struct elements *list, const struct element *e)
     return true;
 }
 
+/* A damaged root can claim any count, so the list grows with what has been read. */
+static void add_walk(struct elements *list, struct collection_walk *w)
+{
+    while (w->entries.left > 0) {
+        const size_t ahead = list->n / 2 + 2 * COLLECTION_SMALL;
+        const size_t more = w->entries.left < ahead ? w->entries.left : ahead;
+        size_t n = more < TREE_WALK_BLOCK ? more : TREE_WALK_BLOCK;
+
+        if (list->capacity - list->n < n &&
+            !reserve(list, list->n + (more > list->n / 2 ? more : list->n / 2))) {
+            return;
+        }
+        if ((n = collection_walk_next(w, list->at + list->n)) == 0) {
+            return;
+        }
+        list->n += n;
+    }
+}
+
 void elements_add_range(struct elements *list, const struct collection *s, uint64_t first,
                         uint64_t n)
 {
-    struct element e;
+    struct collection_walk w;
 
-    collection_prefetch(s, first, n);
-    for (uint64_t i = 0; i < n; i++) {
-        if (!collection_at(s, first + i, &e) || !elements_add(list, &e)) {
-            return;
+    collection_walk_begin(&w, s, first, n, 0);
+    add_walk(list, &w);
+}
+
+void elements_add_positions(struct elements *list, const struct collection *s, uint64_t first,
+                            uint64_t n)
+{
+    struct collection_walk w;
+
+    position_walk_begin(&w, s, first, n, 0);
+    add_walk(list, &w);
+}
+
+/* Moves each element to its place, along the cycles of the permutation. */
+static void permute(struct element *at, uint16_t *sources, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        struct element first;
+        size_t to = i;
+
+        if (sources[i] == i) {
+            continue;
         }
+        first = at[i];
+        for (size_t from; (from = sources[to]) != i; to = from) {
+            at[to] = at[from];
+            sources[to] = (uint16_t)to;
+        }
+        at[to] = first;
+        sources[to] = (uint16_t)to;
+    }
+}
+
+/* A stable radix sort of up to COLLECTION_SMALL elements. Arrivals are counted up, so they are
+ * usually close enough for one pass. */
+static void sort_by_arrival(struct element *at, size_t n)
+{
+    uint16_t orders[2][COLLECTION_SMALL], *from = orders[0], *to = orders[1];
+    uint64_t least = UINT64_MAX, most = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        least = at[i].arrival < least ? at[i].arrival : least;
+        most = at[i].arrival > most ? at[i].arrival : most;
+        from[i] = (uint16_t)i;
+    }
+    for (unsigned shift = 0; shift < 64 && (most - least) >> shift != 0; shift += RADIX_BITS) {
+        const uint64_t mask = (1U << RADIX_BITS) - 1, top = (most - least) >> shift;
+        uint16_t starts[(1 << RADIX_BITS) + 1] = {0}, *sorted = to;
+
+        for (size_t i = 0; i < n; i++) {
+            starts[((at[i].arrival - least) >> shift & mask) + 1]++;
+        }
+        for (size_t digit = 0, end = top < mask ? top : mask; digit < end; digit++) {
+            starts[digit + 1] += starts[digit];
+        }
+        for (size_t i = 0; i < n; i++) {
+            to[starts[(at[from[i]].arrival - least) >> shift & mask]++] = from[i];
+        }
+        to = from;
+        from = sorted;
+    }
+    permute(at, from, n);
+}
+
+void elements_order_as_listed(struct elements *list, const struct collection *s)
+{
+    if (list->n > 1 && list->n <= COLLECTION_SMALL && collection_count(s) <= COLLECTION_SMALL &&
+        s->kind != AVO_ZSET && (s->kind == AVO_HASH || !elements_sort_integers(list))) {
+        sort_by_arrival(list->at, list->n);
     }
 }
 
 void elements_add_all(struct elements *list, const struct collection *s)
 {
-    size_t before = list->n;
+    const size_t before = list->n;
 
     elements_add_range(list, s, 0, collection_count(s));
-    if (list->n == before || list->n - before > COLLECTION_SMALL || s->kind == AVO_ZSET) {
-        return;
-    }
-    struct elements added = {
-        .memory = list->memory, .at = list->at + before, .n = list->n - before};
-
-    if (s->kind == AVO_HASH || !elements_sort_integers(&added)) {
-        elements_sort(&added, by_arrival, false);
+    if (list->n > before) {
+        elements_order_as_listed(&(struct elements){.memory = list->memory,
+                                                    .at = list->at + before,
+                                                    .n = list->n - before},
+                                 s);
     }
 }
 
@@ -90,75 +176,78 @@ struct sorting {
     bool is_descending;
 };
 
-/* Merges from[0, middle) and from[middle, n). */
-static void merge(struct element *to, const struct element *from, size_t middle, size_t n,
+static bool is_in_order(const struct sorting *s, const struct element *a, const struct element *b)
+{
+    return s->is_descending ? s->order(a, b) >= 0 : s->order(a, b) <= 0;
+}
+
+static void poll(const struct elements *list)
+{
+    if (list->poll != NULL) {
+        list->poll(list->context);
+    }
+}
+
+/* Merges all[0, middle) and all[middle, n). Parts that are in order already cost one comparison, so
+ * sorted lists that were joined are merged in linear time. */
+static void merge(struct element *all, size_t middle, size_t n, struct element *spare,
                   const struct sorting *s)
 {
-    for (size_t left = 0, right = middle, i = 0; i < n; i++) {
-        bool takes_left = right == n;
+    const struct element *left = spare, *right = all + middle;
+    struct element *to = all;
 
-        if (left < middle && right < n) {
-            int sign = s->order(&from[left], &from[right]);
-
-            takes_left = s->is_descending ? sign >= 0 : sign <= 0;
-        }
-        to[i] = from[takes_left ? left++ : right++];
-        if (i % MERGES_PER_POLL == 0 && s->list->poll != NULL) {
-            s->list->poll(s->list->context);
+    if (is_in_order(s, right - 1, right)) {
+        return;
+    }
+    memcpy(spare, all, middle * sizeof(*all));
+    for (size_t i = 1; left < spare + middle && right < all + n; i++) {
+        *to++ = is_in_order(s, left, right) ? *left++ : *right++;
+        if (i % MERGES_PER_POLL == 0) {
+            poll(s->list);
         }
     }
+    memcpy(to, left, (size_t)(spare + middle - left) * sizeof(*all));
+}
+
+static void sort(struct element *all, size_t n, struct element *spare, const struct sorting *s)
+{
+    if (n > 3) {
+        sort(all, n / 2, spare, s);
+        poll(s->list);
+    }
+    if (n > 2) {
+        sort(all + n / 2, n - n / 2, spare, s);
+    }
+    merge(all, n / 2, n, spare, s);
 }
 
 void elements_sort(struct elements *list, element_order *order, bool is_descending)
 {
-    size_t n = list->n, size = n * sizeof(struct element);
-    struct element *spare = n < 2 ? NULL : memory_take(list->memory, size);
-    struct element *from = list->at, *to = spare;
-    const struct sorting sorting = {list, order, is_descending};
+    const size_t size = list->n / 2 * sizeof(struct element);
+    struct element *spare = list->n < 2 ? NULL : memory_take(list->memory, size);
 
-    if (spare == NULL) {
-        return;
+    if (spare != NULL) {
+        sort(list->at, list->n, spare, &(struct sorting){list, order, is_descending});
+        memory_give(list->memory, spare, size);
     }
-    for (size_t width = 1; width < n; width *= 2) {
-        struct element *merged = to;
-
-        for (size_t at = 0; at < n; at += 2 * width) {
-            size_t run = n - at < 2 * width ? n - at : 2 * width;
-
-            merge(to + at, from + at, run < width ? run : width, run, &sorting);
-        }
-        to = from;
-        from = merged;
-    }
-    if (from == spare) {
-        memcpy(list->at, spare, size);
-    }
-    memory_give(list->memory, spare, size);
-}
-
-/* Both names are integers in their one spelling. */
-static int by_integer(const struct element *a, const struct element *b)
-{
-    bool is_negative = a->name.p[0] == '-';
-    int by_size =
-        a->name.n != b->name.n ? (a->name.n > b->name.n) - (a->name.n < b->name.n) : by_name(a, b);
-
-    if (is_negative != (b->name.p[0] == '-')) {
-        return is_negative ? -1 : 1;
-    }
-    return is_negative ? -by_size : by_size;
 }
 
 bool elements_sort_integers(struct elements *list)
 {
-    int64_t unused;
+    int64_t value;
 
     for (size_t i = 0; i < list->n; i++) {
-        if (i == COLLECTION_SMALL || !word_to_integer(list->at[i].name, &unused)) {
+        if (i == COLLECTION_SMALL || !word_to_integer(list->at[i].name, &value)) {
             return false;
         }
+        list->at[i].position = (uint64_t)value ^ UINT64_C(1) << 63;
     }
-    elements_sort(list, by_integer, false);
+    for (size_t i = 0; i < list->n; i++) {
+        list->at[i].arrival = list->at[i].position;
+    }
+    if (list->n > 1) {
+        sort_by_arrival(list->at, list->n);
+    }
     return true;
 }
 

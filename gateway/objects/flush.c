@@ -265,7 +265,7 @@ static void find_first_key(const struct flush *f, struct tree *t)
     }
     if (is_large_leaf(&t->base) && large_leaf_open(f->object, &t->base, &large)) {
         t->base.separator = large.separator;
-    } else if (base_at(f->object, t, 0, &first)) {
+    } else if (base_first(f->object, t, &first)) {
         t->base.separator = page_separator(first.key);
     }
 }
@@ -334,6 +334,7 @@ void flush_tree(const struct flush *f, struct tree *t)
 {
     struct flush sized = *f;
 
+    tree_unpack(f->object, t);
     sized.inner_bytes = inner_bytes_for(f);
     if (sized.inner_bytes > f->page_bytes && has_scattered_changes(t)) {
         sized.children_max = SCATTERED_CHILDREN_MAX;

@@ -130,22 +130,20 @@ void measurement_finish(struct measurement *m)
     }
 }
 
-void hidden_add_run(struct object *o, const struct tree *t, const struct piece *run)
+void hidden_add_run(struct object *o, const struct tree *t, struct range run)
 {
-    struct measurement m = measurement_begin(o, MEASURED_BYTES_MAX);
-
     if (o->needs_recount) {
         return;
     }
     /* Most commands have just read the entry that they remove. */
-    if (run->from >= t->leaf_from && run->from - t->leaf_from + run->n <= t->leaf_n) {
-        const uint32_t first = t->leaf_index + run->from - t->leaf_from;
+    if (t->last.bytes > 0 && run.from == t->last.rank && run.to == run.from + 1) {
+        add_bytes(&o->hidden_bytes, t->last.bytes);
+    } else {
+        struct measurement m = measurement_begin(o, MEASURED_BYTES_MAX);
 
-        measure_leaf(o, &t->leaf, (struct range){first, first + run->n}, &o->hidden_bytes);
-        return;
+        measurement_add(&m, &t->base, run, &o->hidden_bytes);
+        measurement_finish(&m);
     }
-    measurement_add(&m, &t->base, (struct range){run->from, run->from + run->n}, &o->hidden_bytes);
-    measurement_finish(&m);
 }
 
 uint64_t measure_bases(struct object *o, bool is_hidden, uint64_t limit)
@@ -153,11 +151,12 @@ uint64_t measure_bases(struct object *o, bool is_hidden, uint64_t limit)
     struct measurement m = measurement_begin(o, limit);
     uint64_t sum = 0;
 
-    for (const struct tree *t = o->trees; t < o->trees + OBJECT_TREES; t++) {
+    for (struct tree *t = o->trees; t < o->trees + OBJECT_TREES; t++) {
         struct pieces_walk walk;
         const struct piece *p;
         uint32_t done = 0;
 
+        tree_unpack(o, t);
         pieces_walk_begin(&walk, t->pieces);
         while ((p = pieces_walk_next(&walk)) != NULL) {
             if (p->is_run) {

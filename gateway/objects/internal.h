@@ -7,8 +7,11 @@
  * alone, which is stored in the root. When that grows too long, a flush builds a new base. Each
  * child of an inner page has a table too, so changes move down in groups, as in a B-epsilon tree.
  *
- *   object.c      memory, and the calls of object.h
- *   base.c        reading the B-tree
+ *   object.c      memory and meta data
+ *   base.c        fetching and opening the pages of the B-tree
+ *   read.c        reading by rank
+ *   search.c      searching by key
+ *   change.c      changing the table
  *   large_leaf.c  entries that are longer than a value
  *   hidden.c      measuring the removed entries that pages still hold
  *   merge.c       moving a table down into the B-tree
@@ -20,25 +23,51 @@
 #include "gateway/objects/pieces.h"
 #include "gateway/objects/storage.h"
 
-enum { OBJECT_PREFETCH_MAX = 128, SEARCHED_KEY_MAX = 58 };
+enum { OBJECT_PREFETCH_MAX = 128, SEARCHED_KEY_MAX = 54 };
+
+static inline uint64_t lesser(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* The ranks [from, to). */
+struct range {
+    uint32_t from, to;
+};
+
+/* The page of one level that a tree has last used, and the child and piece in it. The next read or
+ * search goes on from there, so a walk passes over each page and table once. */
+struct finger {
+    uint64_t serial;
+    uint32_t count, child_index, child_from;
+    struct page page;   /* n is 0: none */
+    struct child child; /* count 0: none */
+    struct table_place place;
+};
+
+/* The result of a search. */
+struct found {
+    uint32_t rank;  /* the number of lower keys */
+    uint32_t bytes; /* that the entry takes in its page. 0: `entry` has not been read. */
+    bool is_found;
+    struct entry entry;
+};
 
 struct tree {
     struct piece *pieces;
     struct subtree base; /* count 0: there is none */
-    /* The last leaf that was read. From `leaf_index` on it has `leaf_n` entries of the base that
-     * are neighbours, the first of rank `leaf_from`. */
-    struct page leaf;
-    uint32_t leaf_index, leaf_from, leaf_n;
-    /* Ranks of the base: reads up to `wanted_to` were announced, and those from `fetched_from` to
-     * `fetched_to` passed on to the source. */
-    uint32_t wanted_to, fetched_from, fetched_to;
-    /* The last search of the base, if its key was short. A write usually repeats it. */
+    /* The table as the root had it, the piece last used, and what packed pieces still hold. */
+    struct child stored;
+    struct table_place place;
+    struct table_sums packed;
+    struct finger *fingers; /* for each level of the base; NULL until a page is read */
+    /* The entry of the base that was read last. Most removals concern that one. */
     struct {
-        uint8_t key[SEARCHED_KEY_MAX], key_len; /* 0: none */
-        bool is_found;
-        uint32_t rank;
-    } searched;
-    uint32_t last_rank, in_order; /* how many neighbours were read one after the other */
+        uint32_t rank, bytes; /* 0 bytes: none */
+    } last;
+    uint32_t wanted_to;               /* Reads up to this rank were announced. */
+    uint32_t previous_rank, in_order; /* how many neighbours were read one after the other */
+    struct range fetched;             /* the ranks of the base that the source was told of */
 };
 
 struct object {
@@ -55,7 +84,14 @@ struct object {
     struct assembled *assembled; /* the keys and values of large leaves that were read */
     size_t pages_passed;         /* old ones that were dropped */
     struct bytes meta;
+    struct bytes borrowed; /* the root, if it is not the object's own copy */
     struct tree trees[OBJECT_TREES];
+    /* The last search, if its key was short and nothing has changed. A write usually repeats it. */
+    struct {
+        struct found found;
+        uint8_t key[SEARCHED_KEY_MAX], key_len; /* 0: none */
+        uint8_t tree;
+    } searched;
     /* Memory is only given back with the object, so that the bytes of entries stay valid. */
     struct chunk *chunks;
     struct mbytes spare;
@@ -77,6 +113,10 @@ static inline bool object_is_string(const struct object *o)
 struct object *object_new(struct memory *m, size_t bytes);
 /* NULL: the object has failed. */
 void *object_take(struct object *o, size_t n);
+/* A copy in the object's memory. NULL also for no bytes. */
+const uint8_t *object_keep(struct object *o, struct bytes b);
+/* Drops the object's references to the pages that it has read. */
+void object_forget_pages(struct object *o);
 
 static inline void object_poll(const struct object *o)
 {
@@ -102,11 +142,6 @@ struct page_names {
     size_t n;
 };
 
-/* The ranks [from, to). */
-struct range {
-    uint32_t from, to;
-};
-
 struct page_name page_name_of(uint64_t id, uint64_t serial);
 bool base_read_bytes(struct object *o, uint64_t serial, struct bytes *ret);
 bool base_read(struct object *o, const struct subtree *s, struct page *ret);
@@ -118,10 +153,27 @@ void base_prefetch(struct object *o, struct page_names *names);
 void base_prefetch_children(struct object *o, const struct page *inner);
 /* Fetches the pages below `top` that hold a range, a level at a time. */
 void base_fetch_range(struct object *o, const struct subtree *top, struct range range);
-bool base_at(struct object *o, struct tree *t, uint32_t rank, struct entry *ret);
-/* The number of entries with lower keys. */
-bool base_rank(struct object *o, struct tree *t, struct bytes key, uint32_t *ret_rank,
-               bool *ret_is_found);
+/* Moves the finger of the subtree's level to its top page. NULL: the object has failed. */
+struct finger *finger_on(struct object *o, struct tree *t, const struct subtree *s);
+bool finger_to_child(struct object *o, struct finger *f, uint32_t i);
+
+/* ---- read.c; false means that the object has failed ---- */
+
+bool base_first(struct object *o, struct tree *t, struct entry *ret);
+bool child_first_key(struct object *o, struct tree *t, const struct child *c, struct bytes *ret);
+
+/* ---- search.c ---- */
+
+/* The result is valid until the object's next search. */
+const struct found *tree_search(struct object *o, unsigned tree, struct bytes key);
+
+/* ---- change.c ---- */
+
+/* Makes a scanned table that is not empty the tree's table, as one packed piece. */
+void tree_set_stored(struct object *o, struct tree *t, struct bytes table,
+                     const struct table_place *marks, struct table_sums sums);
+/* Replaces all packed pieces with entries and runs of the base. */
+void tree_unpack(struct object *o, struct tree *t);
 
 /* ---- hidden.c ---- */
 
@@ -145,7 +197,7 @@ void measurement_add(struct measurement *m, const struct subtree *s, struct rang
                      uint64_t *sum);
 void measurement_finish(struct measurement *m);
 /* Counts a run that has been removed from the root's table. */
-void hidden_add_run(struct object *o, const struct tree *t, const struct piece *run);
+void hidden_add_run(struct object *o, const struct tree *t, struct range run);
 /* The bytes of all bases that the root's tables hide, or else those that they show. */
 uint64_t measure_bases(struct object *o, bool is_hidden, uint64_t limit);
 /* How many bytes of this subtree a table in an inner page may hide. */
@@ -189,7 +241,7 @@ void items_add(const struct flush *f, struct buffer *items, const struct item *i
 void items_add_child(const struct flush *f, struct buffer *items, const struct child *c);
 /* These return the content of a tree or a child as lower items, and drop the pages that they do not
  * keep. With `needs_entries` that is all of them. */
-struct buffer merge_tree(const struct flush *f, const struct tree *t, bool needs_entries);
+struct buffer merge_tree(const struct flush *f, struct tree *t, bool needs_entries);
 struct buffer merge_child(const struct flush *f, const struct child *c);
 
 /* ---- flush.c ---- */

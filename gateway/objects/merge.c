@@ -234,8 +234,9 @@ static void keep(struct merge *m, const struct draft *d)
     for (size_t i = 0; w.to.n > 0 && i < pieces_n(d); i++) {
         put_piece(&w, piece_at(d, i));
     }
-    items_add_child(m->flush, &m->items,
-                    &(struct child){d->base, {w.to.p, w.len}, d->count, (uint32_t)d->hidden_bytes});
+    items_add_child(
+        m->flush, &m->items,
+        &(struct child){d->base, {w.to.p, w.len}, d->count, (uint32_t)d->hidden_bytes, NULL});
 }
 
 /* The draft's runs lie within those of the counted table. This adds what they leave out. */
@@ -465,13 +466,14 @@ static void take_apart(struct merge *m, struct draft *top, bool may_keep_top)
     buffer_clear(&drafts);
 }
 
-struct buffer merge_tree(const struct flush *f, const struct tree *t, bool needs_entries)
+struct buffer merge_tree(const struct flush *f, struct tree *t, bool needs_entries)
 {
     struct merge m = {f, needs_entries, {.memory = f->object->memory}};
     struct draft d = draft_of(f, &t->base);
     struct pieces_walk walk;
     const struct piece *p;
 
+    tree_unpack(f->object, t);
     pieces_walk_begin(&walk, t->pieces);
     while ((p = pieces_walk_next(&walk)) != NULL) {
         if (t->base.count > 0) {

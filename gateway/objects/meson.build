@@ -3,6 +3,7 @@ object_format_sources = files(
     'base.c',
     'builder.c',
     'bulk_load.c',
+    'change.c',
     'collection_layout.c',
     'copy.c',
     'elements.c',
@@ -18,9 +19,12 @@ object_format_sources = files(
     'key_cache.c',
     'page_cache.c',
     'pieces.c',
+    'read.c',
     'root.c',
+    'search.c',
     'sequence_layout.c',
     'string_layout.c',
+    'table.c',
     'types.c',
 )
 gateway_sources += object_format_sources

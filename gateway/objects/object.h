@@ -44,12 +44,14 @@ void tree_prefetch_keys(struct object *o, unsigned tree, const struct bytes *key
 bool tree_has_inner_pages(const struct object *o, unsigned tree);
 /* True: the key is new. */
 bool tree_put(struct object *o, unsigned tree, struct bytes key, struct bytes value);
+/* For a key that is above all others. It reads no page. */
+void tree_append(struct object *o, unsigned tree, struct bytes key, struct bytes value);
 /* True: the key was there. */
 bool tree_remove(struct object *o, unsigned tree, struct bytes key);
 
 /* ---- by rank, in any tree ---- */
 
-/* False: there is none. Neighbouring ranks in either direction are cheap. */
+/* False: there is none. Neighbouring ranks in either direction are cheap, and a walk is cheaper. */
 bool tree_at(struct object *o, unsigned tree, uint64_t rank, struct entry *ret);
 /* Announces that these entries will be read, so that their pages are fetched together. */
 void tree_prefetch(struct object *o, unsigned tree, uint64_t rank, uint64_t n);
@@ -60,5 +62,30 @@ void tree_replace_at(struct object *o, unsigned tree, uint64_t rank, struct byte
 uint8_t *tree_edit_at(struct object *o, unsigned tree, uint64_t rank, size_t n);
 /* Only in a tree without keys. The rank may be the count. */
 void tree_insert_at(struct object *o, unsigned tree, uint64_t rank, struct bytes value);
+
+/* ---- walking a range of ranks ---- */
+
+enum { TREE_WALK_BLOCK = 64 };
+enum {
+    WALK_BACKWARDS = 1,
+    WALK_MAY_END_EARLY = 2, /* Pages are then fetched only as far ahead as the walk has come. */
+};
+
+struct tree_walk {
+    struct object *object;
+    unsigned tree, flags;
+    uint64_t first, left; /* the ranks that have yet to be read */
+    uint64_t passed;
+    size_t block_max;
+    size_t n;
+    struct entry entries[TREE_WALK_BLOCK];
+};
+
+/* For the ranks [rank, rank + n) that the tree has. `o` may be NULL, for no entries. */
+void tree_walk_begin(struct tree_walk *w, struct object *o, unsigned tree, uint64_t rank,
+                     uint64_t n, unsigned flags);
+/* Reads the next w->n > 0 entries, in the order of the walk. They take about one leaf, and pages
+ * may be released between two calls. False: there are no more, or the object has failed. */
+bool tree_walk_next(struct tree_walk *w);
 
 #endif

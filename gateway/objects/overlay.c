@@ -100,6 +100,6 @@ void overlay_flush(struct overlay *v, struct flush f)
     sink.context = v;
     f.sink = &sink;
     root_rearrange(&f);
-    v->object->source =
-        (struct page_source){overlay_read, overlay_prefetch, overlay_poll, v, overlay_release};
+    v->object->source = (struct page_source){
+        overlay_read, overlay_prefetch, overlay_poll, v, overlay_release, NULL};
 }

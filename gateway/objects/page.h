@@ -15,7 +15,8 @@
  * child's table hides (OBJ-10). Release 0.3 skips them, and writes pages without them.
  */
 
-#include "gateway/objects/pieces.h"
+#include "gateway/objects/object.h"
+#include "gateway/objects/table.h"
 
 enum {
     PAGE_HEAD = 3,
@@ -41,6 +42,7 @@ struct child {
     struct bytes table;    /* empty: one run of the whole base */
     uint32_t count;        /* of the entries that the table names */
     uint32_t hidden_bytes; /* 0: none, or not counted; page_child leaves it to page_hidden_bytes */
+    const struct table_place *marks; /* of the table, or NULL */
 };
 
 struct table_reader {
@@ -53,6 +55,7 @@ struct page {
     struct bytes bytes;
     uint32_t n;
     uint8_t level;
+    const struct table_place *marks; /* from page_mark_tables, or NULL */
 };
 
 static inline size_t page_entry_size(struct bytes key, struct bytes value)
@@ -106,10 +109,68 @@ void page_prefetch_slots(const struct page *p);
 
 /* Checks that the page has the level and the count that its parent states. */
 bool page_open(struct bytes bytes, const struct subtree *as, struct page *ret);
-bool page_entry(const struct page *leaf, uint32_t i, struct bytes *ret_key,
-                struct bytes *ret_value);
+
+static ALWAYS_INLINE size_t page_offset(const struct page *p, uint32_t i)
+{
+    uint16_t offset;
+
+    memcpy(&offset, p->bytes.p + PAGE_HEAD + (size_t)i * PAGE_OFFSET, sizeof(offset));
+    return offset;
+}
+
+/* Slots are never empty. */
+static ALWAYS_INLINE bool page_slot(const struct page *p, uint32_t i, struct bytes *ret)
+{
+    size_t from, to;
+
+    if (i >= p->n) {
+        return false;
+    }
+    from = page_offset(p, i);
+    to = i + 1 < p->n ? page_offset(p, i + 1) : p->bytes.n;
+    if (from >= to || to > p->bytes.n) {
+        return false;
+    }
+    *ret = (struct bytes){p->bytes.p + from, to - from};
+    return true;
+}
+
+static ALWAYS_INLINE bool page_entry(const struct page *leaf, uint32_t i, struct bytes *ret_key,
+                                     struct bytes *ret_value)
+{
+    struct bytes slot = {0};
+    size_t key_len, head = 1;
+
+    *ret_key = *ret_value = slot;
+    if (!page_slot(leaf, i, &slot)) {
+        return false;
+    }
+    key_len = slot.p[0];
+    if (key_len >= 0x80) {
+        struct reader r = {.rest = slot};
+
+        key_len = get_varint(&r);
+        head = r.failed ? SIZE_MAX / 2 : slot.n - r.rest.n;
+    }
+    if (head + key_len > slot.n) {
+        return false;
+    }
+    *ret_key = (struct bytes){slot.p + head, key_len};
+    *ret_value = (struct bytes){slot.p + head + key_len, slot.n - head - key_len};
+    return true;
+}
+
+/* The entries [from, to). */
+bool page_entries(const struct page *leaf, uint32_t from, uint32_t to, struct entry *ret);
 /* *ret_from is the number of entries below the children before it. */
 bool page_child(const struct page *inner, uint32_t i, struct child *ret, uint32_t *ret_from);
+/* The same, and its table is scanned unless the page has marks. */
+bool page_scanned_child(const struct page *inner, uint32_t i, struct child *ret,
+                        uint32_t *ret_from);
+/* child_separator, without decoding the rest of the child. */
+bool page_child_separator(const struct page *inner, uint32_t i, struct bytes *ret);
+/* Scans all tables. `marks` has room for one for every TABLE_MARK_BYTES of the page. */
+bool page_mark_tables(const struct page *inner, struct table_place *marks);
 /* The index of the child that holds the entry of this rank. */
 bool page_child_at(const struct page *inner, uint32_t rank, uint32_t *ret_i);
 

@@ -2,10 +2,22 @@
 #include "gateway/objects/page_cache.h"
 
 #include "common/check.h"
+#include "gateway/objects/page.h"
 
 static size_t size_of(const struct cached_page *p)
 {
     return sizeof(*p) + p->key.n + p->bytes.n;
+}
+
+static size_t marks_bytes(const struct cached_page *p)
+{
+    return (p->bytes.n / TABLE_MARK_BYTES + 1) * sizeof(*p->marks);
+}
+
+static void free_page(struct page_cache *c, struct cached_page *p)
+{
+    memory_give(c->memory, p->marks, marks_bytes(p));
+    memory_give(c->memory, p, size_of(p));
 }
 
 struct page_cache *page_cache_new(struct memory *m, const uint8_t *secret, size_t bytes_max)
@@ -26,10 +38,10 @@ static void unlist(struct page_cache *c, struct cached_page *p)
 {
     hash_table_remove(&c->table, &p->node);
     p->is_listed = false;
-    c->bytes -= size_of(p);
+    c->bytes -= size_of(p) + (p->marks == NULL ? 0 : marks_bytes(p));
     if (p->pins == 0) {
         TAILQ_REMOVE(&c->idle, p, idle_link);
-        memory_give(c->memory, p, size_of(p));
+        free_page(c, p);
     }
 }
 
@@ -77,12 +89,12 @@ struct cached_page *page_cache_copy(struct page_cache *c, struct bytes key, stru
     if (p != NULL) {
         uint8_t *rest = (uint8_t *)(p + 1);
 
-        *p = (struct cached_page){.key = {rest, key.n},
-                                  .bytes = {rest + key.n, bytes.n},
+        *p = (struct cached_page){.key = {rest + bytes.n, key.n},
+                                  .bytes = {rest, bytes.n},
                                   .node.hash = siphash(c->secret, key),
                                   .pins = 1};
-        bytes_copy(rest, key);
-        bytes_copy(rest + key.n, bytes);
+        bytes_copy(rest, bytes);
+        bytes_copy(rest + bytes.n, key);
     }
     return p;
 }
@@ -98,12 +110,28 @@ void page_cache_forget(struct page_cache *c, struct bytes key)
 
 void page_cache_list(struct page_cache *c, struct cached_page *p)
 {
-    CHECK(p->pins > 0 && !p->is_listed);
+    CHECK(p->pins > 0 && !p->is_listed && p->marks == NULL);
     page_cache_forget(c, p->key);
     hash_table_add(&c->table, memory_buckets(c->memory), &p->node);
     p->is_listed = true;
     c->bytes += size_of(p);
     evict(c);
+}
+
+const struct table_place *page_cache_marks(struct page_cache *c, const struct page *inner)
+{
+    struct cached_page *p = (struct cached_page *)(uintptr_t)inner->bytes.p - 1;
+
+    if (p->marks != NULL || (p->marks = memory_take(c->memory, marks_bytes(p))) == NULL) {
+        return p->marks;
+    }
+    if (!page_mark_tables(inner, p->marks)) {
+        memory_give(c->memory, p->marks, marks_bytes(p));
+        p->marks = NULL;
+    } else if (p->is_listed) {
+        c->bytes += marks_bytes(p);
+    }
+    return p->marks;
 }
 
 void page_cache_pin(struct page_cache *c, struct cached_page *p)
@@ -122,6 +150,6 @@ void page_cache_unpin(struct page_cache *c, struct cached_page *p)
         TAILQ_INSERT_TAIL(&c->idle, p, idle_link);
         evict(c);
     } else {
-        memory_give(c->memory, p, size_of(p));
+        free_page(c, p);
     }
 }

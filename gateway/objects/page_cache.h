@@ -8,6 +8,7 @@
  */
 
 #include "common/siphash.h"
+#include "gateway/objects/storage.h"
 #include "gateway/resp/memory_buckets.h"
 
 #include <sys/queue.h>
@@ -16,7 +17,8 @@ struct cached_page {
     struct hash_node node; /* first, so that the node leads back to the page */
     TAILQ_ENTRY(cached_page) idle_link;
     struct bytes key, bytes;
-    uint64_t pinned_by; /* for the caller, to pin a page once */
+    struct table_place *marks; /* NULL until page_cache_marks is asked */
+    uint64_t pinned_by;        /* for the caller, to pin a page once */
     size_t pins;
     bool is_listed;
 };
@@ -42,6 +44,8 @@ void page_cache_list(struct page_cache *c, struct cached_page *p);
 /* Forgets all pages. Pinned ones stay valid for their holders. */
 void page_cache_clear(struct page_cache *c);
 void page_cache_forget(struct page_cache *c, struct bytes key);
+/* For `marks_of` of a page source, if the page's bytes are those of a cached_page. */
+const struct table_place *page_cache_marks(struct page_cache *c, const struct page *inner);
 void page_cache_pin(struct page_cache *c, struct cached_page *p);
 void page_cache_unpin(struct page_cache *c, struct cached_page *p);
 

@@ -9,12 +9,12 @@ struct path {
     size_t depth;
 };
 
-static int height_of(const struct piece *p)
+static ALWAYS_INLINE int height_of(const struct piece *p)
 {
     return p == NULL ? 0 : p->height;
 }
 
-static void sum_up(struct piece *p)
+static ALWAYS_INLINE void sum_up(struct piece *p)
 {
     const int left = height_of(p->child[0]), right = height_of(p->child[1]);
 
@@ -35,7 +35,7 @@ static struct piece *rotate(struct piece *p, bool side)
     return up;
 }
 
-static struct piece *balance(struct piece *p)
+static ALWAYS_INLINE struct piece *balance(struct piece *p)
 {
     const int lean = height_of(p->child[1]) - height_of(p->child[0]);
     const bool side = lean > 0;
@@ -90,7 +90,7 @@ struct piece *pieces_at(struct piece *top, uint32_t rank, uint32_t *ret_offset)
 }
 
 /* Goes one step towards `rank`, and to the left if the piece at `link` begins there. */
-static struct piece **descend(struct path *path, struct piece **link, uint32_t *rank)
+static ALWAYS_INLINE struct piece **descend(struct path *path, struct piece **link, uint32_t *rank)
 {
     struct piece *p = *link;
     const uint32_t before = pieces_weight(p->child[0]);
@@ -146,4 +146,27 @@ struct piece *pieces_remove(struct piece **top, uint32_t rank)
     }
     balance_path(&path);
     return p;
+}
+
+void pieces_shrink(struct piece *top, struct piece *p, uint32_t rank, const struct piece *like)
+{
+    const uint32_t fewer = p->n - like->n;
+
+    while (top != p) {
+        const uint32_t before = pieces_weight(top->child[0]);
+        const bool side = rank > before;
+
+        rank -= side ? before + top->n : 0;
+        top->weight -= fewer;
+        top = top->child[side];
+        CHECK(top != NULL);
+    }
+    p->weight -= fewer;
+    p->key = like->key;
+    p->value = like->value;
+    p->key_len = like->key_len;
+    p->value_len = like->value_len;
+    p->from = like->from;
+    p->n = like->n;
+    p->is_run = like->is_run;
 }

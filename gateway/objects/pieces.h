@@ -6,6 +6,9 @@
  * A piece table (OBJ-3): a sequence of entries, and of runs of consecutive entries of a B-tree. It
  * is an AVL tree that counts entries, so that one command can add a million of them.
  * root_format.h says how pieces are stored.
+ *
+ * A packed piece stands for consecutive pieces of the root that are still in their stored form. It
+ * is a run whose ranks count in the stored table, and whose key is the bytes of those pieces.
  */
 
 #include "common/varint_put.h"
@@ -36,6 +39,12 @@ static inline struct bytes piece_value(const struct piece *p)
     return (struct bytes){p->value, p->value_len};
 }
 
+static inline bool piece_is_packed(const struct piece *p)
+{
+    return p->is_run && p->key != NULL;
+}
+
+/* This and put_piece are not for packed pieces. */
 static inline size_t piece_size(const struct piece *p)
 {
     return p->is_run ? PIECE_RUN_BYTES
@@ -89,6 +98,8 @@ struct piece *pieces_at(struct piece *top, uint32_t rank, uint32_t *ret_offset);
 /* For these two, `rank` is where a piece begins, or the weight for an insertion at the end. */
 void pieces_insert(struct piece **top, uint32_t rank, struct piece *p);
 struct piece *pieces_remove(struct piece **top, uint32_t rank);
+/* Gives the piece `p`, which begins at `rank`, the content of one with no more entries. */
+void pieces_shrink(struct piece *top, struct piece *p, uint32_t rank, const struct piece *like);
 
 struct pieces_walk {
     const struct piece *stack[PIECES_HEIGHT_MAX];

@@ -7,7 +7,7 @@
 enum {
     ROOT_HEAD_MAX = 1 + ROOT_ID_AND_SERIAL_LEN + 1,
     TREE_HEAD_MAX = 5 + ROOT_BASE_LEN, /* with the longest varint */
-    ROOM_FOR_CHANGES = 320,
+    ROOM_FOR_CHANGES = 512,            /* or for the fingers of a read */
     LARGE_TREE_BYTES = 3 + ROOT_LARGE_VALUE_LEN,
     UNPAGED_ROOT = 2, /* An object without pages may grow to this many pages. */
     PAGE_PASSES = 8,  /* Writing a page costs about as much as this many passes over its bytes. */
@@ -28,11 +28,11 @@ static uint32_t fingerprint_of(const struct tree *t, uint64_t in_runs)
 
 /* Runs must lie in the base, in order. Keys are not compared: a wrong order gives wrong answers
  * about this object, and nothing worse. */
-static bool get_tree(struct object *o, struct reader *r, struct tree *t, uint64_t *in_runs)
+static bool get_tree(struct object *o, struct reader *r, struct tree *t, struct table_place **marks)
 {
     const uint32_t head = get_varint(r), n = head / 2;
-    uint64_t done = 0, weight = 0;
-    struct piece *pieces;
+    struct table_sums sums;
+    struct bytes table;
 
     if (head % 2 != 0) {
         t->base.serial = get_u64(r);
@@ -46,26 +46,14 @@ static bool get_tree(struct object *o, struct reader *r, struct tree *t, uint64_
     if (n == 0) {
         return true;
     }
-    if (!reader_has(r, (size_t)n * PIECE_BYTES_MIN) ||
-        (pieces = object_take(o, n * sizeof(*pieces))) == NULL) {
+    table = r->rest;
+    if (!table_scan(r, n, t->base.count, *marks, &sums) || sums.pieces != n) {
         return false;
     }
-    for (struct piece *p = pieces; p < pieces + n; p++) {
-        get_piece(r, p);
-        if (p->is_run) {
-            if (p->n == 0 || p->from < done) {
-                return false;
-            }
-            done = (uint64_t)p->from + p->n;
-            *in_runs += p->n;
-        }
-        weight += p->n;
-    }
-    if (r->failed || done > t->base.count || weight > UINT32_MAX) {
-        return false;
-    }
-    t->pieces = pieces_link(pieces, n);
-    return true;
+    table.n -= r->rest.n;
+    tree_set_stored(o, t, table, *marks, sums);
+    *marks += table.n / TABLE_MARK_BYTES;
+    return !object_has_failed(o);
 }
 
 static bool get_large_tree(struct object *o, struct reader *r)
@@ -94,8 +82,14 @@ static void take_trailer(struct object *o, uint32_t fingerprint)
     }
 }
 
+static size_t marks_bytes(struct bytes root)
+{
+    return root.n / TABLE_MARK_BYTES * sizeof(struct table_place);
+}
+
 static bool get_root(struct object *o, struct bytes root)
 {
+    struct table_place *marks = object_take(o, marks_bytes(root));
     struct reader r = {.rest = root};
     const unsigned flags = get_u8(&r);
     uint32_t fingerprint = 0;
@@ -106,12 +100,10 @@ static bool get_root(struct object *o, struct bytes root)
     }
     o->meta = get_bytes(&r, get_u8(&r));
     for (unsigned tree = 0; tree < OBJECT_TREES; tree++) {
-        uint64_t in_runs = 0;
-
-        if ((flags >> tree & 1) != 0 && !get_tree(o, &r, &o->trees[tree], &in_runs)) {
+        if ((flags >> tree & 1) != 0 && !get_tree(o, &r, &o->trees[tree], &marks)) {
             return false;
         }
-        fingerprint += fingerprint_of(&o->trees[tree], in_runs);
+        fingerprint += fingerprint_of(&o->trees[tree], o->trees[tree].packed.in_runs);
     }
     if (((flags & ROOT_HAS_LARGE_TREE) != 0 && !get_large_tree(o, &r)) || !reader_done(&r)) {
         return false;
@@ -122,22 +114,38 @@ static bool get_root(struct object *o, struct bytes root)
     return o->meta.n <= OBJECT_META_MAX;
 }
 
-struct object *object_open(struct memory *m, const struct page_source *source, struct bytes root)
+static struct object *open_root(struct memory *m, const struct page_source *source,
+                                struct bytes root, bool is_borrowed)
 {
-    struct object *o = object_new(m, root.n + ROOM_FOR_CHANGES);
+    struct object *o =
+        object_new(m, (is_borrowed ? 0 : root.n) + marks_bytes(root) + ROOM_FOR_CHANGES);
 
     if (o != NULL && source != NULL) {
         o->source = *source;
     }
-    if (o != NULL && root.n > 0) {
-        uint8_t *copy = object_take(o, root.n);
-
-        memcpy(copy, root.p, root.n);
-        if (!get_root(o, (struct bytes){copy, root.n})) {
-            (void)object_fail(o, OBJECT_DAMAGED);
-        }
+    if (o == NULL || root.n == 0) {
+        return o;
+    }
+    if (is_borrowed) {
+        o->borrowed = root;
+    } else {
+        root.p = memcpy(object_take(o, root.n), root.p, root.n);
+    }
+    if (!get_root(o, root)) {
+        (void)object_fail(o, OBJECT_DAMAGED);
     }
     return o;
+}
+
+struct object *object_open(struct memory *m, const struct page_source *source, struct bytes root)
+{
+    return open_root(m, source, root, false);
+}
+
+struct object *object_open_borrowed(struct memory *m, const struct page_source *source,
+                                    struct bytes root)
+{
+    return open_root(m, source, root, true);
 }
 
 /* ---- sizes ---- */
@@ -149,18 +157,31 @@ struct sizes {
     uint32_t pieces, runs;
 };
 
+static void add_sizes(struct sizes *s, const struct piece *p)
+{
+    for (; p != NULL; p = p->child[1]) {
+        if (p->child[0] != NULL) {
+            add_sizes(s, p->child[0]);
+        }
+        if (piece_is_packed(p)) {
+            s->table += p->key_len;
+        } else {
+            s->table += piece_size(p);
+            s->in_runs += p->is_run ? p->n : 0;
+            s->runs += p->is_run;
+            s->pieces++;
+        }
+    }
+}
+
 static struct sizes sizes_of(const struct tree *t)
 {
-    struct sizes s = {.base = t->base.bytes};
-    struct pieces_walk walk;
-    const struct piece *p;
+    struct sizes s = {.base = t->base.bytes,
+                      .in_runs = t->packed.in_runs,
+                      .pieces = t->packed.pieces,
+                      .runs = t->packed.runs};
 
-    pieces_walk_begin(&walk, t->pieces);
-    for (; (p = pieces_walk_next(&walk)) != NULL; s.pieces++) {
-        s.in_runs += p->is_run ? p->n : 0;
-        s.runs += p->is_run;
-        s.table += piece_size(p);
-    }
+    add_sizes(&s, t->pieces);
     return s;
 }
 
@@ -208,11 +229,22 @@ uint64_t object_pending_bytes(const struct object *o)
 
 /* ---- encoding ---- */
 
+static void put_pieces(struct writer *w, const struct piece *p)
+{
+    for (; p != NULL; p = p->child[1]) {
+        if (p->child[0] != NULL) {
+            put_pieces(w, p->child[0]);
+        }
+        if (piece_is_packed(p)) {
+            put_bytes(w, piece_key(p));
+        } else {
+            put_piece(w, p);
+        }
+    }
+}
+
 static void put_tree(struct writer *w, const struct tree *t, uint32_t pieces)
 {
-    struct pieces_walk walk;
-    const struct piece *p;
-
     put_varint(w, 2 * pieces + (t->base.count > 0));
     if (t->base.count > 0) {
         put_u64(w, t->base.serial);
@@ -220,10 +252,7 @@ static void put_tree(struct writer *w, const struct tree *t, uint32_t pieces)
         put_u32(w, t->base.count);
         put_u8(w, t->base.level);
     }
-    pieces_walk_begin(&walk, t->pieces);
-    while ((p = pieces_walk_next(&walk)) != NULL) {
-        put_piece(w, p);
-    }
+    put_pieces(w, t->pieces);
 }
 
 static void put_large_tree(struct writer *w, const struct object *o)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/objects/sequence_layout.h"
 
+#include "common/check.h"
 #include "common/codec.h"
 #include "gateway/objects/storage.h"
 
@@ -158,7 +159,16 @@ void stream_put_entry(struct stream *s, struct stream_id id, const struct bytes 
     buffer_clear(&room);
 }
 
-static struct bytes get_word(struct reader *r)
+void stream_append_entry(struct stream *s, struct stream_id id, const struct bytes *words, size_t n)
+{
+    struct buffer room = {.memory = s->memory};
+    const struct entry e = stream_encode_entry(id, words, n, &room);
+
+    tree_append(s->object, STREAM_ENTRIES, e.key, e.value);
+    buffer_clear(&room);
+}
+
+static ALWAYS_INLINE struct bytes get_word(struct reader *r)
 {
     const uint8_t first = get_u8(r);
 
@@ -184,6 +194,11 @@ static struct stream_entry entry_of(struct stream_id id, struct bytes value)
         n += !r.failed;
     }
     return (struct stream_entry){id, n - n % 2, value};
+}
+
+struct stream_entry stream_decode_entry(struct entry e)
+{
+    return entry_of(id_in_key(e.key, 0), e.value);
 }
 
 bool stream_remove_entry(struct stream *s, struct stream_id id)
@@ -212,7 +227,7 @@ bool stream_entry_at(struct stream *s, uint64_t rank, struct stream_entry *ret)
     if (!tree_at(s->object, STREAM_ENTRIES, rank, &e)) {
         return false;
     }
-    *ret = entry_of(id_in_key(e.key, 0), e.value);
+    *ret = stream_decode_entry(e);
     return true;
 }
 

@@ -98,8 +98,12 @@ uint64_t stream_fingerprint(struct object *o, const uint8_t key[static SIPHASH_K
 /* The entry as its tree holds it. Its bytes lie in `room`, which must be empty. */
 struct entry stream_encode_entry(struct stream_id id, const struct bytes *words, size_t n,
                                  struct buffer *room);
+struct stream_entry stream_decode_entry(struct entry e);
 /* Stores an entry, and leaves the meta data as it is. */
 void stream_put_entry(struct stream *s, struct stream_id id, const struct bytes *words, size_t n);
+/* The same for an id above all others. It reads no page. */
+void stream_append_entry(struct stream *s, struct stream_id id, const struct bytes *words,
+                         size_t n);
 bool stream_remove_entry(struct stream *s, struct stream_id id);
 bool stream_find_entry(struct stream *s, struct stream_id id, struct stream_entry *ret);
 bool stream_entry_at(struct stream *s, uint64_t rank, struct stream_entry *ret);

@@ -20,6 +20,9 @@ struct page_name {
     uint8_t bytes[PAGE_NAME_LEN];
 };
 
+struct page;
+struct table_place;
+
 struct page_source {
     /* May block. The bytes stay valid until `release`, object_release or object_free.
      * False: the object fails. */
@@ -32,6 +35,9 @@ struct page_source {
     /* No page that was read or announced so far is needed any more. Only the functions of copy.h
      * call it. May be NULL. */
     void (*release)(void *context);
+    /* What page_mark_tables makes of an inner page that `read` has returned. It is valid as long as
+     * the page. Without it, each read scans the tables that it passes. May be or return NULL. */
+    const struct table_place *(*marks_of)(void *context, const struct page *inner);
 };
 
 enum object_failure {
@@ -45,6 +51,9 @@ enum object_failure {
 /* Copies the root; an empty one makes an empty object. `source` may be NULL if the root has no
  * pages. NULL: out of memory. A malformed root gives an object that has failed. */
 struct object *object_open(struct memory *m, const struct page_source *source, struct bytes root);
+/* The same without the copy: the root must stay as it is until object_free. It is never written. */
+struct object *object_open_borrowed(struct memory *m, const struct page_source *source,
+                                    struct bytes root);
 /* An independent copy. Its source has to give the same pages. NULL: out of memory. */
 struct object *object_clone(struct object *o, const struct page_source *source);
 void object_free(struct object *o); /* NULL is allowed */

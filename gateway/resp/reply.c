@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/resp/reply.h"
 
+#include "common/check.h"
 #include "gateway/resp/number.h"
 #include "gateway/resp/word.h"
 
@@ -131,6 +132,51 @@ void reply_bulk(struct reply *r, struct bytes value)
 
     if (to != NULL) {
         (void)put_line(to, value);
+    }
+}
+
+/* For short strings, two moves that may overlap cost less than a call. */
+static ALWAYS_INLINE uint8_t *put_short_bulk(uint8_t *to, struct bytes value)
+{
+    *to++ = '$';
+    if (value.n >= 10) {
+        *to++ = (uint8_t)('0' + (unsigned)value.n / 10);
+    }
+    to[0] = (uint8_t)('0' + (unsigned)value.n % 10);
+    memcpy(to + 1, (const uint8_t[]){'\r', '\n'}, CRLF);
+    to += 1 + CRLF;
+    if (value.n >= 8 && value.n < 16) {
+        memcpy(to, value.p, 8);
+        memcpy(to + value.n - 8, value.p + value.n - 8, 8);
+    } else {
+        bytes_copy(to, value);
+    }
+    memcpy(to + value.n, (const uint8_t[]){'\r', '\n'}, CRLF);
+    return to + value.n + CRLF;
+}
+
+void reply_bulks(struct reply *r, const struct bytes *values, size_t n)
+{
+    enum { SHORT_MAX = 99, FRAME = 2 + 2 * CRLF };
+
+    for (const struct bytes *end = values + n; values < end;) {
+        const struct bytes *last = values;
+        size_t size = 0;
+        uint8_t *to;
+
+        for (; last < end && last->n <= SHORT_MAX; last++) {
+            size += last->n + FRAME + (last->n >= 10);
+        }
+        if (size == 0) {
+            reply_bulk(r, *values++);
+            continue;
+        }
+        if ((to = buffer_extend(&r->buffer, size)) == NULL) {
+            return;
+        }
+        while (values < last) {
+            to = put_short_bulk(to, *values++);
+        }
     }
 }
 

@@ -27,6 +27,8 @@ void reply_bool(struct reply *r, bool value);
 /* A double in a spelling of the caller's, which has no line break. */
 void reply_double_text(struct reply *r, struct bytes text);
 void reply_bulk(struct reply *r, struct bytes value);
+/* Cheaper than reply_bulk for each. */
+void reply_bulks(struct reply *r, const struct bytes *values, size_t n);
 /* For a bulk string whose n bytes the caller appends between these two calls. */
 void reply_bulk_begin(struct reply *r, size_t n);
 void reply_bulk_end(struct reply *r);

@@ -12,6 +12,8 @@ enum aggregate { SUM, LEAST, GREATEST, AGGREGATES };
 
 /* Members that are fetched together when an intersection is only counted. */
 enum { STRETCH = 4096 };
+/* A lookup costs about as much as walking over this many bytes of a source. */
+enum { BYTES_PER_LOOKUP = 1024 };
 
 struct source {
     struct collection collection;
@@ -162,21 +164,13 @@ static uint64_t rank_of_slice(const struct algebra *a, const struct collection *
     return position_rank(s, slice * ((UINT64_C(1) << 8 * POSITION_BYTES) / a->slices_n + 1));
 }
 
+/* Adds the members in the order of their positions, which all trees share. */
 static void add_slice(struct algebra *a, const struct collection *s)
 {
-    uint64_t rank, end;
-    struct element e;
+    const uint64_t first = a->slices_n == 1 ? 0 : rank_of_slice(a, s, a->slice);
+    const uint64_t end = a->slices_n == 1 ? collection_count(s) : rank_of_slice(a, s, a->slice + 1);
 
-    if (a->slices_n == 1 || s->object == NULL) {
-        elements_add_range(&a->result, s, 0, collection_count(s));
-        return;
-    }
-    rank = rank_of_slice(a, s, a->slice);
-    end = rank_of_slice(a, s, a->slice + 1);
-    tree_prefetch(s->object, BY_NAME, rank, end - rank);
-    while (rank < end && position_at(s, rank, &e) && elements_add(&a->result, &e)) {
-        rank++;
-    }
+    elements_add_positions(&a->result, s, first, end > first ? end - first : 0);
 }
 
 /* Estimates the memory for all pages and elements, and divides it. */
@@ -204,14 +198,9 @@ static uint64_t count_slices(const struct algebra *a, const struct elements *ord
     return 1 + (total < members ? total : members);
 }
 
-static int by_position(const struct element *a, const struct element *b)
-{
-    return a->arrival != b->arrival ? by_arrival(a, b) : by_name(a, b);
-}
-
 static void weigh(struct algebra *a, const struct source *s, size_t from)
 {
-    for (size_t i = from; i < a->result.n; i++) {
+    for (size_t i = from; s->weight != 1 && i < a->result.n; i++) {
         a->result.at[i].score = or_zero(a->result.at[i].score * s->weight);
     }
 }
@@ -221,12 +210,10 @@ static void merge_equal_names(struct algebra *a)
     struct elements *r = &a->result;
     size_t kept = 0;
 
-    for (size_t i = 0; i < r->n; i++) { /* Slices keep the order of their trees. */
-        r->at[i].arrival = a->slices_n > 1 ? name_position(r->at[i].name) : 0;
-    }
     elements_sort(r, by_position, false);
     for (size_t i = 0; i < r->n; i++) {
-        if (kept > 0 && bytes_equal(r->at[kept - 1].name, r->at[i].name)) {
+        if (kept > 0 && r->at[kept - 1].position == r->at[i].position &&
+            bytes_equal(r->at[kept - 1].name, r->at[i].name)) {
             r->at[kept - 1].score = combine(a, r->at[kept - 1].score, r->at[i].score);
         } else {
             r->at[kept++] = r->at[i];
@@ -247,28 +234,66 @@ static void unite(struct algebra *a, const struct elements *order)
 
         add_slice(a, &s->collection);
         weigh(a, s, before);
-        if (a->result.n > 2 * merged || i + 1 == order->n) {
+        if (i > 0 && (a->result.n > 2 * merged || i + 1 == order->n)) {
             merge_equal_names(a);
             merged = a->result.n;
         }
     }
 }
 
+/* The elements of a source, as a walk in the order of positions brings them. */
+struct merging {
+    struct collection_walk walk;
+    struct element block[TREE_WALK_BLOCK];
+    size_t next, n;
+};
+
+/* The source's element with the name of `e`, or NULL. Each `e` has to be above the one before. */
+static const struct element *advance_to(struct merging *m, const struct element *e)
+{
+    do {
+        for (const struct element *own = m->block + m->next; own < m->block + m->n; own++) {
+            const int order = own->position == e->position ? bytes_compare(own->name, e->name)
+                                                           : 1 - 2 * (own->position < e->position);
+
+            if (order >= 0) {
+                m->next = (size_t)(own - m->block) + (order == 0);
+                return order == 0 ? own : NULL;
+            }
+        }
+        m->next = 0;
+    } while ((m->n = collection_walk_next(&m->walk, m->block)) > 0);
+    return NULL;
+}
+
 /* Keeps those results that the source has, or in a difference lacks. */
 static void filter(struct algebra *a, const struct source *s)
 {
+    const struct collection *source = &s->collection;
     struct elements *r = &a->result;
+    const bool walks = collection_bytes(source) / a->slices_n / BYTES_PER_LOOKUP < r->n;
+    struct merging m = {0};
+    struct element found;
     size_t kept = 0;
-    struct element e;
 
-    elements_expect(r, &s->collection);
+    if (walks) {
+        const uint64_t first = a->slices_n == 1 ? 0 : position_rank(source, r->at[0].position);
+
+        position_walk_begin(&m.walk, source, first, UINT64_MAX,
+                            a->slices_n == 1 ? 0 : WALK_MAY_END_EARLY);
+    } else {
+        elements_expect(r, source);
+    }
     for (size_t i = 0; i < r->n; i++) {
-        bool is_there = collection_find(&s->collection, r->at[i].name, &e);
+        const struct element *e = walks ? advance_to(&m, &r->at[i]) : NULL;
 
-        if (is_there) {
-            r->at[i].score = combine(a, r->at[i].score, e.score * s->weight);
+        if (!walks && collection_find(source, r->at[i].name, &found)) {
+            e = &found;
         }
-        if (is_there == (a->operation == INTERSECTION)) {
+        if (e != NULL && a->kind == AVO_ZSET) {
+            r->at[i].score = combine(a, r->at[i].score, e->score * s->weight);
+        }
+        if ((e != NULL) == (a->operation == INTERSECTION)) {
             r->at[kept++] = r->at[i];
         }
     }
@@ -300,13 +325,12 @@ static bool combine_slice(struct algebra *a, const struct elements *order)
     if (a->operation == UNION) {
         unite(a, order);
     } else {
-        if (a->slices_n == 1) {
-            elements_add_all(&a->result, &first->collection);
-        } else {
-            add_slice(a, &first->collection);
-        }
+        add_slice(a, &first->collection);
         weigh(a, first, 0);
         filter_by_others(a, order);
+        if (a->slices_n == 1 && a->kind == AVO_SET && a->outcome != COUNTED) {
+            elements_order_as_listed(&a->result, &first->collection);
+        }
     }
     a->slice++;
     return true;

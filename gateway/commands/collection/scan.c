@@ -74,22 +74,33 @@ static bool read_options(struct call *c, enum element_extra extra, struct scan_o
 static uint64_t step(const struct collection *s, uint64_t cursor, uint64_t count,
                      struct elements *list)
 {
-    uint64_t first = position_rank(s, cursor), left = collection_count(s) - first, previous = 0;
-    struct element e;
+    const uint64_t first = position_rank(s, cursor);
 
-    tree_prefetch(s->object, BY_NAME, first, count < left ? count + 1 : left);
-    for (uint64_t i = 0; position_at(s, first + i, &e); i++) {
-        uint64_t position = name_position(e.name);
+    elements_add_positions(list, s, first, count + 1);
+    while (list->n > count) {
+        const size_t n = list->n;
 
-        if (i >= count && position > previous) {
-            return position;
+        if (list->at[n - 1].position > list->at[n - 2].position) {
+            return list->at[--list->n].position;
         }
-        if (!elements_add(list, &e)) {
+        elements_add_positions(list, s, first + n, 1);
+        if (list->n == n) {
             break;
         }
-        previous = position;
     }
     return 0;
+}
+
+static void keep_matches(struct elements *list, struct bytes pattern)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < list->n; i++) {
+        if (word_matches(pattern, list->at[i].name)) {
+            list->at[kept++] = list->at[i];
+        }
+    }
+    list->n = kept;
 }
 
 static void reply_step(struct call *c, enum element_extra extra, uint64_t cursor,
@@ -100,14 +111,13 @@ static void reply_step(struct call *c, enum element_extra extra, uint64_t cursor
     reply_array(&c->reply, 2);
     reply_bulk(&c->reply, word_from_integer((int64_t)cursor, room));
     reply_array(&c->reply, extra == EXTRA_NONE ? list->n : 2 * list->n);
+    if (extra != EXTRA_SCORE) {
+        reply_each(c, family_kind(c), list, extra == EXTRA_NONE ? NAMES : FLAT_PAIRS);
+        return;
+    }
     for (size_t i = 0; i < list->n; i++) {
-        const struct element *e = &list->at[i];
-
-        reply_bulk(&c->reply, e->name);
-        if (extra != EXTRA_NONE) {
-            reply_bulk(&c->reply,
-                       extra == EXTRA_VALUE ? e->value : number_from_double(e->score, room));
-        }
+        reply_bulk(&c->reply, list->at[i].name);
+        reply_bulk(&c->reply, number_from_double(list->at[i].score, room));
     }
 }
 
@@ -119,7 +129,6 @@ void cmd_scan_elements(struct call *c)
     struct elements list = no_elements(c);
     struct collection s;
     uint64_t cursor;
-    size_t kept = 0;
 
     if (!read_cursor(c, &cursor) || !open_collection(c, 1, kind, &s) ||
         (s.object != NULL && !read_options(c, extra, &o))) {
@@ -131,12 +140,9 @@ void cmd_scan_elements(struct call *c)
     } else {
         cursor = step(&s, cursor, o.count, &list);
     }
-    for (size_t i = 0; i < list.n; i++) {
-        if (word_matches(o.pattern, list.at[i].name)) {
-            list.at[kept++] = list.at[i];
-        }
+    if (!word_is(o.pattern, "*")) {
+        keep_matches(&list, o.pattern);
     }
-    list.n = kept;
     reply_step(c, o.has_only_names ? EXTRA_NONE : extra, cursor, &list);
     elements_fini(&list);
 }

@@ -151,36 +151,81 @@ void reply_element(struct call *c, enum avo_kind kind, const struct element *e, 
     }
 }
 
+/* Up to TREE_WALK_BLOCK elements. */
+static void reply_strings(struct call *c, const struct element *at, size_t n, bool has_names,
+                          bool has_values)
+{
+    struct bytes strings[2 * TREE_WALK_BLOCK], *next = strings;
+
+    for (const struct element *e = at; e < at + n; e++) {
+        if (has_names) {
+            *next++ = e->name;
+        }
+        if (has_values) {
+            *next++ = e->value;
+        }
+    }
+    reply_bulks(&c->reply, strings, (size_t)(next - strings));
+}
+
+static void reply_block(struct call *c, enum avo_kind kind, const struct element *at, size_t n,
+                        enum shape shape)
+{
+    if (shape == NAMES || (data_types[kind].extra == EXTRA_VALUE && !is_nested(c, shape))) {
+        reply_strings(c, at, n, true, shape != NAMES);
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        reply_element(c, kind, &at[i], shape);
+    }
+}
+
+static size_t block_from(const struct elements *list, size_t i)
+{
+    return list->n - i < TREE_WALK_BLOCK ? list->n - i : TREE_WALK_BLOCK;
+}
+
 void reply_each(struct call *c, enum avo_kind kind, const struct elements *list, enum shape shape)
 {
-    for (size_t i = 0; i < list->n && !call_has_failed(c); i++) {
-        reply_element(c, kind, &list->at[i], shape);
+    for (size_t i = 0; i < list->n && !call_has_failed(c); i += TREE_WALK_BLOCK) {
+        reply_block(c, kind, list->at + i, block_from(list, i), shape);
+    }
+}
+
+void reply_walk(struct call *c, struct collection_walk *w, enum shape shape)
+{
+    struct element block[TREE_WALK_BLOCK];
+
+    for (size_t n;
+         w->entries.left > 0 && call_stream_reply(c) && (n = collection_walk_next(w, block)) > 0;) {
+        reply_block(c, w->kind, block, n, shape);
+    }
+}
+
+static void reply_unordered(struct call *c, const struct collection *s, bool has_names,
+                            bool has_values)
+{
+    struct element block[TREE_WALK_BLOCK];
+    struct collection_walk w;
+
+    collection_walk_begin(&w, s, 0, collection_count(s), 0);
+    for (size_t n;
+         w.entries.left > 0 && call_stream_reply(c) && (n = collection_walk_next(&w, block)) > 0;) {
+        reply_strings(c, block, n, has_names, has_values);
     }
 }
 
 void reply_whole(struct call *c, const struct collection *s, bool has_names, bool has_values)
 {
-    const bool is_small = collection_is_small(s);
     struct elements list = no_elements(c);
-    struct element e;
 
-    if (is_small) {
-        elements_add_all(&list, s);
-    } else {
-        collection_prefetch(s, 0, collection_count(s));
+    if (!collection_is_small(s)) {
+        reply_unordered(c, s, has_names, has_values);
+        return;
     }
-    for (uint64_t i = 0; i < (is_small ? list.n : collection_count(s)); i++) {
-        if (is_small) {
-            e = list.at[i];
-        } else if (!call_stream_reply(c) || !collection_at(s, i, &e)) {
-            break;
-        }
-        if (has_names) {
-            reply_bulk(&c->reply, e.name);
-        }
-        if (has_values) {
-            reply_bulk(&c->reply, e.value);
-        }
+    elements_add_all(&list, s);
+    for (size_t i = 0; i < list.n; i += TREE_WALK_BLOCK) {
+        reply_strings(c, list.at + i, block_from(&list, i), has_names, has_values);
     }
     elements_fini(&list);
 }

@@ -61,6 +61,8 @@ void reply_elements_head(struct call *c, uint64_t n, enum shape shape);
 void reply_element(struct call *c, enum avo_kind kind, const struct element *e, enum shape shape);
 /* The elements without a head. */
 void reply_each(struct call *c, enum avo_kind kind, const struct elements *list, enum shape shape);
+/* The same for a walk of any length. */
+void reply_walk(struct call *c, struct collection_walk *w, enum shape shape);
 /* All elements of a hash or set of any size, without a head. */
 void reply_whole(struct call *c, const struct collection *s, bool has_names, bool has_values);
 

@@ -151,12 +151,13 @@ static void clamp(struct sort *s, uint64_t count)
 
 static void add_list_range(struct elements *items, struct object *list, uint64_t first, uint64_t n)
 {
-    struct entry entry;
+    struct tree_walk w;
 
-    tree_prefetch(list, LIST_ELEMENTS, first, n);
-    for (uint64_t i = 0; i < n && tree_at(list, LIST_ELEMENTS, first + i, &entry); i++) {
-        if (!elements_add(items, &(struct element){.name = entry.value})) {
-            return;
+    for (tree_walk_begin(&w, list, LIST_ELEMENTS, first, n, 0); tree_walk_next(&w);) {
+        for (size_t i = 0; i < w.n; i++) {
+            if (!elements_add(items, &(struct element){.name = w.entries[i].value})) {
+                return;
+            }
         }
     }
 }

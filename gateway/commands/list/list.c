@@ -89,21 +89,29 @@ static bool open_range(struct call *c, struct object **ret_list, struct ranks *r
     return true;
 }
 
+static void reply_block(struct call *c, const struct tree_walk *w)
+{
+    struct bytes values[TREE_WALK_BLOCK];
+
+    for (size_t i = 0; i < w->n; i++) {
+        values[i] = w->entries[i].value;
+    }
+    reply_bulks(&c->reply, values, w->n);
+}
+
 void cmd_lrange(struct call *c)
 {
+    struct tree_walk w;
     struct object *o;
     struct ranks r;
-    struct entry e;
 
     if (!open_range(c, &o, &r)) {
         return;
     }
     reply_array(&c->reply, r.end - r.first);
-    if (r.first < r.end) {
-        tree_prefetch(o, LIST_ELEMENTS, r.first, r.end - r.first);
-    }
-    while (r.first < r.end && call_stream_reply(c) && tree_at(o, LIST_ELEMENTS, r.first++, &e)) {
-        reply_bulk(&c->reply, e.value);
+    tree_walk_begin(&w, o, LIST_ELEMENTS, r.first, r.end - r.first, 0);
+    while (w.left > 0 && call_stream_reply(c) && tree_walk_next(&w)) {
+        reply_block(c, &w);
     }
 }
 
@@ -135,22 +143,33 @@ struct search {
     struct bytes value;
     bool backwards;
     uint64_t passed, limit; /* elements, counted from where it began */
+    struct tree_walk walk;
 };
 
+static bool is_match(struct bytes a, struct bytes b)
+{
+    return a.n == b.n && (a.n == 0 || (a.p[a.n - 1] == b.p[a.n - 1] && bytes_equal(a, b)));
+}
+
+/* The list may change between two calls, so each walks anew. */
 static bool find_next(struct search *s, uint64_t *ret_rank)
 {
-    struct entry e;
+    const uint64_t length = length_of(s->list), end = at_most(length, s->limit);
+    struct tree_walk *w = &s->walk;
 
-    while (s->passed < at_most(length_of(s->list), s->limit)) {
-        *ret_rank = s->backwards ? length_of(s->list) - 1 - s->passed : s->passed;
-        s->passed++;
-        call_release_pages(s->call);
-        if (!tree_at(s->list, LIST_ELEMENTS, *ret_rank, &e)) {
-            return false;
+    tree_walk_begin(w, s->list, LIST_ELEMENTS, s->backwards ? length - end : s->passed,
+                    end > s->passed ? end - s->passed : 0,
+                    WALK_MAY_END_EARLY | (s->backwards ? WALK_BACKWARDS : 0));
+    w->passed = s->passed;
+    for (call_release_pages(s->call); tree_walk_next(w); call_release_pages(s->call)) {
+        for (size_t i = 0; i < w->n; i++) {
+            if (is_match(w->entries[i].value, s->value)) {
+                s->passed += i + 1;
+                *ret_rank = s->backwards ? length - s->passed : s->passed - 1;
+                return true;
+            }
         }
-        if (bytes_equal(e.value, s->value)) {
-            return true;
-        }
+        s->passed += w->n;
     }
     return false;
 }

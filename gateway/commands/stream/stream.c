@@ -43,24 +43,35 @@ uint64_t stream_entries_up_to(struct stream *s, struct stream_id id)
 
 void reply_entry(struct reply *r, struct stream_entry e)
 {
+    enum { TOGETHER = 8 };
+    struct bytes words[TOGETHER];
+
     reply_array(r, 2);
     reply_id(r, e.id);
     reply_array(r, e.words_n);
-    for (size_t i = 0; i < e.words_n; i++) {
-        reply_bulk(r, stream_next_word(&e));
+    for (size_t left = e.words_n, n; left > 0; left -= n) {
+        n = at_most(left, TOGETHER);
+        for (size_t i = 0; i < n; i++) {
+            words[i] = stream_next_word(&e);
+        }
+        reply_bulks(r, words, n);
+    }
+}
+
+static void reply_block(struct reply *r, const struct tree_walk *w)
+{
+    for (size_t i = 0; i < w->n; i++) {
+        reply_entry(r, stream_decode_entry(w->entries[i]));
     }
 }
 
 void reply_entries(struct reply *r, struct stream *s, uint64_t first, uint64_t n)
 {
-    struct stream_entry e;
+    struct tree_walk w;
 
     reply_array(r, n);
-    if (n > 1) {
-        tree_prefetch(s->object, STREAM_ENTRIES, first, n);
-    }
-    for (uint64_t i = 0; i < n && stream_entry_at(s, first + i, &e); i++) {
-        reply_entry(r, e);
+    for (tree_walk_begin(&w, s->object, STREAM_ENTRIES, first, n, 0); tree_walk_next(&w);) {
+        reply_block(r, &w);
     }
 }
 
@@ -77,7 +88,7 @@ static void list_range(struct call *c, bool backwards)
 {
     struct stream_id start, end;
     int64_t count = INT64_MAX;
-    struct stream_entry e;
+    struct tree_walk w;
     struct stream s;
     struct ranks r;
     uint64_t n;
@@ -110,13 +121,10 @@ static void list_range(struct call *c, bool backwards)
     r.end = stream_entries_up_to(&s, end);
     n = r.first < r.end ? at_most(r.end - r.first, (uint64_t)count) : 0;
     reply_array(&c->reply, n);
-    if (n > 1) {
-        tree_prefetch(s.object, STREAM_ENTRIES, backwards ? r.end - n : r.first, n);
-    }
-    for (uint64_t i = 0; i < n && call_stream_reply(c) &&
-                         stream_entry_at(&s, backwards ? r.end - 1 - i : r.first + i, &e);
-         i++) {
-        reply_entry(&c->reply, e);
+    tree_walk_begin(&w, s.object, STREAM_ENTRIES, backwards ? r.end - n : r.first, n,
+                    backwards ? WALK_BACKWARDS : 0);
+    while (w.left > 0 && call_stream_reply(c) && tree_walk_next(&w)) {
+        reply_block(&c->reply, &w);
     }
 }
 
@@ -360,7 +368,7 @@ void cmd_xadd(struct call *c)
     if (s.object == NULL) {
         reply_null(&c->reply);
     } else if (choose_id(c, s.last_id, &w)) {
-        stream_put_entry(&s, w.id, c->argv + at + 1, c->argc - at - 1);
+        stream_append_entry(&s, w.id, c->argv + at + 1, c->argc - at - 1);
         s.last_id = w.id;
         s.entries_added++;
         stream_save(&s);

@@ -118,5 +118,5 @@ void reply_id(struct reply *r, struct stream_id id)
 
     *--p = '-';
     p = print_part(id.ms, p);
-    reply_bulk(r, (struct bytes){p, (size_t)(end - p)});
+    reply_bulks(r, &(struct bytes){p, (size_t)(end - p)}, 1);
 }

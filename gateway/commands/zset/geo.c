@@ -8,9 +8,6 @@
 
 #include <math.h>
 
-/* Members that are fetched together while a search may end early. */
-enum { STRETCH = 4096 };
-
 static bool read_point(struct call *c, const struct bytes *words, struct point *ret)
 {
     if (!read_double(c, words[0], NULL, &ret->longitude) ||
@@ -311,37 +308,45 @@ static bool read_options(struct search *s, size_t i)
 
 /* ---- searching ---- */
 
-/* A hit has its distance as the score, and the bits of its score as the arrival. */
-static void search_span(const struct search *s, struct score_span span, struct elements *hits)
+/* A hit has its distance as the score, and the bits of its score as the arrival. False: the search
+ * has ended. */
+static bool try_member(const struct search *s, struct element *e, struct elements *hits)
 {
-    uint64_t first = zset_rank_of_score(&s->members, span.from, false);
-    uint64_t end = zset_rank_of_score(&s->members, span.below, false);
-    struct element e;
     double distance;
 
-    for (uint64_t rank = first; rank < end && !(s->takes_any && hits->n == s->count); rank++) {
-        if ((rank - first) % STRETCH == 0) {
-            collection_prefetch(&s->members, rank, end - rank < STRETCH ? end - rank : STRETCH);
-        }
-        if (!collection_at(&s->members, rank, &e)) {
-            return;
-        }
-        const bool is_hit = area_contains(&s->area, point_of_score(e.score), &distance);
+    if (!area_contains(&s->area, point_of_score(e->score), &distance)) {
+        return true;
+    }
+    if (s->destination != NULL) {
+        e->score = s->stores_distance ? distance / s->unit : e->score;
+        return destination_add(s->destination, e);
+    }
+    memcpy(&e->arrival, &e->score, sizeof(e->score));
+    e->score = distance / s->unit;
+    return elements_add(hits, e) && !(s->takes_any && hits->n == s->count);
+}
 
+/* False: the search has ended. */
+static bool search_span(const struct search *s, struct score_span span, struct elements *hits)
+{
+    const uint64_t first = zset_rank_of_score(&s->members, span.from, false);
+    const uint64_t end = zset_rank_of_score(&s->members, span.below, false);
+    struct element block[TREE_WALK_BLOCK];
+    struct collection_walk w;
+
+    collection_walk_begin(&w, &s->members, first, end > first ? end - first : 0,
+                          s->takes_any ? WALK_MAY_END_EARLY : 0);
+    for (size_t n; (n = collection_walk_next(&w, block)) > 0;) {
+        for (size_t i = 0; i < n; i++) {
+            if (!try_member(s, &block[i], hits)) {
+                return false;
+            }
+        }
         if (s->destination != NULL) {
-            e.score = is_hit && s->stores_distance ? distance / s->unit : e.score;
-            if (is_hit && !destination_add(s->destination, &e)) {
-                return;
-            }
             call_release_pages(s->call);
-        } else if (is_hit) {
-            memcpy(&e.arrival, &e.score, sizeof(e.score));
-            e.score = distance / s->unit;
-            if (!elements_add(hits, &e)) {
-                return;
-            }
         }
     }
+    return true;
 }
 
 static double score_of_hit(const struct element *hit)
@@ -364,8 +369,8 @@ static void find_hits(struct search *s, struct elements *hits)
     s->area.radius *= s->unit;
     s->area.width *= s->unit;
     s->area.height *= s->unit;
-    for (size_t i = 0, n = area_spans(&s->area, spans); i < n; i++) {
-        search_span(s, spans[i], hits);
+    for (size_t i = 0, n = area_spans(&s->area, spans); i < n && search_span(s, spans[i], hits);
+         i++) {
     }
     if (s->order != 0 || (s->count > 0 && !s->takes_any)) {
         elements_sort(hits, by_distance, s->order < 0);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/commands/zset/geohash.h"
 
+#include "common/check.h"
+
 #include <math.h>
 
 enum { BITS = 26 };
@@ -22,7 +24,7 @@ static uint64_t index_of(double degrees, double max, unsigned bits)
     return (uint64_t)((degrees + max) / (2 * max) * (double)(UINT64_C(1) << bits));
 }
 
-static double edge_of(uint64_t index, double max, unsigned bits)
+static ALWAYS_INLINE double edge_of(uint64_t index, double max, unsigned bits)
 {
     return -max + (double)index / (double)(UINT64_C(1) << bits) * (2 * max);
 }
@@ -33,28 +35,35 @@ static struct grid_cell cell_at(struct point p, double latitude_max, unsigned bi
                               index_of(p.latitude, latitude_max, bits), bits};
 }
 
+/* Moves bit i of the low 32 to bit 2i. */
+static uint64_t spread_bits(uint64_t x)
+{
+    x = (x | x << 16) & UINT64_C(0x0000ffff0000ffff);
+    x = (x | x << 8) & UINT64_C(0x00ff00ff00ff00ff);
+    x = (x | x << 4) & UINT64_C(0x0f0f0f0f0f0f0f0f);
+    x = (x | x << 2) & UINT64_C(0x3333333333333333);
+    return (x | x << 1) & UINT64_C(0x5555555555555555);
+}
+
 /* The upper edge of the map has the index 2^bits, which takes one bit more. */
 static uint64_t interleave(struct grid_cell cell)
 {
-    uint64_t code = 0;
+    const uint64_t mask = (UINT64_C(2) << cell.bits) - 1;
 
-    for (unsigned i = 0; i <= cell.bits; i++) {
-        code |= (cell.row >> i & 1) << (2 * i) | (cell.column >> i & 1) << (2 * i + 1);
-    }
-    return code;
+    return spread_bits(cell.row & mask) | spread_bits(cell.column & mask) << 1;
 }
 
-static uint64_t even_bits(uint64_t code)
+static ALWAYS_INLINE uint64_t even_bits(uint64_t x)
 {
-    uint64_t index = 0;
-
-    for (unsigned i = 0; i < 32; i++) {
-        index |= (code >> (2 * i) & 1) << i;
-    }
-    return index;
+    x &= UINT64_C(0x5555555555555555);
+    x = (x | x >> 1) & UINT64_C(0x3333333333333333);
+    x = (x | x >> 2) & UINT64_C(0x0f0f0f0f0f0f0f0f);
+    x = (x | x >> 4) & UINT64_C(0x00ff00ff00ff00ff);
+    x = (x | x >> 8) & UINT64_C(0x0000ffff0000ffff);
+    return (x | x >> 16) & UINT32_MAX;
 }
 
-static double middle_of(uint64_t index, double max)
+static ALWAYS_INLINE double middle_of(uint64_t index, double max)
 {
     double middle = (edge_of(index, max, BITS) + edge_of(index + 1, max, BITS)) / 2;
 
@@ -116,6 +125,10 @@ bool area_contains(const struct area *a, struct point p, double *ret_distance)
 
     if (a->is_box && (meridian_distance(p, a->centre) > a->height / 2 ||
                       point_distance(p, abreast) > a->width / 2)) {
+        return false;
+    }
+    /* No path is shorter than the one along a meridian. The margin covers rounding. */
+    if (!a->is_box && meridian_distance(p, a->centre) > a->radius * 1.001 + 1) {
         return false;
     }
     *ret_distance = point_distance(a->centre, p);

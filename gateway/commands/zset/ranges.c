@@ -163,8 +163,8 @@ static bool read_options(struct call *c, size_t key, struct range *r)
 static void reply_range(struct call *c, enum range_kind kind, bool is_reverse)
 {
     struct range r = {.kind = kind, .is_reverse = is_reverse};
+    struct collection_walk w;
     struct collection s;
-    struct element e;
 
     if (!read_options(c, 1, &r) || !open_range(c, 1, &r, &s)) {
         return;
@@ -172,14 +172,9 @@ static void reply_range(struct call *c, enum range_kind kind, bool is_reverse)
     struct span span = span_of(&s, &r);
     enum shape shape = r.has_scores ? PAIRS : NAMES;
 
-    collection_prefetch(&s, span.first, span.n);
+    collection_walk_begin(&w, &s, span.first, span.n, r.is_reverse ? WALK_BACKWARDS : 0);
     reply_elements_head(c, span.n, shape);
-    for (uint64_t i = 0; i < span.n && call_stream_reply(c); i++) {
-        if (!collection_at(&s, span.first + (r.is_reverse ? span.n - 1 - i : i), &e)) {
-            return;
-        }
-        reply_element(c, AVO_ZSET, &e, shape);
-    }
+    reply_walk(c, &w, shape);
 }
 
 static void do_zrange(struct call *c)
@@ -214,11 +209,16 @@ static void do_zrevrangebylex(struct call *c)
 
 static void copy_span(struct destination *d, const struct collection *s, struct span span)
 {
-    struct element e;
+    struct element block[TREE_WALK_BLOCK];
+    struct collection_walk w;
 
-    collection_prefetch(s, span.first, span.n);
-    for (uint64_t i = 0;
-         i < span.n && collection_at(s, span.first + i, &e) && destination_add(d, &e); i++) {
+    collection_walk_begin(&w, s, span.first, span.n, 0);
+    for (size_t n; (n = collection_walk_next(&w, block)) > 0;) {
+        for (size_t i = 0; i < n; i++) {
+            if (!destination_add(d, &block[i])) {
+                return;
+            }
+        }
         call_release_pages(d->call);
     }
 }

@@ -229,9 +229,15 @@ static void release(void *context)
     pages_unpin(owner->batch, owner->pins);
 }
 
+static const struct table_place *marks_of(void *context, const struct page *inner)
+{
+    return page_cache_marks(((const struct page_owner *)context)->batch->engine->objects->cache,
+                            inner);
+}
+
 struct page_source pages_source(struct page_owner *owner)
 {
-    return (struct page_source){read_page, prefetch, poll, owner, release};
+    return (struct page_source){read_page, prefetch, poll, owner, release, marks_of};
 }
 
 /* ---- writing ---- */

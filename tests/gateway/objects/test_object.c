@@ -61,6 +61,7 @@ static void change_by_key(struct object *o, bool grows)
     const uint32_t number = m->n > 0 && below(3) == 0 ? m->keys[below(m->n)] : below(8192);
     uint8_t key_text[TEXT_MAX], value_text[TEXT_MAX];
     const struct bytes key = key_of(number, key_text);
+    struct bytes value = {0};
     size_t at = 0;
     bool is_there;
 
@@ -69,7 +70,8 @@ static void change_by_key(struct object *o, bool grows)
     }
     is_there = at < m->n && m->keys[at] == number;
     assert_int_equal(tree_rank(o, BY_KEY, key), at);
-    assert_int_equal(tree_find(o, BY_KEY, key, NULL), is_there);
+    assert_int_equal(tree_find(o, BY_KEY, key, &value), is_there);
+    assert_true(!is_there || bytes_equal(value, value_of(m->values[at], value_text)));
     if (below(4) < (grows ? 3U : 1U)) {
         model_replace(m, at, is_there, 1);
         m->keys[at] = number;
@@ -101,6 +103,28 @@ static void change_by_rank(struct object *o, bool grows)
         model_replace(m, at, n < m->n - at ? n : m->n - at, 0);
         tree_remove_range(o, tree, at, n);
     }
+}
+
+static void assert_walk(struct object *o, unsigned tree, size_t first, size_t n, unsigned flags)
+{
+    const struct model *m = &models[tree];
+    const size_t end = first + n < m->n ? first + n : m->n;
+    uint8_t text[TEXT_MAX];
+    struct tree_walk w;
+    size_t passed = 0;
+
+    for (tree_walk_begin(&w, o, tree, first, n, flags); tree_walk_next(&w);) {
+        for (const struct entry *e = w.entries; e < w.entries + w.n; e++, passed++) {
+            const size_t at = (flags & WALK_BACKWARDS) != 0 ? end - 1 - passed : first + passed;
+
+            assert_true(tree == BY_RANK || bytes_equal(e->key, key_of(m->keys[at], text)));
+            assert_true(bytes_equal(e->value, value_of(m->values[at], text)));
+        }
+        if (below(8) == 0) {
+            object_release(o);
+        }
+    }
+    assert_int_equal(passed, end - first);
 }
 
 static void assert_same(struct object *o, unsigned tree, bool is_reversed)
@@ -146,6 +170,7 @@ static void random_changes_match_the_model(void **unused)
         store.page_bytes = sizes[run / 3];
         store.value_max = run < 6 ? TEXT_MAX - 100 : 0; /* The longest values get large leaves. */
         store.allows_large = true;
+        store.has_marks = run % 3 != 0;
         for (unsigned round = 0; round < 1000; round++) {
             struct object *o = object_store_open(&store);
             const bool grows = round < 550;
@@ -153,6 +178,7 @@ static void random_changes_match_the_model(void **unused)
             for (unsigned n = 1 + below(below(30) == 0 ? 200 : 4); n > 0; n--) {
                 (below(2) == 0 ? change_by_key : change_by_rank)(o, grows);
             }
+            assert_walk(o, round % 2, below(models[round % 2].n + 1), below(200), below(4));
             if (below(100) == 0) {
                 struct object *clone = object_clone(o, &store.source);
 
