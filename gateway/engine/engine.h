@@ -428,6 +428,7 @@ struct engine {
     struct key_state *contention;
     struct key_cache *versions;
     struct cursors *cursors;
+    struct key_cache *hll_counts;
     uint8_t key_writes[4096]; /* Counts the writing batches by the hashes of their keys (GW-42). */
     /* The lengths of the values that batches have changed last, by the hashes of their keys. */
     uint16_t value_lengths[ENGINE_VALUE_LENGTHS];

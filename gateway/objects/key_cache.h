@@ -18,6 +18,10 @@ struct key_fact {
             int64_t date_ms;
             uint64_t late_ms; /* The key ends at most so long after the date. */
         };
+        struct { /* commands/string/hyperloglog_commands.c */
+            uint64_t digest;
+            int64_t count;
+        };
     };
 };
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/commands/string/hyperloglog.h"
 
+#include "common/check.h"
 #include "common/codec.h"
 
 enum {
@@ -12,6 +13,8 @@ enum {
     DENSE_LEN = HEADER_LEN + HLL_REGISTERS * 6 / 8,
     SPARSE_LEN_MAX = 3000, /* Redis' default */
     SPARSE_VALUE_MAX = 32,
+    SPARSE_RUN_MAX = 4, /* of registers that are not zero */
+    RANKS = 64,
 };
 enum { DENSE, SPARSE };
 
@@ -31,6 +34,44 @@ bool hll_cached_count(struct bytes value, int64_t *ret)
     return *ret >= 0;
 }
 
+bool hll_is_dense(struct bytes value)
+{
+    return value.p[AT_ENCODING] == DENSE;
+}
+
+/* ---- the runs of the sparse form ---- */
+
+struct run {
+    unsigned rank, n;
+};
+
+/* Reads the run at *at, which lies within the value. A run that is cut off is too long to fit. */
+static ALWAYS_INLINE struct run get_run(struct bytes value, size_t *at)
+{
+    const unsigned first = value.p[(*at)++];
+
+    if (first >= 0x80) {
+        return (struct run){(first >> 2 & 0x1f) + 1, (first & 3) + 1};
+    }
+    if (first < 0x40) {
+        return (struct run){0, first + 1};
+    }
+    if (*at == value.n) {
+        return (struct run){0, HLL_REGISTERS + 1};
+    }
+    return (struct run){0, ((first & 0x3f) << 8 | value.p[(*at)++]) + 1};
+}
+
+static void put_run(struct writer *out, struct run r)
+{
+    if (r.rank == 0 && r.n > 64) {
+        put_u8(out, (uint8_t)(0x40 | (r.n - 1) >> 8));
+    }
+    put_u8(out, (uint8_t)(r.rank == 0 ? r.n - 1 : 0x80 | (r.rank - 1) << 2 | (r.n - 1)));
+}
+
+/* ---- merging ---- */
+
 static bool raise_register(struct hll *h, size_t i, unsigned value)
 {
     const bool is_higher = value > h->registers[i];
@@ -39,43 +80,58 @@ static bool raise_register(struct hll *h, size_t i, unsigned value)
     return is_higher;
 }
 
-static bool merge_sparse(struct hll *h, struct reader in)
+static bool merge_sparse(struct hll *h, struct bytes value)
 {
-    size_t at = 0;
+    size_t index = 0;
 
-    while (in.rest.n > 0) {
-        const unsigned first = get_u8(&in);
-        size_t run = first >= 0x80 ? first & 3 : first & 0x3f;
+    for (size_t at = HEADER_LEN; at < value.n;) {
+        const struct run r = get_run(value, &at);
 
-        run = 1 + (first >> 6 == 1 ? run << 8 | get_u8(&in) : run);
-        if (run > HLL_REGISTERS - at) {
+        if (r.n > HLL_REGISTERS - index) {
             return false;
         }
-        for (size_t i = 0; first >= 0x80 && i < run; i++) {
-            (void)raise_register(h, at + i, (first >> 2 & 0x1f) + 1);
+        for (size_t i = 0; r.rank != 0 && i < r.n; i++) {
+            (void)raise_register(h, index + i, r.rank);
         }
-        at += run;
+        index += r.n;
     }
-    return !in.failed && at == HLL_REGISTERS;
+    return index == HLL_REGISTERS;
+}
+
+/* Eight dense registers, each in a byte. It also reads the two bytes before them. */
+static ALWAYS_INLINE uint64_t unpack_eight(const uint8_t *p)
+{
+    uint64_t x;
+
+    memcpy(&x, p - 2, sizeof(x));
+    x = (x >> 16 & 0xffffff) | x >> 40 << 32;
+    x = (x & UINT64_C(0x00000fff00000fff)) | (x << 4 & UINT64_C(0x0fff00000fff0000));
+    return (x & UINT64_C(0x003f003f003f003f)) | (x << 2 & UINT64_C(0x3f003f003f003f00));
 }
 
 bool hll_merge(struct hll *h, struct bytes value)
 {
+    const uint64_t tops = UINT64_C(0x8080808080808080);
     const uint8_t *p = value.p + HEADER_LEN;
 
-    if (value.p[AT_ENCODING] == SPARSE) {
-        return merge_sparse(h, (struct reader){.rest = {p, value.n - HEADER_LEN}});
+    if (!hll_is_dense(value)) {
+        return merge_sparse(h, value);
     }
     h->is_dense = true;
-    for (size_t i = 0; i < HLL_REGISTERS; i += 4, p += 3) {
-        const uint32_t four = p[0] | (uint32_t)p[1] << 8 | (uint32_t)p[2] << 16;
+    for (size_t i = 0; i < HLL_REGISTERS; i += 8, p += 6) {
+        const uint64_t theirs = unpack_eight(p);
+        uint64_t ours, keeps;
 
-        for (size_t k = 0; k < 4; k++) {
-            (void)raise_register(h, i + k, four >> (6 * k) & 0x3f);
-        }
+        memcpy(&ours, h->registers + i, sizeof(ours));
+        keeps = ((ours | tops) - theirs) & tops; /* in each byte in which ours is not lower */
+        keeps -= keeps >> 7;
+        ours = (ours & keeps) | (theirs & ~keeps);
+        memcpy(h->registers + i, &ours, sizeof(ours));
     }
     return true;
 }
+
+/* ---- adding ---- */
 
 /* Austin Appleby's MurmurHash64A, with Redis' seed. */
 static uint64_t murmur(struct bytes element)
@@ -97,12 +153,113 @@ static uint64_t murmur(struct bytes element)
     return hash ^ hash >> 47;
 }
 
-bool hll_add(struct hll *h, struct bytes element)
+struct hll_update hll_update_for(struct bytes element)
 {
     const uint64_t hash = murmur(element);
     const int zeros = __builtin_ctzll(hash >> INDEX_BITS | UINT64_C(1) << (RANK_MAX - 1));
 
-    return raise_register(h, hash % HLL_REGISTERS, (unsigned)zeros + 1);
+    return (struct hll_update){hash % HLL_REGISTERS, (unsigned)zeros + 1};
+}
+
+bool hll_add(struct hll *h, struct hll_update u)
+{
+    return raise_register(h, u.index, u.rank);
+}
+
+static enum hll_effect edit_dense(struct bytes value, struct hll_update u, struct hll_edit *ret)
+{
+    const size_t at = HEADER_LEN + (size_t)u.index / 4 * 3; /* Four registers fill three bytes. */
+    const unsigned shift = u.index % 4 * 6;
+    uint32_t four = 0;
+
+    memcpy(&four, value.p + at, 3);
+    if ((four >> shift & 0x3f) >= u.rank) {
+        return HLL_UNCHANGED;
+    }
+    four = (four & ~(0x3fU << shift)) | u.rank << shift;
+    *ret = (struct hll_edit){.at = at, .old_n = 3, .n = 3};
+    memcpy(ret->bytes, &four, 3);
+    return HLL_EDITED;
+}
+
+/* Encodes runs, of which some may be empty, and joins equal neighbours that fit into one. */
+static void put_joined_runs(struct writer *out, const struct run *runs, size_t n)
+{
+    struct run open = {0};
+
+    for (size_t i = 0; i < n; i++) {
+        if (runs[i].rank == open.rank && (open.rank == 0 || open.n + runs[i].n <= SPARSE_RUN_MAX)) {
+            open.n += runs[i].n;
+        } else if (runs[i].n > 0) {
+            if (open.n > 0) {
+                put_run(out, open);
+            }
+            open = runs[i];
+        }
+    }
+    put_run(out, open);
+}
+
+/* Splits the run that has the register, and writes it again together with its two neighbours. */
+static enum hll_effect edit_sparse(struct bytes value, struct hll_update u, struct hll_edit *ret)
+{
+    struct writer out = {.to = {ret->bytes, sizeof(ret->bytes)}};
+    struct run previous = {0}, found = {0}, next = {0};
+    size_t previous_at = HEADER_LEN, found_at = HEADER_LEN, at = HEADER_LEN, edit_end, total;
+    unsigned end = 0; /* the register behind the found run */
+
+    while (end <= u.index && at < value.n) {
+        previous_at = found_at;
+        found_at = at;
+        found = get_run(value, &at);
+        end += found.n;
+    }
+    if (end <= u.index || end > HLL_REGISTERS || u.rank > SPARSE_VALUE_MAX) {
+        return HLL_NEEDS_DECODING;
+    }
+    if (previous_at < found_at) {
+        previous = get_run(value, &(size_t){previous_at});
+    }
+    if (at < value.n) {
+        next = get_run(value, &at);
+    }
+    edit_end = at;
+    for (total = (size_t)end + next.n; at < value.n;) {
+        total += get_run(value, &at).n;
+    }
+    if (total != HLL_REGISTERS) {
+        return HLL_NEEDS_DECODING;
+    }
+    if (found.rank >= u.rank) {
+        return HLL_UNCHANGED;
+    }
+    const struct run runs[] = {previous,
+                               {found.rank, u.index - (end - found.n)},
+                               {u.rank, 1},
+                               {found.rank, end - u.index - 1},
+                               next};
+
+    put_joined_runs(&out, runs, sizeof(runs) / sizeof(runs[0]));
+    CHECK(!out.failed);
+    ret->at = previous_at;
+    ret->old_n = edit_end - previous_at;
+    ret->n = out.len;
+    return value.n - ret->old_n + ret->n > SPARSE_LEN_MAX ? HLL_NEEDS_DECODING : HLL_EDITED;
+}
+
+enum hll_effect hll_find_edit(struct bytes value, struct hll_update u, struct hll_edit *ret)
+{
+    return hll_is_dense(value) ? edit_dense(value, u, ret) : edit_sparse(value, u, ret);
+}
+
+struct hll_edit hll_stale_header(struct bytes value)
+{
+    struct hll_edit e = {.at = AT_ENCODING, .old_n = sizeof(e.bytes), .n = sizeof(e.bytes)};
+
+    _Static_assert(AT_ENCODING + sizeof(e.bytes) == HEADER_LEN, "it covers the header's end");
+    memcpy(e.bytes, header + AT_ENCODING, e.n);
+    e.bytes[0] = value.p[AT_ENCODING];
+    return e;
 }
 
 /* ---- Otmar Ertl's estimator, which Redis uses too ---- */
@@ -150,15 +307,11 @@ static double tau(double x)
     return sum / 3;
 }
 
-int64_t hll_count(const struct hll *h)
+static int64_t estimate(const unsigned histogram[static RANKS])
 {
     const double m = HLL_REGISTERS, alpha = 0.721347520444481703680; /* 1 / (2 ln 2) */
-    unsigned histogram[64] = {0};
     double sum;
 
-    for (size_t i = 0; i < HLL_REGISTERS; i++) {
-        histogram[h->registers[i]]++;
-    }
     if (histogram[0] == HLL_REGISTERS) {
         return 0;
     }
@@ -170,6 +323,54 @@ int64_t hll_count(const struct hll *h)
     return alpha * m * m < sum * 0x1p62 ? (int64_t)(alpha * m * m / sum + 0.5) : INT64_MAX;
 }
 
+static ALWAYS_INLINE void count_eight(unsigned histogram[static RANKS], uint64_t ranks)
+{
+#pragma GCC unroll 8
+    for (unsigned i = 0; i < 8; i++) {
+        histogram[ranks >> (8 * i) & (RANKS - 1)]++;
+    }
+}
+
+int64_t hll_count(const struct hll *h)
+{
+    unsigned histogram[RANKS] = {0};
+
+    for (size_t i = 0; i < HLL_REGISTERS; i += 8) {
+        uint64_t ranks;
+
+        memcpy(&ranks, h->registers + i, sizeof(ranks));
+        if (ranks == 0) {
+            histogram[0] += 8;
+        } else {
+            count_eight(histogram, ranks);
+        }
+    }
+    return estimate(histogram);
+}
+
+bool hll_count_stored(struct bytes value, int64_t *ret)
+{
+    unsigned histogram[RANKS] = {0};
+    size_t total = 0;
+
+    if (hll_is_dense(value)) {
+        for (size_t at = HEADER_LEN; at < DENSE_LEN; at += 6, total += 8) {
+            count_eight(histogram, unpack_eight(value.p + at));
+        }
+    } else {
+        for (size_t at = HEADER_LEN; at < value.n && total <= HLL_REGISTERS;) {
+            const struct run r = get_run(value, &at);
+
+            histogram[r.rank] += r.n;
+            total += r.n;
+        }
+    }
+    if (total == HLL_REGISTERS) {
+        *ret = estimate(histogram);
+    }
+    return total == HLL_REGISTERS;
+}
+
 /* ---- encoding ---- */
 
 /* False: it needs the dense form. */
@@ -179,17 +380,18 @@ static bool encode_sparse(const struct hll *h, struct writer *out)
         const unsigned value = h->registers[at];
 
         run = 1;
+        while (value == 0 && at + run + 8 <= HLL_REGISTERS &&
+               memcmp(h->registers + at + run, &(uint64_t){0}, 8) == 0) {
+            run += 8;
+        }
         while (at + run < HLL_REGISTERS && h->registers[at + run] == value &&
-               (value == 0 || run < 4)) {
+               (value == 0 || run < SPARSE_RUN_MAX)) {
             run++;
         }
         if (value > SPARSE_VALUE_MAX) {
             return false;
         }
-        if (value == 0 && run > 64) {
-            put_u8(out, (uint8_t)(0x40 | (run - 1) >> 8));
-        }
-        put_u8(out, (uint8_t)(value == 0 ? run - 1 : 0x80 | (value - 1) << 2 | (run - 1)));
+        put_run(out, (struct run){value, (unsigned)run});
     }
     return !out->failed;
 }

@@ -21,13 +21,41 @@ struct hll {
     uint8_t registers[HLL_REGISTERS];
 };
 
-bool hll_has_header(struct bytes value);
-/* These two take a value with a header. False: it is damaged; it has no valid count. */
-bool hll_merge(struct hll *h, struct bytes value);
-bool hll_cached_count(struct bytes value, int64_t *ret);
+/* What an element asks of a counter: this register is to have at least this rank. */
+struct hll_update {
+    unsigned index, rank;
+};
 
-/* True: a register has changed. */
-bool hll_add(struct hll *h, struct bytes element);
+/* Replaces `old_n` bytes of a value by `n` new ones. */
+struct hll_edit {
+    size_t at, old_n, n;
+    uint8_t bytes[12];
+};
+
+enum hll_effect { HLL_UNCHANGED, HLL_EDITED, HLL_NEEDS_DECODING };
+
+struct hll_update hll_update_for(struct bytes element);
+
+/* ---- the stored form ---- */
+
+bool hll_has_header(struct bytes value);
+/* The functions below take a value with a header. Returns false if it has no valid count. */
+bool hll_cached_count(struct bytes value, int64_t *ret);
+/* Returns false if the value is damaged. */
+bool hll_count_stored(struct bytes value, int64_t *ret);
+bool hll_is_dense(struct bytes value);
+/* Finds the edit that applies an update. HLL_NEEDS_DECODING: the value is damaged, or has to
+ * become dense. */
+enum hll_effect hll_find_edit(struct bytes value, struct hll_update u, struct hll_edit *ret);
+/* The edit that marks the count in the header as stale. */
+struct hll_edit hll_stale_header(struct bytes value);
+
+/* ---- the decoded form ---- */
+
+/* Returns false if the value is damaged. */
+bool hll_merge(struct hll *h, struct bytes value);
+/* Returns true if a register has changed. */
+bool hll_add(struct hll *h, struct hll_update u);
 int64_t hll_count(const struct hll *h);
 /* Fills `to`, which is empty. */
 void hll_encode(const struct hll *h, struct buffer *to);

@@ -1,10 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-/* PFADD, PFCOUNT and PFMERGE. Unlike Redis', PFCOUNT stores no count, so that it is a read. */
+/* PFADD, PFCOUNT and PFMERGE. Unlike Redis', PFCOUNT stores no count, so that it is a read.
+ * The gateway remembers the count instead. */
 #include "gateway/commands/string/hyperloglog.h"
 #include "gateway/commands/string/parts.h"
+#include "gateway/objects/key_cache.h"
 #include "gateway/pubsub/events.h"
+#include "gateway/resp/digest.h"
 
-enum { KEYS_PER_TURN = 128 };
+enum {
+    KEYS_PER_TURN = 128,
+    SPARSE_EDITS_MAX =
+        8, /* Each walks the whole value, so more elements are added by decoding it. */
+    COUNT_SETS = 512,
+};
+
+static void reply_damaged(struct call *c)
+{
+    reply_error(&c->reply, "INVALIDOBJ Corrupted HLL object detected");
+}
 
 /* False: it has replied. */
 static bool read_counter(struct call *c, size_t i, struct bytes *ret)
@@ -19,8 +32,8 @@ static bool read_counter(struct call *c, size_t i, struct bytes *ret)
     return true;
 }
 
-/* The union of all keys of the call. False: it has replied, or the batch has failed. */
-static bool read_union(struct call *c, struct hll *h)
+/* Returns false if it has replied, or the batch has failed. */
+static bool merge_keys(struct call *c, struct hll *h)
 {
     struct bytes value;
 
@@ -29,7 +42,7 @@ static bool read_union(struct call *c, struct hll *h)
             return false;
         }
         if (value.n > 0 && !hll_merge(h, value)) {
-            reply_error(&c->reply, "INVALIDOBJ Corrupted HLL object detected");
+            reply_damaged(c);
             return false;
         }
         if ((i + 1) % KEYS_PER_TURN == 0 && !call_pause(c) && call_has_failed(c)) {
@@ -39,7 +52,29 @@ static bool read_union(struct call *c, struct hll *h)
     return true;
 }
 
-/* False: it has replied. */
+static void free_registers(struct call *c, struct hll *h)
+{
+    memory_give(c->reply.buffer.memory, h, sizeof(*h));
+}
+
+/* The union of all keys of the call, which is too large for a stack frame. Returns NULL if it has
+ * replied, or the batch has failed. */
+static struct hll *read_union(struct call *c)
+{
+    struct hll *h = memory_take(c->reply.buffer.memory, sizeof(*h));
+
+    if (h == NULL) {
+        return NULL;
+    }
+    memset(h, 0, sizeof(*h));
+    if (!merge_keys(c, h)) {
+        free_registers(c, h);
+        return NULL;
+    }
+    return h;
+}
+
+/* Returns false if it has replied. */
 static bool store(struct call *c, const struct hll *h)
 {
     struct buffer value = {.memory = c->reply.buffer.memory};
@@ -47,78 +82,174 @@ static bool store(struct call *c, const struct hll *h)
 
     hll_encode(h, &value);
     fits = string_set(c, call_cell(c, 0), buffer_bytes(&value));
-    if (fits) {
-        call_notify(c, EVENT_STRING, "pfadd", c->argv[1]);
-    }
     buffer_clear(&value);
     return fits;
 }
 
-static void pfadd(struct call *c, struct hll *h)
-{
-    bool has_changed = !call_cell(c, 0)->exists;
+/* ---- PFADD ---- */
 
-    if (!read_union(c, h)) {
-        return;
+/* Changes a plain string. Returns false if there is no memory. */
+static bool apply_edit(struct cell *cell, const struct hll_edit *e)
+{
+    struct buffer *value = &cell->value;
+    const size_t tail_n = buffer_length(value) - e->at - e->old_n;
+    uint8_t *p;
+
+    if (e->n > e->old_n && buffer_extend(value, e->n - e->old_n) == NULL) {
+        return false;
     }
-    for (size_t i = 2; i < c->argc; i++) {
-        has_changed = hll_add(h, c->argv[i]) || has_changed;
+    p = value->p + value->start + e->at;
+    if (e->n != e->old_n) {
+        memmove(p + e->n, p + e->old_n, tail_n);
+        value->end = value->start + e->at + e->n + tail_n;
     }
-    if (!has_changed || store(c, h)) {
-        reply_integer(&c->reply, has_changed);
-    }
+    memcpy(p, e->bytes, e->n);
+    cell->has_new_value = true;
+    return true;
 }
 
-static void pfcount(struct call *c, struct hll *h)
+/* Adds elements to the stored form for as long as that is possible and cheap. Returns the index of
+ * the first argument that is left. */
+static size_t add_in_place(struct call *c, struct bytes value, bool *has_changed)
 {
+    struct cell *cell = call_cell(c, 0);
+    struct hll_edit edit;
+    size_t i = 2;
+
+    /* A sparse value grows, and only string_set handles one that outgrows value_max. */
+    if (!cell->exists || cell->kind != AVO_STRING ||
+        (!hll_is_dense(value) &&
+         (c->argc - i > SPARSE_EDITS_MAX || cell->value_max < HLL_REGISTERS))) {
+        return i;
+    }
+    for (; i < c->argc; i++) {
+        const enum hll_effect effect =
+            hll_find_edit(buffer_bytes(&cell->value), hll_update_for(c->argv[i]), &edit);
+
+        if (effect == HLL_NEEDS_DECODING || (effect == HLL_EDITED && !apply_edit(cell, &edit))) {
+            break;
+        }
+        *has_changed |= effect == HLL_EDITED;
+    }
+    if (*has_changed) {
+        edit = hll_stale_header(buffer_bytes(&cell->value));
+        (void)apply_edit(cell, &edit);
+    }
+    return i;
+}
+
+/* Adds the arguments from `first` on. Returns false if it has replied, or the batch has failed. */
+static bool add_by_decoding(struct call *c, size_t first, bool *has_changed)
+{
+    struct hll *h = read_union(c);
+    bool is_stored;
+
+    if (h == NULL) {
+        return false;
+    }
+    *has_changed |= !call_cell(c, 0)->exists;
+    for (size_t i = first; i < c->argc; i++) {
+        *has_changed |= hll_add(h, hll_update_for(c->argv[i]));
+    }
+    is_stored = !*has_changed || store(c, h);
+    free_registers(c, h);
+    return is_stored;
+}
+
+static void cmd_pfadd(struct call *c)
+{
+    bool has_changed = false;
     struct bytes value;
-    int64_t count;
+    size_t next;
 
     if (!read_counter(c, 0, &value)) {
         return;
     }
-    if (c->keys.n == 1 && value.n > 0 && hll_cached_count(value, &count)) {
+    next = add_in_place(c, value, &has_changed);
+    if ((next < c->argc || c->argc == 2) && !add_by_decoding(c, next, &has_changed)) {
+        return;
+    }
+    if (has_changed) {
+        call_notify(c, EVENT_STRING, "pfadd", c->argv[1]);
+    }
+    reply_integer(&c->reply, has_changed);
+}
+
+/* ---- PFCOUNT and PFMERGE ---- */
+
+/* A digest of the value takes a tenth of the time of its count. It need not resist an attacker: who
+ * can write the key can also put any count into its header. Returns false if the value is
+ * damaged. */
+static bool count_one(struct call *c, struct bytes value, int64_t *ret)
+{
+    struct engine *e = c->session->engine;
+    const uint64_t id = siphash(e->secret, call_stored_key(c, 0)) + c->session->user->id;
+    const uint64_t digest = digest_of(value);
+    struct key_fact *known;
+
+    if (e->hll_counts == NULL) {
+        e->hll_counts = key_cache_new(&e->memory, COUNT_SETS);
+    }
+    if (e->hll_counts == NULL) {
+        return hll_count_stored(value, ret);
+    }
+    known = key_cache_slot(e->hll_counts, id, id);
+    if (known->id == id && known->digest == digest) {
+        *ret = known->count;
+    } else if (!hll_count_stored(value, ret)) {
+        return false;
+    }
+    *known = (struct key_fact){.id = id, .stamp = e->now_us, .digest = digest, .count = *ret};
+    return true;
+}
+
+static void cmd_pfcount(struct call *c)
+{
+    struct bytes value;
+    int64_t count = 0;
+
+    if (c->keys.n > 1) {
+        struct hll *h = read_union(c);
+
+        if (h != NULL) {
+            reply_integer(&c->reply, hll_count(h));
+            free_registers(c, h);
+        }
+    } else if (!read_counter(c, 0, &value)) {
+        return;
+    } else if (value.n == 0 || hll_cached_count(value, &count) || count_one(c, value, &count)) {
         reply_integer(&c->reply, count);
-    } else if (read_union(c, h)) {
-        reply_integer(&c->reply, hll_count(h));
+    } else {
+        reply_damaged(c);
     }
 }
 
-static void pfmerge(struct call *c, struct hll *h)
+static void cmd_pfmerge(struct call *c)
 {
-    if (read_union(c, h) && store(c, h)) {
+    struct hll *h = read_union(c);
+
+    if (h != NULL && store(c, h)) {
+        call_notify(c, EVENT_STRING, "pfadd", c->argv[1]);
         reply_ok(&c->reply);
     }
+    free_registers(c, h);
+}
+
+static void end_engine(struct engine *e)
+{
+    key_cache_free(&e->memory, e->hll_counts);
 }
 
 enum { R = COMMAND_READ, RW = COMMAND_READ | COMMAND_WRITE, MERGES = COMMAND_KEEPS_OTHERS };
 
-/* The registers are too large for a stack frame. */
-static void cmd_pf(struct call *c)
-{
-    struct hll *h = memory_take(c->reply.buffer.memory, sizeof(*h));
-
-    if (h == NULL) {
-        return;
-    }
-    memset(h, 0, sizeof(*h));
-    if ((c->command->flags & MERGES) != 0) {
-        pfmerge(c, h);
-    } else if ((c->command->flags & COMMAND_WRITE) != 0) {
-        pfadd(c, h);
-    } else {
-        pfcount(c, h);
-    }
-    memory_give(c->reply.buffer.memory, h, sizeof(*h));
-}
-
 static const struct command rows[] = {
-    {"pfadd", -2, KEYS_FIRST, RW, CAT_HYPERLOGLOG | CAT_FAST, cmd_pf, "key [element...]",
+    {"pfadd", -2, KEYS_FIRST, RW, CAT_HYPERLOGLOG | CAT_FAST, cmd_pfadd, "key [element...]",
      "Adds elements to a HyperLogLog."},
-    {"pfcount", -2, KEYS_ALL, R, CAT_HYPERLOGLOG, cmd_pf, "key...",
+    {"pfcount", -2, KEYS_ALL, R, CAT_HYPERLOGLOG, cmd_pfcount, "key...",
      "Estimates the number of distinct elements in HyperLogLogs."},
-    {"pfmerge", -2, KEYS_ALL, RW | MERGES, CAT_HYPERLOGLOG, cmd_pf, "destination [key...]",
+    {"pfmerge", -2, KEYS_ALL, RW | MERGES, CAT_HYPERLOGLOG, cmd_pfmerge, "destination [key...]",
      "Adds the elements of HyperLogLogs to another."},
 };
 
-const struct family hyperloglog_family = {.group = "hyperloglog", FAMILY_COMMANDS(rows)};
+const struct family hyperloglog_family = {
+    .group = "hyperloglog", FAMILY_COMMANDS(rows), .end_engine = end_engine};
