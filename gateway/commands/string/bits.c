@@ -98,38 +98,50 @@ static struct span bits_of(struct range r, size_t length)
     return r.counts_bits ? s : (struct span){8 * s.first, 8 * s.end};
 }
 
-/* Whether 64 aligned bits of the span begin there, which are then in *ret. */
-static bool has_word(struct bytes value, struct span s, uint64_t *ret)
+static uint64_t word_at(const uint8_t *p)
 {
-    if (value.p == NULL || s.first % 8 != 0 || s.end - s.first < 64) {
-        return false;
-    }
-    memcpy(ret, value.p + s.first / 8, sizeof(*ret));
-    return true;
-}
-
-static int64_t count_bits(struct bytes value, struct span s)
-{
-    int64_t n = 0;
     uint64_t word;
 
-    while (s.first < s.end) {
-        if (has_word(value, s, &word)) {
-            n += __builtin_popcountll(word);
-            s.first += 64;
-        } else {
-            n += bit_at(value, s.first++);
-        }
+    memcpy(&word, p, sizeof(word));
+    return word;
+}
+
+/* The compiler's builtin is a call for each word unless the build may assume the instruction. */
+static uint64_t count_word(uint64_t x)
+{
+    x -= x >> 1 & UINT64_C(0x5555555555555555);
+    x = (x & UINT64_C(0x3333333333333333)) + (x >> 2 & UINT64_C(0x3333333333333333));
+    x = (x + (x >> 4)) & UINT64_C(0x0f0f0f0f0f0f0f0f);
+    return x * UINT64_C(0x0101010101010101) >> 56;
+}
+
+/* In this function and the next, the span lies within the value. */
+static int64_t count_bits(struct bytes value, struct span s)
+{
+    uint64_t n = 0;
+
+    for (; s.first < s.end && s.first % 8 != 0; s.first++) {
+        n += bit_at(value, s.first);
     }
-    return n;
+    for (; s.end - s.first >= 64; s.first += 64) {
+        n += count_word(word_at(value.p + s.first / 8));
+    }
+    for (; s.first < s.end; s.first++) {
+        n += bit_at(value, s.first);
+    }
+    return (int64_t)n;
 }
 
 static int64_t find_bit(struct bytes value, struct span s, bool bit)
 {
-    uint64_t word;
+    const uint64_t others = bit ? 0 : UINT64_MAX;
 
     while (s.first < s.end && bit_at(value, s.first) != bit) {
-        s.first += has_word(value, s, &word) && word == (bit ? 0 : UINT64_MAX) ? 64 : 1;
+        s.first++;
+        while (s.first % 8 == 0 && s.end - s.first >= 64 &&
+               word_at(value.p + s.first / 8) == others) {
+            s.first += 64;
+        }
     }
     return s.first < s.end ? (int64_t)s.first : -1;
 }
@@ -138,22 +150,23 @@ static int64_t find_bit(struct bytes value, struct span s, bool bit)
 struct windows {
     const struct string *string;
     struct span rest;
-    struct buffer bytes;
-    uint64_t at;      /* the bit of the string at which `bytes` begins */
-    struct span bits; /* within `bytes` */
+    struct buffer copy;
+    struct bytes bytes; /* in the copy, or in a plain string itself */
+    uint64_t at;        /* the bit of the string at which `bytes` begins */
+    struct span bits;   /* within `bytes` */
 };
 
 static struct windows windows_of(const struct string *s, struct span bits)
 {
-    return (struct windows){.string = s, .rest = bits, .bytes.memory = s->cell->value.memory};
+    return (struct windows){.string = s, .rest = bits, .copy.memory = s->cell->value.memory};
 }
 
 /* False: there is none, or the batch has failed. */
 static bool next_window(struct windows *w)
 {
-    size_t n = FIRST_WINDOW_BYTES + 4 * buffer_length(&w->bytes);
+    size_t n = FIRST_WINDOW_BYTES + 4 * w->bytes.n;
 
-    buffer_clear(&w->bytes);
+    buffer_clear(&w->copy);
     if (w->rest.first >= w->rest.end) {
         return false;
     }
@@ -169,8 +182,15 @@ static bool next_window(struct windows *w)
         (struct span){w->rest.first % 8, w->rest.end - w->at < 8 * n ? w->rest.end - w->at : 8 * n};
     w->rest.first = w->at + w->bits.end;
     n = (w->bits.end + 7) / 8;
-    return buffer_extend(&w->bytes, n) != NULL &&
-           string_read(w->string, w->at / 8, (struct mbytes){w->bytes.p, n});
+    if (w->string->object == NULL &&
+        bytes_slice(buffer_bytes(&w->string->cell->value), w->at / 8, n, &w->bytes)) {
+        return true;
+    }
+    if (buffer_extend(&w->copy, n) == NULL) {
+        return false;
+    }
+    w->bytes = buffer_bytes(&w->copy);
+    return string_read(w->string, w->at / 8, (struct mbytes){w->copy.p, n});
 }
 
 static int64_t count_in_string(const struct string *s, struct span bits)
@@ -179,9 +199,9 @@ static int64_t count_in_string(const struct string *s, struct span bits)
     int64_t n = 0;
 
     while (next_window(&w)) {
-        n += count_bits(buffer_bytes(&w.bytes), w.bits);
+        n += count_bits(w.bytes, w.bits);
     }
-    buffer_clear(&w.bytes);
+    buffer_clear(&w.copy);
     return n;
 }
 
@@ -191,9 +211,9 @@ static int64_t find_in_string(const struct string *s, struct span bits, bool bit
     int64_t found = -1;
 
     while (found < 0 && next_window(&w)) {
-        found = find_bit(buffer_bytes(&w.bytes), w.bits, bit);
+        found = find_bit(w.bytes, w.bits, bit);
     }
-    buffer_clear(&w.bytes);
+    buffer_clear(&w.copy);
     return found < 0 ? -1 : (int64_t)w.at + found;
 }
 
@@ -242,14 +262,44 @@ enum operation { AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR, ONE, OPERATIONS };
 
 /* `a` is the result so far. DIFF, DIFF1 and ANDOR get the first key as `b`, after the OR of the
  * others. */
-static unsigned apply(enum operation op, unsigned a, unsigned b)
+static ALWAYS_INLINE uint64_t apply(enum operation op, uint64_t a, uint64_t b, uint64_t seen)
 {
-    return op == AND || op == ANDOR ? a & b
-           : op == OR               ? a | b
-           : op == XOR              ? a ^ b
-           : op == DIFF             ? b & ~a
-           : op == DIFF1            ? a & ~b
-                                    : ~b;
+    switch (op) {
+    case AND:
+    case ANDOR:
+        return a & b;
+    case OR:
+        return a | b;
+    case XOR:
+        return a ^ b;
+    case DIFF:
+        return b & ~a;
+    case DIFF1:
+        return a & ~b;
+    case ONE:
+        return (a & ~b) | (b & ~seen);
+    case NOT:
+    case OPERATIONS:
+        break;
+    }
+    return ~b;
+}
+
+/* Combines n bytes, at most a word. For ONE, the bits that were set so far lie at
+ * `to + seen_at`. */
+static ALWAYS_INLINE void combine_word(enum operation op, uint8_t *to, size_t seen_at,
+                                       const uint8_t *with, size_t n)
+{
+    uint64_t a = 0, b = 0, seen = 0;
+
+    memcpy(&a, to, n);
+    memcpy(&b, with, n);
+    if (op == ONE) {
+        memcpy(&seen, to + seen_at, n);
+        memcpy(to + seen_at, &(uint64_t){seen | b}, n);
+    }
+    a = apply(op, a, b, seen);
+    memcpy(to, &a, n);
 }
 
 /* For ONE, `to` is followed by as many bytes with the bits that were set so far. */
@@ -258,21 +308,18 @@ static void combine(enum operation op, struct mbytes to, const struct string *wi
     struct windows w = windows_of(with, (struct span){0, 8 * with->length});
 
     while (next_window(&w)) {
-        const struct bytes window = buffer_bytes(&w.bytes);
+        const struct bytes window = w.bytes;
         uint8_t *part = to.p + w.at / 8;
+        size_t i = 0;
 
-        for (size_t i = 0; i < window.n; i++) {
-            const unsigned a = part[i], b = window.p[i];
-
-            if (op == ONE) {
-                part[i] = (uint8_t)((a & ~b) | (b & ~(unsigned)part[to.n + i]));
-                part[to.n + i] |= window.p[i];
-            } else {
-                part[i] = (uint8_t)apply(op, a, b);
-            }
+        for (; i + sizeof(uint64_t) <= window.n; i += sizeof(uint64_t)) {
+            combine_word(op, part + i, to.n, window.p + i, sizeof(uint64_t));
+        }
+        for (; i < window.n; i++) {
+            combine_word(op, part + i, to.n, window.p + i, 1);
         }
     }
-    buffer_clear(&w.bytes);
+    buffer_clear(&w.copy);
     if (op == AND || op == ANDOR || op == DIFF) {
         memset(to.p + with->length, 0, to.n - with->length);
     }

@@ -45,11 +45,6 @@ static void then_number(struct call *c, const struct avo_result *result)
     }
 }
 
-static void then_length(struct call *c, const struct avo_result *result)
-{
-    reply_integer(&c->reply, (int64_t)result->value_len);
-}
-
 /* ---- the options of SET, GETEX and MSETEX ---- */
 
 enum option_kind { OPTION_CONDITION, OPTION_TIME, OPTION_GET, OPTION_KINDS };
@@ -151,14 +146,9 @@ static void cmd_strlen(struct call *c)
 {
     struct string s;
 
-    if (c->is_on_copies && call_cell(c, 0)->kind == AVO_LARGE_STRING) {
-        if (string_open(c, call_cell(c, 0), &s)) {
-            reply_integer(&c->reply, (int64_t)s.length);
-        }
-        return;
+    if (string_open(c, call_cell(c, 0), &s)) {
+        reply_integer(&c->reply, (int64_t)s.length);
     }
-    (void)call_request(c, AVO_GET);
-    call_ask(c, then_length);
 }
 
 static void cmd_getdel(struct call *c)
@@ -438,7 +428,7 @@ static const struct command rows[] = {
      "Writes a value that expires."},
     {"setnx", 3, KEYS_FIRST, RW | COMMAND_NO_VALUE | ONE, CAT_STRING | CAT_FAST, cmd_setnx,
      "key value", "Writes a value unless the key exists."},
-    {"strlen", 2, KEYS_FIRST, R | ONE, CAT_STRING | CAT_FAST, cmd_strlen, "key",
+    {"strlen", 2, KEYS_FIRST, R, CAT_STRING | CAT_FAST, cmd_strlen, "key",
      "Returns the length of a value."},
 };
 
