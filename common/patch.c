@@ -4,6 +4,7 @@
 #include "common/patch.h"
 
 #include "common/codec.h"
+#include "common/limits.h"
 
 enum { WORD = 8, BLOCK = 16, INDEX_BITS = 11, COMPARED_AT_ONCE = 128, SEARCHED_BYTEWISE = 128 };
 
@@ -87,23 +88,71 @@ size_t patch_make(struct bytes base, struct bytes value, struct mbytes to)
     return w.failed ? 0 : w.len;
 }
 
+static void put_long_step(struct writer *w, struct bytes literal, size_t from, size_t n)
+{
+    put_u32(w, (uint32_t)literal.n);
+    put_bytes(w, literal);
+    put_u32(w, (uint32_t)from);
+    put_u32(w, (uint32_t)n);
+}
+
+size_t patch_make_long(struct bytes base, struct bytes value, size_t head_len, struct mbytes to)
+{
+    struct writer w = {.to = to};
+    size_t done = 0;
+
+    put_u16(&w, 0);
+    put_u32(&w, (uint32_t)value.n);
+    for (size_t at = head_len; at < value.n && at - head_len < base.n && !w.failed;) {
+        const size_t n = match_len(base, at - head_len, value, at);
+
+        if (n < BLOCK) {
+            at += BLOCK + (at - done) / SEARCHED_BYTEWISE;
+            continue;
+        }
+        put_long_step(&w, (struct bytes){value.p + done, at - done}, at - head_len, n);
+        done = at + n;
+        at = done + 1;
+    }
+    put_long_step(&w, (struct bytes){value.p + done, value.n - done}, 0, 0);
+    return w.failed ? 0 : w.len;
+}
+
+static size_t get_number(struct reader *r, bool is_long)
+{
+    return is_long ? get_u32(r) : get_u16(r);
+}
+
+/* Returns the length of the result. */
+static size_t get_head(struct reader *r, bool *ret_is_long)
+{
+    const size_t n = get_u16(r);
+
+    *ret_is_long = n == 0;
+    return n != 0 ? n : get_u32(r);
+}
+
 size_t patch_result_len(struct bytes patch)
 {
-    return get_u16(&(struct reader){.rest = patch});
+    bool is_long;
+    const size_t n = get_head(&(struct reader){.rest = patch}, &is_long);
+
+    return n <= MESSAGE_MAX ? n : 0;
 }
 
 bool patch_apply(struct bytes base, struct bytes patch, struct mbytes to)
 {
     struct reader r = {.rest = patch};
     struct writer w = {.to = to};
-    bool is_good = get_u16(&r) == to.n;
+    bool is_long;
+    bool is_good = get_head(&r, &is_long) == to.n;
 
     do {
-        const struct bytes literal = get_bytes(&r, get_u16(&r));
-        const size_t from = get_u16(&r);
+        const struct bytes literal = get_bytes(&r, get_number(&r, is_long));
+        const size_t from = get_number(&r, is_long);
         struct bytes copied = {0};
 
-        is_good = is_good && bytes_slice(base, from, get_u16(&r), &copied) && !r.failed;
+        is_good = is_good && bytes_slice(base, from, get_number(&r, is_long), &copied) && !r.failed;
         put_bytes(&w, literal);
         put_bytes(&w, copied);
     } while (is_good && r.rest.n > 0);

@@ -24,7 +24,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct bytes base = {data, size / 2}, other = {data + base.n, size - base.n};
     const struct mbytes claimed = allocate(patch_result_len(other));
     const struct mbytes patch = allocate(size), result = allocate(other.n);
-    const size_t n = patch_make(base, other, patch);
+    const size_t n = size % 2 == 0 ? patch_make(base, other, patch)
+                                   : patch_make_long(base, other, data[0] % 8, patch);
 
     (void)patch_apply(base, other, claimed);
     CHECK(n == 0 || (patch_apply(base, (struct bytes){patch.p, n}, result) &&

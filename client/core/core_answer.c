@@ -25,7 +25,7 @@ static void finish_answered(struct core *c, struct op *o, const struct client_re
     o->ttl_ms = m->ttl_ms;
     o->kind = m->kind;
     if (!has_value(o, m)) {
-        if (o->terms.kind != 0 && o->rmw == CLIENT_RMW_SET && m->status == OK && !m->is_verdict &&
+        if (o->op == CLIENT_RMW && o->rmw == CLIENT_RMW_SET && m->status == OK && !m->is_verdict &&
             o->cause == OK) {
             core_cache_add(
                 c, o,
@@ -59,6 +59,10 @@ static void finish_answered(struct core *c, struct op *o, const struct client_re
     }
     if (o->value.n == 0) {
         o->value = (struct bytes){.p = &nothing, .n = 0};
+    } else if (o->value.n >= CACHED_STRING_MIN && o->op == CLIENT_GET && o->kind == 0 &&
+               o->cause == OK && o->met_ticket == 0) {
+        /* A quorum read of several keys has no room for a long string. */
+        core_cache_add(c, o, o->value, o->calls[0].began_ns);
     }
     core_finish(c, o, m->status, OK);
 }

@@ -5,7 +5,12 @@
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/key_space.h"
 
-enum { LONE_BYTES_MAX = 8 << 20, IDLE_BYTES = 128 << 10, ROOT_MAX = 16 << 10 };
+enum {
+    LONE_BYTES_MAX = 8 << 20,
+    IDLE_BYTES = 128 << 10,
+    ROOT_MAX = 16 << 10,
+    STRING_MAX = 2 << 20
+};
 /* A client that shares its limit holds at most this many times what is still unused. So there is
  * always room for another, and busy clients tend to equal parts. */
 enum { TIMES_UNUSED = 7 };
@@ -102,9 +107,8 @@ static void add(struct core *c, struct bytes key, struct tag version, struct byt
     struct look_values *copy;
     struct cached_root *e;
 
-    if (value.n <= gain_min(c) || value.n > ROOT_MAX || c->level < LEVEL_0_4 ||
-        began_ns <= c->cache.cleared_ns || key_space_of(key) >= KEY_SPACE_DATABASES ||
-        (copy = heap_alloc(heap, n)) == NULL) {
+    if (value.n <= gain_min(c) || c->level < LEVEL_0_4 || began_ns <= c->cache.cleared_ns ||
+        key_space_of(key) >= KEY_SPACE_DATABASES || (copy = heap_alloc(heap, n)) == NULL) {
         return;
     }
     if ((e = find(c, key)) != NULL) {
@@ -126,9 +130,69 @@ static void add(struct core *c, struct bytes key, struct tag version, struct byt
     shrink(c, SIZE_MAX);
 }
 
+static uint32_t hash_version(struct tag version)
+{
+    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
+
+    return (uint32_t)(((version.ts * odd + version.writer) * odd + version.rmwc) * odd >> 32);
+}
+
+static bool is_cached(const struct core *c, struct bytes key, struct tag version)
+{
+    const struct cached_root *e = find(c, key);
+
+    return e != NULL && tag_compare(e->value->version, version) == 0;
+}
+
+static bool was_seen(const struct core *c, struct tag version)
+{
+    const uint32_t hash = hash_version(version);
+
+    return c->cache.seen[hash % SEEN_STRINGS] == hash;
+}
+
+/* Most strings are read once, or whole, and a copy would only make that dearer. So a string is kept
+ * when a reader that also handles objects, such as a gateway, meets its version again. */
+static bool keeps_read_string(struct core *c, const struct op *o)
+{
+    const uint32_t hash = hash_version(o->tag);
+
+    if ((o->terms.flags & CLIENT_ANY_KIND) == 0 &&
+        (o->inner == NULL || o->inner->rank == NULL || !o->inner->rank->is_of_proxy)) {
+        return false;
+    }
+    if (was_seen(c, o->tag)) {
+        return !is_cached(c, key_of(o), o->tag);
+    }
+    c->cache.seen[hash % SEEN_STRINGS] = hash;
+    return false;
+}
+
+static bool has_cached_length(unsigned kind, size_t n)
+{
+    return kind != 0 ? n <= ROOT_MAX : n >= CACHED_STRING_MIN && n <= STRING_MAX;
+}
+
+/* A written string is kept if it replaces one that such a reader has had. */
+static bool keeps_written_string(const struct core *c, struct bytes key, struct tag base)
+{
+    return was_seen(c, base) || is_cached(c, key, base);
+}
+
 void core_cache_add(struct core *c, const struct op *o, struct bytes value, uint64_t began_ns)
 {
-    add(c, key_of(o), o->tag, value, began_ns);
+    const unsigned kind = o->op == CLIENT_GET ? o->kind : o->terms.kind;
+    struct reader request = {.rest = {o->block + o->key_len, o->expect_len}};
+    bool is_kept = has_cached_length(kind, value.n);
+
+    if (is_kept && kind == 0) {
+        is_kept = o->op == CLIENT_GET ? keeps_read_string(c, o)
+                                      : o->terms.when == CLIENT_IF_VERSION &&
+                                            keeps_written_string(c, key_of(o), get_tag(&request));
+    }
+    if (is_kept) {
+        add(c, key_of(o), o->tag, value, began_ns);
+    }
 }
 
 /* If an abort has followed the base, the result has a later version than is assumed here. No value
@@ -138,7 +202,10 @@ void core_cache_add_commit(struct core *c, const struct op *o)
     struct reader r = {.rest = {o->block + o->key_len, o->value_len}};
 
     for (struct commit_item m; commit_item_next(&r, &m);) {
-        if ((m.form & VALUE_KIND_MAX) != 0 && commit_item_has(&m, COMMIT_IF_VERSION)) {
+        const unsigned kind = m.form & VALUE_KIND_MAX;
+
+        if (has_cached_length(kind, m.value.n) && commit_item_has(&m, COMMIT_IF_VERSION) &&
+            (kind != 0 || keeps_written_string(c, m.key, m.base))) {
             add(c, m.key, tag_after(m.base, 1), m.value, o->calls[0].began_ns);
         }
     }
@@ -157,17 +224,26 @@ void core_cache_lend(struct core *c, struct op *o)
     }
 }
 
+/* Returns the length of the patch, or 0. The value has a head of `head_len` that the base lacks. */
+static size_t make_patch(const struct core *c, const struct cached_root *base, struct bytes value,
+                         size_t head_len, struct mbytes to)
+{
+    if (value.n <= PATCH_VALUE_MAX) {
+        return patch_make(bytes_of(base->value), value, to);
+    }
+    return c->level >= LEVEL_0_7 ? patch_make_long(bytes_of(base->value), value, head_len, to) : 0;
+}
+
 /* Appends the item, with a patch for its value if its base is cached. */
 static void put_patched(const struct core *c, struct commit_item *m, struct writer *w)
 {
-    const bool is_worth =
-        commit_item_has(m, COMMIT_IF_VERSION) && m->value.n > gain_min(c) && m->value.n <= ROOT_MAX;
+    const bool is_worth = commit_item_has(m, COMMIT_IF_VERSION) && m->value.n > gain_min(c);
     const struct cached_root *e = is_worth ? find(c, m->key) : NULL;
     uint8_t *to = w->to.p + w->len + commit_item_len(m) - m->value.n;
     size_t n = 0;
 
     if (e != NULL && tag_compare(e->value->version, m->base) == 0) {
-        n = patch_make(bytes_of(e->value), m->value, (struct mbytes){to, m->value.n - gain_min(c)});
+        n = make_patch(c, e, m->value, 0, (struct mbytes){to, m->value.n - gain_min(c)});
     }
     if (n == 0) {
         commit_item_put_head(w, m);
@@ -213,8 +289,8 @@ void core_cache_patch(struct core *c, struct op *o, struct client_request *m)
     /* A write with a proof expects an intent at its key, and that is no base. */
     if (m->rmw != CLIENT_RMW_SET || m->terms.when != CLIENT_IF_VERSION || m->name.claim != 0 ||
         o->has_proof || o->patch.p != NULL || o->block == o->key_inline ||
-        m->value.n <= TAG_WIRE_LEN + gain_min(c) || m->value.n > ROOT_MAX ||
-        (e = find(c, key_of(o))) == NULL || tag_compare(e->value->version, version) != 0) {
+        m->value.n <= TAG_WIRE_LEN + gain_min(c) || (e = find(c, key_of(o))) == NULL ||
+        tag_compare(e->value->version, version) != 0) {
         return;
     }
     o->patch.n = m->value.n - gain_min(c);
@@ -223,7 +299,7 @@ void core_cache_patch(struct core *c, struct op *o, struct client_request *m)
         return;
     }
     memcpy(o->patch.p, m->value.p, TAG_WIRE_LEN);
-    n = patch_make(bytes_of(e->value), m->value,
+    n = make_patch(c, e, m->value, TAG_WIRE_LEN,
                    (struct mbytes){o->patch.p + TAG_WIRE_LEN, o->patch.n - TAG_WIRE_LEN});
     if (n != 0) {
         m->is_patch = true;

@@ -366,8 +366,8 @@ static void conclude(struct core *c, struct look *l)
         if (o != NULL && !torn && o->look_state != LOOK_ASK) {
             detach(l, o);
             c->looks.fails -= c->looks.fails / LOOK_SMOOTH;
-            if (o->kind != 0 && o->look_state == LOOK_LIVE && o->values != NULL &&
-                tag_is_zero(o->values->version)) {
+            if ((o->kind != 0 || o->value.n >= CACHED_STRING_MIN) && o->look_state == LOOK_LIVE &&
+                o->values != NULL && tag_is_zero(o->values->version)) {
                 core_cache_add(c, o, o->value, l->began_ns);
             }
             core_finish(c, o, o->look_state == LOOK_LIVE ? OK : core_look_status(l, o), OK);

@@ -189,6 +189,52 @@ static void a_member_of_a_large_set_costs_less_than_a_page(void **state)
     trips_close(trips);
 }
 
+/* ---- strings of medium length ---- */
+
+enum { BITMAP_BYTES = 100000 };
+
+static void flip_byte(void)
+{
+    queue(0, "bitfield bits incrby u8 #%u 1", draw(BITMAP_BYTES));
+}
+
+static void getbit(void)
+{
+    queue(0, "getbit bits %u", draw(8 * BITMAP_BYTES));
+}
+
+static void assert_reply(size_t zone, const char *command, const char *reply)
+{
+    queue(zone, "%s", command);
+    await(zone, 1);
+    assert_string_equal(last_reply, reply);
+}
+
+static void a_bit_costs_far_less_than_its_bitmap(void **state)
+{
+    (void)state;
+    open_zones(0, 0);
+    assert_reply(0, "setrange bits 99999 x", ":100000\r\n");
+    for (unsigned has_ttl = 0; has_ttl < 2; has_ttl++) {
+        struct cost c;
+
+        (void)cost_of("the first uses", 3, getbit);
+        c = cost_of("GETBIT in 100 KB", 10, getbit);
+        assert_in_range(c.far_bytes + c.near_bytes, 1, 1000);
+        c = cost_of("BITFIELD in 100 KB", 10, flip_byte);
+        assert_in_range(c.far_bytes + c.near_bytes, 1, 2500);
+        assert_reply(0, "expire bits 1000", ":1\r\n");
+    }
+    assert_reply(0, "setrange bits 70000 ab", ":100000\r\n");
+    assert_reply(1, "setrange bits 70002 cd", ":100000\r\n");
+    assert_reply(0, "setrange bits 99999 yz", ":100001\r\n");
+    for (size_t zone = 0; zone < ZONES; zone++) {
+        assert_reply(zone, "getrange bits 70000 70003", "$4\r\nabcd\r\n");
+        assert_reply(zone, "getrange bits -2 -1", "$2\r\nyz\r\n");
+    }
+    trips_close(trips);
+}
+
 /* ---- the cache of roots ---- */
 
 enum { HASHES = 2000, HASH_BYTES = 6000 };
@@ -424,6 +470,7 @@ int main(void)
         cmocka_unit_test(commits_with_intents_are_counted_by_reason),
         cmocka_unit_test(a_field_costs_far_less_than_its_hash),
         cmocka_unit_test(a_member_of_a_large_set_costs_less_than_a_page),
+        cmocka_unit_test(a_bit_costs_far_less_than_its_bitmap),
         cmocka_unit_test(one_user_may_fill_most_of_a_large_cache),
         cmocka_unit_test(a_full_cache_keeps_what_is_used_and_has_room_for_others),
         cmocka_unit_test(order_adds_little_traffic_to_busy_pipelines),

@@ -9,6 +9,7 @@
  *
  * In any other case the operation is in doubt, and goes on with PREPARE (abd_rmw.c).
  */
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "trusted/abd/rmw/abd_record.h"
 #include "trusted/abd/rmw/abd_txn.h"
@@ -118,8 +119,7 @@ static bool is_allowed(struct abd *a, const struct abd_op *op)
 /* As with offers (ABD-21), a doubt is not risked where the members are about to change. */
 static bool is_promising(struct abd *a, const struct abd_op *op, uint8_t partner)
 {
-    return op->rmw->ballot == 0 && op->repeat == NULL &&
-           op->rmw->own.len <= a->limits.offer_bytes && a->quorum.voters == a->all &&
+    return op->rmw->ballot == 0 && op->repeat == NULL && a->quorum.voters == a->all &&
            (a->up | a->self_bit) == a->all && a->config.hedge_ns != 0 &&
            (abd_pace_preferred(a) & partner) != 0;
 }
@@ -138,23 +138,25 @@ static struct peer_ask question(const struct abd_op *op, enum peer_ask_kind kind
 }
 
 /* PCH-2. Without memory for a patch, the whole value is sent. */
-static NOINLINE void make_patch(struct abd *a, struct abd_op *op, struct peer_ask *ask)
+static NOINLINE void make_patch(struct abd *a, struct abd_op *op, const struct peer_ask *ask)
 {
+    const size_t limit = lesser(a->limits.offer_bytes, PATCH_VALUE_MAX);
+    const bool is_long = ask->value.n > limit;
     struct abd_rmw *rmw = op->rmw;
+    struct mbytes to;
 
-    if (a->config.level < LEVEL_0_4 || op->vote.tombstone || rmw->patch != NULL ||
-        op->vote.value_len <= a->limits.patch_gain) {
+    if (a->config.level < (is_long ? LEVEL_0_7 : LEVEL_0_4) || op->vote.tombstone ||
+        rmw->patch != NULL || op->vote.value_len <= a->limits.patch_gain || limit == 0) {
         return;
     }
-    rmw->patch_cap = (uint32_t)ask->value.n - a->limits.patch_gain;
+    rmw->patch_cap = (uint32_t)lesser(ask->value.n - a->limits.patch_gain, limit);
     rmw->patch = heap_alloc_brief(a->heap, rmw->patch_cap);
-    if (rmw->patch != NULL) {
-        rmw->patch_len = (uint16_t)patch_make(abd_body(op), ask->value,
-                                              (struct mbytes){rmw->patch, rmw->patch_cap});
-    }
-    if (rmw->patch_len != 0) {
-        ask->kind = PEER_DIRECT_PATCH;
-        ask->value = (struct bytes){rmw->patch, rmw->patch_len};
+    to = (struct mbytes){rmw->patch, rmw->patch_cap};
+    if (to.p != NULL && is_long) {
+        rmw->patch_len = (uint16_t)patch_make_long(abd_body(op), ask->value,
+                                                   ask->headed ? VALUE_HEAD_LEN : 0, to);
+    } else if (to.p != NULL) {
+        rmw->patch_len = (uint16_t)patch_make(abd_body(op), ask->value, to);
     }
 }
 
@@ -168,14 +170,23 @@ bool abd_direct_propose(struct abd *a, struct abd_op *op, struct abd_out *out)
     ask.ballot = direct_ballot(a, a->config.self);
     ask.op = rmw->own.op;
     ask.name = rmw->own.name;
-    if (!is_allowed(a, op) || !is_promising(a, op, partner) ||
-        record_open(a, ask.key, rmw->hash, rmw->base, &r) != OK || !record_is_untouched(a, r) ||
-        record_accept(a, r, &ask, out) != OK) {
+    if (!is_allowed(a, op) || !is_promising(a, op, partner)) {
         return false;
     }
     rmw->patch_len = 0;
     if (ask.value.n > a->limits.patch_gain) {
         make_patch(a, op, &ask);
+    }
+    /* A long message would often be late, and leave the operation in doubt. */
+    if ((rmw->patch_len == 0 && ask.value.n > a->limits.offer_bytes) ||
+        record_open(a, ask.key, rmw->hash, rmw->base, &r) != OK || !record_is_untouched(a, r) ||
+        record_accept(a, r, &ask, out) != OK) {
+        rmw->patch_len = 0;
+        return false;
+    }
+    if (rmw->patch_len != 0) {
+        ask.kind = PEER_DIRECT_PATCH;
+        ask.value = (struct bytes){rmw->patch, rmw->patch_len};
     }
     rmw->ballot = ask.ballot;
     rmw->in_doubt = true;

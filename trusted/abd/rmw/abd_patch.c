@@ -20,7 +20,7 @@ RESULT abd_patch_expand(struct abd *a, const struct abd_patch *p, struct mbytes 
     bool is_good;
 
     TRY(abd_find(a, p->key, &e));
-    if (e.value_len == 0 || e.value_len > VALUE_HEAD_LEN + PATCH_VALUE_MAX || result.n == 0) {
+    if (e.value_len == 0 || result.n == 0 || result.n > a->config.value_max + VALUE_HEAD_LEN) {
         return ERR_MISMATCH;
     }
     held = (struct mbytes){heap_alloc_brief(a->heap, e.value_len), e.value_len};

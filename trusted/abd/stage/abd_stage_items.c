@@ -97,8 +97,7 @@ RESULT abd_stage_admit(struct abd *a, const struct abd_op *op, const struct stag
 static RESULT open_base(struct abd *a, const struct commit_item *m, enum hold_rule holds,
                         struct base *b)
 {
-    if (commit_item_has(m, COMMIT_IS_PATCH) && b->entry.value_len != 0 &&
-        b->entry.value_len <= VALUE_HEAD_LEN + PATCH_VALUE_MAX) {
+    if (commit_item_has(m, COMMIT_IS_PATCH) && b->entry.value_len != 0) {
         b->value.p = heap_alloc_brief(a->heap, b->entry.value_len);
         if (b->value.p == NULL) {
             return ERR_ENCLAVE_MEMORY;
