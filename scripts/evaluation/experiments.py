@@ -58,6 +58,7 @@ class Context:
         self.repetitions = 1 if quick else ROUNDS
         self.records = 20_000 if quick else 100_000
         self.bft_smart = None  # its checkout
+        self.match = ""  # selects the cases of the experiment `commands`
         self.n = 0
 
     def up(self, stack, factory, *args, **kw):

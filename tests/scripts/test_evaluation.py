@@ -21,7 +21,7 @@ sys.path.insert(0, str(ROOT / "scripts"))
 import check_docs
 from evaluation import ALL, clusters, durable, enclave, flames, gateway, gateway_batches, gateway_types, manual, paging, plots, scale
 from evaluation import bft_smart, gateway_objects, gateway_trips, gateway_zones, queues, shared_keys, tables, traffic, transactions
-from evaluation import transfers, zones
+from evaluation import command_cases, transfers, zones
 
 EVALUATE = runpy.run_path(str(ROOT / "scripts/evaluate"))
 KNOWN = {e.name: e() for e in ALL}
@@ -52,6 +52,11 @@ def between_zones(name):
 def made_up(name):
     if figures := between_zones(name):
         return figures
+    if name == "redis_benchmark":
+        return {system: {depth: [{"GET": 1000, "LRANGE_600": rate}] for depth in ("1", "16")} for system, rate in (("Avocado", 50), ("Redis", 200))}
+    if name == "commands":
+        cases = {"hash, small: HLEN {k}": 2, "list, large: LPUSH {k} {v};RPOP {k}": 16, "list, small: LPUSH {k} {v};RPOP {k}": 4}
+        return {label: [{"avocado_us": 3 * ratio, "redis_us": 3, "ratio": ratio}] for label, ratio in cases.items()}
     if name == "zone_loss":
         return {"a": 100, "b": 87.5, "c": 100}
     if name == "scale_redis":
@@ -224,7 +229,9 @@ class Manual(unittest.TestCase):
 
     def test_the_page_and_the_readme_have_the_figures_of_the_run(self):
         page, readme = self.written()
-        self.assertEqual(re.findall(r"^## (.*)", page, re.M)[0], "Redis clients in three zones")
+        self.assertEqual(re.findall(r"^## (.*)", page, re.M)[0], "Command by command")
+        self.assertIn("| LRANGE_600 | 50 | 200 | 0.25 |", page)
+        self.assertIn("| LPUSH, RPOP (list, large) | 48 | 3 | 16 |\n| HLEN (hash, small) | 6 | 3 | 2 |\n\n", page)
         for line in ("| GET/s, 50 × 16 | 200,000 ±25% |", "| 200,000 ±25% | 11 ±82% |", "at 11 times the rate", "Valkey 9.0.1",
                      "| gets | 3,000 | 6,000 | 9,000 | 2 | 3 |", "**4 operations failed.**", "`c0ffee`",
                      "| MULTI of two keys | 2.1 | 2.1 | 2.1 | 2.1 |", "| BullMQ | 200 | 200 | 200 | 200 | 150 |",
@@ -302,6 +309,22 @@ class Manual(unittest.TestCase):
             with tempfile.TemporaryDirectory() as d:
                 c = types.SimpleNamespace(folder=Path(d, "e"), progress=EVALUATE["Progress"](1))
                 self.assertIn(words, EVALUATE["in_child"](types.SimpleNamespace(name="e", measure=measure), c, limit_s)["failed"])
+
+
+class Cases(unittest.TestCase):
+    GROUPS_WITHOUT_DATA = {"cluster", "connection", "sentinel", "server"}
+    # These manage subscriptions or scripts, and their cost does not depend on data.
+    COMMANDS_WITHOUT_DATA = {"PSUBSCRIBE", "PUBSUB", "PUNSUBSCRIBE", "SSUBSCRIBE", "SUBSCRIBE", "SUNSUBSCRIBE", "UNSUBSCRIBE", "FUNCTION", "SCRIPT"}
+
+    def test_every_data_command_of_the_gateway_is_measured(self):
+        """The test gateway-command-list keeps this page equal to the gateway's table."""
+        listed = (ROOT / "docs/reference/redis-commands.md").read_text().split("## Commands that work")[1].split("\n## ")[0]
+        wanted = {name for group, names in re.findall(r"\*\*(.+?)\*\*:([^-]*)", listed) if group not in self.GROUPS_WITHOUT_DATA
+                  for name in names.split() if not name.startswith("AVOCADO.")}
+        measured = {command.split()[0] for family in command_cases.FAMILIES.values() for case in family.cases
+                    for command in case.commands.split(";")}
+        self.assertGreater(len(wanted), 200)
+        self.assertEqual(wanted - self.COMMANDS_WITHOUT_DATA - measured, set(), "add a case to scripts/evaluation/command_cases.py")
 
 
 class Plots(unittest.TestCase):
