@@ -43,3 +43,5 @@ test('replica-large', executable('test_replica_large', 'test_replica_large.c', i
     dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)
 test('replica-watch', executable('test_replica_watch', 'test_replica_watch.c', include_directories: root,
     dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
+test('replica-work', executable('test_replica_work', 'test_replica_work.c', include_directories: root,
+    dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')

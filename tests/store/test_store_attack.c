@@ -107,6 +107,7 @@ static void flip_each(size_t value_len, size_t step)
 
     open_fixture(&f, 1, 2);
     s = apply(&f, key_a, 1, value);
+    s.n -= value_len > STORE_SHORT_MAX ? STORE_HEAD_COPY_LEN : 0; /* It has no head to copy. */
     for (size_t i = 0; i < s.n; i += i + step < s.n - 1 || i + 1 == s.n ? step : s.n - 1 - i) {
         s.p[i] ^= (uint8_t)(1U << (i % 8));
         refused(&f, key_a, value_len);
@@ -130,6 +131,48 @@ static void every_flipped_byte_is_refused(void **state)
     flip_each(1000, 1);
     flip_each(9000, 97);
     flip_each(40000, 1013); /* three chunks */
+}
+
+/* Writes a long value with a time to live, and returns where the copy of its head lies. */
+static uint8_t *apply_expiring(struct fixture *f, uint64_t ts, uint64_t ends_ms)
+{
+    const struct bytes value = {value_a, 2000};
+    const struct value_head head = {.watch.ends_ms = ends_ms, .ttl_ms = 1000};
+    const struct sealed s = apply(f, key_a, ts, value); /* The next value takes its place. */
+    bool applied;
+
+    assert_int_equal(
+        store_apply_headed(f->store, key_a, (struct tag){.ts = ts + 1}, &head, value, &applied),
+        OK);
+    return s.p + s.n - STORE_HEAD_COPY_LEN;
+}
+
+static void the_copy_of_a_head_cannot_be_changed_or_rolled_back(void **state) /* STORE-41 */
+{
+    uint8_t former[STORE_COUNTER_LEN + STORE_HEAD_COPY_LEN];
+    struct value_head head;
+    struct fixture f;
+    struct tag tag;
+    uint8_t *copy;
+    uint64_t ts = 1;
+
+    (void)state;
+    open_fixture(&f, 1, 2);
+    memset(value_a, 0, VALUE_HEAD_LEN);
+    for (size_t i = 0; i < VALUE_HEAD_LEN + AEAD_TAG_LEN; i++, ts += 2) {
+        apply_expiring(&f, ts, 7)[i] ^= 1;
+        assert_int_equal(store_head(f.store, key_a, &tag, &head), ERR_INTEGRITY);
+        refused(&f, key_a, 2000);
+    }
+    copy = apply_expiring(&f, ts, 7);
+    assert_int_equal(store_set_stopwatch(f.store, key_a, &(struct value_head){.watch.ends_ms = 8}),
+                     OK);
+    assert_int_equal(store_head(f.store, key_a, &tag, &head), OK);
+    assert_true(head.watch.ends_ms == 8 && head.ttl_ms == 1000);
+    memcpy(former, copy - STORE_COUNTER_LEN, sizeof(former));
+    memcpy(apply_expiring(&f, ts + 2, 9) - STORE_COUNTER_LEN, former, sizeof(former));
+    assert_int_equal(store_head(f.store, key_a, &tag, &head), ERR_INTEGRITY);
+    assert_true(fixture_close(&f));
 }
 
 static void values_of_two_keys_cannot_be_swapped(void **state)
@@ -379,6 +422,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_flipped_byte_is_refused),
+        cmocka_unit_test(the_copy_of_a_head_cannot_be_changed_or_rolled_back),
         cmocka_unit_test(values_of_two_keys_cannot_be_swapped),
         cmocka_unit_test(a_value_cannot_be_rolled_back),
         cmocka_unit_test(a_value_cannot_change_its_length),

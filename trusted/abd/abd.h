@@ -230,6 +230,10 @@ const struct abd_counters *abd_counters(const struct abd *a);
  * when it is longer than that. Nothing of the operation is kept. */
 void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes room,
               struct look_item *ret, uint32_t *ret_len);
+/* PCH-4: abd_show without opening the value, if that is live and has the version `known`. Returns
+ * false otherwise. In either case further questions about key i need no search. */
+bool abd_show_cached(struct abd *a, struct store_burst *keys, uint32_t i, struct tag known,
+                     struct look_item *ret);
 /* abd_show has just shown an intent, and left it in `room` if it fits. The proof of its commit
  * then changes the item and its time to what SETTLE will leave (TXN-28), and a word of TXN-29 to
  * what it stands on. Returns the length of that value, which is then in `room`. */

@@ -52,14 +52,14 @@ static RESULT make_room(struct maker *m, size_t n, bool *ret_fits)
 static bool read_value(struct maker *m, struct store_walk *at, const struct copy_entry *e,
                        uint8_t *to)
 {
-    struct value_head head;
+    struct bytes first = {0};
     enum err err = e->is_timer
-                       ? store_walk_head(m->from->store, at, &head)
+                       ? store_walk_first_chunk(m->from->store, at, &first)
                        : store_walk_read(m->from->store, at, (struct mbytes){to, e->value.n});
 
     CHECK(err == OK || err == ERR_INTEGRITY);
     if (err == OK && e->is_timer) {
-        value_head_encode(&head, to);
+        memcpy(to, first.p, VALUE_HEAD_LEN);
     }
     if (err == OK && at->entry.headed) {
         abd_copy_out_head(m->from->abd, to);

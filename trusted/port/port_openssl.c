@@ -85,8 +85,8 @@ static void release(void *p, const char *file, int line)
     if (p == NULL) {
         return;
     }
-    /* CRY-7: OpenSSL does not wipe the secrets of a connection. One that is not busy frees 33 KiB of
-     * buffers for each command, for which OPENSSL_cleanse would take ten times as long. */
+    /* CRY-7: OpenSSL does not wipe the secrets of a connection. One that is not busy frees 33 KiB
+     * of buffers for each command, for which OPENSSL_cleanse would take ten times as long. */
     wipe(p, size_of(p));
     if (is_spilled(p)) {
         atomic_fetch_sub(&openssl.spilled, size_of(p));

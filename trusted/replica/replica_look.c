@@ -61,14 +61,23 @@ size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_W
     return look_witness_encode(&m, to);
 }
 
-/* EXP-10, TXN-28, PCH-4: what only some looks ask for. Until all items stand, their times are kept
- * at the end of the answer's room. */
+/* EXP-10, TXN-28, PCH-4: shows a key with what only some looks ask for. Until all items stand,
+ * their times are kept at the end of the answer's room. */
 static NOINLINE void show_more(struct replica_group *g, uint32_t i, struct mbytes room,
                                struct look_item *item, uint32_t *value_len, uint8_t *times)
 {
     const struct look_ask *ask = &g->replica->look_ask;
-    uint64_t left_ms = ask->times ? abd_show_time_left(g->abd, ask->keys[i]) : 0;
+    struct tag known = {0};
+    uint64_t left_ms;
 
+    if (ask->known.n != 0) {
+        known = get_tag(
+            &(struct reader){.rest = {ask->known.p + (size_t)i * TAG_WIRE_LEN, TAG_WIRE_LEN}});
+    }
+    if (!abd_show_cached(g->abd, &g->replica->look_burst, i, known, item)) {
+        abd_show(g->abd, &g->replica->look_burst, i, room, item, value_len);
+    }
+    left_ms = ask->times ? abd_show_time_left(g->abd, ask->keys[i]) : 0;
     if (item->state == LOOK_INTENT && ask->proofs.n != 0) {
         const uint64_t proof = get_u64(
             &(struct reader){.rest = {ask->proofs.p + (size_t)i * LOOK_PROOF_LEN, LOOK_PROOF_LEN}});
@@ -76,10 +85,8 @@ static NOINLINE void show_more(struct replica_group *g, uint32_t i, struct mbyte
 
         *value_len = ask->values ? n : 0;
     }
-    if (ask->known.n != 0) {
-        struct reader known = {.rest = {ask->known.p + (size_t)i * TAG_WIRE_LEN, TAG_WIRE_LEN}};
-
-        *value_len = tag_compare(item->tag, get_tag(&known)) == 0 ? 0 : *value_len;
+    if (ask->known.n != 0 && tag_compare(item->tag, known) == 0) {
+        *value_len = 0;
     }
     if (ask->times) {
         put_u64(&(struct writer){.to = {times + (size_t)i * LOOK_TIME_LEN, LOOK_TIME_LEN}},
@@ -120,9 +127,10 @@ static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event
         if (replica_access_may_read(r, e->user, e->session, ask->keys[i])) {
             struct mbytes room = {.p = to.p + at + head, .n = to.n - at - later};
 
-            abd_show(group_of_key(g, i)->abd, &r->look_burst, i, room, &item, &value_len);
             if (asks_more) {
                 show_more(group_of_key(g, i), i, room, &item, &value_len, times);
+            } else {
+                abd_show(group_of_key(g, i)->abd, &r->look_burst, i, room, &item, &value_len);
             }
         }
         if ((item.state == LOOK_INTENT && !m->knows_intents) ||

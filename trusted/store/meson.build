@@ -20,6 +20,7 @@ store_sources = files(
     'store_index_remove.c',
     'store_index_sift.c',
     'store_inspect.c',
+    'store_last_key.c',
     'store_markers.c',
     'store_memory.c',
     'store_middle.c',

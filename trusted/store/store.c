@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/limits.h"
 #include "trusted/crypto/kdf.h"
+#include "trusted/store/store_burst.h"
 #include "trusted/store/store_core.h"
 #include "trusted/wire/page_keys.h"
 
@@ -14,6 +15,7 @@ _Static_assert(offsetof(struct store_record, place) == sizeof(struct tag), "a ta
 _Static_assert((int)STORE_PREFETCH_MAX == (int)STORE_HINTS_MAX, "the index takes all at once");
 _Static_assert(VALUE_PART_LEASE == 1 && VALUE_PART_INTENT * STORE_EXPIRES == STORE_INTENT,
                "a record takes these two bits from the head");
+_Static_assert((int)VALUE_MAX < (int)STORE_LASTING, "no length looks like the mark of a root");
 
 static size_t reserve_of(const struct store_config *c)
 {
@@ -87,6 +89,7 @@ void store_fini(struct store *s)
     if (s == NULL) {
         return;
     }
+    s->core->last.store = NULL;
     store_count_fini(s);
     if (s->sliced_slots != 0) {
         CHECK(!s->owns);
@@ -113,10 +116,28 @@ RESULT store_find_with(struct store *s, struct bytes key, enum hold_rule holds,
     if (store_is_held(s, key, false, holds)) {
         return ERR_HELD;
     }
-    if (!store_index_find(s->index, store_in_index(s, key), &r)) {
+    if (!store_find_record(s, key, &r)) {
         return store_missing(s);
     }
     *ret = store_entry_of(&r);
+    return OK;
+}
+
+RESULT store_find_once(struct store *s, struct bytes key, struct store_record *ret_record,
+                       struct store_entry *ret)
+{
+    struct store_record r;
+
+    if (store_is_held(s, key, false, HOLDS_RESPECTED)) {
+        return ERR_HELD;
+    }
+    if (!store_find_record_once(s, key, &r)) {
+        return store_missing(s);
+    }
+    *ret = store_entry_of(&r);
+    if (ret->headed) {
+        *ret_record = r;
+    }
     return OK;
 }
 
@@ -176,12 +197,12 @@ RESULT store_read_with(struct store *s, struct bytes key, enum hold_rule holds, 
     if (store_is_held(s, key, false, holds)) {
         return ERR_HELD;
     }
-    if (!store_index_find(s->index, store_in_index(s, key), &r)) {
+    if (!store_find_record_once(s, key, &r)) {
         return store_missing(s);
     }
     err = store_read_value(s, &r, key, to, ret);
     if (err == ERR_INTEGRITY && (r.value & STORE_DAMAGED) == 0) {
-        uint8_t *payload = store_index_seek(s->index, store_in_index(s, key), STORE_USE);
+        uint8_t *payload = store_seek(s, key);
 
         if (payload == NULL) { /* the record was remembered, and its page is lost */
             return store_missing(s);
@@ -323,7 +344,7 @@ static ALWAYS_INLINE uint8_t *begin_write(struct store *s, const struct store_wr
     if (store_index_may_be_short(s->index)) {
         store_index_balance(s->index);
     }
-    return store_index_seek(s->index, store_in_index(s, w->key), STORE_USE);
+    return store_seek(s, w->key);
 }
 
 static NOINLINE void tell_watcher(struct store *s, const struct store_write *w)
@@ -333,11 +354,12 @@ static NOINLINE void tell_watcher(struct store *s, const struct store_write *w)
     s->changed(s->changed_ctx, &(struct store_change){w->key, w->value, store_entry_of(&r), false});
 }
 
-static void overwrite_headed(struct store *s, const struct store_write *w, const uint8_t *head,
-                             uint8_t *payload)
+static void overwrite_headed(struct store *s, const struct store_write *w,
+                             const struct store_record *r, const uint8_t *head, uint8_t *payload)
 {
-    const struct store_binding binding = {w->tag, w->key, (uint32_t)w->value.n, head, NULL};
+    struct store_binding binding = store_binding_of(r, w->key);
 
+    binding.head = head;
     memcpy(payload, &w->tag, sizeof(w->tag));
     store_seal_put(s->sealer, &binding, w->value, store_padded(binding.value_len),
                    store_arena_at(s->arena, store_record_load(payload).place));
@@ -374,10 +396,13 @@ static NOINLINE RESULT write_record(struct store *s, struct store_write *w, cons
     if (head != NULL) {
         r.value |= (head[VALUE_STOPWATCH_LEN] & (VALUE_PART_LEASE | VALUE_PART_INTENT)) *
                    (uint32_t)STORE_EXPIRES;
+        r.value |= (r.value & (STORE_EXPIRES | STORE_INTENT)) == 0
+                       ? store_lasting_bits(head, w->value.n)
+                       : 0;
         deadline = value_may_be_paged(w->value.p) ? note_roots(&r, w->value) : 0;
     }
     if (head != NULL && payload != NULL && was == r.value) {
-        overwrite_headed(s, w, head, payload);
+        overwrite_headed(s, w, &r, head, payload);
     } else {
         TRY(keep(s, w->key, &r, w->value, head, payload));
     }
@@ -401,8 +426,9 @@ static NOINLINE RESULT replace_root(struct store *s, struct store_write *w, cons
     if (tag_compare(w->tag, store_tag_of(&was)) <= 0) {
         return write_record(s, w, head, payload);
     }
+    store_note_payload(s, w->key, payload);
     store_find_orphans(s, w, store_record_len(&was), &orphans);
-    TRY(write_record(s, w, head, store_index_seek(s->index, store_in_index(s, w->key), STORE_USE)));
+    TRY(write_record(s, w, head, store_seek(s, w->key)));
     store_mark_orphans(s, w, &orphans);
     return OK;
 }
@@ -478,7 +504,7 @@ RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
 
 RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct bytes value)
 {
-    uint8_t *payload = store_index_seek(s->index, store_in_index(s, key), STORE_USE);
+    uint8_t *payload = store_seek(s, key);
 
     if (payload == NULL) {
         return s->index->lost ? ERR_LOST : ERR_MISMATCH;

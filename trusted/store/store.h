@@ -151,8 +151,8 @@ RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombs
 /* The same for a value that has a head; `head` is stored in the place of that. */
 RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
                           const struct value_head *head, struct bytes value, bool *ret_applied);
-/* The head of a key's value, which opens its first chunk only. NOT_FOUND: it has none. INTEGRITY
- * and LOST as with store_read. */
+/* The head of a key's value, which opens no long value (STORE-41). Without a time to live, `since`
+ * may be left out. NOT_FOUND: it has no head. INTEGRITY and LOST as with store_read. */
 RESULT store_head_with(struct store *s, struct bytes key, enum hold_rule holds, struct tag *ret_tag,
                        struct value_head *ret);
 static inline RESULT store_head(struct store *s, struct bytes key, struct tag *ret_tag,
@@ -162,8 +162,9 @@ static inline RESULT store_head(struct store *s, struct bytes key, struct tag *r
 }
 /* The same for the last bytes of such a value, which must have at least to.n. */
 RESULT store_tail(struct store *s, struct bytes key, struct mbytes to);
-/* Seals the value anew with another head, under the same tag. Needs no memory; fails likewise. */
-RESULT store_set_head(struct store *s, struct bytes key, const struct value_head *head);
+/* Seals the value anew with the stopwatch of this head, under the same tag. It needs no memory, and
+ * fails likewise. */
+RESULT store_set_stopwatch(struct store *s, struct bytes key, const struct value_head *head);
 
 /* Puts a value back under the tag it is held with, after an integrity failure; needs no memory. OK
  * and nothing done when the entry is not damaged. MISMATCH when the key is now held with another
@@ -226,6 +227,9 @@ RESULT store_walk_next(struct store *s, struct store_walk *w);
 RESULT store_walk_read(struct store *s, struct store_walk *w, struct mbytes to);
 /* As store_head, likewise. */
 RESULT store_walk_head(struct store *s, struct store_walk *w, struct value_head *ret);
+/* The first bytes of a value with a head, exactly as they are stored, until the next call. They are
+ * all of a root. It fails as store_head does. */
+RESULT store_walk_first_chunk(struct store *s, struct store_walk *w, struct bytes *ret);
 
 /* One step of a walk that is begun afresh each time: the first key >= `from` (or > `from` when
  * `after`). Writes the key to `key_to` (KEY_MAX bytes of room). NOT_FOUND at the end. */
@@ -284,6 +288,14 @@ void store_reserve_with(struct store *s, bool (*reserve)(void *host, uint64_t of
                         void *host);
 
 void store_stats(const struct store *s, struct store_stats *ret);
+
+/* What the store has done so far, for tests. The searches of bursts are not counted. */
+struct store_work {
+    uint64_t searches;
+    uint64_t chunks_opened; /* of values */
+    uint64_t heads_opened;  /* apart from their values */
+};
+struct store_work store_work(const struct store *s);
 
 /* How the simulator proves that it finds bugs; only it and tests call this. 0 in production. */
 void store_plant(struct store *s, unsigned plants);

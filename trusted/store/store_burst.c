@@ -27,6 +27,7 @@ static NOINLINE void choose_way(struct store *s, struct store_burst *b)
     CHECK(b->n <= STORE_BURST_MAX);
     b->ahead_n = s->is_part ? copy_into_part(s, b) : b->n;
     b->asked = 0;
+    b->saves = s->index->saves;
     if (store_index_is_inside(s->index)) {
         b->way = STORE_BURST_INSIDE;
         b->reshapes = s->index->reshapes;
@@ -85,6 +86,7 @@ RESULT store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, 
     const struct store_record *r = record_of(s, b, i);
 
     if (r != NULL && !b->with_values) {
+        b->record = *r;
         *ret = store_entry_of(r);
         return OK;
     }
@@ -96,4 +98,31 @@ RESULT store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, 
         return ERR_NOT_FOUND;
     }
     return store_burst_read_one(s, b, i, to, ret);
+}
+
+RESULT store_burst_find(struct store *s, struct store_burst *b, uint32_t i, struct store_entry *ret)
+{
+    if (b->way == STORE_BURST_NOT_BEGUN) {
+        choose_way(s, b);
+    }
+    /* Records that were found ahead are outdated once a read has marked damage. */
+    if (b->way != STORE_BURST_SINGLY && i < b->ahead_n && b->saves == s->index->saves) {
+        const struct store_record *r = record_of(s, b, i);
+
+        if (r != NULL) {
+            store_note_record(s, b->keys[i], r);
+        }
+    }
+    return store_find(s, b->keys[i], ret);
+}
+
+RESULT store_burst_head(struct store *s, const struct store_burst *b, uint32_t i,
+                        struct value_head *ret)
+{
+    struct tag tag;
+
+    if (store_open_head(s, &b->record, b->keys[i], ret) == OK) {
+        return OK;
+    }
+    return store_head(s, b->keys[i], &tag, ret); /* It marks the damage. */
 }

@@ -28,9 +28,10 @@ struct store_burst {
     uint32_t n;
     bool with_values;
     enum store_burst_way way;
-    uint32_t ahead_n;  /* The lookups of so many keys, the first ones, are made ahead. */
-    uint32_t asked;    /* The memory of the keys before this one has been asked for. */
-    uint64_t reshapes; /* of the index, at the first read */
+    uint32_t ahead_n;           /* The lookups of so many keys, the first ones, are made ahead. */
+    uint32_t asked;             /* The memory of the keys before this one has been asked for. */
+    uint64_t reshapes, saves;   /* of the index, at the first read */
+    struct store_record record; /* of the key that was last found without its value */
     union {
         struct store_finds finds;
         struct store_sieve sieve;
@@ -50,13 +51,18 @@ static inline void store_burst_begin(const struct store *s, struct store_burst *
     b->way = n > 1 && store_waits(s) ? STORE_BURST_NOT_BEGUN : STORE_BURST_SINGLY;
 }
 
+/* store_find for a key that need not be remembered. It returns a record that has a head. */
+RESULT store_find_once(struct store *s, struct bytes key, struct store_record *ret_record,
+                       struct store_entry *ret);
+
 /* The two halves of the next function. */
 RESULT store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, struct mbytes to,
                             struct store_entry *ret);
-static inline RESULT store_burst_read_one(struct store *s, const struct store_burst *b, uint32_t i,
+static inline RESULT store_burst_read_one(struct store *s, struct store_burst *b, uint32_t i,
                                           struct mbytes to, struct store_entry *ret)
 {
-    return b->with_values ? store_read(s, b->keys[i], to, ret) : store_find(s, b->keys[i], ret);
+    return b->with_values ? store_read(s, b->keys[i], to, ret)
+                          : store_find_once(s, b->keys[i], &b->record, ret);
 }
 
 /* store_read of key i, or store_find in a burst without values. Keys are read in their order, and
@@ -67,5 +73,13 @@ static inline RESULT store_burst_read(struct store *s, struct store_burst *b, ui
     return b->way == STORE_BURST_SINGLY ? store_burst_read_one(s, b, i, to, ret)
                                         : store_burst_read_far(s, b, i, to, ret);
 }
+
+/* store_find of key i before its read. Further calls for this key need no search. */
+RESULT store_burst_find(struct store *s, struct store_burst *b, uint32_t i,
+                        struct store_entry *ret);
+/* store_head of key i, which has just been found without its value, has a head and is not
+ * damaged. */
+RESULT store_burst_head(struct store *s, const struct store_burst *b, uint32_t i,
+                        struct value_head *ret);
 
 #endif

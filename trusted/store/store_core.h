@@ -17,6 +17,20 @@
 #include "trusted/wire/key_slot.h"
 #include "trusted/wire/paged_value.h"
 
+/* STORE-40: the rules for one message ask about their key many times. So the store remembers what
+ * it has found out about the key that was used last. */
+struct store_last_key {
+    const struct store *store;
+    size_t key_len;
+    bool has_result;
+    bool is_found;
+    uint64_t reshapes, saves; /* of the index, when it was searched */
+    struct store_record record;
+    uint8_t *payload; /* NULL, or where the record stands in `leaf` until the next reshape */
+    struct store_node *leaf;
+    uint8_t key[STORE_KEY_MAX];
+};
+
 /* What a store and its parts share. */
 struct store_core {
     struct store_sealer sealer; /* first: the most aligned */
@@ -30,6 +44,8 @@ struct store_core {
     size_t tallies_n; /* of prefixes, in all parts */
     struct store_holders holders;
     uint8_t hold_secret[SIPHASH_KEY_LEN];
+    uint64_t searches; /* Tests count these. */
+    struct store_last_key last;
 };
 
 /* The counters of the keys that begin with a prefix (STORE-38). */
@@ -122,6 +138,52 @@ static inline struct bytes store_in_index(struct store *s, struct bytes key)
     return (struct bytes){s->key, key.n + 1};
 }
 
+/* store_last_key.c. The first two search the index, unless the key is the remembered one. The first
+ * remembers its key, and returns false if that has no record. The second is store_index_seek with
+ * STORE_USE. */
+bool store_find_record(struct store *s, struct bytes key, struct store_record *ret);
+uint8_t *store_seek_again(struct store *s, struct bytes key);
+/* Whether this is the remembered key. Any other is forgotten. */
+bool store_keep_last_key(struct store *s, struct bytes key);
+/* Remembers what the last search of the index has found, or a current copy of a key's record. */
+void store_note_payload(struct store *s, struct bytes key, const uint8_t *payload);
+void store_note_record(struct store *s, struct bytes key, const struct store_record *r);
+
+static inline bool store_is_last_key(struct store *s, struct bytes key)
+{
+    return __builtin_expect(s->core->last.has_result, 0) && store_keep_last_key(s, key);
+}
+
+/* store_find_record for a plain get, which does not need its key again. */
+static ALWAYS_INLINE bool store_find_record_once(struct store *s, struct bytes key,
+                                                 struct store_record *ret)
+{
+    const uint8_t *payload;
+
+    if (store_is_last_key(s, key)) {
+        const bool is_found = store_find_record(s, key, &s->core->last.record);
+
+        *ret = s->core->last.record; /* This lets the caller keep its record in registers. */
+        return is_found;
+    }
+    s->core->searches++;
+    payload = store_index_find(s->index, store_in_index(s, key));
+    if (payload == NULL) {
+        return false;
+    }
+    *ret = store_record_load(payload);
+    return true;
+}
+
+static ALWAYS_INLINE uint8_t *store_seek(struct store *s, struct bytes key)
+{
+    if (store_is_last_key(s, key)) {
+        return store_seek_again(s, key);
+    }
+    s->core->searches++;
+    return store_index_seek(s->index, store_in_index(s, key), STORE_USE);
+}
+
 static inline struct tag store_tag_of(const struct store_record *r)
 {
     return (struct tag){.ts = r->ts, .writer = r->writer, .rmwc = r->rmwc};
@@ -129,8 +191,12 @@ static inline struct tag store_tag_of(const struct store_record *r)
 
 static inline struct store_binding store_binding_of(const struct store_record *r, struct bytes key)
 {
-    return (struct store_binding){
-        .tag = store_tag_of(r), .key = key, .value_len = store_record_len(r)};
+    return (struct store_binding){.tag = store_tag_of(r),
+                                  .key = key,
+                                  .value_len = store_record_len(r),
+                                  .copies_head = (r->value & STORE_HEADED) != 0 &&
+                                                 !store_record_is_lasting(r) &&
+                                                 store_record_len(r) > STORE_SHORT_MAX};
 }
 
 /* Returns the address of the record's value, and completes its binding. */
@@ -149,6 +215,35 @@ static inline struct store_entry store_entry_of(const struct store_record *r)
         .damaged = (r->value & STORE_DAMAGED) != 0,
         .value_len = store_record_len(r),
     };
+}
+
+/* store_head.c: store_seal_get for a value with a head and one chunk, which stays open. */
+RESULT store_open_headed(struct store *s, struct store_record r, struct bytes key,
+                         struct mbytes to);
+/* The bytes of a value with a head, up to STORE_CHUNK, until the next call on the store. It fails
+ * as store_head does. */
+RESULT store_first_chunk(struct store *s, struct bytes key, enum hold_rule holds,
+                         struct bytes *ret);
+
+/* Returns the bits with which a record stands for this head, or 0 if it cannot (STORE-41). */
+uint32_t store_lasting_bits(const uint8_t head[static VALUE_HEAD_LEN], size_t value_len);
+/* The head of a record that has one and is not damaged. INTEGRITY: the damage is not marked yet. */
+RESULT store_open_head(struct store *s, const struct store_record *r, struct bytes key,
+                       struct value_head *ret);
+
+/* The value stays open only if its key may be the remembered one. */
+static inline RESULT store_open_value(struct store *s, const struct store_record *r,
+                                      struct bytes key, struct mbytes to)
+{
+    const uint32_t len = store_record_len(r);
+
+    if (s->core->last.has_result && (r->value & STORE_HEADED) != 0 && len <= STORE_CHUNK) {
+        return store_open_headed(s, *r, key, to);
+    }
+    struct store_binding binding = {.tag = store_tag_of(r), .key = key, .value_len = len};
+    const uint8_t *sealed = store_locate(s, r, &binding);
+
+    return store_seal_get(s->sealer, &binding, store_padded(len), sealed, to);
 }
 
 /* INTEGRITY when what the host holds does not open, or did not once. */
@@ -172,11 +267,7 @@ static inline RESULT store_read_value(struct store *s, const struct store_record
         memset(to.p, 0, len);
         return ERR_INTEGRITY;
     }
-    struct store_binding binding = store_binding_of(r, key);
-    const uint8_t *sealed = store_locate(s, r, &binding);
-
-    if (store_seal_get(s->sealer, &binding, store_padded(len), sealed, to) != OK &&
-        !planted(s->plants, STORE_PLANT_TRUSTING)) {
+    if (store_open_value(s, r, key, to) != OK && !planted(s->plants, STORE_PLANT_TRUSTING)) {
         ret->damaged = true;
         return ERR_INTEGRITY;
     }

@@ -97,6 +97,7 @@ struct store_index {
     uint32_t depth;         /* inner levels above the leaves */
     uint64_t bytes;         /* of heap that nodes and descriptors of cold leaves take */
     uint64_t reshapes;      /* It rises whenever a key comes or goes, or a node goes. */
+    uint64_t saves;         /* It rises whenever a record changes. */
     struct store_path path; /* of the last seek; here, for on the stack it would be cleared first */
     struct store_hints hints;
     uint32_t inserted_at; /* where in its leaf the last new key went */
@@ -144,17 +145,10 @@ uint8_t *store_index_seek_near(struct store_index *x, struct bytes key);
 const uint8_t *store_index_find_far(struct store_index *x, struct bytes key);
 uint8_t *store_index_seek_far(struct store_index *x, struct bytes key, enum store_want want);
 
-/* What the key is held with; false if there is nothing. */
-static inline bool store_index_find(struct store_index *x, struct bytes key,
-                                    struct store_record *ret)
+/* The payload of the key's entry, to read it, or NULL. */
+static inline const uint8_t *store_index_find(struct store_index *x, struct bytes key)
 {
-    const uint8_t *payload =
-        store_index_is_near(x) ? store_index_seek_near(x, key) : store_index_find_far(x, key);
-
-    if (payload != NULL) {
-        *ret = store_record_load(payload);
-    }
-    return payload != NULL;
+    return store_index_is_near(x) ? store_index_seek_near(x, key) : store_index_find_far(x, key);
 }
 
 /* The payload of the key's entry, to change it, or NULL; remembers the way for an insertion.
@@ -175,6 +169,7 @@ void store_index_saved_paged(struct store_index *x, struct bytes key, uint8_t *p
  * found. Needs no memory. The payload is void afterwards, but a walk goes on. */
 static inline void store_index_saved(struct store_index *x, struct bytes key, uint8_t *payload)
 {
+    x->saves++;
     if ((x->cache.chunks_n | x->pager.cold) != 0) {
         store_index_saved_paged(x, key, payload);
     } else {

@@ -2,6 +2,12 @@
 /* What only the simulator and tests call. No daemon links it. */
 #include "trusted/store/store_core.h"
 
+struct store_work store_work(const struct store *s)
+{
+    return (struct store_work){s->core->searches, s->sealer->chunks_opened,
+                               s->sealer->heads_opened};
+}
+
 #ifdef AVOCADO_PLANTS
 static bool evict_nothing(void *owner, void *block, size_t n)
 {

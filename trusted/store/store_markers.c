@@ -10,12 +10,6 @@ void store_enable_markers(struct store *s, const struct partitioning *p)
     s->core->partitioning = *p;
 }
 
-/* Reading a value's head leaves its whole first chunk in the sealer. */
-static struct bytes opened_chunk(const struct store *s, uint32_t value_len)
-{
-    return (struct bytes){s->sealer->chunk, value_len < STORE_CHUNK ? value_len : STORE_CHUNK};
-}
-
 static uint64_t page_bytes_of(struct bytes root)
 {
     const uint64_t bytes = paged_root_bytes(root);
@@ -25,12 +19,12 @@ static uint64_t page_bytes_of(struct bytes root)
 
 uint64_t store_walk_page_bytes(struct store *s, struct store_walk *w)
 {
-    struct value_head head;
+    struct bytes value;
 
-    if (!w->entry.paged || store_walk_head(s, w, &head) != OK || head.is_intent) {
+    if (!w->entry.paged || store_walk_first_chunk(s, w, &value) != OK || value_is_intent(value.p)) {
         return 0;
     }
-    return page_bytes_of(value_body(true, opened_chunk(s, w->entry.value_len)));
+    return page_bytes_of(value_body(true, value));
 }
 
 static void compare_roots(struct bytes old_value, const struct store_write *w,
@@ -57,7 +51,7 @@ void store_find_orphans(struct store *s, const struct store_write *w, uint32_t o
                         struct store_orphans *ret)
 {
     struct store_entry entry;
-    struct value_head head;
+    struct bytes value;
     uint8_t *copy;
 
     *ret = (struct store_orphans){0};
@@ -66,8 +60,8 @@ void store_find_orphans(struct store *s, const struct store_write *w, uint32_t o
         return;
     }
     if (old_len <= STORE_CHUNK) {
-        if (store_head_with(s, w->key, w->holds, &entry.tag, &head) == OK) {
-            compare_roots(opened_chunk(s, old_len), w, ret);
+        if (store_first_chunk(s, w->key, w->holds, &value) == OK) {
+            compare_roots(value, w, ret);
         }
         return;
     }

@@ -86,7 +86,7 @@ static NOINLINE RESULT admit(struct store *s, struct bytes key, enum store_need 
     if (index && arena) {
         return OK;
     }
-    if (store_index_find(s->index, store_in_index(s, key), &was)) {
+    if (store_find_record(s, key, &was)) {
         index = true;
         arena = arena ||
                 (store_record_is_outside(&was) && padded <= store_padded(store_record_len(&was)));

@@ -32,6 +32,14 @@ enum {
     STORE_LENT = STORE_INTENT, /* The cache has the record; its place holds the hash (STORE-31). */
 };
 
+/* STORE-41: the head of a root without a time to live says nothing but its kind. The record has
+ * that in the high bits of the length, behind two bits that no length sets together. */
+enum {
+    STORE_LASTING = 3 << 23,
+    STORE_LASTING_KIND_SHIFT = 20,
+    STORE_LASTING_LEN_MASK = (1 << STORE_LASTING_KIND_SHIFT) - 1,
+};
+
 /* The value holds a root that states a deadline (HFE-4). */
 static const uint32_t STORE_HAS_DEADLINE = UINT32_C(1) << 31;
 
@@ -45,8 +53,16 @@ static inline struct store_record store_record_load(const uint8_t *payload)
     return unaligned->record;
 }
 
+static inline bool store_record_is_lasting(const struct store_record *r)
+{
+    return (~r->value & STORE_LASTING) == 0;
+}
+
 static inline uint32_t store_record_len(const struct store_record *r)
 {
+    if (__builtin_expect(store_record_is_lasting(r), 0)) {
+        return r->value & STORE_LASTING_LEN_MASK;
+    }
     return r->value & STORE_VALUE_LEN_MASK;
 }
 

@@ -8,6 +8,7 @@
 #include "trusted/store/arena/store_arena.h"
 
 enum { LINE = 64, ERA_SHIFT = 32 };
+static const uint32_t HEAD_COPY_CHUNK = UINT32_MAX; /* in its nonce; no chunk has this number */
 
 static void make_page_key(struct store_sealer *s, uint64_t era, struct aead_key *ret)
 {
@@ -43,13 +44,20 @@ void store_seal_fini(struct store_sealer *s)
     aead_key_fini(s->aead, &s->other_key);
     secret_wipe(&s->page_secret);
     wipe(s->chunk, sizeof(s->chunk));
+    wipe(&s->opened, sizeof(s->opened));
+}
+
+static uint32_t counter_offset(uint32_t padded)
+{
+    return padded + (padded + STORE_CHUNK - 1) / STORE_CHUNK * AEAD_TAG_LEN;
 }
 
 uint32_t store_seal_block(uint32_t padded)
 {
-    uint32_t chunks = (padded + STORE_CHUNK - 1) / STORE_CHUNK;
-
-    return padded == 0 ? 0 : padded + chunks * AEAD_TAG_LEN + STORE_COUNTER_LEN;
+    if (padded <= STORE_SHORT_MAX) {
+        return padded == 0 ? 0 : padded + AEAD_TAG_LEN + STORE_COUNTER_LEN;
+    }
+    return counter_offset(padded) + STORE_COUNTER_LEN + STORE_HEAD_COPY_LEN;
 }
 
 /* STORE-4: every field but the last has a fixed length, so two bindings never encode alike. */
@@ -58,6 +66,7 @@ static inline struct bytes encode_aad(struct store_sealer *s, const struct store
     struct writer w = {.to = {.p = s->aad, .n = STORE_AAD_HEAD_LEN}};
     const struct bytes key = b->key;
 
+    s->opened.at = NULL;
     put_u32(&w, s->shard);
     put_tag(&w, b->tag);
     put_u32(&w, b->value_len);
@@ -102,7 +111,7 @@ static uint64_t read_counter(struct store_cursor value, uint32_t padded)
 {
     uint64_t counter;
 
-    skip(&value, store_seal_block(padded) - sizeof(counter));
+    skip(&value, counter_offset(padded));
     read_in(&counter, &value, sizeof(counter));
     return counter;
 }
@@ -138,10 +147,19 @@ static inline struct bytes pad(struct store_sealer *s, struct bytes piece, const
     return (struct bytes){s->chunk, n};
 }
 
+/* `to` stands behind the counter. */
+static void seal_head_copy(struct store_sealer *s, struct bytes aad, const uint8_t *head,
+                           struct store_cursor *to)
+{
+    write_out(to, s->chunk,
+              seal_chunk(s, aad, HEAD_COPY_CHUNK, (struct bytes){head, VALUE_HEAD_LEN}));
+}
+
 static NOINLINE void seal_chunks(struct store_sealer *s, const struct store_binding *b,
                                  struct bytes value, uint32_t left, uint8_t *at)
 {
     const struct bytes aad = encode_aad(s, b);
+    const uint8_t *head = b->head != NULL ? b->head : value.p;
     struct store_cursor to = cursor_of(b, at);
 
     for (uint32_t chunk = 0; left > 0; chunk++) {
@@ -154,6 +172,9 @@ static NOINLINE void seal_chunks(struct store_sealer *s, const struct store_bind
         left -= n;
     }
     write_out(&to, &s->counter, sizeof(s->counter));
+    if (b->copies_head) {
+        seal_head_copy(s, aad, head, &to);
+    }
 }
 
 static void begin_seal(struct store_sealer *s, uint32_t padded, const uint8_t *to)
@@ -171,7 +192,7 @@ void store_seal_put(struct store_sealer *s, const struct store_binding *b, struc
 {
     CHECK(value.n == b->value_len && value.n <= padded);
     begin_seal(s, padded, to);
-    if (padded > STORE_CHUNK || b->extents != NULL) {
+    if (padded > STORE_CHUNK || b->extents != NULL || b->copies_head) {
         seal_chunks(s, b, value, padded, to);
         return;
     }
@@ -182,7 +203,8 @@ void store_seal_put(struct store_sealer *s, const struct store_binding *b, struc
 FLATTEN void store_seal_write(struct store_sealer *s, const struct store_write *w, uint8_t *to)
 {
     CHECK(w->value.n - 1 < STORE_CHUNK);
-    const struct store_binding b = {w->tag, w->key, (uint32_t)w->value.n, NULL, NULL};
+    const struct store_binding b = {
+        .tag = w->tag, .key = w->key, .value_len = (uint32_t)w->value.n};
     const uint32_t padded = store_padded(b.value_len);
     const struct bytes aad = encode_aad(s, &b);
 
@@ -196,6 +218,7 @@ static inline RESULT open_chunk(struct store_sealer *s, struct bytes aad, uint32
 {
     const struct bytes sealed = {s->chunk, n + AEAD_TAG_LEN};
 
+    s->chunks_opened++;
     return aead_open(s->aead, &s->key, s->nonce, aad, sealed, to) == OK ? OK : ERR_INTEGRITY;
 }
 
@@ -224,6 +247,24 @@ static NOINLINE RESULT open_chunks(struct store_sealer *s, const struct store_bi
     return OK;
 }
 
+/* These two fill s->nonce and s->chunk. The first is for a value that lies in one piece. */
+static inline void copy_in_single_chunk(struct store_sealer *s, const uint8_t *from,
+                                        uint32_t padded)
+{
+    __builtin_prefetch(from);
+    __builtin_prefetch(from + LINE);
+    copy_in(s->nonce, from + padded + AEAD_TAG_LEN, STORE_COUNTER_LEN);
+    memset(s->nonce + STORE_COUNTER_LEN, 0, AEAD_IV_LEN - STORE_COUNTER_LEN);
+    copy_in(s->chunk, from, padded + AEAD_TAG_LEN);
+}
+
+static NOINLINE void copy_in_first_chunk(struct store_sealer *s, struct store_cursor value,
+                                         uint32_t padded)
+{
+    encode_nonce(read_counter(value, padded), 0, s->nonce);
+    read_in(s->chunk, &value, (padded < STORE_CHUNK ? padded : STORE_CHUNK) + AEAD_TAG_LEN);
+}
+
 FLATTEN RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b,
                               uint32_t padded, const uint8_t *from, struct mbytes to)
 {
@@ -231,12 +272,85 @@ FLATTEN RESULT store_seal_get(struct store_sealer *s, const struct store_binding
     if (padded > STORE_CHUNK || padded > to.n || b->extents != NULL) {
         return open_chunks(s, b, padded, from, to);
     }
-    __builtin_prefetch(from);
-    __builtin_prefetch(from + LINE);
-    copy_in(s->nonce, from + padded + AEAD_TAG_LEN, STORE_COUNTER_LEN);
-    memset(s->nonce + STORE_COUNTER_LEN, 0, AEAD_IV_LEN - STORE_COUNTER_LEN);
-    copy_in(s->chunk, from, padded + AEAD_TAG_LEN);
+    copy_in_single_chunk(s, from, padded);
     return open_chunk(s, encode_aad(s, b), padded, to.p);
+}
+
+/* Returns the associated data of the value, and keeps what is open of it already. Equal tags mean
+ * equal lengths, and any seal at this place has ended what was open. */
+static struct bytes select_value(struct store_sealer *s, const struct store_binding *b,
+                                 const uint8_t *at)
+{
+    struct store_opened *o = &s->opened;
+
+    if (o->at != at || tag_compare(o->tag, b->tag) != 0 ||
+        !bytes_equal((struct bytes){s->aad + STORE_AAD_HEAD_LEN, o->key_len}, b->key)) {
+        (void)encode_aad(s, b);
+        o->at = at;
+        o->tag = b->tag;
+        o->key_len = b->key.n;
+        o->has_chunk = o->has_head = false;
+    }
+    return (struct bytes){s->aad, STORE_AAD_HEAD_LEN + b->key.n};
+}
+
+FLATTEN RESULT store_seal_get_first(struct store_sealer *s, const struct store_binding *b,
+                                    const uint8_t *from, struct bytes *ret)
+{
+    const struct bytes aad = select_value(s, b, from);
+
+    if (!s->opened.has_chunk) {
+        const uint32_t padded = store_padded(b->value_len);
+        const uint32_t n = padded < STORE_CHUNK ? padded : STORE_CHUNK;
+
+        if (padded <= STORE_CHUNK && b->extents == NULL) {
+            copy_in_single_chunk(s, from, padded);
+        } else {
+            copy_in_first_chunk(s, cursor_of(b, from), padded);
+        }
+        TRY(open_chunk(s, aad, n, s->chunk));
+        s->opened.has_chunk = true;
+    }
+    *ret = (struct bytes){s->chunk, b->value_len < STORE_CHUNK ? b->value_len : STORE_CHUNK};
+    return OK;
+}
+
+static NOINLINE RESULT open_head_copy(struct store_sealer *s, const struct store_binding *b,
+                                      struct bytes aad, const uint8_t *from)
+{
+    struct store_cursor value = cursor_of(b, from);
+    uint8_t sealed[VALUE_HEAD_LEN + AEAD_TAG_LEN];
+    uint64_t counter;
+
+    skip(&value, counter_offset(store_padded(b->value_len)));
+    read_in(&counter, &value, sizeof(counter));
+    read_in(sealed, &value, sizeof(sealed));
+    encode_nonce(counter, HEAD_COPY_CHUNK, s->nonce);
+    s->heads_opened++;
+    if (aead_open(s->aead, &s->key, s->nonce, aad, (struct bytes){sealed, sizeof(sealed)},
+                  s->opened.head) != OK) {
+        return ERR_INTEGRITY;
+    }
+    s->opened.has_head = true;
+    return OK;
+}
+
+RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b,
+                           const uint8_t *from, const uint8_t **ret)
+{
+    const struct bytes aad = b->copies_head ? select_value(s, b, from) : (struct bytes){0};
+    struct bytes first;
+
+    if (!b->copies_head || s->opened.has_chunk) {
+        TRY(store_seal_get_first(s, b, from, &first));
+        *ret = first.p;
+        return OK;
+    }
+    if (!s->opened.has_head) {
+        TRY(open_head_copy(s, b, aad, from));
+    }
+    *ret = s->opened.head;
+    return OK;
 }
 
 RESULT store_seal_get_part(struct store_sealer *s, const struct store_binding *b,
@@ -269,6 +383,7 @@ RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, u
     struct bytes aad = encode_aad(s, b);
     struct store_cursor from = cursor_of(b, at), to = from;
     const uint64_t former = read_counter(from, padded);
+    uint8_t head[VALUE_HEAD_LEN] = {0};
 
     CHECK(s->counter < UINT64_MAX);
     s->counter++;
@@ -279,12 +394,16 @@ RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, u
         read_in(s->chunk, &from, n + AEAD_TAG_LEN);
         TRY(open_chunk(s, aad, n, s->chunk));
         if (chunk == 0) {
-            memcpy(s->chunk, b->head, VALUE_HEAD_LEN);
+            memcpy(s->chunk, b->head, VALUE_STOPWATCH_LEN);
+            memcpy(head, s->chunk, VALUE_HEAD_LEN);
         }
         write_out(&to, s->chunk, seal_chunk(s, aad, chunk, (struct bytes){s->chunk, n}));
         left -= n;
     }
     write_out(&to, &s->counter, sizeof(s->counter));
+    if (b->copies_head) {
+        seal_head_copy(s, aad, head, &to);
+    }
     return OK;
 }
 
@@ -293,6 +412,7 @@ static struct bytes page_aad(struct store_sealer *s)
     struct writer w = {.to = {.p = s->aad, .n = sizeof(s->aad)}};
     struct bytes aad = {.p = s->aad};
 
+    s->opened.at = NULL;
     put_u32(&w, s->shard);
     CHECK(writer_done(&w, &aad.n));
     return aad;

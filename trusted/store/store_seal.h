@@ -6,11 +6,13 @@
  * Values into host memory and back. A value is padded with zeroes to its class (store_padded) and
  * sealed in chunks, so that values of any size are opened without a second large buffer:
  *
- *   | chunk 0: ciphertext, authenticator | chunk 1 ... | ... | counter u64 |       STORE-5, STORE-6
+ *   | chunk 0: ciphertext, authenticator | chunk 1 ... | ... | counter | head |   STORE-5, STORE-6
  *
  * The nonce of a chunk is (counter, number of the chunk). The counter is new for every seal and
  * lies beside the ciphertext: it is not a secret, and a wrong one opens nothing. What makes an old
  * value useless is the tag in the associated data, which only ever rises (STORE-8).
+ *
+ * A long value has space for a sealed copy of its head, which opens without it (STORE-41).
  */
 
 #include "common/bytes.h"
@@ -23,6 +25,19 @@ enum {
     STORE_CHUNK = 16384,
     STORE_COUNTER_LEN = 8,
     STORE_AAD_HEAD_LEN = 4 + TAG_WIRE_LEN + 4,
+    STORE_SHORT_MAX = 1024, /* Longer values have space for the copy of a head. */
+    STORE_HEAD_COPY_LEN = (VALUE_HEAD_LEN + AEAD_TAG_LEN + 7) / 8 * 8,
+};
+
+/* STORE-40: what is still open of the value with a head that was read last. Its key is in `aad`.
+ * Any other use of the sealer ends this. */
+struct store_opened {
+    const uint8_t *at; /* in host memory; NULL: nothing is open */
+    struct tag tag;
+    size_t key_len;
+    bool has_chunk; /* Its first chunk is in `chunk`. */
+    bool has_head;
+    uint8_t head[VALUE_HEAD_LEN];
 };
 
 struct store_sealer {
@@ -39,6 +54,8 @@ struct store_sealer {
     uint64_t page_era, other_era; /* that the keys are of; an era is the upper half of counters */
     struct aead_key page_key;     /* seals, and opens what is of the same era */
     struct aead_key other_key;    /* opened a page of another era last */
+    struct store_opened opened;
+    uint64_t chunks_opened, heads_opened; /* Tests count these. */
 };
 
 /* What a sealed value is bound to, besides the shard. STORE-4. */
@@ -48,6 +65,7 @@ struct store_binding {
     uint32_t value_len;
     const uint8_t *head;     /* NULL, or sealed in the place of the first VALUE_HEAD_LEN bytes */
     const uint32_t *extents; /* with the address of the value, as store_cursor_at takes them */
+    bool copies_head;        /* It is sealed with a copy of its head. */
 };
 
 /* `master` is borrowed; the key is derived from it. */
@@ -70,10 +88,18 @@ void store_seal_write(struct store_sealer *s, const struct store_write *w, uint8
 RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
                       const uint8_t *from, struct mbytes to);
 
+/* For a value with a head: returns its bytes in the first chunk, which are valid until the sealer
+ * is used for another value. They are opened only once for several calls. INTEGRITY. */
+RESULT store_seal_get_first(struct store_sealer *s, const struct store_binding *b,
+                            const uint8_t *from, struct bytes *ret);
+/* The same for its head alone. It is taken from the copy, if the value has one. */
+RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b,
+                           const uint8_t *from, const uint8_t **ret);
 /* Fills `to` with the value's bytes from `offset` on, and opens only their chunks. INTEGRITY. */
 RESULT store_seal_get_part(struct store_sealer *s, const struct store_binding *b,
                            const uint8_t *from, uint32_t offset, struct mbytes to);
-/* Seals the value at `at` anew, with b->head. INTEGRITY: it does not open, before or after. */
+/* Seals the value at `at` anew, with the stopwatch of b->head. INTEGRITY: it does not open,
+ * before or after. */
 RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
                         uint8_t *at);
 

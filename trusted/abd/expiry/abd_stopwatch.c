@@ -6,8 +6,6 @@
 
 #include "trusted/abd/expiry/abd_intent_watch.h"
 
-enum { SHORT_VALUE = 4096 };
-
 /* Rounded up, so that no lease is shorter than it says. */
 static uint64_t end_after(const struct abd *a, uint64_t ms)
 {
@@ -219,7 +217,7 @@ static void save(struct abd *a, struct bytes key, const struct value_head *h)
 {
     struct store_entry e;
 
-    if (store_set_head(a->store, key, h) == OK &&
+    if (store_set_stopwatch(a->store, key, h) == OK &&
         store_find_with(a->store, key, HOLDS_BYPASSED, &e) == OK) {
         abd_timer_add(a, key, e.tag, h, abd_key_size(key, e.value_len));
     }
@@ -303,24 +301,22 @@ static void show_ticket(struct abd *a, struct bytes key, bool is_read, struct mb
     }
 }
 
-/* EXP-4, TXN-1, TXN-7. A short value may be an intent, so it is read even if only its tag is
- * wanted. */
-uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mbytes room,
-                         struct store_entry e, struct look_item *ret)
+/* EXP-4, TXN-1, TXN-7 */
+uint32_t abd_show_headed(struct abd *a, const struct store_burst *keys, uint32_t i,
+                         struct mbytes room, struct store_entry e, struct look_item *ret)
 {
-    bool is_read =
-        values || (e.value_len <= SHORT_VALUE && store_read(a->store, key, room, &e) == OK);
+    const bool values = keys->with_values;
     const struct bytes value = {room.p, e.value_len};
     struct value_head h;
 
     *ret = (struct look_item){.state = LOOK_ASK};
-    if (is_read) {
+    if (values) {
         h = value_head_decode(value.p);
-    } else if (store_head(a->store, key, &e.tag, &h) != OK) {
+    } else if (store_burst_head(a->store, keys, i, &h) != OK) {
         return 0;
     }
     if (h.is_intent) {
-        show_ticket(a, key, is_read, room, e, ret);
+        show_ticket(a, keys->keys[i], values, room, e, ret);
         return 0;
     }
     if (abd_time_left(a, &h) == 0 && (values || !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD))) {

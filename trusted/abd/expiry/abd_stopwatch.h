@@ -30,8 +30,8 @@ void abd_take_time_left(struct abd *a, struct bytes key, struct tag lease, uint6
 uint64_t abd_intent_age_ms(const struct abd *a, const struct value_head *intent);
 /* After a repair, which has brought the stopwatch of another replica. */
 void abd_restart_stopwatch(struct abd *a, struct bytes key);
-/* abd_show for a value with a head, which stands in `room` if `values`. Returns its length. */
-uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mbytes room,
-                         struct store_entry e, struct look_item *ret);
+/* abd_show for a value with a head, which stands in `room` if it was read. Returns its length. */
+uint32_t abd_show_headed(struct abd *a, const struct store_burst *keys, uint32_t i,
+                         struct mbytes room, struct store_entry e, struct look_item *ret);
 
 #endif

@@ -181,9 +181,34 @@ void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes
         *ret_len = values ? e.value_len : 0;
         abd_note_use(a, key);
         if (e.headed) {
-            *ret_len = abd_show_headed(a, key, values, room, e, ret);
+            *ret_len = abd_show_headed(a, keys, i, room, e, ret);
         }
     }
+}
+
+bool abd_show_cached(struct abd *a, struct store_burst *keys, uint32_t i, struct tag known,
+                     struct look_item *ret)
+{
+    const struct bytes key = keys->keys[i];
+    struct store_entry e;
+    struct value_head h = {0};
+
+    if (store_burst_find(a->store, keys, i, &e) != OK || tag_is_zero(known) || e.tombstone ||
+        e.damaged || txn_is_record_key(key)) {
+        return false;
+    }
+    if (e.headed &&
+        (store_head(a->store, key, &e.tag, &h) != OK || h.is_intent || abd_time_left(a, &h) == 0)) {
+        return false;
+    }
+    if (tag_compare(tag_before(e.tag, h.undone), known) != 0) {
+        return false;
+    }
+    a->counters.shown += keys->with_values ? 1 : 0;
+    a->counters.shown_tags += keys->with_values ? 0 : 1;
+    abd_note_use(a, key);
+    *ret = (struct look_item){.state = LOOK_LIVE, .kind = h.kind, .tag = known};
+    return true;
 }
 
 struct look_item abd_show_version(struct abd *a, struct bytes key, uint64_t *ret_ttl_ms)

@@ -94,8 +94,8 @@ RESULT abd_stage_admit(struct abd *a, const struct abd_op *op, const struct stag
 
 /* ---- conditions (STG-2) ---- */
 
-static RESULT open_base(struct abd *a, const struct commit_item *m, enum hold_rule holds,
-                        struct base *b)
+/* The caller has looked at the key's holds. */
+static RESULT open_base(struct abd *a, const struct commit_item *m, struct base *b)
 {
     if (commit_item_has(m, COMMIT_IS_PATCH) && b->entry.value_len != 0) {
         b->value.p = heap_alloc_brief(a->heap, b->entry.value_len);
@@ -103,10 +103,10 @@ static RESULT open_base(struct abd *a, const struct commit_item *m, enum hold_ru
             return ERR_ENCLAVE_MEMORY;
         }
         b->value.n = b->entry.value_len;
-        TRY(store_read_with(a->store, m->key, holds, b->value, &b->entry));
+        TRY(store_read_with(a->store, m->key, HOLDS_BYPASSED, b->value, &b->entry));
         b->head = b->entry.headed ? value_head_decode(b->value.p) : b->head;
     } else if (b->entry.headed) {
-        TRY(store_head_with(a->store, m->key, holds, &b->entry.tag, &b->head));
+        TRY(store_head_with(a->store, m->key, HOLDS_BYPASSED, &b->entry.tag, &b->head));
     }
     return OK;
 }
@@ -168,7 +168,7 @@ static RESULT check_base(struct abd *a, struct commit_item *m, enum stage_role r
         (writes || !abd_has_plant(a, ABD_PLANT_STAGE_READS_UNCHECKED))) {
         return mismatch(a, b->entry.tag, m->base);
     }
-    TRY(open_base(a, m, HOLDS_RESPECTED, b));
+    TRY(open_base(a, m, b));
     if (b->head.is_intent) {
         return abd_stage_decline(&a->counters.declined_contended);
     }
@@ -276,7 +276,7 @@ static RESULT follow(struct abd *a, const struct commit_item *m, struct base *b,
             abd_need_flush(a, m->key); /* DUR-20 */
             return OK;
         }
-        if (tag_compare(b->entry.tag, m->base) < 0 || open_base(a, m, HOLDS_BYPASSED, b) != OK) {
+        if (tag_compare(b->entry.tag, m->base) < 0 || open_base(a, m, b) != OK) {
             return ERR_MISMATCH;
         }
     }
