@@ -7,22 +7,45 @@ struct scan {
     uint32_t runs;
 };
 
-/* Returns the size of the piece at the start of `rest`, or more than rest.n if it is damaged. */
+static ALWAYS_INLINE bool add_run(struct scan *s, uint32_t from, uint32_t n)
+{
+    const bool is_in_order = n > 0 && from >= s->base_done;
+
+    s->base_done = (uint64_t)from + n;
+    s->in_runs += n;
+    s->runs++;
+    return is_in_order;
+}
+
+/* Returns the size of the piece at the start of `rest`, or SIZE_MAX if it is damaged. */
 static NOINLINE size_t scan_piece(struct scan *s, struct bytes rest)
 {
     struct reader r = {.rest = rest};
     struct piece p;
 
     get_piece(&r, &p);
-    if (r.failed || (p.is_run && (p.n == 0 || p.from < s->base_done))) {
-        return SIZE_MAX;
+    return r.failed || (p.is_run && !add_run(s, p.from, p.n)) ? SIZE_MAX : rest.n - r.rest.n;
+}
+
+/* Passes entries with one-byte lengths, which most are, up to the one that holds the byte before
+ * `stop` or is the last of `most`. That one remains. Returns how many it has passed. */
+static ALWAYS_INLINE uint32_t skip_short_entries(const uint8_t *table, size_t *at, size_t stop,
+                                                 uint32_t most)
+{
+    size_t offset = *at;
+    uint32_t left = most;
+
+    for (; left > 1; left--) {
+        const size_t tag = table[offset], value_len = table[offset + 1];
+        const size_t next = offset + 1 + tag + value_len;
+
+        if (((tag - 1) | tag | value_len) >= 0x80 || next >= stop) {
+            break;
+        }
+        offset = next;
     }
-    if (p.is_run) {
-        s->base_done = (uint64_t)p.from + p.n;
-        s->in_runs += p.n;
-        s->runs++;
-    }
-    return rest.n - r.rest.n;
+    *at = offset;
+    return most - left;
 }
 
 bool table_scan(struct reader *r, uint32_t pieces_max, uint32_t base_count,
@@ -30,21 +53,30 @@ bool table_scan(struct reader *r, uint32_t pieces_max, uint32_t base_count,
 {
     const struct bytes all = r->rest;
     size_t at = 0, next_mark = marks == NULL ? SIZE_MAX : TABLE_MARK_BYTES;
-    uint32_t pieces = 0, rank = 0;
     struct scan s = {0};
+    uint32_t pieces = 0;
 
     if (r->failed || all.n > UINT32_MAX) {
         return false;
     }
-    for (; pieces < pieces_max && at + PIECE_BYTES_MIN <= all.n; pieces++) {
-        const uint8_t *p = all.p + at;
-        const struct table_place place = {(uint32_t)at, rank};
-        size_t size = (size_t)1 + p[0] + p[1];
+    while (pieces < pieces_max && at + PIECE_BYTES_MIN <= all.n) {
+        const size_t stop = next_mark < all.n - 1 ? next_mark : all.n - 1;
+        struct table_place place;
+        const uint8_t *p;
+        size_t size;
 
-        rank++;
-        if (p[0] == 0 || (p[0] | p[1]) >= 0x80) { /* not an entry with one-byte lengths */
+        pieces += skip_short_entries(all.p, &at, stop, pieces_max - pieces);
+        place = (struct table_place){(uint32_t)at, (uint32_t)(pieces++ - s.runs + s.in_runs)};
+        p = all.p + at;
+        if (p[0] == 0 && all.n - at >= PIECE_RUN_BYTES) {
+            uint32_t run[2];
+
+            memcpy(run, p + 1, sizeof(run));
+            size = add_run(&s, run[0], run[1]) ? PIECE_RUN_BYTES : SIZE_MAX;
+        } else if (p[0] != 0 && (p[0] | p[1]) < 0x80) {
+            size = (size_t)1 + p[0] + p[1];
+        } else {
             size = scan_piece(&s, (struct bytes){p, all.n - at});
-            rank = (uint32_t)(pieces + 1 - s.runs + s.in_runs);
         }
         if (size > all.n - at) {
             return false;
