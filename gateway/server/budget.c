@@ -6,6 +6,7 @@
 #include "os/log.h"
 
 #include <malloc.h>
+#include <stdlib.h>
 #include <sys/resource.h>
 
 enum {
@@ -27,6 +28,16 @@ static uint64_t address_space(void)
     return getrlimit(RLIMIT_AS, &limit) == 0 && limit.rlim_cur < enclave ? limit.rlim_cur : enclave;
 }
 
+/* glibc returns free memory above 128 KiB to the kernel, so each turn with large replies would
+ * fault its pages in again. Freeing a mapped block raises that limit to twice the block's size.
+ * Unlike mallopt, this lets glibc raise it further for larger values. */
+static void keep_freed_memory(void)
+{
+    void *volatile block = malloc(4 << 20);
+
+    free(block);
+}
+
 RESULT budget_fit(struct gateway_options *o, struct explain *why)
 {
     const uint64_t space = address_space();
@@ -34,6 +45,7 @@ RESULT budget_fit(struct gateway_options *o, struct explain *why)
 
     /* glibc maps 64 MiB for each arena, and would give one to each user's renewal thread. */
     (void)mallopt(M_ARENA_MAX, space == UINT64_MAX ? (int)o->threads + 1 : o->threads > 1 ? 2 : 1);
+    keep_freed_memory();
     if (space == UINT64_MAX) {
         return OK;
     }
