@@ -56,6 +56,7 @@ static bool read_page(void *context, const struct page_name *name, struct bytes 
     }
     s->waits += !p->is_fetched;
     p->is_fetched = true;
+    s->reads++;
     s->last_read = p;
     *ret = (struct bytes){p->bytes.p, p->bytes.n};
     return true;

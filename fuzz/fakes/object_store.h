@@ -28,6 +28,7 @@ struct object_store {
     struct stored_page *last_read;
     uint64_t ids, next_serial;
     size_t puts, puts_sorted;
+    size_t reads;
     size_t waits;                /* rounds of reads */
     enum object_failure failure; /* of the last object that was saved */
     struct page_source source;

@@ -43,7 +43,7 @@ bool base_child(struct object *o, const struct page *inner, uint32_t i, struct c
     return page_child(inner, i, ret, ret_from) || object_fail(o, OBJECT_DAMAGED);
 }
 
-static bool read_with_marks(struct object *o, const struct subtree *s, struct page *ret)
+static bool base_read_marked(struct object *o, const struct subtree *s, struct page *ret)
 {
     if (!base_read(o, s, ret)) {
         return false;
@@ -55,6 +55,22 @@ static bool read_with_marks(struct object *o, const struct subtree *s, struct pa
 }
 
 /* ---- fingers ---- */
+
+bool finger_to_page(struct object *o, struct finger *f, const struct subtree *s)
+{
+    if (f->page.n > 0 && f->serial == s->serial && f->count == s->count &&
+        f->page.level == s->level) {
+        return true;
+    }
+    f->serial = s->serial;
+    f->count = s->count;
+    f->child.count = f->child_from = 0;
+    if (!base_read_marked(o, s, &f->page)) {
+        f->page.n = 0;
+        return false;
+    }
+    return true;
+}
 
 struct finger *finger_on(struct object *o, struct tree *t, const struct subtree *s)
 {
@@ -69,17 +85,7 @@ struct finger *finger_on(struct object *o, struct tree *t, const struct subtree 
         }
     }
     f = &t->fingers[s->level];
-    if (f->page.n > 0 && f->serial == s->serial && f->count == s->count) {
-        return f;
-    }
-    f->serial = s->serial;
-    f->count = s->count;
-    f->child.count = f->child_from = 0;
-    if (!read_with_marks(o, s, &f->page)) {
-        f->page.n = 0;
-        return NULL;
-    }
-    return f;
+    return finger_to_page(o, f, s) ? f : NULL;
 }
 
 bool finger_to_child(struct object *o, struct finger *f, uint32_t i)
@@ -171,7 +177,7 @@ static void announce_range(struct object *o, struct lookahead *l, const struct s
         base_announce(o, &l->names, s);
         return;
     }
-    if (!read_with_marks(o, s, &page) || !page_child_at(&page, range.from, &i)) {
+    if (!base_read_marked(o, s, &page) || !page_child_at(&page, range.from, &i)) {
         return;
     }
     for (; i < page.n && l->visits_left > 0 && page_scanned_child(&page, i, &c, &from) &&

@@ -45,13 +45,14 @@ static ALWAYS_INLINE struct bytes take_varint(struct bytes b, uint64_t *ret)
 {
     size_t n = 0;
 
-    if (b.n > 0 && b.p[0] < 0x80) {
-        *ret = b.p[0];
-        return (struct bytes){b.p + 1, b.n - 1};
-    }
-    if (b.n > 1 && b.p[1] < 0x80) {
-        *ret = (b.p[0] & 0x7fU) | (uint64_t)b.p[1] << 7;
-        return (struct bytes){b.p + 2, b.n - 2};
+    /* Arrivals of one and two bytes alternate at random, so no branch tells them apart. */
+    if (b.n > 0) {
+        const size_t last = b.p[0] >> 7;
+
+        if (last < b.n && b.p[last] < 0x80) {
+            *ret = (b.p[0] & 0x7fU) | (uint64_t)b.p[last] << 7 * last;
+            return (struct bytes){b.p + last + 1, b.n - last - 1};
+        }
     }
     *ret = 0;
     while (n < b.n && n < VARINT_MAX) {

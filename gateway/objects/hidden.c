@@ -55,7 +55,7 @@ static void measure_leaf(struct object *o, const struct page *leaf, struct range
 static void measure_child(struct measurement *m, const struct child *c, struct range range,
                           uint64_t *sum)
 {
-    struct table_reader table = table_open(c);
+    struct table_place at, next;
     struct piece p;
 
     if (range.from == 0 && range.to >= c->count) {
@@ -64,37 +64,49 @@ static void measure_child(struct measurement *m, const struct child *c, struct r
         return;
     }
     range.to = range.to < c->count ? range.to : c->count;
-    for (uint64_t at = 0; at < range.to && table_next(&table, &p); at += p.n) {
-        const uint32_t first = (uint32_t)(range.from > at ? range.from - at : 0);
-        const uint32_t end = (uint32_t)(range.to - at < p.n ? range.to - at : p.n);
+    if (c->table.n == 0 || range.from >= range.to) {
+        measurement_add(m, &c->base, range, sum);
+        return;
+    }
+    for (at = table_find(c->table, c->marks, (struct table_place){0}, range.from);
+         at.rank < range.to; at = next) {
+        next = table_piece(c->table, at, &p);
+        if (p.is_run) {
+            const uint32_t first = range.from > at.rank ? range.from - at.rank : 0;
+            const uint32_t end = range.to < next.rank ? range.to - at.rank : p.n;
 
-        if (first < end && p.is_run) {
             measurement_add(m, &c->base, (struct range){p.from + first, p.from + end}, sum);
-        } else if (first < end) {
-            add_bytes(sum, piece_size(&p));
+        } else {
+            add_bytes(sum, next.offset - at.offset);
         }
     }
 }
 
-static void measure_page(struct measurement *m, const struct pending_range *p)
+/* Neighbouring ranges mostly lie in one page and child, which the finger keeps. */
+static void measure_page(struct measurement *m, const struct pending_range *p, struct finger *f)
 {
     const struct range range = p->range;
-    struct page page;
-    struct child c;
-    uint32_t i, from;
+    uint32_t i;
 
-    if (*p->sum > m->limit || !base_read(m->object, &p->subtree, &page)) {
+    if (*p->sum > m->limit || !finger_to_page(m->object, f, &p->subtree)) {
         return;
     }
-    if (page.level == 0) {
-        measure_leaf(m->object, &page, range, p->sum);
+    if (f->page.level == 0) {
+        measure_leaf(m->object, &f->page, range, p->sum);
         return;
     }
-    (void)page_child_at(&page, range.from, &i);
-    for (; i < page.n && base_child(m->object, &page, i, &c, &from) && from < range.to; i++) {
-        measure_child(m, &c,
-                      (struct range){range.from > from ? range.from - from : 0, range.to - from},
-                      p->sum);
+    (void)page_child_at(&f->page, range.from, &i);
+    for (; i < f->page.n && finger_to_child(m->object, f, i); i++) {
+        const uint32_t from = f->child_from;
+
+        if (from < range.to) {
+            measure_child(
+                m, &f->child,
+                (struct range){range.from > from ? range.from - from : 0, range.to - from}, p->sum);
+        }
+        if (from + f->child.count >= range.to) {
+            return;
+        }
     }
 }
 
@@ -115,6 +127,7 @@ void measurement_finish(struct measurement *m)
 {
     while (buffer_length(&m->pending) > 0) {
         struct buffer level = m->pending;
+        struct finger finger = {0};
         const struct pending_range *all = (const void *)level.p;
         const size_t n = buffer_length(&level) / sizeof(*all);
 
@@ -124,7 +137,7 @@ void measurement_finish(struct measurement *m)
         }
         for (size_t i = 0; i < n; i++) {
             object_poll(m->object);
-            measure_page(m, &all[i]);
+            measure_page(m, &all[i], &finger);
         }
         buffer_clear(&level);
     }

@@ -155,6 +155,7 @@ void base_prefetch_children(struct object *o, const struct page *inner);
 void base_fetch_range(struct object *o, const struct subtree *top, struct range range);
 /* Moves the finger of the subtree's level to its top page. NULL: the object has failed. */
 struct finger *finger_on(struct object *o, struct tree *t, const struct subtree *s);
+bool finger_to_page(struct object *o, struct finger *f, const struct subtree *s);
 bool finger_to_child(struct object *o, struct finger *f, uint32_t i);
 
 /* ---- read.c; false means that the object has failed ---- */

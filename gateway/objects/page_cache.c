@@ -4,9 +4,10 @@
 #include "common/check.h"
 #include "gateway/objects/page.h"
 
+/* A page lies in one block: the struct, the key, the struct's address, and the bytes. */
 static size_t size_of(const struct cached_page *p)
 {
-    return sizeof(*p) + p->key.n + p->bytes.n;
+    return sizeof(*p) + p->key.n + sizeof(void *) + p->bytes.n;
 }
 
 static size_t marks_bytes(const struct cached_page *p)
@@ -84,17 +85,18 @@ struct cached_page *page_cache_find(const struct page_cache *c, struct bytes key
 
 struct cached_page *page_cache_copy(struct page_cache *c, struct bytes key, struct bytes bytes)
 {
-    struct cached_page *p = memory_take(c->memory, sizeof(*p) + key.n + bytes.n);
+    struct cached_page *p = memory_take(c->memory, sizeof(*p) + key.n + sizeof(void *) + bytes.n);
 
     if (p != NULL) {
         uint8_t *rest = (uint8_t *)(p + 1);
 
-        *p = (struct cached_page){.key = {rest + bytes.n, key.n},
-                                  .bytes = {rest, bytes.n},
+        *p = (struct cached_page){.key = {rest, key.n},
+                                  .bytes = {rest + key.n + sizeof(void *), bytes.n},
                                   .node.hash = siphash(c->secret, key),
                                   .pins = 1};
-        bytes_copy(rest, bytes);
-        bytes_copy(rest + bytes.n, key);
+        bytes_copy(rest, key);
+        memcpy(rest + key.n, &p, sizeof(void *));
+        bytes_copy(rest + key.n + sizeof(void *), bytes);
     }
     return p;
 }
@@ -120,8 +122,9 @@ void page_cache_list(struct page_cache *c, struct cached_page *p)
 
 const struct table_place *page_cache_marks(struct page_cache *c, const struct page *inner)
 {
-    struct cached_page *p = (struct cached_page *)(uintptr_t)inner->bytes.p - 1;
+    struct cached_page *p;
 
+    memcpy(&p, inner->bytes.p - sizeof(void *), sizeof(void *));
     if (p->marks != NULL || (p->marks = memory_take(c->memory, marks_bytes(p))) == NULL) {
         return p->marks;
     }

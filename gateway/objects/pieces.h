@@ -11,6 +11,7 @@
  * is a run whose ranks count in the stored table, and whose key is the bytes of those pieces.
  */
 
+#include "common/check.h"
 #include "common/varint_put.h"
 #include "trusted/wire/root_format.h"
 
@@ -52,7 +53,7 @@ static inline size_t piece_size(const struct piece *p)
                            p->value_len;
 }
 
-static inline void get_piece(struct reader *r, struct piece *p)
+static ALWAYS_INLINE void get_piece(struct reader *r, struct piece *p)
 {
     const uint32_t tag = get_varint(r);
 

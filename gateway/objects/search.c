@@ -161,6 +161,9 @@ static size_t find_mark(const struct search *s, const struct child *c, struct be
         const size_t middle = (low + high) / 2;
         struct piece p;
 
+        /* The next step goes to one of these two, which are unlikely to be in the CPU's cache. */
+        __builtin_prefetch(c->table.p + c->marks[(low + middle) / 2].offset);
+        __builtin_prefetch(c->table.p + c->marks[(middle + high) / 2].offset);
         (void)table_piece(c->table, c->marks[middle], &p);
         if (p.is_run ? search_below(s, b)->rank >= p.from + p.n
                      : compare_keys(piece_key(&p), s->key) < 0) {

@@ -239,6 +239,26 @@ TEST(the_pages_of_many_names_are_fetched_together)
     assert_in_range(count_cold_round_trips("zpopmin board 90"), 1, 45);
 }
 
+/* A source is merged with the result, or searched if it is much larger. */
+TEST(set_algebra_agrees_for_sources_of_any_size)
+{
+    static const unsigned steps[] = {2, 3, 700};
+    char text[64];
+
+    rig->engine.page_bytes = 256;
+    for (size_t k = 0; k < sizeof(steps) / sizeof(steps[0]); k++) {
+        for (unsigned i = 0; i < 1800; i += steps[k]) {
+            (void)snprintf(text, sizeof(text), "sadd by%u m%u", steps[k], i);
+            TALK(me, text, ":1");
+        }
+    }
+    TALK(me, "sintercard 2 by2 by3;sdiffstore d by2 by3;sunionstore u by3 by2 by700",
+         ":300 :600 :1200");
+    TALK(me, "sinter by3 by2 by700;sdiff by700 by3", "*1 $2 m0 *2 $4 m700 $5 m1400");
+    TALK(me, "zunionstore z 3 by2 by3 by700;zcount z 2 2;zinterstore i 2 z by3;zcount i 3 +inf",
+         ":1200 :301 :600 :300");
+}
+
 TEST(damage_is_an_error_of_its_key_alone)
 {
     fill("list", 100);
@@ -279,6 +299,7 @@ int main(void)
         PAGES_TEST(a_user_with_rules_sweeps_its_own_prefixes),
         PAGES_TEST(a_reader_that_misses_a_page_begins_again),
         PAGES_TEST(the_pages_of_many_names_are_fetched_together),
+        PAGES_TEST(set_algebra_agrees_for_sources_of_any_size),
         PAGES_TEST(damage_is_an_error_of_its_key_alone),
         PAGES_TEST(what_is_too_long_is_refused),
     };
