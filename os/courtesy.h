@@ -7,6 +7,9 @@
  * as those who get it give it back soon. Somebody who computes takes it for milliseconds, and
  * sleeping is better then: who wakes from a sleep is let in. So it is tried, and given up for a
  * while, longer each time, when turns took long.
+ *
+ * Polling is free on a core of its own. On a shared one each turn is a context switch that delays
+ * the very processes whose answer is awaited, so there a server polls only for short waits.
  */
 
 #include "os/clock.h"
@@ -30,6 +33,9 @@ enum {
     COURTESY_DEBT_MAX = 4 * COURTESY_LONG_COSTS,
     COURTESY_PAUSE_NS = 10000000,
     COURTESY_PAUSE_MAX_NS = 640000000,
+    COURTESY_SWITCH_NS = 10000,     /* Another thread has run during a yield that took longer. */
+    COURTESY_SWITCHES_MIN = 8,      /* more waits with such a yield than without */
+    COURTESY_SHARED_NS = 200000000, /* The core then counts as shared for so long. */
 };
 
 struct courtesy {
@@ -37,6 +43,9 @@ struct courtesy {
     uint64_t pause_ns;  /* The length of the last pause, or 0. */
     uint32_t debt;      /* short turns */
     uint64_t gap_ns;    /* smoothed time between having nothing to do and the next thing to do */
+    uint64_t shared_until_ns;
+    uint8_t switches;               /* at most COURTESY_SWITCHES_MIN */
+    bool has_yielded, has_switched; /* during this wait */
 };
 
 static inline bool courtesy_pays(const struct courtesy *c, uint64_t now_ns)
@@ -50,6 +59,10 @@ static inline void courtesy_waited(struct courtesy *c, uint64_t ns)
     uint64_t counted = ns < COURTESY_GAP_MAX_NS ? ns : COURTESY_GAP_MAX_NS;
 
     c->gap_ns = ns < COURTESY_REST_NS ? (7 * c->gap_ns + counted) / 8 : COURTESY_GAP_RESTED_NS;
+    if (c->has_yielded && !c->has_switched && c->switches > 0) {
+        c->switches--;
+    }
+    c->has_yielded = c->has_switched = false;
 }
 
 /* How long to look before a sleep: not at all where nothing has come that soon of late, and where
@@ -59,6 +72,32 @@ static inline uint64_t courtesy_patience(const struct courtesy *c, uint64_t now_
     return courtesy_pays(c, now_ns) && c->gap_ns < COURTESY_POLL_NS ? COURTESY_POLL_NS : 0;
 }
 
+/* The same for a server, which polls for at most `shared_ns` while other threads use its core. */
+static inline uint64_t courtesy_server_patience(const struct courtesy *c, uint64_t now_ns,
+                                                uint64_t shared_ns)
+{
+    if (now_ns >= c->shared_until_ns) {
+        return courtesy_patience(c, now_ns);
+    }
+    return courtesy_pays(c, now_ns) && c->gap_ns < shared_ns ? shared_ns : 0;
+}
+
+/* A yield of this duration has just ended. */
+static inline void courtesy_note_sharing(struct courtesy *c, uint64_t now_ns, uint64_t took_ns)
+{
+    c->has_yielded = true;
+    if (took_ns <= COURTESY_SWITCH_NS || c->has_switched) {
+        return;
+    }
+    c->has_switched = true;
+    if (c->switches < COURTESY_SWITCHES_MIN) {
+        c->switches++;
+    }
+    if (c->switches == COURTESY_SWITCHES_MIN) {
+        c->shared_until_ns = now_ns + COURTESY_SHARED_NS;
+    }
+}
+
 /* Gives the core away once. */
 static inline void courtesy_yield(struct courtesy *c)
 {
@@ -66,6 +105,7 @@ static inline void courtesy_yield(struct courtesy *c)
 
     (void)sched_yield();
     now = clock_now_ns();
+    courtesy_note_sharing(c, now, now - began);
     if (now - began <= COURTESY_LONG_NS) {
         c->debt -= c->debt > 0;
         if (now > c->resume_ns + c->pause_ns) {

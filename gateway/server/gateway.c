@@ -239,7 +239,9 @@ static bool on_metrics(void *arg, const struct metrics *m)
  * for a moment, as long as that has paid of late. */
 static void await_news(struct gateway *g, struct courtesy *courtesy)
 {
-    uint64_t began = clock_now_ns(), patience = courtesy_patience(courtesy, began);
+    enum { SHARED_POLL_NS = 100000 }; /* It covers a write by replicas on the same machine. */
+    const uint64_t began = clock_now_ns();
+    const uint64_t patience = courtesy_server_patience(courtesy, began, SHARED_POLL_NS);
 
     while (!g->has_news && clock_now_ns() - began < patience) {
         courtesy_yield(courtesy);

@@ -16,6 +16,7 @@ enum {
     /* Sleeping and being woken costs about 5 us of CPU; spinning longer than that cannot pay, as
      * long as somebody else computes on this core. */
     SPIN_NS = 5000,
+    SHARED_POLL_NS = 50000, /* It covers the answer of a partner on the same machine. */
     JOIN_PAUSE_US = 200,
 };
 
@@ -74,9 +75,12 @@ static void sleep_until(struct shard_loop *l, uint64_t wake_at_ns)
  * if packets have come soon of late. *ret_yields: give the core away at each turn. */
 static uint64_t patience_of(const struct shard_loop *l, bool *ret_yields)
 {
-    *ret_yields = courtesy_pays(&l->courtesy, clock_now_ns());
+    const uint64_t now = clock_now_ns();
+
+    *ret_yields = courtesy_pays(&l->courtesy, now);
     if (*ret_yields) {
-        return l->io->is_polled || l->courtesy.gap_ns < COURTESY_POLL_NS ? COURTESY_POLL_NS : 0;
+        return l->io->is_polled ? COURTESY_POLL_NS
+                                : courtesy_server_patience(&l->courtesy, now, SHARED_POLL_NS);
     }
     return !l->io->is_polled && l->courtesy.gap_ns < SPIN_NS ? SPIN_NS : 0;
 }

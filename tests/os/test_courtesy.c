@@ -37,10 +37,35 @@ static void the_rounds_of_an_idle_group_start_no_polling_but_load_does(void **st
     assert_true(looks_within(&c, 1));
 }
 
+/* Waits of 200 us, in every nth of which another thread runs. */
+static void wait_beside_others(struct courtesy *c, int n)
+{
+    for (int i = 0; i < 100; i++) {
+        courtesy_note_sharing(c, SECOND, US);
+        courtesy_note_sharing(c, SECOND, i % n == 0 ? 30 * US : US);
+        courtesy_waited(c, 200 * US);
+    }
+}
+
+static void a_server_polls_only_for_short_waits_while_it_shares_its_core(void **state)
+{
+    struct courtesy c = {.gap_ns = COURTESY_GAP_MAX_NS};
+
+    (void)state;
+    wait_beside_others(&c, 3);
+    assert_int_equal(courtesy_server_patience(&c, SECOND, 50 * US), COURTESY_POLL_NS);
+    wait_beside_others(&c, 1);
+    assert_int_equal(courtesy_server_patience(&c, SECOND, 50 * US), 0);
+    assert_int_equal(courtesy_server_patience(&c, 2 * SECOND, 50 * US), COURTESY_POLL_NS);
+    assert_true(looks_within(&c, 30));
+    assert_int_equal(courtesy_server_patience(&c, SECOND, 50 * US), 50 * US);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_rounds_of_an_idle_group_start_no_polling_but_load_does),
+        cmocka_unit_test(a_server_polls_only_for_short_waits_while_it_shares_its_core),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
