@@ -23,6 +23,7 @@
 #include "trusted/crypto/entropy.h"
 #include "trusted/crypto/kdf.h"
 
+#include <openssl/evp.h>
 #include <openssl/sha.h>
 
 #include <errno.h>
@@ -42,11 +43,18 @@ enum {
 
 enum { EVENT_TICK, EVENT_SOON, EVENT_DUE, EVENT_TERM, EVENT_INT, EVENTS_N };
 
+/* Each EVAL hashes its script, and SHA1() would look the algorithm up each time. */
 static void sha1_text(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
 {
+    static EVP_MD *algorithm;
     uint8_t digest[SHA_DIGEST_LENGTH] = {0};
 
-    (void)SHA1(text.p, text.n, digest);
+    if (algorithm == NULL) {
+        algorithm = EVP_MD_fetch(NULL, "SHA1", NULL);
+    }
+    if (algorithm != NULL) {
+        (void)EVP_Digest(text.p, text.n, digest, NULL, algorithm, NULL);
+    }
     (void)hex_encode(digest, sizeof(digest), ret);
 }
 
