@@ -98,7 +98,7 @@ static bool enter(struct walk *w, const struct subtree *s, struct buffer *kept, 
     if (!object_append(o, kept, ret->bytes.p, ret->bytes.n)) {
         return false;
     }
-    ret->bytes = buffer_bytes(kept);
+    ret->bytes.p = kept->p;
     if (w->window == NULL && is_window(s)) {
         w->window = s;
         base_fetch_range(o, s, (struct range){0, s->count});

@@ -55,7 +55,7 @@ bool elements_add(struct elements *list, const struct element *e)
 static void add_walk(struct elements *list, struct collection_walk *w)
 {
     while (w->entries.left > 0) {
-        const size_t ahead = list->n / 2 + 2 * COLLECTION_SMALL;
+        const size_t ahead = list->n / 2 + (size_t)2 * COLLECTION_SMALL;
         const size_t more = w->entries.left < ahead ? w->entries.left : ahead;
         size_t n = more < TREE_WALK_BLOCK ? more : TREE_WALK_BLOCK;
 
@@ -112,7 +112,7 @@ static void permute(struct element *at, uint16_t *sources, size_t n)
  * usually close enough for one pass. */
 static void sort_by_arrival(struct element *at, size_t n)
 {
-    uint16_t orders[2][COLLECTION_SMALL], *from = orders[0], *to = orders[1];
+    uint16_t orders[2][COLLECTION_SMALL] = {0}, *from = orders[0], *to = orders[1];
     uint64_t least = UINT64_MAX, most = 0;
 
     for (size_t i = 0; i < n; i++) {

@@ -29,7 +29,7 @@ static void read_ahead(const struct reading *r, struct range range)
     struct tree *t = r->tree;
     uint64_t before = r->before, n = r->behind + (uint64_t)(r->end - r->next), in_leaf;
 
-    if (before + n <= 1 || t->base.level == 0 ||
+    if (before + n <= 1 || t->base.level == 0 || r->object->source.prefetch == NULL ||
         (range.from >= t->fetched.from && range.to <= t->fetched.to)) {
         return;
     }

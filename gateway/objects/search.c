@@ -314,7 +314,7 @@ void tree_prefetch_keys(struct object *o, unsigned tree, const struct bytes *key
     struct page_names names = {0};
 
     CHECK(n <= TREE_PREFETCH_KEYS_MAX);
-    if (!tree_has_inner_pages(o, tree)) {
+    if (!tree_has_inner_pages(o, tree) || o->source.prefetch == NULL) {
         return;
     }
     for (size_t i = 0; i < n; i++) {

@@ -111,6 +111,51 @@ struct decimal {
     int n, exponent;
 };
 
+__extension__ typedef unsigned __int128 wide;
+
+/* What shortest_decimal finds, by exact integer arithmetic, which is many times faster. It serves
+ * the usual scores. False: the value is out of its range. */
+static bool shortest_usual_decimal(double value, struct decimal *ret)
+{
+    const uint64_t hidden_bit = UINT64_C(1) << (DBL_MANT_DIG - 1);
+    uint8_t room[WORD_INTEGER_MAX];
+    uint64_t bits, mantissa, digits;
+    struct bytes text;
+    wide scale = 1;
+    int decimals = 0;
+    unsigned shift;
+
+    memcpy(&bits, &value, sizeof(bits));
+    mantissa = bits % hidden_bit + hidden_bit;
+    /* Below a power of two the next value is nearer than above it. */
+    if (value < 1e-5 || value >= 1e15 || mantissa == hidden_bit) {
+        return false;
+    }
+    shift = 1075 - (unsigned)(bits / hidden_bit); /* The value is mantissa / 2^shift. */
+    for (; mantissa * scale >> shift < 100000000000000; scale *= 10) { /* DBL_DIG digits */
+        decimals++;
+    }
+    for (int precision = DBL_DIG;; precision++, decimals++, scale *= 10) {
+        const wide exact = mantissa * scale, half = (wide)1 << (shift - 1);
+        wide rounded, error;
+
+        digits = (uint64_t)((exact + half - 1 + (exact >> shift & 1)) >> shift); /* ties to even */
+        rounded = (wide)digits << shift;
+        error = rounded > exact ? rounded - exact : exact - rounded;
+        if (2 * error + mantissa % 2 <= scale || precision == DBL_DECIMAL_DIG) {
+            break;
+        }
+    }
+    for (; digits % 10 == 0; digits /= 10) {
+        decimals--;
+    }
+    text = word_from_integer((int64_t)digits, room);
+    memcpy(ret->digits, text.p, text.n);
+    ret->n = (int)text.n;
+    ret->exponent = ret->n - 1 - decimals;
+    return true;
+}
+
 /* For a finite value above zero. */
 static struct decimal shortest_decimal(double value)
 {
@@ -120,6 +165,9 @@ static struct decimal shortest_decimal(double value)
     /* A normal number that needs fewer than DBL_DIG digits shows trailing zeros there. */
     int precision = value < DBL_MIN ? 1 : DBL_DIG;
 
+    if (shortest_usual_decimal(value, &d)) {
+        return d;
+    }
     do {
         (void)print(text, sizeof(text), "%.*e", precision - 1, value);
     } while (precision++ < DBL_DECIMAL_DIG && strtod(text, NULL) != value);

@@ -10,8 +10,8 @@ enum operation { UNION, INTERSECTION, DIFFERENCE };
 enum outcome { REPLIED, STORED, COUNTED };
 enum aggregate { SUM, LEAST, GREATEST, AGGREGATES };
 
-/* Members that are fetched together when an intersection is only counted. */
-enum { STRETCH = 4096 };
+/* Members that are fetched together when an intersection is only counted; at first, with LIMIT. */
+enum { STRETCH = 4096, FIRST_STRETCH = 16 };
 /* A lookup costs about as much as walking over this many bytes of a source. */
 enum { BYTES_PER_LOOKUP = 1024 };
 
@@ -32,6 +32,8 @@ struct algebra {
     struct source *sources;
     /* Large sources are combined in slices, each an equal share of the positions of names. */
     uint64_t slice, slices_n;
+    /* How many are combined at once. A count that may end early doubles that up to a limit. */
+    uint64_t together, together_max;
     struct elements result; /* of the present slice */
 };
 
@@ -161,6 +163,10 @@ static bool order_sources(const struct algebra *a, struct elements *order)
 
 static uint64_t rank_of_slice(const struct algebra *a, const struct collection *s, uint64_t slice)
 {
+    CHECK(a->slices_n > 0);
+    if (slice >= a->slices_n) {
+        return collection_count(s);
+    }
     return position_rank(s, slice * ((UINT64_C(1) << 8 * POSITION_BYTES) / a->slices_n + 1));
 }
 
@@ -168,7 +174,8 @@ static uint64_t rank_of_slice(const struct algebra *a, const struct collection *
 static void add_slice(struct algebra *a, const struct collection *s)
 {
     const uint64_t first = a->slices_n == 1 ? 0 : rank_of_slice(a, s, a->slice);
-    const uint64_t end = a->slices_n == 1 ? collection_count(s) : rank_of_slice(a, s, a->slice + 1);
+    const uint64_t end =
+        a->slices_n == 1 ? collection_count(s) : rank_of_slice(a, s, a->slice + a->together);
 
     elements_add_positions(&a->result, s, first, end > first ? end - first : 0);
 }
@@ -271,7 +278,8 @@ static void filter(struct algebra *a, const struct source *s)
 {
     const struct collection *source = &s->collection;
     struct elements *r = &a->result;
-    const bool walks = collection_bytes(source) / a->slices_n / BYTES_PER_LOOKUP < r->n;
+    const bool walks =
+        collection_bytes(source) / a->slices_n * a->together / BYTES_PER_LOOKUP < r->n;
     struct merging m = {0};
     struct element found;
     size_t kept = 0;
@@ -319,7 +327,7 @@ static bool combine_slice(struct algebra *a, const struct elements *order)
 
         a->slice = o != NULL && object_has_failed(o) ? a->slices_n : a->slice;
     }
-    if (a->slice == a->slices_n || call_has_failed(a->call)) {
+    if (a->slice >= a->slices_n || call_has_failed(a->call)) {
         return false;
     }
     if (a->operation == UNION) {
@@ -332,14 +340,20 @@ static bool combine_slice(struct algebra *a, const struct elements *order)
             elements_order_as_listed(&a->result, &first->collection);
         }
     }
-    a->slice++;
+    a->slice += a->together;
+    a->together *= 2 * a->together <= a->together_max ? 2 : 1;
     return true;
 }
 
 static uint64_t count_common(struct algebra *a, const struct elements *order)
 {
+    const uint64_t members = collection_count(&a->sources[order->at[0].arrival].collection);
     uint64_t common = 0;
 
+    if (a->limit != 0 && a->limit < members && a->slices_n < members / FIRST_STRETCH) {
+        a->together_max = members / FIRST_STRETCH / a->slices_n;
+        a->slices_n = members / FIRST_STRETCH;
+    }
     while (combine_slice(a, order)) {
         common += a->result.n;
         if (a->limit != 0 && common >= a->limit) {
@@ -411,6 +425,7 @@ static void reply_slices(struct algebra *a, const struct elements *order)
 static void evaluate(struct algebra *a, const struct elements *order)
 {
     a->slices_n = count_slices(a, order);
+    a->together = 1;
     if (a->outcome == COUNTED) {
         reply_integer(&a->call->reply, (int64_t)count_common(a, order));
     } else if (a->slices_n > 1) {

@@ -254,6 +254,7 @@ TEST(set_algebra_agrees_for_sources_of_any_size)
     }
     TALK(me, "sintercard 2 by2 by3;sdiffstore d by2 by3;sunionstore u by3 by2 by700",
          ":300 :600 :1200");
+    TALK(me, "sintercard 2 by2 by3 limit 5;sintercard 2 by2 by3 limit 301", ":5 :300");
     TALK(me, "sinter by3 by2 by700;sdiff by700 by3", "*1 $2 m0 *2 $4 m700 $5 m1400");
     TALK(me, "zunionstore z 3 by2 by3 by700;zcount z 2 2;zinterstore i 2 z by3;zcount i 3 +inf",
          ":1200 :301 :600 :300");

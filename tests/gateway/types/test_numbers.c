@@ -8,6 +8,8 @@
 #include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -63,6 +65,38 @@ TEST(every_double_reads_back)
             assert_true(number_to_double(number_from_double(value, room), &back));
             assert_true(back == value);
         }
+    }
+}
+
+/* Without a point, an exponent, and zeros at either end. */
+static uint64_t digits_of(struct bytes text)
+{
+    uint64_t digits = 0;
+
+    for (size_t i = 0; i < text.n && text.p[i] != 'e'; i++) {
+        digits = text.p[i] == '.' ? digits : digits * 10 + text.p[i] - '0';
+    }
+    while (digits % 10 == 0) {
+        digits /= 10;
+    }
+    return digits;
+}
+
+TEST(usual_doubles_get_the_digits_of_printf)
+{
+    struct prng prng = {2};
+    uint8_t room[NUMBER_DOUBLE_MAX];
+    char text[NUMBER_DOUBLE_MAX];
+
+    for (int i = 0; i < 50000; i++) {
+        const double whole = (double)((prng_u64(&prng) >> (11 + i % 50)) + 1);
+        const double value = whole / pow(i % 3 == 0 ? 2 : 10, (double)prng_below(&prng, 22));
+        int precision = 14;
+
+        do {
+            (void)snprintf(text, sizeof(text), "%.*e", precision++, value);
+        } while (strtod(text, NULL) != value);
+        assert_int_equal(digits_of(number_from_double(value, room)), digits_of(word_of(text)));
     }
 }
 
@@ -134,6 +168,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(doubles_are_printed_as_they_were_given),
         cmocka_unit_test(every_double_reads_back),
+        cmocka_unit_test(usual_doubles_get_the_digits_of_printf),
         cmocka_unit_test(what_is_no_number_is_refused),
         cmocka_unit_test(long_doubles_have_no_exponent_and_no_trailing_zeros),
         cmocka_unit_test(a_point_in_an_area_lies_in_exactly_one_of_its_spans),
