@@ -38,7 +38,7 @@ static uint64_t clock_us(void)
     return engine.now_us;
 }
 
-/* No script runs, so this makes only the gateway's run id. */
+/* A run has at most one script. */
 static void constant_digest(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
 {
     (void)text;

@@ -5,9 +5,9 @@
  * their own. Two runs do the same. scripts/instructions runs it under callgrind, which counts from
  * when operation_cost_measured() is entered.
  *
- *   operation_cost get|put|incr|getex|putex|set|multi DEPTH OPERATIONS
+ *   operation_cost WORKLOAD DEPTH OPERATIONS
  *
- * The last two are Redis commands, and the client is a gateway. A MULTI has an INCR and a SET.
+ * In a workload with a request the client is a gateway, and one operation is all of the request.
  * Keys of 16 bytes, values of 64, one coordinator: replica 0. Prints one line of JSON: messages,
  * datagrams and bytes that each end has sent.
  */
@@ -43,13 +43,15 @@ struct workload {
     const char *name;
     enum client_op op;
     bool has_ttl;
-    /* For a gateway. ### stands for the number of a key, and # in the reply for any number. */
-    const char *request, *reply;
+    /* For a gateway. Semicolons separate commands. ### stands for a number below KEYS, and # in a
+     * reply for the rest of the line. `fill` is sent once for each number before the request. */
+    const char *request, *reply, *fill, *fill_reply;
 };
 
 #define SET_REQUEST                                                                                \
-    "*3\r\n$3\r\nSET\r\n$16\r\nvalue:0000000###\r\n$64\r\n"                                        \
-    "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef\r\n"
+    "SET value:0000000### 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+#define NUMBER ":#\r\n"
+#define TEXT "$#\r\n#\r\n"
 
 static const struct workload WORKLOADS[] = {
     {.name = "get", .op = CLIENT_GET},
@@ -60,13 +62,65 @@ static const struct workload WORKLOADS[] = {
     {.name = "set", .op = CLIENT_PUT, .request = SET_REQUEST, .reply = "+OK\r\n"},
     {.name = "multi",
      .op = CLIENT_RMW,
-     .request = "*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$16\r\ncount:0000000###\r\n" SET_REQUEST
-                "*1\r\n$4\r\nEXEC\r\n",
+     .request = "MULTI;INCR count:0000000###;" SET_REQUEST ";EXEC",
      .reply = "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:#\r\n+OK\r\n"},
+    {.name = "string",
+     .request = "GET value:0000000###",
+     .reply = TEXT,
+     .fill = SET_REQUEST,
+     .fill_reply = "+OK\r\n"},
+    {.name = "hash",
+     .request = "HINCRBY h field### 1;HGET h field###",
+     .reply = NUMBER TEXT,
+     .fill = "HSET h field### 1",
+     .fill_reply = NUMBER},
+    {.name = "list",
+     .request = "LPUSH l item###;RPOP l;LRANGE l 0 1",
+     .reply = NUMBER TEXT "*2\r\n" TEXT TEXT,
+     .fill = "RPUSH l item###",
+     .fill_reply = NUMBER},
+    {.name = "members",
+     .request = "SREM s member###;SADD s member###;SISMEMBER s member###",
+     .reply = NUMBER NUMBER NUMBER,
+     .fill = "SADD s member###",
+     .fill_reply = NUMBER},
+    {.name = "sorted",
+     .request = "ZINCRBY z 7 member###;ZRANK z member###",
+     .reply = TEXT NUMBER,
+     .fill = "ZADD z 1### member###",
+     .fill_reply = NUMBER},
+    {.name = "stream",
+     .request = "XADD x MAXLEN 512 9999-* event ###;XRANGE x - + COUNT 1",
+     .reply = TEXT "*1\r\n*2\r\n" TEXT "*2\r\n" TEXT TEXT,
+     .fill = "XADD x 9999-* event ###",
+     .fill_reply = TEXT},
+    {.name = "geo",
+     .request = "GEOSEARCH g FROMLONLAT 13.### 52 BYRADIUS 1 km ASC COUNT 1",
+     .reply = "*1\r\n" TEXT,
+     .fill = "GEOADD g 13.### 52 place###",
+     .fill_reply = NUMBER},
+    {.name = "hyperloglog",
+     .request = "PFADD p visitor###;PFCOUNT p",
+     .reply = NUMBER NUMBER,
+     .fill = "PFADD p a### b### c### d### e### f###",
+     .fill_reply = NUMBER},
+    {.name = "bitmap",
+     .request = "SETBIT b 1###00 1;GETBIT b 1###00;SETBIT b 1###00 0",
+     .reply = NUMBER NUMBER NUMBER,
+     .fill = "SETBIT b 8###00 1",
+     .fill_reply = NUMBER},
+    {.name = "script",
+     .request = "EVAL return(redis.call('INCR',KEYS[1])) 1 count:0000000###",
+     .reply = NUMBER,
+     .fill = "INCR count:0000000###",
+     .fill_reply = NUMBER},
 };
 
 struct world {
     const struct workload *redis; /* NULL unless the client is a gateway */
+    uint8_t requests[KEYS][256];
+    size_t request_len;
+    const char *reply;
     struct test_cluster c;
     struct core *core;
     enum client_op op;
@@ -96,23 +150,62 @@ static void submit(struct world *w)
     w->submitted++;
 }
 
-static void send_command(struct world *w)
+/* Appends the word that begins at `text`, and returns its length. */
+static size_t put_word(struct writer *to, const char *text, unsigned number)
 {
-    const unsigned key = (unsigned)(w->submitted++ * 2654435761U % KEYS);
-    uint8_t request[256];
     size_t n = 0;
 
-    while (w->redis->request[n] != '\0') {
-        if (w->redis->request[n] == '#') {
-            request[n++] = (uint8_t)('0' + key / 100);
-            request[n++] = (uint8_t)('0' + key / 10 % 10);
-            request[n++] = (uint8_t)('0' + key % 10);
-        } else {
-            request[n] = (uint8_t)w->redis->request[n];
-            n++;
-        }
+    while (text[n] != '\0' && text[n] != ' ' && text[n] != ';') {
+        n++;
     }
-    cost_gateway_send((struct bytes){request, n});
+    put_u8(to, '$');
+    if (n >= 10) {
+        put_u8(to, (uint8_t)('0' + n / 10));
+    }
+    put_u8(to, (uint8_t)('0' + n % 10));
+    put_u8(to, '\r');
+    put_u8(to, '\n');
+    for (size_t i = 0, unit = 100; i < n; i++) {
+        put_u8(to, (uint8_t)(text[i] == '#' ? '0' + number / unit % 10 : (size_t)text[i]));
+        unit /= text[i] == '#' ? 10 : 1;
+    }
+    put_u8(to, '\r');
+    put_u8(to, '\n');
+    return n;
+}
+
+/* Encodes the request for each number beforehand, so that this is not counted. */
+static void set_request(struct world *w, const char *request, const char *reply)
+{
+    w->reply = reply;
+    for (unsigned number = 0; number < KEYS; number++) {
+        struct writer to = {.to = {w->requests[number], sizeof(w->requests[number])}};
+
+        for (const char *p = request; *p != '\0';) {
+            const char *end = p + strcspn(p, ";");
+            unsigned words_n = 1;
+            char head[16];
+
+            for (const char *q = p; q < end; q++) {
+                words_n += *q == ' ';
+            }
+            put_bytes(&to,
+                      (struct bytes){(const uint8_t *)head,
+                                     (size_t)snprintf(head, sizeof(head), "*%u\r\n", words_n)});
+            while (words_n-- > 0) {
+                p += put_word(&to, p, number);
+                p += *p != '\0';
+            }
+        }
+        CHECK(!to.failed);
+        w->request_len = to.len;
+    }
+}
+
+static void send_command(struct world *w)
+{
+    cost_gateway_send(
+        (struct bytes){w->requests[w->submitted++ * 2654435761U % KEYS], w->request_len});
 }
 
 /* The Redis client sends its next pipeline when it has all replies. */
@@ -123,7 +216,7 @@ static void serve_gateway(struct world *w)
             send_command(w);
         }
     }
-    w->done += cost_gateway_turn(w->c.now_ns, w->redis->reply);
+    w->done += cost_gateway_turn(w->c.now_ns, w->reply);
 }
 
 static void serve_application(struct world *w)
@@ -353,8 +446,7 @@ int main(int argc, char **argv)
     uint64_t total = argc == 4 ? strtoull(argv[3], NULL, 10) : 0;
 
     if (load == NULL || depth < 1 || depth > DEPTH_MAX || total < 1) {
-        (void)fprintf(
-            stderr, "usage: operation_cost get|put|incr|getex|putex|set|multi DEPTH OPERATIONS\n");
+        (void)fprintf(stderr, "usage: operation_cost WORKLOAD DEPTH OPERATIONS\n");
         return 2;
     }
     w.ttl_ms = load->has_ttl ? 3600000 : 0;
@@ -364,7 +456,15 @@ int main(int argc, char **argv)
     if (w.redis != NULL) {
         cost_gateway_open(w.core, w.c.client_heap, w.c.now_ns);
     }
+    if (load->fill != NULL) {
+        set_request(&w, load->fill, load->fill_reply);
+    } else if (load->request != NULL) {
+        set_request(&w, load->request, load->reply);
+    }
     run(&w, CLIENT_PUT, 64, KEYS);
+    if (load->fill != NULL) {
+        set_request(&w, load->request, load->reply);
+    }
     /* What is done only once: first touches, and that numbers come into being. */
     run(&w, load->op, depth, load->op == CLIENT_RMW ? (uint64_t)KEYS : depth);
     sent(&w, before);
