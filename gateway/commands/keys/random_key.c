@@ -4,7 +4,7 @@
 #include "gateway/commands/keys/cursor.h"
 #include "gateway/commands/keys/keyspace.h"
 
-enum { FEW = 256 };
+enum { FEW = 32 };
 
 struct draw {
     uint64_t seen;
@@ -27,7 +27,8 @@ static bool sample(struct call *c, unsigned database, struct bytes list, void *a
 
     (void)database;
     while (key_list_next(&list, &key)) {
-        if (random_below(c->session->engine, ++d->seen) == 0) {
+        if (session_may(c->session, ACCESS_SCAN, listed_name(key)) &&
+            random_below(c->session->engine, ++d->seen) == 0) {
             buffer_clear(&d->name);
             buffer_append(&d->name, listed_name(key));
         }
@@ -35,36 +36,43 @@ static bool sample(struct call *c, unsigned database, struct bytes list, void *a
     return d->seen == 0;
 }
 
-/* Returns how many keys the range has, up to `limit`, and the first of them. */
-static size_t peek(struct call *c, struct key_scan range, size_t limit, struct position *ret)
+/* Returns how many keys the range has, up to `limit`, and the first of them. If it has fewer, one
+ * of them is drawn, unless `draw` is NULL. */
+static size_t peek(struct call *c, struct key_scan range, size_t limit, struct position *ret,
+                   struct draw *draw)
 {
     struct buffer keys = {.memory = &c->session->memory};
     struct bytes list, key;
+    bool is_complete;
     size_t n = 0;
 
     range.limit = limit;
-    (void)list_keys(c, range, &keys);
+    is_complete = list_keys(c, range, &keys);
     for (list = buffer_bytes(&keys); key_list_next(&list, &key); n++) {
         if (n == 0) {
             position_set(ret, key);
         }
     }
+    if (draw != NULL && is_complete && n < limit) {
+        (void)sample(c, range.database, buffer_bytes(&keys), draw);
+    }
     buffer_clear(&keys);
     return n;
 }
 
-/* Lengthens the prefix to the first byte in which its keys differ. False: it has few keys. */
-static bool narrow(struct call *c, struct position *prefix)
+/* Lengthens the prefix to the first byte in which its keys differ. Returns false if it has few
+ * keys, of which one may have been drawn already. */
+static bool narrow(struct call *c, struct position *prefix, struct draw *draw)
 {
     struct key_scan range = {.database = c->database, .prefix = position_bytes(prefix)};
     struct position first = {0}, last = {0};
     size_t n = prefix->n;
 
-    if (peek(c, range, FEW, &first) < FEW) {
+    if (peek(c, range, FEW, &first, draw) < FEW) {
         return false;
     }
     range.is_reversed = true;
-    (void)peek(c, range, 1, &last);
+    (void)peek(c, range, 1, &last, NULL);
     while (n < first.n && n < last.n && first.p[n] == last.p[n]) {
         n++;
     }
@@ -76,7 +84,7 @@ static bool narrow(struct call *c, struct position *prefix)
     first.p[n] += (uint8_t)random_below(c->session->engine, 1U + last.p[n] - first.p[n]);
     range.start = (struct bytes){first.p, n + 1};
     range.is_reversed = false;
-    if (peek(c, range, 1, &last) == 0 || last.n <= prefix->n) {
+    if (peek(c, range, 1, &last, NULL) == 0 || last.n <= prefix->n) {
         return false;
     }
     position_set(prefix, (struct bytes){last.p, n < last.n ? n + 1 : last.n});
@@ -100,9 +108,11 @@ void cmd_randomkey(struct call *c)
     struct draw d = {.name.memory = &c->session->memory};
 
     draw_prefix(c, &prefix);
-    while (narrow(c, &prefix)) {
+    while (narrow(c, &prefix, &d)) {
     }
-    (void)walk_keys(c, c->database, position_bytes(&prefix), sample, &d);
+    if (d.seen == 0) {
+        (void)walk_keys(c, c->database, position_bytes(&prefix), sample, &d);
+    }
     if (d.seen == 0 && prefix.n > 0) { /* That prefix is empty, but another may not be. */
         (void)walk_keys(c, c->database, (struct bytes){0}, sample, &d);
     }
