@@ -173,6 +173,6 @@ FAMILIES = {
     "database": Family(fill_database, [
         *each("INCR {m}", "DECR {m}", "INCRBY {m} 2", "DECRBY {m} 2", "MULTI;INCR {m};GET {m};EXEC", "MULTI;INCR {m};DISCARD",
               "WATCH {m};MULTI;INCR {m};EXEC", "WATCH {m};UNWATCH", "INCRBYFLOAT {m} 0.5", f"LCS {{m}} {member(0)}", "PUBLISH {m} {v}",
-              "SPUBLISH {m} {v}", "RANDOMKEY", "SCAN 0", "DBSIZE"),
+              "SPUBLISH {m} {v}", "RANDOMKEY", "SCAN 0", "SCAN 0 COUNT 100", "DBSIZE"),
         *whole("KEYS *1", "SWAPDB 1 2", "SET {m} 1;FLUSHDB", "SET {m} 1;FLUSHALL")]),
 }

@@ -173,8 +173,13 @@ class Store:
         for at in range(0, len(commands), 500):
             connection.run(commands[at:at + 500])
         self.dump = connection.run([["DUMP", "k0"]]).partition(b"\r\n")[2][:-2].decode("latin-1")
+        self.await_replicas()
+
+    def await_replicas(self) -> None:
+        """So that the work of Redis' replicas counts for the case that has caused it. WAIT covers only its own connection."""
         if isinstance(self.system, PlainRedis):
-            wait_for(lambda: connection.run([["WAIT", "2", "200"]]) == b":2\r\n", "the replicas to catch up")
+            marked_wait = [["PUBLISH", "mark", ""], ["WAIT", "2", "1000"]]
+            wait_for(lambda: self.connections[0].run(marked_wait).endswith(b":2\r\n"), "the replicas to catch up")
 
     def requests(self, point: Point, depth: int) -> Iterator[tuple[bytes, int]]:
         """Pipelines, each with its number of commands. Every store gets the same ones."""
@@ -206,11 +211,11 @@ class Store:
             return sum(n for _, (_, n) in burst)
 
         send_burst()
+        self.await_replicas()
         before, end, done = self.cpu_s(), time.monotonic() + seconds, 0
         while done == 0 or time.monotonic() < end:
             done += send_burst()
-        if isinstance(self.system, PlainRedis):
-            self.connections[0].run([["WAIT", "2", "10000"]])  # The work of its replicas counts.
+        self.await_replicas()
         return (self.cpu_s() - before) / done * 1e6
 
 
