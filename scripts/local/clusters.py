@@ -172,12 +172,12 @@ class Cluster(Deployment):
         done = run("avocado", *options, "status", "--dir", self.dir, "--json", user=self.user, programs=self.tools)
         return done.returncode, json.loads(done.stdout)
 
-    def shards(self, node: int) -> Any:
-        """The counters of every shard of a node."""
-        for row in self.status()[1]["nodes"]:
-            if row["node"] == node:
-                return row["report"]["shards"]
-        raise AssertionError(f"no node {node}")
+    def shards(self, *nodes: int) -> Any:
+        """The counters of every shard of these nodes, from one run of `avocado status`."""
+        rows = {row["node"]: row for row in reversed(self.status()[1]["nodes"])}
+        if missing := set(nodes) - set(rows):
+            raise AssertionError(f"no node {min(missing)}")
+        return [shard for node in nodes for shard in rows[node]["report"]["shards"]]
 
     def pid(self, node: int) -> int:
         return self.service_pid(f"node-{node}")

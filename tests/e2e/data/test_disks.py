@@ -82,7 +82,7 @@ class Disks(Case):
 
     def test_nodes_commit_and_restart_beside_a_full_disk(self):
         def declined():
-            return sum(total(c.shards(node), "declined_space") for node in (1, 2))
+            return total(c.shards(1, 2), "declined_space")
 
         self.set_disks(3, size=16 * MIB)
         with Cluster("--durable", "--redis", "any", env=self.env, restart=True) as c:

@@ -166,7 +166,7 @@ class Asking(ClusterCase):
                             lambda n=n: named_is_dropped(c.shards(n)))
         for key, size in ((15, 200), (39, 1), (15 + 16 * 600, 200), (19980 + 15, 200)):
             self.assertEqual(len(self.expect(c.avocado("get", key), OK).stdout), size)
-        self.assertEqual(sum(total(c.shards(n), "integrity_failures") for n in (1, 2, 3)), 0)
+        self.assertEqual(total(c.shards(1, 2, 3), "integrity_failures"), 0)
 
 
 @MOUNTS
@@ -215,7 +215,7 @@ class Running(Case):
             self.assertGreater(len(held), 10)
             for k in held:
                 self.assertEqual(self.expect(c.avocado("get", k), OK).stdout, value)
-            self.assertGreater(sum(total(c.shards(n), "arena_faults") for n in (1, 2, 3)), 0)
+            self.assertGreater(total(c.shards(1, 2, 3), "arena_faults"), 0)
             self.eventually("the log says so", lambda: "HOST MEMORY" in "".join(
                 p.read_text() for p in c.dir.rglob("*.log")))
             self.assertEqual(c.status()[1]["voting"], 3)

@@ -55,7 +55,7 @@ class Large(GatewayCase):
 
     def test_commands_that_need_no_values_fetch_none(self):
         def sent():
-            return sum(shard["rpc"]["tx_bytes"] for node in (1, 2, 3) for shard in self.cluster.shards(node))
+            return sum(shard["rpc"]["tx_bytes"] for shard in self.cluster.shards(1, 2, 3))
 
         def fetches_none():
             before = sent()

@@ -67,7 +67,7 @@ class Shm(Case):
                 for start in links_of(bench.pid):
                     os.pwrite(memory.fileno(), os.urandom(1 << 18), start)
             bench.send_signal(signal.SIGCONT)
-            return sum(total(c.shards(node), "shm_broken") for node in (1, 2, 3)) > 0
+            return total(c.shards(1, 2, 3), "shm_broken") > 0
 
         with Cluster("--io", "shm") as c, self.linearizable_load(c) as bench:
             self.eventually("a replica sees the garbage", spoil)
