@@ -72,7 +72,8 @@ class Stock(Experiment):
         ask(system, "FLUSHALL")
         rates = benchmark(self.tests, c.records)
         benchmark("lpush", c.records)  # A whole run reads its ranges from a list of this length.
-        return benchmark("lrange_100,lrange_600", c.records // 10) | rates
+        ranges = benchmark("lrange_100,lrange_600", c.records // 10)
+        return rates | {test: rate for test, rate in ranges.items() if test not in rates}
 
     def measure(self, c: Context) -> Figures:
         with ExitStack() as stack:
@@ -85,7 +86,7 @@ class Stock(Experiment):
         theirs = data.get(PlainRedis.name, {})
         return [Table(["requests/s" + ("" if depth == "1" else f", `-P {depth}`"), *data, "Avocado / Redis"],
                       [[test, *(spread(runs[depth], test) for runs in data.values()), spread_of_ratio(ours, theirs.get(depth), test)]
-                       for test in sorted(ours[0], key=lambda name: name.startswith("LRANGE"))])
+                       for test in ours[0]])
                 for depth, ours in data[PlainGateway.name].items()]
 
     def summary(self, data: Figures) -> str:
