@@ -66,12 +66,18 @@ static uint64_t hash_of(struct bytes sha1)
     return hash;
 }
 
+/* Clients may send capitals, but hardly any does. */
+static bool has_digest(const struct script *s, struct bytes sha1)
+{
+    return memcmp(sha1.p, s->sha1, SHA1_DIGITS) == 0 || word_is(sha1, s->sha1);
+}
+
 struct script *cache_find(struct user_scripts *u, struct bytes sha1)
 {
     struct hash_node *node =
         sha1.n == SHA1_DIGITS ? hash_table_find(&u->by_sha1, hash_of(sha1)) : NULL;
 
-    while (node != NULL && !word_is(sha1, ((struct script *)node)->sha1)) {
+    while (node != NULL && !has_digest((struct script *)node, sha1)) {
         node = hash_node_next(node);
     }
     return (struct script *)node;
