@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Tables in their stored form, and walks over them (OBJ-2, OBJ-3). */
+#include "common/prng.h"
 #include "fuzz/fakes/object_store.h"
 
 #include <setjmp.h>
@@ -139,6 +140,61 @@ static void a_walk_reads_each_page_once_after_scattered_changes(void **unused)
     object_store_clear(&store);
 }
 
+static void use_at_random(struct object *o, struct prng *prng)
+{
+    const uint64_t key = prng_u64(prng), rank = prng_below(prng, tree_count(o, 0) + 1);
+    const struct bytes text = {(const uint8_t *)&key, sizeof(key)};
+    struct tree_walk w;
+
+    for (tree_walk_begin(&w, o, 0, rank, 100, key % 4); tree_walk_next(&w);) {
+        assert_true(tree_rank(o, 0, w.entries[0].key) <= tree_count(o, 0));
+    }
+    (void)tree_put(o, 0, text, text);
+    tree_remove_range(o, 0, rank, key % 4 == 0);
+}
+
+/* The fuzzer's pages are too small for marks. */
+static void damaged_tables_in_inner_pages_are_noticed_or_harmless(void **unused)
+{
+    struct prng prng = {1};
+    unsigned noticed = 0;
+
+    (void)unused;
+    store.page_bytes = 1024;
+    for (unsigned i = 0; i < 150; i++) {
+        struct object *o = object_store_open(&store);
+
+        for (unsigned k = 0; k < 20; k++) {
+            use_at_random(o, &prng);
+        }
+        assert_true(object_store_save(&store, o, false));
+    }
+    store.is_damaged = true;
+    for (unsigned i = 0; i < 600; i++) {
+        struct mbytes page;
+        struct object *o;
+        uint8_t *byte, before;
+
+        do {
+            page = store.pages[prng_below(&prng, store.pages_n)].bytes;
+        } while (page.p[0] == 0); /* a leaf */
+        byte = page.p + prng_below(&prng, page.n);
+        before = *byte;
+        *byte = (uint8_t)(i % 3 == 0 ? 0 : prng_u64(&prng));
+        store.has_marks = i % 4 != 0;
+        store.waits = 0;
+        o = object_store_open(&store);
+        for (unsigned k = 0; k < 10; k++) {
+            use_at_random(o, &prng);
+        }
+        noticed += object_failure(o) == OBJECT_DAMAGED;
+        object_free(o);
+        *byte = before;
+    }
+    assert_in_range(noticed, 30, 600);
+    object_store_clear(&store);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -146,6 +202,7 @@ int main(void)
         cmocka_unit_test(a_borrowed_root_is_never_written),
         cmocka_unit_test(a_walk_holds_one_long_entry_at_a_time),
         cmocka_unit_test(a_walk_reads_each_page_once_after_scattered_changes),
+        cmocka_unit_test(damaged_tables_in_inner_pages_are_noticed_or_harmless),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
