@@ -151,18 +151,14 @@ static bool was_seen(const struct core *c, struct tag version)
     return c->cache.seen[hash % SEEN_STRINGS] == hash;
 }
 
-/* Most strings are read once, or whole, and a copy would only make that dearer. So a string is kept
- * when a reader that also handles objects, such as a gateway, meets its version again. */
-static bool keeps_read_string(struct core *c, const struct op *o)
+/* Most strings are read once, and a copy would only make that dearer. So a string is kept when its
+ * version is met again. */
+static bool keeps_read_string(struct core *c, struct bytes key, struct tag version)
 {
-    const uint32_t hash = hash_version(o->tag);
+    const uint32_t hash = hash_version(version);
 
-    if ((o->terms.flags & CLIENT_ANY_KIND) == 0 &&
-        (o->inner == NULL || o->inner->rank == NULL || !o->inner->rank->is_of_proxy)) {
-        return false;
-    }
-    if (was_seen(c, o->tag)) {
-        return !is_cached(c, key_of(o), o->tag);
+    if (was_seen(c, version)) {
+        return !is_cached(c, key, version);
     }
     c->cache.seen[hash % SEEN_STRINGS] = hash;
     return false;
@@ -173,24 +169,38 @@ static bool has_cached_length(unsigned kind, size_t n)
     return kind != 0 ? n <= ROOT_MAX : n >= CACHED_STRING_MIN && n <= STRING_MAX;
 }
 
-/* A written string is kept if it replaces one that such a reader has had. */
+/* A written string is kept if it replaces one that was read lately. */
 static bool keeps_written_string(const struct core *c, struct bytes key, struct tag base)
 {
     return was_seen(c, base) || is_cached(c, key, base);
 }
 
+void core_cache_add_read(struct core *c, struct bytes key, unsigned kind, struct tag version,
+                         struct bytes value, uint64_t began_ns)
+{
+    if (has_cached_length(kind, value.n) && (kind != 0 || keeps_read_string(c, key, version))) {
+        add(c, key, version, value, began_ns);
+    }
+}
+
+/* Only a reader that also handles objects, such as a gateway, caches strings. */
+static bool may_cache_strings(const struct op *o)
+{
+    return (o->terms.flags & CLIENT_ANY_KIND) != 0 ||
+           (o->inner != NULL && o->inner->rank != NULL && o->inner->rank->is_of_proxy);
+}
+
 void core_cache_add(struct core *c, const struct op *o, struct bytes value, uint64_t began_ns)
 {
-    const unsigned kind = o->op == CLIENT_GET ? o->kind : o->terms.kind;
     struct reader request = {.rest = {o->block + o->key_len, o->expect_len}};
-    bool is_kept = has_cached_length(kind, value.n);
 
-    if (is_kept && kind == 0) {
-        is_kept = o->op == CLIENT_GET ? keeps_read_string(c, o)
-                                      : o->terms.when == CLIENT_IF_VERSION &&
-                                            keeps_written_string(c, key_of(o), get_tag(&request));
-    }
-    if (is_kept) {
+    if (o->op == CLIENT_GET) {
+        if (o->kind != 0 || may_cache_strings(o)) {
+            core_cache_add_read(c, key_of(o), o->kind, o->tag, value, began_ns);
+        }
+    } else if (has_cached_length(o->terms.kind, value.n) &&
+               (o->terms.kind != 0 || (o->terms.when == CLIENT_IF_VERSION &&
+                                       keeps_written_string(c, key_of(o), get_tag(&request))))) {
         add(c, key_of(o), o->tag, value, began_ns);
     }
 }

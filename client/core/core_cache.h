@@ -30,6 +30,9 @@ void core_cache_trim(struct core *c);
 /* Remembers the value of the operation's key under the operation's tag, if that is worthwhile.
  * `began_ns` is when its request left. */
 void core_cache_add(struct core *c, const struct op *o, struct bytes value, uint64_t began_ns);
+/* The same for a value of any kind that a read has returned. */
+void core_cache_add_read(struct core *c, struct bytes key, unsigned kind, struct tag version,
+                         struct bytes value, uint64_t began_ns);
 /* The same for the values that a staged commit has changed. */
 void core_cache_add_commit(struct core *c, const struct op *o);
 /* Lends the cached value, if there is one, to a get that has none. */
