@@ -72,15 +72,13 @@ void core_look_leave(struct core *c, struct op *o)
 
 /* ---- asking ---- */
 
-/* How many of these one look takes: as the question and, by what is known of values, the answer
- * fit a datagram; but one in any case. A near answer may be longer: fragments cost little within a
- * zone, and a get for which no call is left costs a round trip between zones. */
+/* How many of these one quorum read takes, and at least one. The request fits a datagram. The
+ * answer is expected to fill half of what a replica can send, and its fragments leave together. */
 static uint32_t count(const struct core *c, const struct op_list *from, size_t *ret_bytes,
                       bool *ret_has_proofs)
 {
     size_t room = c->config.datagram_bytes - LOOK_OVERHEAD;
-    size_t most =
-        (from->head->is_near ? LOOK_BODY_MAX / 2 : room) / (c->looks.value_bytes + LOOK_ITEM_LEN);
+    size_t most = LOOK_BODY_MAX / 2 / (c->looks.value_bytes + LOOK_ITEM_LEN);
     size_t bytes = 0;
     const struct op *o = from->head;
     uint32_t n = 0;

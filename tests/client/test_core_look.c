@@ -143,16 +143,16 @@ static void test_gets_that_share_no_look_need_no_coordinator(void **state)
     world_close(w);
 }
 
-/* More than fit an answer of one datagram, by what the client has learned of their length. */
-static void test_long_values_travel_in_several_looks(void **state)
+/* How many requests the replicas get for 40 rounds of four gets of such a value. */
+static uint64_t looks_for_values_of(size_t length)
 {
+    static char value[8 << 10];
     struct world *w = open_with(4, NULL, NULL);
-    char value[1001];
     struct core_completion done;
+    uint64_t n;
 
-    (void)state;
-    memset(value, 'v', sizeof(value) - 1);
-    value[sizeof(value) - 1] = 0;
+    memset(value, 'v', length);
+    value[length] = 0;
     world_put(w, "k", value, 1000);
     assert_int_equal(world_one(w, 1000).status, OK);
     for (int round = 0; round < 40; round++) {
@@ -166,8 +166,17 @@ static void test_long_values_travel_in_several_looks(void **state)
         core_release(w->core);
     }
     assert_int_equal(gets(w), 0);
-    assert_true(looks(w) > 2 * 4 * 20); /* in the end one by one */
+    n = looks(w);
     world_close(w);
+    return n;
+}
+
+/* An answer may take many datagrams, but the client learns how many values fill 16 KiB. */
+static void test_long_values_travel_in_several_looks(void **state)
+{
+    (void)state;
+    assert_int_equal(looks_for_values_of(1000), 2 * 40);
+    assert_true(looks_for_values_of(8000) > 2 * 2 * 25); /* in the end two by two */
 }
 
 static void test_values_live_until_release(void **state)
