@@ -13,7 +13,7 @@ gateway_needs = [libm, dependency('libxxhash').partial_dependency(compile_args: 
 foreach room : ['objects', 'rdb', 'engine', 'pubsub', 'lua', 'forward', 'commands']
     subdir(room)
 endforeach
-gateway_lib = static_library('gateway', gateway_sources, include_directories: root, c_args: pure_args + archive_plant_args,
+gateway_lib = static_library('gateway', gateway_sources, include_directories: root, c_args: hot_args + archive_plant_args,
     dependencies: gateway_needs)
 gateway_dep = declare_dependency(link_with: gateway_lib, include_directories: root,
     dependencies: [common_dep, access_dep, wire_dep, gateway_needs])

@@ -8,7 +8,7 @@
 #include "gateway/engine/transaction.h"
 #include "gateway/engine/zone_reads.h"
 
-static void refuse_unknown(struct call *c)
+static NOINLINE void refuse_unknown(struct call *c)
 {
     struct buffer quoted = {.memory = &c->session->memory};
     struct bytes text = word_of("");
@@ -60,10 +60,17 @@ static size_t exceeded_limit(const struct call *c)
     return has_argument_over(c, LARGE_VALUE_MAX) ? LARGE_VALUE_MAX : 0;
 }
 
+static NOINLINE void refuse_subcommand(struct call *c)
+{
+    char title[COMMAND_TITLE_MAX];
+
+    reply_error(&c->reply, "ERR unknown subcommand '%.*s'. Try %s HELP.", WORD_QUOTE(c->argv[1]),
+                command_title(c->command, title));
+}
+
 bool call_is_well_formed(struct call *c)
 {
     const size_t limit = exceeded_limit(c);
-    char title[COMMAND_TITLE_MAX];
 
     if (c->is_overloaded) {
         call_fail(c, AVO_BUSY);
@@ -81,8 +88,7 @@ bool call_is_well_formed(struct call *c)
     } else if (c->command == NULL) {
         refuse_unknown(c);
     } else if ((c->command->flags & COMMAND_CONTAINER) != 0 && c->argc > 1) {
-        reply_error(&c->reply, "ERR unknown subcommand '%.*s'. Try %s HELP.",
-                    WORD_QUOTE(c->argv[1]), command_title(c->command, title));
+        refuse_subcommand(c);
     } else if (!command_takes(c->command, c->argc)) {
         call_fail_arity(c);
     } else {
@@ -131,7 +137,7 @@ static bool fits_session(struct call *c)
 }
 
 /* False: out of memory. */
-static bool make_stored_keys(struct call *c)
+static NOINLINE bool make_stored_keys(struct call *c)
 {
     uint8_t *next;
 
@@ -178,12 +184,12 @@ bool call_has_good_keys(struct call *c)
     /* A blocked command needs its rights to all keys, also to those that this attempt skips. */
     for (size_t i = 0; i < c->keys.n + c->keys_skipped; i++) {
         const bool is_kept = (flags & (i == 0 ? COMMAND_KEEPS_FIRST : COMMAND_KEEPS_OTHERS)) != 0;
+        const struct bytes key = call_key(c, i);
 
-        if (!call_may_use(c, c->database, call_key(c, i),
-                          is_kept ? ACCESS_READ : flags & ACCESS_RIGHTS)) {
+        if (!call_may_use(c, c->database, key, is_kept ? ACCESS_READ : flags & ACCESS_RIGHTS)) {
             return false;
         }
-        c->has_alias |= name_needs_alias(c->database, call_key(c, i));
+        c->has_alias |= name_needs_alias(c->database, key);
     }
     if (c->row->family->admits != NULL && !c->row->family->admits(c)) {
         return false;
@@ -262,6 +268,11 @@ bool call_may_take_effect(struct call *c)
 
 /* ---- steps, GW-5 ---- */
 
+static bool needs_existence(const struct call *c)
+{
+    return (c->command->flags & COMMAND_WRITE) != 0 && observer_of(c)->needs_existence(c);
+}
+
 unsigned call_need(const struct call *c)
 {
     const unsigned flags = c->command->flags;
@@ -277,7 +288,7 @@ unsigned call_need(const struct call *c)
         need |= NEED_VERSION;
     }
     /* FWD-7: only a conditional write can have a receipt. */
-    return need | (c->session->is_remote || observer_of(c)->needs_existence(c) ? NEED_VERSION : 0U);
+    return need | (c->session->is_remote || needs_existence(c) ? NEED_VERSION : 0U);
 }
 
 bool step_init(struct call *c, size_t n)
@@ -334,7 +345,7 @@ static void submit_command(struct call *c)
         step_add_keys(c, c);
         c->is_direct =
             is_divided || (c->keys.n == 1 && !c->has_alias && (flags & COMMAND_DIRECT) != 0 &&
-                           (c->uses->need & NEED_TTL) == 0 && !observer_of(c)->needs_existence(c));
+                           (c->uses->need & NEED_TTL) == 0 && !needs_existence(c));
         c->company = is_divided || (flags & COMMAND_APART) != 0 ? COMPANY_NONE : COMPANY_ANY;
         c->reads_in_zone = zone_reads_allow(c);
         step_submit(c);

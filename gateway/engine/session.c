@@ -390,6 +390,24 @@ static bool dispatch_next(struct session *s)
     return true;
 }
 
+/* A step only joins the pipeline when it is dispatched, so there is nothing to retire or to read
+ * before the next one. */
+static bool dispatch_calls(struct session *s)
+{
+    const struct call *c = s->waiting;
+
+    if (!dispatch_next(s)) {
+        return false;
+    }
+    while (c->state == CALL_READY && !s->memory.failed) {
+        c = s->waiting;
+        if (!dispatch_next(s)) {
+            break;
+        }
+    }
+    return true;
+}
+
 bool session_has_backlog(const struct session *s)
 {
     return s->waiting != NULL || !TAILQ_EMPTY(&s->ready);
@@ -472,7 +490,7 @@ void session_advance(struct session *s)
         if (s->memory.failed) {
             session_stop(s);
         }
-    } while ((has_room_for_reply(s) || s->is_stopped) && (dispatch_next(s) || pipeline_start(s)));
+    } while ((has_room_for_reply(s) || s->is_stopped) && (dispatch_calls(s) || pipeline_start(s)));
     if (session_awaits_reader(s)) {
         pager_of(s->engine)->resume_stream(STAILQ_FIRST(&s->calls));
     }

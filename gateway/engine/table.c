@@ -25,8 +25,11 @@ bool command_is_subcommand(const struct command *command)
 /* FNV-1a. The table never changes, so nobody can lengthen its chains. */
 static uint32_t hash_word(uint32_t hash, struct bytes word)
 {
-    for (size_t i = 0; i < word.n && i < COMMAND_TITLE_MAX; i++) {
-        hash = (hash ^ word_lower(word.p[i])) * 16777619U;
+    enum { CASE_BIT = 'a' - 'A' };
+    const size_t n = word.n < COMMAND_TITLE_MAX ? word.n : COMMAND_TITLE_MAX;
+
+    for (size_t i = 0; i < n; i++) {
+        hash = (hash ^ (word.p[i] | CASE_BIT)) * 16777619U;
     }
     return hash;
 }
@@ -70,15 +73,27 @@ void command_table_init(struct command_table *t, const struct family *const *fam
     }
 }
 
-static const struct table_row *find(const struct command_table *t, uint32_t slot,
-                                    const struct command *container, struct bytes word)
+/* As word_is, but the name of a subcommand with its container is no command's name. */
+static bool is_name(struct bytes word, const char *name)
+{
+    size_t i = 0;
+
+    while (i < word.n && name[i] != '\0' && name[i] != '|' &&
+           word_lower(word.p[i]) == (uint8_t)name[i]) {
+        i++;
+    }
+    return i == word.n && name[i] == '\0';
+}
+
+static inline const struct table_row *find(const struct command_table *t, uint32_t slot,
+                                           const struct command *container, struct bytes word)
 {
     for (; t->slots[slot % COMMAND_SLOTS] != 0; slot++) {
         const struct table_row *row = &t->rows[t->slots[slot % COMMAND_SLOTS] - 1];
         const char *name =
             container == NULL ? row->command->name : command_name_within(row->command, container);
 
-        if (name != NULL && word_is(word, name)) {
+        if (name != NULL && is_name(word, name)) {
             return row;
         }
     }
@@ -91,7 +106,7 @@ const struct table_row *command_find(const struct command_table *t, const struct
     const uint32_t hash = hash_word(0, argv[0]);
     const struct table_row *row = find(t, hash, NULL, argv[0]), *sub = NULL;
 
-    if (row == NULL || command_is_subcommand(row->command)) {
+    if (row == NULL) {
         return NULL;
     }
     if ((row->command->flags & COMMAND_CONTAINER) != 0 && argc > 1) {

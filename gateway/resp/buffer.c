@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/resp/buffer.h"
 
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "common/prefetch.h"
 
@@ -14,7 +15,7 @@ static size_t class_of(const struct allocator *a, size_t n)
     return a->cached_max == 0 ? ALLOCATOR_CLASSES : (n - 1) / CLASS_BYTES;
 }
 
-static void *pop_block(struct allocator *a, size_t i)
+static inline void *pop_block(struct allocator *a, size_t i)
 {
     void **block = a->free_lists[i];
 
@@ -91,29 +92,42 @@ bool buffer_resize(struct buffer *b, size_t size)
     }
     if (b->p != NULL) {
         memcpy(p, b->p + b->start, length);
+        buffer_clear(b);
     }
-    memory_give(b->memory, b->p, b->size);
     *b = (struct buffer){.memory = b->memory, .p = p, .end = length, .size = size};
     return true;
 }
 
 /* The room left over is proportional to the bytes moved, so appending takes amortized linear time.
  */
-static bool grow(struct buffer *b, size_t more)
+uint8_t *buffer_grow(struct buffer *b, size_t n)
 {
     const size_t length = buffer_length(b);
-    const size_t size = length + more + (length < SIZE_SMALL ? 3 * length : length / 2);
+    const size_t size = length + n + (length < SIZE_SMALL ? 3 * length : length / 2);
 
-    return buffer_resize(b, size < SIZE_LEAST ? SIZE_LEAST : size);
-}
-
-uint8_t *buffer_extend(struct buffer *b, size_t n)
-{
-    if (n > b->size - b->end && !grow(b, n)) {
+    if (b->p == NULL) { /* Every reply begins here. */
+        b->p = memory_take(b->memory, greater(n, SIZE_LEAST));
+        b->size = b->p == NULL ? 0 : greater(n, SIZE_LEAST);
+        b->end = b->p == NULL ? 0 : n;
+        return b->p;
+    }
+    if (!buffer_resize(b, greater(size, SIZE_LEAST))) {
         return NULL;
     }
     b->end += n;
-    return b->p + b->end - n;
+    return b->p + length;
+}
+
+bool buffer_borrow(struct buffer *b, struct buffer *block, struct bytes value)
+{
+    CHECK(b->p == NULL);
+    if (value.n == 0 || value.n > block->size - block->end) {
+        return false;
+    }
+    b->p = memcpy(block->p + block->end, value.p, value.n);
+    b->end = value.n;
+    block->end += value.n;
+    return true;
 }
 
 void buffer_append(struct buffer *b, struct bytes more)
@@ -144,10 +158,4 @@ void buffer_drop(struct buffer *b, size_t n)
     if (b->start == b->end) {
         buffer_clear(b);
     }
-}
-
-void buffer_clear(struct buffer *b)
-{
-    memory_give(b->memory, b->p, b->size);
-    *b = (struct buffer){.memory = b->memory};
 }

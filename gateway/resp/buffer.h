@@ -32,7 +32,8 @@ struct memory {
 void *memory_take(struct memory *m, size_t n);
 void memory_give(struct memory *m, void *p, size_t n); /* NULL is allowed */
 
-/* Holds the bytes [start, end) of p. An empty buffer holds no memory. */
+/* Holds the bytes [start, end) of p. An empty buffer holds no memory, and one that has borrowed
+ * its bytes has the size 0. */
 struct buffer {
     struct memory *memory;
     uint8_t *p;
@@ -52,13 +53,37 @@ static inline struct bytes buffer_bytes(const struct buffer *b)
 
 /* Moves the bytes into a block of this size, which holds them. False: out of memory. */
 bool buffer_resize(struct buffer *b, size_t size);
+/* The slow half of buffer_extend. */
+uint8_t *buffer_grow(struct buffer *b, size_t n);
+
 /* Appends n > 0 bytes for the caller to fill. NULL: out of memory. */
-uint8_t *buffer_extend(struct buffer *b, size_t n);
+static inline uint8_t *buffer_extend(struct buffer *b, size_t n)
+{
+    if (b->size <= b->end || n > b->size - b->end) {
+        return buffer_grow(b, n);
+    }
+    b->end += n;
+    return b->p + b->end - n;
+}
+
+/* Appends `value` to `block` if that needs no allocation, and lets the empty buffer `b` refer to it
+ * there. The block must not be freed or grown while `b` is in use. */
+bool buffer_borrow(struct buffer *b, struct buffer *block, struct bytes value);
 void buffer_append(struct buffer *b, struct bytes more);
 /* Appends all of `from`, which has the same memory, and empties it. */
 void buffer_move(struct buffer *to, struct buffer *from);
 /* Removes the first n bytes. */
 void buffer_drop(struct buffer *b, size_t n);
-void buffer_clear(struct buffer *b);
+
+static inline void buffer_clear(struct buffer *b)
+{
+    if (b->p == NULL) {
+        return;
+    }
+    if (b->size != 0) {
+        memory_give(b->memory, b->p, b->size);
+    }
+    *b = (struct buffer){.memory = b->memory};
+}
 
 #endif

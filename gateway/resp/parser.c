@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/resp/parser.h"
 
+#include "common/check.h"
 #include "gateway/resp/word.h"
 
 enum { DIGITS_MAX = 10, INLINE_MAX = 64 << 10, CRLF = 2 };
@@ -35,6 +36,24 @@ static enum step read_length(struct bytes in, size_t *at, size_t *ret)
     *at = i + CRLF;
     *ret = value;
     return STEP_DONE;
+}
+
+/* read_length for the usual line of one or two digits. Returns the length of the line, or 0. */
+static inline size_t read_short_length(const uint8_t *line, size_t left, size_t *ret)
+{
+    enum { LONGEST = 1 + 2 + CRLF };
+    const size_t first = left < LONGEST ? SIZE_MAX : (size_t)line[1] - '0';
+
+    if (first > 9) {
+        return 0;
+    }
+    if (memcmp(line + 2, "\r\n", CRLF) == 0) {
+        *ret = first;
+        return LONGEST - 1;
+    }
+    *ret = 10 * first + line[2] - '0';
+    return first != 0 && (size_t)line[2] - '0' <= 9 && memcmp(line + 3, "\r\n", CRLF) == 0 ? LONGEST
+                                                                                           : 0;
 }
 
 static int hex_digit(uint8_t c)
@@ -127,8 +146,8 @@ static struct resp_event judge_line(struct bytes line, const struct resp_limits 
                : (struct resp_event){.kind = RESP_REQUEST, .length = line.n, .argc = argc};
 }
 
-static struct resp_event parse_inline(struct resp_parser *p, const struct resp_limits *limits,
-                                      struct bytes in)
+static NOINLINE struct resp_event parse_inline(struct resp_parser *p,
+                                               const struct resp_limits *limits, struct bytes in)
 {
     for (size_t i = p->at; i < in.n; p->at = ++i) {
         if (i == INLINE_MAX || i + 1 >= limits->request_bytes) {
@@ -178,6 +197,29 @@ static enum step pass_payload(struct resp_parser *p, struct bytes in)
     return STEP_DONE;
 }
 
+/* Most requests arrive whole, and have only short arguments. Returns the length of such a request,
+ * or 0. Anything else, and every error, is left to parse_array. */
+static inline size_t measure_short_request(const struct resp_limits *limits, struct bytes in,
+                                           size_t *ret_argc)
+{
+    const size_t end = in.n < limits->request_bytes ? in.n : limits->request_bytes;
+    size_t at = read_short_length(in.p, end, ret_argc), n = 0;
+
+    if (at == 0 || *ret_argc > limits->arguments) {
+        return 0;
+    }
+    for (size_t left = *ret_argc; left > 0; left--) {
+        const size_t line = read_short_length(in.p + at, end - at, &n);
+
+        if (line == 0 || in.p[at] != '$' || n > limits->argument_bytes ||
+            line + n + CRLF > end - at || memcmp(in.p + at + line + n, "\r\n", CRLF) != 0) {
+            return 0;
+        }
+        at += line + n + CRLF;
+    }
+    return at;
+}
+
 static struct resp_event incomplete(struct resp_parser *p)
 {
     size_t unwanted = p->oversized ? p->at : 0;
@@ -187,16 +229,13 @@ static struct resp_event incomplete(struct resp_parser *p)
     return (struct resp_event){.kind = RESP_INCOMPLETE, .length = unwanted};
 }
 
-struct resp_event resp_parse(struct resp_parser *p, const struct resp_limits *limits,
-                             struct bytes input)
+static NOINLINE struct resp_event parse_array(struct resp_parser *p,
+                                              const struct resp_limits *limits, struct bytes input)
 {
     enum step step = STEP_DONE;
     struct resp_event event;
 
     if (p->argc == 0) {
-        if (input.n == 0 || input.p[0] != '*') {
-            return parse_inline(p, limits, input);
-        }
         step = read_length(input, &p->at, &p->argc);
         if (step == STEP_BAD || p->argc > limits->arguments) {
             return malformed("invalid multibulk length");
@@ -227,24 +266,54 @@ struct resp_event resp_parse(struct resp_parser *p, const struct resp_limits *li
     return event;
 }
 
-void resp_split(struct mbytes copy, struct bytes *argv, size_t argc)
+struct resp_event resp_parse(struct resp_parser *p, const struct resp_limits *limits,
+                             struct bytes input)
 {
-    const struct bytes request = {copy.p, copy.n};
+    size_t argc = 0, length;
+
+    if (p->argc != 0) {
+        return parse_array(p, limits, input);
+    }
+    if (input.n == 0 || input.p[0] != '*') {
+        return parse_inline(p, limits, input);
+    }
+    length = measure_short_request(limits, input, &argc);
+    if (length == 0) {
+        return parse_array(p, limits, input);
+    }
+    return (struct resp_event){.kind = RESP_REQUEST, .length = length, .argc = argc};
+}
+
+static NOINLINE void split_inline(struct mbytes copy, struct bytes *argv, size_t argc)
+{
     size_t at = 0, n = 0;
 
-    if (request.p[0] != '*') {
-        for (size_t i = 0; i < argc; i++) {
-            uint8_t *to = copy.p + at;
+    for (size_t i = 0; i < argc; i++) {
+        uint8_t *to = copy.p + at;
 
-            (void)next_word(request, &at, to, &n);
-            argv[i] = (struct bytes){to, n};
-        }
+        (void)next_word((struct bytes){copy.p, copy.n}, &at, to, &n);
+        argv[i] = (struct bytes){to, n};
+    }
+}
+
+void resp_split(struct mbytes copy, struct bytes *argv, size_t argc)
+{
+    const uint8_t *p = copy.p;
+
+    if (*p != '*') {
+        split_inline(copy, argv, argc);
         return;
     }
-    (void)read_length(request, &at, &n);
-    for (size_t i = 0; i < argc; i++) {
-        (void)read_length(request, &at, &n);
-        argv[i] = (struct bytes){request.p + at, n};
-        at += n + CRLF;
+    while (*p++ != '\n') {
+    }
+    /* resp_parse has checked each line: a dollar sign, digits and CRLF. */
+    for (struct bytes *arg = argv; arg < argv + argc; arg++) {
+        size_t n = (size_t)(p[1] - '0');
+
+        for (p += 2; *p != '\r'; p++) {
+            n = n * 10 + (size_t)(*p - '0');
+        }
+        *arg = (struct bytes){p + CRLF, n};
+        p += CRLF + n + CRLF;
     }
 }

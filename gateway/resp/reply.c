@@ -126,13 +126,11 @@ void reply_bool(struct reply *r, bool value)
     }
 }
 
-void reply_bulk(struct reply *r, struct bytes value)
-{
-    uint8_t *to = number_line(r, '$', (int64_t)value.n, value.n + CRLF);
+enum { SHORT_MAX = 99 };
 
-    if (to != NULL) {
-        (void)put_line(to, value);
-    }
+static size_t short_bulk_size(struct bytes value)
+{
+    return (value.n >= 10 ? 3U : 2U) + CRLF + value.n + CRLF;
 }
 
 /* For short strings, two moves that may overlap cost less than a call. */
@@ -155,17 +153,27 @@ static ALWAYS_INLINE uint8_t *put_short_bulk(uint8_t *to, struct bytes value)
     return to + value.n + CRLF;
 }
 
+void reply_bulk(struct reply *r, struct bytes value)
+{
+    uint8_t *to = value.n <= SHORT_MAX ? buffer_extend(&r->buffer, short_bulk_size(value))
+                                       : number_line(r, '$', (int64_t)value.n, value.n + CRLF);
+
+    if (to != NULL && value.n <= SHORT_MAX) {
+        (void)put_short_bulk(to, value);
+    } else if (to != NULL) {
+        (void)put_line(to, value);
+    }
+}
+
 void reply_bulks(struct reply *r, const struct bytes *values, size_t n)
 {
-    enum { SHORT_MAX = 99, FRAME = 2 + 2 * CRLF };
-
     for (const struct bytes *end = values + n; values < end;) {
         const struct bytes *last = values;
         size_t size = 0;
         uint8_t *to;
 
         for (; last < end && last->n <= SHORT_MAX; last++) {
-            size += last->n + FRAME + (last->n >= 10);
+            size += short_bulk_size(*last);
         }
         if (size == 0) {
             reply_bulk(r, *values++);

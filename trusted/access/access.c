@@ -145,6 +145,9 @@ unsigned access_lacks_key(const struct access *a, unsigned rights, struct bytes 
 {
     size_t at = 0;
 
+    if (a->rules_n == 0) {
+        return 0;
+    }
     if (key_space_of(key) == KEY_SPACE_SYSTEM) {
         /* KND-6: a gateway reads functions as the client that calls them. */
         if (access_lacks(a, ACCESS_READ) == 0 || access_lacks(a, ACCESS_WRITE) == 0) {
@@ -158,7 +161,7 @@ unsigned access_lacks_key(const struct access *a, unsigned rights, struct bytes 
             rights &= ~(unsigned)a->rule[i].rights;
         }
     }
-    return a->rules_n == 0 ? 0 : rights;
+    return rights;
 }
 
 unsigned access_lacks_range(const struct access *a, unsigned rights, struct bytes low,

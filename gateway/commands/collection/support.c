@@ -152,8 +152,8 @@ void reply_element(struct call *c, enum avo_kind kind, const struct element *e, 
 }
 
 /* Up to TREE_WALK_BLOCK elements. */
-static void reply_strings(struct call *c, const struct element *at, size_t n, bool has_names,
-                          bool has_values)
+static NOINLINE void reply_strings(struct call *c, const struct element *at, size_t n,
+                                   bool has_names, bool has_values)
 {
     struct bytes strings[2 * TREE_WALK_BLOCK], *next = strings;
 
