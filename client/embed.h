@@ -33,6 +33,26 @@ void client_show_tombstones(struct avo_client *c);
 /* As avo_start, but it also takes the flags of near.h. */
 enum avo_status client_start(struct avo_client *c, const struct avo_request *request,
                              uint64_t user);
+
+/* An atomic read of up to READ_KEYS_MAX keys of one part (ATR-4). */
+struct client_read {
+    const struct bytes *keys;
+    uint32_t n;
+    uint32_t flags;    /* AVO_NO_VALUE, AVO_RETURN_TTL, CLIENT_READ_FLUSHED */
+    uint64_t began_ns; /* client_start_read sets it. */
+};
+
+/* Whether such reads are possible, and likely to be fast. */
+bool client_reads_atomically(const struct avo_client *c);
+/* Its result comes through avo_collect. AVO_CONFLICT: the keys have to be read in another way. */
+enum avo_status client_start_read(struct avo_client *c, struct client_read *read, uint64_t user);
+/* For the result AVO_OK. Calls `found` for the first keys, or for none, with what gets with
+ * AVO_ANY_KIND would have returned at one instant. */
+void client_finish_read(struct avo_client *c, const struct client_read *read,
+                        const struct avo_result *result,
+                        void (*found)(void *context, const struct avo_result *result),
+                        void *context);
+
 /* TXN-27: whether the nearest replica may answer the next gets of this life alone. */
 void client_txn_read_near(struct avo_txn *t, bool is_allowed);
 /* STG-30: whether this life only bundles plain reads and writes, which a power cut may undo. If it

@@ -202,7 +202,7 @@ void core_cancel_calls(struct core *c, struct op *o)
 static struct op_list *done_list(struct core *c, const struct op *o)
 {
     if (o->inner == NULL) {
-        return client_op_is_batch(o->op) ? &c->done_batches : &c->done;
+        return client_op_is_batch(o->op) && o->op != CLIENT_READ ? &c->done_batches : &c->done;
     }
     o->inner->was_repeated = o->cause != OK || (o->tried & (o->tried - 1)) != 0;
     return o->is_help || o->inner->is_of_watch ? &c->done_helps : &c->done_inner;
@@ -327,6 +327,10 @@ static uint64_t overdue_at(const struct core *c, const struct op *o)
 /* What start_call said, other than FULL. */
 static void started(struct core *c, struct op *o, struct session *s, enum err err)
 {
+    if (err == OK && o->op == CLIENT_READ) {
+        set_alarm(c, o, c->now_ns + lesser(core_read_hedge_ns(c, o), core_share_ns(c, o)));
+        return;
+    }
     if (err == OK) {
         set_alarm(c, o,
                   op_is_read(o) || o->naming == OP_ASKS_CLOCK ? c->now_ns + core_share_ns(c, o)
@@ -483,6 +487,7 @@ void core_hedge(struct core *c, struct op *o)
         move_write(c, o);
         return;
     }
+    c->looks.hedge.late |= o->op == CLIENT_READ;
     set_alarm(c, o, c->now_ns + core_share_ns(c, o));
     if (!choose(c, o, shard, o->tried | live_places(o), &place) &&
         !choose(c, o, shard, live_places(o), &place)) {

@@ -221,16 +221,26 @@ void core_cache_add_commit(struct core *c, const struct op *o)
     }
 }
 
+struct look_values *core_cache_find(struct core *c, struct bytes key)
+{
+    struct cached_root *e = find(c, key);
+
+    if (e == NULL) {
+        return NULL;
+    }
+    TAILQ_REMOVE(&c->cache.by_age, e, link);
+    TAILQ_INSERT_TAIL(&c->cache.by_age, e, link);
+    return e->value;
+}
+
 void core_cache_lend(struct core *c, struct op *o)
 {
-    struct cached_root *e = op_omits_value(o) ? NULL : find(c, key_of(o));
+    struct look_values *cached = op_omits_value(o) ? NULL : core_cache_find(c, key_of(o));
 
-    if (e != NULL) {
-        TAILQ_REMOVE(&c->cache.by_age, e, link);
-        TAILQ_INSERT_TAIL(&c->cache.by_age, e, link);
-        o->values = e->value;
+    if (cached != NULL) {
+        o->values = cached;
         o->values->users++;
-        o->value = bytes_of(e->value);
+        o->value = bytes_of(cached);
     }
 }
 

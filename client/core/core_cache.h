@@ -35,6 +35,8 @@ void core_cache_add_read(struct core *c, struct bytes key, unsigned kind, struct
                          struct bytes value, uint64_t began_ns);
 /* The same for the values that a staged commit has changed. */
 void core_cache_add_commit(struct core *c, const struct op *o);
+/* The cached value of a key, or NULL. It counts as used. */
+struct look_values *core_cache_find(struct core *c, struct bytes key);
 /* Lends the cached value, if there is one, to a get that has none. */
 void core_cache_lend(struct core *c, struct op *o);
 /* Replaces the value of a write's first request by a patch, if its base is cached. */

@@ -387,6 +387,11 @@ void core_look_at_intent(const struct op *o, struct look_item *m);
 /* Of a get whose look has found no value; this also sets its tag. */
 enum err core_look_status(const struct look *l, struct op *o);
 
+/* core_read.c */
+
+/* After so long an atomic read is sent to a second replica. */
+uint64_t core_read_hedge_ns(const struct core *c, const struct op *o);
+
 /* core_take.c */
 
 void core_take_helps(struct core *c);

@@ -107,7 +107,7 @@ static void fill(const struct core *c, struct op *o, const struct core_request *
     o->no_memory_before = c->rpc_counters->no_memory;
     o->user = q->user;
     o->is_read = q->op == CLIENT_GET || q->op == CLIENT_SCAN || q->op == CLIENT_MGET ||
-                 q->op == CLIENT_CLOCK || core_op_has_place(q->op);
+                 q->op == CLIENT_CLOCK || q->op == CLIENT_READ || core_op_has_place(q->op);
     o->block = block;
     o->key_len = (uint32_t)q->key.n;
     o->value_len = (uint32_t)q->value.n;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Whatever decodes encodes to the very same bytes. */
 #include "common/check.h"
-#include "trusted/wire/look_wire.h"
+#include "trusted/wire/read_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -65,12 +65,48 @@ static void answer(struct bytes in, bool values, uint32_t keys_n)
     CHECK(n == in.n);
 }
 
+static void atomic_read(struct bytes in, bool is_check)
+{
+    struct read_request m;
+    struct reader keys;
+
+    if (read_request_decode(in, is_check, &m) != OK) {
+        return;
+    }
+    keys = (struct reader){.rest = m.keys};
+    for (uint32_t i = 0; i < m.n; i++) {
+        const struct bytes key = read_key_next(&keys);
+
+        CHECK(key.n >= 1 && key.n <= KEY_MAX);
+    }
+    CHECK(reader_done(&keys) && m.versions_n <= m.n);
+    CHECK(READ_HEAD_LEN + m.keys.n + m.known.n + (is_check ? READ_CHECK_HEAD_LEN : 0U) +
+              m.versions.n ==
+          in.n);
+}
+
+static void atomic_results(struct bytes in, bool has_times)
+{
+    struct reader r = {.rest = in};
+    uint8_t head[LOOK_VALUE_ITEM_LEN];
+    struct read_result m;
+
+    for (const uint8_t *at = in.p; read_result_next(&r, has_times, &m); at = r.rest.p) {
+        const uint32_t len = m.is_known ? READ_VALUE_KNOWN : (uint32_t)m.item.value.n;
+
+        CHECK(memcmp(head, at, look_item_encode_head(&m.item, true, len, head)) == 0);
+        CHECK(m.item.state < LOOK_ASK && (m.item.state == LOOK_LIVE || len == 0));
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size > 1) {
         struct bytes in = {data + 1, size - 1};
 
         ask(in);
+        atomic_read(in, (data[0] & 1) != 0);
+        atomic_results(in, (data[0] & 1) != 0);
         answer(in, (data[0] & 1) != 0, 1 + (data[0] >> 1) % LOOK_KEYS_MAX);
     }
     return 0;

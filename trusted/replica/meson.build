@@ -9,6 +9,7 @@ replica_sources = files(
     'replica_client.c',
     'replica_clocks.c',
     'replica_disk.c',
+    'replica_read.c',
     'replica_relay.c',
     'replica_replay.c',
     'replica_snapshot.c',

@@ -113,7 +113,7 @@ static bool is_to_be_forwarded(const struct rpc_event *e, const struct client_re
 {
     return replica_only_group(e->user) != 0 && (e->user & REPLICA_IS_FORWARDED) == 0 &&
            m->op != CLIENT_LOOK && m->op != CLIENT_VIEW && m->op != CLIENT_WATCH &&
-           m->op != CLIENT_CHANNEL;
+           m->op != CLIENT_CHANNEL && m->op != CLIENT_READ;
 }
 
 /* The group that serves the request, here and now. NULL: it was refused. */
@@ -286,6 +286,8 @@ static ALWAYS_INLINE void serve(struct replica_group *g, const struct rpc_event 
     }
     if (m->op == CLIENT_LOOK) {
         replica_on_look(g, e, m);
+    } else if (m->op == CLIENT_READ) {
+        replica_on_read(g, e, m);
     } else if (m->op == CLIENT_VIEW) {
         replica_on_view(g, e, m);
     } else if (m->op == CLIENT_WATCH) {
@@ -327,7 +329,8 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
     if (replica_only_group(e->user) != 0) { /* GROW-10 */
         m.group = (uint8_t)(replica_only_group(e->user) - 1);
     }
-    if (err == OK && m.op != CLIENT_LOOK) { /* A quorum read is judged key by key. */
+    /* Quorum reads and atomic reads are judged key by key. */
+    if (err == OK && m.op != CLIENT_LOOK && m.op != CLIENT_READ) {
         err = replica_is_member(e->user) ? ERR_MALFORMED : judge(r, e, &m, &lacks); /* ABD-26 */
     }
     if (err == ERR_POLICY) {

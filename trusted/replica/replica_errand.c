@@ -40,6 +40,11 @@ static void end(struct replica *r, struct replica_errand *e, struct bytes answer
     release(r, e);
 }
 
+void replica_errand_fail(struct replica *r, struct replica_errand *e)
+{
+    end(r, e, (struct bytes){0});
+}
+
 void replica_errand_send(struct replica *r, struct replica_errand *e)
 {
     const struct rpc_question q = {.cookie = REPLICA_ERRAND_COOKIE | (uint64_t)(uintptr_t)e,

@@ -8,6 +8,7 @@
 
 #include "common/check.h"
 #include "trusted/replica/replica_disk_internal.h"
+#include "trusted/wire/read_wire.h"
 
 enum { TICKET_STEP = 2 }; /* Tickets are odd, so none is 0 when they wrap. */
 
@@ -151,6 +152,23 @@ void replica_hold_for_look(struct replica *r, bool is_plain)
     if (!is_plain) {
         depend_on_collection(r, &d);
     }
+    hold_for(r, planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED) ? (struct dependency){0} : d);
+}
+
+void replica_hold_for_read(struct replica_group *g, struct bytes keys, bool needs_flush)
+{
+    struct replica *r = g->replica;
+    struct dependency d = {0};
+
+    for (struct reader list = {.rest = keys}; list.rest.n > 0;) {
+        const struct bytes key = read_key_next(&list);
+
+        if (needs_flush && !planted(r->plants, ABD_PLANT_GET_UNFLUSHED)) {
+            replica_flush_require(g, key);
+        }
+        depend_on(&r->disk->flush, key_hash(key), &d);
+    }
+    depend_on_collection(r, &d);
     hold_for(r, planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED) ? (struct dependency){0} : d);
 }
 

@@ -56,6 +56,8 @@ void replica_flush_barrier(struct replica *r);
 void replica_hold_for_nothing(struct replica *r);
 /* For a quorum read of the keys in r->look_ask. */
 void replica_hold_for_look(struct replica *r, bool is_plain);
+/* For an atomic read of these keys (read_wire.h). It may require their flush first. */
+void replica_hold_for_read(struct replica_group *g, struct bytes keys, bool needs_flush);
 void replica_hold_for_question(struct replica *r, const struct peer_ask *ask);
 void replica_hold_for_answer(struct replica *r, const struct peer_ask *ask,
                              const struct peer_answer *answer);

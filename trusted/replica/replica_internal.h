@@ -217,6 +217,7 @@ struct replica {
     struct replica_channels *channels; /* NULL: no client has used channels */
     struct tunnels *tunnels;           /* NULL: no gateway has forwarded */
     struct bytes relayed;              /* What the partner has answered to the look under way. */
+    uint8_t relayed_by;                /* That partner. */
     struct peer_ask bundle_asks[REPLICA_ASKS_AHEAD]; /* a ring, of the bundle under way */
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];
     struct look_ask look_ask;                         /* the look under way, */
@@ -495,11 +496,20 @@ static inline void replica_crowd_count(struct replica_crowd *c, uint64_t now_ns,
 
 /* The crowd that clients are told of; 0 if they are not to ask for relays. */
 uint32_t replica_relay_crowd(struct replica_group *g);
+/* An errand that carries the request to the partner, with room to append to it. NULL: it cannot. */
+struct replica_errand *replica_relay_new(struct replica_group *g, const struct rpc_event *e,
+                                         size_t further_bytes);
 void replica_relay(struct replica_group *g, const struct rpc_event *e);
 void replica_relay_ended(struct replica *r, const struct replica_errand *errand,
                          struct bytes answer);
 /* A member has passed a look on to this replica. */
 void replica_on_relayed(struct replica *r, const struct rpc_event *e);
+
+/* ---- replica_read.c ---- */
+
+/* For each of the three phases of an atomic read. */
+void replica_on_read(struct replica_group *g, const struct rpc_event *e,
+                     const struct client_request *m);
 
 /* ---- replica_errand.c: the calls of both ---- */
 
@@ -513,6 +523,8 @@ static inline bool replica_errands_have_room(const struct replica *r)
 struct replica_errand *replica_errand_new(struct replica *r, uint8_t member, size_t room);
 /* Takes the errand over, and frees it when it has ended. */
 void replica_errand_send(struct replica *r, struct replica_errand *e);
+/* Takes the errand over, and ends it as if its member had not answered. */
+void replica_errand_fail(struct replica *r, struct replica_errand *e);
 void replica_errand_ended(struct replica *r, const struct rpc_event *event);
 void replica_errands_drop(struct replica *r, uint8_t member);
 void replica_errands_fini(struct replica *r);

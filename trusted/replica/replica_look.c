@@ -224,6 +224,9 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
         replica_relay(g, e);
         replica_hold_for_all(r);
         return;
+    } else if (r->relayed.n > LOOK_RELAYED_MAX) {
+        replica_respond(r, e->request, &(struct client_response){.status = ERR_UNAVAILABLE});
+        return;
     }
     abd_set_time(g->abd, r->now_ns);
     /* A get is counted where its value comes from, as it asks several replicas. */

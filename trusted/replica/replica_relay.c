@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * ABD-26: a replica carries a client's look to its partner, and the answer back. The client judges
- * both answers as ever; the gain is that the looks of many clients share datagrams.
+ * both answers as ever; the gain is that the looks of many clients share datagrams. Atomic reads
+ * (replica_read.c) travel in the same way.
  */
 #include "trusted/replica/replica_internal.h"
 
@@ -46,26 +47,36 @@ static void decline(struct replica *r, struct rpc_request request)
     replica_respond(r, request, &(struct client_response){.status = ERR_UNAVAILABLE});
 }
 
-void replica_relay(struct replica_group *g, const struct rpc_event *e)
+struct replica_errand *replica_relay_new(struct replica_group *g, const struct rpc_event *e,
+                                         size_t further_bytes)
 {
-    struct replica *r = g->replica;
     struct replica_errand *errand = NULL;
     uint8_t member;
 
     /* The partner would take the group that an older client names for the real one (GROW-10). */
-    if (can_relay(g, &member) && may_read_all(r, e) && replica_only_group(e->user) == 0) {
-        errand = replica_errand_new(r, member, 1 + e->body.n);
+    if (can_relay(g, &member) && replica_only_group(e->user) == 0) {
+        errand = replica_errand_new(g->replica, member, 1 + e->body.n + further_bytes);
     }
+    if (errand != NULL) {
+        errand->user = e->user;
+        errand->request = e->request;
+        errand->len = (uint32_t)(1 + e->body.n);
+        errand->body[0] = LOOK_RELAY_MARK;
+        memcpy(errand->body + 1, e->body.p, e->body.n);
+    }
+    return errand;
+}
+
+void replica_relay(struct replica_group *g, const struct rpc_event *e)
+{
+    struct replica *r = g->replica;
+    struct replica_errand *errand = may_read_all(r, e) ? replica_relay_new(g, e, 0) : NULL;
+
     if (errand == NULL) {
         decline(r, e->request);
-        return;
+    } else {
+        replica_errand_send(r, errand);
     }
-    errand->user = e->user;
-    errand->request = e->request;
-    errand->len = (uint32_t)(1 + e->body.n);
-    errand->body[0] = LOOK_RELAY_MARK;
-    memcpy(errand->body + 1, e->body.p, e->body.n);
-    replica_errand_send(r, errand);
 }
 
 /* The request is admitted anew, because anything may have changed meanwhile. */
@@ -78,10 +89,11 @@ void replica_relay_ended(struct replica *r, const struct replica_errand *errand,
                                     .request = errand->request,
                                     .body = {errand->body + 1, errand->len - 1}};
 
-    if (answer.n == 0 || answer.n > LOOK_RELAYED_MAX || answer.p[0] != OK) {
+    if (answer.n == 0 || answer.p[0] != OK) {
         decline(r, errand->request);
     } else if (rpc_request_waits(r->rpc, errand->request)) {
         r->relayed = answer;
+        r->relayed_by = errand->member;
         replica_on_client_request(r, &again);
         r->relayed = (struct bytes){0};
     }

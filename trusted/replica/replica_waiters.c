@@ -3,6 +3,7 @@
 #include "trusted/replica/replica_internal.h"
 #include "trusted/store/store_holds.h"
 #include "trusted/wire/batch_wire.h"
+#include "trusted/wire/read_wire.h"
 
 enum { WAIT_MS_MAX = 1000, HEAP_SHARE = 32 };
 
@@ -86,6 +87,17 @@ static void look_at_look(struct search *s, const struct client_request *m)
     }
 }
 
+static void look_at_read(struct search *s, const struct client_request *m, bool is_check)
+{
+    struct read_request request;
+
+    if (enter_group(s, m->group) && read_request_decode(m->value, is_check, &request) == OK) {
+        for (struct reader keys = {.rest = request.keys}; keys.rest.n > 0;) {
+            look_at_key(s, read_key_next(&keys), false);
+        }
+    }
+}
+
 static void look_at_request(struct search *s, const struct client_request *m)
 {
     struct view_request view;
@@ -100,6 +112,8 @@ static void look_at_request(struct search *s, const struct client_request *m)
         look_at_range(s, m->value, false);
     } else if (m->op == CLIENT_LOOK) {
         look_at_look(s, m);
+    } else if (m->op == CLIENT_READ) {
+        look_at_read(s, m, false);
     } else if (m->op == CLIENT_VIEW && view_request_decode(m->value, &view) == OK &&
                view.step == VIEW_COUNT) {
         s->found = store_range_holder(s->group->store, (struct bytes){0}, (struct bytes){0});
@@ -220,8 +234,12 @@ bool replica_member_must_wait(struct replica *r, const struct rpc_event *e)
             }
         }
     } else if (e->body.p[0] == LOOK_RELAY_MARK) {
-        if (client_request_decode(items.rest, &look) == OK && look.op == CLIENT_LOOK) {
+        const bool is_valid = client_request_decode(items.rest, &look) == OK;
+
+        if (is_valid && look.op == CLIENT_LOOK) {
             look_at_look(&s, &look);
+        } else if (is_valid && look.op == CLIENT_READ) {
+            look_at_read(&s, &look, true);
         }
     } else if (enter_group(&s, e->body.p[0]) && peer_ask_decode(items.rest, &m) == OK) {
         keep_horizon_if(r, m.kind == PEER_READ || m.kind == PEER_RANGE || m.kind == PEER_LOOK);

@@ -147,6 +147,7 @@ static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct
     case CLIENT_WATCH:
     case CLIENT_CHANNEL:
     case CLIENT_TUNNEL:
+    case CLIENT_READ:
     default:
         CHECK(false); /* request_fault */
     }

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The client's half of look_wire.h, which replicas do not link. */
+/* The client's half of look_wire.h and read_wire.h, which replicas do not link. */
 #include "trusted/wire/look_wire.h"
 
 #include "common/check.h"
 #include "common/codec.h"
+#include "trusted/wire/read_wire.h"
 #include "trusted/wire/value_head.h"
 
 void look_ask_encode_head(unsigned flags, uint32_t n, uint8_t to[static LOOK_ASK_HEAD_LEN])
@@ -101,4 +102,29 @@ RESULT look_items_decode(struct bytes from, bool values, uint32_t n,
         }
     }
     return reader_done(&r) ? OK : ERR_MALFORMED;
+}
+
+bool read_result_next(struct reader *from, bool has_times, struct read_result *ret)
+{
+    struct reader r = *from;
+    struct look_item m = {0};
+    uint64_t ttl_ms;
+    uint32_t len;
+
+    if (!reader_has(&r, LOOK_VALUE_ITEM_LEN)) {
+        return false;
+    }
+    m.state = (enum look_state)get_u8(&r);
+    m.tag = get_tag(&r);
+    len = get_u32(&r);
+    m.value = get_bytes(&r, len == READ_VALUE_KNOWN ? 0 : len);
+    ttl_ms = has_times ? get_u64(&r) : 0;
+    *ret = (struct read_result){m, len == READ_VALUE_KNOWN, ttl_ms};
+    *from = r;
+    if (r.failed || ttl_ms > TTL_MS_MAX) {
+        return false;
+    }
+    return (m.state == LOOK_LIVE && m.tag.ts != 0) ||
+           (take_state(&ret->item) && ret->item.state < LOOK_ASK &&
+            (!ret->is_known || ret->item.state == LOOK_LIVE));
 }
