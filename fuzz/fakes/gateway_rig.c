@@ -319,6 +319,22 @@ static void serve_deletes(struct rig *r, const struct multi_put *put, enum avo_s
     }
 }
 
+static void serve_atomic_read(struct rig *r, struct atomic_read *read, enum avo_status fault)
+{
+    const uint32_t flags = read->ask.request.flags & (AVO_NO_VALUE | AVO_RETURN_TTL);
+
+    read->answer_bytes = 2; /* Only some values share a block. */
+    for (uint32_t i = 0; i + r->unread_n < read->n && fault == AVO_OK; i++) {
+        const struct avo_result result =
+            serve_request(r, &(struct avo_request){.op = AVO_GET,
+                                                   .flags = flags | AVO_ANY_KIND,
+                                                   .key = read->keys[i].p,
+                                                   .key_len = read->keys[i].n});
+
+        read->found(read, &result);
+    }
+}
+
 static void answer(struct rig *r, struct ask *a, enum avo_status fault)
 {
     struct avo_result result = {.status = fault};
@@ -334,6 +350,8 @@ static void answer(struct rig *r, struct ask *a, enum avo_status fault)
     } else if (a->kind == ASK_MULTI_PUT) {
         serve_deletes(r, (struct multi_put *)a, fault);
         result.status = AVO_OK;
+    } else if (a->kind == ASK_ATOMIC_READ) {
+        serve_atomic_read(r, (struct atomic_read *)a, fault);
     } else if (a->kind == ASK_INQUIRY) {
         result.status = fault;
     } else if (a->kind != ASK_REQUEST && a->kind != ASK_COMMIT && a->kind != ASK_CLAIMED_WRITE) {

@@ -10,6 +10,9 @@
 
 enum {
     RESULTS_MAX = 256,
+    /* An atomic read goes through a replica. From further away the detour would take more time than
+     * a transaction, which often needs only one round trip (GW-32). */
+    NEAR_HOME_US = 500,
     SCANS_MAX = 16, /* of a user at a time; each holds pages of every shard */
 };
 
@@ -80,6 +83,32 @@ static enum avo_status open_txn(const struct driver_user *d, struct store_txn *t
     return status;
 }
 
+static struct client_read client_read_of(const struct atomic_read *read)
+{
+    return (struct client_read){read->keys, read->n, read->ask.request.flags, read->began_ns};
+}
+
+static enum avo_status start_atomic_read(const struct driver_user *d, struct atomic_read *read)
+{
+    struct client_read request = client_read_of(read);
+    const enum avo_status status = client_start_read(d->client, &request, (uintptr_t)read);
+
+    read->began_ns = request.began_ns;
+    return status;
+}
+
+static void finish_atomic_read(const struct driver_user *d, struct atomic_read *read,
+                               const struct avo_result *result)
+{
+    const struct client_read request = client_read_of(read);
+
+    if (result->status == AVO_OK) {
+        read->answer_bytes = result->value_len;
+        client_finish_read(d->client, &request, result, read->found, read);
+    }
+    ask_finish(&read->ask, result);
+}
+
 static enum avo_status start_request(const struct driver_user *d, struct ask *ask,
                                      const struct avo_request *request)
 {
@@ -93,6 +122,9 @@ static enum avo_status start_request(const struct driver_user *d, struct ask *as
         struct multi_put *put = (struct multi_put *)ask;
 
         return avo_mput(d->client, put->items, put->n, &put->handle);
+    }
+    if (ask->kind == ASK_ATOMIC_READ) {
+        return start_atomic_read(d, (struct atomic_read *)ask);
     }
     if (ask->txn == NULL) {
         return client_start(d->client, request, (uintptr_t)ask);
@@ -215,7 +247,7 @@ static void collect(struct driver_user *d)
     for (size_t i = 0; i < n; i++) {
         struct ask *ask = (struct ask *)(uintptr_t)results[i].user;
 
-        if (ask->kind == ASK_REQUEST || ask->kind == ASK_COMMIT) {
+        if (ask->kind == ASK_REQUEST || ask->kind == ASK_COMMIT || ask->kind == ASK_ATOMIC_READ) {
             results[i].status = window_judge_failure(d, ask->started_ms, results[i].status);
         }
         if (ask->kind != ASK_RECEIPT) {
@@ -229,6 +261,8 @@ static void collect(struct driver_user *d)
         }
         if (ask->kind == ASK_INQUIRY || ask->kind == ASK_RECEIPT) {
             driver_finish_with_receipt(d, ask, &results[i]);
+        } else if (ask->kind == ASK_ATOMIC_READ) {
+            finish_atomic_read(d, (struct atomic_read *)ask, &results[i]);
         } else {
             ask_finish(ask, &results[i]);
         }
@@ -246,6 +280,8 @@ static void collect(struct driver_user *d)
         }
         d->user.parts = client_partitioning(d->client);
         d->user.stages_commits = client_stages_commits(d->client);
+        d->user.reads_atomically =
+            client_reads_atomically(d->client) && d->user.nearest_us <= NEAR_HOME_US;
         d->user.stages_single_keys = client_stages_single_keys(d->client);
         d->user.stages_puts = d->user.stages_single_keys && client_stages_puts(d->client);
         d->user.eviction = client_eviction(d->client, &d->user.host_memory);

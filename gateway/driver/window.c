@@ -39,6 +39,8 @@ static size_t slots_of(const struct ask *ask)
 
     if (ask->kind == ASK_MULTI_PUT) {
         n = slots_for_keys(((const struct multi_put *)ask)->n);
+    } else if (ask->kind == ASK_ATOMIC_READ) {
+        n = slots_for_keys(((const struct atomic_read *)ask)->n);
     } else if (ask->kind == ASK_COMMIT) {
         n = slots_for_keys(ask->txn->keys_n);
     } else if (ask->kind == ASK_REQUEST && ask->txn != NULL) {
@@ -86,11 +88,13 @@ void window_note_result(struct driver_user *d, const struct ask *ask,
 {
     struct window *w = &d->window;
     const uint64_t now_ms = d->engine->now_ms;
+    const size_t bytes_per_slot =
+        ask->kind == ASK_ATOMIC_READ ? result->value_len / ask->slots : result->value_len;
 
     if (result->status == AVO_OK || !ask_is_withdrawn(ask)) { /* That is no failure of the store. */
         window_note_answer(d, result->status);
     }
-    w->result_bytes += result->value_len - w->result_bytes / RESULT_SMOOTHING;
+    w->result_bytes += bytes_per_slot - w->result_bytes / RESULT_SMOOTHING;
     if (ask->kind == ASK_COMMIT || ask->request.op != AVO_GET ||
         now_ms - ask->started_ms > d->user.write_ms) { /* Reads also wait for writes. */
         d->user.write_ms = (3 * d->user.write_ms + now_ms - ask->started_ms) / 4;

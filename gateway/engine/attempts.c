@@ -179,7 +179,7 @@ static void answer_steps(struct batch *b)
             call_finish(c);
         }
     }
-    if (batch_has_failed(b) || b->engine->wait_queues_n == 0) {
+    if (batch_has_failed(b) || b->engine->wait_queues_n == 0 || b->reader != NULL) {
         return;
     }
     for (struct copy *k = b->copies; k != NULL; k = k->next) {
@@ -241,6 +241,7 @@ struct plan attempt_plan(const struct batch *b)
                             .previous_holds = b->plan.holds,
                             .keys_n = b->copies_n,
                             .writes = b->writes,
+                            .is_unlocked = b->reader != NULL,
                             .stages_commits = batch_may_stage(b),
                             .has_scanned = b->ranges != NULL,
                             .can_forward =
@@ -250,7 +251,7 @@ struct plan attempt_plan(const struct batch *b)
     in.stages_single_keys = stages_single_keys(b->engine, b->user);
     in.stages_put = b->user->stages_puts && step_prefers_commit(TAILQ_FIRST(&b->steps));
     in.reads_first_key = b->opens || (b->copies != NULL && b->copies->need != NEED_NOTHING);
-    TAILQ_FOREACH (c, &b->steps, step_link) {
+    for (c = TAILQ_FIRST(&b->steps); c != NULL && !in.is_unlocked; c = TAILQ_NEXT(c, step_link)) {
         in.watches_absent_key |= transaction_needs_quorum_reads(c);
     }
     return plan_choose(&in);
@@ -292,11 +293,12 @@ static bool may_be_due_to_speculation(const struct batch *b)
     return false;
 }
 
-/* The attempt has failed for a reason that is gone now, so the batch keeps its locks. */
+/* The attempt has failed for a reason that is gone now, so the batch keeps its locks. A reader that
+ * has none yet queues for them. */
 static void repeat_attempt(struct batch *b)
 {
     end_attempt(b);
-    batch_await(b, BATCH_RESTARTING);
+    batch_await(b, b->reader != NULL ? BATCH_REQUEUING : BATCH_RESTARTING);
 }
 
 static void note_commit(struct batch *b)

@@ -108,14 +108,19 @@ static struct batch *find_at(const struct lock *l, const struct user *user,
     return k == NULL ? NULL : k->batch;
 }
 
+static void hash_keys_of(struct call *c)
+{
+    for (struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+        u->hash = hash_of(c->session->engine, u->key);
+    }
+}
+
 static void hash_keys(const struct session *s, const struct sequence *q)
 {
     struct call *c = TAILQ_FIRST(&s->ready);
 
     for (size_t i = 0; i < q->n; i++, c = TAILQ_NEXT(c, step_link)) {
-        for (struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
-            u->hash = hash_of(s->engine, u->key);
-        }
+        hash_keys_of(c);
     }
 }
 
@@ -151,7 +156,7 @@ static struct batch *find_batch(const struct session *s, const struct sequence *
     return NULL;
 }
 
-static struct batch *new_batch(const struct session *s, const struct sequence *q)
+struct batch *batch_new(const struct session *s, const struct sequence *q)
 {
     struct engine *e = s->engine;
     struct batch *b = memory_take(&e->memory, sizeof(*b));
@@ -175,6 +180,20 @@ static struct batch *new_batch(const struct session *s, const struct sequence *q
     return b;
 }
 
+void batch_init_copy(struct batch *b, struct copy *k, struct lock *l)
+{
+    k->batch = b;
+    k->next = b->copies;
+    k->lock = l;
+    k->need = NEED_NOTHING;
+    k->origin = COPY_NAMED;
+    k->state = COPY_LOADED;
+    k->is_near = k->is_rewritten = false;
+    k->cell = (struct cell){.value.memory = &b->memory, .former.memory = &b->memory};
+    b->copies = k;
+    b->copies_n++;
+}
+
 /* NULL: the batch has failed, as it has if the lock is NULL. */
 static struct copy *new_copy(struct batch *b, struct lock *l)
 {
@@ -188,16 +207,7 @@ static struct copy *new_copy(struct batch *b, struct lock *l)
         }
         return NULL;
     }
-    k->batch = b;
-    k->next = b->copies;
-    k->lock = l;
-    k->need = NEED_NOTHING;
-    k->origin = COPY_NAMED;
-    k->state = COPY_LOADED;
-    k->is_near = k->is_rewritten = false;
-    cell_init(&k->cell, &b->memory, 0, &(struct avo_result){.status = AVO_NOT_FOUND});
-    b->copies = k;
-    b->copies_n++;
+    batch_init_copy(b, k, l);
     return k;
 }
 
@@ -223,7 +233,7 @@ static struct copy *copy_for(struct batch *b, const struct key_use *u)
     return k;
 }
 
-static enum batch_purpose purpose_of(const struct call *c, const struct sequence *q)
+enum batch_purpose batch_purpose_of(const struct call *c, const struct sequence *q)
 {
     if (c->writes ? !c->is_direct : !c->has_one_key) {
         return PURPOSE_ATOMIC;
@@ -234,7 +244,18 @@ static enum batch_purpose purpose_of(const struct call *c, const struct sequence
     return c->is_direct && q->n == 1 ? PURPOSE_SAVES_REQUESTS : PURPOSE_KEEPS_ORDER;
 }
 
-static void add_step(struct batch *b, struct call *c, enum batch_purpose purpose)
+void batch_append_step(struct batch *b, struct call *c, enum batch_purpose purpose)
+{
+    b->purpose = purpose > b->purpose ? purpose : b->purpose;
+    b->opens |= c->opens;
+    c->batch = b;
+    c->evaluation = 0;
+    TAILQ_INSERT_TAIL(&b->steps, c, step_link);
+    b->steps_n++;
+}
+
+/* Gives the step's keys their copies, which wait for the locks. */
+static void add_keys(struct batch *b, struct call *c)
 {
     for (struct key_use *u = c->uses; u < c->uses + c->uses_n && !batch_has_failed(b); u++) {
         struct copy *k = copy_for(b, u);
@@ -245,19 +266,19 @@ static void add_step(struct batch *b, struct call *c, enum batch_purpose purpose
             u->cell = &k->cell;
         }
     }
-    b->purpose = purpose > b->purpose ? purpose : b->purpose;
-    b->opens |= c->opens;
-    c->batch = b;
-    c->evaluation = 0;
-    TAILQ_INSERT_TAIL(&b->steps, c, step_link);
-    b->steps_n++;
+}
+
+static void add_step(struct batch *b, struct call *c, enum batch_purpose purpose)
+{
+    add_keys(b, c);
+    batch_append_step(b, c, purpose);
 }
 
 void batch_add(struct session *s, const struct sequence *q)
 {
     struct batch *b = find_batch(s, q);
 
-    b = b != NULL ? b : new_batch(s, q);
+    b = b != NULL ? b : batch_new(s, q);
     for (size_t i = 0; i < q->n; i++) {
         struct call *c = TAILQ_FIRST(&s->ready);
 
@@ -267,7 +288,7 @@ void batch_add(struct session *s, const struct sequence *q)
             pipeline_end(c, 0);
             call_finish(c);
         } else {
-            add_step(b, c, purpose_of(c, q));
+            add_step(b, c, batch_purpose_of(c, q));
         }
     }
     if (b != NULL) {
@@ -286,7 +307,7 @@ bool batch_add_behind(const struct call *before, const struct sequence *q)
         return false;
     }
     pipeline_take(c, CALL_BATCHED);
-    add_step(b, c, purpose_of(c, q) == PURPOSE_ATOMIC ? PURPOSE_ATOMIC : PURPOSE_KEEPS_ORDER);
+    add_step(b, c, batch_purpose_of(c, q) == PURPOSE_ATOMIC ? PURPOSE_ATOMIC : PURPOSE_KEEPS_ORDER);
     b->bytes += q->bytes;
     b->spans_parts |= q->spans_parts;
     return true;
@@ -339,7 +360,8 @@ static bool has_steps_for_executor(const struct batch *b)
 static bool is_pausing(struct batch *b)
 {
     struct engine *e = b->engine;
-    const uint64_t resume_us = e->contention == NULL ? 0 : contention_resume_us(b);
+    const uint64_t resume_us =
+        e->contention == NULL || b->reader != NULL ? 0 : contention_resume_us(b);
 
     if (resume_us > e->now_us && (e->resume_us == 0 || resume_us < e->resume_us)) {
         e->resume_us = resume_us;
@@ -352,7 +374,7 @@ static bool may_lock_all(const struct batch *b)
     if (!LIST_EMPTY(&b->engine->range_locks) && !ranges_let_start(b)) {
         return false;
     }
-    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+    for (const struct copy *k = b->copies; k != NULL && b->reader == NULL; k = k->next) {
         if (!may_lock(k) && !planted(b->engine->plants, GATEWAY_PLANT_NO_LOCKS)) {
             return false;
         }
@@ -362,7 +384,7 @@ static bool may_lock_all(const struct batch *b)
 
 static void lock_all(struct batch *b)
 {
-    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+    for (struct copy *k = b->copies; k != NULL && b->reader == NULL; k = k->next) {
         TAILQ_REMOVE(&k->lock->waiters, k, lock_link);
         TAILQ_INSERT_HEAD(&k->lock->holders, k, lock_link);
     }
@@ -493,17 +515,30 @@ static void absorb(struct batch *b, struct batch *other)
     attempt_dissolve(other);
 }
 
+static void queue_for_locks(struct batch *b)
+{
+    if (b->reader != NULL) {
+        reader_free(b);
+        for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL; c = TAILQ_NEXT(c, step_link)) {
+            hash_keys_of(c);
+            add_keys(b, c);
+        }
+        return;
+    }
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        TAILQ_REMOVE(&k->lock->holders, k, lock_link);
+        TAILQ_INSERT_TAIL(&k->lock->waiters, k, lock_link);
+    }
+}
+
 void batch_requeue(struct batch *b)
 {
     struct engine *e = b->engine;
     struct batch *other;
 
-    for (struct copy *k = b->copies; k != NULL; k = k->next) {
-        TAILQ_REMOVE(&k->lock->holders, k, lock_link);
-        TAILQ_INSERT_TAIL(&k->lock->waiters, k, lock_link);
-    }
     batch_enter(b, BATCH_WAITING);
     b->number = e->batches_made++;
+    queue_for_locks(b);
     b->is_closed |= b->history.is_long || b->ranges != NULL;
     ranges_lock(b);
     TAILQ_REMOVE(&e->running, b, link);
@@ -530,6 +565,9 @@ void batch_unlock(struct batch *b, bool has_store_answered)
 {
     struct engine *e = b->engine;
 
+    if (b->reader != NULL) {
+        reader_free(b);
+    }
     for (struct copy *k = b->copies, *next; k != NULL; k = next) {
         next = k->next;
         for (const struct copy *waiter = TAILQ_FIRST(&k->lock->waiters);

@@ -10,6 +10,34 @@
 #include "gateway/engine/string_limits.h"
 #include "gateway/engine/transaction.h"
 
+/* The commands of a pipeline mostly have the same name as the one before. */
+static void look_up_behind(struct call *c, const struct call *before)
+{
+    const struct bytes name = c->argv[0];
+    size_t same = 0;
+
+    if (before != NULL && before->row != NULL && before->argc == c->argc &&
+        before->argv[0].n == name.n && before->command->keys == KEYS_FIRST) {
+        while (same < name.n && before->argv[0].p[same] == name.p[same]) {
+            same++;
+        }
+    }
+    if (same == 0 || same < name.n) {
+        call_look_up(c);
+        return;
+    }
+    c->row = before->row;
+    c->command = before->command;
+    c->keys = before->keys;
+}
+
+/* The newest call of the session, or NULL. */
+static const struct call *last_call(const struct session *s)
+{
+    _Static_assert(offsetof(struct call, link) == 0, "the end of the queue leads back to it");
+    return STAILQ_EMPTY(&s->calls) ? NULL : (const struct call *)s->calls.stqh_last;
+}
+
 struct call *call_new(struct session *s, const struct resp_event *event, const uint8_t *request)
 {
     size_t argc = event->kind == RESP_REQUEST ? event->argc : 0;
@@ -30,7 +58,7 @@ struct call *call_new(struct session *s, const struct resp_event *event, const u
     c->reply.buffer.memory = &s->memory;
     if (argc > 0) {
         resp_split((struct mbytes){memcpy(c->argv + argc, request, length), length}, c->argv, argc);
-        call_look_up(c);
+        look_up_behind(c, last_call(s));
     }
     return c;
 }
@@ -86,7 +114,7 @@ size_t call_evaluate(struct call *c, struct batch *b)
     c->nested_database = c->database;
     c->is_on_copies = true;
     count_lookups(c);
-    if (b->user->forwarding != NULL) {
+    if (b->user->forwarding != NULL && b->reader == NULL) {
         contention_note_use(c);
     }
     evaluation_poll(b);
@@ -370,6 +398,16 @@ bool call_may(struct call *c, unsigned rights, struct bytes key)
     return session_may(c->session, rights, key) || refuse_key(c, key);
 }
 
+/* LUA-6 */
+static NOINLINE bool may_use_system_key(struct call *c, struct bytes key, unsigned rights)
+{
+    uint8_t head[KEY_SPACE_HEAD_LEN];
+
+    return session_may(c->session, rights | ACCESS_READ,
+                       key_space_join(KEY_SPACE_SYSTEM, (struct bytes){0}, head)) ||
+           refuse_key(c, key);
+}
+
 bool call_may_use(struct call *c, unsigned space, struct bytes key, unsigned rights)
 {
     if (key.n > LONG_KEY_MAX) {
@@ -382,14 +420,12 @@ bool call_may_use(struct call *c, unsigned space, struct bytes key, unsigned rig
         call_note_limit(c);
         return false;
     }
-    if (space == KEY_SPACE_SYSTEM) { /* LUA-6 */
-        uint8_t head[KEY_SPACE_HEAD_LEN];
-
-        return session_may(c->session, rights | ACCESS_READ,
-                           key_space_join(space, (struct bytes){0}, head)) ||
-               refuse_key(c, key);
+    if (space == KEY_SPACE_SYSTEM) {
+        return may_use_system_key(c, key, rights);
     }
-    return call_may(c, rights, key);
+    /* A client without rules may use every key. */
+    return c->session->user->access.rules_n + c->session->peer_access.rules_n == 0 ||
+           call_may(c, rights, key);
 }
 
 bool call_database(struct call *c, struct bytes word, uint8_t *ret)

@@ -1,24 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/cell.h"
 
-void cell_init(struct cell *cell, struct memory *m, size_t value_max, const struct avo_result *read)
+void cell_init_sharing(struct cell *cell, struct memory *m, size_t value_max,
+                       const struct avo_result *read, struct buffer *block)
 {
+    const struct bytes value = {read->value, read->value_len};
+
     *cell = (struct cell){.value.memory = m, .former.memory = m, .value_max = value_max};
     if (read->status == AVO_OK) {
         cell->exists = cell->existed = true;
         cell->kind = read->kind;
         cell->ttl_ms = read->ttl_ms;
         cell->version = read->version;
-        buffer_append(&cell->value, (struct bytes){read->value, read->value_len});
+        if (block == NULL || !buffer_borrow(&cell->value, block, value)) {
+            buffer_append(&cell->value, value);
+        }
     } else if (read->version.writer != 0) { /* Other proofs of absence have no writer (TXN-8). */
         cell->tombstone = read->version;
     }
 }
 
-void cell_fini(struct cell *cell)
+void cell_init(struct cell *cell, struct memory *m, size_t value_max, const struct avo_result *read)
 {
-    buffer_clear(&cell->value);
-    buffer_clear(&cell->former);
+    cell_init_sharing(cell, m, value_max, read, NULL);
 }
 
 bool cell_holds(const struct cell *cell, struct bytes value)

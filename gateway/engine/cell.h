@@ -33,7 +33,15 @@ struct cell {
 /* From the result of a get with AVO_RETURN_TTL. */
 void cell_init(struct cell *cell, struct memory *m, size_t value_max,
                const struct avo_result *read);
-void cell_fini(struct cell *cell);
+/* The same, but it keeps the value in `block` if that has room for it (buffer_borrow). */
+void cell_init_sharing(struct cell *cell, struct memory *m, size_t value_max,
+                       const struct avo_result *read, struct buffer *block);
+
+static inline void cell_fini(struct cell *cell)
+{
+    buffer_clear(&cell->value);
+    buffer_clear(&cell->former);
+}
 
 bool cell_holds(const struct cell *cell, struct bytes value);
 /* As PTTL says it: -2 without a key, -1 without an end. */

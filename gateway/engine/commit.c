@@ -242,7 +242,7 @@ static void evaluate_steps(struct batch *b)
         v->reply_bytes += reply_bytes;
         v->session_bytes = SIZE_MAX;
         note_keys_seen(c);
-        if (v->reply_bytes + b->memory.used > SMALL_BYTES) {
+        if (v->reply_bytes + b->memory.used > SMALL_BYTES + b->copies_n * sizeof(struct copy)) {
             (void)attempt_may_allocate(b, 0);
         }
         if ((v->reply_bytes > batch_read_bytes_max(b) && b->stream == NULL) ||
@@ -296,6 +296,11 @@ void commit_evaluate(struct batch *b, struct fiber *fiber)
     if (evaluation.has_guessed_wrong && !batch_has_failed(b)) {
         b->evaluation = NULL;
         attempt_evaluate_again(b);
+        return;
+    }
+    if (b->reader != NULL) { /* It has nothing to write or to confirm. */
+        b->evaluation = NULL;
+        batch_await(b, BATCH_WRITING);
         return;
     }
     prepare_writes(b);

@@ -29,6 +29,8 @@ static void on_part(struct ask *a, const struct avo_result *result)
 {
     struct part *p = (struct part *)a;
     struct each *e = p->each;
+    /* Copies answer in the order of the keys, and the store in any. */
+    struct reply *reply = a->call->is_on_copies ? &a->call->reply : &p->reply;
 
     e->succeeded += result->status == AVO_OK;
     e->value_bytes += e->reply == EACH_VALUE && result->status == AVO_OK ? result->value_len : 0;
@@ -40,9 +42,9 @@ static void on_part(struct ask *a, const struct avo_result *result)
     if (result_is_failure(result) && result->status != AVO_WRONG_KIND) {
         e->failure = e->failure == AVO_INDETERMINATE ? e->failure : result->status;
     } else if (e->reply == EACH_VALUE && result->status == AVO_OK) {
-        reply_bulk(&p->reply, result_value(result));
+        reply_bulk(reply, result_value(result));
     } else if (e->reply == EACH_VALUE) {
-        reply_null(&p->reply);
+        reply_null(reply);
     }
     if (!a->call->is_on_copies && a->call->pending == 0) {
         go_on(a->call, e);

@@ -124,8 +124,9 @@ struct store_txn {
 };
 
 enum ask_kind {
-    ASK_REQUEST,   /* in a transaction: a get, put or delete without condition */
-    ASK_MULTI_PUT, /* It is the first member of a `struct multi_put`. */
+    ASK_REQUEST,     /* in a transaction: a get, put or delete without condition */
+    ASK_MULTI_PUT,   /* It is the first member of a `struct multi_put`. */
+    ASK_ATOMIC_READ, /* It is the first member of a `struct atomic_read`. */
     ASK_COMMIT,
     ASK_HEARTBEAT, /* of a long transaction; ends at once, with what has spoilt that */
     /* FWD-7. The first gives the ask a receipt for its transaction, or for the write that is its
@@ -162,6 +163,17 @@ struct multi_put {
     struct avo_item *items;
     size_t n;
     struct avo_batch *handle; /* for the driver */
+};
+
+/* Gets of one instant (ATR-4). The ask's request has their flags. `found` is called for the first
+ * keys, or for none, before the ask ends with AVO_OK. */
+struct atomic_read {
+    struct ask ask;
+    const struct bytes *keys;
+    uint32_t n;
+    void (*found)(void *read, const struct avo_result *result);
+    size_t answer_bytes; /* The driver sets it before `found` is called. It is never 0. */
+    uint64_t began_ns;   /* for the driver */
 };
 
 struct scan_entry {
@@ -268,6 +280,7 @@ struct user {
     bool stages_commits;     /* A commit within one part takes one round trip (STG-1). */
     bool stages_single_keys; /* It is also faster than a conditional write (STG-19). */
     bool stages_puts;        /* It is even faster than a plain put. */
+    bool reads_atomically;   /* The keys of one part can be read by one request (ATR-4). */
     bool may_forward;        /* The level has tunnels, and the program allows it. */
     bool has_no_watches;     /* The cluster is below level 2. */
     bool is_leaving;         /* It is being closed, and starts no further work in the background. */
@@ -398,9 +411,9 @@ struct engine {
     size_t monitors_n;
     size_t pipelines_peak; /* the most of the following lately */
     uint64_t peak_ms;
-    size_t pipelines_n;          /* sessions that have had more than one step to do */
-    TAILQ_HEAD(, batch) batches; /* that have not started, the oldest first */
-    TAILQ_HEAD(, batch) running; /* that have their locks */
+    size_t pipelines_n;                 /* sessions that have had more than one step to do */
+    TAILQ_HEAD(batches, batch) batches; /* that have not started, the oldest first */
+    TAILQ_HEAD(, batch) running;        /* that have their locks */
     LIST_HEAD(, batch_ranges) range_locks;
     uint64_t batches_made;
     size_t wait_queues_n; /* While this is 0, batches need not tell the blocker of their keys. */

@@ -13,6 +13,7 @@
  *   plan.c       how an attempt reads, what it holds and how it commits
  *   failure.c    why an attempt has failed
  *   contention.c which keys other gateways write too (GW-38, FWD-1)
+ *   reader.c     batches that only read: without locks, and by one request (GW-67)
  *   reads.c      how it reads its keys, and confirms near reads (GW-5, GW-32, LUA-7)
  *   early_read.c the read for a step whose turn comes next (GW-42)
  *   commit.c     how it evaluates its steps and writes the result
@@ -152,6 +153,8 @@ struct batch {
     unsigned yielding_evaluation; /* the one that has called batch_await_write, or 0 */
     struct buffer effects;
 
+    struct reader_state *reader; /* NULL unless it only reads, and has no locks (GW-67) */
+
     /* Each is NULL until the batch needs it. */
     struct batch_ranges *ranges;
     struct batch_objects *objects;
@@ -238,6 +241,13 @@ bool step_goes_to_executor(struct call *c);
 
 /* Whether a write that needs no batch has to let one go first. */
 bool batch_is_ahead(struct call *c);
+/* A waiting batch without steps, for the session's next ones. NULL: out of memory. */
+struct batch *batch_new(const struct session *s, const struct sequence *q);
+/* Makes this the newest copy of the batch. */
+void batch_init_copy(struct batch *b, struct copy *k, struct lock *l);
+/* Appends a step whose uses have their cells. */
+void batch_append_step(struct batch *b, struct call *c, enum batch_purpose purpose);
+enum batch_purpose batch_purpose_of(const struct call *c, const struct sequence *q);
 /* Moves the session's next steps into a batch. */
 void batch_add(struct session *s, const struct sequence *q);
 /* The same for one step, if it names a key of the waiting batch that has the step `before`. */
@@ -285,8 +295,20 @@ bool attempt_may_allocate(struct batch *b, size_t bytes);
 /* Drops the present evaluation, and makes another within the same attempt (LUA-7). */
 void attempt_evaluate_again(struct batch *b);
 
+/* ---- reader.c ---- */
+
+/* As batch_add, for steps that only read. False: they need locks, and nothing was done. */
+bool reader_add(struct session *s, const struct sequence *q);
+/* Sends the one request for all keys of a batch with the plan READS_ATOMIC. */
+void reader_ask(struct batch *b);
+/* Frees its copies too. */
+void reader_free(struct batch *b);
+
 /* ---- reads.c ---- */
 
+/* Fills a copy with what its read has returned. Its cell borrows the value from `block` if that
+ * is not NULL and has room left. Returns the status for the batch. */
+enum avo_status reads_accept(struct copy *k, const struct avo_result *result, struct buffer *block);
 /* Begins an attempt. The batch is evaluated when the reads are answered. */
 void reads_begin(struct batch *b);
 /* Fills the copies anew from what the transaction has read. */

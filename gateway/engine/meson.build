@@ -43,6 +43,7 @@ gateway_sources += files(
     'plan.c',
     'ranges.c',
     'read_ahead.c',
+    'reader.c',
     'reads.c',
     'session.c',
     'states.c',

@@ -471,7 +471,7 @@ bool pipeline_start(struct session *s)
     }
     if (q.n == 1 && c->is_direct && (!c->writes || may_write_alone(c))) {
         run_alone(c, true);
-    } else {
+    } else if (q.writes || !reader_add(s, &q)) {
         batch_add(s, &q);
     }
     if (!TAILQ_EMPTY(&s->ready) && s->user->habits.pipeline == PIPELINE_ORDERED &&

@@ -35,6 +35,10 @@ struct plan plan_choose(const struct plan_input *in)
     const bool is_starving = h->is_long && h->conflicts > 0;
     struct plan p = {.reads = READS_QUORUM, .holds = HOLDS_NOTHING};
 
+    if (in->is_unlocked) {
+        p.reads = in->keys_n > 1 ? READS_ATOMIC : READS_QUORUM;
+        return p;
+    }
     /* SPC-3: a full store would refuse a transaction again, however many conflicts there were. Its
      * nearest replica may also have missed writes for good. */
     if (h->avoids_single_stage && in->keys_n == 1 && !h->needs_transaction &&

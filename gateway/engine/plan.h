@@ -17,6 +17,7 @@ enum plan_reads {
     READS_QUORUM,
     READS_NEAR,     /* The nearest replica answers alone, and the commit confirms that. */
     READS_SNAPSHOT, /* Quorum reads that are validated before the steps run. */
+    READS_ATOMIC,   /* One request reads all keys at one instant (GW-67). */
     READS_ZONE,     /* Near reads that nothing confirms. zone_reads.c chooses them (GW-60). */
 };
 
@@ -64,6 +65,7 @@ struct plan_input {
     enum plan_holds previous_holds; /* of the attempt before */
     size_t keys_n;
     bool writes;
+    bool is_unlocked;     /* It is the first attempt of a reader that has taken no locks. */
     bool reads_first_key; /* Its steps need that key's value or version. */
     bool has_scanned;
     bool watches_absent_key; /* GW-33 */

@@ -84,16 +84,21 @@ uint64_t reads_time_left(const struct copy *k)
     return k->ttl_ends_ms > now_ms ? k->ttl_ends_ms - now_ms : 1;
 }
 
-static void load(struct copy *k, const struct avo_result *result)
+static void load_into(struct copy *k, const struct avo_result *result, struct buffer *block)
 {
     cell_fini(&k->cell);
-    cell_init(&k->cell, &k->batch->memory, key_value_max(k->lock->key, k->batch->user->value_max),
-              result);
+    cell_init_sharing(&k->cell, &k->batch->memory,
+                      key_value_max(k->lock->key, k->batch->user->value_max), result, block);
     k->is_near = client_result_is_near(result);
     k->ttl_ends_ms = 0;
     if (k->cell.ttl_ms != 0) {
         note_ttl(k, k->cell.ttl_ms);
     }
+}
+
+static void load(struct copy *k, const struct avo_result *result)
+{
+    load_into(k, result, NULL);
 }
 
 void reads_guess_key(struct copy *k)
@@ -108,9 +113,8 @@ static bool may_skip_validation(const struct batch *b)
     return !b->writes && b->plan.is_transaction && !b->opens && b->history.conflicts == 0;
 }
 
-static void on_read(struct ask *a, const struct avo_result *result)
+enum avo_status reads_accept(struct copy *k, const struct avo_result *result, struct buffer *block)
 {
-    struct copy *k = (struct copy *)a;
     struct batch *b = k->batch;
     enum avo_status status = result_is_failure(result) ? result->status : AVO_OK;
     const bool was_guessed = k->state == COPY_GUESSED;
@@ -121,11 +125,13 @@ static void on_read(struct ask *a, const struct avo_result *result)
         k->is_near = client_result_is_near(result);
     } else if (status == AVO_OK && !batch_has_failed(b)) {
         b->attempt.bytes_read += result->value_len;
-        batch_note_bytes(b, b->attempt.bytes_read);
+        if (block == NULL) { /* An atomic read does this once. */
+            batch_note_bytes(b, b->attempt.bytes_read);
+        }
         if (b->attempt.bytes_read <= batch_read_bytes_max(b) &&
             (b->attempt.bytes_read <= SMALL_BYTES || attempt_may_allocate(b, result->value_len))) {
-            b->attempt.has_news |= !has_version_of(&k->cell, result);
-            load(k, result);
+            b->attempt.has_news |= b->history.conflicts > 0 && !has_version_of(&k->cell, result);
+            load_into(k, result, block);
             b->engine->counters.zone_reads += b->plan.reads == READS_ZONE && k->is_near;
             b->attempt.unchanged_n +=
                 may_skip_validation(b) && !k->is_near && versions_note(k, result);
@@ -136,7 +142,14 @@ static void on_read(struct ask *a, const struct avo_result *result)
             }
         }
     }
-    batch_note_answer(b, status);
+    return status;
+}
+
+static void on_read(struct ask *a, const struct avo_result *result)
+{
+    struct copy *k = (struct copy *)a;
+
+    batch_note_answer(k->batch, reads_accept(k, result, NULL));
 }
 
 static void read_key(struct copy *k)
@@ -188,6 +201,11 @@ static bool load_early_read(struct copy *k)
 void reads_begin(struct batch *b)
 {
     zone_reads_plan(b);
+    if (b->plan.reads == READS_ATOMIC) {
+        reader_ask(b);
+        batch_await(b, BATCH_READING);
+        return;
+    }
     for (struct copy *k = b->copies; k != NULL && !batch_has_failed(b); k = k->next) {
         if (b->opens &&
             (k->origin == COPY_NAMED || !b->plan.is_transaction)) { /* Any step may open it. */

@@ -206,6 +206,50 @@ TEST(a_pipeline_of_reads_is_validated_only_once) /* GW-32 */
     assert_int_equal(rig->commits, 1);
 }
 
+static void allow_atomic_reads(void)
+{
+    rig->user.stages_commits = rig->user.reads_atomically = true;
+}
+
+TEST(reads_take_one_request_and_no_lock) /* GW-67 */
+{
+    allow_atomic_reads();
+    TALK(me, "set a 1;set b 2 ex 100", "+OK +OK");
+    rig->commits = 0;
+    say(me, "get a;mget b c a;strlen a;ttl b;multi;get a;exists b;exec");
+    assert_int_equal(rig_asks(rig), 1);
+    assert_int_equal(rig->engine.locks.table.n, 0);
+    assert_int_equal(rounds(me), 1);
+    HEARS(me, "$1 1 *3 $1 2 $-1 $1 1 :1 :100 +OK +QUEUED +QUEUED *2 $1 1 :1");
+    assert_int_equal(rig->commits, 0);
+}
+
+TEST(steps_that_an_atomic_read_has_not_reached_run_after_it) /* GW-67 */
+{
+    allow_atomic_reads();
+    TALK(me, "set a 1;set b 2;set c 3", "+OK +OK +OK");
+    say(me, "get a;mget b c;get a");
+    rig->unread_n = 2;
+    rig_answer_round(rig);
+    rig->unread_n = 0;
+    rig_put(rig, "a", "4");
+    rig_put(rig, "b", "5");
+    HEARS(me, "$1 1 *2 $1 5 $1 3 $1 4");
+}
+
+TEST(a_read_that_answers_no_step_becomes_a_transaction) /* GW-67 */
+{
+    allow_atomic_reads();
+    TALK(me, "set a 1;set b 2", "+OK +OK");
+    rig->commits = 0;
+    rig->unread_n = 1;
+    TALK(me, "mget a b a c", "*4 $1 1 $1 2 $1 1 $-1");
+    assert_int_equal(rig->commits, 1);
+    say(me, "get b;get a");
+    rig_answer(rig, AVO_CONFLICT); /* A replica declines it. */
+    HEARS(me, "$1 2 $1 1");
+}
+
 TEST(connections_that_share_a_key_commit_together) /* GW-18 */
 {
     for (int own_first = 0; own_first < 2; own_first++) {
@@ -484,6 +528,9 @@ int main(void)
         CASE(the_next_key_of_a_pipeline_is_read_during_a_commit),
         CASE(an_early_read_does_not_hide_a_later_write),
         CASE(a_pipeline_of_reads_is_validated_only_once),
+        CASE(reads_take_one_request_and_no_lock),
+        CASE(steps_that_an_atomic_read_has_not_reached_run_after_it),
+        CASE(a_read_that_answers_no_step_becomes_a_transaction),
         CASE(connections_that_share_a_key_commit_together),
         CASE(pipelines_merge_only_while_their_values_fit_a_staged_commit),
         CASE(writes_wait_for_a_reader_and_readers_not_for_each_other),

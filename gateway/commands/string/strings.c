@@ -125,21 +125,51 @@ static bool set_may_read(const struct call *c)
 
 static void cmd_get(struct call *c)
 {
+    struct cell *cell = c->is_on_copies ? call_cell(c, 0) : NULL;
     struct string s;
 
-    if (c->is_on_copies && call_cell(c, 0)->exists && call_cell(c, 0)->kind == AVO_LARGE_STRING) {
-        if (string_open(c, call_cell(c, 0), &s)) {
-            string_reply(&s, 0, s.length);
-        }
-        return;
+    if (cell == NULL) {
+        (void)call_request(c, AVO_GET);
+        call_ask(c, then_value);
+    } else if (!cell->exists) {
+        reply_null(&c->reply);
+    } else if (cell->kind == AVO_STRING) {
+        reply_bulk(&c->reply, buffer_bytes(&cell->value));
+    } else if (string_open(c, cell, &s)) {
+        string_reply(&s, 0, s.length);
     }
-    (void)call_request(c, AVO_GET);
-    call_ask(c, then_value);
+}
+
+/* Whether the copies hold all values themselves, and those fit one reply. */
+static bool has_short_values(const struct call *c)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < c->keys.n; i++) {
+        if (call_cell(c, i)->kind == AVO_LARGE_STRING) {
+            return false;
+        }
+        bytes += buffer_length(&call_cell(c, i)->value);
+    }
+    return bytes < STEP_BYTES_MAX / 2;
 }
 
 static void cmd_mget(struct call *c)
 {
-    each_key(c, AVO_GET, AVO_ALWAYS, EACH_VALUE);
+    if (!c->is_on_copies || !has_short_values(c)) {
+        each_key(c, AVO_GET, AVO_ALWAYS, EACH_VALUE);
+        return;
+    }
+    reply_array(&c->reply, c->keys.n);
+    for (size_t i = 0; i < c->keys.n; i++) {
+        const struct cell *cell = call_cell(c, i);
+
+        if (cell->exists && cell->kind == AVO_STRING) {
+            reply_bulk(&c->reply, buffer_bytes(&cell->value));
+        } else {
+            reply_null(&c->reply);
+        }
+    }
 }
 
 static void cmd_strlen(struct call *c)

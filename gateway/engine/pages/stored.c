@@ -163,6 +163,7 @@ static bool is_well_formed(const struct cell *cell, const struct object *o)
 static bool open_object(struct call *c, struct cell *cell)
 {
     struct batch *b = c->batch;
+    const struct bytes root = cell->exists ? buffer_bytes(&cell->value) : (struct bytes){0};
     struct cell_object *h = new_holder(b, cell);
     struct page_source source;
 
@@ -170,8 +171,9 @@ static bool open_object(struct call *c, struct cell *cell)
         return false;
     }
     source = pages_source(&h->source);
-    h->object = object_open(&b->memory, &source,
-                            cell->exists ? buffer_bytes(&cell->value) : (struct bytes){0});
+    /* Only a batch that writes can replace the root while the object lives. */
+    h->object = b->reader != NULL ? object_open_borrowed(&b->memory, &source, root)
+                                  : object_open(&b->memory, &source, root);
     if (h->object != NULL && is_well_formed(cell, h->object)) {
         cell->object = h;
         return true;

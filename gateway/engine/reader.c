@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * GW-67: steps that only read need neither locks nor a transaction. Their batch reads one key by a
+ * get, and several keys by one atomic read. If that attempt fails, the batch takes its locks and
+ * goes on like any other.
+ */
+#include "client/near.h"
+#include "gateway/engine/admission.h"
+#include "gateway/engine/internal.h"
+#include "trusted/wire/read_wire.h"
+
+/* The rest of the engine finds a copy's key at its lock, so it gets a private one. The key is
+ * borrowed from the first step that names it. The hash is set only for a time to live. */
+struct unlocked_copy {
+    struct copy copy;
+    struct lock lock;
+};
+
+/* What a batch has while it is without locks. It is one block of memory. */
+struct reader_state {
+    struct atomic_read read; /* first, so that the ask leads back to it */
+    size_t size;
+    uint32_t found_n;
+    struct buffer values; /* The cells borrow from it. */
+    struct bytes *keys;
+    struct unlocked_copy copies[]; /* in the order of the steps; the keys follow */
+};
+
+/* ---- gathering ---- */
+
+/* A reader would only disturb a batch of this gateway that is about to change its key. */
+static bool has_local_writer(const struct engine *e, struct bytes key)
+{
+    const struct lock *l = locks_find(&e->locks, key, siphash(e->secret, key));
+    const struct copy *holder = l == NULL ? NULL : TAILQ_FIRST(&l->holders);
+    const struct copy *waiter = l == NULL ? NULL : TAILQ_FIRST(&l->waiters);
+
+    return (holder != NULL && holder->batch->writes) || (waiter != NULL && waiter->batch->writes);
+}
+
+/* Keys mostly differ at their ends. */
+static bool is_same_key(struct bytes a, struct bytes b)
+{
+    return a.n == b.n && a.n > 0 && a.p[a.n - 1] == b.p[b.n - 1] && bytes_equal(a, b);
+}
+
+/* Returns how many copies the steps need, or 0 if they need locks. Only neighbours share a copy,
+ * because to read a key twice costs less than to search for repetitions. */
+static size_t count_copies(const struct session *s, const struct sequence *q)
+{
+    const struct engine *e = s->engine;
+    const struct call *c = TAILQ_FIRST(&s->ready);
+    struct bytes last = {0};
+    size_t n = 0, bytes = 0;
+
+    for (size_t i = 0; i < q->n; i++, c = TAILQ_NEXT(c, step_link)) {
+        if (c->opens || (c->command->flags & COMMAND_BLOCKING) != 0) {
+            return 0;
+        }
+        for (const struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+            if (u->key.n > KEY_MAX || u->need == NEED_NOTHING ||
+                (e->locks.table.n > 0 && has_local_writer(e, u->key))) {
+                return 0;
+            }
+            if (!is_same_key(u->key, last)) {
+                n++;
+                bytes += sizeof(uint16_t) + u->key.n;
+                last = u->key;
+            }
+        }
+    }
+    if (n > 1 && (!s->user->reads_atomically || q->spans_parts || n > READ_KEYS_MAX ||
+                  bytes > read_key_bytes_max((uint32_t)s->user->value_max))) {
+        return 0;
+    }
+    return n;
+}
+
+/* Connections that read the same key at the same moment share one read of it. */
+static struct batch *find_batch_of_key(const struct session *s, const struct sequence *q)
+{
+    const struct call *c = TAILQ_FIRST(&s->ready);
+    struct batch *b = TAILQ_LAST(&s->engine->batches, batches);
+
+    if (b == NULL || b->reader == NULL || b->copies_n != 1 || b->user != s->user || b->is_closed ||
+        c->company != COMPANY_ANY || c->uses_n == 0 || b->steps_n + q->n > BATCH_COPIES_MAX ||
+        !is_same_key(c->uses->key, b->copies->lock->key)) {
+        return NULL;
+    }
+    return b;
+}
+
+/* NULL: out of memory. */
+static struct batch *new_reader(const struct session *s, const struct sequence *q, size_t copies_n)
+{
+    const size_t size = sizeof(struct reader_state) +
+                        copies_n * (sizeof(struct unlocked_copy) + sizeof(struct bytes));
+    struct batch *b = batch_new(s, q);
+    struct reader_state *r = b == NULL ? NULL : memory_take(&b->memory, size);
+
+    if (r == NULL) {
+        if (b != NULL) {
+            TAILQ_REMOVE(&b->engine->batches, b, link);
+            batch_free(b);
+        }
+        return NULL;
+    }
+    *r = (struct reader_state){
+        .size = size, .values.memory = &b->memory, .keys = (struct bytes *)(r->copies + copies_n)};
+    b->reader = r;
+    return b;
+}
+
+static void add_use(struct batch *b, struct key_use *u)
+{
+    if (b->copies == NULL || !is_same_key(u->key, b->copies->lock->key)) {
+        struct unlocked_copy *k = &b->reader->copies[b->copies_n];
+
+        b->reader->keys[b->copies_n] = u->key;
+        k->lock = (struct lock){.key = u->key};
+        batch_init_copy(b, &k->copy, &k->lock);
+    }
+    if ((u->need & NEED_TTL) != 0) {
+        b->copies->lock->node.hash = siphash(b->engine->secret, u->key);
+    }
+    b->copies->need |= u->need;
+    u->cell = &b->copies->cell;
+}
+
+bool reader_add(struct session *s, const struct sequence *q)
+{
+    const size_t copies_n = s->is_remote ? 0 : count_copies(s, q);
+    struct batch *b = copies_n == 1 ? find_batch_of_key(s, q) : NULL;
+
+    if (b == NULL && (copies_n == 0 || (b = new_reader(s, q, copies_n)) == NULL)) {
+        return false;
+    }
+    b->spans_parts |= q->spans_parts;
+    for (size_t i = 0; i < q->n; i++) {
+        struct call *c = TAILQ_FIRST(&s->ready);
+
+        pipeline_take(c, CALL_BATCHED);
+        for (struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+            add_use(b, u);
+        }
+        batch_append_step(b, c, batch_purpose_of(c, q));
+    }
+    CHECK(b->copies_n == copies_n);
+    return true;
+}
+
+static void drop_copies_after(struct batch *b, const struct copy *last_kept)
+{
+    for (; b->copies != last_kept; b->copies = b->copies->next) {
+        cell_fini(&b->copies->cell);
+        b->copies_n--;
+    }
+}
+
+void reader_free(struct batch *b)
+{
+    drop_copies_after(b, NULL);
+    buffer_clear(&b->reader->values);
+    memory_give(&b->memory, b->reader, b->reader->size);
+    b->reader = NULL;
+}
+
+/* ---- the atomic read ---- */
+
+/* The values of a short answer share one block. Any other value gets its own, for which the batch
+ * may have to wait (GW-53). */
+static void on_found(void *read, const struct avo_result *result)
+{
+    struct reader_state *r = read;
+    struct copy *k = &r->copies[r->found_n++].copy;
+
+    if (r->found_n == 1 && r->read.answer_bytes <= SMALL_BYTES) {
+        (void)buffer_resize(&r->values, r->read.answer_bytes);
+    }
+    batch_fail(k->batch, reads_accept(k, result, &r->values));
+}
+
+/* The keys of a step are read in their order, so its last one tells whether it has all. */
+static bool lacks_a_key(const struct call *c)
+{
+    return c->uses_n > 0 && copy_of(c->uses[c->uses_n - 1].cell)->state == COPY_READING;
+}
+
+/* The read has ended at a key that was being written, or at the length of an answer. The steps from
+ * there on return to their connection, and start again behind the others. */
+static void put_back_unread_steps(struct batch *b)
+{
+    struct steps unread = TAILQ_HEAD_INITIALIZER(unread);
+    const struct copy *last_used = NULL;
+    struct call *c = TAILQ_FIRST(&b->steps), *next;
+
+    for (; !lacks_a_key(c); c = TAILQ_NEXT(c, step_link)) {
+        last_used = c->uses_n > 0 ? copy_of(c->uses[c->uses_n - 1].cell) : last_used;
+    }
+    if (last_used == NULL) {
+        batch_interrupt(b);
+        return;
+    }
+    for (; c != NULL; c = next) {
+        next = TAILQ_NEXT(c, step_link);
+        TAILQ_REMOVE(&b->steps, c, step_link);
+        TAILQ_INSERT_TAIL(&unread, c, step_link);
+        b->steps_n--;
+    }
+    drop_copies_after(b, last_used);
+    pipeline_split(&unread);
+}
+
+static void on_read_ended(struct ask *a, const struct avo_result *result)
+{
+    struct batch *b = a->batch;
+
+    batch_fail(b, result->status == AVO_CONFLICT ? AVO_OK : result->status);
+    if (result->status == AVO_OK) {
+        batch_note_bytes(b, b->attempt.bytes_read);
+    }
+    if (b->reader->found_n < b->copies_n && !batch_has_failed(b)) {
+        put_back_unread_steps(b);
+    }
+    batch_note_answer(b, AVO_OK);
+}
+
+void reader_ask(struct batch *b)
+{
+    struct atomic_read *read = &b->reader->read;
+    unsigned need = NEED_NOTHING;
+
+    CHECK(!b->writes && b->reader->found_n == 0 && b->copies_n <= READ_KEYS_MAX);
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        k->state = COPY_READING;
+        need |= k->need;
+    }
+    read->keys = b->reader->keys;
+    read->n = (uint32_t)b->copies_n;
+    read->found = on_found;
+    read->ask.done = on_read_ended;
+    read->ask.request.op = AVO_GET;
+    read->ask.request.flags = ((need & NEED_VALUE) == 0 ? AVO_NO_VALUE : 0U) |
+                              ((need & NEED_TTL) != 0 ? AVO_RETURN_TTL : 0U) |
+                              (b->txn.is_plain ? 0U : CLIENT_READ_FLUSHED); /* STG-30 */
+    batch_send(b, &read->ask, ASK_ATOMIC_READ, NULL);
+}
