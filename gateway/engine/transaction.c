@@ -385,6 +385,28 @@ size_t transaction_evaluate(struct call *exec, struct batch *b)
     return reply_bytes;
 }
 
+void session_splice(struct call *exec, struct multi *m)
+{
+    struct session *s = exec->session;
+    struct call *before = exec, *c;
+
+    while ((c = TAILQ_FIRST(&m->queued)) != NULL) {
+        TAILQ_REMOVE(&m->queued, c, step_link);
+        STAILQ_INSERT_AFTER(&s->calls, before, c, link);
+        c->holds_messages = true;
+        c->is_spliced = true;
+        c->is_silent = exec->is_silent;
+        call_enter(c, m->has_evaluated && call_is_step(c) ? CALL_DONE : CALL_RECEIVED);
+        c->ends_at = exec->ends_at;
+        c->is_first_of_write = c->is_last_of_write = false;
+        s->calls_n++;
+        s->calls_bytes += c->size;
+        s->awaited_n++;
+        before = c;
+    }
+    s->waiting = STAILQ_NEXT(exec, link);
+}
+
 void transaction_answer(struct call *exec)
 {
     struct multi *m = exec->multi;
