@@ -345,9 +345,10 @@ foreach plant : ['overtakes', 'reads-unchecked', 'writes-blind', 'split-reorders
         args: [find_bug, avocado_sim, '--aim', 'gateways', '--plant', 'gateway-' + plant,
             '--seeds', '1000'])
 endforeach
-test('sim-aim-gateways-finds-look-one-group', python, suite: 'plants', timeout: 600,
-    args: [find_bug, avocado_sim, '--aim', 'gateways', '--plant', 'look-one-group',
-        '--seeds', '1000'])
+foreach plant : ['look-one-group', 'read-unchecked']
+    test('sim-aim-gateways-finds-' + plant, python, suite: 'plants', timeout: 600,
+        args: [find_bug, avocado_sim, '--aim', 'gateways', '--plant', plant, '--seeds', '1000'])
+endforeach
 test('sim-aim-objects-finds-sweep-guesses', python, suite: 'plants', timeout: 600,
     args: [find_bug, avocado_sim, '--aim', 'objects', '--plant', 'gateway-sweep-guesses',
         '--seeds', '1000'])
