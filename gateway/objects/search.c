@@ -180,7 +180,7 @@ static void search_child(const struct search *s, const struct child *c, struct b
 {
     const struct bytes table = c->table;
     const size_t marks_n = c->marks == NULL ? 0 : table.n / TABLE_MARK_BYTES;
-    const size_t mark = find_mark(s, c, b, marks_n);
+    const size_t mark = marks_n == 0 ? 0 : find_mark(s, c, b, marks_n);
     const size_t end = mark < marks_n ? c->marks[mark].offset + (size_t)1 : table.n;
     struct table_place at = mark > 0 ? c->marks[mark - 1] : (struct table_place){0}, runs = at;
     struct piece p;

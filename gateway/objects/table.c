@@ -81,7 +81,7 @@ bool table_scan(struct reader *r, uint32_t pieces_max, uint32_t base_count,
         if (size > all.n - at) {
             return false;
         }
-        for (at += size; at >= next_mark; next_mark += TABLE_MARK_BYTES) {
+        for (at += size; at >= next_mark && marks != NULL; next_mark += TABLE_MARK_BYTES) {
             *marks++ = place;
         }
     }

@@ -176,7 +176,7 @@ static void test_long_values_travel_in_several_looks(void **state)
 {
     (void)state;
     assert_int_equal(looks_for_values_of(1000), 2 * 40);
-    assert_true(looks_for_values_of(8000) > 2 * 2 * 25); /* in the end two by two */
+    assert_true(looks_for_values_of(8000) > 100); /* In the end two values share a request. */
 }
 
 static void test_values_live_until_release(void **state)

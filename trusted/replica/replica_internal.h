@@ -191,7 +191,8 @@ struct replica {
     uint32_t pending_n;
     uint64_t pending_bytes; /* of their requests */
     struct slot_rule rule;
-    bool is_leaving; /* MEM-14 */
+    bool is_leaving;    /* MEM-14 */
+    uint8_t relayed_by; /* the member whose answer is in `relayed` */
     uint64_t leaving_at_ns;
     uint64_t requests_leaving;
     struct latency reads, writes;
@@ -217,7 +218,6 @@ struct replica {
     struct replica_channels *channels; /* NULL: no client has used channels */
     struct tunnels *tunnels;           /* NULL: no gateway has forwarded */
     struct bytes relayed;              /* What the partner has answered to the look under way. */
-    uint8_t relayed_by;                /* That partner. */
     struct peer_ask bundle_asks[REPLICA_ASKS_AHEAD]; /* a ring, of the bundle under way */
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];
     struct look_ask look_ask;                         /* the look under way, */
