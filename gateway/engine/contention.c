@@ -7,7 +7,7 @@
 
 enum { SLOTS = 8192, WAYS = 2 };
 enum { SHARED_MS = 2000, WRITER_MS = 1000 };                                  /* FWD-1 */
-enum { QUIET_COMMITS = 3, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };              /* GW-38 */
+enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };              /* GW-38 */
 enum { GATHER_TRIPS_MAX = 4, GATHER_SKIPS = 16, GATHER_BYTES_PER_US = 256 };  /* GW-39 */
 enum { REQUESTS_CONFLICTS = 3, REQUESTS_AFTER_MS = 300, REQUESTS_MS = 4000 }; /* STG-19 */
 enum { SCRIPT_BYTES_HASHED = 256 };
