@@ -226,6 +226,15 @@ static void note_result(struct driver_user *d, struct ask *ask, const struct avo
     }
 }
 
+/* Load lengthens round trips, and must not make the replicas seem far. */
+static void note_nearest(struct driver_user *d, uint64_t us)
+{
+    d->user.nearest_us = us;
+    if (us != 0 && (d->least_nearest_us == 0 || us < d->least_nearest_us)) {
+        d->least_nearest_us = us;
+    }
+}
+
 static void collect(struct driver_user *d)
 {
     static struct avo_result
@@ -276,12 +285,12 @@ static void collect(struct driver_user *d)
 
         if (d->user.round_trip_us != round_trip_us) { /* This avoids a search in every turn. */
             d->user.round_trip_us = round_trip_us;
-            d->user.nearest_us = client_nearest_ns(d->client) / 1000;
+            note_nearest(d, client_nearest_ns(d->client) / 1000);
         }
         d->user.parts = client_partitioning(d->client);
         d->user.stages_commits = client_stages_commits(d->client);
         d->user.reads_atomically =
-            client_reads_atomically(d->client) && d->user.nearest_us <= NEAR_HOME_US;
+            client_reads_atomically(d->client) && d->least_nearest_us <= NEAR_HOME_US;
         d->user.stages_single_keys = client_stages_single_keys(d->client);
         d->user.stages_puts = d->user.stages_single_keys && client_stages_puts(d->client);
         d->user.eviction = client_eviction(d->client, &d->user.host_memory);
