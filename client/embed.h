@@ -42,7 +42,7 @@ struct client_read {
     uint64_t began_ns; /* client_start_read sets it. */
 };
 
-/* Whether such reads are possible, and likely to be fast. */
+/* Whether such reads are possible. */
 bool client_reads_atomically(const struct avo_client *c);
 /* Its result comes through avo_collect. AVO_CONFLICT: the keys have to be read in another way. */
 enum avo_status client_start_read(struct avo_client *c, struct client_read *read, uint64_t user);

@@ -36,7 +36,7 @@ enum avo_status client_start_read(struct avo_client *c, struct client_read *read
         return AVO_NO_MEMORY;
     }
     read->began_ns = core_read_prepare(c->core, &keys, body, &q);
-    status = core_read_has_slow_partner(c->core, &q) ? AVO_CONFLICT : client_submit(c, &q);
+    status = client_submit(c, &q);
     free(body.p);
     return status;
 }

@@ -285,6 +285,14 @@ static inline uint32_t core_stalled(const struct core *c)
     return c->stall.last & c->speed.outliers.ejected;
 }
 
+/* The first of the set from this place on, in a ring; that place if the set is empty. */
+static inline uint8_t core_next_place(uint32_t set, uint32_t from)
+{
+    const uint32_t later = (uint32_t)((uint64_t)set >> from << from);
+
+    return (uint8_t)(set == 0 ? from : (uint32_t)__builtin_ctz(later != 0 ? later : set));
+}
+
 /* core_speed.c */
 
 /* The voters whose sessions stand, and that are not about to end. */

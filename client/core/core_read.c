@@ -10,17 +10,9 @@ bool core_reads_atomically(const struct core *c)
     return c->level >= LEVEL_0_7 && core_stages_commits(c);
 }
 
-/* The first place of the set from `from` on, in a ring. The set is not empty. */
-static uint32_t next_place(uint32_t set, uint32_t from)
-{
-    const uint32_t later = from < CLUSTER_MAX ? set >> from << from : 0;
-
-    return (uint32_t)__builtin_ctz(later != 0 ? later : set);
-}
-
-/* An ejected replica is passed over as a home. But a home's partner is the next voter that is up
- * (ABD-24), and the home may not know that this one is slow. */
-bool core_read_has_slow_partner(const struct core *c, const struct core_request *q)
+/* ATR-4: an ejected replica is passed over as a home. But a home's partner is the next voter that
+ * is up (ABD-24), and the home may not know that this one is slow. */
+static bool has_slow_partner(const struct core *c, const struct core_request *q)
 {
     const uint32_t ejected = c->speed.outliers.ejected;
     uint32_t able, home;
@@ -29,11 +21,8 @@ bool core_read_has_slow_partner(const struct core *c, const struct core_request 
         return false;
     }
     able = core_places_able(c, q->shard, q->group);
-    if ((able & ~ejected) == 0) {
-        return true;
-    }
-    home = next_place(able & ~ejected, c->speed.near[q->group].first);
-    return (ejected >> next_place(able, home + 1) & 1) != 0;
+    home = core_next_place(able & ~ejected, c->speed.near[q->group].first);
+    return able != 0 && (ejected >> core_next_place(able, home + 1) & 1) != 0;
 }
 
 size_t core_read_body_max(const struct core_read *read)
@@ -77,12 +66,15 @@ uint64_t core_read_prepare(struct core *c, const struct core_read *read, struct 
         flags |= READ_FLAG_KNOWN;
         len = w.len;
     }
+    (void)core_part(c, core_part_of(c, read->keys[0]), &q->shard, &q->group);
+    if (has_slow_partner(c, q)) {
+        flags |= READ_FLAG_OTHER_PARTNER;
+    }
     put_u8(&head, (uint8_t)flags);
     put_u16(&head, (uint16_t)read->n);
     CHECK(!head.failed && !w.failed);
     q->op = CLIENT_READ;
     q->value = (struct bytes){body.p, len};
-    (void)core_part(c, core_part_of(c, read->keys[0]), &q->shard, &q->group);
     return core_speed_clock(c);
 }
 

@@ -25,8 +25,6 @@ size_t core_read_body_max(const struct core_read *read);
 /* Fills in the operation, the part and the body of `q`. Returns the time for core_read_next. */
 uint64_t core_read_prepare(struct core *c, const struct core_read *read, struct mbytes body,
                            struct core_request *q);
-/* Whether that request is likely to wait for a slow replica. */
-bool core_read_has_slow_partner(const struct core *c, const struct core_request *q);
 /* Takes the result of `key` from the front of `results`, and adds its value if that is cached. The
  * value is valid until the core is called again. False: there is no such result. */
 bool core_read_next(struct core *c, const struct core_read *read, uint64_t began_ns,

@@ -20,14 +20,6 @@ static uint32_t nth_place(uint32_t set, uint32_t n)
     return (uint32_t)__builtin_ctz(set);
 }
 
-/* The first of the set from this place on, in a ring; that place if the set is empty. */
-static uint8_t next_place(uint32_t set, uint32_t from)
-{
-    const uint32_t later = set >> from << from;
-
-    return (uint8_t)(set == 0 ? from : (uint32_t)__builtin_ctz(later != 0 ? later : set));
-}
-
 /* CLI-6. Groups with the same voters get the same replica, so that they share messages. */
 void core_choose_first(struct core *c)
 {
@@ -61,8 +53,9 @@ static uint8_t hashed_place(const struct core *c, uint32_t group, uint32_t slot,
 
     return places == 0
                ? 0
-               : next_place(among, nth_place(places,
-                                             slot_run(slot, (uint32_t)__builtin_popcount(places))));
+               : core_next_place(
+                     among,
+                     nth_place(places, slot_run(slot, (uint32_t)__builtin_popcount(places))));
 }
 
 /* CLI-35. A write that rests on an earlier read gains nothing by meeting its rivals: it fails if
@@ -136,7 +129,7 @@ uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
     }
     slow = c->speed.outliers.ejected | c->speed.near[group].slow_disks;
     while (n < need && n < LOOK_CALLS_MAX && can != 0) {
-        to[n] = next_place((can & ~slow) != 0 ? can & ~slow : can, from);
+        to[n] = core_next_place((can & ~slow) != 0 ? can & ~slow : can, from);
         can &= ~(UINT32_C(1) << to[n++]);
     }
     return n == need ? n : 0;

@@ -227,19 +227,9 @@ static void note_result(struct driver_user *d, struct ask *ask, const struct avo
 static void note_nearest(struct driver_user *d, uint64_t us)
 {
     d->user.nearest_us = us;
-    if (us != 0 && (d->least_nearest_us == 0 || us < d->least_nearest_us)) {
-        d->least_nearest_us = us;
+    if (us != 0 && (d->user.least_nearest_us == 0 || us < d->user.least_nearest_us)) {
+        d->user.least_nearest_us = us;
     }
-}
-
-/* An atomic read goes through a replica, whereas a transaction often needs only one round trip
- * (GW-32). That detour pays if it is short, or shorter than the time that transactions would take
- * the gateway for all the pipelines that it serves. */
-static bool is_detour_cheap(const struct driver_user *d)
-{
-    enum { SHORT_US = 500, PIPELINE_US = 100 };
-
-    return d->least_nearest_us <= SHORT_US + PIPELINE_US * d->engine->pipelines_peak;
 }
 
 static void collect(struct driver_user *d)
@@ -296,7 +286,7 @@ static void collect(struct driver_user *d)
         }
         d->user.parts = client_partitioning(d->client);
         d->user.stages_commits = client_stages_commits(d->client);
-        d->user.reads_atomically = client_reads_atomically(d->client) && is_detour_cheap(d);
+        d->user.reads_atomically = client_reads_atomically(d->client);
         d->user.stages_single_keys = client_stages_single_keys(d->client);
         d->user.stages_puts = d->user.stages_single_keys && client_stages_puts(d->client);
         d->user.eviction = client_eviction(d->client, &d->user.host_memory);

@@ -60,7 +60,6 @@ struct driver_user {
     struct buffer translated_value;
     bool keeps_commands;       /* See driver_allow_forwarding. */
     enum avo_status readiness; /* The program keeps the last result of avo_ready here. */
-    uint64_t least_nearest_us; /* the shortest round trip to a replica so far; 0: unknown */
     uint64_t heartbeats_heard; /* This is the last value of client_heartbeats_heard. */
     bool is_due;               /* The program sets this when the client has work to do. */
     bool is_blocked;           /* The client takes no more requests for now. */

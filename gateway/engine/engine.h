@@ -271,6 +271,7 @@ struct user {
     uint64_t host_memory;            /* of a node; likewise */
     uint64_t round_trip_us;          /* to a majority; likewise */
     uint64_t nearest_us;             /* the round trip to the nearest replica; likewise */
+    uint64_t least_nearest_us;       /* the shortest round trip to a replica so far; 0: unknown */
     uint32_t level;                  /* the cluster's format level; likewise */
     uint64_t epoch;                  /* of its configuration; likewise */
     const struct eviction *eviction; /* NULL until then */

@@ -299,6 +299,12 @@ void attempt_evaluate_again(struct batch *b);
 
 /* As batch_add, for steps that only read. False: they need locks, and nothing was done. */
 bool reader_add(struct session *s, const struct sequence *q);
+/* Keys mostly differ at their ends. */
+static inline bool is_same_key(struct bytes a, struct bytes b)
+{
+    return a.n == b.n && a.n > 0 && a.p[a.n - 1] == b.p[b.n - 1] && bytes_equal(a, b);
+}
+
 /* Sends the one request for all keys of a batch with the plan READS_ATOMIC. */
 void reader_ask(struct batch *b);
 /* Frees its copies too. */

@@ -138,13 +138,9 @@ void pipeline_split(struct steps *steps)
 
 /* ---- which steps start together ---- */
 
-/* Keys mostly differ at their ends. */
 static bool have_same_key(const struct call *a, const struct call *b)
 {
-    struct bytes x = a->uses->key, y = b->uses->key;
-
-    return a->has_one_key && b->has_one_key && x.n == y.n && x.p[x.n - 1] == y.p[y.n - 1] &&
-           bytes_equal(x, y);
+    return a->has_one_key && b->has_one_key && is_same_key(a->uses->key, b->uses->key);
 }
 
 static bool are_reads(const struct call *a, const struct call *b)

@@ -38,10 +38,15 @@ static bool has_local_writer(const struct engine *e, struct bytes key)
     return (holder != NULL && holder->batch->writes) || (waiter != NULL && waiter->batch->writes);
 }
 
-/* Keys mostly differ at their ends. */
-static bool is_same_key(struct bytes a, struct bytes b)
+/* An atomic read goes through a replica, whereas a transaction often needs only one round trip
+ * (GW-32). That detour pays if it is short, or shorter than the time that transactions of so many
+ * keys would take the gateway for all the pipelines that it serves. */
+static bool is_detour_cheap(const struct session *s, size_t keys_n)
 {
-    return a.n == b.n && a.n > 0 && a.p[a.n - 1] == b.p[b.n - 1] && bytes_equal(a, b);
+    enum { SHORT_US = 500, PIPELINE_US = 100, KEY_US = 2 };
+
+    return s->user->least_nearest_us <=
+           SHORT_US + (PIPELINE_US + KEY_US * keys_n) * s->engine->pipelines_peak;
 }
 
 /* Returns how many copies the steps need, or 0 if they need locks. Only neighbours share a copy,
@@ -69,8 +74,8 @@ static size_t count_copies(const struct session *s, const struct sequence *q)
             }
         }
     }
-    if (n > 1 && (!s->user->reads_atomically || q->spans_parts || n > READ_KEYS_MAX ||
-                  bytes > read_key_bytes_max((uint32_t)s->user->value_max))) {
+    if (n > 1 && (!s->user->reads_atomically || !is_detour_cheap(s, n) || q->spans_parts ||
+                  n > READ_KEYS_MAX || bytes > read_key_bytes_max((uint32_t)s->user->value_max))) {
         return 0;
     }
     return n;

@@ -263,6 +263,16 @@ static void test_a_home_without_a_partner_declines(void **state)
     assert_int_equal(count_results(), 2); /* The third replica is its partner now. */
 }
 
+static void test_a_client_can_steer_the_home_past_its_partner(void **state)
+{
+    struct ctx *x = *state;
+    const unsigned flags = READ_FLAG_VALUES | READ_FLAG_OTHER_PARTNER;
+
+    x->c.nodes[PARTNER].dead = true; /* The home does not know it yet. */
+    assert_int_equal(ask(x, HOME, read_of("ab", flags, NULL)), OK);
+    assert_int_equal(count_results(), 2);
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, start, teardown)
@@ -276,6 +286,7 @@ int main(void)
         CASE(test_a_client_gets_no_key_that_it_may_not_read),
         CASE(test_a_client_cannot_send_a_check_or_half_a_request),
         CASE(test_a_home_without_a_partner_declines),
+        CASE(test_a_client_can_steer_the_home_past_its_partner),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -247,6 +247,8 @@ uint64_t abd_show_time_left(struct abd *a, struct bytes key);
 struct look_item abd_show_version(struct abd *a, struct bytes key, uint64_t *ret_ttl_ms);
 /* ABD-24: the peer to ask first. Returns false if none is up. */
 bool abd_partner(struct abd *a, uint8_t *ret_place);
+/* ATR-4: the same, but not the next voter in the ring if another one is up. */
+bool abd_other_partner(struct abd *a, uint8_t *ret_place);
 /* How many of the voters make a majority. */
 uint8_t abd_majority(const struct abd *a);
 /* For the next life in this group, when this one ends. */

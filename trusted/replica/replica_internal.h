@@ -498,7 +498,7 @@ static inline void replica_crowd_count(struct replica_crowd *c, uint64_t now_ns,
 uint32_t replica_relay_crowd(struct replica_group *g);
 /* An errand that carries the request to the partner, with room to append to it. NULL: it cannot. */
 struct replica_errand *replica_relay_new(struct replica_group *g, const struct rpc_event *e,
-                                         size_t further_bytes);
+                                         size_t further_bytes, bool wants_other_partner);
 void replica_relay(struct replica_group *g, const struct rpc_event *e);
 void replica_relay_ended(struct replica *r, const struct replica_errand *errand,
                          struct bytes answer);

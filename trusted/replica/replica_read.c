@@ -135,7 +135,7 @@ static void list_versions(struct replica_group *g, const struct rpc_event *e,
 
     if (r->members.level >= LEVEL_0_7 && abd_majority(g->abd) == 2 &&
         request->keys.n <= read_key_bytes_max(r->value_max)) {
-        errand = replica_relay_new(g, e, room);
+        errand = replica_relay_new(g, e, room, request->wants_other_partner);
     }
     if (errand == NULL) {
         replica_respond(r, e->request, &(struct client_response){.status = ERR_UNAVAILABLE});

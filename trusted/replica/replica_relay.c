@@ -9,12 +9,12 @@
 /* A longer round trip to the partner costs a get more than shared datagrams save. */
 static const uint64_t NEAR_NS = 300000;
 
-static bool can_relay(struct replica_group *g, uint8_t *ret_member)
+static bool can_relay(struct replica_group *g, bool wants_other_partner, uint8_t *ret_member)
 {
     uint8_t place;
 
     if (g->replica->members.level < LEVEL_0_2 || !replica_errands_have_room(g->replica) ||
-        !abd_partner(g->abd, &place)) {
+        !(wants_other_partner ? abd_other_partner(g->abd, &place) : abd_partner(g->abd, &place))) {
         return false;
     }
     *ret_member = g->member_at[place];
@@ -26,7 +26,8 @@ uint32_t replica_relay_crowd(struct replica_group *g)
     const struct replica *r = g->replica;
     uint8_t member;
 
-    return can_relay(g, &member) && rpc_base_rtt_ns(r->rpc, r->member_session[member]) < NEAR_NS
+    return can_relay(g, false, &member) &&
+                   rpc_base_rtt_ns(r->rpc, r->member_session[member]) < NEAR_NS
                ? r->crowd.mean
                : 0;
 }
@@ -48,13 +49,13 @@ static void decline(struct replica *r, struct rpc_request request)
 }
 
 struct replica_errand *replica_relay_new(struct replica_group *g, const struct rpc_event *e,
-                                         size_t further_bytes)
+                                         size_t further_bytes, bool wants_other_partner)
 {
     struct replica_errand *errand = NULL;
     uint8_t member;
 
     /* The partner would take the group that an older client names for the real one (GROW-10). */
-    if (can_relay(g, &member) && replica_only_group(e->user) == 0) {
+    if (can_relay(g, wants_other_partner, &member) && replica_only_group(e->user) == 0) {
         errand = replica_errand_new(g->replica, member, 1 + e->body.n + further_bytes);
     }
     if (errand != NULL) {
@@ -70,7 +71,7 @@ struct replica_errand *replica_relay_new(struct replica_group *g, const struct r
 void replica_relay(struct replica_group *g, const struct rpc_event *e)
 {
     struct replica *r = g->replica;
-    struct replica_errand *errand = may_read_all(r, e) ? replica_relay_new(g, e, 0) : NULL;
+    struct replica_errand *errand = may_read_all(r, e) ? replica_relay_new(g, e, 0, false) : NULL;
 
     if (errand == NULL) {
         decline(r, e->request);

@@ -7,10 +7,10 @@ RESULT read_request_decode(struct bytes from, bool is_check, struct read_request
     const uint8_t flags = get_u8(&r);
     struct read_request m = {.values = (flags & READ_FLAG_VALUES) != 0,
                              .times = (flags & READ_FLAG_TIMES) != 0,
+                             .wants_other_partner = (flags & READ_FLAG_OTHER_PARTNER) != 0,
                              .n = get_u16(&r)};
 
-    if ((flags & ~(READ_FLAG_VALUES | READ_FLAG_TIMES | READ_FLAG_KNOWN)) != 0 || m.n < 1 ||
-        m.n > READ_KEYS_MAX) {
+    if ((flags & ~READ_FLAGS_ALL) != 0 || m.n < 1 || m.n > READ_KEYS_MAX) {
         return ERR_MALFORMED;
     }
     m.keys = r.rest;

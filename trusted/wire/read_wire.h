@@ -8,7 +8,8 @@
  *
  *   READ     flags u8 | n u16 | n times: key_len u16 | key
  *            flags: 1 with values; 2 with times to live;
- *            4 the keys are followed by n times tag 16: a version whose value is left out (PCH-4)
+ *            4 the keys are followed by n times tag 16: a version whose value is left out (PCH-4);
+ *            8 the client finds the home's usual partner slow (ATR-4)
  *   RESULTS  n u16 | n times: state u8 | tag 16 | value_len u32 | value; with times: left_ms u64
  *            These are the first n keys. The state and its kind are as in look_wire.h, but never
  *            ASK or INTENT. A value that is left out has the length READ_VALUE_KNOWN.
@@ -47,11 +48,13 @@ enum read_flag {
     READ_FLAG_VALUES = 1,
     READ_FLAG_TIMES = 2,
     READ_FLAG_KNOWN = 4,
+    READ_FLAG_OTHER_PARTNER = 8,
+    READ_FLAGS_ALL = 15,
 };
 
 /* A READ or a CHECK. All bytes are borrowed. */
 struct read_request {
-    bool values, times;
+    bool values, times, wants_other_partner;
     uint32_t n;
     struct bytes keys;  /* valid for read_key_next */
     struct bytes known; /* empty, or TAG_WIRE_LEN for each key */
