@@ -17,6 +17,7 @@ foreach name, extra : checks
         args: [files('check_' + name + '.py'), meson.project_source_root()] + extra)
 endforeach
 test('counters', python, suite: 'tidy', args: [files('counters'), '--check'])
+test('website', python, suite: 'tidy', timeout: 120, args: [files('website'), '--check'])
 
 # What the archives of the pure rooms need from outside; a sanitizer would add its own.
 pure_archives = []

@@ -113,3 +113,35 @@ jobs:
         run: |
           echo "$GH_TOKEN" | cosign login "${REGISTRY%%/*}" --username "$GITHUB_ACTOR" --password-stdin
           scripts/publish upload "$GITHUB_REF_NAME" build-first build-second --registry "$REGISTRY"
+
+  # The manual of the release replaces the one on GitHub Pages. The job that builds it may not publish.
+  website:
+    if: github.event_name == 'push'
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    container:
+      image: debian:12
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: scripts/packages website
+      - run: scripts/website
+      - uses: actions/upload-pages-artifact@v3
+        with:
+          path: build-site/
+
+  publish-website:
+    needs: website
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      pages: write
+      id-token: write # proves to GitHub Pages which run deploys
+    environment:
+      name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
+    steps:
+      - id: deploy
+        uses: actions/deploy-pages@v4
