@@ -53,6 +53,8 @@ void client_finish_read(struct avo_client *c, const struct client_read *read,
                         void (*found)(void *context, const struct avo_result *result),
                         void *context);
 
+/* avo_txn_request for a write, which may have a date (near.h). */
+enum avo_status client_txn_write(struct avo_txn *t, const struct avo_request *request);
 /* TXN-27: whether the nearest replica may answer the next gets of this life alone. */
 void client_txn_read_near(struct avo_txn *t, bool is_allowed);
 /* STG-30: whether this life only bundles plain reads and writes, which a power cut may undo. If it

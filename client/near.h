@@ -32,6 +32,10 @@ enum {
  * absent, and `version` is the tag of its tombstone (WCH-13). */
 enum { CLIENT_WATCH_FROM_TOMBSTONE = 1 << 8 };
 
+/* The index of a reserved word of a write with a time to live. From level 6 on it may have the Unix
+ * time in milliseconds from which that time counts (EXP-15). */
+enum { CLIENT_SENT_DATE_WORD = 1 };
+
 enum { CLIENT_NEAR_WORD = 1 }; /* the index of a reserved word of a result */
 
 /* Whether one replica has answered this get alone. It may then be stale, or stand at a minority. */

@@ -35,12 +35,13 @@ AVO_API int avo_tag_compare(struct avo_tag a, struct avo_tag b)
     return tag_compare_fields(tag_of(a), tag_of(b));
 }
 
-static const char *fault_of(const struct avo_request *r, uint32_t flags, uint64_t ttl_ms)
+static const char *fault_of(const struct avo_request *r, uint32_t flags, uint64_t ttl_ms,
+                            size_t first_unused_word)
 {
     bool is_get = r->op == AVO_GET;
     uint64_t reserved = r->reserved[0] >> 32; /* The first half is the kind. */
 
-    for (size_t i = 1; i < sizeof(r->reserved) / sizeof(r->reserved[0]); i++) {
+    for (size_t i = first_unused_word; i < sizeof(r->reserved) / sizeof(r->reserved[0]); i++) {
         reserved |= r->reserved[i];
     }
     if (reserved != 0) {
@@ -72,7 +73,7 @@ static const char *fault_of(const struct avo_request *r, uint32_t flags, uint64_
 
 const char *client_request_fault(const struct avo_request *r)
 {
-    return fault_of(r, r->flags, r->ttl_ms);
+    return fault_of(r, r->flags, r->ttl_ms, 1);
 }
 
 /* The same for a request that may have the flags of near.h. */
@@ -82,7 +83,8 @@ static const char *embedded_fault_of(const struct avo_request *r)
                               CLIENT_READ_FLUSHED | CLIENT_PIPELINED | CLIENT_YIELDS;
 
     return fault_of(r, r->flags & ~embedded,
-                    (r->flags & CLIENT_CHECK_TIME_LEFT) != 0 ? 0 : r->ttl_ms);
+                    (r->flags & CLIENT_CHECK_TIME_LEFT) != 0 ? 0 : r->ttl_ms,
+                    CLIENT_SENT_DATE_WORD + 1);
 }
 
 uint32_t client_format_level(const struct avo_client *c)
@@ -139,6 +141,7 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
         .yields = (r->flags & CLIENT_YIELDS) != 0,
         .needs_flush = (r->flags & CLIENT_READ_FLUSHED) != 0,
         .terms = {.ttl_ms = r->ttl_ms,
+                  .sent_date_ms = r->reserved[CLIENT_SENT_DATE_WORD],
                   .when = (uint8_t)r->when,
                   .flags = (uint8_t)r->flags,
                   .kind = (uint8_t)r->kind},

@@ -8,10 +8,16 @@
  * With TXN the renewal is the commit of a transaction (TXN-30). Version 2 is then its intent, which
  * may stand for any time, and version 3 the settled value.
  *
+ * With DATED a write says when it was sent (EXP-15). Its lease then has to end on time, however
+ * late it reaches the replicas.
+ *
  * To hold: the three promises, named below where they are asserted.
  */
 #ifdef STARTS_AT_SETTLE
 #define TXN
+#endif
+#if defined(WAIT_UNCOUNTED) || defined(DATE_TOO_EARLY)
+#define DATED
 #endif
 #ifdef TXN
 #define TTL 1
@@ -54,7 +60,13 @@ inline store(i)
 #ifdef FOREIGN_STOPWATCH
     :: held[i] != lease && held[0] == lease -> left[i] = left[0]
 #endif
+#if defined(DATE_TOO_EARLY) /* The dates of the replicas are ahead of the one that was sent. */
+    :: else -> left[i] = (lease == GONE || owed == 0 -> 0 : owed - 1)
+#elif defined(DATED) && !defined(WAIT_UNCOUNTED)
+    :: else -> left[i] = (lease == GONE -> 0 : owed) /* EXP-15 */
+#else
     :: else -> left[i] = (lease == GONE -> 0 : TTL) /* EXP-1 */
+#endif
     fi;
     holds[i] = version;
     held[i] = lease
@@ -209,7 +221,11 @@ end:
 #else
     :: atomic {
            tick(owed); tick(left[0]); tick(left[1]); tick(left[2]);
+#ifdef DATED
+           tick(grace);
+#else
            grace = (grace > 0 && held[1] == lease && held[2] == lease -> grace - 1 : grace);
+#endif
 #ifdef TXN
            if
            :: placed ->

@@ -381,7 +381,7 @@ static void get(struct avo_txn *t, const struct avo_request *r, struct avo_resul
     transaction_result_of(t->client, &a.event, ret);
 }
 
-static enum avo_status buffer(struct avo_txn *t, const struct avo_request *r)
+static enum avo_status buffer(struct avo_txn *t, const struct avo_request *r, uint64_t sent_date_ms)
 {
     enum avo_status status = admit_request(t, r);
     struct txn_write w;
@@ -394,8 +394,21 @@ static enum avo_status buffer(struct avo_txn *t, const struct avo_request *r)
                            .is_delete = r->op == AVO_DELETE,
                            .keeps_ttl = (r->flags & AVO_KEEP_TTL) != 0,
                            .kind = (uint8_t)r->kind,
-                           .ttl_ms = r->ttl_ms};
+                           .ttl_ms = r->ttl_ms,
+                           .sent_date_ms = sent_date_ms};
     return txn_write(t->life, &w) == OK ? AVO_OK : failure_of(t);
+}
+
+enum avo_status client_txn_write(struct avo_txn *t, const struct avo_request *request)
+{
+    struct avo_request plain;
+
+    if (request->reserved[CLIENT_SENT_DATE_WORD] == 0) {
+        return buffer(t, request, 0);
+    }
+    plain = *request;
+    plain.reserved[CLIENT_SENT_DATE_WORD] = 0;
+    return buffer(t, &plain, request->reserved[CLIENT_SENT_DATE_WORD]);
 }
 
 AVO_API enum avo_status avo_txn_request(struct avo_txn *t, const struct avo_request *request,
@@ -406,7 +419,7 @@ AVO_API enum avo_status avo_txn_request(struct avo_txn *t, const struct avo_requ
     if (result.op == AVO_GET) {
         get(t, request, &result);
     } else {
-        result.status = buffer(t, request);
+        result.status = buffer(t, request, 0);
     }
     if (ret_result != NULL) {
         *ret_result = result;
@@ -453,12 +466,12 @@ AVO_API enum avo_status avo_txn_put(struct avo_txn *t, const void *key, size_t k
     const struct avo_request r = {
         .op = AVO_PUT, .key = key, .key_len = key_len, .value = value, .value_len = value_len};
 
-    return buffer(t, &r);
+    return buffer(t, &r, 0);
 }
 
 AVO_API enum avo_status avo_txn_delete(struct avo_txn *t, const void *key, size_t key_len)
 {
-    return buffer(t, &(struct avo_request){.op = AVO_DELETE, .key = key, .key_len = key_len});
+    return buffer(t, &(struct avo_request){.op = AVO_DELETE, .key = key, .key_len = key_len}, 0);
 }
 
 AVO_API enum avo_status avo_txn_drop_writes(struct avo_txn *t)

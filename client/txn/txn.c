@@ -451,6 +451,7 @@ static RESULT buffer_write(struct txn *t, const struct txn_write *w)
     if (!k->is_written || !w->keeps_ttl || w->is_delete) {
         k->write.keeps_ttl = w->keeps_ttl && !w->is_delete;
         k->write.ttl_ms = w->ttl_ms;
+        k->write.sent_date_ms = w->sent_date_ms;
     }
     t->written_bytes += k->write.value.n;
     t->is_large |= t->written_bytes > value_max;

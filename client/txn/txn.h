@@ -100,7 +100,7 @@ struct txn_write {
     struct bytes key, value;
     bool is_delete, keeps_ttl;
     uint8_t kind;
-    uint64_t ttl_ms;
+    uint64_t ttl_ms, sent_date_ms; /* as in struct client_terms */
 };
 
 /* These fail with USAGE, TOO_BIG, FULL or what has spoilt the transaction, and that spoils it.

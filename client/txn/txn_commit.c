@@ -240,6 +240,7 @@ static enum err place_key(struct txns *x, struct job *j, const struct txn_key *k
     if (txn_has_plant(j->txn, CORE_PLANT_TXN_PLACES_ANYWHERE)) {
         step.flags &= (uint8_t)~TXN_IF_VERSION;
     }
+    q.terms.sent_date_ms = k->write.sent_date_ms;
     txn_name_intent(j->txn, &step);
     return txn_job_submit_step(x, j, &q, &step);
 }
@@ -434,6 +435,7 @@ static enum err submit_alone(struct txns *x, struct job *j)
         .key = k->write.key,
         .value = k->write.value,
         .terms = {.ttl_ms = k->write.ttl_ms,
+                  .sent_date_ms = k->write.sent_date_ms,
                   .flags = k->write.keeps_ttl ? CLIENT_KEEP_TTL : 0,
                   .kind = k->write.kind},
     };

@@ -35,6 +35,7 @@ static bool make_item(const struct txn *t, const struct txn_key *k, struct commi
                  (k->write.ttl_ms != 0 ? COMMIT_SETS_TTL : 0U);
         ret->form = k->write.kind;
         ret->ttl_ms = k->write.ttl_ms;
+        ret->sent_date_ms = k->write.sent_date_ms;
         ret->value = k->write.value;
     }
     if (t->rank.is_plain && core_has_plain_commits(t->txns->config.core) &&

@@ -141,7 +141,7 @@ static enum avo_status start_request(const struct driver_user *d, struct ask *as
         return avo_txn_start_commit(txn, (uintptr_t)ask);
     }
     ask->txn->keys_n++;
-    return ends_at_once(ask) ? avo_txn_request(txn, request, NULL)
+    return ends_at_once(ask) ? client_txn_write(txn, request)
                              : avo_txn_start_get(txn, request, (uintptr_t)ask);
 }
 

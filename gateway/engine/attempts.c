@@ -9,7 +9,6 @@
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
-#include "gateway/engine/late_dates.h"
 #include "gateway/engine/ranges.h"
 #include "gateway/engine/transaction.h"
 
@@ -490,9 +489,6 @@ static void advance(struct batch *b)
         commit_claimed(b);
         break;
     case BATCH_COMMITTING:
-        if (late_dates_correct_batch(b)) {
-            break;
-        }
         if (needs_expire_request(b)) {
             b->history.avoids_single_stage = true;
             batch_clear_failure(b);

@@ -6,7 +6,6 @@
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
-#include "gateway/engine/late_dates.h"
 #include "gateway/engine/string_limits.h"
 #include "gateway/engine/transaction.h"
 
@@ -203,7 +202,6 @@ static void go_on(struct ask *a, const struct avo_result *result)
             cell_set_date(call_cell(c, 0), c->date_ms, c->keeps_date);
         } else if (c->keeps_date) {
             dates_keep(e, siphash(e->secret, call_stored_key(c, 0)), c->date_ms, a->since_ms);
-            late_dates_correct_request(c, a, result->version);
         }
     }
     observer_of(c)->request_ended(c, &a->request, result);
@@ -234,6 +232,9 @@ void call_send(struct call *c, size_t i, struct ask *a)
         admission_take_slots(c->session->user, OLD_VALUE_SLOTS, 0);
     }
     a->request.flags |= c->reads_in_zone ? CLIENT_READ_NEAR : 0U;
+    if (c->keeps_date) {
+        dates_mark_write(c->session->engine, c->session->user, &a->request);
+    }
     c->pending++;
     a->txn = NULL;
     a->kind = ASK_REQUEST;

@@ -149,6 +149,8 @@ static void write_keys(struct batch *b)
             } else if (rests_on_one_timer(k)) { /* EXP-11 */
                 k->ask.request.flags |= CLIENT_CHECK_TIME_LEFT;
                 k->ask.request.ttl_ms = reads_time_left(k);
+            } else if (k->cell.keeps_date) {
+                dates_mark_write(b->engine, b->user, &k->ask.request);
             }
             k->ask.request.flags |= is_pipelined(b) && !has_remotes ? CLIENT_PIPELINED : 0U;
             b->attempt.needs_claim = has_remotes;

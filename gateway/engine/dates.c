@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/dates.h"
 
+#include "client/near.h"
+#include "common/arithmetic.h"
+#include "common/level.h"
 #include "gateway/engine/evaluate.h"
-#include "gateway/engine/late_dates.h"
 #include "gateway/objects/key_cache.h"
 
 enum {
@@ -11,6 +13,13 @@ enum {
     ROUNDING_MS = 3,
     /* A replica outside the write's majority may start its timer so much later (EXP-2). */
     LAG_MS = 50,
+    /* An end that is later than a date by more is another end, even after a stall (EXP-15). */
+    LATE_MS_MAX = 500,
+    /* A replica follows its host's date in steps of 50 ms (EXP-12), and clocks drift. */
+    DATE_ERROR_MS = 75,
+    /* A request is slow if it takes longer than this and so many round trips. */
+    SLOW_MS = 200,
+    SLOW_TRIPS = 4,
 };
 
 /* ---- the cluster's date (GW-48) ---- */
@@ -29,6 +38,28 @@ int64_t dates_cluster_ms(const struct engine *e, const struct user *u)
         return (int64_t)e->now_ms + u->cluster_clock.most_ms;
     }
     return dates_now_ms(e);
+}
+
+static bool is_slow(const struct user *u, uint64_t took_ms)
+{
+    return took_ms > SLOW_MS + SLOW_TRIPS * u->round_trip_us / 1000;
+}
+
+/* A slow answer leaves a wide range. It replaces what was known only if it contradicts that. */
+static int64_t find_latest_clock(const struct user *u, const struct clock_range *nodes, size_t n)
+{
+    int64_t latest_ms = INT64_MIN;
+
+    for (size_t i = 0; i < n; i++) {
+        int64_t ms = nodes[i].most_ms;
+
+        if (u->has_cluster_clock && u->latest_clock_ms < ms &&
+            is_slow(u, (uint64_t)(ms - nodes[i].least_ms))) {
+            ms = nodes[i].least_ms > u->latest_clock_ms ? nodes[i].least_ms : u->latest_clock_ms;
+        }
+        latest_ms = ms > latest_ms ? ms : latest_ms;
+    }
+    return latest_ms;
 }
 
 /* The range runs from the latest time that a majority has surely reached to the earliest that a
@@ -58,6 +89,7 @@ void dates_follow_nodes(struct user *u, const struct clock_range *nodes, size_t 
         }
     }
     u->cluster_clock = range;
+    u->latest_clock_ms = find_latest_clock(u, nodes, n);
     u->has_cluster_clock = true;
 }
 
@@ -83,6 +115,21 @@ int64_t call_cluster_date_ms(const struct call *c)
 
 /* ---- the ends of keys ---- */
 
+/* No node's date is later than this one, so no replica takes more from the time to live than the
+ * write has waited. After a sleep of this machine, only its own date shows that time has passed. */
+void dates_mark_write(const struct engine *e, const struct user *u, struct avo_request *q)
+{
+    const int64_t latest_ms = (int64_t)e->now_ms + u->latest_clock_ms;
+    int64_t date_ms = latest_ms > dates_now_ms(e) ? latest_ms : dates_now_ms(e);
+
+    if (planted(e->plants, GATEWAY_PLANT_SENDS_OWN_DATE)) {
+        date_ms = dates_now_ms(e);
+    }
+    if (u->has_cluster_clock && u->level >= LEVEL_0_7 && q->ttl_ms != 0 && date_ms > 0) {
+        q->reserved[CLIENT_SENT_DATE_WORD] = (uint64_t)date_ms + DATE_ERROR_MS;
+    }
+}
+
 void dates_keep(struct engine *e, uint64_t hash, int64_t date_ms, uint64_t asked_ms)
 {
     if (e->dates == NULL &&
@@ -94,7 +141,7 @@ void dates_keep(struct engine *e, uint64_t hash, int64_t date_ms, uint64_t asked
         (struct key_fact){.id = hash,
                           .stamp = e->now_ms + 1,
                           .date_ms = date_ms,
-                          .late_ms = 2 * (e->now_ms - asked_ms) + LAG_MS};
+                          .late_ms = lesser(2 * (e->now_ms - asked_ms), LATE_MS_MAX) + LAG_MS};
 }
 
 static int64_t date_after(int64_t date_ms, int64_t ms)
@@ -179,11 +226,11 @@ void dates_delete_ended_keys(struct batch *b)
 void dates_prepare_writes(struct batch *b)
 {
     const uint64_t passed_ms = b->engine->now_ms - b->evaluation->began_ms;
-    bool is_time_used = false, has_slow_read = false;
+    bool is_time_used = false, has_slow_read = false, writes_dates = false;
 
     for (const struct copy *k = b->copies; k != NULL; k = k->next) {
         is_time_used |= k->cell.is_time_used;
-        has_slow_read |= k->cell.is_time_used && late_dates_is_slow(b->user, k->ttl_read_took_ms);
+        has_slow_read |= k->cell.is_time_used && is_slow(b->user, k->ttl_read_took_ms);
     }
     for (struct copy *k = b->copies; k != NULL; k = k->next) {
         struct cell *cell = &k->cell;
@@ -198,12 +245,11 @@ void dates_prepare_writes(struct batch *b)
             /* The duration may be derived from another key's, so it stands for a date too. */
             cell->keeps_date = true;
             cell->ttl_ms = cell->ttl_ms > passed_ms ? cell->ttl_ms - passed_ms : 1;
-            b->attempt.writes_dates = true;
+            writes_dates = true;
         }
     }
-    b->attempt.dates_converted_ms = b->engine->now_ms;
     /* GW-66: a slow read tells the time left at some moment during its wait, but not when. */
-    if (has_slow_read && b->attempt.writes_dates && !b->has_reread_ends && !b->has_effects &&
+    if (has_slow_read && writes_dates && !b->has_reread_ends && !b->has_effects &&
         !batch_has_plant(b, GATEWAY_PLANT_SLOW_READ_DATES)) {
         b->has_reread_ends = true;
         batch_interrupt(b);

@@ -28,12 +28,15 @@ int64_t dates_cluster_ms(const struct engine *e, const struct user *u);
 int64_t call_date_ms(const struct call *c);
 int64_t call_cluster_date_ms(const struct call *c);
 
-/* Sets the user's `cluster_clock` from the clocks of n of the cluster's nodes_n nodes. Fewer than a
+/* Sets the user's clocks from the clocks of n of the cluster's nodes_n nodes. Fewer than a
  * majority of the replicas of one key change nothing. */
 void dates_follow_nodes(struct user *u, const struct clock_range *nodes, size_t n, size_t nodes_n,
                         size_t replicas);
 
 /* ---- the ends of keys ---- */
+
+/* GW-66: makes the time to live of this write count from now, however long the write waits. */
+void dates_mark_write(const struct engine *e, const struct user *u, struct avo_request *q);
 
 /* GW-20. The store counts a duration from the moment at which a write arrives, so a key ends a
  * little after the date that it was given. The gateway remembers recent dates by the hashes of

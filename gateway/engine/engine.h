@@ -77,8 +77,7 @@ enum gateway_plant {
     GATEWAY_PLANT_NEAR_TIME_UNCHECKED,
     GATEWAY_PLANT_TIME_RUNS, /* GW-47, like the next */
     GATEWAY_PLANT_END_MOVES,
-    GATEWAY_PLANT_DATE_STAYS_LATE, /* GW-66, like the next two */
-    GATEWAY_PLANT_CORRECTS_ANY_END,
+    GATEWAY_PLANT_SENDS_OWN_DATE, /* GW-66, like the next */
     GATEWAY_PLANT_SLOW_READ_DATES,
     GATEWAY_PLANT_OWN_CLOCK,         /* GW-48 */
     GATEWAY_PLANT_COMMITS_UNCLAIMED, /* FWD-8 */
@@ -320,6 +319,7 @@ struct user {
     struct cluster_usage usage;
     bool has_cluster_clock; /* Nodes before release 0.5 do not tell their time. */
     struct clock_range cluster_clock;
+    int64_t latest_clock_ms; /* No node's date is further ahead of the engine's clock (GW-66). */
 };
 
 /* For waits that have an alternative, and so need not outlast a stall of the majority. */

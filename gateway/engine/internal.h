@@ -104,9 +104,6 @@ struct attempt {
     bool needs_claim;      /* It has run a step of a remote session, and writes (FWD-8). */
     struct claim *claim;   /* or NULL */
 
-    bool writes_dates;           /* It gives keys dates, and has not corrected them yet (GW-66). */
-    uint64_t dates_converted_ms; /* when those became durations */
-
     struct keyspace_counts {
         uint64_t hits, misses, fields_expired;
     } counts; /* They are added to the engine's if it commits. */

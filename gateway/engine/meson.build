@@ -23,7 +23,6 @@ gateway_sources += files(
     'failure.c',
     'internal_call.c',
     'key_watch.c',
-    'late_dates.c',
     'locks.c',
     'nest.c',
     'open_keys.c',

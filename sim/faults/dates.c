@@ -67,6 +67,14 @@ void dates_boot(struct run *r, uint8_t process)
     tell(r, process, date_of(r, process)->error_ms);
 }
 
+void dates_set(struct run *r, uint8_t process, int64_t start_ms)
+{
+    const int64_t lead_ms = (int64_t)(replicas_clock(r, process) - r->world.now_ns) / 1000000;
+
+    CHECK(!dates_are_used(r));
+    tell(r, process, start_ms - lead_ms - FIRST_DATE_MS);
+}
+
 void dates_disturb(struct run *r, uint8_t process)
 {
     struct prng *p = &replicas_of(r)->dates.prng;

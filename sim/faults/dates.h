@@ -21,6 +21,8 @@ struct dates {
 bool dates_are_used(const struct run *r);
 /* The process has loaded its disk, and learns the time. */
 void dates_boot(struct run *r, uint8_t process);
+/* Gives the process a date, which was `start_ms` when the run began. Only for runs without them. */
+void dates_set(struct run *r, uint8_t process, int64_t start_ms);
 /* Before a tick of the process. May move its host's clocks, and judges what its timers do. */
 void dates_disturb(struct run *r, uint8_t process);
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Keys end on time although their write stalled (GW-66), or a replica has missed it (EXP-14). */
+/* Keys end on time although their write stalled (EXP-15), or a replica has missed it (EXP-14). */
+#include "sim/faults/dates.h"
 #include "sim/faults/replica_plants.h"
 #include "sim/redis/resp.h"
 #include "sim/replicas.h"
@@ -19,9 +20,10 @@
 enum { NODES = 3, GATEWAYS = 3, SESSIONS = 16, TOLERANCE_MS = 250, HANG_MS = 60000 };
 
 struct setup {
-    bool is_durable, uses_intents;
+    bool is_durable, uses_intents, has_cas;
     unsigned gateway_plant;
     uint64_t replica_plant;
+    int64_t skews_ms[NODES]; /* of the nodes' dates */
 };
 
 static struct trips *trips;
@@ -29,7 +31,6 @@ static struct proxy *gateways[GATEWAYS];
 
 static void open_cluster(struct setup setup)
 {
-    static const int64_t right_clocks[NODES];
     struct swarm s = trips_swarm(NODES, MS);
 
     s.clients_n = GATEWAYS;
@@ -39,6 +40,7 @@ static void open_cluster(struct setup setup)
     s.in_flight_max = 1024;
     s.sync_ns = s.collect_ns = 20 * MS;
     s.durable = setup.is_durable;
+    s.dynamic |= setup.has_cas;
     s.intent_clients = setup.uses_intents ? INTENTS_ALL_CLIENTS : INTENTS_NO_CLIENT;
     memcpy(s.zones.of_client, (uint8_t[]){0, 1, 2}, GATEWAYS);
     trips = trips_open_planted(&s, 1, setup.replica_plant);
@@ -48,7 +50,10 @@ static void open_cluster(struct setup setup)
                                                           .sessions_n = SESSIONS,
                                                           .plants = setup.gateway_plant,
                                                           .seed = i + 1});
-        proxy_tell_node_dates(gateways[i], right_clocks, NODES);
+        proxy_tell_node_dates(gateways[i], setup.skews_ms, NODES);
+    }
+    for (uint8_t i = 0; i < (uint8_t)NODES; i++) {
+        dates_set(trips_run(trips), i, PROXY_START_DATE * INT64_C(1000) + setup.skews_ms[i]);
     }
     trips_pass(trips, 100 * MS);
 }
@@ -197,7 +202,9 @@ static size_t count_wrong_ends(enum stall kind, uint64_t after_ns, uint64_t stal
         send_lines(0, i, forms[i].command, date);
     }
     trips_pass(trips, after_ns);
-    stall(kind, stall_ms);
+    if (stall_ms != 0) {
+        stall(kind, stall_ms);
+    }
     for (size_t i = 0; i < COUNT(forms); i++) {
         int64_t late_ms;
 
@@ -240,10 +247,10 @@ static void no_stall_moves_a_date(void **state)
     }
 }
 
-static void without_corrections_dates_move(void **state)
+static void without_the_rules_dates_move(void **state)
 {
     (void)state;
-    open_cluster((struct setup){.gateway_plant = GATEWAY_PLANT_DATE_STAYS_LATE});
+    open_cluster((struct setup){.replica_plant = ABD_PLANT_WAIT_UNCOUNTED});
     assert_true(count_wrong_ends(STALL_NODES, 3000, 3000, 20000) > COUNT(forms) / 2);
     trips_close(trips);
     open_cluster((struct setup){.gateway_plant = GATEWAY_PLANT_SLOW_READ_DATES});
@@ -251,6 +258,71 @@ static void without_corrections_dates_move(void **state)
                     count_wrong_ends(STALL_NODES, 3000, 3000, 20000) >
                 0);
     trips_close(trips);
+}
+
+/* Counts the keys that end before their date or long after it, with and without a stall. */
+static size_t count_wrong_ends_of(struct setup setup)
+{
+    size_t n;
+
+    open_cluster(setup);
+    n = count_wrong_ends(STALL_NODES, 3000, 0, 20000);
+    n += count_wrong_ends(STALL_NODES, 3000, 3000, 20000);
+    trips_close(trips);
+    return n;
+}
+
+static void nodes_with_wrong_dates_end_no_key_early(void **state)
+{
+    const int64_t hour_ms = 3600000;
+
+    (void)state;
+    assert_int_equal(count_wrong_ends_of((struct setup){.skews_ms = {hour_ms, hour_ms, hour_ms}}),
+                     0);
+    assert_int_equal(count_wrong_ends_of((struct setup){.skews_ms = {0, 0, -hour_ms}}), 0);
+    open_cluster((struct setup){.skews_ms = {0, 5000, 9000}});
+    assert_int_equal(count_wrong_ends(STALL_NODES, 3000, 0, 20000), 0);
+    trips_close(trips);
+    open_cluster(
+        (struct setup){.skews_ms = {0, 5000, 9000}, .gateway_plant = GATEWAY_PLANT_SENDS_OWN_DATE});
+    assert_true(count_wrong_ends(STALL_NODES, 3000, 0, 20000) > COUNT(forms) / 2);
+    trips_close(trips);
+}
+
+/* The writes have left when the nodes stall. Their gateway then stays silent, and another one
+ * changes every second value without touching its time to live. */
+static void lose_the_gateway_in_a_stall(struct setup setup)
+{
+    size_t written_n = 0;
+    int64_t date;
+
+    open_cluster(setup);
+    date = date_now() + 20000;
+    for (size_t i = 0; i < SESSIONS; i++) {
+        send_lines(0, i, i < SESSIONS / 2 ? "SET k# 0 PXAT @" : "SET k# 0 NX PXAT @", date);
+    }
+    for (uint32_t i = 1; i < NODES; i++) {
+        trips_run(trips)->paused_until_ns[i] = now_ns() + 3000 * MS;
+    }
+    trips_pass(trips, 50 * MS);
+    proxy_pause(gateways[0], now_ns() + HANG_MS * MS);
+    trips_pass(trips, 4000 * MS);
+    for (size_t i = 0; i < SESSIONS; i++) {
+        if (call(1, i, i % 2 == 0 ? "SET k# 1 XX KEEPTTL\nEXISTS k#" : "EXISTS k#", 0) == 1) {
+            written_n++;
+            assert_in_range(lateness_ms(2, i, "PTTL k#", date), 0, TOLERANCE_MS);
+        }
+    }
+    trips_close(trips);
+    assert_true(written_n > 0);
+}
+
+static void a_date_needs_no_gateway_after_its_write(void **state)
+{
+    (void)state;
+    lose_the_gateway_in_a_stall((struct setup){0});
+    lose_the_gateway_in_a_stall((struct setup){.is_durable = true});
+    lose_the_gateway_in_a_stall((struct setup){.uses_intents = true});
 }
 
 /* Returns the most that a key ends before the date of the write that has set its value. */
@@ -282,16 +354,14 @@ static int64_t earliness_beside_other_writer_ms(struct setup setup)
     return most_ms;
 }
 
-static void a_correction_spares_the_date_of_a_later_write(void **state)
+static void a_late_write_spares_the_date_of_a_later_write(void **state)
 {
     (void)state;
     assert_int_equal(earliness_beside_other_writer_ms((struct setup){0}), 0);
-    assert_true(earliness_beside_other_writer_ms(
-                    (struct setup){.gateway_plant = GATEWAY_PLANT_CORRECTS_ANY_END}) > 1000);
 }
 
 /* The client gives up on a PEXPIREAT that has landed late, and sets a later date elsewhere. */
-static void a_correction_spares_the_next_date_of_a_client_that_has_gone(void **state)
+static void a_late_write_spares_the_next_date_of_a_client_that_has_gone(void **state)
 {
     int64_t date;
 
@@ -305,23 +375,31 @@ static void a_correction_spares_the_next_date_of_a_client_that_has_gone(void **s
     proxy_pause(gateways[0], now_ns() + 100 * MS);
     trips_pass(trips, 10 * MS);
     proxy_hang_up(gateways[0], 0);
-    assert_true(lateness_ms(1, 0, "PTTL k", date) > 600);
+    assert_in_range(lateness_ms(1, 0, "PTTL k", date), 0, TOLERANCE_MS);
     assert_int_equal(call(1, 0, "PEXPIREAT k @", date + 500), 1);
     trips_pass(trips, 1000 * MS);
     assert_in_range(lateness_ms(2, 0, "PTTL k", date + 500), 0, TOLERANCE_MS);
     trips_close(trips);
 }
 
-static void contend_for_key(void)
+/* Returns a gateway that now forwards its commands on the key, if there is one. */
+static size_t contend_for_key(void)
 {
+    size_t sender = 0;
+
     for (int round = 0; round < 60; round++) {
+        uint64_t before[GATEWAYS];
+
         for (size_t g = 0; g < GATEWAYS; g++) {
+            before[g] = proxy_counters(gateways[g])->commands_forwarded;
             send_lines(g, 0, "HINCRBY hot n 1", 0);
         }
         for (size_t g = 0; g < GATEWAYS; g++) {
             (void)await_replies(g, 0);
+            sender = proxy_counters(gateways[g])->commands_forwarded > before[g] ? g : sender;
         }
     }
+    return sender;
 }
 
 /* The command waits in the tunnel or at the executor, while others go on changing the key. */
@@ -331,11 +409,9 @@ static void stall_forwarded_dates(struct setup setup)
 
     open_cluster(setup);
     for (size_t i = 0; i < (size_t)GATEWAYS * 4; i++) {
-        const size_t g = i % GATEWAYS, other = (g + 1) % GATEWAYS;
-        int64_t date;
+        const size_t g = contend_for_key(), other = (g + 1 + i % 2) % GATEWAYS;
+        const int64_t date = date_now() + 60000 - (int64_t)i;
 
-        contend_for_key();
-        date = date_now() + 60000 - (int64_t)i;
         forwarded_n -= proxy_counters(gateways[g])->commands_forwarded;
         send_lines(g, 0, "PEXPIREAT hot @", date);
         trips_pass(trips, i / GATEWAYS * 700000);
@@ -403,6 +479,27 @@ static void miss_writes_and_restart(struct setup setup, bool is_paused, int64_t 
     trips_close(trips);
 }
 
+/* The journal has the shortened timers, because its replay knows no date. */
+static void a_power_cut_does_not_bring_the_wait_back(void **state)
+{
+    (void)state;
+    for (int uses_intents = 0; uses_intents < 2; uses_intents++) {
+        int64_t date, cut_at;
+
+        open_cluster(
+            (struct setup){.is_durable = true, .uses_intents = uses_intents, .has_cas = true});
+        date = date_now() + 60000;
+        assert_int_equal(count_wrong_ends(STALL_NODES, 3000, 9000, 60000), 0);
+        cut_at = date_now();
+        power_cut(trips_run(trips), NODES);
+        await_health();
+        for (size_t i = 0; i < COUNT(forms); i++) { /* Time without power does not count here. */
+            assert_in_range(lateness_ms(1, i, "PTTL k#", date), 0, date_now() - cut_at + 3000);
+        }
+        trips_close(trips);
+    }
+}
+
 static void an_absence_and_a_later_restart_prolong_no_key(void **state)
 {
     int64_t late_ms[3];
@@ -423,10 +520,13 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_stall_moves_a_date),
-        cmocka_unit_test(without_corrections_dates_move),
-        cmocka_unit_test(a_correction_spares_the_date_of_a_later_write),
-        cmocka_unit_test(a_correction_spares_the_next_date_of_a_client_that_has_gone),
+        cmocka_unit_test(without_the_rules_dates_move),
+        cmocka_unit_test(nodes_with_wrong_dates_end_no_key_early),
+        cmocka_unit_test(a_date_needs_no_gateway_after_its_write),
+        cmocka_unit_test(a_late_write_spares_the_date_of_a_later_write),
+        cmocka_unit_test(a_late_write_spares_the_next_date_of_a_client_that_has_gone),
         cmocka_unit_test(no_stall_moves_a_forwarded_date),
+        cmocka_unit_test(a_power_cut_does_not_bring_the_wait_back),
         cmocka_unit_test(an_absence_and_a_later_restart_prolong_no_key),
     };
 

@@ -61,6 +61,33 @@ static void test_request_with_terms(void **state)
     }
 }
 
+/* EXP-15 */
+static void test_request_with_a_date(void **state)
+{
+    uint8_t b[] = "\x82\0\x01\0\0\0\x01\0\0\0"
+                  "\x05\0\0\0\0\0\0\x80"
+                  "\x07\0\0\0\0\0\0\0"
+                  "k";
+    const struct bytes whole = {b, sizeof(b) - 1};
+    uint8_t head[CLIENT_REQUEST_HEAD_MAX];
+    struct client_request m;
+
+    (void)state;
+    assert_int_equal(client_request_decode(whole, &m), OK);
+    assert_true(m.op == CLIENT_PUT && m.terms.ttl_ms == 5 && m.terms.sent_date_ms == 7);
+    assert_bytes((struct bytes){head, client_request_encode_head(&m, head)}, (struct bytes){b, 26});
+    for (size_t n = 0; n < whole.n; n++) {
+        assert_int_equal(client_request_decode((struct bytes){b, n}, &m), ERR_MALFORMED);
+    }
+    for (size_t at = 10; at <= 18; at += 8) { /* Neither may be zero. */
+        const uint8_t was = b[at];
+
+        b[at] = 0;
+        assert_int_equal(client_request_decode(whole, &m), ERR_MALFORMED);
+        b[at] = was;
+    }
+}
+
 static void test_response_with_ttl(void **state)
 {
     uint8_t b[] = "\0\x02" NO_TAG "v" TTL_BYTES;
@@ -103,6 +130,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_headed_value),
         cmocka_unit_test(test_request_with_terms),
+        cmocka_unit_test(test_request_with_a_date),
         cmocka_unit_test(test_response_with_ttl),
         cmocka_unit_test(test_reap),
     };

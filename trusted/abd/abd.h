@@ -215,6 +215,8 @@ uint64_t abd_deadline(const struct abd *a);
 
 /* EXP-12: timers have run for `skipped_ms` in all that the replica's clock has left out. */
 void abd_set_skipped(struct abd *a, uint64_t now_ns, uint64_t skipped_ms);
+/* EXP-15: the host's date is so far ahead of the replica's clock; 0: it is unknown. */
+void abd_set_date_offset(struct abd *a, int64_t offset_ms);
 /* The present time of the timers, rounded up. */
 uint64_t abd_timer_after(const struct abd *a, uint64_t now_ns);
 /* SNAP-7: what the lease of a stored value had left at an earlier abd_timer_after. */
@@ -242,6 +244,8 @@ uint32_t abd_show_intent(struct abd *a, struct bytes key, uint64_t proof, struct
 /* EXP-10: what this replica's timer has left, also under an intent, and at least 1. Returns 0 if
  * the key has no time to live, and LOOK_TIME_UNKNOWN if it cannot be read. */
 uint64_t abd_show_time_left(struct abd *a, struct bytes key);
+/* Records in the journal what the timer of this key has left. */
+void abd_log_timer(struct abd *a, struct bytes key);
 /* WCH-2: the same without the value, and with the time that this replica's stopwatch has left. An
  * intent is ASK. It does not count as a use of the key. */
 struct look_item abd_show_version(struct abd *a, struct bytes key, uint64_t *ret_ttl_ms);

@@ -16,18 +16,29 @@ static uint64_t advance_of(int64_t now_ms, int64_t origin_ms)
     return now_ms > origin_ms ? (uint64_t)(now_ms - origin_ms) : 0;
 }
 
+void replica_tell_clocks(const struct replica *r, struct abd *abd)
+{
+    abd_set_skipped(abd, r->now_ns, r->clocks.skipped_ms);
+    abd_set_date_offset(abd, r->clocks.now.date_ms);
+}
+
+static void tell_groups(const struct replica *r)
+{
+    for (uint32_t i = r->first_group; i < r->groups_end; i++) {
+        if (r->groups[i] != NULL) {
+            replica_tell_clocks(r, r->groups[i]->abd);
+        }
+        if (r->parents[i] != NULL) { /* A child will take its timers over (GROW-7). */
+            replica_tell_clocks(r, r->parents[i]->abd);
+        }
+    }
+}
+
 static void move_timers(struct replica *r, uint64_t skipped_ms)
 {
     r->clocks.skipped_ms = skipped_ms;
     r->groups_at_ns = r->now_ns; /* The next tick finds their new deadlines. */
-    for (uint32_t i = r->first_group; i < r->groups_end; i++) {
-        if (r->groups[i] != NULL) {
-            abd_set_skipped(r->groups[i]->abd, r->now_ns, skipped_ms);
-        }
-        if (r->parents[i] != NULL) { /* A child will take its timers over (GROW-7). */
-            abd_set_skipped(r->parents[i]->abd, r->now_ns, skipped_ms);
-        }
-    }
+    tell_groups(r);
 }
 
 /* The first reading. A journal may have left a lead, and an origin for the date. */
@@ -56,6 +67,7 @@ void replica_set_clocks(struct replica *r, uint64_t now_ns, struct clock_offsets
     if (!c->has_origin) {
         set_origin(c);
     }
+    tell_groups(r);
     skipped_ms = advance_of(offsets.uptime_ms, c->origin.uptime_ms);
     if (offsets.date_ms != 0 && c->origin.date_ms != 0) {
         skipped_ms = greater(skipped_ms, advance_of(offsets.date_ms, c->origin.date_ms));

@@ -30,4 +30,8 @@ uint64_t replica_date_lead_ms(const struct replica *r);
 void replica_resume_clocks(struct replica *r, int64_t date_ms, uint64_t lead_ms,
                            bool counts_downtime);
 
+/* Hands the lead and the date to the replication of one group. */
+struct abd;
+void replica_tell_clocks(const struct replica *r, struct abd *abd);
+
 #endif

@@ -375,7 +375,7 @@ static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
         }
     }
     g->places_n = c.ops_max + BATCHES_MAX;
-    abd_set_skipped(g->abd, r->now_ns, r->clocks.skipped_ms);
+    replica_tell_clocks(r, g->abd);
     abd_set_eviction(g->abd, &r->members.eviction);
     if (r->members.is_split_due) {
         abd_stages_forbid_until(g->abd, UINT64_MAX);

@@ -41,6 +41,13 @@ const struct rmw_rule rmw_rules[CLIENT_RMW_END] = {
     [CLIENT_RMW_COMMIT] = {.has_value = true, .may_mismatch = true},
 };
 
+/* A step of a transaction has its time to live in its value. */
+static bool may_begin_lease(const struct client_request *m)
+{
+    return (m->terms.ttl_ms != 0 && (m->terms.flags & CLIENT_KEEP_TTL) == 0) ||
+           (m->op == CLIENT_RMW && m->rmw == CLIENT_RMW_TXN);
+}
+
 /* CLI-40, of a request that has terms. */
 static NOINLINE bool terms_are_legal(const struct client_request *m)
 {
@@ -52,6 +59,9 @@ static NOINLINE bool terms_are_legal(const struct client_request *m)
 
     if (t->ttl_ms > TTL_MS_MAX || t->when > CLIENT_IF_VALUE ||
         t->kind > (takes_kind ? VALUE_KIND_MAX : 0)) {
+        return false;
+    }
+    if (t->sent_date_ms != 0 && !may_begin_lease(m)) {
         return false;
     }
     if (m->op == CLIENT_GET) {
@@ -201,7 +211,7 @@ FLATTEN RESULT client_request_decode(struct bytes from, struct client_request *r
         ret->terms.kind = ret->terms.when >> VALUE_KIND_SHIFT;
         ret->terms.when &= VALUE_BELOW_KIND;
         ret->terms.flags = get_u8(&r);
-        ret->terms.ttl_ms = get_u64(&r);
+        ret->terms.ttl_ms = get_ttl(&r, &ret->terms.sent_date_ms);
         r.failed |= !client_has_terms(&ret->terms);
         /* In any other request these bits make the timeout illegal. */
         if (ret->timeout_ms >> 16 == (CLIENT_KNOWS_KINDS | CLIENT_SENDS_PATCH) &&

@@ -16,6 +16,7 @@
  *             commit (TXN-28).
  *   terms     when u8 | flags u8 | ttl_ms u64: before the key, if op has the bit 0x80 (CLI-40)
  *             The high four bits of `when` are the kind of the new value.
+ *             From level 6 on, the highest bit of ttl_ms says that sent_date_ms u64 follows.
  *   name      write_name.h: behind the terms, if op has the bit 0x40 (ONCE-1)
  *             The bit 0x20 of op says that the client knows intents (TXN-16).
  *             The bit 0x10, from level 2 on, that it reads for a transaction (DUR-20).
@@ -99,15 +100,16 @@ enum client_term_flags {
 /* CLI-40: the condition of a request, the time to live of what it writes, and what else it wants
  * to be told. All zero: it has no terms. */
 struct client_terms {
-    uint64_t ttl_ms; /* at most TTL_MS_MAX */
-    uint8_t when;    /* enum client_when */
-    uint8_t flags;   /* enum client_term_flags */
-    uint8_t kind;    /* PUT, SET: of the new value */
+    uint64_t ttl_ms;       /* at most TTL_MS_MAX */
+    uint64_t sent_date_ms; /* If not 0, the new time to live counts from this date (EXP-15). */
+    uint8_t when;          /* enum client_when */
+    uint8_t flags;         /* enum client_term_flags */
+    uint8_t kind;          /* PUT, SET: of the new value */
 };
 
 static inline bool client_has_terms(const struct client_terms *t)
 {
-    return (t->ttl_ms | t->when | t->flags | t->kind) != 0;
+    return (t->ttl_ms | t->sent_date_ms | t->when | t->flags | t->kind) != 0;
 }
 
 /* What the answer OK of a read-modify-write carries. */
@@ -166,9 +168,9 @@ enum {
     CLIENT_TIMEOUT_MS_MAX = 60000,
     CLIENT_REQUEST_HEAD_LEN = 1 + 1 + 4 + 2,
     CLIENT_RMW_HEAD_LEN = CLIENT_REQUEST_HEAD_LEN + 1 + 8 + 4,
-    CLIENT_TERMS_LEN = 1 + 1 + 8,
+    CLIENT_TERMS_MAX = 1 + 1 + 8 + 8,
     CLIENT_TTL_LEN = 8,
-    CLIENT_REQUEST_HEAD_MAX = CLIENT_RMW_HEAD_LEN + CLIENT_TERMS_LEN + WRITE_NAME_LEN,
+    CLIENT_REQUEST_HEAD_MAX = CLIENT_RMW_HEAD_LEN + CLIENT_TERMS_MAX + WRITE_NAME_LEN,
     CLIENT_NUMBER_MAX = 20, /* bytes of a decimal int64 */
     CLIENT_RESPONSE_HEAD_LEN = 1 + 1 + TAG_WIRE_LEN,
     CLIENT_BODY_MAX = MESSAGE_MAX - MESSAGE_HEAD_MAX,

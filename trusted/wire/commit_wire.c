@@ -11,7 +11,7 @@ void commit_item_put_head(struct writer *w, const struct commit_item *m)
         put_tag(w, m->base);
     }
     if (commit_item_has(m, COMMIT_SETS_TTL)) {
-        put_u64(w, m->ttl_ms);
+        put_ttl(w, m->ttl_ms, m->sent_date_ms);
     }
     if (commit_item_has(m, COMMIT_CHECKS_TTL)) {
         put_u64(w, m->left_ms);
@@ -25,7 +25,8 @@ static bool is_legal(const struct commit_item *m)
     const bool has_value = (m->flags & (COMMIT_WRITES | COMMIT_DELETES)) == COMMIT_WRITES;
 
     if (m->key.n == 0 || m->key.n > KEY_MAX || txn_is_record_key(m->key) ||
-        m->ttl_ms > TTL_MS_MAX || !commit_item_has(m, COMMIT_WRITES | COMMIT_HAS_BASE)) {
+        (m->sent_date_ms != 0 && (m->ttl_ms == 0 || commit_item_has(m, COMMIT_KEEPS_TTL))) ||
+        !commit_item_has(m, COMMIT_WRITES | COMMIT_HAS_BASE)) {
         return false;
     }
     if (!has_value && (commit_item_has(m, value_flags) || m->value.n != 0)) {
@@ -54,7 +55,8 @@ bool commit_item_next(struct reader *r, struct commit_item *ret)
     key_len = get_u16(r);
     value_len = get_u32(r);
     ret->base = commit_item_has(ret, COMMIT_HAS_BASE) ? get_tag(r) : (struct tag){0};
-    ret->ttl_ms = commit_item_has(ret, COMMIT_SETS_TTL) ? get_u64(r) : 0;
+    ret->sent_date_ms = 0;
+    ret->ttl_ms = commit_item_has(ret, COMMIT_SETS_TTL) ? get_ttl(r, &ret->sent_date_ms) : 0;
     ret->left_ms = commit_item_has(ret, COMMIT_CHECKS_TTL) ? get_u64(r) : 0;
     ret->key = get_bytes(r, key_len);
     ret->value = get_bytes(r, value_len);

@@ -8,6 +8,7 @@
  *   item   flags u8 | form u8 | key_len u16 | value_len u32 | [base 16] | [ttl_ms u64]
  *          | [left_ms u64] | key | value
  *          The low bits of `form` are the kind of the value.
+ *          From level 6 on, the highest bit of ttl_ms says that sent_date_ms u64 follows (EXP-15).
  *
  * A client sends one or more items as the value of a CLIENT_RMW_COMMIT, with a commit key.
  * An inquiry has none. Between replicas and in a journal, the name of the commit comes first:
@@ -60,7 +61,7 @@ static const enum err COMMIT_ABORTED = ERR_NOT_FOUND;
 struct commit_item {
     uint8_t flags, form;
     struct tag base;
-    uint64_t ttl_ms, left_ms;
+    uint64_t ttl_ms, sent_date_ms, left_ms;
     struct bytes key, value;
 };
 

@@ -27,6 +27,27 @@ static inline bool time_left_agrees(uint64_t a_ms, uint64_t b_ms, uint64_t round
            (a_ms > b_ms ? a_ms - b_ms : b_ms - a_ms) <= AGREE_MS + round_trip_ns / NS_PER_MS;
 }
 
+/* EXP-15: in a request, the highest bit of a time to live says that sent_date_ms u64 follows. */
+static inline void put_ttl(struct writer *w, uint64_t ttl_ms, uint64_t sent_date_ms)
+{
+    put_u64(w, sent_date_ms == 0 ? ttl_ms : ttl_ms | ~TTL_MS_MAX);
+    if (sent_date_ms != 0) {
+        put_u64(w, sent_date_ms);
+    }
+}
+
+static inline uint64_t get_ttl(struct reader *r, uint64_t *ret_sent_date_ms)
+{
+    const uint64_t word = get_u64(r);
+
+    *ret_sent_date_ms = 0;
+    if (word > TTL_MS_MAX) {
+        *ret_sent_date_ms = get_u64(r);
+        r->failed |= *ret_sent_date_ms == 0;
+    }
+    return word & TTL_MS_MAX;
+}
+
 enum value_form { VALUE_PLAIN = 0, VALUE_TOMBSTONE, VALUE_HEADED };
 
 /* The form of anything that has the fields `tombstone` and `headed`. */
@@ -54,6 +75,22 @@ struct stopwatch {
     uint16_t copy;     /* in which they were heard */
     uint8_t witnesses;
 };
+
+/* EXP-15, from LEVEL_0_7 on: a stopwatch with this `copy` and no witnesses has in heard_ms the date
+ * at which its write was sent. A receiver uses that date. */
+enum { STOPWATCH_DATED = 1 };
+
+static inline struct stopwatch stopwatch_sent_at(uint64_t sent_date_ms)
+{
+    return (struct stopwatch){.heard_ms = sent_date_ms,
+                              .copy = sent_date_ms == 0 ? 0 : STOPWATCH_DATED};
+}
+
+/* 0: it has no such date. */
+static inline uint64_t stopwatch_sent_date(const struct stopwatch *w)
+{
+    return w->copy == STOPWATCH_DATED && w->witnesses == 0 ? w->heard_ms : 0;
+}
 
 struct value_head {
     struct stopwatch watch;

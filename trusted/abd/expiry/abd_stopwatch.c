@@ -12,20 +12,45 @@ static uint64_t end_after(const struct abd *a, uint64_t ms)
     return (a->now_ns + ABD_MS - 1) / ABD_MS + a->expiry.ahead_ms + ms;
 }
 
-static struct stopwatch start(const struct abd *a, const struct value_head *h)
-{
-    const uint64_t ends_ms = end_after(a, h->ttl_ms) - a->expiry.commit_age_ms;
-    struct stopwatch w = {.ends_ms = h->ttl_ms == 0 ? ABD_NEVER : ends_ms};
-
-    if (h->is_intent) {
-        w.heard_ms = intent_watch_pack((struct intent_watch){0}, end_after(a, 0));
-    }
-    return w;
-}
-
 static uint64_t excess(uint64_t x, uint64_t y)
 {
     return x > y ? x - y : 0;
+}
+
+void abd_set_date_offset(struct abd *a, int64_t offset_ms)
+{
+    a->expiry.date_offset_ms = offset_ms;
+}
+
+/* EXP-15: how long the write of this value has been on its way at least. */
+static uint64_t waited_ms(const struct abd *a, const struct value_head *h)
+{
+    const uint64_t sent_ms = stopwatch_sent_date(&h->watch);
+    const int64_t date_ms = (int64_t)(a->now_ns / ABD_MS) + a->expiry.date_offset_ms;
+
+    if (sent_ms == 0 || a->expiry.date_offset_ms == 0 || date_ms < 0 ||
+        abd_has_plant(a, ABD_PLANT_WAIT_UNCOUNTED)) {
+        return 0;
+    }
+    return excess((uint64_t)date_ms, sent_ms);
+}
+
+/* The date of an intent is that of the lease which its commit begins. Any other value keeps its
+ * date, for a replica that gets the value from this one. */
+static struct stopwatch start(const struct abd *a, const struct value_head *h)
+{
+    const uint64_t wait_ms = waited_ms(a, h);
+    uint64_t age_ms = a->expiry.commit_age_ms;
+    struct stopwatch w = {0};
+
+    if (h->is_intent) {
+        w.heard_ms = intent_watch_pack((struct intent_watch){.age_ms = wait_ms}, end_after(a, 0));
+    } else if (h->ttl_ms != 0) {
+        w = stopwatch_sent_at(stopwatch_sent_date(&h->watch));
+        age_ms = greater(age_ms, lesser(wait_ms, h->ttl_ms));
+    }
+    w.ends_ms = h->ttl_ms == 0 ? ABD_NEVER : end_after(a, h->ttl_ms) - age_ms;
+    return w;
 }
 
 /* For any other value than an intent, only lease_lead_ms is set. */
@@ -40,6 +65,9 @@ static struct intent_watch unpack(const struct abd *a, const struct value_head *
 
 static void pack(const struct abd *a, struct intent_watch w, struct value_head *h)
 {
+    if (h->watch.witnesses == 0) {
+        h->watch.copy = 0; /* What follows is no date. */
+    }
     if (h->is_intent) {
         h->watch.heard_ms = intent_watch_pack(w, end_after(a, 0));
     } else {
@@ -193,9 +221,51 @@ static void note_intent(struct abd *a, struct bytes value)
     }
 }
 
+/* The timers as durations, which mean the same on every clock. */
+static struct stopwatch export_stopwatch(const struct abd *a, const struct value_head *h)
+{
+    struct stopwatch w = {.ends_ms = abd_time_left(a, h)};
+
+    if (a->config.level >= LEVEL_0_5 && !abd_has_plant(a, ABD_PLANT_TXN_AGE_UNCOPIED)) {
+        w.heard_ms = excess(unpack(a, h).age_ms, 1); /* The age was rounded up. */
+    }
+    return w;
+}
+
+/* Only the timers are recorded. The head of an intent would not parse without the intent, and
+ * neither would one in which nothing is set. */
+static void tell_disk(const struct abd *a, struct bytes key, struct tag tag,
+                      const struct value_head *own)
+{
+    const struct value_head h = {.watch = export_stopwatch(a, own),
+                                 .since = own->since,
+                                 .ttl_ms = own->ttl_ms,
+                                 .undone = own->ttl_ms == 0};
+    uint8_t head[VALUE_HEAD_LEN];
+
+    if (a->disk != NULL && !abd_has_plant(a, ABD_PLANT_COPIED_TIME_UNRECORDED)) {
+        value_head_encode(&h, head);
+        a->disk->timer_set(a->disk_ctx, &(struct copy_entry){.tag = tag,
+                                                             .headed = true,
+                                                             .key = key,
+                                                             .value = {head, sizeof(head)}});
+    }
+}
+
+void abd_log_timer(struct abd *a, struct bytes key)
+{
+    struct value_head h;
+    struct tag tag;
+
+    if (store_head_with(a->store, key, HOLDS_BYPASSED, &tag, &h) == OK && h.ttl_ms != 0) {
+        tell_disk(a, key, tag, &h);
+    }
+}
+
 RESULT abd_keep_headed(struct abd *a, struct store_write *w)
 {
     struct value_head h = value_head_decode(w->value.p);
+    const bool has_waited = waited_ms(a, &h) != 0;
     bool is_known = false; /* to the reaper */
 
     if (!continue_stopwatch(a, w, &h, &is_known) &&
@@ -205,6 +275,11 @@ RESULT abd_keep_headed(struct abd *a, struct store_write *w)
     TRY(store_write_headed(a->store, w, &h));
     if (w->applied && !is_known) {
         abd_timer_add(a, w->key, w->tag, &h, abd_key_size(w->key, w->value.n));
+    }
+    if (w->applied && has_waited && w->is_logged) {
+        a->expiry.has_unlogged_wait = true; /* The record of its commit may still be to come. */
+    } else if (w->applied && has_waited) {
+        tell_disk(a, w->key, w->tag, &h); /* A replay knows no date. */
     }
     if (h.is_intent) {
         note_intent(a, w->value);
@@ -338,43 +413,12 @@ uint16_t abd_copy_number(struct abd *a)
     return ++a->expiry.copies;
 }
 
-/* The timers as durations, which mean the same on every clock. */
-static struct stopwatch export_stopwatch(const struct abd *a, const struct value_head *h)
-{
-    struct stopwatch w = {.ends_ms = abd_time_left(a, h)};
-
-    if (a->config.level >= LEVEL_0_5 && !abd_has_plant(a, ABD_PLANT_TXN_AGE_UNCOPIED)) {
-        w.heard_ms = excess(unpack(a, h).age_ms, 1); /* The age was rounded up. */
-    }
-    return w;
-}
-
 void abd_copy_out_head(const struct abd *a, uint8_t head[static VALUE_HEAD_LEN])
 {
     struct value_head h = value_head_decode(head);
 
     h.watch = export_stopwatch(a, &h);
     value_head_encode(&h, head);
-}
-
-/* Only the timers are recorded. The head of an intent would not parse without the intent, and
- * neither would one in which nothing is set. */
-static void tell_disk(const struct abd *a, struct bytes key, struct tag tag,
-                      const struct value_head *own)
-{
-    const struct value_head h = {.watch = export_stopwatch(a, own),
-                                 .since = own->since,
-                                 .ttl_ms = own->ttl_ms,
-                                 .undone = own->ttl_ms == 0};
-    uint8_t head[VALUE_HEAD_LEN];
-
-    if (a->disk != NULL && !abd_has_plant(a, ABD_PLANT_COPIED_TIME_UNRECORDED)) {
-        value_head_encode(&h, head);
-        a->disk->timer_set(a->disk_ctx, &(struct copy_entry){.tag = tag,
-                                                             .headed = true,
-                                                             .key = key,
-                                                             .value = {head, sizeof(head)}});
-    }
 }
 
 void abd_copy_in_timer(struct abd *a, const struct abd_copied *m)

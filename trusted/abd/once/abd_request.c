@@ -106,7 +106,9 @@ static ALWAYS_INLINE RESULT take_value(struct abd *a, struct abd_op *op,
     op->vote.value_len = (uint32_t)(head_len + r->value.n);
     if (head_len != 0) {
         op->vote.headed = true;
-        value_head_encode(&(struct value_head){.ttl_ms = r->terms.ttl_ms, .kind = r->terms.kind},
+        value_head_encode(&(struct value_head){.watch = stopwatch_sent_at(r->terms.sent_date_ms),
+                                               .ttl_ms = r->terms.ttl_ms,
+                                               .kind = r->terms.kind},
                           op->value);
     }
     if (r->value.n != 0) {

@@ -65,6 +65,7 @@ static struct value_head next_head(struct abd_op *op)
     struct value_head h = {0};
 
     if (rmw->was_absent || !keeps_lease(&rmw->request)) {
+        h.watch = stopwatch_sent_at(rmw->request.terms.sent_date_ms);
         h.since = rmw->base.rmwc + 1;
         h.ttl_ms = rmw->expiry.reply_ms = rmw->request.terms.ttl_ms;
     } else if (op->vote.headed) {

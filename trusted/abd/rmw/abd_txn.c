@@ -62,6 +62,7 @@ static enum err place(const struct abd *a, const struct abd_op *op, struct abd_e
     ret->need = m->kind == TXN_HOLD || (m->flags & (TXN_DELETES | TXN_REMOVES)) != 0
                     ? STORE_NEED_DELETE
                     : STORE_NEED_WRITE;
+    ret_head->watch = stopwatch_sent_at(in.request->terms.sent_date_ms);
     ret_head->is_intent = true;
     ret_head->was_absent = in.absent;
     ret->parts[1] = in.request->value;

@@ -106,10 +106,22 @@ static void log_results(struct abd *a, const struct write_name *name, struct tag
     }
 }
 
+/* EXP-15: a replay knows no date, and would start these timers at their whole duration. */
+static void log_shortened_timers(struct abd *a, struct bytes results)
+{
+    struct reader r = {.rest = results};
+
+    for (struct commit_item m; a->expiry.has_unlogged_wait && commit_item_next(&r, &m);) {
+        abd_log_timer(a, m.key);
+    }
+    a->expiry.has_unlogged_wait = false;
+}
+
 void abd_stage_log_applied(struct abd *a, const struct write_name *name, struct tag tag,
                            struct bytes results)
 {
     log_results(a, name, tag, results, false);
+    log_shortened_timers(a, results);
 }
 
 void abd_stage_log_finished(struct abd *a, struct abd_stage *s, struct bytes results)
@@ -117,6 +129,7 @@ void abd_stage_log_finished(struct abd *a, struct abd_stage *s, struct bytes res
     if (s->log != STAGE_LOG_AHEAD) {
         log_results(a, &s->op->name, s->tag, results, s->log == STAGE_LOG_CONFIRMED);
     }
+    log_shortened_timers(a, results);
     abd_stage_enter_log(s, STAGE_LOG_FINISHED);
 }
 

@@ -193,7 +193,9 @@ static RESULT check_base(struct abd *a, struct commit_item *m, enum stage_role r
 /* EXP-5 */
 static struct value_head next_head(const struct commit_item *m, const struct base *b)
 {
-    struct value_head h = {.ttl_ms = m->ttl_ms, .kind = m->form & VALUE_KIND_MAX};
+    struct value_head h = {.watch = stopwatch_sent_at(m->sent_date_ms),
+                           .ttl_ms = m->ttl_ms,
+                           .kind = m->form & VALUE_KIND_MAX};
 
     if (commit_item_has(m, COMMIT_KEEPS_TTL)) {
         h.ttl_ms = b->head.ttl_ms;

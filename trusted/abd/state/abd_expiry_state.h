@@ -65,6 +65,8 @@ struct abd_expiry_state {
     uint64_t skipped_ms;         /* the part of that which abd_set_skipped has added (EXP-12) */
     uint64_t intents_end_ms;     /* Until then the age of an intent may matter (TXN-30). */
     uint64_t commit_age_ms; /* While a stage is applied, new timers have run so long (STG-9). */
+    int64_t date_offset_ms; /* The host's date less the replica's clock; 0: unknown (EXP-15). */
+    bool has_unlogged_wait; /* EXP-15 has shortened a timer of the commit that was just applied. */
     uint16_t copies;        /* that were begun (EXP-6) */
     struct abd_throttle throttle;
     struct abd_wheel wheel;

@@ -28,7 +28,7 @@ FLATTEN size_t client_request_encode_head(const struct client_request *restrict 
         to[KNOWS_AT] |= m->is_patch ? CLIENT_SENDS_PATCH : 0;
         put_u8(&w, (uint8_t)(m->terms.when | m->terms.kind << VALUE_KIND_SHIFT));
         put_u8(&w, m->terms.flags);
-        put_u64(&w, m->terms.ttl_ms);
+        put_ttl(&w, m->terms.ttl_ms, m->terms.sent_date_ms);
     }
     if (is_named(&m->name)) {
         to[0] |= CLIENT_OP_NAMED;
