@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
+from .cas_health import CasHealth
 from .programs import BUILD, HANG_S, Done, free_ports, kill_all, processes, public_programs, run
 
 D = TypeVar("D", bound="Deployment")
@@ -84,6 +85,7 @@ class Cluster(Deployment):
         self.dir = self.base / "d"
         self.options = ["--nodes", nodes, "--restart", "yes" if restart else "no", *options]
         self.stopped: list[int] = []
+        self.health = CasHealth(self.dir)
         self.reservations = contextlib.ExitStack()
 
     @classmethod
@@ -130,6 +132,7 @@ class Cluster(Deployment):
         for pid in self.stopped:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)
+        self.health.close()
         if self.dir.exists():
             self.down()
         self.reservations.close()
@@ -148,7 +151,9 @@ class Cluster(Deployment):
 
     def whole(self) -> bool:
         """True once every wanted voter votes."""
-        m = self.members()
+        if self.health.state() not in ("whole", None):
+            return False
+        m = self.members()  # The supervisor also knows of processes whose end the CAS has yet to notice.
         return m is not None and m["health"] == "whole"
 
     def supervisor_pid(self) -> int:
