@@ -62,7 +62,7 @@ static void change_string(struct object *o, unsigned op, struct reader *r)
     uint8_t read[LONG_TEXT];
 
     if (object_meta(o).n == 0) {
-        large_string_init(o, 100);
+        large_string_init(o, 100, false);
     }
     if (op < 4) {
         large_string_write(o, offset, text);

@@ -8,6 +8,9 @@ enum { CHUNKS };
 /* A small change rewrites one chunk, and a whole string costs a key for each. The size leaves room
  * for the heads of the page and of the stored value within 16 KiB. */
 enum { CHUNK_BYTES_MAX = 16000, CHUNK_BYTES_MIN = 32, CHUNK_PAGE_HEAD = 10 };
+/* Changed chunks as short as these wait in the root and in inner pages, like the fields of a hash.
+ * So scattered changes do not rewrite a leaf each. */
+enum { BITMAP_CHUNK_BYTES = 192 };
 
 struct shape {
     uint32_t length, chunk_bytes;
@@ -42,12 +45,13 @@ static struct bytes chunk_key(size_t index, uint32_t *to)
     return (struct bytes){(const uint8_t *)to, sizeof(*to)};
 }
 
-void large_string_init(struct object *o, size_t value_max)
+void large_string_init(struct object *o, size_t value_max, bool is_bitmap)
 {
     const size_t fits = value_max < CHUNK_BYTES_MIN + CHUNK_PAGE_HEAD ? CHUNK_BYTES_MIN
                                                                       : value_max - CHUNK_PAGE_HEAD;
+    const size_t wanted = is_bitmap ? BITMAP_CHUNK_BYTES : CHUNK_BYTES_MAX;
 
-    set_shape(o, (struct shape){0, (uint32_t)(fits < CHUNK_BYTES_MAX ? fits : CHUNK_BYTES_MAX)});
+    set_shape(o, (struct shape){0, (uint32_t)lesser(fits, wanted)});
 }
 
 size_t large_string_length(struct object *o)
@@ -70,11 +74,26 @@ static struct range find_chunks(struct object *o, size_t first, size_t last)
     return (struct range){(uint32_t)from, (uint32_t)to};
 }
 
+/* Copies what the chunk has of the bytes from `offset` to `end`. */
+static void read_chunk(const struct entry *e, size_t chunk_bytes, size_t offset, size_t end,
+                       uint8_t *to)
+{
+    const size_t at =
+        (size_t)__builtin_bswap32(get_u32(&(struct reader){.rest = e->key})) * chunk_bytes;
+    const size_t first = at > offset ? at : offset;
+    const size_t behind = at + e->value.n < end ? at + e->value.n : end;
+
+    if (first < behind) {
+        memcpy(to + (first - offset), e->value.p + (first - at), behind - first);
+    }
+}
+
 void large_string_read(struct object *o, size_t offset, struct mbytes to)
 {
     const struct shape shape = shape_of(o);
     const size_t end = offset + to.n < shape.length ? offset + to.n : shape.length;
-    struct entry e;
+    struct tree_walk walk;
+    struct range ranks;
 
     if (to.n > 0) {
         memset(to.p, 0, to.n);
@@ -82,16 +101,11 @@ void large_string_read(struct object *o, size_t offset, struct mbytes to)
     if (offset >= end) {
         return;
     }
-    for (struct range ranks =
-             find_chunks(o, offset / shape.chunk_bytes, (end - 1) / shape.chunk_bytes);
-         ranks.from < ranks.to && tree_at(o, CHUNKS, ranks.from, &e); ranks.from++) {
-        const size_t at =
-            (size_t)__builtin_bswap32(get_u32(&(struct reader){.rest = e.key})) * shape.chunk_bytes;
-        const size_t first = at > offset ? at : offset;
-        const size_t behind = at + e.value.n < end ? at + e.value.n : end;
-
-        if (first < behind) {
-            memcpy(to.p + (first - offset), e.value.p + (first - at), behind - first);
+    ranks = find_chunks(o, offset / shape.chunk_bytes, (end - 1) / shape.chunk_bytes);
+    tree_walk_begin(&walk, o, CHUNKS, ranks.from, ranks.to - ranks.from, 0);
+    while (tree_walk_next(&walk)) {
+        for (size_t i = 0; i < walk.n; i++) {
+            read_chunk(&walk.entries[i], shape.chunk_bytes, offset, end, to.p);
         }
     }
 }

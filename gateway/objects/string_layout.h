@@ -16,8 +16,8 @@
 
 enum { LARGE_VALUE_MAX = 64 << 20 };
 
-/* Makes an empty object an empty string. */
-void large_string_init(struct object *o, size_t value_max);
+/* Makes an empty object an empty string. A bitmap expects short, scattered writes. */
+void large_string_init(struct object *o, size_t value_max, bool is_bitmap);
 /* Reads no page. Malformed meta data make the object fail. */
 size_t large_string_length(struct object *o);
 /* Bytes beyond the length read as zeros. The caller checks whether the object has failed. */

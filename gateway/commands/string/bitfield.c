@@ -163,6 +163,7 @@ void cmd_bitfield(struct call *c)
         return;
     }
     has_changed = length > s.length;
+    s.is_bitmap = true;
     if (has_changed && !string_write(&s, length, (struct bytes){0})) {
         return;
     }

@@ -58,6 +58,7 @@ static void cmd_setbit(struct call *c)
     was = bit_at((struct bytes){&byte, 1}, offset % 8);
     if (was != bit || offset / 8 >= s.length) {
         bit_set(&byte, offset % 8, bit);
+        s.is_bitmap = true;
         if (!string_write(&s, offset / 8, (struct bytes){&byte, 1})) {
             return;
         }

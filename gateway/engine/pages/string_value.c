@@ -134,7 +134,7 @@ static bool make_large(struct string *s)
     if (!call_object(s->call, cell, AVO_LARGE_STRING, true, &s->object)) {
         return false;
     }
-    large_string_init(s->object, s->call->session->user->value_max);
+    large_string_init(s->object, s->call->session->user->value_max, s->is_bitmap);
     large_string_write(s->object, 0, buffer_bytes(&cell->value));
     buffer_clear(&cell->value);
     return true;

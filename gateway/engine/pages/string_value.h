@@ -15,6 +15,7 @@ struct string {
     struct cell *cell;
     struct object *object; /* NULL: a plain value */
     size_t length;
+    bool is_bitmap; /* A bit command sets this before it writes. It chooses the layout of pages. */
 };
 
 bool string_fits(struct call *c, uint64_t length);

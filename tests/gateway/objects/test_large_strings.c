@@ -166,6 +166,28 @@ TEST(a_command_costs_the_pages_that_it_touches)
     rig_free(rig);
 }
 
+TEST(scattered_bits_share_their_writes_of_pages)
+{
+    enum { BYTES = 2000000, PART = 1000, WRITES = 1000 };
+    struct engine_counters *counters = &new_rig(VALUE_MAX_DEFAULT)->engine.counters;
+    static char text[2 * PART], ones[PART + 1];
+
+    memset(ones, 1, PART);
+    TALK(me, "setbit a 15999999 0", ":0");
+    for (unsigned at = 0; at < BYTES; at += PART) {
+        (void)snprintf(text, sizeof(text), "setrange a %u %s", at, ones);
+        TALK(me, text, ":2000000");
+    }
+    counters->pages_written = 0;
+    for (unsigned i = 0; i < WRITES; i++) {
+        (void)snprintf(text, sizeof(text), "setbit a %u 1", i * 790123 % BYTES * 8);
+        TALK(me, text, ":0");
+    }
+    assert_in_range(counters->pages_written, 1, WRITES / 2);
+    TALK(me, "bitcount a", ":2001000");
+    rig_free(rig);
+}
+
 static unsigned evaluations_n;
 
 static void count_and_conclude(struct batch *b, bool has_committed)
@@ -232,6 +254,7 @@ int main(void)
         cmocka_unit_test(large_strings_answer_as_plain_ones_do),
         cmocka_unit_test(a_string_is_large_only_from_level_3_on),
         cmocka_unit_test(a_command_costs_the_pages_that_it_touches),
+        cmocka_unit_test(scattered_bits_share_their_writes_of_pages),
         cmocka_unit_test(a_string_that_is_staged_is_evaluated_once),
         cmocka_unit_test(a_staged_string_is_written_again_after_a_conflict),
     };
