@@ -25,7 +25,8 @@ from gateway import Connection
 HAS_TOOLS = all((*map(shutil.which, ("swtpm", "tpm2_quote", "ip")), importlib.util.find_spec("cryptography")))
 if HAS_TOOLS:
     from cloud_pages import MICROSOFT_KEY, Cloud, Endorser, blocks, make_release
-    CREATE, UPGRADE, GROW, RECOVER, EXPORTER = blocks("README")
+    CREATE, GROW, RECOVER, EXPORTER = blocks("README")
+    UPGRADE, = (block for block in blocks("../upgrades") if "-guest.txt" in block)
 
 LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "takes long; set AVOCADO_LONG=1")
 DATA = ROOT / "tests/attest/data"

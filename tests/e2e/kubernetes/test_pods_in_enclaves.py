@@ -52,9 +52,9 @@ class InEnclaves(Lab):
         self.addCleanup(process.terminate)
         return process
 
-    def follow(self, heading, **words):
+    def follow(self, heading, page=PAGE, **words):
         """With the page's changes for a rehearsal. The lab has no registry, and no collateral is ever requested."""
-        return super().follow(heading, PAGE, **words, **{
+        return super().follow(heading, page, **words, **{
             "skopeo copy docker-archive:": f"load() {{ {ROOT}/scripts/kubernetes-lab load {self.folder} $1; }}; load ",
             "owner init": "owner init --software sw/root/root_ca.pem --host-memory 64M",
             "attestation.aesmd.image=REGISTRY/aesmd,attestation.aesmd.configMap=aesmd":
@@ -163,7 +163,7 @@ class InEnclaves(Lab):
 
     def upgrade_with_approval(self):
         ids = self.pod_ids()
-        self.follow("Upgrading", **self.with_image("2"))
+        self.follow("Kubernetes in enclaves", "upgrades.md", **self.with_image("2"))
         self.await_status("^stopped: this image waits for approval.*'avocado owner accept ")
         self.check("an image without approval")
         self.assertEqual(self.pod_ids(), ids)
@@ -172,7 +172,7 @@ class InEnclaves(Lab):
         self.until("the CAS refuses the new replica", lambda: "replica" in str(self.cluster_health().get("refusals")))
         self.check("a pod without approval")
 
-        self.follow("Approving the image")
+        self.follow("Approving the image", "upgrades.md")
         self.until("the warning ends", lambda: self.status() == "ready: the cluster is healthy and agrees with the values")
         self.check("its approval")
         self.assertFalse(self.pod_ids() & ids)
