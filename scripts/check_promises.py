@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Every promise of these pages names a test, and that is there. usage: check_promises.py ROOT"""
+"""Every promise of the page names a test, and that is there. usage: check_promises.py ROOT"""
 
 import re
 import sys
 from pathlib import Path
 
-PAGES = ["docs/security/threat-model.md", "docs/internals/promises.md"]
+PAGE = "docs/internals/promises.md"
 TEST = re.compile(r"`((?:[a-z0-9_]+/)+[a-z0-9_]+\.(?:c|py))(?::([a-z0-9_]+))?`")
 
 
@@ -25,10 +25,8 @@ def missing(root: Path, row: str) -> list[str]:
 
 
 def main() -> None:
-    rows: list[str] = []
-    for page in PAGES:
-        promised = (Path(sys.argv[1]) / page).read_text().split("## What is promised")[1].split("\n## ")[0]
-        rows += re.findall(r"^- (.*(?:\n  .*)*)", promised, re.M)
+    promised = (Path(sys.argv[1]) / PAGE).read_text().split("## What is promised")[1].split("\n## ")[0]
+    rows = re.findall(r"^- (.*(?:\n  .*)*)", promised, re.M)
     errors = [f"{row.splitlines()[0]}: {e}" for row in rows for e in missing(Path(sys.argv[1]), row)]
     print(f"{len(rows)} promises", *errors, sep="\n")
     sys.exit(bool(errors) or not rows)

@@ -4,9 +4,9 @@
 
 usage: check_trust.py ROOT BUILD [--write | --lines | --size]
 
-  --write   first writes the tables of docs/security/threat-model.md anew, from trust.toml and the build
+  --write   first writes the tables of docs/security/trusted-code.md anew, from trust.toml and the build
   --lines   instead prints the lines of the source files that each program links
-  --size    instead prints the threat model's table of machine code under Gramine
+  --size    instead prints that page's table of machine code under Gramine
 """
 
 import fnmatch
@@ -24,7 +24,7 @@ from pathlib import Path
 import tree
 from line_count import Source
 
-THREAT_MODEL = "docs/security/threat-model.md"
+TRUSTED_CODE = "docs/security/trusted-code.md"
 ARCHITECTURE = "docs/internals/architecture.md"
 TABLES = re.compile(r"(?<=<!-- scripts/check_trust.py --write -->\n).*?(?=<!-- end -->)", re.S)
 LINES = re.compile(r"(?<=<!-- scripts/check_trust.py --write: lines -->\n).*?(?=<!-- end -->)", re.S)
@@ -162,19 +162,19 @@ def sizes_table(build: Build) -> str:
 def stale_sizes(build: Build) -> Iterator[str]:
     if not build.has_ipsec_mb():  # The table describes a release, which has it.
         return
-    table = "".join(SIZES.findall((build.root / THREAT_MODEL).read_text()))
+    table = "".join(SIZES.findall((build.root / TRUSTED_CODE).read_text()))
     stated = [float(n) for n in re.findall(r"\*\*([\d.]+)\*\*", table)]
     for name, mb in zip(COUNTED, stated + [0.0] * len(COUNTED)):
         if is_release_system() and abs((counted := machine_code(build, name).total() / 1e6) - mb) > SIZES_TOLERANCE * mb:
-            yield f"{THREAT_MODEL} gives {name} {mb} MB, but it has {counted:.1f}: run this check with --write"
+            yield f"{TRUSTED_CODE} gives {name} {mb} MB, but it has {counted:.1f}: run this check with --write"
 
 
 def stale_lines(build: Build) -> Iterator[str]:
-    table = "".join(LINES.findall((build.root / THREAT_MODEL).read_text()))
+    table = "".join(LINES.findall((build.root / TRUSTED_CODE).read_text()))
     stated = [int(n.replace(",", "")) for n in re.findall(r"\*\*([\d,]+)\*\*", table)]
     for name, n in zip(COUNTED, stated + [0] * len(COUNTED)):
         if abs((counted := own_lines(build, name).total()) - n) > LINES_TOLERANCE * n:
-            yield f"{THREAT_MODEL} gives {name} {n:,} lines, but it has {counted:,}: run this check with --write"
+            yield f"{TRUSTED_CODE} gives {name} {n:,} lines, but it has {counted:,}: run this check with --write"
 
 
 def folder_of(source: str, trust: dict) -> str:
@@ -216,8 +216,8 @@ def tables(programs: dict) -> str:
 
 
 def wrongly_documented(root: Path, programs: dict) -> Iterator[str]:
-    if TABLES.findall((root / THREAT_MODEL).read_text()) != [tables(programs)]:
-        yield f"{THREAT_MODEL} differs from scripts/trust.toml: run this check with --write"
+    if TABLES.findall((root / TRUSTED_CODE).read_text()) != [tables(programs)]:
+        yield f"{TRUSTED_CODE} differs from scripts/trust.toml: run this check with --write"
     marked = set(re.findall(r"^\| `(\S+?)/?` \|.*\| (?:yes|parsers) \|$", text_of(root / ARCHITECTURE), re.M))
     for folder in sorted(marked ^ {folder.split()[0] for folder in programs["avocadod"]["folders"]}):
         yield f"{ARCHITECTURE} and scripts/trust.toml disagree on whether {folder} runs in a replica"
@@ -247,7 +247,7 @@ def main() -> int:
         print(sizes_table(build).strip())
         return 0
     if "--write" in sys.argv:
-        page = root / THREAT_MODEL
+        page = root / TRUSTED_CODE
         text = LINES.sub(lines_table(build), TABLES.sub(tables(programs), page.read_text()))
         page.write_text(SIZES.sub(sizes_table(build), text) if is_release_system() and build.has_ipsec_mb() else text)
     errors = [error for name in programs for error in wrongly_named(build, trust, name)]
