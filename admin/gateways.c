@@ -7,7 +7,7 @@
 #include "admin/policy_edit.h"
 #include "admin/redis_ca.h"
 #include "admin/role_rules.h"
-#include "admin/utf.h"
+#include "admin/secret_line.h"
 #include "common/hex.h"
 #include "os/address.h"
 #include "os/json_field.h"
@@ -23,7 +23,6 @@
 enum {
     ANSWER_MS = 10000,
     PASSWORD_BYTES = 16,
-    PASSWORD_FILE_MAX = 2 * PASSWORD_MAX + 8, /* in UTF-16 too */
 };
 
 /* The policy in force, and the text of its successor. */
@@ -306,26 +305,29 @@ RESULT gateways_add_default_user(const struct cas_link *cas, const char *passwor
 RESULT gateways_read_password(int dir, const char *path, char ret[static PASSWORD_MAX + 1],
                               struct explain *why)
 {
-    uint8_t drawn[PASSWORD_BYTES], *text = NULL;
-    enum slurp_result got;
-    size_t n = 0;
-    bool good;
+    uint8_t drawn[PASSWORD_BYTES];
+    struct secret_line line = {0};
+    struct explain flaw;
+    enum err err = ERR_IO;
+    int fd;
 
     if (path == NULL) {
         entropy_fill(drawn, sizeof(drawn));
         (void)hex_encode(drawn, sizeof(drawn), ret);
         return OK;
     }
-    got = strcmp(path, "-") == 0 ? slurp(STDIN_FILENO, PASSWORD_FILE_MAX, &text, &n)
-                                 : slurp_at(dir, path, PASSWORD_FILE_MAX, &text, &n);
-    explain(why, "the password in %s: %s", path,
-            got == SLURP_OK || got == SLURP_TOO_BIG ? "it is not one line of 1 to 511 bytes"
-                                                    : strerror(errno));
-    good = got == SLURP_OK && utf_decode(&text, &n, &(struct explain){{0}}) == OK;
-    n -= good && n > 0 && text[n - 1] == '\n';
-    n -= good && n > 0 && text[n - 1] == '\r';
-    good = good && n > 0 && n <= PASSWORD_MAX && strcspn((const char *)text, "\r\n") == n;
-    (void)snprintf(ret, PASSWORD_MAX + 1, "%.*s", (int)n, good ? (const char *)text : "");
-    free(text);
-    return good ? OK : ERR_USAGE;
+    fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : openat(dir, path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        explain(&flaw, "%s", strerror(errno));
+    } else {
+        err = secret_line_read(fd, true, PASSWORD_MAX, &line, &flaw);
+        (void)close(fd);
+    }
+    memcpy(ret, line.text, PASSWORD_MAX + 1);
+    explicit_bzero(&line, sizeof(line));
+    if (err != OK) {
+        explain(why, "the password in %s: %s", path, flaw.text);
+        return ERR_USAGE;
+    }
+    return OK;
 }

@@ -10,6 +10,7 @@
 enum { DIGITS = 64 };
 
 static const char emulated_prefix[] = "software:";
+static const char byte_order_mark[] = "\xef\xbb\xbf"; /* of a later file, if several were joined */
 static const char blanks[] = " \t";
 
 static const struct {
@@ -23,6 +24,9 @@ static const struct {
 static const char *skip_comments(const char *at, unsigned *line)
 {
     for (;;) {
+        if (strncmp(at, byte_order_mark, strlen(byte_order_mark)) == 0) {
+            at += strlen(byte_order_mark);
+        }
         at += strspn(at, " \t\r");
         if (*at == '#') {
             at += strcspn(at, "\n");

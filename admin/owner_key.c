@@ -101,32 +101,56 @@ static struct attempt *add_attempt(const char *text, bool is_next)
     return a;
 }
 
-static EVP_PKEY *decrypt(const char *text, struct passphrase *secret)
+static EVP_PKEY *decrypt(const char *text, char *passphrase)
 {
     BIO *bio = BIO_new_mem_buf(text, -1);
-    EVP_PKEY *key = bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, NULL, secret->text);
+    EVP_PKEY *key = bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, NULL, passphrase);
 
     BIO_free(bio);
     return key;
 }
 
+static bool unlock_with_misreading(struct attempt *a)
+{
+    char text[PASSPHRASE_MAX + 4];
+
+    for (unsigned i = 0; i < PASSPHRASE_MISREADINGS && a->key == NULL; i++) {
+        if (passphrase_misreading(&a->secret, i, text)) {
+            a->key = decrypt(a->text, text);
+        }
+    }
+    OPENSSL_cleanse(text, sizeof(text));
+    if (a->key != NULL) {
+        ERR_clear_error();
+        cli_error("warning: release 0.6 or older misread the file with this key's passphrase, and "
+                  "may have used only its first letter. Change the key now with 'avocado rotate "
+                  "owner --passphrase', and treat copies of the old one as unprotected");
+    }
+    return a->key != NULL;
+}
+
 static enum err unlock_file(struct attempt *a)
 {
+    enum err err;
+
     /* The new key of an interrupted rotation may have the passphrase of the former one. */
     for (struct attempt *other = a->next; other != NULL; other = other->next) {
         if (other->key != NULL && !other->secret.is_pin &&
-            (a->key = decrypt(a->text, &other->secret)) != NULL) {
+            (a->key = decrypt(a->text, other->secret.text)) != NULL) {
             a->secret = other->secret;
             return OK;
         }
     }
-    TRY(passphrase_read(&a->secret, false, &a->why));
-    a->key = decrypt(a->text, &a->secret);
-    if (a->key == NULL) {
-        explain(&a->why, "the passphrase is wrong, or the file is damaged");
-        return ERR_AUTH;
+    err = passphrase_read(&a->secret, false, &a->why);
+    if (err == OK) {
+        a->key = decrypt(a->text, a->secret.text);
     }
-    return OK;
+    if (a->key != NULL || unlock_with_misreading(a)) {
+        return OK;
+    }
+    TRY(err);
+    explain(&a->why, "the passphrase is wrong, or the file is damaged");
+    return ERR_AUTH;
 }
 
 static void unlock(struct attempt *a)
@@ -298,7 +322,7 @@ static enum err protect(const struct owner_key_options *o, struct new_owner_key 
     struct attempt *a;
 
     init_secret(&secret, o->is_next);
-    if (sibling != NULL && passphrase_file(&secret) == NULL) {
+    if (sibling != NULL && sibling->secret.text[0] != '\0' && passphrase_file(&secret) == NULL) {
         secret = sibling->secret;
     } else if (passphrase_read(&secret, true, &secret.failure) != OK) {
         explain(why, "cannot make %s: %s", secret.key_name, secret.failure.text);

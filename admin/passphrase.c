@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/passphrase.h"
 
+#include "admin/utf.h"
+
 #include <openssl/evp.h>
 #include <openssl/ui.h>
 
@@ -25,19 +27,25 @@ const char *passphrase_file(const struct passphrase *p)
 /* Errors leave the path out, in case somebody has put the secret itself into the variable. */
 static enum err read_file(struct passphrase *p, struct explain *why)
 {
-    FILE *f = fopen(passphrase_file(p), "re");
+    const int fd = open(passphrase_file(p), O_RDONLY | O_CLOEXEC);
+    const char *source = p->file[0] != '\0' ? "pin-source" : p->variable;
+    struct secret_line line;
+    struct explain flaw;
+    enum err err;
 
-    if (f == NULL) {
-        explain(why, "%s must name a file with the %s: %s",
-                p->file[0] != '\0' ? "pin-source" : p->variable, noun_of(p), strerror(errno));
+    if (fd < 0) {
+        explain(why, "%s must name a file with the %s: %s", source, noun_of(p), strerror(errno));
         return ERR_IO;
     }
-    (void)setvbuf(f, NULL, _IONBF, 0);
-    if (fgets(p->text, sizeof(p->text), f) == NULL) {
-        p->text[0] = '\0';
+    err = secret_line_read(fd, false, PASSPHRASE_MAX, &line, &flaw);
+    (void)close(fd);
+    memcpy(p->text, line.text, sizeof(line.text));
+    memcpy(p->undecoded, line.undecoded, sizeof(line.undecoded));
+    OPENSSL_cleanse(&line, sizeof(line));
+    if (err != OK) {
+        explain(why, "the %s in the file of %s: %s", noun_of(p), source, flaw.text);
+        return ERR_IO;
     }
-    (void)fclose(f);
-    p->text[strcspn(p->text, "\r\n")] = '\0';
     return OK;
 }
 
@@ -70,6 +78,40 @@ RESULT passphrase_read(struct passphrase *p, bool is_new, struct explain *why)
         return ERR_IO;
     }
     return OK;
+}
+
+/* In UTF-16 as Windows saves it, the first Latin letter ends with a zero byte. */
+static void cut_as_utf16(const char *text, char to[static PASSPHRASE_MAX + 4])
+{
+    size_t n = 0, at = 0, length;
+    uint32_t c = 0;
+
+    to[n++] = '\xff';
+    to[n++] = '\xfe';
+    while (text[at] != '\0' && n < PASSPHRASE_MAX &&
+           (length = utf8_next((const uint8_t *)text + at, strlen(text + at), &c)) != 0) {
+        to[n++] = (char)(c & 0xff);
+        to[n++] = (char)(c >> 8);
+        at += length;
+    }
+    to[n] = '\0';
+    to[strcspn(to, "\r\n")] = '\0';
+}
+
+/* The last two serve an owner who types the passphrase, or has saved the file again as UTF-8. */
+bool passphrase_misreading(const struct passphrase *p, unsigned number,
+                           char to[static PASSPHRASE_MAX + 4])
+{
+    if (number == 0) {
+        memcpy(to, p->undecoded, sizeof(p->undecoded));
+        return to[0] != '\0' && strcmp(to, p->text) != 0;
+    }
+    if (number == 1) {
+        cut_as_utf16(p->text, to);
+    } else {
+        (void)snprintf(to, PASSPHRASE_MAX + 4, "\xef\xbb\xbf%.*s", PASSPHRASE_MAX, p->text);
+    }
+    return p->text[0] != '\0' && strcmp(to, p->undecoded) != 0;
 }
 
 static int answer(UI *ui, UI_STRING *prompt)

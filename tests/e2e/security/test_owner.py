@@ -42,7 +42,7 @@ class Offline(SiteCase):
         self.assertEqual(self.admitted(), {"replica": "a", "cas": "b", "gateway": "c"})
         policy, pin = s.laptop / "policy.yaml", f"ppid: [{'1' * 32}]"
         policy.write_text(re.sub(r"(?m)^( +)mrenclave:", rf"\1{pin}\n\g<0>", policy.read_text()))
-        (s.base / "new").write_text(listing("dec"))
+        (s.base / "new").write_text(listing("dec").replace("\n", "\n\ufeff", 1))  # two files, joined by cat
         self.expect(s.owner("owner", "accept", s.base / "list", s.base / "new"), OK)
         self.assertEqual(self.admitted(), {"replica": "ad", "cas": "be", "gateway": "c"})
         self.assertEqual(policy.read_text().count(pin), 3)

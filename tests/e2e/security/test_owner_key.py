@@ -103,6 +103,29 @@ class Passphrase(KeyCase):
         self.assertEqual(self.typed(["second one"], "rotate", "owner", "--no-passphrase"), OK)
         self.expect(self.owner("policy", "show"), OK)
 
+    def test_files_as_people_save_them(self):
+        s = self.site
+        file = s.base / "phrase"
+        os.environ[PRESENT] = str(file)
+
+        def with_file(saved, *words):
+            file.write_bytes(saved)
+            shutil.rmtree(s.base / "other", ignore_errors=True)
+            return s.init(*words, folder=s.base / "other")
+
+        powershell = f"\ufeff{PHRASE}\r\n".encode("utf-16-le")
+        self.expect(with_file(powershell, "--passphrase"), OK)
+        openssl("pkey", "-in", s.base / "other/owner.key", "-passin", "stdin", stdin=PHRASE.encode())
+        self.expect(with_file(PHRASE.encode("utf-16-le"), "--passphrase"), USAGE, "zero byte")
+        plain = openssl("ecparam", "-genkey", "-name", "prime256v1", stdin=b"")
+        for name, phrase in ("whole", PHRASE.encode()), ("cut", powershell[:3]):  # Release 0.6 made the second.
+            file.write_bytes(phrase + b"\n")
+            (s.base / name).write_bytes(openssl("ec", "-aes256", "-passout", f"file:{file}", stdin=plain))
+        for saved in (f"\ufeff{PHRASE}\r\n".encode(code) for code in ("utf-8", "utf-16-be", "utf-32-le")):
+            self.assertNotIn(b"warning", self.expect(with_file(saved, "--owner-key", s.base / "whole"), OK).stderr)
+        for saved in powershell, PHRASE.encode():
+            self.expect(with_file(saved, "--owner-key", s.base / "cut"), OK, "avocado rotate owner --passphrase")
+
     def test_a_supervisor_keeps_a_key_that_it_can_read(self):
         self.secrets(None, PHRASE)
         with Cluster(nodes=1) as c:
