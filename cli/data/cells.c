@@ -52,7 +52,9 @@ static enum err add_unquoted(struct cells *c, uint8_t byte, struct explain *why)
     const bool is_quote = byte == '"' && !c->ignores_quotes;
 
     if (byte == '\r') {
-        return refuse(c, "a CR outside quotes, as old Macs ended lines; save it with LF or CR LF",
+        return refuse(c,
+                      "a CR outside quotes, as old Macs ended lines, in a file that also has LF; "
+                      "save it with LF or CR LF",
                       why);
     }
     if (c->state == CELL_CLOSED && !is_quote) {

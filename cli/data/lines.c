@@ -114,12 +114,18 @@ void lines_close(struct lines *l)
     *l = (struct lines){0};
 }
 
+void lines_rewind(struct lines *l)
+{
+    l->at = l->from;
+    l->next = l->end = l->searched = 0;
+    l->number = l->array_newlines = 0;
+    l->array = (struct json_array){0};
+}
+
 void lines_again(struct lines *l)
 {
     l->is_second = true;
-    l->at = l->from;
-    l->next = l->end = l->searched = 0;
-    l->number = 0;
+    lines_rewind(l);
 }
 
 /* ---- reading ---- */
@@ -143,6 +149,31 @@ static ssize_t take(struct lines *l, uint8_t *to, size_t room)
     }
     l->at += n < 0 ? 0 : (uint64_t)n;
     return n;
+}
+
+/* A tab in the first line makes it a plain record, whatever its key looks like. */
+static bool begins_array(const uint8_t *p, size_t n)
+{
+    const uint8_t *newline = memchr(p, '\n', n);
+
+    return json_array_begins(p, n) &&
+           memchr(p, '\t', newline == NULL ? n : (size_t)(newline - p)) == NULL;
+}
+
+RESULT lines_find_form(struct lines *l, bool may_be_array, struct explain *why)
+{
+    uint8_t chunk[4096];
+    bool has_cr = false;
+    ssize_t n = take(l, chunk, sizeof(chunk));
+
+    l->is_array = may_be_array && n > 0 && begins_array(chunk, (size_t)n);
+    while (!l->is_array && n > 0 && memchr(chunk, '\n', (size_t)n) == NULL) {
+        has_cr |= memchr(chunk, '\r', (size_t)n) != NULL;
+        n = take(l, chunk, sizeof(chunk));
+    }
+    l->ends_in_cr = has_cr && n == 0;
+    lines_rewind(l);
+    return n < 0 ? fail_io(why) : OK;
 }
 
 /* Room for more behind the unread bytes. */
@@ -206,13 +237,65 @@ static enum err hand_over(struct lines *l, size_t n, bool is_ended, struct line 
     return l->converts ? convert(l, ret, why) : OK;
 }
 
-RESULT lines_next(struct lines *l, struct line *ret, struct explain *why)
+static enum err fail_array(const struct lines *l, const char *what, struct explain *why)
+{
+    explain(why, "line %llu: %s", (unsigned long long)l->number + 1, what);
+    return ERR_MALFORMED;
+}
+
+/* `number` counts the newlines before the object. */
+static enum err next_object(struct lines *l, struct line *ret, struct explain *why)
 {
     for (;;) {
+        ssize_t got;
+
+        while (l->searched < l->end - l->next) {
+            const uint8_t byte = l->buffer[l->next + l->searched];
+
+            switch (json_array_step(&l->array, byte)) {
+            case JSON_ARRAY_BETWEEN:
+                l->number += byte == '\n';
+                l->next++;
+                break;
+            case JSON_ARRAY_INSIDE:
+                l->array_newlines += byte == '\n';
+                l->searched++;
+                break;
+            case JSON_ARRAY_LAST:
+                TRY(hand_over(l, l->searched + 1, false, ret, why));
+                l->number = ret->number - 1 + l->array_newlines;
+                l->array_newlines = 0;
+                return OK;
+            case JSON_ARRAY_WRONG:
+                return fail_array(
+                    l, "a JSON array of records has only objects, with commas between them", why);
+            }
+        }
+        TRY(make_room(l, why));
+        got = take(l, l->buffer + l->end, l->cap - l->end);
+        if (got < 0) {
+            return fail_io(why);
+        }
+        if (got == 0) {
+            return l->array.state == JSON_ARRAY_OUTSIDE || (l->has_more && !l->is_second)
+                       ? ERR_NOT_FOUND
+                       : fail_array(l, "the JSON array has no end; was the file cut off?", why);
+        }
+        l->end += (size_t)got;
+    }
+}
+
+RESULT lines_next(struct lines *l, struct line *ret, struct explain *why)
+{
+    if (l->is_array) {
+        return next_object(l, ret, why);
+    }
+    for (;;) {
         size_t n = l->end - l->next;
-        const uint8_t *newline =
-            n == l->searched ? NULL
-                             : memchr(l->buffer + l->next + l->searched, '\n', n - l->searched);
+        const uint8_t *newline = n == l->searched
+                                     ? NULL
+                                     : memchr(l->buffer + l->next + l->searched,
+                                              l->ends_in_cr ? '\r' : '\n', n - l->searched);
         ssize_t got;
 
         if (newline != NULL) {

@@ -8,6 +8,7 @@
  * them is seen in the second reading alone.
  */
 
+#include "cli/data/json_array.h"
 #include "trusted/config/explain.h"
 
 #include <iconv.h>
@@ -35,6 +36,10 @@ struct lines {
     uint8_t *buffer;
     size_t cap, next, end, searched; /* of the buffer: unread bytes, and how many have no newline */
     uint64_t number;
+    bool ends_in_cr; /* The file has no LF, as old Macs saved it. */
+    bool is_array;   /* Each object of a JSON array counts as a line. */
+    struct json_array array;
+    uint64_t array_newlines; /* of the present object */
     bool has_mark, converts;
     iconv_t converter;
     uint8_t *converted; /* the last line */
@@ -45,8 +50,12 @@ struct lines {
 RESULT lines_open(const char *path, bool raw, struct lines *ret, struct explain *why);
 /* Lines are converted from this encoding to UTF-8, unless the file has a byte-order mark. USAGE. */
 RESULT lines_set_encoding(struct lines *l, const char *name, struct explain *why);
+/* Before the first line: sets `ends_in_cr`, and if that is allowed `is_array`. IO */
+RESULT lines_find_form(struct lines *l, bool may_be_array, struct explain *why);
 /* NOT_FOUND: there are no more. IO, MALFORMED, TOO_BIG, FULL. */
 RESULT lines_next(struct lines *l, struct line *ret, struct explain *why);
+/* Begins the present reading again. Only the first one can do that. */
+void lines_rewind(struct lines *l);
 /* The second reading, from the first line on. */
 void lines_again(struct lines *l);
 /* An all-zero struct is allowed. */

@@ -21,11 +21,15 @@ static enum err begin_table(struct records *r, struct bytes first, struct explai
     const struct records_options *o = &r->options;
     const unsigned found = cells_separators(first);
     const bool is_named = first.n == 5 && memcmp(first.p, "sep=", 4) == 0;
+    /* A file that is called TSV, but has no tab between key and value, may have commas. */
+    const bool is_tsv =
+        o->format == RECORDS_TSV &&
+        (r->has_tabs || (o->columns[COLUMN_KEY] == 1 && o->columns[COLUMN_VALUE] == 1));
 
     r->format = RECORDS_CSV;
     if (o->separator != 0 || is_named) {
         r->cells.separator = o->separator != 0 ? o->separator : first.p[4];
-    } else if (o->format == RECORDS_TSV || (o->format == RECORDS_AUTO && (found & CELLS_TAB))) {
+    } else if (is_tsv || (o->format == RECORDS_AUTO && (found & CELLS_TAB))) {
         r->cells.separator = '\t';
     } else if ((found & CELLS_COMMA) && (found & CELLS_SEMICOLON)) {
         return records_fault(why, "both commas and semicolons may separate its cells; give "
@@ -60,6 +64,10 @@ static enum err begin(struct records *r, const struct line *l, struct explain *w
     const struct records_options *o = &r->options;
     const struct bytes first = {l->p, l->n - (l->p[l->n - 1] == '\r')};
 
+    if (r->lines.is_array) {
+        r->format = RECORDS_JSON;
+        return OK;
+    }
     if (records_options_name_table(o)) {
         return begin_table(r, first, why);
     }
@@ -108,6 +116,11 @@ static enum err take_plain(const struct records *r, struct line *l, struct recor
         return records_fault(why, "no tab between key and value, but zero bytes: is it UTF-16 "
                                   "without a mark, or a workbook? Save it as CSV in UTF-8");
     }
+    if (tab == NULL && r->options.format == RECORDS_AUTO && !r->options.raw && !r->has_records) {
+        return records_fault(why, "this is no record, because no tab, comma or semicolon separates "
+                                  "key and value; delete it if it is a title or a comment, or give "
+                                  "--separator");
+    }
     if (tab == NULL) {
         return records_fault(why, "no tab between key and value: a line is KEY<tab>VALUE; for a "
                                   "spreadsheet's table give --format tsv or --separator, and "
@@ -152,14 +165,15 @@ static enum err take(struct records *r, struct line *l, struct record *ret, stru
 {
     if (r->cells.state != CELL_QUOTED) {
         r->row_line = l->number;
-        if (is_empty_row(l)) {
+        /* Files that were joined have a byte-order mark at the start of each. */
+        if (!r->options.raw && r->format != RECORDS_EXPORT && utf_mark_of(l->p, l->n) == UTF_8) {
+            l->p += 3;
+            l->n -= 3;
+        }
+        if (is_empty_row(l) || l->number <= r->preamble_lines ||
+            (r->format == RECORDS_JSON && records_is_comment((struct bytes){l->p, l->n}))) {
             return ERR_NOT_FOUND;
         }
-    }
-    /* The only line, without a newline but with carriage returns, is a file of an old Mac. */
-    if (!r->options.raw && !l->is_ended && l->number == 1 && memchr(l->p, '\r', l->n) != NULL) {
-        return records_fault(why, "lines end in CR alone, as old Macs wrote them; save it with LF "
-                                  "or CR LF, or give --raw if the CR belongs to the value");
     }
     if (r->format == RECORDS_AUTO) {
         TRY(begin(r, l, why));
@@ -168,6 +182,7 @@ static enum err take(struct records *r, struct line *l, struct record *ret, stru
     TRY(r->format == RECORDS_PLAIN  ? take_plain(r, l, ret, why)
         : r->format == RECORDS_JSON ? records_take_json(r, (struct bytes){l->p, l->n}, ret, why)
                                     : take_row(r, l, ret, why));
+    r->has_records = true;
     return check_sizes(ret, why);
 }
 
@@ -263,6 +278,15 @@ RESULT records_open(const char *path, const struct records_options *o, struct re
     if (err == OK && o->encoding != NULL) {
         err = lines_set_encoding(&ret->lines, o->encoding, why);
     }
+    if (err == OK && !o->raw) {
+        err = lines_find_form(&ret->lines,
+                              !records_options_name_table(o) &&
+                                  (o->format == RECORDS_AUTO || o->format == RECORDS_JSON),
+                              why);
+    }
+    if (err == OK && !o->raw && !ret->lines.is_array) {
+        records_look_ahead(ret);
+    }
     err = err == OK ? judge(ret, &survey, ret_judgement, why) : blame(ret, 0, why, err);
     cells_free(&survey.cells);
     if (err != OK) {
@@ -273,7 +297,7 @@ RESULT records_open(const char *path, const struct records_options *o, struct re
     ret->format = RECORDS_AUTO;
     ret->is_judged = true;
     ret->drops_cr = survey.cr_line != 0;
-    ret->is_open = false;
+    ret->is_open = ret->has_records = false;
     ret->n = ret->rows_n = 0;
     lines_again(&ret->lines);
     return OK;

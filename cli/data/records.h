@@ -10,7 +10,7 @@
  *   export    "#avocado export 1", then KEY<tab>VALUE with escapes (escape.h), and <tab>ttl_ms=N
  *             for a key that expires, then "#end N": any bytes, and a file that was cut is noticed.
  *             The cells db=N, kind=NAME and page=NAME mark all but strings of database 0 (KND-9).
- *   json      an object a line, as `avocado scan --values --json` prints them
+ *   json      an object a line, as `avocado scan --values --json` prints them, or an array of those
  *
  * The first reading judges all of the file, so that one with a fault, or a table with two meanings,
  * is refused before anything is done with it (ADR 260). The second hands out the records.
@@ -62,6 +62,9 @@ struct records {
     enum records_format format; /* AUTO until the first line */
     bool is_judged;             /* this is the second reading */
     bool drops_cr;              /* plain lines end as Windows writes them */
+    uint64_t preamble_lines;    /* a title or comments above the records, which are skipped */
+    bool has_records;           /* so far, in this reading */
+    bool has_tabs;              /* in its first lines */
     uint64_t n; /* records since the first line of an export, or the last one of JSON */
 
     /* Tables and exports */

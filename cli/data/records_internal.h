@@ -31,6 +31,10 @@ bool records_export_ttl(struct bytes cell, uint64_t *ret);
 bool records_is_json(struct bytes line);
 void records_forget_json(struct records *r);
 
+/* records_preamble.c. The first sets `preamble_lines` and `has_tabs`, and rewinds the lines. */
+void records_look_ahead(struct records *r);
+bool records_is_comment(struct bytes line);
+
 /* What can only be said of all records together. An all-zero struct is empty. */
 struct survey {
     uint64_t cr_line, lf_line; /* the first one that ends so, else 0; likewise below */

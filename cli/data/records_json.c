@@ -129,8 +129,9 @@ RESULT records_take_json(struct records *r, struct bytes line, struct record *re
     r->object = load(line, &error);
     if (!json_is_object(r->object)) {
         explain(why,
-                "no whole JSON object on this line (%s); 'jq -c .' puts each on a line, and "
-                "'jq -c .[]' those of an array",
+                r->lines.is_array
+                    ? "no valid JSON object begins on this line (%s)"
+                    : "no whole JSON object on this line (%s); 'jq -c .' puts each on a line",
                 r->object == NULL ? error.text : "another value");
         return ERR_MALFORMED;
     }

@@ -243,6 +243,7 @@ RESULT survey_judge(const struct survey *s, const struct records *r, struct reco
     if (may_be_other_than_plain(s, r)) {
         add_notes_of_plain(s, r, to);
     }
+    add_note(to, r, r->preamble_lines, "skipped as a title or comment, like all lines above it");
     add_note(to, r, r->header_line,
              r->cells.skips_spaces ? "skipped as the header, and so are the spaces after separators"
                                    : "skipped as the header");

@@ -88,13 +88,21 @@ static void test_as_people_save_them(void **state)
                         "a=\xf0\x9f\x98\x80;");
     assert_string_equal(READ("a\t1\nempty\t\n"), "a=1;empty=;");
     assert_string_equal(READ(""), "");
+    assert_string_equal(READ("a\t1\rb\t2\r"), "a=1;b=2;");
+    assert_string_equal(READ("key,value\ra,1\rb,2"), "a=1;b=2;");
+    assert_string_equal(READ("a\t1\n\xef\xbb\xbfz\t2\n"), "a=1;z=2;");
+    assert_string_equal(READ("Exported 2026-05-01\r\n\r\nkey,value\r\na,1\r\n"), "a=1;");
+    refused(judged.notes[0], ", line 2: ", "skipped as a title");
+    assert_string_equal(READ_WITH("Prices\nkey\tvalue\na\t1,5\n", .format = RECORDS_TSV), "a=1,5;");
+    assert_string_equal(READ_WITH("a:1,x\nb:1,y\n", .format = RECORDS_TSV), "a:1=x;b:1=y;");
+    assert_string_equal(READ("#1,x\n#2,y\n"), "#1=x;#2=y;");
 }
 
 static void test_refusals_name_line_and_cause(void **state)
 {
     (void)state;
     refused(READ("good\t1\nbad\n"), ", line 2: ", "KEY<tab>VALUE");
-    refused(READ("a\t1\rb\t2\r"), ", line 1: ", "CR alone");
+    refused(READ("Exported 2026-05-01\nid,name\n"), ", line 1: ", "if it is a title");
     refused(READ("a\t1\nb\t2\r\n"), ", line 2: ", "line 1 in LF alone");
     refused(READ("a\t1\n\n\t2\n"), ", line 3: ", "1 to 1024 bytes, this one has 0");
     refused(READ("a\0\t\0"
@@ -304,7 +312,19 @@ static void test_json(void **state)
     refused(READ("{\"key\":\"a\"}\n"), ", line 1: ", "--values");
     refused(READ("{\"status\":\"UNAVAILABLE\",\"error\":\"gone\"}\n"), ", line 1: ", "gone");
     refused(READ("{\n\"key\":\"a\"}\n"), ", line 1: ", "JSON");
-    refused(READ("[{\"key\":\"a\",\"value\":\"1\"}]\n"), ", line 1: ", "jq -c .[]");
+    assert_string_equal(
+        READ("[{\"key\":\"a\",\"value\":\"}\\\"\"},{\"key\":\"b\",\"value\":\"2\"}]"),
+        "a=}\";b=2;");
+    assert_string_equal(
+        READ("[\r\n\t{\r\n\t\t\"key\": \"a\", \"value\": \"1\", \"x\": {}\r\n\t}\r\n]\r\n[]"),
+        "a=1;");
+    assert_string_equal(READ("[{a}]\tplain\n"), "[{a}]=plain;");
+    refused(READ("[{\"key\":\"a\",\n\"value\":\"1\"},\n{\"key\":\"b\"}]"),
+            ", line 3: ", "--values");
+    refused(READ("[{\"key\":\"a\",\"value\":\"1\"},\n"), "line 2: ", "cut off");
+    refused(READ("[{\"key\":\"a\",\"value\":\"1\"}, 5]"), "line 1: ", "only objects");
+    assert_string_equal(READ("# users, as of May\n{\"key\":\"a\",\"value\":\"1\"}\n// more\n"),
+                        "a=1;");
     refused(READ("{\"key\":\"n\",\"value\":12}\n"), ", line 1: ", "put it in quotes");
     assert_string_equal(READ("{\"key\":\"a\",\t\"value\":\"x\",\"note\":1}\n"), "a=x;");
     refused(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl\":60}\n"), ", line 1: ", "write ttl_ms");

@@ -63,7 +63,7 @@ class Import(ClusterCase):
             for name, text, cause in (
                 ("late.tsv", b"a\t1\n" * 2000 + b"bad\n", "late.tsv, line 2001: no tab"),
                 ("column.txt", b"#avocado export 1\na\t1\tx\n#end 1\n", "line 2: a second tab"),
-                ("mac.tsv", b"a\t1\rb\t2\r", "mac.tsv, line 1: lines end in CR"),
+                ("title.csv", b"Exported 2026-05-01\nid,name\n", "title.csv, line 1: this is no record"),
                 ("big.tsv", b"a\t1\nb\t" + b"x" * ((1 << 20) + 1), "line 2: the value has 1048577 bytes, "
                  "and this cluster takes at most 1048576"),
             ):
