@@ -117,6 +117,7 @@ void census_await(struct call *c, command_handler *answer, bool needs_counts)
     }
     n->counter.give_up_ms = e->now_ms + IDLE_MS;
     u->wants_usage |= !needs_counts && session_may_see_status(c->session);
+    waits |= u->wants_usage && !u->usage.is_known && u->replicas != 0; /* It has no older figure. */
     *a = (struct asker){.call = c, .answer = answer, .until_ms = e->now_ms + WAIT_MS};
     if (needs_counts && n->is_running && !n->is_known) {
         STAILQ_INSERT_TAIL(&n->first_askers, a, link);

@@ -90,11 +90,11 @@ static bool knows_usage(const struct session *s)
     return s->user->usage.is_known && session_may_see_status(s);
 }
 
-/* Without the right `status`, a user sees only what its connection takes. */
+/* Clients expect these fields, so they are 0 without the right `status`, or before any report. */
 static void put_used_memory(struct buffer *to, const struct session *s)
 {
     const struct cluster_usage *u = &s->user->usage;
-    const uint64_t used = knows_usage(s) ? u->memory_used : s->memory.used;
+    const uint64_t used = knows_usage(s) ? u->memory_used : 0;
     const uint64_t peak = knows_usage(s) ? u->memory_peak : used;
     const uint64_t resident = knows_usage(s) ? u->memory_resident : used;
 

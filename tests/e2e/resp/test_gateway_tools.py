@@ -7,7 +7,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from cluster import OK, ClusterCase
+from cluster import OK, ClusterCase, run
 from gateway import Gateway, requests
 from oracle import SERVER
 
@@ -31,6 +31,12 @@ class Tools(ClusterCase):
             self.eventually("INFO has the keys", lambda: keyspace(r) == {0: (1, 0), 5: (5002, 1)}, 120)
             self.assertEqual(self.expect(self.cluster.avocado("scan"), OK).stdout.split(), [b"a"])
             self.assertEqual(r.pipeline("FLUSHDB", "DBSIZE", "SELECT 0", "GET a"), ["OK", 0, "OK", b"zero"])
+
+    def test_used_memory_is_never_that_of_a_connection(self):
+        yaml = self.cluster.base / "no-status/client.yaml"
+        self.expect(run("avocado", "client", "add", "no-status", "--prefix", "a:", "--out", yaml, "--dir", self.cluster.dir), OK)
+        with Gateway(self.cluster, client=yaml) as gateway, gateway.connect() as r:
+            self.assertIn(b"\nused_memory:0\r", r("INFO", "memory"))
 
     def test_info_has_the_memory_and_the_expiries_of_the_cluster(self):
         def figure(name):
