@@ -34,7 +34,7 @@ static void report(const struct cli *c, const struct login *l)
               cli_quote(l->path, quoted));
 }
 
-static int log_in(const struct cli *c, struct login l, const char *word)
+static int log_in(const struct cli *c, struct login l, const char *word, bool is_invite_given)
 {
     struct explain why = {{0}};
     struct invite invite;
@@ -50,6 +50,11 @@ static int log_in(const struct cli *c, struct login l, const char *word)
     }
     if (err != OK) {
         return cli_fail_err(c, err, why.text);
+    }
+    if (l.was_there && is_invite_given && l.client == NULL) {
+        cli_error("note: %s is already a login of %s, so the invite was not used; to log in as "
+                  "another client, add --out with a client.yaml in another folder",
+                  l.path, l.name);
     }
     report(c, &l);
     return CLI_OK;
@@ -107,14 +112,14 @@ int cmd_login(struct cli *c, int argc, char **argv)
     replace_act_for_owner_of(l.path); /* After a rotation the application keeps its files. */
     l.timeout_ms = (uint32_t)c->timeout_ms;
     if (trust.measurement == NULL && trust.policy == NULL && trust.software == NULL) {
-        return log_in(c, l, word);
+        return log_in(c, l, word, word != NULL && word != own_invite);
     }
     l.proof = calloc(1, sizeof(*l.proof));
     if (l.proof == NULL) {
         return cli_fail_status(c, AVO_NO_MEMORY, NULL);
     }
     code = cas_trust_read(c, &trust, l.proof);
-    code = code == CLI_OK ? log_in(c, l, word) : code;
+    code = code == CLI_OK ? log_in(c, l, word, word != NULL && word != own_invite) : code;
     cas_proof_end(l.proof);
     free(l.proof);
     return code;

@@ -260,9 +260,10 @@ static int report(const struct restore *r, double seconds)
                         "the %s is INCOMPLETE, with %" PRIu64 " of %" PRIu64
                         " records done; the same command completes it once this is fixed: %s%s",
                         r->rehearses ? "rehearsal" : "restore", done, r->records, t->why,
-                        status == AVO_REFUSED ? "; during a pause, log in with a token from "
-                                                "'avocado invite --client owner'"
-                                              : "");
+                        status == AVO_REFUSED
+                            ? "; during a pause only the client owner can restore, and "
+                              "'avocado client pause' prints how"
+                            : "");
     }
     if (r->rehearses && outcome == AVO_OK) {
         outcome = backup_choice_judge(&r->choice);

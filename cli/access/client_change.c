@@ -111,8 +111,12 @@ static void print_effect(const struct change *c, const json_t *result)
     } else if (is(c, "pause")) {
         cli_print(
             "Applications and scheduled backups are paused until 'avocado client resume'.\n"
-            "Restore as the client 'owner'. To log in, run this in the folder of 'avocado init':\n"
-            "  avocado login --invite \"$(avocado invite --client owner)\"\n");
+            "Only the client 'owner' can restore. Run these in the folder of 'avocado init':\n"
+            "  avocado login --invite \"$(avocado invite --client owner)\" "
+            "--out owner/client.yaml\n"
+            "  avocado restore BACKUP --cluster owner/client.yaml --key recovery.key "
+            "--ca ca/ca.crt --existing keep\n"
+            "  avocado client resume\n");
     } else if (is(c, "resume")) {
         cli_print("Applications are served.\n");
     } else if (is(c, "revoke")) {

@@ -146,6 +146,7 @@ static enum err resume(struct login *l, const char *ca, struct explain *why)
     if (is_refused && l->invite == NULL) {
         return ERR_POLICY;
     }
+    l->was_there = !is_refused;
     if (is_refused) {
         order.invite = l->invite->secret;
     } else if (!l->client_only || renew_is_client_only(&p)) {

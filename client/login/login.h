@@ -15,6 +15,7 @@ struct login {
     uint32_t timeout_ms;         /* of each request; 0: the default */
     bool client_only;            /* No server can use the certificate, and no library before 0.5. */
     char name[NAME_MAX_LEN + 1]; /* is set on success */
+    bool was_there;              /* likewise: a login that works was kept, and no invite was used */
 };
 
 /* AUTH, POLICY, UNAVAILABLE, USAGE, IO */

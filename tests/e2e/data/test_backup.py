@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from cluster import BUILD, INTEGRITY, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase, run
+from cluster import BUILD, HANG_S, INTEGRITY, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase, Machines, run
 
 CHUNK = (64 << 10) + 16
 HARD = {bytes([i]) + b"k": bytes(range(i)) for i in range(256)}
@@ -196,6 +196,23 @@ class Durable(Case):
             before = left_ms()
             self.expect(c.avocado("restore", "-", "--existing", "replace", stdin=c.avocado("backup", "-").stdout), OK)
             self.assertLess(left_ms(), before + 1000)
+
+
+class Pause(Case):
+    def test_the_printed_steps_restore_beside_another_login(self):
+        with Machines() as m:
+            def shell(line):
+                return subprocess.run(["sh", "-ec", line], cwd=m.cas, capture_output=True, timeout=HANG_S,
+                                      env={**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}"})
+
+            self.expect(m.start_cas(), OK)
+            for done in m.joins.map(m.join, (1, 2, 3)):
+                self.expect(done, OK)
+            self.expect(shell("avocado login; avocado put key value; avocado backup BACKUP; avocado del key"), OK)
+            steps = re.findall(r"(?m)^  (avocado .*)", self.expect(shell("avocado client pause"), OK).stdout.decode())
+            self.expect(shell(steps[0].partition(" --out")[0]), OK, "the invite was not used", "--out")
+            self.expect(shell("\n".join(steps)), OK)
+            self.eventually("the key is back", lambda: shell("avocado get key").stdout == b"value")
 
 
 class Schedule(Case):
