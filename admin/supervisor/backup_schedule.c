@@ -27,6 +27,7 @@
 #include <unistd.h>
 
 enum { LOOK_MS = 5000, LOOK_TIMEOUT_MS = 500, HOST_TIMEOUT_MS = 2000, ANSWER_MS = 10000 };
+enum { PATIENT_MS = 10000, RARELY_MS = 30000 }; /* The policy may have got a schedule unnoticed. */
 enum { YIELD_MS = LOOK_MS, FIND_S = 15, FIND_IN_BUCKET_MS = 10000, PASS_MAX = 128 };
 
 static const char pass_file[] = "cas/cas.db.pass";
@@ -55,24 +56,24 @@ static json_t *with_pass(int dir, json_t *body)
     return body;
 }
 
-/* Takes `body` over; without one it is a GET. NULL: no answer. Status reports the backup that is
- * then overdue. `line` may be NULL. */
-static json_t *ask_briefly(int dir, const char *path, json_t *body, struct https_line **line)
+/* For the supervisor, which has other duties. Takes `body` over; without one it is a GET. Returns
+ * NULL without an answer. `line` may be NULL. */
+static json_t *ask_briefly(int dir, const char *path, json_t *body, struct https_line **line,
+                           struct explain *why)
 {
     /* The supervisor of a local cluster has urgent duties. That of a host's CAS can wait. */
     const struct cas_link_ask ask = {body == NULL ? "GET" : "POST", path, with_pass(dir, body),
                                      has_owner_key(dir) ? LOOK_TIMEOUT_MS : HOST_TIMEOUT_MS};
     struct cas_link cas = {0};
-    struct explain unused;
     json_t *answer = NULL;
 
-    if (open_cas(dir, &cas, &unused) != OK) {
+    if (open_cas(dir, &cas, why) != OK) {
         json_decref(body);
         cas_link_close(&cas);
         return NULL;
     }
     cas.at.line = line;
-    if (cas_link_call(&cas, &ask, &answer, &unused) != OK) {
+    if (cas_link_call(&cas, &ask, &answer, why) != OK) {
         json_decref(answer);
         answer = NULL;
     }
@@ -106,16 +107,48 @@ static void start_finder(int dir, struct backup_duty *d)
     }
 }
 
+/* A CAS that is only slow must not cost a backup. So the processes that take one and look for the
+ * last one are started anyway: they wait much longer for it, and it tells them if nothing is
+ * due. */
+static bool go_on_unanswered(int dir, struct backup_duty *d, const struct explain *why)
+{
+    const uint64_t pause_ms = d->is_scheduled ? PATIENT_MS : RARELY_MS;
+
+    if (!d->is_unanswered) {
+        d->is_unanswered = true;
+        d->patient_ms = d->asked_ms;
+        if (d->is_scheduled) {
+            node_log("warning",
+                     "cannot ask whether a backup is due: %s; from now on 'avocado backup' asks "
+                     "with a longer timeout, and writes to log/backup.log",
+                     why->text);
+        }
+    }
+    if (d->asked_ms < d->patient_ms + pause_ms || !(d->is_attested || has_owner_key(dir)) ||
+        node_process_peek(dir, NODE_CAS).state != NODE_ALIVE) {
+        return false;
+    }
+    d->patient_ms = d->asked_ms;
+    start_finder(dir, d);
+    return true;
+}
+
 /* Asks the CAS what is due. Returns whether this machine is to take a backup. */
 static bool poll_schedule(int dir, struct backup_duty *d)
 {
-    json_t *health = ask_briefly(dir, "/v1/health", NULL, d->line);
+    struct explain why;
+    json_t *health = ask_briefly(dir, "/v1/health", NULL, d->line, &why);
 
     if (d->finder > 0 && waitpid(d->finder, NULL, WNOHANG) != 0) {
         d->finder = 0;
     }
+    if (health == NULL) {
+        return go_on_unanswered(dir, d, &why);
+    }
+    d->is_unanswered = false;
+    d->is_scheduled = field_number(health, "backup_every_s") != 0;
     d->is_attested = field_flag(health, "backup_attested");
-    if (health == NULL || !(d->is_attested || has_owner_key(dir))) {
+    if (!(d->is_attested || has_owner_key(dir))) {
         json_decref(health);
         return false;
     }
@@ -148,7 +181,7 @@ RESULT backup_duty(struct supervision *v, void *duty, struct explain *why)
     is_our_turn = poll_schedule(v->dir, d);
     /* Renewing the attempt keeps other machines from beginning one beside a long backup. */
     if (d->child != NULL && service_runs(d->child)) {
-        json_decref(ask_briefly(v->dir, "/v1/backup", json_object(), NULL));
+        json_decref(ask_briefly(v->dir, "/v1/backup", json_object(), NULL, why));
         return OK;
     }
     if (!is_our_turn) {
@@ -313,8 +346,7 @@ static enum err follow_order(const struct cas_link *cas, struct backup_job *j, j
         err = ERR_IO;
     } else if (err == ERR_INTEGRITY && j->broken.n != 0) { /* This has an alarm of its own. */
         (void)json_object_del(failures, "backup");
-        json_decref(ask_briefly(AT_FDCWD, "/v1/backup",
-                                json_pack("{s:I}", "broken", (json_int_t)j->broken.n), NULL));
+        (void)!tell_cas(cas, json_pack("{s:I}", "broken", (json_int_t)j->broken.n), NULL, &reason);
     }
     if (tell_cas(cas, json_pack("{s:i,s:o}", "found", 0, "failed", failures), NULL, &reason) !=
         OK) {
@@ -440,8 +472,10 @@ static enum err find_and_report(const struct cas_link *cas, const json_t *order,
                         why);
     }
     if (err != ERR_NOT_FOUND) {
-        json_decref(ask_briefly(AT_FDCWD, "/v1/backup",
-                                json_pack("{s:i,s:s}", "found", 0, "unchecked", why->text), NULL));
+        struct explain unused;
+
+        (void)!tell_cas(cas, json_pack("{s:i,s:s}", "found", 0, "unchecked", why->text), NULL,
+                        &unused);
     }
     return err;
 }

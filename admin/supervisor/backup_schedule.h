@@ -12,6 +12,9 @@ struct backup_duty {
     bool yields;              /* It leaves a backup to the first machine for a while. */
     bool is_attested;         /* The CAS says that avocado-backup takes them. */
     uint64_t due_ms;          /* when the CAS first said that one is due; else 0 */
+    bool is_scheduled;        /* The CAS has said that the policy asks for backups. */
+    bool is_unanswered;       /* Its last question got no answer in time. */
+    uint64_t patient_ms;      /* when a process last asked it in the supervisor's stead */
     struct https_line **line; /* a kept connection to the CAS; may be NULL */
     const struct service *child;
     pid_t finder; /* runs backup_find_last; or 0 */

@@ -10,7 +10,7 @@ import subprocess
 import threading
 import time
 
-from cluster import BUILD, HANG_S
+from cluster import BUILD, HANG_S, OK, Case, Cluster, run
 from guest_roles import SiteCase
 
 DELAY_S = 0.7
@@ -42,3 +42,20 @@ class SlowCas(SiteCase):
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
         self.addCleanup(machine.send_signal, signal.SIGINT)
         self.eventually("its node joins", lambda: any(node["joined"] for node in self.site.health().get("nodes", [])), HANG_S)
+
+
+class SlowBackups(Case):
+    def test_a_slow_cas_costs_no_backup(self):
+        with Cluster(nodes=1) as c, socketserver.ThreadingTCPServer(("127.0.0.1", 0), SlowRelay) as relay:
+            address = c.dir / "cas/address"
+            relay.daemon_threads, relay.target = True, ("127.0.0.1", int(address.read_text().rpartition(":")[2]))
+            threading.Thread(target=relay.serve_forever, args=(0.05,)).start()
+            self.addCleanup(relay.shutdown)
+            policy = (c.dir / "policy.yaml").read_text().replace("policy: 1", "policy: 2")
+            (c.base / "next.yaml").write_text(policy + "backup: {every: 10s, folder: backups}\n")
+            self.expect(run("avocado", "policy", "set", c.base / "next.yaml", "--dir", c.dir), OK)
+            self.eventually("the supervisor knows the schedule", lambda: list(c.dir.glob("backups/*.backup")))
+            address.write_text(f"127.0.0.1:{relay.server_address[1]}\n")
+            self.eventually("it says so", lambda: "whether a backup is due" in (c.dir / "log/supervisor.log").read_text())
+            before = set(c.dir.glob("backups/*.backup"))
+            self.eventually("a further backup", lambda: set(c.dir.glob("backups/*.backup")) - before)
