@@ -2,6 +2,8 @@
 #include "os/address.h"
 
 #include "common/decimal.h"
+#include "os/address_cache.h"
+#include "os/clock.h"
 
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -47,7 +49,7 @@ bool address_split(const char *text, char *host, size_t host_size, uint16_t *ret
     return true;
 }
 
-const char *address_resolve(const char *host, uint16_t port, struct address_list *ret)
+static const char *ask_resolver(const char *host, uint16_t port, struct address_list *ret)
 {
     /* With one type of socket, each address is listed once. It serves for datagrams, too. */
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
@@ -69,6 +71,26 @@ const char *address_resolve(const char *host, uint16_t port, struct address_list
     }
     freeaddrinfo(list);
     return ret->n > 0 ? NULL : gai_strerror(EAI_NONAME);
+}
+
+const char *address_resolve(const char *host, uint16_t port, struct address_list *ret)
+{
+    enum { TIMEOUT_MS = 900 }; /* A resolver waits for a second or more. */
+    const uint64_t began_ms = clock_now_ms();
+    const char *failure;
+
+    if (address_cache_has_timed_out(host) && address_cache_load(host, port, ret)) {
+        return NULL;
+    }
+    failure = ask_resolver(host, port, ret);
+    if (clock_now_ms() - began_ms >= TIMEOUT_MS) {
+        address_cache_note_timeout(host);
+    }
+    if (failure == NULL) {
+        address_cache_store(host, ret);
+        return NULL;
+    }
+    return address_cache_load(host, port, ret) ? NULL : failure;
 }
 
 uint16_t address_port(const struct address *a)

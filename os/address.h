@@ -40,7 +40,8 @@ bool address_of_path(const char *path, struct address *ret);
 /* Splits HOST:PORT or [HOST]:PORT at the last colon. False: no host, no port from 0 to 65535, or
  * the host does not fit. */
 bool address_split(const char *text, char *host, size_t host_size, uint16_t *ret_port);
-/* Asks the resolver, which may block. Returns NULL with at least one address, or else why not. */
+/* Asks the resolver, which may block. If that fails, the last good answer counts where one is kept
+ * (address_cache.h). Returns NULL with at least one address, or else why not. */
 const char *address_resolve(const char *host, uint16_t port, struct address_list *ret);
 /* The address that a socket is bound to. False: errno says why. */
 bool address_of_socket(int fd, struct address *ret);
