@@ -3,11 +3,14 @@
 
 #include "admin/folder_space.h"
 #include "client/login/client_yaml.h"
+#include "os/address_cache.h"
 #include "os/replace.h"
+#include "trusted/config/explain.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -363,4 +366,51 @@ void cluster_dir_remove(struct cluster_dir *d)
 {
     empty_folder(d->fd);
     (void)rmdir(d->path);
+}
+
+void cluster_dir_keep_addresses(const char *path)
+{
+    char absolute[PATH_MAX], folder[PATH_MAX + 8];
+
+    if (realpath(path, absolute) != NULL) {
+        (void)snprintf(folder, sizeof(folder), "%s/run", absolute);
+        (void)setenv(ADDRESS_CACHE_VARIABLE, folder, 1);
+    }
+}
+
+static enum err check_access(int fd, const char *path, const char *pattern, int mode,
+                             struct explain *why)
+{
+    char absolute[64];
+    const int prefix = snprintf(absolute, sizeof(absolute), "/proc/self/fd/%d/", fd);
+    enum err err = OK;
+    glob_t found = {0};
+
+    (void)snprintf(absolute + prefix, sizeof(absolute) - (size_t)prefix, "%s", pattern);
+    (void)glob(absolute, 0, NULL, &found);
+    for (size_t i = 0; i < found.gl_pathc && err == OK; i++) {
+        const char *name = found.gl_pathv[i] + prefix;
+
+        if (faccessat(fd, name, mode, AT_EACCESS) != 0 && (errno == EACCES || errno == EROFS)) {
+            explain(why, "%s/%s: %s; nothing was started. %s", path, name, strerror(errno),
+                    errno == EROFS
+                        ? "Repair its disk, and mount it for writing"
+                        : "Give the folder and all its files to the user who runs Avocado");
+            err = ERR_IO;
+        }
+    }
+    globfree(&found);
+    return err;
+}
+
+RESULT cluster_dir_check_access(int fd, const char *path, struct explain *why)
+{
+    static const char *const written[] = {
+        "run", "cas", "cas/cas.db", "disk/node-*", "disk/node-*/shard-*", "disk/node-*/marks"};
+
+    TRY(check_access(fd, path, "disk", R_OK | X_OK, why));
+    for (size_t i = 0; i < sizeof(written) / sizeof(written[0]); i++) {
+        TRY(check_access(fd, path, written[i], R_OK | W_OK, why));
+    }
+    return OK;
 }

@@ -42,6 +42,14 @@ struct cluster_dir {
 /* Looks, and changes nothing. */
 enum cluster_dir_state cluster_dir_probe(const char *path);
 
+/* From now on this process, and all that it starts, fall back on the addresses that are kept in
+ * this folder when DNS fails (os/address_cache.h). Call it before any thread starts. */
+void cluster_dir_keep_addresses(const char *path);
+
+/* Journals or a state that this user cannot open would pass for lost ones, and the advice for those
+ * destroys data. So commands check this before they start anything. IO */
+RESULT cluster_dir_check_access(int fd, const char *path, struct explain *why);
+
 /* Opens what is PRESENT and reads its verified configuration; epoch 0 while it has none, because
  * its founding has not come to an end. BUSY when another command works on it. */
 RESULT cluster_dir_open(const char *path, struct cluster_dir *ret, struct explain *why);

@@ -205,6 +205,7 @@ int owner_open(const struct cli *c, const struct owner *o, struct cas_link *ret)
 
     replace_act_for_owner_of(dir != NULL ? dir : f.key != NULL ? f.key : "");
     if (dir != NULL) {
+        cluster_dir_keep_addresses(dir);
         return owner_check_cluster(c, dir) == CLI_OK ? open_folder(c, dir, ret) : CLI_USAGE;
     }
     if (o->dir != NULL || f.key == NULL || !owner_find_files(c, o, &found)) {

@@ -393,6 +393,9 @@ static int up_present(struct up *u)
         return cli_fail(u->cli, err == ERR_AUTH ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err),
                         "%s", why.text);
     }
+    if (cluster_dir_check_access(u->folder.fd, u->folder.path, &why) != OK) {
+        return cli_fail_err(u->cli, ERR_IO, why.text);
+    }
     if (c->epoch == 0) {
         return cli_fail(
             u->cli, CLI_UNAVAILABLE, "UNFINISHED",

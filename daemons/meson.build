@@ -17,6 +17,7 @@ avocadod_lib = static_library('avocadod', files(
     'replica/cas_bridge.c',
     'replica/disk.c',
     'replica/disk_files.c',
+    'replica/disk_guard.c',
     'replica/disk_health.c',
     'replica/disk_load.c',
     'replica/disk_marks.c',

@@ -102,6 +102,7 @@ void supervision_close(struct supervision *v)
     if (v->lock >= 0) {
         (void)close(v->lock);
     }
+    kept_files_free(&v->kept);
     free(v);
 }
 
@@ -235,12 +236,24 @@ static int wait_for_turn(struct supervision *v)
     return hear_signals(v);
 }
 
+static void keep_files(struct supervision *v)
+{
+    bool has_cas = false, has_replica = false;
+
+    for (const struct service *s = v->services; s < v->services + SUPERVISION_SERVICES_MAX; s++) {
+        has_cas |= service_runs(s) && s->number == NODE_CAS;
+        has_replica |= service_runs(s) && node_process_is_replica(s->number);
+    }
+    kept_files_tend(&v->kept, v->dir, has_cas, has_replica);
+}
+
 int supervision_run(struct supervision *v)
 {
     int heard = 0;
 
     while (heard == 0 && !v->is_over) {
         folder_space_tend(v->dir);
+        keep_files(v);
         for (size_t i = 0; i < v->duties_n; i++) {
             struct explain why = {{0}};
 
@@ -253,6 +266,7 @@ int supervision_run(struct supervision *v)
         heard = v->is_over ? 0 : wait_for_turn(v);
     }
     if (heard != 0) {
+        keep_files(v);
         node_log("info", "received %s", heard == SIGTERM ? "SIGTERM" : "SIGINT");
     }
     return heard;

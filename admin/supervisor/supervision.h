@@ -11,6 +11,7 @@
  * calls supervision_service, and then service_start if service_is_due.
  */
 
+#include "admin/supervisor/kept_files.h"
 #include "admin/supervisor/service.h"
 
 #include <poll.h>
@@ -30,6 +31,7 @@ struct supervision {
     int dir;      /* the folder; it stays the caller's */
     bool is_over; /* a duty sets this to end the loop */
     int lock, signals;
+    struct kept_files kept;
     struct service services[SUPERVISION_SERVICES_MAX]; /* number 0 marks a free one */
     struct {
         supervision_duty step;

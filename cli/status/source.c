@@ -99,6 +99,7 @@ static int take_deployed(const struct cli *c, const char *dir, struct source *s)
     struct owner_files files;
 
     take_folder(s, dir);
+    cluster_dir_keep_addresses(dir);
     (void)owner_files_in(dir, &files);
     memcpy(s->cas, files.address, sizeof(s->cas));
     memcpy(s->cas_published, files.published, sizeof(s->cas_published));

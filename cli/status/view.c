@@ -174,9 +174,9 @@ static const char *state_of(const struct survey *s, const struct view_node *n,
 /* A node's own report is newer than what it last told the CAS. */
 static void add_report(const struct survey *s, const struct node_report *r, json_t *to)
 {
-    static const char *const replaced[] = {"copied_percent", "memory_short_percent",
-                                           "disk",           "copy_waits_for",
-                                           "groups_lacking", "loaded_percent"};
+    static const char *const replaced[] = {
+        "copied_percent", "memory_short_percent", "disk",   "copy_waits_for",
+        "groups_lacking", "loaded_percent",       "journal"};
     const json_t *disk = json_object_get(r->json, "disk");
     bool stands_by = node_report_stands_by(r);
     const bool has_estimate = json_object_get(to, "copied_percent") != NULL;
@@ -219,6 +219,11 @@ static void add_report(const struct survey *s, const struct node_report *r, json
                  : field_flag(disk, "nearly_full") ? "nearly_full"
                  : field_flag(disk, "slow")        ? "slow"
                                                    : "ok");
+    }
+    if (field_flag(disk, "journal_lost")) {
+        set_text(to, "journal", "lost");
+    } else if (json_object_get(disk, "journal_rewritten") != NULL) {
+        set_text(to, "journal", field_flag(disk, "journal_rewritten") ? "rewritten" : "ok");
     }
 }
 

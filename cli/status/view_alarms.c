@@ -100,6 +100,8 @@ NODE_TEST(has_diverged, n->report->divergences > 0)
 NODE_TEST(was_tampered_with,
           has_integrity_failures(n->report) || field_number(n->json, "keys_lost") > 0)
 NODE_TEST(lacks_groups, field_flag(n->json, "live") && field_number(n->json, "slots_lacking") != 0)
+NODE_TEST(has_lost_journal, says(n, "journal", "lost"))
+NODE_TEST(has_rewritten_journal, says(n, "journal", "rewritten"))
 NODE_TEST(has_full_disk, says(n, "disk", "full"))
 NODE_TEST(has_nearly_full_disk, says(n, "disk", "nearly_full"))
 NODE_TEST(has_slow_disk, says(n, "disk", "slow"))
@@ -151,6 +153,12 @@ static const struct {
     {"DISK FULL", critical, has_full_disk,
      "while the disks of a majority are full, only reads and deletes are served; delete keys or "
      "other files, or enlarge the disk."},
+    {"JOURNAL LOST", critical, has_lost_journal,
+     "its files were deleted, replaced or hidden by a mount, so the node has its data only in "
+     "memory. Keep it running: it writes them again, or its log says why it cannot."},
+    {"JOURNAL REWRITTEN", warning, has_rewritten_journal,
+     "its files were deleted, replaced or hidden within the last day, and the node has written "
+     "them again; find the job or mount that did it."},
     {"NO ANSWER", warning, is_down,
      "the process has exited, hangs or is unreachable; read its log (log/node-N.log, journalctl "
      "or kubectl logs), and leave the other nodes alone."},
@@ -355,6 +363,50 @@ static void add_cas(json_t *list, const struct view *v)
             "until %s machines may join under relaxed rules; 'avocado policy audit' shows the "
             "reason and who joined.",
             field_text(s->health, "emergency_until"));
+    }
+}
+
+static void add_cas_files(json_t *list, const json_t *health)
+{
+    if (!field_is(health, "cas_state_lost", "")) {
+        add(list, "CAS STATE LOST", critical, NULL,
+            "the files of the CAS at %s were deleted, replaced or hidden by a mount, and it cannot "
+            "write them again. Keep it running; its log says why.",
+            field_text(health, "cas_state_lost"));
+    }
+    if (!field_is(health, "cas_state_rewritten", "")) {
+        add(list, "CAS STATE REWRITTEN", warning, NULL,
+            "the files of the CAS at %s were deleted, replaced or hidden within the last day, and "
+            "it has written them again; find the job or mount that did it.",
+            field_text(health, "cas_state_rewritten"));
+    }
+}
+
+static void add_claimants(json_t *list, const json_t *health)
+{
+    const json_t *each;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "claimants"), i, each)
+    {
+        const json_int_t node = field_number(each, "node");
+
+        if (json_object_get(each, "address") == NULL) {
+            add(list, "CLONED MACHINE", warning, node == 0 ? NULL : json_pack("[I]", node),
+                "two machines run from copies of the folder of %s%s. Run 'avocado down' on the "
+                "copy, and delete its folder.",
+                node == 0 ? "the CAS at " : "this node", field_text(each, "cas"));
+        } else if (field_flag(each, "copy")) {
+            add(list, "CLONED MACHINE", warning, json_pack("[I]", node),
+                "a copy of its machine runs at %s, and is kept out; the CAS's log shows where its "
+                "requests come from. Run 'avocado down' there, and delete that folder.",
+                field_text(each, "address"));
+        } else {
+            add(list, "MACHINE WAITS", warning, json_pack("[I]", node),
+                "a machine at %s has this node's key, but the node may still run elsewhere. If "
+                "that is a copy, stop it. If the node has ended, run 'avocado member lost %lld'.",
+                field_text(each, "address"), (long long)node);
+        }
     }
 }
 
@@ -593,6 +645,8 @@ json_t *view_alarms(const struct view *v)
     add_memory(list, v);
     add_network(list, v);
     add_cas(list, v);
+    add_cas_files(list, v->survey->health);
+    add_claimants(list, v->survey->health);
     add_gateways(list, v);
     add_gateway_clocks(list, v);
     add_lagging_gateways(list, v->survey->health);

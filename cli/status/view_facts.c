@@ -127,7 +127,8 @@ static void add_disks(json_t *list, const struct view *v)
     /* The nodes may have told us of an end before the CAS has noticed it. */
     for (size_t i = 0; i < v->nodes_n; i++) {
         live -= live > 0 && field_flag(v->nodes[i].member, "live") &&
-                !field_flag(v->nodes[i].json, "live");
+                (!field_flag(v->nodes[i].json, "live") ||
+                 field_is(v->nodes[i].json, "journal", "lost"));
     }
     if (field_flag(health, "durable")) {
         add(list, "disks", live == number(health, "members") && !is_outdated,

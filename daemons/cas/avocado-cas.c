@@ -38,7 +38,7 @@ enum exit_code {
     EXIT_INTEGRITY = 6,
 };
 
-enum { SEAL_KEY_MIN = 16, SEAL_KEY_MAX = 4096, KEY_FILE_MAX = 16 << 10 };
+enum { SEAL_KEY_MIN = 16, KEY_FILE_MAX = 16 << 10 };
 
 struct options {
     const char *listen, *state, *anchor, *seal_key, *evidence, *policy, *owner_key;
@@ -197,7 +197,18 @@ static bool is_of_processor(const char *path)
     return strncmp(path, "/dev/attestation/", 17) == 0;
 }
 
-static enum err load_seal_key(const struct options *o, bool may_make, struct secret *ret,
+/* A key on another volume may be there for its protection, so only this one is written again. */
+static bool is_beside_state(const struct options *o)
+{
+    const char *slash = strrchr(o->state, '/');
+    const size_t n = slash == NULL ? 0 : (size_t)(slash + 1 - o->state);
+    struct stat key;
+
+    return strncmp(o->seal_key, o->state, n) == 0 && strchr(o->seal_key + n, '/') == NULL &&
+           lstat(o->seal_key, &key) == 0 && S_ISREG(key.st_mode);
+}
+
+static enum err load_seal_key(const struct options *o, bool may_make, struct cas_home *home,
                               struct explain *why)
 {
     static const char purpose[] = "avocado cas seal";
@@ -217,14 +228,19 @@ static enum err load_seal_key(const struct options *o, bool may_make, struct sec
     }
     /* Gramine's key files have the modes that it gives them. */
     TRY(file_read(o->seal_key, is_of_processor(o->seal_key) ? FILE_PUBLIC : FILE_SECRET,
-                  SEAL_KEY_MAX, &text, &n, why));
+                  CAS_SEAL_KEY_MAX, &text, &n, why));
     if (n < SEAL_KEY_MIN) {
         file_free(text, n);
         explain(why, "%s has %zu bytes; a key has at least %d", o->seal_key, n, SEAL_KEY_MIN);
         return ERR_USAGE;
     }
     hmac_sha256((struct bytes){(const uint8_t *)text, n},
-                &(struct bytes){(const uint8_t *)purpose, sizeof(purpose)}, 1, ret->b);
+                &(struct bytes){(const uint8_t *)purpose, sizeof(purpose)}, 1, home->seal_key.b);
+    if (is_beside_state(o)) {
+        home->key_file.path = o->seal_key;
+        home->key_file.n = n;
+        memcpy(home->key_file.bytes, text, n);
+    }
     file_free(text, n);
     return OK;
 }
@@ -346,7 +362,7 @@ static enum err describe_self(const struct options *o, struct cas_home *home, st
 static enum err use_seal_key(const struct options *o, bool may_make, struct cas_home *home,
                              struct explain *why)
 {
-    TRY(load_seal_key(o, may_make, &home->seal_key, why));
+    TRY(load_seal_key(o, may_make, home, why));
     if (o->guest.owner != NULL) { /* The host must not evade cas_home_resume by other options. */
         kdf_secret(&home->seal_key, "avocado cas with an owner", &home->seal_key);
     }

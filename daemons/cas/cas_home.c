@@ -3,6 +3,8 @@
 
 #include "common/hex.h"
 #include "daemons/enroll/prove.h"
+#include "os/clock.h"
+#include "os/file_identity.h"
 #include "os/log.h"
 #include "os/replace.h"
 #include "trusted/cas/cas_programs.h"
@@ -13,6 +15,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +23,7 @@
 #include <unistd.h>
 
 enum { ANSWER_MS = 10000, RETRY_US = 500000, CA_MAX = 64 << 10, INVITE_MAX = 1024 };
+enum { REWRITE_PAUSE_MS = 1000, REWRITTEN_MS = 24 * 3600 * 1000 };
 
 /* ---- files ---- */
 
@@ -184,6 +188,90 @@ static enum err take_root(void *home, const struct secret *root, struct cas_stor
 
     *ret = h->store;
     return err;
+}
+
+/* ---- files that others have deleted or changed, CAS-92 ---- */
+
+/* A mount over the machine's whole folder hides more than this process could write again. */
+static bool is_machine_hidden(const struct cas_home *h)
+{
+    return h->state[0] != '/' && working_directory_is_hidden();
+}
+
+static enum err rewrite_key_file(const struct cas_home *h, struct explain *why)
+{
+    const char *path = h->key_file.path;
+    char *text = NULL, aside[PATH_MAX], suffix[64];
+    size_t n = 0;
+    const bool is_same = file_read(path, FILE_SECRET, CAS_SEAL_KEY_MAX, &text, &n, why) == OK &&
+                         n == h->key_file.n && CRYPTO_memcmp(text, h->key_file.bytes, n) == 0;
+
+    file_free(text, n);
+    (void)snprintf(suffix, sizeof(suffix), ".aside-%lld.key", (long long)time(NULL));
+    if (is_same || ((rename_flushed(AT_FDCWD, path, beside(h, suffix, aside)) || errno == ENOENT) &&
+                    replace_file(AT_FDCWD, path, 0600, h->key_file.bytes, h->key_file.n))) {
+        return OK;
+    }
+    explain(why, "%s cannot be written: %s", path, strerror(errno));
+    return ERR_IO;
+}
+
+static enum err rewrite(struct cas_home *h, struct explain *why)
+{
+    char folder[PATH_MAX];
+
+    if (is_machine_hidden(h)) {
+        explain(why, "a mount hides the whole folder of this machine; unmount it");
+        return ERR_IO;
+    }
+    (void)snprintf(folder, sizeof(folder), "%s", h->state);
+    (void)mkdir_flushed(AT_FDCWD, dirname(folder), 0700); /* The first write reports a failure. */
+    TRY(h->key_file.path == NULL ? OK : rewrite_key_file(h, why));
+    TRY(cas_store_rewrite(h->store, why));
+    write_pass(h);
+    return OK;
+}
+
+static bool has_files(const struct cas_home *h)
+{
+    return cas_store_is_in_place(h->store) && !is_machine_hidden(h) &&
+           (h->key_file.path == NULL || access(h->key_file.path, F_OK) == 0);
+}
+
+void cas_home_guard(struct cas_home *h)
+{
+    const uint64_t now_ms = clock_now_ms();
+    struct explain why;
+
+    /* The state of a guest ends with its process anyway (QRM-30). */
+    if (h->store == NULL || h->recovery != NULL || h->is_guest || h->guest != NULL ||
+        cas_store_version(h->store) == 0 || cas_is_broken(h->cas, &why)) {
+        return;
+    }
+    if (has_files(h)) {
+        const bool was_lost = h->files_lost_ms != 0 && now_ms - h->files_lost_ms < REWRITTEN_MS;
+
+        h->files = was_lost ? CAS_FILES_REWRITTEN : CAS_FILES_INTACT;
+    } else if (now_ms >= h->rewrite_at_ms) {
+        h->files_lost_ms = now_ms;
+        if (rewrite(h, &why) == OK) {
+            node_log(
+                "error",
+                "CAS STATE REWRITTEN: %s or a file beside it was deleted, replaced or hidden by "
+                "a mount, and is written again from memory; find out what did that",
+                h->state);
+            h->files = CAS_FILES_REWRITTEN;
+            (void)cas_store_is_in_place(h->store);
+        } else {
+            if (h->files != CAS_FILES_LOST) {
+                node_log("error", "CAS STATE LOST: this process has the only copy of it: %s",
+                         why.text);
+            }
+            h->files = CAS_FILES_LOST;
+            h->rewrite_at_ms = now_ms + REWRITE_PAUSE_MS;
+        }
+    }
+    cas_set_files(h->cas, h->files);
 }
 
 /* ---- joining, QRM-10 ---- */

@@ -16,6 +16,8 @@
 #include "trusted/cas/recovery/cas_recovery.h"
 #include "trusted/https/https.h"
 
+enum { CAS_SEAL_KEY_MAX = 4096 };
+
 struct cas_home {
     const char *state, *anchor;
     const char *ca_file;                    /* may be NULL */
@@ -25,6 +27,14 @@ struct cas_home {
     struct cas_self self;
     struct evidence own_evidence; /* which `self` borrows */
     struct secret seal_key;
+    /* A key file beside the state is written again with it. `path` is NULL for any other key. */
+    struct {
+        const char *path;
+        uint8_t bytes[CAS_SEAL_KEY_MAX];
+        size_t n;
+    } key_file;
+    enum cas_files files;
+    uint64_t files_lost_ms, rewrite_at_ms;
     bool is_key_of_processor, is_guest;
     json_t *founded_with; /* CAS-2; NULL unless this process founded the cluster */
     struct cas_store *store;
@@ -59,6 +69,8 @@ void cas_home_close(struct cas_home *h);
 
 /* Keeps the pack, the addresses of the members and the operator's key up to date. */
 void cas_home_publish(struct cas_home *h);
+/* CAS-92: writes the state again if its files are gone. Call it before and after each event. */
+void cas_home_guard(struct cas_home *h);
 /* Whoever can read STATE.recover learns the TLS key of the recovery, and may give it orders. IO */
 RESULT cas_home_show_code(const struct cas_home *h,
                           const uint8_t key_hash[static EVIDENCE_KEY_HASH_LEN],

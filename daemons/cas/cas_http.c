@@ -253,6 +253,7 @@ static void catch_up(struct cas_http *h)
         return;
     }
     cas_home_publish(h->home);
+    cas_home_guard(h->home);
     if (h->resolver != NULL) {
         cas_resolver_poll(h->resolver, h->cas);
     }
@@ -301,6 +302,7 @@ static void on_send(void *arg, unsigned lane, const char *address, char *body, u
 
 static void on_heard(void *arg, unsigned lane, struct bytes body)
 {
+    cas_home_guard(((struct cas_http *)arg)->home);
     cas_group_hear(((struct cas_http *)arg)->group, lane, body, now());
     catch_up(arg);
 }
@@ -311,6 +313,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 
     (void)fd;
     (void)what;
+    cas_home_guard(h->home);
     if (h->group != NULL) {
         cas_group_tick(h->group, now());
     } else if (cas_guest_has_seat(h->home->guest)) { /* No answer has to leave first. */
@@ -365,6 +368,7 @@ static void on_request(struct evhttp_request *r, void *arg)
         return;
     }
     *p = (struct pending){r, strcmp(ask.path, CAS_PEER_PATH) == 0 ? 0 : clock_now_ns()};
+    cas_home_guard(h->home);
     if (h->group != NULL) {
         cas_group_request(h->group, &ask, p, now());
     } else {
@@ -490,6 +494,9 @@ RESULT cas_http_start(const struct cas_http_options *o, struct cas_home *home,
 RESULT cas_http_serve(struct cas_http *h, struct explain *why)
 {
     (void)event_base_dispatch(h->base);
+    if (!is_over(h)) {
+        cas_home_guard(h->home);
+    }
     return h->group == NULL ? OK : cas_group_fate(h->group, why);
 }
 

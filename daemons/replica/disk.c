@@ -2,6 +2,7 @@
 #include "daemons/replica/disk.h"
 
 #include "daemons/replica/disk_files.h"
+#include "daemons/replica/disk_guard.h"
 #include "daemons/replica/disk_health.h"
 #include "daemons/replica/disk_load.h"
 #include "daemons/replica/disk_marks.h"
@@ -27,6 +28,7 @@
 enum { MARK_PAUSE_US = 1000, GROWTH_BYTES = 32 << 20, UNIT_SPARE = 256 << 10 };
 /* Between two marks: in synchronous mode, and while the replica stops. */
 enum { MARK_MS = 250, LEAVING_MARK_MS = 50 };
+enum { GUARD_MS = 1000, LAST_REPAIR_MS = 60000 };
 enum { EXIT_UNAVAILABLE = 3 };
 
 struct disk {
@@ -45,6 +47,7 @@ struct disk {
     struct disk_files files[SHARDS_MAX];
     struct disk_writer *writers[SHARDS_MAX];
     struct disk_health health;
+    struct disk_guard guard; /* Its repairs take the lock. */
     pthread_t thread;
 
     pthread_mutex_t lock; /* over what follows; shards never take it */
@@ -123,15 +126,43 @@ static void flush_all(struct disk *d)
     disk_marks_merge(&d->marks, &(struct marks){.node = {d->node}, .mark = {d->mark}});
 }
 
+/* Returns whether the shards have a journal to write again. */
+static bool repair(struct disk *d)
+{
+    const bool needs_snapshot = disk_guard_repair(&d->guard);
+
+    for (uint32_t i = 0; needs_snapshot && i < d->shards_n; i++) {
+        d->users[i].wake(d->users[i].ctx);
+    }
+    return needs_snapshot;
+}
+
+/* The files may have gone since the last check, and this process may have the last copy. */
+static void repair_before_stop(struct disk *d)
+{
+    const uint64_t until_ms = clock_now_ms() + LAST_REPAIR_MS;
+
+    (void)pthread_mutex_lock(&d->lock);
+    while (repair(d) && clock_now_ms() < until_ms) {
+        (void)usleep(LEAVING_MARK_MS * 1000);
+    }
+    (void)pthread_mutex_unlock(&d->lock);
+}
+
 static void *keep_flushing(void *disk)
 {
     struct disk *d = disk;
+    uint64_t repair_at_ms = 0;
 
     (void)pthread_mutex_lock(&d->lock);
     while (d->runs) {
         uint64_t ms = d->flush_ms == 0 ? MARK_MS : d->flush_ms;
         struct timespec until;
 
+        if (clock_now_ms() >= repair_at_ms) {
+            repair_at_ms = clock_now_ms() + GUARD_MS;
+            (void)repair(d);
+        }
         flush_all(d);
         disk_marks_save(&d->marks, d->folder, d->marks_fd);
         until = clock_timespec(clock_now_ns() + (d->is_leaving ? LEAVING_MARK_MS : ms) * 1000000);
@@ -176,6 +207,9 @@ RESULT disk_start(struct disk *d, struct explain *why)
 
 void disk_stop(struct disk *d)
 {
+    if (d->has_thread) {
+        repair_before_stop(d);
+    }
     set_running(d, false);
     for (uint32_t i = 0; i < d->shards_n && d->writers[i] != NULL; i++) {
         disk_writer_stop(d->writers[i]);
@@ -238,6 +272,7 @@ static enum err open_journal(void *disk, const struct disk_user *user, struct mb
     struct replica_disk_config c = {
         .journal = {.disk = disk_writer_calls(d->writers[user->number]), .shard = user->number},
         .is_synchronous = d->flush_ms == 0,
+        .is_damaged = disk_writer_is_damaged,
         .is_inherited = d->is_inherited,
         .counts_downtime = d->counts_downtime,
         .mark_least = d->mark_least,
@@ -262,6 +297,7 @@ static enum err open_space(struct disk *d, const struct disk_user *user)
 
     d->health.files = d->files;
     d->health.shards_n = d->shards_n;
+    d->health.guard = &d->guard;
     return shard_space_open(user->shard, &c);
 }
 
@@ -317,6 +353,8 @@ static enum err attach(struct disk *d, const struct disk_user *users, uint32_t n
         load_caches(d);
     }
     TRY(disk_load_each(users, n, open_journal, d));
+    d->guard = (struct disk_guard){
+        .files = d->files, .shards_n = n, .marks = &d->marks, .marks_fd = d->marks_fd};
     d->load_bytes = 0;
     d->ended = UINT64_MAX;
     for (uint32_t i = 0; i < n; i++) {
@@ -429,6 +467,7 @@ void disk_add_to_report(struct disk *d, json_t *request)
                                                (json_int_t)d->kept, "disk_marks", marks));
         (void)json_object_set_new(request, "disk_state",
                                   json_string(disk_health_state(&d->health)));
+        (void)json_object_set_new(request, "journal", json_string(disk_health_journal(&d->health)));
     } else if (d->key != NULL) {
         (void)json_object_del(request, "copied");
     }

@@ -5,7 +5,8 @@
 /*
  * The disk of a durable replica: its files, the thread that flushes them, and what the CAS is told
  * of them. All files are opened at the start, because a replica in split mode opens none later. A
- * write or flush that fails ends the process. docs/internals/protocol/durable.md
+ * write or flush that fails ends the process, and files that disappear are written again.
+ * docs/internals/protocol/durable.md
  */
 
 #include "common/marks.h"

@@ -2,6 +2,7 @@
 #include "daemons/replica/disk_files.h"
 
 #include "os/clock.h"
+#include "os/file_identity.h"
 #include "os/log.h"
 #include "os/log_queue.h"
 #include "os/replace.h"
@@ -9,6 +10,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <sys/file.h>
@@ -105,6 +107,7 @@ bool disk_files_open(const char *folder, uint32_t shard, struct disk_files *ret)
     bool good = true;
 
     ret->folder = folder;
+    ret->shard = shard;
     for (int i = 0; i < JOURNAL_FILES; i++) {
         char name[32];
 
@@ -114,6 +117,8 @@ bool disk_files_open(const char *folder, uint32_t shard, struct disk_files *ret)
         good = good && ret->fd[i] >= 0;
         /* What the predecessor has reserved is still there, however full the disk is now. */
         ret->allocated[i] = good ? bytes_on_disk(ret, (unsigned)i) : 0;
+        ret->length[i] = good ? (uint64_t)stat_of(ret, (unsigned)i).st_size : 0;
+        (void)!pread(ret->fd[i], ret->head[i], sizeof(ret->head[i]), 0);
     }
     return good && sync_folder(folder, ".");
 }
@@ -126,6 +131,110 @@ void disk_files_close(const struct disk_files *f)
         }
     }
 }
+
+/* ---- files that others have deleted or changed (DUR-35) ---- */
+
+struct file_path {
+    char text[PATH_MAX + 64];
+};
+
+static struct file_path path_of(const struct disk_files *f, const char *prefix, unsigned file)
+{
+    struct file_path path;
+
+    (void)snprintf(path.text, sizeof(path.text), "%s/%sshard-%u.%c", f->folder, prefix, f->shard,
+                   'a' + (int)file);
+    return path;
+}
+
+/* Gramine answers stat from its cache, and asks the host only when a file is opened. */
+static bool is_missing(const char *path)
+{
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+    if (fd < 0) {
+        return errno == ENOENT;
+    }
+    (void)close(fd);
+    return false;
+}
+
+static bool has_other_head(const struct disk_files *f, unsigned file)
+{
+    uint8_t head[JOURNAL_CLEAR];
+
+    return pread(f->fd[file], head, sizeof(head), 0) == (ssize_t)sizeof(head) &&
+           memcmp(head, f->head[file], sizeof(head)) != 0;
+}
+
+enum disk_file_state disk_files_check(struct disk_files *f, unsigned file, bool thorough)
+{
+    const struct file_path path = path_of(f, "", file);
+    bool is_altered;
+
+    if (!file_is_at(f->fd[file], path.text) || (thorough && is_missing(path.text))) {
+        return DISK_FILE_MISPLACED;
+    }
+    /* A truncation can hold the lock for seconds, and leaves nothing to compare. */
+    if (thorough && !f->is_cut_pending[file] ? pthread_mutex_lock(&f->lock[file]) != 0
+                                             : pthread_mutex_trylock(&f->lock[file]) != 0) {
+        return DISK_FILE_INTACT;
+    }
+    is_altered = (uint64_t)stat_of(f, file).st_size != f->length[file] ||
+                 (thorough && has_other_head(f, file));
+    (void)pthread_mutex_unlock(&f->lock[file]);
+    return is_altered ? DISK_FILE_ALTERED : DISK_FILE_INTACT;
+}
+
+/* The file at that path may be the only copy of something, such as a journal that was restored. */
+static int create_in_place_of_other(const struct disk_files *f, unsigned file)
+{
+    const struct file_path path = path_of(f, "", file);
+    char prefix[32];
+    struct stat other;
+
+    (void)snprintf(prefix, sizeof(prefix), "found-%" PRIu64 "-", clock_wall_ns() / 1000000);
+    if (stat(path.text, &other) == 0 && other.st_size > 0) {
+        const struct file_path aside = path_of(f, prefix, file);
+
+        if (rename(path.text, aside.text) != 0) {
+            return -1;
+        }
+        node_log("warning", "%s was not written by this process, and is kept as %s", path.text,
+                 aside.text);
+    }
+    return open(path.text, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+}
+
+bool disk_files_renew(struct disk_files *f, unsigned file, enum disk_file_state state)
+{
+    const int fd = state == DISK_FILE_MISPLACED ? create_in_place_of_other(f, file) : -1;
+
+    if (state == DISK_FILE_MISPLACED && fd < 0) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&f->lock[file]);
+    if (f->length[file] != 0) {
+        f->is_damaged[file] = true;
+    }
+    if (fd >= 0) { /* Other threads use the descriptor without the lock, so its number stays. */
+        require(sync_folder(f->folder, ".") && dup3(fd, f->fd[file], O_CLOEXEC) >= 0, f->folder);
+        (void)close(fd);
+    }
+    require(TEMP_FAILURE_RETRY(ftruncate(f->fd[file], 0)) == 0, f->folder);
+    f->length[file] = 0;
+    f->allocated[file] = 0;
+    (void)pthread_mutex_unlock(&f->lock[file]);
+    disk_files_adjust(f, file);
+    return true;
+}
+
+bool disk_files_are_damaged(const struct disk_files *f)
+{
+    return f->is_damaged[0] || f->is_damaged[1];
+}
+
+/* ---- former journals ---- */
 
 /* Moves those that are not empty, and adds their number to *moved. */
 static bool move_journals(int from, int to, unsigned *moved)
@@ -361,6 +470,10 @@ void disk_files_append(struct disk_files *f, unsigned file, struct bytes blocks)
 
     (void)pthread_mutex_lock(&f->lock[file]);
     require(write_fully(f->fd[file], blocks.p, blocks.n), f->folder);
+    if (f->length[file] == 0) {
+        memcpy(f->head[file], blocks.p, lesser(blocks.n, sizeof(f->head[file])));
+    }
+    f->length[file] += blocks.n;
     (void)pthread_mutex_unlock(&f->lock[file]);
     f->unflushed_bytes += blocks.n;
     (void)end_call(f, began_ns, blocks.n);
@@ -376,6 +489,8 @@ void disk_files_cut(struct disk_files *f, unsigned file, uint64_t size)
     if ((uint64_t)stat_of(f, file).st_size != size) {
         shrink(f, file, size, wanted != 0 && wanted < had ? wanted : had);
     }
+    f->length[file] = size;
+    f->is_damaged[file] = false;
     f->is_cut_pending[file] = false;
     (void)pthread_mutex_unlock(&f->lock[file]);
     require(TEMP_FAILURE_RETRY(fdatasync(f->fd[file])) == 0, f->folder);

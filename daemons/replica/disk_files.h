@@ -15,8 +15,14 @@ enum { DISK_MARKS_MAX = 1024 };
 
 struct disk_files {
     const char *folder;
+    uint32_t shard;
     int fd[JOURNAL_FILES];
     pthread_mutex_t lock[JOURNAL_FILES]; /* over each change of a file's length or allocation */
+    /* What this process has written, to notice changes by others. The lock covers both. */
+    uint64_t length[JOURNAL_FILES];
+    uint8_t head[JOURNAL_FILES][JOURNAL_CLEAR];
+    /* The file has lost blocks. That ends when a snapshot in the other file empties it (DUR-35). */
+    _Atomic bool is_damaged[JOURNAL_FILES];
     _Atomic uint64_t allocated[JOURNAL_FILES]; /* bytes that belong to a file, also past its end */
     _Atomic uint64_t wanted[JOURNAL_FILES];
     _Atomic uint64_t needed_at_ns[JOURNAL_FILES]; /* when a file last had no great surplus */
@@ -51,6 +57,18 @@ void disk_files_transfer(struct disk_files *f, unsigned from, uint64_t bytes);
 /* After a reservation: whether to allocate ahead of the next one, or to free a surplus. */
 bool disk_files_needs_adjusting(const struct disk_files *f, unsigned file);
 void disk_files_adjust(struct disk_files *f, unsigned file);
+
+enum disk_file_state {
+    DISK_FILE_INTACT,
+    DISK_FILE_MISPLACED, /* Its path leads to another file, or to none. */
+    DISK_FILE_ALTERED,   /* Another program has written to it, or truncated it. */
+};
+/* Any thread. Only a `thorough` check reads from the disk, or waits for the other threads. */
+enum disk_file_state disk_files_check(struct disk_files *f, unsigned file, bool thorough);
+/* Continues with an empty file at the right path. Another file that is there is renamed, and not
+ * overwritten. False: see errno. */
+bool disk_files_renew(struct disk_files *f, unsigned file, enum disk_file_state state);
+bool disk_files_are_damaged(const struct disk_files *f);
 
 /* Moves the journals into the folder kept-ID, unless that was done before. The caller holds the
  * lock. *ret_is_kept is false if there were none. False: see errno. */

@@ -138,8 +138,11 @@ static json_t *flush_json(const struct disk_health *h)
 
 json_t *disk_health_json(const struct disk_health *h)
 {
-    json_t *o = json_pack("{s:b,s:b,s:b,s:o}", "full", (int)h->is_full, "nearly_full",
-                          (int)h->is_nearly_full, "slow", (int)h->is_slow, "flush", flush_json(h));
+    const enum journal_state journal = disk_guard_state(h->guard);
+    json_t *o = json_pack("{s:b,s:b,s:b,s:b,s:b,s:o}", "full", (int)h->is_full, "nearly_full",
+                          (int)h->is_nearly_full, "slow", (int)h->is_slow, "journal_lost",
+                          journal == JOURNAL_LOST, "journal_rewritten",
+                          journal == JOURNAL_REWRITTEN, "flush", flush_json(h));
 
     field_set_unsigned(o, "size_bytes", h->usage.size_bytes);
     field_set_unsigned(o, "left_bytes", left_bytes(h));
@@ -153,4 +156,12 @@ json_t *disk_health_json(const struct disk_health *h)
 const char *disk_health_state(const struct disk_health *h)
 {
     return h->is_full ? "full" : h->is_nearly_full ? "nearly_full" : h->is_slow ? "slow" : "ok";
+}
+
+const char *disk_health_journal(const struct disk_health *h)
+{
+    static const char *const names[] = {
+        [JOURNAL_INTACT] = "ok", [JOURNAL_LOST] = "lost", [JOURNAL_REWRITTEN] = "rewritten"};
+
+    return names[disk_guard_state(h->guard)];
 }

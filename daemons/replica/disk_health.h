@@ -4,13 +4,14 @@
 
 /* Whether the disk of a durable replica is full or slow, for its log, its report and the CAS. */
 
-#include "daemons/replica/disk_files.h"
+#include "daemons/replica/disk_guard.h"
 
 #include <jansson.h>
 
 struct disk_health {
     const struct disk_files *files; /* of each shard */
     uint32_t shards_n;
+    const struct disk_guard *guard;
     /* The control thread's. */
     struct replica_space_report space; /* of all shards together */
     struct disk_usage usage;
@@ -29,5 +30,7 @@ void disk_health_check_hang(struct disk_health *h);
 json_t *disk_health_json(const struct disk_health *h);
 /* Any thread. "full", "nearly_full", "slow" or "ok". */
 const char *disk_health_state(const struct disk_health *h);
+/* Any thread. "lost", "rewritten" or "ok". */
+const char *disk_health_journal(const struct disk_health *h);
 
 #endif

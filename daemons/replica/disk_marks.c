@@ -46,6 +46,13 @@ void disk_marks_text(struct disk_marks *m, char to[static MARKS_TEXT_MAX])
     (void)pthread_mutex_unlock(&m->lock);
 }
 
+void disk_marks_set_unsaved(struct disk_marks *m)
+{
+    (void)pthread_mutex_lock(&m->lock);
+    m->is_unsaved = true;
+    (void)pthread_mutex_unlock(&m->lock);
+}
+
 void disk_marks_save(struct disk_marks *m, const char *folder, int fd)
 {
     char text[MARKS_TEXT_MAX];

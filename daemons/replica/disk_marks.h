@@ -24,5 +24,7 @@ uint64_t disk_marks_get(struct disk_marks *m, uint32_t node);
 void disk_marks_text(struct disk_marks *m, char to[static MARKS_TEXT_MAX]);
 /* Writes and flushes the file if the table has changed. One thread at a time. */
 void disk_marks_save(struct disk_marks *m, const char *folder, int fd);
+/* The file is new, so the next disk_marks_save writes it. */
+void disk_marks_set_unsaved(struct disk_marks *m);
 
 #endif

@@ -224,6 +224,11 @@ struct journal_disk disk_writer_calls(struct disk_writer *w)
     return (struct journal_disk){w, read_at, append, cut, flush, completed};
 }
 
+bool disk_writer_is_damaged(void *writer)
+{
+    return disk_files_are_damaged(((const struct disk_writer *)writer)->files);
+}
+
 uint64_t disk_writer_reserve(void *writer, unsigned file, uint64_t size)
 {
     struct disk_writer *w = writer;

@@ -24,6 +24,8 @@ bool disk_writer_start(struct disk_writer *w, uint32_t shards_n);
 void disk_writer_stop(struct disk_writer *w);
 
 struct journal_disk disk_writer_calls(struct disk_writer *w);
+/* As replica_disk_config.is_damaged. */
+bool disk_writer_is_damaged(void *writer);
 /* As those of replica_space_config. */
 uint64_t disk_writer_reserve(void *writer, unsigned file, uint64_t size);
 void disk_writer_transfer(void *writer, unsigned from, uint64_t bytes);

@@ -40,14 +40,26 @@ void witness_close(struct witness *w)
     json_decref(w->token);
 }
 
+/* DUR-35. In split mode no file can be opened any more, so the present ones stay in use. */
+static bool reopen_if_lost(struct witness *w, const struct join *j)
+{
+    if (j->cas.via != NULL || capsule_files_are_in(&w->files, disk_folder(j->disk))) {
+        return true;
+    }
+    capsule_files_close(&w->files);
+    return disk_files_make(disk_folder(j->disk)) &&
+           capsule_files_create(AT_FDCWD, disk_folder(j->disk), &w->files);
+}
+
 /* A failure is tried again with the next answer, and does not stop the reports. */
 static void store(struct witness *w, const struct join *j)
 {
     bool good = !w->has_files || w->token == NULL ||
-                capsule_files_update(
-                    &w->files, json_pack("{s:O,s:O,s:I,s:s}", "capsule", w->capsule, "disk_token",
-                                         w->token, "state_version", (json_int_t)j->state_version,
-                                         "state_mark", j->state_mark));
+                (reopen_if_lost(w, j) &&
+                 capsule_files_update(
+                     &w->files, json_pack("{s:O,s:O,s:I,s:s}", "capsule", w->capsule, "disk_token",
+                                          w->token, "state_version", (json_int_t)j->state_version,
+                                          "state_mark", j->state_mark)));
 
     if (!good && !w->has_failed) {
         warn(j);

@@ -99,6 +99,11 @@ void metrics_cas(const struct metrics *m, json_t *health)
         if (field_is(health, "state", states[i])) {
             field_set_unsigned(values, "condition", i);
             add_cluster(health, values);
+            field_set_unsigned(values, "state_lost", !field_is(health, "cas_state_lost", ""));
+            field_set_unsigned(values, "state_rewritten",
+                               !field_is(health, "cas_state_rewritten", ""));
+            field_set_unsigned(values, "claimants",
+                               json_array_size(json_object_get(health, "claimants")));
         }
     }
     (void)json_object_set(values, "voters", json_object_get(health, "cas_voters"));

@@ -137,6 +137,41 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} has disk space only for reads and deletes.
 
+      - alert: AvocadoJournalLost
+        expr: avocado_disk_journal_lost == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.node }} has lost its journal, and has its data only in memory.
+
+      - alert: AvocadoJournalRewritten
+        expr: avocado_disk_journal_rewritten == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Something has deleted, replaced or hidden the journal of node {{ $labels.node }}.
+
+      - alert: AvocadoCasStateLost
+        expr: avocado_cas_state_lost == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A member of the CAS has lost its files, and cannot write them again.
+
+      - alert: AvocadoCasStateRewritten
+        expr: avocado_cas_state_rewritten == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Something has deleted, replaced or hidden the files of a member of the CAS.
+
+      - alert: AvocadoClonedMachine
+        expr: avocado_cas_claimants > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A machine has the key of a node that runs, or may run, elsewhere.
+
       - alert: AvocadoDiskSlow
         expr: avocado_disk_slow == 1
         for: 5m

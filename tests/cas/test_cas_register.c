@@ -93,6 +93,26 @@ static void silence(struct fixture *f)
     f->w.now_s += (uint64_t)CAS_SILENT_POLLS * CAS_POLL_S + 1;
 }
 
+/* CAS-50: a member that only the CAS does not hear keeps its place. */
+static void test_a_member_that_others_reach_is_not_replaced(void **state)
+{
+    struct fixture *f = *state;
+    struct process clone = process_new();
+    struct software_body body;
+
+    silence(f);
+    for (int misses = 0; misses <= 2; misses += 2) {
+        for (uint32_t node = 1; node <= 3; node += 2) {
+            world_ask(&f->w, &f->member[node], "POST", "/v1/report",
+                      json_pack("{s:i,s:i}", "installed", 1, "misses", misses));
+        }
+        body = world_challenged(&f->w, &clone, &clone);
+        world_join(&f->w, &clone, 2, &body);
+        world_expect(&f->w, misses == 0 ? "WAIT" : "OK", "");
+    }
+    process_end(&clone);
+}
+
 /* A member that ended comes back as a learner of the next epoch, copies, and votes. */
 static void test_comes_back(void **state)
 {
@@ -456,6 +476,8 @@ static void test_invites_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_a_member_that_others_reach_is_not_replaced, start,
+                                        end),
         cmocka_unit_test_setup_teardown(test_comes_back, start, end),
         cmocka_unit_test_setup_teardown(test_majority_lost, start, end),
         cmocka_unit_test_setup_teardown(test_former_one, start, end),

@@ -103,6 +103,9 @@ struct cas_self {
 };
 struct cas_id cas_seat_of(const struct secret *seal_key);
 void cas_set_self(struct cas *c, const struct cas_self *self);
+/* CAS-92: the condition of this process's files, for status. Members send each other the number. */
+enum cas_files { CAS_FILES_INTACT, CAS_FILES_REWRITTEN, CAS_FILES_LOST };
+void cas_set_files(struct cas *c, enum cas_files files);
 /* It cannot serve without other members. */
 bool cas_is_shared(const struct cas *c);
 /* Of all members, with commas, those first that are known to answer; "": there is no group. */

@@ -5,8 +5,12 @@
  */
 #include "trusted/cas/cas_internal.h"
 
+#include "os/json_field.h"
+
 #include <stdio.h>
 #include <stdlib.h>
+
+enum { MOVE_WAIT_S = 10 }; /* A supervisor at the former address would enroll twice in this time. */
 
 static bool is_same_place(const struct register_wish *a, const struct register_wish *b)
 {
@@ -69,30 +73,68 @@ static enum err take_seat(struct cas_change *next, const struct register_wish *w
     return OK;
 }
 
-/* CAS-63: may the member that has the node be taken for lost? That cannot be undone, so the word of
- * anybody but its own machine in its own place counts only if no data depends on it. */
-static enum err give_up(struct cas_turn *t, const struct cluster_member *m, bool moves,
-                        struct explain *why)
+static struct cas_claimant claimant_of(const struct cas_turn *t, const char *address)
+{
+    struct cas_claimant who = {.run = cas_number(t->body, "run"),
+                               .runs = field_flag(t->body, "runs")};
+
+    (void)snprintf(who.address, sizeof(who.address), "%s", address);
+    return who;
+}
+
+/* Whether the supervisor has seen this member end. A new one only knows that none runs beside
+ * it. */
+static bool has_seen_end(const struct cas_turn *t, const struct cluster_member *m)
+{
+    const uint32_t incarnation = cas_number(t->body, "incarnation");
+
+    return !field_flag(t->body, "runs") && !field_flag(t->body, "fresh") &&
+           (incarnation == 0 || incarnation == m->incarnation);
+}
+
+/* Silence does not prove an end, so a move must leave a majority. Without one, a node could not
+ * copy anyway. A durable node brings its data along, and Kubernetes never runs a pod twice. */
+static bool move_needs_majority(const struct cas_turn *t, const struct cas_claim *claim)
+{
+    return claim != NULL && !claim->leaves && !t->c->policy->is_durable &&
+           !field_flag(t->body, "pod") && register_moves(&t->c->reg).lost == 0;
+}
+
+/* CAS-63: may the member that has the node be taken for lost? That cannot be undone, and a copy of
+ * its machine has the same key. So only the supervisor that saw it end is believed at once. */
+static enum err give_up(struct cas_turn *t, const struct cluster_member *m,
+                        const struct register_wish *w, bool moves, struct explain *why)
 {
     const struct cas_claim *claim = cas_find_claim(t->c, m->incarnation);
-    bool is_own = cas_machine_of_key(t) != NULL,
-         runs = json_is_true(json_object_get(t->body, "runs"));
+    const struct cas_claimant who = claimant_of(t, w->address);
+    const bool is_own = cas_machine_of_key(t) != NULL, may_run = claim != NULL && !claim->leaves;
     struct reach without = cas_reach(t->c);
+    uint64_t waited_s = 0;
 
-    if (register_is_lost(&t->c->reg, m->incarnation) || (is_own && !runs && !moves)) {
+    if (register_is_lost(&t->c->reg, m->incarnation) || (is_own && !moves && has_seen_end(t, m))) {
         return OK;
     }
-    if (claim != NULL && !claim->leaves && !cas_is_quiet(t->c, claim) && !(is_own && runs)) {
+    if (is_own) {
+        waited_s = cas_claimants_wait(t->c, m->node, &who);
+    }
+    if (may_run && !cas_is_quiet(t->c, claim) && !(is_own && who.runs)) {
         explain(why, "node %u was heard at %s a moment ago; its place is free once it is silent",
                 m->node, m->address);
         return ERR_BUSY;
     }
-    without.live &= ~(UINT32_C(1) << (m - t->c->cluster.members));
-    if ((runs || !is_own) && condition_of(&t->c->cluster, &without) > CONDITION_DEGRADED) {
-        explain(why,
-                "the cluster has no majority without the memory of node %u at %s; see "
-                "'avocado member list'",
+    /* A machine that moves with its replica is reached too, but no supervisor stays behind. */
+    if (may_run && is_own && cas_is_reached(t->c, m) && (!who.runs || waited_s < MOVE_WAIT_S)) {
+        explain(why, "other nodes still reach node %u at %s; its place is free once they do not",
                 m->node, m->address);
+        return ERR_BUSY;
+    }
+    without.live &= ~(UINT32_C(1) << (m - t->c->cluster.members));
+    if ((who.runs || !is_own || (moves && move_needs_majority(t, claim))) &&
+        condition_of(&t->c->cluster, &without) > CONDITION_DEGRADED) {
+        explain(why,
+                "the cluster has no majority without the memory of node %u at %s; if that process "
+                "has ended, run 'avocado member lost %u'",
+                m->node, m->address, m->node);
         return ERR_BUSY;
     }
     return OK;
@@ -130,7 +172,7 @@ static enum err take_place(struct cas_turn *t, struct config_register *next,
     }
     moves = !is_same_place(wish, w) || !is_same_place(&now, w);
     if (m != NULL && (moves || (!runs && cas_find_claim(t->c, m->incarnation) != NULL))) {
-        TRY(give_up(t, m, moves, why));
+        TRY(give_up(t, m, w, moves, why));
         register_on_lost(next, m->incarnation);
     }
     return is_same_place(wish, w) ? OK : move(t, next, w, why);
@@ -241,10 +283,43 @@ static bool admit(struct cas_turn *t, struct cas_fleet *next, struct register_wi
     return true;
 }
 
-void cas_on_enroll(struct cas_turn *t)
+/* CAS-93: a copy that knows what it is asks for nothing, and only lets status name it. */
+static void hear_copy(struct cas_turn *t)
+{
+    const struct cas_machine *known = cas_machine_of_key(t);
+    char address[HOST_MAX_LEN + 1];
+
+    if (known != NULL && cluster_address(field_text(t->body, "copy_at"), address) == OK) {
+        const struct cas_claimant who = claimant_of(t, address);
+
+        cas_claimants_note_copy(t->c, known->place.node, &who);
+        (void)snprintf(t->to->log, sizeof(t->to->log), "a copy of node %u runs at %s",
+                       known->place.node, address);
+    }
+    cas_answer(t, 200, json_pack("{s:b}", "copy", true));
+}
+
+/* The former pod of a node may still be ending, and its successor must not give up for that. */
+static void keep_waiting(struct cas_turn *t, const struct register_wish *w, const char *text)
+{
+    const struct cas_claimant who = claimant_of(t, w->address);
+
+    if (cas_machine_of_key(t) != NULL && !field_flag(t->body, "pod") &&
+        cas_claimants_is_copy(t->c, w->node, &who)) {
+        cas_claimants_note_copy(t->c, w->node, &who);
+        if (who.run != 0) { /* An older supervisor would not understand this answer. */
+            cas_answer(t, 200, json_pack("{s:b}", "copy", true));
+            return;
+        }
+    }
+    cas_refuse(t, 503, "WAIT", "%s", text);
+}
+
+static void enroll(struct cas_turn *t)
 {
     struct cas_change next = cas_change_start(t->c);
     const struct cas_machine *known;
+    struct cas_claimant admitted;
     struct cas_machine m;
     struct explain why = {"the cluster has too many machines; see 'avocado member remove'"};
     struct cas_batch b;
@@ -271,9 +346,12 @@ void cas_on_enroll(struct cas_turn *t)
         err = cas_vacancies(t->c) > 0 ? take_seat(&next, &m.place, &why)
                                       : take_place(t, &next.reg, &m.place, &why);
     }
+    if (err == ERR_BUSY) {
+        keep_waiting(t, &m.place, why.text);
+        return;
+    }
     if (err != OK) {
-        cas_refuse(t, err == ERR_BUSY ? 503 : 409, err == ERR_BUSY ? "WAIT" : err_name(err), "%s",
-                   why.text);
+        cas_refuse(t, 409, err_name(err), "%s", why.text);
         return;
     }
     known = cas_machine_of_key(t);
@@ -288,7 +366,18 @@ void cas_on_enroll(struct cas_turn *t)
             return;
         }
     }
+    admitted = claimant_of(t, m.place.address);
+    cas_claimants_admit(t->c, m.place.node, &admitted);
     answer_machine(t, &m.place);
+}
+
+void cas_on_enroll(struct cas_turn *t)
+{
+    if (json_object_get(t->body, "copy_at") != NULL) {
+        hear_copy(t);
+    } else {
+        enroll(t);
+    }
 }
 
 bool cas_take_back(struct cas_turn *t, uint32_t node)

@@ -36,6 +36,7 @@ struct cas_claim {
     uint64_t seen_s, installed;
     uint64_t copied;               /* groups, bits */
     uint32_t misses;               /* places in epoch `installed` that it cannot reach */
+    bool reports_misses;           /* Early releases do not. */
     struct levels levels;          /* that its program knows, as it reported them */
     bool reports_keys, is_held_up; /* CAS-70; releases before 0.3 report neither */
     bool needs_collection;         /* MEM-36 */
@@ -142,12 +143,14 @@ struct cas {
     uint32_t former_n;
     struct cas_former former[CAS_FORMER_MAX];
     struct cas_seats seats;
-    json_t *seat_zones;                   /* cas_zones.h; may be NULL */
-    struct cas_self self;                 /* not stored */
-    struct cas_id present[CAS_SEATS_MAX]; /* the processes that answer; not stored */
-    json_t *pack, *capsule;               /* may be NULL; the capsule is not stored */
-    uint64_t alone_from;                  /* QRM-26; 0: the line began with witnesses */
-    uint64_t line_from;                   /* the version that was recovered; 0: none */
+    json_t *seat_zones;                               /* cas_zones.h; may be NULL */
+    struct cas_self self;                             /* not stored */
+    struct cas_id present[CAS_SEATS_MAX];             /* the processes that answer; not stored */
+    enum cas_files files, files_of[CAS_SEATS_MAX];    /* ours, and the other members'; not stored */
+    struct cas_claimant seat_claimant[CAS_SEATS_MAX]; /* only the times; not stored */
+    json_t *pack, *capsule;                           /* may be NULL; the capsule is not stored */
+    uint64_t alone_from;                              /* QRM-26; 0: the line began with witnesses */
+    uint64_t line_from;                               /* the version that was recovered; 0: none */
     struct cas_missed missed;
     struct cas_roster roster;
     uint64_t audit_n;
@@ -327,6 +330,8 @@ bool cas_check_seen(struct cas_turn *t);
 
 /* cas_reach.c, cas_health.c */
 struct reach cas_reach(struct cas *c);
+/* Whether another live member says that it reaches this one, which therefore runs. */
+bool cas_is_reached(struct cas *c, const struct cluster_member *m);
 /* It has missed CAS_LIVE_POLLS polls while we were listening. */
 bool cas_is_quiet(const struct cas *c, const struct cas_claim *claim);
 /* Before a request counts as a sign of life. While no majority is heard, nobody's silence counts:

@@ -62,8 +62,8 @@ static void keep_waiting(struct cas_turn *t, const struct cluster_member *m,
     cas_refuse(
         t, 503, "WAIT",
         "incarnation %u of node %u was given to another process at %s, which was here within "
-        "the last %u s; this one joins as a new member once that one has been silent for so "
-        "long, or the owner says that it has ended",
+        "the last %u s or is reached by others; this one joins as a new member once that one has "
+        "been silent for so long, or the owner says that it has ended",
         m->incarnation, m->node, when, silent_s);
 }
 
@@ -84,7 +84,8 @@ static const struct cluster_member *succeed(struct cas_turn *t, const struct clu
     if (memcmp(claim->key_hash, t->key_hash, sizeof(t->key_hash)) == 0) {
         return m;
     }
-    if (!register_is_lost(&next, m->incarnation) && !claim->leaves && !cas_is_silent(t, claim)) {
+    if (!register_is_lost(&next, m->incarnation) && !claim->leaves &&
+        (!cas_is_silent(t, claim) || cas_is_reached(t->c, m))) {
         *ret_done = true;
         keep_waiting(t, m, claim);
         return NULL;

@@ -96,6 +96,7 @@ void cas_on_report(struct cas_turn *t)
     claim->installed = (uint64_t)installed;
     claim->copied = groups_of(json_object_get(t->body, "copied"));
     claim->misses = cas_number(t->body, "misses");
+    claim->reports_misses = json_object_get(t->body, "misses") != NULL;
     claim->outlives_losses = true;
     claim->acl_version = field_unsigned(t->body, "acl");
     cas_hear_keys(claim, t->body);

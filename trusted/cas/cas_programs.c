@@ -95,6 +95,22 @@ static struct cas_supervisor *entry_for(struct cas_programs *p, const struct cas
     return oldest;
 }
 
+static void replace_entry(const struct cas *c, struct cas_supervisor *e,
+                          const struct cas_supervisor *s)
+{
+    struct cas_supervisor next = *s;
+
+    if (e->node == s->node && strcmp(e->address, s->address) == 0 &&
+        c->clock.steady_s < e->until_s) {
+        const bool is_other = strcmp(e->run, s->run) != 0;
+
+        memcpy(next.former_run, is_other ? e->run : e->former_run, sizeof(next.former_run));
+        next.doubled_until_s =
+            is_other && strcmp(e->former_run, s->run) == 0 ? s->until_s : e->doubled_until_s;
+    }
+    *e = next;
+}
+
 void cas_on_programs(struct cas_turn *t)
 {
     struct cas_programs *p = &t->c->programs;
@@ -116,7 +132,7 @@ void cas_on_programs(struct cas_turn *t)
         }
     }
     s.gateway_port = cas_number(t->body, "gateway_port");
-    *entry_for(p, &s) = s;
+    replace_entry(t->c, entry_for(p, &s), &s);
     if (is_busy && s.run[0] != '\0' && strcmp(p->run, s.run) == 0) {
         order = json_pack("{s:s,s:s}", "folder", p->folder, "release", p->release);
     }

@@ -23,6 +23,9 @@ struct cas_supervisor {
     uint32_t gateway_port;
     char check[24];  /* the check whose result is in `trouble` */
     bool is_keyless; /* Anybody may have sent this report. */
+    /* CAS-93: a `run` that returns after another one shows that two machines report. */
+    char former_run[CAS_PROGRAMS_TEXT];
+    uint64_t doubled_until_s;
 };
 
 struct cas_programs {

@@ -31,6 +31,22 @@ struct reach cas_reach(struct cas *c)
     return r;
 }
 
+bool cas_is_reached(struct cas *c, const struct cluster_member *m)
+{
+    const uint32_t place = (uint32_t)(m - c->cluster.members);
+    const struct reach r = cas_reach(c);
+
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);
+
+        if (i != place && (r.live >> i & 1) != 0 && claim != NULL && claim->reports_misses &&
+            claim->installed == c->cluster.epoch && (r.misses[i] >> place & 1) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_nearly_full(const json_t *store, const char *used, const char *limit)
 {
     return field_unsigned(store, limit) != 0 &&

@@ -170,6 +170,7 @@ static const char *one_of(const json_t *report, const char *name, const char *co
 void cas_troubles_hear_report(struct cas *c, uint32_t incarnation, const json_t *report)
 {
     static const char *const disks[] = {"ok", "slow", "nearly_full", "full", NULL};
+    static const char *const journals[] = {"ok", "lost", "rewritten", NULL};
     static const char *const obstacles[] = {"ENCLAVE_MEMORY", "HOST_MEMORY", "INTEGRITY", NULL};
     const json_t *store = json_object_get(report, "store");
     int place = keeping_place(&c->cluster, incarnation);
@@ -177,6 +178,7 @@ void cas_troubles_hear_report(struct cas *c, uint32_t incarnation, const json_t 
     if (place >= 0) {
         of_member(c, (uint32_t)place)->usage =
             (struct cas_usage){.disk = one_of(report, "disk_state", disks),
+                               .journal = one_of(report, "journal", journals),
                                .waits_for = one_of(store, "copy_waits_for", obstacles),
                                .keys = field_unsigned(store, "keys"),
                                .internal_keys = field_unsigned(store, "internal_keys"),
@@ -207,6 +209,13 @@ void cas_troubles_hear_end(struct cas *c, uint32_t node, const json_t *request)
     t->why[n] = '\0';
     t->ended_s = c->clock.steady_s + AGO_MAX_S - ago_s;
     t->ended_of_disk = field_flag(end, "disk");
+}
+
+struct cas_claimants *cas_troubles_claimants(struct cas *c, uint32_t node)
+{
+    struct cas_trouble *t = find_or_add(c, node);
+
+    return t == NULL ? NULL : &t->claimants;
 }
 
 uint64_t cas_troubles_lacking(struct cas *c, uint32_t place)
@@ -368,8 +377,9 @@ void cas_troubles_describe_member(struct cas *c, const struct reach *r, uint32_t
         lacking |= (uint64_t)(r->lacks[g] >> place & 1) << g;
     }
     (void)json_object_update_new(
-        to, json_pack("{s:s*,s:s*,s:o,s:i}", "disk", u->disk, "copy_waits_for", u->waits_for,
-                      "misses", nodes_json(c, cas_troubles_misses(c, r, place)), "slots_lacking",
+        to, json_pack("{s:s*,s:s*,s:s*,s:o,s:i}", "disk", u->disk, "journal", u->journal,
+                      "copy_waits_for", u->waits_for, "misses",
+                      nodes_json(c, cas_troubles_misses(c, r, place)), "slots_lacking",
                       (int)condition_slots_of(&c->cluster, lacking)));
     field_set_unsigned(to, "groups_lacking", lacking);
     if (percent >= 0) {
@@ -442,5 +452,6 @@ void cas_troubles_describe(struct cas *c, const struct reach *r, json_t *to)
     }
     (void)json_object_set_new(to, "ends", ends);
     describe_progress(c, to);
+    cas_claimants_describe(c, to);
     cas_refusals_describe(c, r->live, to);
 }

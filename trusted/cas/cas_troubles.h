@@ -7,6 +7,7 @@
  * return waits. */
 
 #include "common/limits.h"
+#include "trusted/cas/cas_claimants.h"
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -17,6 +18,7 @@ enum { CAS_END_TEXT = 96 };
 /* From the last report of one process. */
 struct cas_usage {
     const char *disk;      /* static; NULL: it has not said */
+    const char *journal;   /* likewise */
     const char *waits_for; /* likewise: what its copy waits for */
     uint64_t keys, internal_keys, host_used, host_limit, enclave_used, enclave_limit;
     uint64_t finished_keys;  /* `keys`, less those that a copy has yet to compare */
@@ -40,6 +42,7 @@ struct cas_trouble {
     uint64_t since_s; /* when we first saw that incarnation, by clock.steady_s */
     struct cas_usage usage;
     struct cas_progress progress;
+    struct cas_claimants claimants;
     uint64_t advances; /* how often a process of the node was seen to make progress */
     uint64_t ended_s;  /* by clock.steady_s, plus a day so that it may lie before our start */
     bool ended_of_disk;
@@ -60,6 +63,8 @@ void cas_troubles_hear_load(struct cas *c, uint32_t incarnation, const char *que
 void cas_troubles_answer(struct cas *c, json_t *to);
 /* Sets `is_advancing` and `left_ms`. */
 void cas_troubles_estimate(struct cas *c, uint32_t place, struct ledger_member *to);
+/* NULL if the node is no member. */
+struct cas_claimants *cas_troubles_claimants(struct cas *c, uint32_t node);
 /* The groups for which the member at this place has no memory. */
 uint64_t cas_troubles_lacking(struct cas *c, uint32_t place);
 /* It has not reported yet, and it is too early to call it silent. */

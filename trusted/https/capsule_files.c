@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/https/capsule_files.h"
 
+#include "os/file_identity.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "trusted/config/file.h"
@@ -107,6 +108,14 @@ bool capsule_files_update(struct capsule_files *f, json_t *changes)
     json_decref(good ? f->record : next);
     f->record = good ? next : f->record;
     return good;
+}
+
+bool capsule_files_are_in(const struct capsule_files *f, const char *folder)
+{
+    char path[PATH_MAX];
+
+    return file_is_at(f->fd[0], path_of(folder, 0, path)) &&
+           file_is_at(f->fd[1], path_of(folder, 1, path));
 }
 
 void capsule_files_remove(int dir, const char *folder)

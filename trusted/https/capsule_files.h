@@ -24,6 +24,8 @@ void capsule_files_close(struct capsule_files *f);
 /* Writes and flushes the record with these members replaced, unless nothing changes. Takes
  * `changes` over. False: see errno; the former record stays. */
 bool capsule_files_update(struct capsule_files *f, json_t *changes);
+/* Whether the folder still has the files that are open. */
+bool capsule_files_are_in(const struct capsule_files *f, const char *folder);
 void capsule_files_remove(int dir, const char *folder);
 
 /* The following do nothing if the folder has no capsule, or a replica uses it. */

@@ -357,6 +357,7 @@ RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replic
     d->is_timed = r->members.level >= LEVEL_0_3;
     d->is_synchronous = c->is_synchronous;
     d->growth_bytes = c->growth_bytes;
+    d->is_damaged = c->is_damaged;
     replica_snapshot_rewind(d); /* one that the predecessor had begun starts over */
     journal_init(&d->journal, c->aead, &c->journal);
     if (c->is_inherited) {

@@ -13,6 +13,8 @@ struct replica_disk_config {
     struct journal_config journal;
     bool is_synchronous;   /* plain writes are flushed before anything is sent, too */
     uint64_t growth_bytes; /* the least that is written between two snapshots */
+    /* DUR-35: whether a file has lost some of its blocks. It gets journal.disk.ctx. May be NULL. */
+    bool (*is_damaged)(void *ctx);
     /* If the disk holds the memory of our predecessor (DUR-7): */
     bool is_inherited;
     bool counts_downtime; /* Its timers have run while the machine was off (DUR-34). */

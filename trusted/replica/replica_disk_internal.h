@@ -38,6 +38,7 @@ struct replica_disk {
     int64_t date_offset_ms;
     uint64_t flushed_at_ns; /* when the last flush began */
     uint64_t growth_bytes;
+    bool (*is_damaged)(void *ctx);
     struct disk_hint hints[HINT_HOMES];
     uint32_t hints_n;
     struct abd_gc_summary gc[GROUPS_MAX]; /* as recorded last */

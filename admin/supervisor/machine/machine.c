@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/machine/machine.h"
 
+#include "admin/cluster_dir.h"
 #include "admin/folder_space.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -167,6 +168,7 @@ static enum err open_folder(struct machine *m, const char *dir, struct explain *
                 dir);
         return ERR_USAGE;
     }
+    cluster_dir_keep_addresses(m->path);
     return OK;
 }
 
@@ -251,6 +253,9 @@ RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const
         explain(why, "%s belongs to 'avocado %s'; choose another --dir", dir,
                 field_text(m->settings, "command"));
         err = ERR_USAGE;
+    }
+    if (err == OK) {
+        err = cluster_dir_check_access(m->fd, m->path, why);
     }
     err = err == OK ? take_wishes(m, wishes, fixed, why) : err;
     for (size_t i = 0; err == OK && i < sizeof(folders) / sizeof(folders[0]); i++) {

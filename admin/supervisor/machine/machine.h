@@ -11,6 +11,7 @@
  *   machine_cas.c     what the supervisor does for a CAS
  *   machine_seat.c    a CAS that is one of several
  *   machine_node.c    what it does for a node: address, enrolment, LAS, replica
+ *   machine_copy.c    notices that this machine is a copy of another one
  *   machine_listed.c  a machine without an invite, which its owner does not trust
  *   machine_guest.c   such a machine inside a confidential VM
  *   machine_replica.c the replica's options: evidence, I/O, ports
@@ -44,6 +45,8 @@ enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
 #define MACHINE_MEMBER_FOLDER "cas-member"
 /* In the node's folder: its supervisor keeps that member running. */
 #define MACHINE_KEEPS_MEMBER "run/keeps-member"
+/* Its supervisor has found that the folder is a copy of a machine that runs. */
+#define MACHINE_IS_COPY "run/copy"
 /* In machine.json: an object whose keys are the paths of bundles that upgrades have replaced. */
 #define MACHINE_REPLACED_BUNDLES "replaced-bundles"
 
@@ -100,6 +103,11 @@ struct machine {
     struct https_line *line; /* for the regular questions to the CAS */
     bool is_heir_refused;    /* recover.h */
     bool is_removed;
+    /* CAS-93 */
+    uint32_t run;             /* tells this process from others with the machine's key */
+    bool has_had_replica;     /* under this supervisor */
+    int64_t last_incarnation; /* of that replica; 0: unknown */
+    bool has_sought_original, is_copy;
     enum machine_wait waits_for;
     json_t *saved_place;       /* what a guest's disk holds, see machine_guest.c */
     bool is_place_unconfirmed; /* It was read from that disk, and no CAS has answered since. */
@@ -184,6 +192,14 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
 RESULT machine_find_address(const struct machine *m, const struct https_peer *cas,
                             char to[static HOST_MAX_LEN + 1], struct explain *why);
 RESULT machine_write_platform(const struct machine *m, json_t *files, struct explain *why);
+/* CAS-93. Adds what the CAS needs to tell this machine from a copy to an enrolment. */
+void machine_copy_describe(struct machine *m, json_t *request);
+/* Once, before the first enrolment of a supervisor: whether its node answers somewhere else. */
+bool machine_copy_finds_original(struct machine *m);
+/* What machine_node_step does on a copy. It returns the reason as an error. */
+RESULT machine_copy_step(struct supervision *v, struct machine *m, struct explain *why);
+/* POLICY if the supervisor has found that this is a copy. */
+RESULT machine_copy_check(const struct machine *m, struct explain *why);
 
 /* Whether it was started with --owner. */
 bool machine_is_listed(const struct machine *m);

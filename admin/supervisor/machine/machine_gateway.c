@@ -248,7 +248,7 @@ RESULT machine_gateway_step(struct supervision *v, void *machine, struct explain
         set_state(m, is_wanted ? "not_installed" : NULL);
         return is_wanted ? ERR_IO : OK;
     }
-    if (is_wanted && m->address[0] != '\0') {
+    if (is_wanted && m->address[0] != '\0' && !m->is_copy) {
         return keep_running(v, m, gateway, old, why);
     }
     if (m->gateway.is_known && !is_wanted) {

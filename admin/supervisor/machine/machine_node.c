@@ -214,6 +214,7 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
                              (json_int_t)machine_number(m), "address", address, "control_port",
                              (int)port, "data_port", (int)port, "runs", runs);
         (void)json_object_set_new(ask.body, "zone", machine_new_zone(m));
+        machine_copy_describe(m, ask.body);
         if (evidence != NULL) {
             (void)json_object_set_new(ask.body, "evidence",
                                       json_stringn(evidence, strcspn(evidence, "+:")));
@@ -224,7 +225,8 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
         err = runs ? cas_link_call(&cas, &ask, &answer, why)
                    : call_with_disk(m, &cas, &ask, &answer, why);
     }
-    if (err == OK) {
+    m->is_copy = err == OK && field_flag(answer, "copy");
+    if (err == OK && !m->is_copy) {
         memcpy(m->address, address, sizeof(address));
         *ret_may_start = field_flag(answer, "may_start");
         err = take_answer(m, answer, why);
@@ -317,8 +319,14 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     TRY(machine_is_guest(m) ? OK : supervision_service(v, NODE_LAS, &las, why));
     m->replica = replica;
     m->replica_runs = service_runs(replica);
-    if (!m->replica_runs) {
+    if (m->replica_runs) {
+        m->has_had_replica = true;
+        m->last_incarnation = m->incarnation.own;
+    } else {
         m->incarnation = (struct incarnation){0};
+    }
+    if (m->is_copy) {
+        return machine_copy_step(v, m, why);
     }
     check_recovery(m, replica);
     is_due = service_is_due(replica);
@@ -333,7 +341,12 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
         err = machine_find_place(m, why);
         may_start = true;
     } else {
-        err = machine_enroll(m, NULL, &may_start, why);
+        m->is_copy = machine_copy_finds_original(m);
+        err = m->is_copy ? OK : machine_enroll(m, NULL, &may_start, why);
+    }
+    if (m->is_copy) {
+        m->asked_at_ms = 0;
+        return machine_copy_step(v, m, why);
     }
     m->asked_at_ms = clock_now_ms();
     TRY(err);
@@ -348,7 +361,12 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     if (las_is_due) {
         start_las(m, las);
     }
-    return is_due && may_start ? machine_start_replica(m, replica, why) : OK;
+    if (!is_due || !may_start) {
+        return OK;
+    }
+    m->has_had_replica = true; /* It may end before the next turn. */
+    m->last_incarnation = 0;
+    return machine_start_replica(m, replica, why);
 }
 
 static void print_node(const struct machine *m, const json_t *health, const char *does)
@@ -373,6 +391,7 @@ RESULT machine_node_announce(const struct machine *m, struct explain *why)
     enum err err = OK;
     char last[256];
 
+    TRY(machine_copy_check(m, why));
     TRY(machine_health(m, &health, why));
     node = machine_replica_in_health(m, health);
     if (field_number(health, "vacancies") > 0) {

@@ -137,6 +137,33 @@ static int stop_member(const struct machine *m)
     return done(m, "this machine's part is stopped; the command that started it brings it back");
 }
 
+static bool is_running_cas(const struct machine *m)
+{
+    return m->is_cas && node_process_peek(m->fd, NODE_CAS).state == NODE_ALIVE;
+}
+
+/* DUR-35, CAS-92. What the CAS last heard is a few seconds old, but a process that loses its files
+ * within that time writes them again as it stops. */
+static enum err check_files(const struct machine *m, struct explain *why)
+{
+    struct explain unused;
+    json_t *health = NULL;
+    bool is_lost;
+
+    (void)!machine_health(m, &health, &unused);
+    is_lost = m->is_cas ? field_is(health, "cas_state_lost", machine_cas_address(m))
+                        : field_is(machine_in_health(m, health), "journal", "lost");
+    json_decref(health);
+    if (!is_lost) {
+        return OK;
+    }
+    explain(why,
+            "the %s keeps running, because its files were deleted, replaced or hidden, and it may "
+            "have the last copy in its memory; see 'avocado status' and its log",
+            m->is_cas ? "CAS" : "node");
+    return ERR_POLICY;
+}
+
 /* A durable node flushes before it ends, so it may stop even if the cluster stops with it. */
 int machine_down(struct machine *m, const void *at_once)
 {
@@ -146,7 +173,8 @@ int machine_down(struct machine *m, const void *at_once)
     bool is_needed = err != OK;
 
     if (!*(const bool *)at_once && (!is_needed || is_durable) &&
-        machine_check_return(m, NULL, &why) != OK) {
+        (((is_needed || is_running_cas(m)) && check_files(m, &why) != OK) ||
+         machine_check_return(m, NULL, &why) != OK)) {
         return cli_fail(m->cli, CLI_REFUSED, "POLICY", "%s. --accept-data-loss stops it anyway",
                         why.text);
     }
@@ -181,6 +209,7 @@ static int restart_with(struct machine *m, const char *programs)
                           "--owner-key with the owner.key of 'avocado init' in place of --dir"};
     enum err err = is_managed(m) ? ERR_USAGE : machine_check_spare(m, &why);
 
+    err = err == OK && is_running_cas(m) ? check_files(m, &why) : err;
     err = err == OK ? machine_check_return(m, programs, &why) : err;
     err = err == OK ? stop(m, false, &why) : err;
     if (err != OK) {

@@ -200,7 +200,7 @@ RESULT machine_programs_step(struct supervision *v, void *machine, struct explai
     if (p->run[0] == '\0') {
         begin(m);
     }
-    if (clock_now_ms() < p->ask_at_ms || machine_number(m) == 0) {
+    if (clock_now_ms() < p->ask_at_ms || machine_number(m) == 0 || m->is_copy) {
         return OK;
     }
     began_ms = clock_now_ms();

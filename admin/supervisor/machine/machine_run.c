@@ -172,6 +172,7 @@ RESULT machine_launch(const struct machine *m, const char *program, struct node_
             node_process_stop(m->fd, parts[i], 0);
         }
     }
+    (void)unlinkat(m->fd, MACHINE_IS_COPY, 0);
     if (!m->is_foreground) {
         (void)unlinkat(m->fd, "run/foreground", 0);
     }
@@ -210,6 +211,9 @@ static int await(struct machine *m, const struct node_process *supervisor)
     if (err != OK && supervisor->pidfd < 0 && !m->is_cas && !machine_has(m, "run/foreground") &&
         strstr(why.text, "refused by rule measurement") != NULL) {
         return machine_restart(m, NULL);
+    }
+    if (machine_copy_check(m, &why) != OK) {
+        return cli_fail(m->cli, CLI_REFUSED, "CLONE", "%s", why.text);
     }
     return err == OK ? CLI_OK
                      : cli_fail(m->cli, CLI_UNAVAILABLE, err_name(err),

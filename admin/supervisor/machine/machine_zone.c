@@ -85,8 +85,8 @@ RESULT machine_zone_step(struct supervision *v, void *machine, struct explain *w
     enum err err;
 
     (void)v;
-    if (clock_now_ms() < m->zone_at_ms || (m->is_cas && !machine_has(m, "cas/cas.db.pass")) ||
-        (zone = machine_new_zone(m)) == NULL) {
+    if (clock_now_ms() < m->zone_at_ms || m->is_copy ||
+        (m->is_cas && !machine_has(m, "cas/cas.db.pass")) || (zone = machine_new_zone(m)) == NULL) {
         return OK;
     }
     err = tell(m, zone, &inner);

@@ -348,6 +348,9 @@ static json_t *begin_answer(struct cas_group *g, const json_t *message)
     const struct cas_id from = cas_id_read(message, "from");
     json_t *answer = json_pack("{s:O*}", "acknowledged", g->acknowledged);
 
+    if (g->c->files != CAS_FILES_INTACT) {
+        field_set_unsigned(answer, "files", g->c->files);
+    }
     if (field_is(message, "kind", "probe")) {
         group_learn_address(g, &from, field_text(message, "address"));
         group_tell_addresses(g, answer);

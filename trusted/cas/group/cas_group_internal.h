@@ -95,6 +95,7 @@ bool lead_is_confirmed(const struct cas_group *g, uint64_t round);
 /* QRM-16: every counted member that is not silent has confirmed the round. */
 bool lead_is_confirmed_by_all(const struct cas_group *g, uint64_t round);
 bool lead_hears_quorum(const struct cas_group *g);
+bool lead_hears_seat(const struct cas_group *g, int place);
 /* Lets the handlers of requests know who answers. */
 void lead_tell_attendance(const struct cas_group *g);
 

@@ -11,6 +11,12 @@ static bool is_heard(const struct cas_group *g, const struct group_peer *p)
     return g->now.ms < p->heard_ms + GROUP_SILENT_MS;
 }
 
+bool lead_hears_seat(const struct cas_group *g, int place)
+{
+    return cas_id_is(&g->c->seats.at[place].id, &g->peer[place].seat) &&
+           is_heard(g, &g->peer[place]);
+}
+
 /* The processes that have confirmed this round, and if `recently` were heard a moment ago. */
 static void gather(const struct cas_group *g, uint64_t round, bool recently,
                    struct cas_id ret[static CAS_SEATS_MAX])
@@ -183,6 +189,7 @@ void lead_hear(struct cas_group *g, struct group_peer *p, const json_t *answer)
     p->round = cas_id_is(&process, &p->process) ? p->round : 0;
     p->process = process;
     p->heard_ms = g->now.ms;
+    g->c->files_of[p - g->peer] = (enum cas_files)field_unsigned(answer, "files");
     p->copied += part_len(p);
     if (p->copied < p->copy.n && field_unsigned(answer, "have") == p->copied) {
         return;

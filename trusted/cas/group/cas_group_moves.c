@@ -15,12 +15,26 @@ const char *group_address(const struct cas_group *g, int place)
     return has_moved(g, place) ? g->move[place].address : g->c->seats.at[place].address;
 }
 
+/* A member that answers at its address has not moved, so whoever names another one is a copy. */
+static bool is_in_place(const struct cas_group *g, int place)
+{
+    if (g->role == GROUP_LEADS) {
+        return place == group_place(g) || lead_hears_seat(g, place);
+    }
+    return cas_group_is_led(g) && cas_id_is(&g->leader, &g->c->seats.at[place].id);
+}
+
 void group_learn_address(struct cas_group *g, const struct cas_id *seat, const char *address)
 {
     int place = cas_seats_find(&g->c->seats, seat);
 
-    if (place != CAS_NO_SEAT && place != group_place(g) && address[0] != '\0' &&
-        strcmp(address, group_address(g, place)) != 0) {
+    if (place == CAS_NO_SEAT || address[0] == '\0' ||
+        strcmp(address, group_address(g, place)) == 0) {
+        return;
+    }
+    if (is_in_place(g, place)) {
+        cas_claimants_note_seat(g->c, place);
+    } else if (place != group_place(g)) {
         g->move[place] = (struct group_move){.seat = *seat};
         (void)snprintf(g->move[place].address, CAS_SEAT_ADDRESS_MAX, "%s", address);
     }

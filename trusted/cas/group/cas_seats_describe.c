@@ -25,6 +25,20 @@ static const struct cas_tee *tee_of(const struct cas *c, int place)
     return cas_id_is(&s->id, &c->self.seat) ? &c->self.tee : &s->tee;
 }
 
+void cas_set_files(struct cas *c, enum cas_files files)
+{
+    c->files = files;
+}
+
+static void describe_files(enum cas_files files, const char *address, json_t *to)
+{
+    if (files != CAS_FILES_INTACT) {
+        (void)json_object_set_new(
+            to, files == CAS_FILES_LOST ? "cas_state_lost" : "cas_state_rewritten",
+            json_string(address));
+    }
+}
+
 void cas_seats_describe(const struct cas *c, json_t *to)
 {
     int voters = __builtin_popcount(cas_seats_counted(&c->seats)), live = 0;
@@ -40,7 +54,11 @@ void cas_seats_describe(const struct cas *c, json_t *to)
                                                   role_of(c, i), "live", cas_seat_is_live(c, i)));
             cas_tee_describe(tee_of(c, i), json_array_get(list, json_array_size(list) - 1));
         }
+        if (cas_seat_is_live(c, i) && !cas_id_is(&c->seats.at[i].id, &c->self.seat)) {
+            describe_files(c->files_of[i], c->seats.at[i].address, to);
+        }
     }
+    describe_files(c->files, c->self.address, to);
     (void)json_object_update_new(
         to, json_pack("{s:o,s:i,s:i,s:I,s:I,s:I}", "cas_members", list, "cas_voters",
                       voters == 0 ? 1 : voters, "cas_voters_live", voters == 0 ? 1 : live, "line",

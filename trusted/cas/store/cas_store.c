@@ -374,7 +374,7 @@ static enum err check_place(const struct cas_store *s, bool create, struct expla
     return OK;
 }
 
-static enum err open_file(struct cas_store *s, bool create, struct explain *why)
+RESULT cas_sql_open(struct cas_store *s, bool create, struct explain *why)
 {
     int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_EXRESCODE | (create ? SQLITE_OPEN_CREATE : 0);
 
@@ -398,7 +398,20 @@ static enum err open_file(struct cas_store *s, bool create, struct explain *why)
     if (!prepare(s)) {
         return cas_sql_error(s, "is no state of a CAS", why);
     }
+    (void)stat(s->path, &s->stamp);
+    s->stamp_changes = -1;
     return OK;
+}
+
+void cas_sql_close(struct cas_store *s)
+{
+    (void)sqlite3_finalize(s->put);
+    (void)sqlite3_finalize(s->remove);
+    (void)sqlite3_finalize(s->find);
+    (void)sqlite3_finalize(s->oldest);
+    (void)sqlite3_close(s->db);
+    s->put = s->remove = s->find = s->oldest = NULL;
+    s->db = NULL;
 }
 
 void cas_store_use_key(struct cas_store *s, const struct secret *root)
@@ -500,7 +513,7 @@ RESULT cas_store_open_any_age(const struct cas_store_options *o, const struct se
         err = cas_anchor_lock(s, why);
     }
     if (err == OK) {
-        err = open_file(s, o->create, why);
+        err = cas_sql_open(s, o->create, why);
     }
     if (err == OK) {
         err = unlock(s, o, root, why);
@@ -519,11 +532,7 @@ void cas_store_close(struct cas_store *s)
     if (s == NULL) {
         return;
     }
-    (void)sqlite3_finalize(s->put);
-    (void)sqlite3_finalize(s->remove);
-    (void)sqlite3_finalize(s->find);
-    (void)sqlite3_finalize(s->oldest);
-    (void)sqlite3_close(s->db);
+    cas_sql_close(s);
     if (s->has_key) {
         aead_key_fini(s->aead, &s->key);
     }

@@ -89,6 +89,13 @@ RESULT cas_store_read_log(struct cas_store *s, uint64_t from, cas_store_each eac
 RESULT cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx,
                            struct explain *why);
 
+/* CAS-92: false if the files were deleted, replaced, hidden by a mount or written by somebody else.
+ * Call it before and after anything that may write, so that it can tell whose change it sees. */
+bool cas_store_is_in_place(struct cas_store *s);
+/* Writes the files again from memory. Another state at that path is kept as PATH.aside-TIME. After
+ * a failure the store goes on with the files that it has open. IO, BUSY, AUTH */
+RESULT cas_store_rewrite(struct cas_store *s, struct explain *why);
+
 /* ---- for a group, and for recovery: docs/internals/protocol/quorum.md ---- */
 
 /* Unsealed JSON beside the rows. It is read from a file that is not open; NULL: there is none.

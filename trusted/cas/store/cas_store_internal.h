@@ -9,6 +9,7 @@
 #include <sqlite3.h>
 
 #include <stdio.h>
+#include <sys/stat.h>
 
 /* The name of each state that led to the present one: a keyed hash over the name before, the
  * version, and the digest of all rows. CAS-22 */
@@ -45,6 +46,10 @@ struct cas_store {
     sqlite3 *db;
     sqlite3_stmt *put, *remove, *find, *oldest;
     char *path, *anchor;
+    /* The file at `path`, as it was after so many changes of `db` (CAS-92). */
+    struct stat stamp;
+    int stamp_changes;
+    bool has_journal_file;
     int anchor_fd; /* of the file at `anchor`, locked; -1: none yet */
     uint64_t version;
     struct cas_digests digest;
@@ -74,6 +79,9 @@ enum {
 /* What SQLite says of its last call; IO. */
 RESULT cas_sql_error(const struct cas_store *s, const char *what, struct explain *why);
 bool cas_sql_run(const struct cas_store *s, const char *sql);
+/* Sets `db` and its statements. Close them in any case. IO, BUSY */
+RESULT cas_sql_open(struct cas_store *s, bool create, struct explain *why);
+void cas_sql_close(struct cas_store *s);
 /* Writes a sealed row, or removes it if it has no bytes, and keeps `digest` (may be NULL) right. */
 bool cas_row_store(const struct cas_store *s, const struct cas_row *sealed, uint64_t version,
                    struct cas_digests *digest);
