@@ -78,6 +78,14 @@ static bool is_unhealthy(const json_t *health, int64_t node, struct explain *why
                     field_number(member, "node"));
             return true;
         }
+        /* A new configuration makes the members forget whom they miss, so a node that has just
+         * failed would pass for healthy. */
+        if (node == STOP_ANY_NODE && json_object_get(member, "installed") != NULL &&
+            field_number(member, "installed") < field_number(health, "epoch")) {
+            explain(why, "node %" PRId64 " has not taken up the new configuration",
+                    field_number(member, "node"));
+            return true;
+        }
     }
     return false;
 }

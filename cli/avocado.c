@@ -106,9 +106,11 @@ static const struct cli_command cli_commands[] = {
      "'status'.",
      cmd_exporter},
     {CLI_CLUSTER, "member",
-     "list | add [N] | remove N | replace N [BY] | factor R | lost N | "
+     "list | add [N] | remove N | replace N [BY] | cancel N | factor R | lost N | "
      "zone MEMBER=ZONE... | replace-after SECONDS | accept-loss",
-     "Lists, adds, removes or replaces nodes while the cluster serves.", cmd_member},
+     "Lists, adds, removes or replaces nodes while the cluster serves. A change first says what it "
+     "will cost, and is refused if the data would not fit. 'cancel' stops a removal.",
+     cmd_member},
     {CLI_CLUSTER, "quorum", "[remove HOST:PORT | keys FILE [--need M]] [OPTION...]",
      "Shows or removes members of the CAS, or names its recovery keys.", cmd_quorum},
     {CLI_BACKUP, "journal", "[list | export ID FOLDER | discard ID | dismiss] [OPTION...]",

@@ -3,6 +3,7 @@
  * avocado grow: raises memory, value_max and the number of groups while the cluster serves. What is
  * done already is read from the CAS, so the command may be killed and given again.
  */
+#include "admin/order_estimate.h"
 #include "admin/policy_edit.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
@@ -30,7 +31,7 @@ struct growth {
     uint32_t shards, nodes, factor;
     int64_t level;
     struct split_forecast forecast;
-    bool has_due_nodes, has_hash_tags, wants_hash_tags, is_dry_run;
+    bool has_due_nodes, has_hash_tags, wants_hash_tags, is_dry_run, is_forced;
 };
 
 /* Takes `body` over. NULL: see the roll's trouble. */
@@ -211,8 +212,9 @@ static bool raise_memory(struct growth *g)
 static bool split(struct growth *g)
 {
     return tell(&g->roll, "/v1/member",
-                json_pack("{s:s,s:I,s:b}", "do", "split", "groups", (json_int_t)g->wanted.groups,
-                          "hash_tags", g->wants_hash_tags));
+                json_pack("{s:s,s:I,s:b,s:b}", "do", "split", "groups",
+                          (json_int_t)g->wanted.groups, "hash_tags", g->wants_hash_tags, "force",
+                          g->is_forced));
 }
 
 /* An older CAS would ignore the wish, and split without hash tags. */
@@ -241,22 +243,81 @@ static bool will_split(const struct growth *g)
     return cluster_split_fits((uint32_t)g->now.groups, (uint32_t)g->wanted.groups, g->shards);
 }
 
-static int report_dry_run(const struct growth *g)
+static json_t *send_order(const void *roll, json_t *request)
 {
-    if (!will_split(g)) {
-        return cli_fail(
-            g->roll.cli, CLI_USAGE, "USAGE",
-            "--dry-run describes a split, and needs --groups with a greater multiple of "
-            "the present %" PRIu64 " that is a multiple or divisor of the %u workers",
-            g->now.groups, g->shards);
+    const struct cas_link_ask q = {"POST", "/v1/member", request, ANSWER_MS};
+    struct explain why = {{0}};
+    json_t *answer = NULL;
+    const enum err err = cas_link_call(&((const struct roll *)roll)->cas, &q, &answer, &why);
+
+    if (err != OK) {
+        return json_pack("{s:s,s:s}", "status", err_name(err), "why", why.text);
     }
+    (void)json_object_set_new(answer, "status", json_string("OK"));
+    return answer;
+}
+
+/* Prints what growing will cost, and returns the answer of the CAS. */
+static json_t *preview(const struct growth *g)
+{
+    const struct limits *w = &g->wanted;
+    json_t *order = json_pack("{s:s,s:b,s:b}", "do", "grow", "hash_tags", g->wants_hash_tags,
+                              "force", g->is_forced);
+    json_t *answer;
+
+    field_set_unsigned(order, "host_memory", w->host_memory);
+    field_set_unsigned(order, "enclave_memory", w->enclave_memory);
+    field_set_unsigned(order, "value_max", w->value_max);
+    field_set_unsigned(order, "groups", w->groups);
+    answer = order_estimate(g->roll.cli, order, send_order, &g->roll);
+    json_decref(order);
     if (g->roll.cli->json) {
-        cli_json_print(json_pack("{s:s,s:b,s:o}", "status", "OK", "dry_run", true, "forecast",
-                                 split_forecast_json(&g->forecast)));
-    } else {
-        cli_print("This was a dry run, and nothing has changed.\n");
+        return answer;
     }
-    return CLI_OK;
+    if (will_split(g)) {
+        split_forecast_print(&g->forecast);
+    }
+    if (field_is(answer, "status", "OK") && g->has_due_nodes) {
+        cli_print("The nodes restart one at a time, and each copies its data back. Memory cannot "
+                  "be lowered again.\n");
+    }
+    if (field_is(answer, "status", "OK") && w->value_max > g->now.value_max) {
+        cli_print("The largest value rises without a restart, and cannot be lowered again.\n");
+    }
+    if (g->is_dry_run || memcmp(w, &g->now, sizeof(*w)) != 0) {
+        order_estimate_print(json_object_get(answer, "estimate"));
+    }
+    return answer;
+}
+
+/* A CAS before release 0.7 gives no estimate, but the forecast of a split needs none. */
+static int report_dry_run(struct growth *g, const json_t *answer)
+{
+    struct roll *r = &g->roll;
+    const char *status = field_text(answer, "status");
+    json_t *result;
+
+    if (order_estimate_is_unknown(answer) && !will_split(g)) {
+        return cli_fail(
+            r->cli, CLI_USAGE, "USAGE",
+            "with a CAS before release 0.7, --dry-run describes only a split, and needs "
+            "--groups with a multiple of the present %" PRIu64,
+            g->now.groups);
+    }
+    if (strcmp(status, "OK") != 0 && !order_estimate_is_unknown(answer)) {
+        const int code = strcmp(status, "POLICY") == 0 ? CLI_REFUSED : CLI_UNAVAILABLE;
+
+        return cli_fail(r->cli, strcmp(status, "USAGE") == 0 ? CLI_USAGE : code, status, "%s",
+                        field_text(answer, "why"));
+    }
+    if (!check_shared_machine(g) || (g->has_due_nodes && !roll_check(r))) {
+        return roll_report(r);
+    }
+    result = json_object();
+    if (will_split(g)) {
+        (void)json_object_set_new(result, "forecast", split_forecast_json(&g->forecast));
+    }
+    return order_estimate_conclude(r->cli, answer, result);
 }
 
 static bool grow(struct growth *g)
@@ -319,16 +380,24 @@ static int report(const struct growth *g)
 static int run(struct growth *g)
 {
     struct roll *r = &g->roll;
+    json_t *answer;
 
     if (!read_cluster(g) || !check_hash_tags(g)) {
         return roll_report(r);
     }
-    if (will_split(g) && !r->cli->json) {
-        split_forecast_print(&g->forecast);
-    }
+    answer = preview(g);
     if (g->is_dry_run) {
-        return report_dry_run(g);
+        const int code = report_dry_run(g, answer);
+
+        json_decref(answer);
+        return code;
     }
+    /* Each step is checked when it is due, which may be after the cluster has become healthy. */
+    if (field_is(answer, "status", "OK") && will_split(g) && !g->forecast.is_divided &&
+        !g->forecast.uses_hash_tags) {
+        found_warn_of_division("this split divides the keys");
+    }
+    json_decref(answer);
     if (grow(g)) {
         return report(g);
     }
@@ -344,7 +413,7 @@ int cmd_grow(struct cli *c, int argc, char **argv)
     const uint64_t mib = UINT64_C(1) << 20;
     struct growth g = {.roll = {.cli = c, .folder = {.fd = -1}, .is_due = is_due}};
     struct limits *w = &g.wanted;
-    struct option_spec specs[OWNER_OPTIONS + 7] = {
+    struct option_spec specs[OWNER_OPTIONS + 8] = {
         [OWNER_OPTIONS] = {"host-memory", "BYTES", "each node's memory for values, e.g. 8G",
                            OPTION_BYTES, &w->host_memory, 8 * mib, mib << 24, NULL},
         {"enclave-memory", "BYTES", "each node's memory for its index and clients", OPTION_BYTES,
@@ -354,7 +423,8 @@ int cmd_grow(struct cli *c, int argc, char **argv)
          OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
         HASH_TAGS_OPTION(&g.wants_hash_tags),
         FLAG_OPTION("dry-run", &g.is_dry_run,
-                    "only say what the split would make faster or slower"),
+                    "only say what it would cost, and what a split would make faster or slower"),
+        FLAG_OPTION("force", &g.is_forced, "split although the data would not fit"),
     };
     struct owner owner = {0};
     int rest, code;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado init: roots, owner's key, policy and CAS of a cluster that machines will join. */
+#include "admin/nearest.h"
 #include "admin/policy_edit.h"
 #include "admin/quorum.h"
 #include "admin/supervisor/found.h"
@@ -125,26 +126,33 @@ static const char snp_warning[] =
     "any program. Accept only a value that 'avocado measure' has computed from the image, or "
     "add `vtpm` and PCRs (docs/reference/policy.md)";
 
+static enum err describe_cluster(const struct init *o, struct cluster *ret, struct explain *why)
+{
+    struct found_wishes w = o->cluster;
+    uint16_t unused;
+
+    w.is_vacant = true;
+    w.nodes = w.nodes == 0 ? w.factor : w.nodes;
+    w.workers = w.workers == 0 ? room_workers(w.enclave_memory, w.host_memory) : w.workers;
+    return found_describe(&w, NULL, ret, &unused, why);
+}
+
 static enum err write_foundation(struct machine *m, const struct init *o, struct explain *why)
 {
     struct foundation f = {.certificate_s =
                                o->certificate_ms == 0 ? CERTIFICATE_S : o->certificate_ms / 1000};
-    struct found_wishes w = o->cluster;
     struct found_measured measured;
     struct cluster first;
     enum err err = OK;
-    uint16_t unused;
 
     f.accepted = o->accepted.rules;
-    f.durable = w.durable;
-    w.is_vacant = true;
-    w.nodes = w.nodes == 0 ? w.factor : w.nodes;
-    w.workers = w.workers == 0 ? room_workers(w.enclave_memory, w.host_memory) : w.workers;
+    f.durable = o->cluster.durable;
     if (o->holders != NULL) {
         TRY(machine_write(m, "holders.pub", o->holders_pem, strlen(o->holders_pem), why));
     }
     TRY(found_measure(field_flag(m->settings, "in-enclave"), &measured, why));
-    TRY(found_describe(&w, NULL, &first, &unused, why));
+    TRY(describe_cluster(o, &first, why));
+    found_warn_of_choices(&first);
     TRY(found_first(&first, 0, &measured, &f, why));
     policy_warn_of_firmware(f.policy);
     for (size_t i = 0; i < f.n && err == OK; i++) {
@@ -204,6 +212,18 @@ static bool joins(const struct init *o)
                                    !folder_has(o, "cas/cas.db")));
 }
 
+/* The same command also starts a cluster that exists, whatever its sizes are. */
+static enum err check_sizes(const struct init *o, struct explain *why)
+{
+    struct cluster first;
+
+    if (folder_has(o, "machine.json") || folder_has(o, "ca/ca.crt")) {
+        return OK;
+    }
+    TRY(describe_cluster(o, &first, why));
+    return found_check_sizes(&first, why);
+}
+
 static int run(struct machine *m, struct init *o)
 {
     struct explain why = {{0}};
@@ -225,6 +245,7 @@ static int run(struct machine *m, struct init *o)
         memcpy(j.for_cas, o->for_cas, sizeof(j.for_cas));
         return join_run(m, &j);
     }
+    err = err == OK ? check_sizes(o, &why) : err;
     err = err == OK ? prepare(m, o, &why) : err;
     if (err == OK && o->accepted.has_bare_snp) {
         (void)fprintf(stderr, "avocado: warning: %s\n", snp_warning);
@@ -239,11 +260,19 @@ static void free_options(struct init *o)
     json_decref(o->gateways.settings);
 }
 
+/* Inside the folder of a CAS, the command starts that CAS, and founds no second cluster. */
+static const char *default_dir(void)
+{
+    const bool is_inside = access("cas/address", F_OK) == 0 && machine_is_folder(cli_nearest_dir());
+
+    return is_inside ? cli_nearest_dir() : cli_default_dir;
+}
+
 int cmd_init(struct cli *c, int argc, char **argv)
 {
     const uint64_t mib = UINT64_C(1) << 20, year_ms = UINT64_C(366) * 86400000;
     struct machine m = {.cli = c, .fd = -1, .is_cas = true};
-    struct init o = {.dir = cli_default_dir};
+    struct init o = {.dir = default_dir()};
     struct found_wishes *w = &o.cluster;
     struct option_spec specs[OPTIONS_MAX] = {
         TEXT_OPTION("listen", "HOST:PORT", &o.listen, "address on which the CAS listens"),

@@ -3,6 +3,7 @@
 #include "cli/cmd_join.h"
 
 #include "admin/invite.h"
+#include "admin/nearest.h"
 #include "cli/commands.h"
 #include "common/decimal.h"
 #include "common/hex.h"
@@ -416,6 +417,9 @@ int cmd_join(struct cli *c, int argc, char **argv)
             log_queue_start_with_stdout();
         }
         o.cas = argv[rest];
+        if (o.dir == cli_default_dir && o.invite == NULL && machine_is_folder(cli_nearest_dir())) {
+            o.dir = cli_nearest_dir(); /* It is run again, inside the machine's folder. */
+        }
         o.listen = machine_pod_listen(o.listen, o.address, listen);
         code = join_run(&m, &o);
     }

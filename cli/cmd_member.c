@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado member: who belongs to a cluster, and orders to change that. */
 #include "admin/cluster_dir.h"
+#include "admin/order_estimate.h"
 #include "admin/owner.h"
 #include "admin/progress_wait.h"
 #include "admin/status_health.h"
@@ -11,7 +12,6 @@
 #include "cli/status/source.h"
 #include "cli/status/status_print.h"
 #include "common/decimal.h"
-#include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/membership/register.h"
 
@@ -29,9 +29,10 @@ struct member {
     const char *dir;
     bool is_list;
     char told[512]; /* the last line of progress */
-    bool no_wait, skips_repair;
+    bool no_wait, skips_repair, is_dry_run, is_forced;
     bool accepts_loss; /* until that shows in what the supervisor says */
-    char held_by[128]; /* nodes whose memory is what is left then */
+    json_t *survivors; /* of an accepted loss: the nodes whose data is left */
+    int leaving;       /* the node that is being removed or replaced; 0: none */
     int fd;            /* the folder of `avocado up`, whose supervisor carries the orders; or -1: */
     struct cas_link cas;
     const char *address; /* of a node that is started by hand */
@@ -58,8 +59,9 @@ static int show(const struct member *m, const json_t *a)
 }
 
 /* As supervisor_call, whoever carries the order. */
-static json_t *call(const struct member *m, json_t *q)
+static json_t *call(const void *member, json_t *q)
 {
+    const struct member *m = member;
     static const char *const unwanted[] = {"ca", "cluster", "signature", "state_mark"};
     struct cas_link_ask question = {"POST", "/v1/member", q, ANSWER_MS};
     struct explain why = {{0}};
@@ -96,10 +98,9 @@ static int exit_of(const char *status)
                                                                         : CLI_UNAVAILABLE;
 }
 
-static json_t *ask(struct member *m, json_t *q, int *ret_code)
+/* Returns the answer, or NULL after it has reported its error. */
+static json_t *check_answer(const struct member *m, json_t *a, int *ret_code)
 {
-    json_t *a = call(m, q);
-
     *ret_code = CLI_OK;
     if (a == NULL) {
         *ret_code =
@@ -115,6 +116,11 @@ static json_t *ask(struct member *m, json_t *q, int *ret_code)
     return a;
 }
 
+static json_t *ask(const struct member *m, json_t *q, int *ret_code)
+{
+    return check_answer(m, call(m, q), ret_code);
+}
+
 /* The order was taken, and the supervisor may still say what it said before. */
 static bool is_under_way(struct member *m, const json_t *a)
 {
@@ -124,17 +130,55 @@ static bool is_under_way(struct member *m, const json_t *a)
     return m->accepts_loss || strcmp(health, "changing") == 0;
 }
 
-/* An object's pages are spread over all groups, so a loss breaks objects of other groups too. */
+/* An object's pages are spread over all groups, so a loss breaks objects of other groups too. The
+ * repair also counts the keys. */
 static void repair_objects(const struct member *m, json_t *a)
 {
-    if (m->held_by[0] == '\0' || strcmp(m->held_by, "nobody") == 0) {
+    if (m->survivors == NULL) {
         return;
     }
-    if (a == NULL || m->skips_repair || !status_health_serves(a)) {
-        advise_repair("this command has not waited for the cluster");
-    } else {
+    (void)json_object_set(a, "survivors", m->survivors);
+    if (a != NULL && !m->skips_repair && status_health_serves(a)) {
         repair_after_loss(m->cli, m->fd < 0 ? &m->cas : NULL, m->fd, a);
+    } else if (json_array_size(m->survivors) != 0) {
+        advise_repair("this command has not waited for the cluster");
     }
+}
+
+/* It claims only what was counted: a survivor may have failed since the order. */
+static void print_what_was_kept(const struct member *m, const json_t *a)
+{
+    const bool is_counted = json_object_get(a, "keys_kept") != NULL;
+    char nodes[ORDER_NODES_TEXT];
+
+    (void)order_nodes_text(m->survivors, nodes);
+    if (json_array_size(m->survivors) == 0 && field_number(a, "keys_kept") == 0) {
+        cli_print(
+            "no node has kept its data, so the cluster goes on empty; see 'avocado restore'\n");
+    } else if (!is_counted) {
+        cli_print("the loss is accepted, but what is left on %s could not be counted yet; run "
+                  "'avocado check' once the cluster serves\n",
+                  nodes);
+    } else {
+        cli_print("the cluster goes on with what %s held: %" PRId64 " keys\n",
+                  json_array_size(m->survivors) == 0 ? "a standby" : nodes,
+                  field_number(a, "keys_kept"));
+    }
+}
+
+/* Whether somebody has taken back the removal that this command waits for. */
+static bool is_cancelled(const struct member *m, const json_t *a)
+{
+    const json_t *member;
+    size_t i;
+
+    json_array_foreach(json_object_get(a, "members"), i, member)
+    {
+        if (field_number(member, "node") == m->leaving) {
+            return json_is_false(json_object_get(member, "leaving"));
+        }
+    }
+    return false;
 }
 
 /* Shows how far it is until nothing changes any more. */
@@ -154,11 +198,18 @@ static int follow(struct member *m, json_t *a)
             repair_objects(m, a);
             json_decref(a);
             return cli_fail(m->cli, CLI_UNAVAILABLE, "TIMEOUT",
-                            "timed out; the change continues, see 'avocado member list'");
+                            "timed out; the change continues, see 'avocado member list'%s",
+                            m->leaving != 0 ? " and 'avocado member cancel'" : "");
         }
         (void)usleep(PAUSE_MS * 1000);
         json_decref(a);
         a = ask(m, json_pack("{s:s}", "do", "status"), &code);
+        if (is_cancelled(m, a)) {
+            json_decref(a);
+            return cli_fail(m->cli, CLI_REFUSED, "CANCELLED",
+                            "node %d stays, because its removal was cancelled meanwhile",
+                            m->leaving);
+        }
     }
     repair_objects(m, a);
     if (a == NULL) {
@@ -171,11 +222,8 @@ static int follow(struct member *m, json_t *a)
         int shown = show(m, a);
 
         code = m->is_list ? shown : CLI_OK;
-        if (strcmp(m->held_by, "nobody") == 0) {
-            (void)puts(
-                "no node has kept its data, so the cluster goes on empty; see 'avocado restore'");
-        } else if (m->held_by[0] != '\0') {
-            (void)printf("the cluster goes on with what %s held\n", m->held_by);
+        if (m->survivors != NULL) {
+            print_what_was_kept(m, a);
         }
         json_decref(a);
     }
@@ -186,10 +234,11 @@ static int follow(struct member *m, json_t *a)
  * without survivors it says so until machines come. */
 static json_t *await_service(struct member *m, json_t *a, int *ret_code)
 {
-    uint64_t until = clock_now_ms() + SURVIVORS_MS;
+    struct progress_wait wait = progress_wait_begin(m->cli->timeout_ms, SURVIVORS_MS);
 
-    while (a != NULL && !status_health_serves(a) && strcmp(m->held_by, "nobody") != 0 &&
-           clock_now_ms() < until) {
+    while (a != NULL && !status_health_serves(a) && json_array_size(m->survivors) != 0 &&
+           !progress_wait_is_over(&wait)) {
+        (void)progress_wait_note(&wait, a);
         (void)usleep(PAUSE_MS * 1000);
         json_decref(a);
         a = ask(m, json_pack("{s:s}", "do", "status"), ret_code);
@@ -197,26 +246,67 @@ static json_t *await_service(struct member *m, json_t *a, int *ret_code)
     return a;
 }
 
-/* Who is left before a loss is accepted. */
-static void note_survivors(struct member *m)
+/* From the answer to accept-loss. The members that start empty have not joined by then. */
+static json_t *list_survivors(const json_t *a)
 {
-    json_t *a = call(m, json_pack("{s:s}", "do", "status"));
+    json_t *nodes = json_array();
     const json_t *member;
-    size_t i, at = 0;
+    size_t i;
 
     json_array_foreach(json_object_get(a, "members"), i, member)
     {
-        /* A node that has yet to return from its disk is given up, too. */
         if (!field_flag(member, "lost") && !json_is_false(json_object_get(member, "joined")) &&
-            strcmp(field_text(member, "role"), "voter") == 0 && at < sizeof(m->held_by)) {
-            at += (size_t)snprintf(m->held_by + at, sizeof(m->held_by) - at, "%s%" PRId64,
-                                   at == 0 ? "node " : ", ", field_number(member, "node"));
+            field_is(member, "role", "voter")) {
+            (void)json_array_append(nodes, json_object_get(member, "node"));
         }
     }
-    if (at == 0) {
-        (void)snprintf(m->held_by, sizeof(m->held_by), "nobody");
+    return nodes;
+}
+
+/* Prints what the order will cost. Returns false if the command ends here, with *ret_code. The CAS
+ * checks the order again when it gets it, and reports any other error then. */
+static bool preview(const struct member *m, const json_t *q, int *ret_code)
+{
+    json_t *a = order_estimate(m->cli, q, call, m);
+
+    if (!m->cli->json) {
+        order_estimate_print(json_object_get(a, "estimate"));
+    }
+    if (m->is_dry_run && order_estimate_is_unknown(a)) {
+        *ret_code =
+            cli_fail(m->cli, CLI_REFUSED, "POLICY",
+                     "--dry-run needs a CAS of release 0.7 or later; see 'avocado upgrade'");
+    } else if (m->is_dry_run) {
+        a = check_answer(m, a, ret_code);
+        *ret_code = a == NULL ? *ret_code : order_estimate_conclude(m->cli, a, json_object());
+    } else if (order_estimate_is_unknown(a) && !m->cli->json) {
+        cli_print("This cluster's CAS is older than release 0.7, and cannot check the order.\n");
     }
     json_decref(a);
+    return !m->is_dry_run;
+}
+
+/* Takes `q` over. */
+static int carry_out(struct member *m, json_t *q)
+{
+    const bool has_cost =
+        !m->is_list && !field_is(q, "do", "lost") && !field_is(q, "do", "replace-after");
+    int code = CLI_OK;
+    json_t *a;
+
+    if (m->is_forced) {
+        (void)json_object_set_new(q, "force", json_true());
+    }
+    if ((has_cost || (m->is_dry_run && !m->is_list)) && !preview(m, q, &code)) {
+        json_decref(q);
+        return code;
+    }
+    a = ask(m, q, &code);
+    if (a != NULL && m->accepts_loss) {
+        m->survivors = list_survivors(a);
+        a = m->fd < 0 ? await_service(m, a, &code) : a;
+    }
+    return a == NULL ? code : follow(m, a);
 }
 
 /* A whole number from 1 to 2^31-1; 0: it is none. */
@@ -235,9 +325,10 @@ static int complete(struct member *m, json_t *q)
     uint64_t port = m->port == 0 ? MACHINE_PORT : m->port;
 
     if (needs_place && m->address == NULL) {
-        return cli_fail(m->cli, CLI_USAGE, "USAGE",
-                        "say with --address where the new node will be; or just give 'avocado "
-                        "join' on its machine");
+        return cli_fail(
+            m->cli, CLI_USAGE, "USAGE",
+            "say with --address where the new node will be; or just give 'avocado "
+            "join' on its machine. 'avocado member cancel N' keeps a node that is being removed");
     }
     if (!needs_place && (m->address != NULL || m->port != 0 || m->data_port != 0)) {
         return cli_fail(
@@ -267,7 +358,7 @@ static int complete(struct member *m, json_t *q)
 /* MEMBER=ZONE, or MEMBER= for none. All are one order, so that no group moves twice. */
 static int order_zones(struct member *m, char **words, int n)
 {
-    json_t *q = json_pack("{s:s,s:{}}", "do", "zone", "zones"), *a;
+    json_t *q = json_pack("{s:s,s:{}}", "do", "zone", "zones");
     json_t *zones = json_object_get(q, "zones");
     int code = complete(m, q);
     struct explain why;
@@ -291,8 +382,7 @@ static int order_zones(struct member *m, char **words, int n)
         json_decref(q);
         return code;
     }
-    a = ask(m, q, &code);
-    return a == NULL ? code : follow(m, a);
+    return carry_out(m, q);
 }
 
 static int order(struct member *m, char **words, int n)
@@ -300,12 +390,12 @@ static int order(struct member *m, char **words, int n)
     static const struct {
         const char *name;
         int min, max; /* operands after it */
-    } orders[] = {{"list", 0, 0},    {"add", 0, 1},          {"remove", 1, 1},
-                  {"replace", 1, 2}, {"factor", 1, 1},       {"accept-loss", 0, 0},
-                  {"lost", 1, 1},    {"replace-after", 1, 1}};
+    } orders[] = {{"list", 0, 0},    {"add", 0, 1},           {"remove", 1, 1},
+                  {"replace", 1, 2}, {"factor", 1, 1},        {"accept-loss", 0, 0},
+                  {"lost", 1, 1},    {"replace-after", 1, 1}, {"cancel", 1, 1}};
     int numbers[2] = {0}, code;
     size_t k = 0;
-    json_t *q, *a;
+    json_t *q;
 
     while (k < sizeof(orders) / sizeof(orders[0]) && strcmp(orders[k].name, words[0]) != 0) {
         k++;
@@ -331,14 +421,8 @@ static int order(struct member *m, char **words, int n)
     m->is_list = k == 0;
     m->no_wait |= m->is_list;
     m->accepts_loss = strcmp(orders[k].name, "accept-loss") == 0;
-    if (m->accepts_loss) {
-        note_survivors(m);
-    }
-    a = ask(m, q, &code);
-    if (a != NULL && m->accepts_loss && m->fd < 0) {
-        a = await_service(m, a, &code);
-    }
-    return a == NULL ? code : follow(m, a);
+    m->leaving = field_is(q, "do", "remove") || field_is(q, "do", "replace") ? numbers[0] : 0;
+    return carry_out(m, q);
 }
 
 /* Looking takes no key. */
@@ -364,6 +448,9 @@ int cmd_member(struct cli *c, int argc, char **argv)
     struct option_spec specs[] = {
         [OWNER_OPTIONS] =
             FLAG_OPTION("no-wait", &m.no_wait, "return without waiting for the change to complete"),
+        FLAG_OPTION("dry-run", &m.is_dry_run, "only say what the change would cost"),
+        FLAG_OPTION("force", &m.is_forced,
+                    "go on although the data would not fit, or a node could still return"),
         TEXT_OPTION("address", "IP", &m.address,
                     "address of the new node, in a cluster of several machines"),
         TEXT_OPTION("zone", "NAME", &m.zone, "its availability zone"),
@@ -404,6 +491,7 @@ int cmd_member(struct cli *c, int argc, char **argv)
         code = strcmp(argv[rest], "zone") == 0 ? order_zones(&m, argv + rest + 1, argc - rest - 1)
                                                : order(&m, argv + rest, argc - rest);
     }
+    json_decref(m.survivors);
     cas_link_close(&m.cas);
     cluster_dir_close(&d);
     return code;

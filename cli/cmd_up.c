@@ -247,6 +247,9 @@ static int found_anew(struct up *u)
     if (err != OK) {
         return cli_fail(u->cli, CLI_UNAVAILABLE, err_name(err), "%s", why.text);
     }
+    if (!cluster_is_divided(&u->folder.cluster)) {
+        found_warn_of_choices(&wanted);
+    }
     if (!u->cli->json) {
         (void)printf("creating an empty cluster in epoch %llu: what was stored before is gone\n",
                      (unsigned long long)wanted.epoch);
@@ -493,6 +496,7 @@ static int up_absent(struct up *u)
         err = found_first(&wanted, cas_port, &m, &f, &why);
     }
     if (err == OK) {
+        found_warn_of_choices(&wanted);
         err = cluster_dir_create(u->dir, f.files, f.n, &u->folder, &why);
     }
     foundation_free(&f);

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands.h"
 
+#include "admin/nearest.h"
 #include "admin/owner_files.h"
 #include "common/check.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 const struct cli_command *cli_command_named(const struct cli *c, const char *name)
 {
@@ -121,15 +124,66 @@ static int choose_client(struct cli *c, const char *command)
     return CLI_OK;
 }
 
+/* The text option of that name; NULL if it has no value, or the command has no such option. */
+static const char *value_of(const struct option_spec *specs, const char *name)
+{
+    for (const struct option_spec *s = specs; s->name != NULL; s++) {
+        if (strcmp(s->name, name) == 0) {
+            return *(const char **)s->to;
+        }
+    }
+    return NULL;
+}
+
+/* Whether the command, with this first operand or NULL, can destroy data or cannot be undone. */
+static bool is_final(const char *command, const char *operand)
+{
+    static const char *const always[] = {"down", "grow", "rotate"};
+    static const char *const unless_listing[] = {"member", "quorum", "eviction", "journal"};
+
+    for (size_t i = 0; i < sizeof(always) / sizeof(always[0]); i++) {
+        if (strcmp(command, always[i]) == 0) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < sizeof(unless_listing) / sizeof(unless_listing[0]); i++) {
+        if (strcmp(command, unless_listing[i]) == 0) {
+            return operand != NULL && strcmp(operand, "list") != 0;
+        }
+    }
+    return false;
+}
+
+/* `status` and `get` follow AVOCADO_CLUSTER, but these commands act on the nearest folder. So the
+ * user may have been looking at another cluster than the one that they would change. */
+static int check_environment(const struct cli *c, const char *command)
+{
+    const char *yaml = getenv("AVOCADO_CLUSTER"), *dir = cli_nearest_dir();
+    char ca[PATH_MAX];
+
+    (void)snprintf(ca, sizeof(ca), "%s/ca/ca.crt", dir);
+    if (yaml == NULL || access(yaml, R_OK) != 0 || access(ca, R_OK) != 0 ||
+        owner_is_client_of(yaml, ca)) {
+        return CLI_OK;
+    }
+    return cli_fail(c, CLI_USAGE, "USAGE",
+                    "'%s' would act on the cluster in %s, but AVOCADO_CLUSTER names another one "
+                    "(%s); say with --dir which one you mean",
+                    command, dir, yaml);
+}
+
 bool cli_parse(struct cli *c, const struct cli_line *line, int argc, char **argv, int *ret_rest,
                int *ret_exit)
 {
     const struct cli_command *command = cli_command_named(c, line->command);
     struct option_spec specs[OPTIONS_MAX + 1] = {0};
     struct option_error why;
+    bool names_cluster = c->dir != NULL;
+    const char *default_dir;
     int rest;
 
     merge_options(c, line->specs, specs);
+    default_dir = value_of(specs, "dir");
     if (!options_parse(argc, argv, specs, false, &rest, &why)) {
         *ret_exit =
             cli_fail(c, CLI_USAGE, "USAGE", "%s; see avocado %s --help", why.text, line->command);
@@ -144,6 +198,14 @@ bool cli_parse(struct cli *c, const struct cli_line *line, int argc, char **argv
         *ret_exit = cli_fail(c, CLI_USAGE, "USAGE", "usage: avocado %s %s", command->name,
                              command->synopsis);
         return false;
+    }
+    names_cluster |= value_of(specs, "dir") != default_dir || c->cluster != NULL ||
+                     value_of(specs, "owner-key") != NULL;
+    if (!names_cluster && is_final(line->command, rest < argc ? argv[rest] : NULL)) {
+        *ret_exit = check_environment(c, line->command);
+        if (*ret_exit != CLI_OK) {
+            return false;
+        }
     }
     if (c->dir != NULL) {
         *ret_exit = choose_client(c, line->command);

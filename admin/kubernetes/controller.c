@@ -200,19 +200,56 @@ static RESULT replace_pod(struct controller *c, const json_t *pod, bool by_evict
     return ERR_UNAVAILABLE;
 }
 
-static RESULT scale_down(struct controller *c, struct explain *why)
+/* Nodes are removed one at a time, but none unless the data fits without all of them (MEM-40). */
+static RESULT check_scale_down(struct controller *c, int64_t node, struct explain *why)
 {
-    int64_t node;
+    json_t *others = rollout_other_surplus(&c->seen, node), *answer = NULL;
+    const char *refusal;
 
-    TRY(rollout_next_surplus(&c->seen, &node, why));
-    if (node == 0) {
+    if (others == NULL) {
         return OK;
     }
-    /* The CAS refuses a repeated order while the keys still move. */
+    if (json_object_get(json_array_get(json_object_get(c->seen.health, "nodes"), 0), "leaving") ==
+        NULL) {
+        json_decref(others);
+        explain(why, "a CAS before release 0.7 cannot tell whether the data fits on fewer nodes; "
+                     "set `nodes` back, and lower it after the upgrade");
+        return ERR_POLICY;
+    }
     if (controller_call(c, "/v1/member",
-                        json_pack("{s:s,s:I}", "do", "remove", "node", (json_int_t)node), NULL,
-                        why) == OK) {
-        explain(why, "removing node %lld", (long long)node);
+                        json_pack("{s:s,s:s,s:I,s:o}", "do", "estimate", "order", "remove", "node",
+                                  (json_int_t)node, "then", others),
+                        &answer, why) != OK) {
+        return ERR_UNAVAILABLE;
+    }
+    refusal = kube_text(answer, "estimate.refusal");
+    if (refusal[0] == '\0') {
+        return OK;
+    }
+    explain(why,
+            "%.*s; set `nodes` back, or delete keys. The other pods serve until their grace "
+            "period ends",
+            (int)strcspn(refusal, ";"), refusal);
+    return field_flag(json_object_get(answer, "estimate"), "waits") ? ERR_UNAVAILABLE : ERR_POLICY;
+}
+
+static RESULT scale_down(struct controller *c, struct explain *why)
+{
+    int64_t node = rollout_next_wanted_back(&c->seen);
+    const bool cancels = node != 0;
+
+    if (!cancels) {
+        TRY(rollout_next_surplus(&c->seen, &node, why));
+        if (node == 0) {
+            return OK;
+        }
+        TRY(check_scale_down(c, node, why));
+    }
+    if (controller_call(
+            c, "/v1/member",
+            json_pack("{s:s,s:I}", "do", cancels ? "cancel" : "remove", "node", (json_int_t)node),
+            NULL, why) == OK) {
+        explain(why, "%s node %lld", cancels ? "keeping" : "removing", (long long)node);
     }
     return ERR_UNAVAILABLE;
 }

@@ -9,7 +9,7 @@
 
 #include <time.h>
 
-enum { CAS_START_S = 45, RECENT_END_S = 60, FILL_MAX_PERCENT = 90 };
+enum { CAS_START_S = 45, RECENT_END_S = 60 };
 
 static const char *name_of(const json_t *object)
 {
@@ -465,39 +465,46 @@ static bool stays(const struct rollout *r, const json_t *member)
     return false;
 }
 
-/* The memory that the staying nodes can fill. With no more zones than replicas, each zone holds
- * every key, so the smallest zone sets the limit. */
-static int64_t remaining_capacity(const struct rollout *r)
+json_t *rollout_other_surplus(const struct rollout *r, int64_t node)
 {
-    const int64_t factor = field_number(r->health, "replication_factor");
-    json_t *zones = json_object(), *sum;
-    int64_t capacity = 0;
-    const char *zone;
+    json_t *others = json_array();
+    const json_t *member;
+    bool is_member = false;
+    size_t i;
 
-    for (int64_t ordinal = 0; ordinal < rollout_replicas(r, ROLLOUT_NODES); ordinal++) {
-        const json_t *member = member_of(r, pod_at(r, ROLLOUT_NODES, ordinal));
-
-        zone = field_text(member, "zone");
-        field_set_unsigned(zones, zone,
-                           field_unsigned(zones, zone) + field_unsigned(member, "host_limit"));
-        capacity += field_number(member, "host_limit");
-    }
-    json_object_foreach(zones, zone, sum)
+    json_array_foreach(json_object_get(r->health, "nodes"), i, member)
     {
-        if ((int64_t)json_object_size(zones) <= factor &&
-            factor * json_integer_value(sum) < capacity) {
-            capacity = factor * json_integer_value(sum);
+        if (field_number(member, "node") == node) {
+            is_member = true;
+        } else if (!stays(r, member)) {
+            (void)json_array_append(others, json_object_get(member, "node"));
         }
     }
-    json_decref(zones);
-    return capacity;
+    if (!is_member) {
+        json_decref(others);
+        return NULL;
+    }
+    return others;
+}
+
+int64_t rollout_next_wanted_back(const struct rollout *r)
+{
+    for (int64_t ordinal = 0; ordinal < rollout_replicas(r, ROLLOUT_NODES); ordinal++) {
+        const json_t *pod = pod_at(r, ROLLOUT_NODES, ordinal), *member = member_of(r, pod);
+
+        if (kube_is_terminating(pod) && field_flag(member, "leaving") &&
+            field_flag(member, "live")) {
+            return field_number(member, "node");
+        }
+    }
+    return 0;
 }
 
 RESULT rollout_next_surplus(const struct rollout *r, int64_t *ret, struct explain *why)
 {
     const int64_t wanted = rollout_replicas(r, ROLLOUT_NODES);
     const json_t *item, *surplus = NULL;
-    int64_t staying = 0, used = 0;
+    int64_t staying = 0;
     size_t i;
 
     *ret = 0;
@@ -508,7 +515,6 @@ RESULT rollout_next_surplus(const struct rollout *r, int64_t *ret, struct explai
     }
     json_array_foreach(json_object_get(r->health, "nodes"), i, item)
     {
-        used += field_number(item, "host_used");
         staying += stays(r, item) && field_flag(item, "live");
         surplus =
             !stays(r, item) && (surplus == NULL || !field_flag(item, "live")) ? item : surplus;
@@ -522,14 +528,6 @@ RESULT rollout_next_surplus(const struct rollout *r, int64_t *ret, struct explai
     }
     if (field_flag(surplus, "live") && !field_is(r->health, "state", "whole")) {
         return OK;
-    }
-    if (field_number(r->health, "groups") > 1 &&
-        used / FILL_MAX_PERCENT > remaining_capacity(r) / 100) {
-        explain(why,
-                "the data (%lld MiB with its replicas) does not fit on %lld nodes; set `nodes` "
-                "back, or delete keys. The other pods serve until their grace period ends",
-                (long long)(used >> 20), (long long)wanted);
-        return ERR_POLICY;
     }
     *ret = field_number(surplus, "node");
     return OK;

@@ -41,5 +41,9 @@ const json_t *rollout_next_broken(const struct rollout *r);
 bool rollout_may_stop(const struct rollout *r, int64_t ordinal);
 /* *ret is a node whose pod was scaled away and which can be removed now, or 0. */
 RESULT rollout_next_surplus(const struct rollout *r, int64_t *ret, struct explain *why);
+/* The numbers of the other members whose pods were scaled away. NULL if `node` is no member. */
+json_t *rollout_other_surplus(const struct rollout *r, int64_t node);
+/* A node that is being removed although the StatefulSet has been scaled up again, or 0. */
+int64_t rollout_next_wanted_back(const struct rollout *r);
 
 #endif

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/found.h"
 
+#include "admin/cli.h"
 #include "admin/policy_edit.h"
 #include "admin/role_rules.h"
 #include "admin/supervisor/enclave.h"
@@ -10,6 +11,7 @@
 #include "trusted/config/eviction_text.h"
 #include "trusted/evidence/software_found.h"
 #include "trusted/membership/placement.h"
+#include "trusted/membership/sizes.h"
 #include "trusted/pki/wrap.h"
 
 #include <stdarg.h>
@@ -185,6 +187,30 @@ RESULT found_describe(const struct found_wishes *w, const struct cluster *previo
     *ret_cas_port = (uint16_t)(c.members[0].data_port + c.members_n * c.shards);
     *ret = c;
     return OK;
+}
+
+RESULT found_check_sizes(const struct cluster *c, struct explain *why)
+{
+    /* One group and the default value_max are allowed with any memory. */
+    const struct cluster least = {.groups_n = 1, .value_max = VALUE_MAX_DEFAULT};
+
+    return sizes_check(&least, c, why) == OK ? OK : ERR_USAGE;
+}
+
+void found_warn_of_division(const char *cause)
+{
+    cli_error("warning: %s without --hash-tags, which can never be turned on afterwards. A "
+              "transaction, script or large collection then takes 3 to 5 round trips, even within "
+              "one {hash tag}; with --hash-tags it takes 1",
+              cause);
+}
+
+void found_warn_of_choices(const struct cluster *c)
+{
+    if (cluster_is_divided(c) && !c->uses_hash_tags) {
+        found_warn_of_division(c->groups_n > 1 ? "the keys will be divided into groups"
+                                               : "the keys will be divided among workers");
+    }
 }
 
 /* ---- measurements ---- */

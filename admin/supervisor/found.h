@@ -46,6 +46,13 @@ RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct
 RESULT found_describe(const struct found_wishes *w, const struct cluster *previous,
                       struct cluster *ret, uint16_t *ret_cas_port, struct explain *why);
 
+/* USAGE if `avocado grow` would refuse to reach these sizes. */
+RESULT found_check_sizes(const struct cluster *c, struct explain *why);
+/* Warns on standard error if the cluster that is about to be created forfeits hash tags. */
+void found_warn_of_choices(const struct cluster *c);
+/* That warning; `cause` says what divides the keys. */
+void found_warn_of_division(const char *cause);
+
 /* SHA-256 of the programs that may take part. */
 struct found_measured {
     char avocadod[2 * MEASUREMENT_LEN + 1], las[2 * MEASUREMENT_LEN + 1];

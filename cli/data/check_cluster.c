@@ -205,6 +205,9 @@ void repair_after_loss(const struct cli *c, const struct cas_link *cas, int dir,
     } else if (!c->json && check.removed_n + check.freed_n != 0) {
         print_repair(&check);
     }
+    if (is_repaired) {
+        field_set_unsigned(report, "keys_kept", check.keys_n - check.removed_n);
+    }
     (void)json_object_set_new(report, "repaired", json_boolean(is_repaired));
     broken_list_to_json(&broken, report);
     broken_list_clear(&broken);

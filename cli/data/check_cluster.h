@@ -16,8 +16,8 @@ struct check_options {
 int check_cluster(const struct cli *c, const struct check_options *o);
 
 /* Repairs a cluster that serves again after an accepted loss, as its owner. Without `cas` it uses
- * the folder `dir`. It adds "broken" and "repaired" to `report`, which may be NULL. A failure
- * leaves a warning on standard error, for the loss has been accepted anyway. */
+ * the folder `dir`. It adds "broken", "repaired" and "keys_kept" to `report`, which may be NULL.
+ * A failure leaves a warning on standard error, for the loss has been accepted anyway. */
 void repair_after_loss(const struct cli *c, const struct cas_link *cas, int dir, json_t *report);
 /* That warning, for a caller that cannot wait until the cluster serves. */
 void advise_repair(const char *why);

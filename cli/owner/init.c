@@ -103,6 +103,7 @@ static enum err describe_cluster(struct init *o, struct explain *why)
     o->cluster.is_vacant = true;
     TRY(count_nodes(o, why));
     TRY(found_describe(&o->cluster, NULL, &o->first, &unused, why));
+    TRY(found_check_sizes(&o->first, why));
     for (uint32_t i = 0; o->kubernetes == NULL && i < o->first.members_n; i++) {
         size_t n = strcspn(word, ",");
 
@@ -512,6 +513,7 @@ static enum err run(struct init *o, struct explain *why)
     TRY(owner_key_prepare(&o->key, &o->owner, why));
     TRY(wrap_make_key(&o->recovery_key, &o->recovery_pub, why));
     TRY(make_settings(o, why));
+    found_warn_of_choices(&o->first);
     TRY(write_folder(o, why));
     TRY(o->cloud.name == NULL ? OK : write_cloud_files(o, why));
     if (o->holders == NULL && owner_key_kind_of(o->owner.key) != OWNER_KEY_PLAIN) {

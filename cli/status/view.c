@@ -159,6 +159,9 @@ static const char *state_of(const struct survey *s, const struct view_node *n,
     if (n->report->is_up) {
         return state_by_report(n->report);
     }
+    if (field_flag(n->member, "on_disk")) {
+        return "awaited";
+    }
     if (field_flag(n->member, "lost") || (s->is_local && process == NODE_DEAD)) {
         return "lost";
     }

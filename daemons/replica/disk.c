@@ -468,6 +468,8 @@ void disk_add_to_report(struct disk *d, json_t *request)
         (void)json_object_set_new(request, "disk_state",
                                   json_string(disk_health_state(&d->health)));
         (void)json_object_set_new(request, "journal", json_string(disk_health_journal(&d->health)));
+        field_set_unsigned(request, "disk_needed", d->health.needed_bytes);
+        field_set_unsigned(request, "disk_limit", d->health.limit_bytes);
     } else if (d->key != NULL) {
         (void)json_object_del(request, "copied");
     }

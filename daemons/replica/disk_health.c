@@ -66,6 +66,8 @@ static void check_space(struct disk_health *h)
     }
     h->is_full = h->space.is_full;
     h->is_nearly_full = is_nearly_full;
+    h->needed_bytes = h->space.needed_bytes;
+    h->limit_bytes = h->usage.size_bytes == 0 ? 0 : h->space.needed_bytes + left_bytes(h);
 }
 
 static void check_speed(struct disk_health *h, uint64_t now_ns)

@@ -20,6 +20,7 @@ struct disk_health {
     bool hangs;
     /* Other threads read these. */
     _Atomic bool is_full, is_nearly_full, is_slow;
+    _Atomic uint64_t needed_bytes, limit_bytes; /* MEM-40; a limit of 0 is not known */
 };
 
 /* Control thread, after each round of reports. Logs what has changed. */

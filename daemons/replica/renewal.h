@@ -28,6 +28,8 @@ struct renewal_standing {
     /* For the status that the CAS gives, CAS-64. */
     uint64_t enclave_used, enclave_limit, groups_lacking;
     uint64_t compared_keys, finished_keys;
+    uint32_t groups_n; /* MEM-40: the bytes of values in those groups whose size it knows */
+    uint64_t groups_sized, group_bytes[GROUPS_MAX];
     uint64_t commits_in_one_tag, commits_across_tags, old_clients; /* for planning a split */
     enum err copy_err;
     bool is_eviction_blocked;

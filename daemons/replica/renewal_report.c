@@ -15,6 +15,18 @@ static json_t *group_list(uint64_t groups)
     return list;
 }
 
+static json_t *group_bytes_json(const struct renewal_standing *s)
+{
+    json_t *list = json_array();
+
+    for (uint32_t g = 0; g < s->groups_n; g++) {
+        (void)json_array_append_new(list, (s->groups_sized >> g & 1) != 0
+                                              ? json_integer((json_int_t)s->group_bytes[g])
+                                              : json_null());
+    }
+    return list;
+}
+
 static json_t *store_json(const struct renewal_standing *s)
 {
     json_t *o = json_pack("{s:b,s:s*}", "eviction_blocked", s->is_eviction_blocked,
@@ -35,6 +47,7 @@ static json_t *store_json(const struct renewal_standing *s)
     field_set_unsigned(o, "commits_in_one_tag", s->commits_in_one_tag);
     field_set_unsigned(o, "commits_across_tags", s->commits_across_tags);
     field_set_unsigned(o, "old_clients", s->old_clients);
+    (void)json_object_set_new(o, "group_bytes", group_bytes_json(s));
     return o;
 }
 

@@ -24,6 +24,24 @@ static void sample(struct standing *s, const struct node *n, uint32_t up)
     }
 }
 
+/* A group can lie in several shards. Its size is known if each of those knows its part. */
+static void add_group_sizes(const struct node *n, struct renewal_standing *to)
+{
+    uint64_t unsized = 0;
+
+    to->groups_n = n->cluster.groups_n;
+    for (uint32_t i = 0; i < n->shards_n; i++) {
+        const struct replica_report *r = &n->shards[i].report;
+
+        to->groups_sized |= r->groups_sized;
+        unsized |= r->groups_voting & ~r->groups_sized;
+        for (uint32_t g = 0; g < to->groups_n; g++) {
+            to->group_bytes[g] += r->group_bytes[g];
+        }
+    }
+    to->groups_sized &= ~unsized;
+}
+
 bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool leaves)
 {
     const struct cluster *c = &n->cluster;
@@ -57,6 +75,7 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
         now.commits_across_tags += n->shards[i].report.abd.commits_across_tags;
         blocking += n->shards[i].report.intents_blocking;
     }
+    add_group_sizes(n, &now);
     now.is_blocked = blocking != s->intents_blocking;
     s->intents_blocking = blocking;
     sample(s, n, up);

@@ -286,18 +286,25 @@ static void assert_surplus(enum err err, int64_t expected)
     assert_int_equal(node, expected);
 }
 
-static void test_a_node_is_removed_only_if_the_others_can_hold_its_keys(void **state)
+static void test_nodes_follow_the_scale_of_their_set(void **state)
 {
+    json_t *others;
+
     (void)state;
     assert_surplus(OK, 0);
     patch(r.sets[ROLLOUT_NODES], "{\"spec\": {\"replicas\": 3}}");
     assert_surplus(OK, 4);
-    patch(member(0), "{\"host_used\": 80000}");
-    assert_surplus(ERR_POLICY, 0);
+    others = rollout_other_surplus(&r, 4); /* The CAS estimates the cost for all of them. */
+    assert_int_equal(json_array_size(others), 1);
+    assert_int_equal(json_integer_value(json_array_get(others, 0)), 5);
+    json_decref(others);
+    assert_null(rollout_other_surplus(&r, 9));
+    patch(member(3), "{\"leaving\": true}");
+    patch(pod(3), "{\"metadata\": {\"deletionTimestamp\": \"2026-01-01T00:00:00Z\"}}");
+    assert_int_equal(rollout_next_wanted_back(&r), 0);
     patch(r.sets[ROLLOUT_NODES], "{\"spec\": {\"replicas\": 4}}");
+    assert_int_equal(rollout_next_wanted_back(&r), 4);
     assert_surplus(OK, 5);
-    patch(member(0), "{\"zone\": \"alone\"}");
-    assert_surplus(ERR_POLICY, 0);
     patch(pod(0), "{\"status\": {\"podIP\": \"restarted\"}}");
     assert_surplus(OK, 0);
     patch(r.sets[ROLLOUT_NODES], "{\"spec\": {\"replicas\": 2}}");
@@ -324,8 +331,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_any_trouble_holds_a_rollout_up, set_up, tear_down),
         cmocka_unit_test_setup_teardown(
             test_without_the_cas_only_a_pod_that_never_started_is_replaced, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_node_is_removed_only_if_the_others_can_hold_its_keys,
-                                        set_up, tear_down)};
+        cmocka_unit_test_setup_teardown(test_nodes_follow_the_scale_of_their_set, set_up,
+                                        tear_down)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -450,6 +450,48 @@ static void test_a_damaged_member_is_replaced_first(void **state)
     assert_true(report_keys(f, 2, 17, true));
 }
 
+/* ---- guards: MEM-40 ---- */
+
+static void report_misses(struct fixture *f, uint32_t node, int misses)
+{
+    world_ask(
+        &f->w, &f->member[node], "POST", "/v1/report",
+        json_pack("{s:i,s:i,s:{s:i}}", "installed", 1, "misses", misses, "store", "keys_lost", 0));
+}
+
+static void test_no_order_leaves_the_keys_to_a_silent_node(void **state)
+{
+    struct fixture *f = *state;
+
+    silence(f);
+    report_misses(f, 2, 1);
+    report_misses(f, 3, 1);
+    order(f, "factor", "node", 1); /* Node 1 would keep the only vote. */
+    world_expect(&f->w, "POLICY", "node 1 does not answer");
+    world_ask(&f->w, &f->owner, "POST", "/v1/member",
+              json_pack("{s:s,s:s,s:i}", "do", "estimate", "order", "factor", "node", 1));
+    assert_non_null(json_object_get(json_object_get(f->w.answer, "estimate"), "refusal"));
+    assert_int_equal(number(f, "replication_factor"), 3);
+    world_ask(&f->w, &f->owner, "POST", "/v1/member",
+              json_pack("{s:s,s:i,s:b}", "do", "factor", "node", 1, "force", true));
+    assert_int_equal(number(f, "replication_factor"), 1);
+}
+
+static void test_a_majority_that_only_the_cas_misses_is_not_given_up(void **state)
+{
+    struct fixture *f = *state;
+
+    silence(f);
+    order(f, "lost", "node", 2);
+    world_expect(&f->w, "OK", "");
+    report_misses(f, 1, 0);
+    order(f, "lost", "node", 3);
+    world_expect(&f->w, "POLICY", "node 1 still reaches node 3");
+    report_misses(f, 1, 1 << 1 | 1 << 2);
+    order(f, "lost", "node", 3);
+    world_expect(&f->w, "OK", "");
+}
+
 static void test_invites_end(void **state)
 {
     struct fixture *f = *state;
@@ -489,6 +531,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_nobody_is_replaced_in_vain, start, end),
         cmocka_unit_test_setup_teardown(test_tombstones_do_not_wait_for_a_dead_machine, start, end),
         cmocka_unit_test_setup_teardown(test_a_damaged_member_is_replaced_first, start, end),
+        cmocka_unit_test_setup_teardown(test_no_order_leaves_the_keys_to_a_silent_node, start, end),
+        cmocka_unit_test_setup_teardown(test_a_majority_that_only_the_cas_misses_is_not_given_up,
+                                        start, end),
         cmocka_unit_test_setup_teardown(test_invites_end, start, end),
     };
 

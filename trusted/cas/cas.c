@@ -336,6 +336,7 @@ static const struct route {
     {"GET", "/v1/gateway-reports", cas_on_gateway_reports},
     {"POST", "/v1/gateway-reports", cas_on_gateway_report},
     {"POST", "/v1/zone", cas_on_zone},
+    {"POST", "/v1/turn", cas_on_turn},
     {"GET", "/v1/acl", cas_on_acl},
     {"GET", "/v1/clients", cas_on_clients},
     {"POST", "/v1/clients", cas_on_client_order},

@@ -55,6 +55,8 @@ void cas_disks_give_up(struct cas *c, struct config_register *next);
 
 /* ---- cas_disks_owner.c ---- */
 
+/* Whether the member has ended, and the cluster needs what its disk holds. */
+bool cas_disks_is_awaited(struct cas *c, const struct cluster_member *m);
 /* Corrects `health`, `what` and `advice` of an answer while the cluster depends on disks. */
 void cas_disks_advise(struct cas *c, json_t *to);
 void cas_disks_describe(struct cas *c, json_t *to);

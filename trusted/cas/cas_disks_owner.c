@@ -5,6 +5,7 @@
 #include "common/hex.h"
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
+#include "trusted/cas/orders/cas_loss.h"
 #include "trusted/membership/keeping.h"
 
 #include <stdio.h>
@@ -21,17 +22,28 @@ static void correct(json_t *to, const char *name, const char *text)
     }
 }
 
+bool cas_disks_is_awaited(struct cas *c, const struct cluster_member *m)
+{
+    const int place = keeping_place(&c->reg.current, m->incarnation);
+
+    return place >= 0 &&
+           (ledger_disks_needed(&c->disks.ledger, &c->reg, UINT32_MAX) >> place & 1) != 0;
+}
+
 /* Lists the voters that a return waits for, as "1, 3", and counts them. */
 static unsigned list_awaited(struct cas *c, char to[static 12 * CLUSTER_MAX])
 {
     const struct reach r = cas_reach(c);
+    /* No heir is named while a configuration is pending, and that may wait for a silent voter. */
+    const bool awaits_heirs = cas_loss_health(c) != register_health(&c->reg);
     unsigned n = 0;
     int at = 0;
 
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         const struct cluster_member *m = &c->cluster.members[i];
         const struct ledger_disk *d = ledger_find(&c->disks.ledger, m->incarnation);
-        bool is_silent = c->cluster.returning.heirs != 0 && (r.live >> i & 1) == 0;
+        bool is_silent =
+            (c->cluster.returning.heirs != 0 || awaits_heirs) && (r.live >> i & 1) == 0;
 
         if (d != NULL && !d->is_refused && (is_loading(d) || is_silent)) {
             at += snprintf(to + at, (size_t)(12 * CLUSTER_MAX - at), "%s%u", n++ == 0 ? "" : ", ",
@@ -46,7 +58,7 @@ void cas_disks_advise(struct cas *c, json_t *to)
     const struct ledger *l = &c->disks.ledger;
     char nodes[12 * CLUSTER_MAX];
     unsigned awaited = list_awaited(c, nodes);
-    bool is_lost = register_moves(&c->reg).lost > 0, has_refused = false;
+    bool is_lost = cas_loss_groups(c) > 0, has_refused = false;
     const struct reach reach = cas_reach(c);
     struct explain advice, progress;
 

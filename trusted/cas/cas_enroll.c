@@ -336,6 +336,7 @@ static void enroll(struct cas_turn *t)
     if (!admit(t, &next.fleet, &m.place, who) || !is_of_family(t, &m.place)) {
         return;
     }
+    cas_troubles_hear_machine(t->c, m.place.node);
     cas_troubles_hear_end(t->c, m.place.node, t->body);
     if (cas_zones_take_node(t->c, &next.reg, m.place.node, t->body, &why) != OK) {
         cas_refuse(t, 400, "USAGE", "%s", why.text);

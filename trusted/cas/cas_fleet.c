@@ -62,19 +62,63 @@ bool cas_fleet_set(struct cas_fleet *f, const struct cas_machine *m)
     return true;
 }
 
-void cas_fleet_put(struct cas_batch *b, const struct cas_fleet *f)
+/* Takes the node's entry out of `removed`. False: it has none. */
+static bool take_removed(struct cas_fleet *f, uint32_t node, struct cas_machine *ret)
 {
-    json_t *machines = json_array(), *invites = json_array(), *row;
+    for (uint32_t i = 0; i < f->removed_n; i++) {
+        if (f->removed[i].place.node == node) {
+            *ret = f->removed[i];
+            memmove(&f->removed[i], &f->removed[i + 1], (--f->removed_n - i) * sizeof(*ret));
+            return true;
+        }
+    }
+    return false;
+}
+
+bool cas_fleet_remove(struct cas_fleet *f, uint32_t node)
+{
+    const struct cas_machine *m = cas_fleet_find(f, node);
+    struct cas_machine former;
+    const bool had_former = take_removed(f, node, &former); /* of the same number */
+
+    if (m == NULL) {
+        return had_former;
+    }
+    if (f->removed_n == CLUSTER_MAX) {
+        (void)take_removed(f, f->removed[0].place.node, &former);
+    }
+    f->removed[f->removed_n++] = *m;
+    return cas_fleet_forget(f, node);
+}
+
+bool cas_fleet_restore(struct cas_fleet *f, uint32_t node)
+{
+    struct cas_machine m;
+
+    return take_removed(f, node, &m) && cas_fleet_set(f, &m);
+}
+
+static json_t *machines_json(struct cas_batch *b, const struct cas_machine *machine, uint32_t n)
+{
+    json_t *machines = json_array();
     char hex[2 * SHA256_LEN + 1];
 
-    for (uint32_t i = 0; i < f->machines_n; i++) {
-        json_t *m = cas_place_json(&f->machine[i].place);
+    for (uint32_t i = 0; i < n; i++) {
+        json_t *m = cas_place_json(&machine[i].place);
 
-        (void)hex_encode(f->machine[i].key_hash, EVIDENCE_KEY_HASH_LEN, hex);
+        (void)hex_encode(machine[i].key_hash, EVIDENCE_KEY_HASH_LEN, hex);
         b->failed |= json_object_set_new(m, "key", json_string(hex)) != 0;
-        field_set_unsigned(m, "at", f->machine[i].enrolled_s);
+        field_set_unsigned(m, "at", machine[i].enrolled_s);
         b->failed |= json_array_append_new(machines, m) != 0;
     }
+    return machines;
+}
+
+void cas_fleet_put(struct cas_batch *b, const struct cas_fleet *f)
+{
+    json_t *machines = machines_json(b, f->machine, f->machines_n), *invites = json_array(), *row;
+    char hex[2 * SHA256_LEN + 1];
+
     for (uint32_t i = 0; i < f->invites_n; i++) {
         const struct cas_invite *v = &f->invite[i];
 
@@ -88,6 +132,10 @@ void cas_fleet_put(struct cas_batch *b, const struct cas_fleet *f)
     row = json_pack("{s:I,s:o,s:o}", "replace_after", (json_int_t)f->replace_after_s, "machines",
                     machines, "invites", invites);
     b->failed |= row == NULL;
+    if (f->removed_n != 0) { /* Releases before 0.7 ignore this key, and cannot cancel anyway. */
+        b->failed |=
+            json_object_set_new(row, "removed", machines_json(b, f->removed, f->removed_n)) != 0;
+    }
     cas_batch_put(b, "meta", "fleet", row);
 }
 
@@ -96,21 +144,30 @@ static bool read_hash(const json_t *hex, uint8_t to[static SHA256_LEN])
     return hex_decode(json_string_value(hex), json_string_length(hex), HEX_LOWER, to, SHA256_LEN);
 }
 
-bool cas_fleet_read(struct cas_fleet *f, const json_t *row)
+static bool read_machines(const json_t *list, struct cas_machine *to, uint32_t max, uint32_t *n)
 {
-    const json_t *machines = json_object_get(row, "machines");
-    const json_t *invites = json_object_get(row, "invites");
-    bool good = json_array_size(machines) <= CAS_MACHINES_MAX &&
-                json_array_size(invites) <= CAS_INVITES_MAX;
+    bool good = json_array_size(list) <= max;
 
-    *f = (struct cas_fleet){.replace_after_s = cas_number(row, "replace_after")};
-    while (good && f->machines_n < json_array_size(machines)) {
-        const json_t *j = json_array_get(machines, f->machines_n);
-        struct cas_machine *m = &f->machine[f->machines_n++];
+    while (good && *n < json_array_size(list)) {
+        const json_t *j = json_array_get(list, *n);
+        struct cas_machine *m = &to[(*n)++];
 
         m->enrolled_s = field_unsigned(j, "at");
         good = cas_place_read(j, 1, &m->place) && read_hash(json_object_get(j, "key"), m->key_hash);
     }
+    return good;
+}
+
+bool cas_fleet_read(struct cas_fleet *f, const json_t *row)
+{
+    const json_t *invites = json_object_get(row, "invites");
+    bool good;
+
+    *f = (struct cas_fleet){.replace_after_s = cas_number(row, "replace_after")};
+    good = json_array_size(invites) <= CAS_INVITES_MAX &&
+           read_machines(json_object_get(row, "machines"), f->machine, CAS_MACHINES_MAX,
+                         &f->machines_n) &&
+           read_machines(json_object_get(row, "removed"), f->removed, CLUSTER_MAX, &f->removed_n);
     while (good && f->invites_n < json_array_size(invites)) {
         const json_t *j = json_array_get(invites, f->invites_n);
         const char *client = json_string_value(json_object_get(j, "client"));

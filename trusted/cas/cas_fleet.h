@@ -35,6 +35,10 @@ struct cas_fleet {
     uint32_t machines_n, invites_n;
     struct cas_machine machine[CAS_MACHINES_MAX]; /* ascending by node */
     struct cas_invite invite[CAS_INVITES_MAX];
+    /* Machines that were removed while their nodes were members, in case that is cancelled. They
+     * have no rights. The oldest is first. */
+    uint32_t removed_n;
+    struct cas_machine removed[CLUSTER_MAX];
 };
 
 struct cas_batch;
@@ -47,6 +51,10 @@ const struct cas_machine *cas_fleet_find(const struct cas_fleet *f, uint32_t nod
 bool cas_fleet_set(struct cas_fleet *f, const struct cas_machine *m);
 /* False: there was none. */
 bool cas_fleet_forget(struct cas_fleet *f, uint32_t node);
+/* As cas_fleet_forget, but cas_fleet_restore can undo it (MEM-41). False: nothing changes. */
+bool cas_fleet_remove(struct cas_fleet *f, uint32_t node);
+/* False: no such machine was removed, or there is no room. */
+bool cas_fleet_restore(struct cas_fleet *f, uint32_t node);
 
 /* "node", "address", "control_port", "data_port" */
 json_t *cas_place_json(const struct register_wish *w);

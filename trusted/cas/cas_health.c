@@ -2,13 +2,15 @@
 /* What the members' reach means for clients (CAS-64), and who is replaced (CAS-65, CAS-70). */
 #include "trusted/cas/cas_internal.h"
 
+#include "trusted/cas/orders/cas_cost.h"
+#include "trusted/cas/orders/cas_loss.h"
 #include "trusted/collateral/collateral_keeper.h"
 
 #include <stdio.h>
 
-static enum condition condition(const struct cas *c, const struct reach *r)
+static enum condition condition(struct cas *c, const struct reach *r)
 {
-    return register_moves(&c->reg).lost > 0 ? CONDITION_LOST : condition_of(&c->cluster, r);
+    return cas_loss_groups(c) > 0 ? CONDITION_LOST : condition_of(&c->cluster, r);
 }
 
 /* ---- healing ---- */
@@ -69,7 +71,7 @@ bool cas_heal(struct cas_turn *t)
         }
         next = cas_change_start(c);
         consequence = evict(c, &next.reg, i);
-        if (consequence == NULL) {
+        if (consequence == NULL || cas_cost_check(c, &next.reg, &(struct explain){{0}}) != OK) {
             continue;
         }
         if (cas_fleet_find(&next.fleet, node) == NULL) {
@@ -114,6 +116,9 @@ void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, j
     (void)json_object_set_new(to, "incarnation", json_integer(incarnation));
     (void)json_object_set_new(to, "returning",
                               json_boolean((c->cluster.returning.heirs >> place & 1) != 0));
+    (void)json_object_set_new(to, "leaving",
+                              json_boolean(register_wish_find(&c->reg, m->node) == NULL));
+    (void)json_object_set_new(to, "on_disk", json_boolean(cas_disks_is_awaited(c, m)));
     (void)json_object_set_new(to, "joined", json_boolean(claim != NULL));
     (void)json_object_set_new(to, "replace", json_boolean(incarnation == c->to_replace));
     (void)json_object_set_new(to, "live", json_boolean((r->live >> place & 1) != 0));
@@ -134,8 +139,13 @@ static void advise_on_silence(struct cas *c, const struct reach *r, uint32_t pla
     const struct cluster_member *m = &c->cluster.members[place];
     struct config_register probe = c->reg;
     uint64_t due_s = silent_since_s(c, place) + c->fleet.replace_after_s + 1;
+    const bool can_evict = c->fleet.replace_after_s != 0 && register_evict(&probe, place, r->live);
+    struct explain obstacle;
 
-    if (c->fleet.replace_after_s != 0 && register_evict(&probe, place, r->live)) {
+    if (can_evict && cas_cost_check(c, &probe, &obstacle) != OK) {
+        explain(to, "node %u is silent; bring it back. The others do not take over, because %s",
+                m->node, obstacle.text);
+    } else if (can_evict) {
         explain(to,
                 "node %u is silent; unless it returns, %s over in %u s; leave the running nodes "
                 "alone",

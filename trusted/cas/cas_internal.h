@@ -48,6 +48,7 @@ struct cas_claim {
     uint64_t commits_in_one_tag, commits_across_tags, old_clients;
     bool outlives_losses;                /* it has reported since a member was lost */
     bool leaves;                         /* it was told that it may end */
+    uint64_t turn_until_s;               /* its machine may stop it until then, and no other may */
     uint8_t heir[EVIDENCE_KEY_HASH_LEN]; /* who wants its place, and since when */
     uint64_t heir_s;
     uint32_t renewals; /* that the audit log has not heard of, and the newest key */
@@ -378,6 +379,8 @@ void cas_limits_describe_member(const struct cas_claim *claim, json_t *to); /* N
 /* Proposes in `next` the limits that `policy` changes, if any. False: the answer is given. */
 bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
                         struct config_register *next);
+/* Whether `avocado grow` could put these limits in force. POLICY */
+RESULT cas_limits_check_growth(struct cas *c, const struct cluster *wanted, struct explain *why);
 /* Whether all members have the memory for so many groups. POLICY */
 RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, bool uses_hash_tags,
                               struct explain *why);
@@ -515,7 +518,10 @@ void cas_on_config(struct cas_turn *t);
 void cas_on_policy(struct cas_turn *t);
 void cas_on_epoch(struct cas_turn *t);
 void cas_on_report(struct cas_turn *t);
+void cas_on_turn(struct cas_turn *t);
 void cas_on_member(struct cas_turn *t);
+/* Where the cluster stands, with the configuration to hand out. */
+json_t *cas_standing_json(struct cas *c);
 void cas_on_members(struct cas_turn *t);
 void cas_on_audit(struct cas_turn *t);
 void cas_on_admission(struct cas_turn *t);

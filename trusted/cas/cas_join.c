@@ -2,6 +2,7 @@
 /* From a proof to a certificate: CAS-33 to CAS-35. */
 #include "common/hex.h"
 #include "trusted/cas/cas_internal.h"
+#include "trusted/cas/orders/cas_loss.h"
 
 #include <openssl/x509.h>
 
@@ -122,9 +123,10 @@ static const struct cluster_member *find_place(struct cas_turn *t)
                    (long long)node, (unsigned long long)t->c->cluster.epoch);
         return NULL;
     }
+    cas_troubles_hear_machine(t->c, (uint32_t)node);
     m = m == NULL ? NULL : succeed(t, m, &done);
     if (m == NULL && !done) {
-        register_explain(&t->c->reg, &why);
+        cas_loss_explain(t->c, &why);
         cas_refuse(t, 503, "WAIT", "node %lld cannot join yet: %s", (long long)node, why.text);
     }
     return m;

@@ -6,14 +6,7 @@
 #include "os/json_field.h"
 #include "trusted/config/eviction_text.h"
 #include "trusted/membership/growth.h"
-
-enum {
-    /* A coordinator holds a value as a request, in its operation, and in a message to each peer. */
-    VALUES_IN_ENCLAVE = 4,
-    VALUES_IN_HOST = 2,           /* the old and the new one */
-    ENCLAVE_FOR_GROUP = 1 << 20,  /* of which its machine and tables take up to half */
-    ENCLAVE_FOR_WORKER = 3 << 20, /* its sessions, reserves and least index */
-};
+#include "trusted/membership/sizes.h"
 
 static unsigned long long mib(uint64_t bytes)
 {
@@ -143,17 +136,17 @@ static RESULT check_lowered(uint32_t node, const struct node_memory *m, const st
 static RESULT check_value(uint32_t node, const struct node_memory *m, const struct cluster *wanted,
                           struct explain *why)
 {
-    const uint64_t each = (uint64_t)wanted->value_max * wanted->shards;
+    const uint64_t enclave = sizes_enclave_for_values(wanted->value_max, wanted->shards);
+    const uint64_t host = sizes_host_for_values(wanted->value_max, wanted->shards);
 
     if (m->enclave == 0) {
         explain(why, "node %u has not reported its memory; try again when the cluster is whole",
                 node);
-    } else if (m->enclave < VALUES_IN_ENCLAVE * each || m->host < VALUES_IN_HOST * each) {
+    } else if (m->enclave < enclave || m->host < host) {
         explain(why,
                 "this value_max needs %llu MiB of enclave_memory and %llu MiB of host_memory, and "
                 "node %u runs with %llu and %llu; raise those first, with 'avocado grow'",
-                mib(VALUES_IN_ENCLAVE * each), mib(VALUES_IN_HOST * each), node, mib(m->enclave),
-                mib(m->host));
+                mib(enclave), mib(host), node, mib(m->enclave), mib(m->host));
     } else {
         return OK;
     }
@@ -176,10 +169,6 @@ static RESULT check(struct cas *c, const struct cluster *wanted, struct explain 
                      "'avocado upgrade' first");
         return ERR_POLICY;
     }
-    if (wanted->enclave_memory > now->shards * ENCLAVE_MEMORY_SHARD_MAX) {
-        explain(why, "enclave_memory is at most 32 GiB for each of the %u workers", now->shards);
-        return ERR_POLICY;
-    }
     for (uint32_t i = 0; i < now->members_n; i++) {
         const struct cas_claim *claim = cas_find_claim(c, now->members[i].incarnation);
         const struct node_memory m = claim == NULL ? (struct node_memory){0} : claim->memory;
@@ -194,15 +183,26 @@ static RESULT check(struct cas *c, const struct cluster *wanted, struct explain 
         }
         TRY(wanted->value_max > now->value_max ? check_value(node, &m, wanted, why) : OK);
     }
-    return OK;
+    return sizes_check(now, wanted, why);
+}
+
+/* `avocado grow` raises value_max only after the nodes have restarted with their new memory. */
+RESULT cas_limits_check_growth(struct cas *c, const struct cluster *wanted, struct explain *why)
+{
+    struct cluster first;
+
+    first = *wanted;
+    if (wanted->value_max > c->cluster.value_max && c->cluster.level >= LEVEL_0_3) {
+        first.value_max = c->cluster.value_max;
+    }
+    TRY(check(c, &first, why));
+    return sizes_check(&c->cluster, wanted, why);
 }
 
 RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, bool uses_hash_tags,
                               struct explain *why)
 {
-    const uint64_t shards = c->cluster.shards;
-    const uint64_t need =
-        shards * ENCLAVE_FOR_WORKER + (groups_n > shards ? groups_n : shards) * ENCLAVE_FOR_GROUP;
+    const uint64_t need = sizes_enclave_for_groups(groups_n, c->cluster.shards);
 
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);

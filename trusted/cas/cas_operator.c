@@ -61,7 +61,10 @@ static bool is_operator_request(const struct cas_turn *t)
         return is_about_machine_invites(t->body);
     }
     if (strcmp(t->r->path, "/v1/member") == 0) {
-        return field_is(t->body, "do", "remove") || field_is(t->body, "do", "zone");
+        const char *key = field_is(t->body, "do", "estimate") ? "order" : "do";
+
+        return field_is(t->body, key, "remove") || field_is(t->body, key, "cancel") ||
+               field_is(t->body, key, "zone");
     }
     return strcmp(t->r->path, "/v1/members") == 0;
 }

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 enum { AGO_MAX_S = 86400, RECENT_S = 120 /* Supervisors pause for up to 32 s. */ };
-enum { START_S = 30, CONNECT_S = 5, SHORT_PERCENT = 80 };
+enum { START_S = 30, CONNECT_S = 5, MACHINE_S = 10, SHORT_PERCENT = 80 };
 enum { STALLED_S = 15, ESTIMATE_AFTER_S = 2, LEFT_MAX_S = 30 * 86400 };
 
 static struct cas_trouble *find(struct cas *c, uint32_t node)
@@ -52,6 +52,7 @@ static struct cas_trouble *of_member(struct cas *c, uint32_t place)
         t->incarnation = m->incarnation;
         t->since_s = c->clock.steady_s;
         t->usage = (struct cas_usage){0};
+        t->capacity = (struct capacity_report){0};
         t->progress = (struct cas_progress){0};
     }
     return t;
@@ -167,6 +168,63 @@ static const char *one_of(const json_t *report, const char *name, const char *co
     return *words;
 }
 
+/* Releases before 0.7 report neither their disks' space nor the sizes of groups. */
+static void hear_capacity(struct cas *c, struct cas_trouble *t, const json_t *report)
+{
+    const json_t *sizes = json_object_get(json_object_get(report, "store"), "group_bytes");
+    const struct cas_usage *u = &t->usage;
+
+    t->reported_s = c->clock.steady_s;
+    t->capacity = (struct capacity_report){
+        .used = {u->host_used, u->enclave_used, field_unsigned(report, "disk_needed")},
+        .limit = {u->host_limit, u->enclave_limit, field_unsigned(report, "disk_limit")}};
+    /* The groups of a report from before a split have other numbers. */
+    for (uint32_t g = 0; json_array_size(sizes) == c->cluster.groups_n && g < c->cluster.groups_n;
+         g++) {
+        const json_t *size = json_array_get(sizes, g);
+
+        if (json_is_integer(size) && json_integer_value(size) >= 0) {
+            t->capacity.group_bytes[g] = (uint64_t)json_integer_value(size);
+            t->capacity.groups_sized |= UINT64_C(1) << g;
+        }
+    }
+}
+
+uint64_t cas_troubles_capacity(struct cas *c, uint32_t place, struct capacity_report *ret)
+{
+    *ret = of_member(c, place)->capacity;
+    return of_member(c, place)->reported_s;
+}
+
+void cas_troubles_hear_machine(struct cas *c, uint32_t node)
+{
+    struct cas_trouble *t = find_or_add(c, node);
+
+    if (t != NULL) {
+        t->machine_s = c->clock.steady_s + 1;
+        t->is_gone = false;
+    }
+}
+
+void cas_troubles_declare_gone(struct cas *c, uint32_t node)
+{
+    struct cas_trouble *t = find_or_add(c, node);
+
+    if (t != NULL) {
+        t->is_gone = true;
+    }
+}
+
+enum cas_machine_state cas_troubles_machine(struct cas *c, uint32_t node)
+{
+    const struct cas_trouble *t = find(c, node);
+
+    if (t != NULL && t->machine_s != 0 && c->clock.steady_s < t->machine_s + MACHINE_S) {
+        return CAS_MACHINE_HEARD;
+    }
+    return t != NULL && t->is_gone ? CAS_MACHINE_GONE : CAS_MACHINE_SILENT;
+}
+
 void cas_troubles_hear_report(struct cas *c, uint32_t incarnation, const json_t *report)
 {
     static const char *const disks[] = {"ok", "slow", "nearly_full", "full", NULL};
@@ -188,6 +246,7 @@ void cas_troubles_hear_report(struct cas *c, uint32_t incarnation, const json_t 
                                .enclave_limit = field_unsigned(store, "enclave_limit"),
                                .groups_lacking = (uint64_t)field_number(store, "groups_lacking"),
                                .is_eviction_blocked = field_flag(store, "eviction_blocked")};
+        hear_capacity(c, of_member(c, (uint32_t)place), report);
         hear_copy(c, (uint32_t)place, store);
     }
 }

@@ -3,11 +3,12 @@
 #define TRUSTED_CAS_CAS_TROUBLES_H
 
 /* What nodes say of their disks and memory, what supervisors say of why a node has ended, and the
- * advice that follows. None of it is stored, and the register depends on it only for how long a
- * return waits. */
+ * advice that follows. None of it is stored, and it only decides how long a return waits, and
+ * which changes of the members are refused. */
 
 #include "common/limits.h"
 #include "trusted/cas/cas_claimants.h"
+#include "trusted/membership/capacity.h"
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -41,12 +42,23 @@ struct cas_trouble {
     uint32_t incarnation;
     uint64_t since_s; /* when we first saw that incarnation, by clock.steady_s */
     struct cas_usage usage;
+    struct capacity_report capacity;
+    uint64_t reported_s; /* when it came, by clock.steady_s */
+    uint64_t machine_s;  /* when its machine last asked to start it, plus 1; 0: never */
+    bool is_gone;        /* The owner has declared it lost since then. */
     struct cas_progress progress;
     struct cas_claimants claimants;
     uint64_t advances; /* how often a process of the node was seen to make progress */
     uint64_t ended_s;  /* by clock.steady_s, plus a day so that it may lie before our start */
     bool ended_of_disk;
     char why[CAS_END_TEXT]; /* empty: no end is known */
+};
+
+/* DUR-40: what is known of the machine of a node that does not run. */
+enum cas_machine_state {
+    CAS_MACHINE_HEARD,  /* It has just asked to start the node. */
+    CAS_MACHINE_SILENT, /* It may be off, or booting. */
+    CAS_MACHINE_GONE,   /* The owner says that it will not return. */
 };
 
 struct cas;
@@ -57,6 +69,12 @@ struct reach;
 /* From a replica's report, or a supervisor's request, which may say nothing of it. */
 void cas_troubles_hear_report(struct cas *c, uint32_t incarnation, const json_t *report);
 void cas_troubles_hear_end(struct cas *c, uint32_t node, const json_t *request);
+/* The node's machine is at work, or the owner says that it is gone. */
+void cas_troubles_hear_machine(struct cas *c, uint32_t node);
+void cas_troubles_declare_gone(struct cas *c, uint32_t node);
+enum cas_machine_state cas_troubles_machine(struct cas *c, uint32_t node);
+/* The last report of the member at this place. Returns when it came. */
+uint64_t cas_troubles_capacity(struct cas *c, uint32_t place, struct capacity_report *ret);
 /* From the query of any request of a replica. */
 void cas_troubles_hear_load(struct cas *c, uint32_t incarnation, const char *query);
 /* Adds "progress" and "starting" to the answer to a report. */

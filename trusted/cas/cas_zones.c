@@ -212,6 +212,23 @@ bool cas_zones_order(struct cas_turn *t)
     return end(t, &k, set_members(t->c, &k, json_object_get(t->body, "zones"), &why), &why);
 }
 
+RESULT cas_zones_preview(const struct cas *c, json_t *zones, struct config_register *ret,
+                         struct explain *why)
+{
+    struct change k;
+    enum err err;
+
+    begin(c, &k);
+    err = set_members(c, &k, zones, why);
+    json_decref(k.seat_zones);
+    TRY(err);
+    if (k.text.text[0] != '\0') {
+        register_plan(&k.reg);
+    }
+    *ret = k.reg;
+    return OK;
+}
+
 static enum err set_own(const struct cas_turn *t, struct change *k, struct explain *why)
 {
     const struct cas_machine *machine = cas_machine_of_key(t);

@@ -34,6 +34,9 @@ json_t *cas_zones_take_seat(const struct cas *c, const struct cas_id *seat, cons
 
 /* The owner's order "zone". False: the answer is given. */
 bool cas_zones_order(struct cas_turn *t);
+/* What that order would make of the register. USAGE, POLICY */
+RESULT cas_zones_preview(const struct cas *c, json_t *zones, struct config_register *ret,
+                         struct explain *why);
 /* A machine names its own zone. */
 void cas_on_zone(struct cas_turn *t);
 

@@ -39,21 +39,6 @@ static RESULT refuse_number(const struct cluster *c, uint32_t groups_n, struct e
     return ERR_USAGE;
 }
 
-/* The wishes of the nodes that vote in the group. */
-static uint32_t voting_wishes(const struct config_register *r, uint32_t group)
-{
-    uint32_t set = 0;
-
-    for (uint32_t i = 0; i < r->current.members_n; i++) {
-        uint32_t wish = register_wish_of(r, r->current.members[i].node);
-
-        if ((r->current.groups[group].voters & register_bit(i)) != 0 && wish != REGISTER_NOWHERE) {
-            set |= register_bit(wish);
-        }
-    }
-    return set;
-}
-
 /* The current configuration is divided too. Nobody gets it any more, and so all rules go on
  * comparing groups of the same number. */
 static void divide(struct config_register *r, uint32_t groups_n)
@@ -64,13 +49,22 @@ static void divide(struct config_register *r, uint32_t groups_n)
     for (uint32_t g = groups_n; g-- > 0;) {
         c->groups[g] = c->groups[g / factor];
         r->groups[g] = r->groups[g / factor];
-        r->groups[g].target = voting_wishes(r, g);
+        r->groups[g].target = register_voting_wishes(r, g);
     }
     c->groups_first = c->groups_first == 0 ? c->groups_n : c->groups_first;
     c->groups_n = groups_n;
     c->split_into = 0;
     register_plan(r);
     (void)register_configure(r);
+}
+
+void register_preview_split(struct config_register *r)
+{
+    const uint32_t groups_n = register_latest(r)->split_into;
+
+    if (groups_n > r->current.groups_n) {
+        divide(r, groups_n);
+    }
 }
 
 static void forget_reports_of_voters(struct config_register *r)

@@ -16,6 +16,9 @@ struct cluster *register_configure(struct config_register *r);
 RESULT register_split(struct config_register *r, uint32_t groups_n, bool wants_hash_tags,
                       struct explain *why);
 
+/* Divides the groups at once if a split is announced. For estimates: never store the result. */
+void register_preview_split(struct config_register *r);
+
 /* GROW-18: whether several groups only move between nodes, and some are still being copied. No
  * step is urgent then. */
 bool register_is_rebalancing(const struct config_register *r);

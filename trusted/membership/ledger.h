@@ -132,6 +132,11 @@ void ledger_discard(struct ledger *l, struct ledger_kept *k);
 /* At most one step of a return, or the announcement of a loss. Call it before register_advance. */
 struct ledger_events ledger_step(struct ledger *l, struct config_register *r,
                                  const struct ledger_view *v);
+/* DUR-40: the groups that have no majority even if every good disk returns. */
+uint32_t ledger_groups_lost(struct ledger *l, const struct config_register *r);
+/* DUR-40: the voters with a good disk that no process has taken over, in groups that have no
+ * majority without them. The result and `joined` are places of `current`. */
+uint32_t ledger_disks_needed(struct ledger *l, const struct config_register *r, uint32_t joined);
 /* Before register_accept_loss: heirs that have not joined count as lost. */
 void ledger_give_up(struct ledger *l, struct config_register *r, const struct ledger_view *v);
 /* After the register has changed. A former member's disk is no more than a cache from then on. */

@@ -267,6 +267,57 @@ struct ledger_events ledger_step(struct ledger *l, struct config_register *r,
     return s.events;
 }
 
+/* Places of `current`. A disk that an accepted loss has given up does not count. */
+static uint32_t good_disks(struct ledger *l, const struct config_register *r)
+{
+    uint32_t places = 0;
+
+    for (uint32_t i = 0; i < r->current.members_n; i++) {
+        const struct ledger_disk *d = ledger_find(l, r->current.members[i].incarnation);
+
+        /* While heirs are being handed out, the disks are already theirs. */
+        if (d == NULL && r->phase == REGISTER_PENDING &&
+            r->next.members[i].node == r->current.members[i].node) {
+            d = ledger_find(l, r->next.members[i].incarnation);
+            d = d != NULL && d->is_closed ? d : NULL;
+        }
+        places |= d != NULL && !d->is_refused && !d->is_given_up ? register_bit(i) : 0;
+    }
+    return places;
+}
+
+uint32_t ledger_groups_lost(struct ledger *l, const struct config_register *r)
+{
+    const uint32_t left = ~r->lost | good_disks(l, r);
+    uint32_t n = 0;
+
+    for (uint32_t g = 0; g < r->current.groups_n; g++) {
+        const uint32_t voters = r->current.groups[g].voters;
+
+        n += r->groups[g].forced || register_count(voters & left) < register_majority(voters);
+    }
+    return n;
+}
+
+uint32_t ledger_disks_needed(struct ledger *l, const struct config_register *r, uint32_t joined)
+{
+    uint32_t away = r->lost, needed = 0;
+
+    for (uint32_t i = 0; i < r->current.members_n; i++) {
+        const struct ledger_disk *d = ledger_find(l, r->current.members[i].incarnation);
+
+        away |= d != NULL && d->is_closed ? register_bit(i) & ~joined : 0;
+    }
+    for (uint32_t g = 0; g < r->current.groups_n; g++) {
+        const uint32_t voters = r->current.groups[g].voters;
+
+        if (register_count(voters & ~away) < register_majority(voters)) {
+            needed |= voters & away;
+        }
+    }
+    return needed & good_disks(l, r);
+}
+
 void ledger_give_up(struct ledger *l, struct config_register *r, const struct ledger_view *v)
 {
     for (struct ledger_disk *d = l->disk; d < l->disk + l->disks_n; d++) {

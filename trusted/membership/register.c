@@ -50,6 +50,20 @@ uint32_t register_wanted(const struct config_register *r, const struct cluster *
     return out;
 }
 
+uint32_t register_voting_wishes(const struct config_register *r, uint32_t group)
+{
+    uint32_t set = 0;
+
+    for (uint32_t i = 0; i < r->current.members_n; i++) {
+        uint32_t wish = register_wish_of(r, r->current.members[i].node);
+
+        if ((r->current.groups[group].voters & register_bit(i)) != 0 && wish != REGISTER_NOWHERE) {
+            set |= register_bit(wish);
+        }
+    }
+    return set;
+}
+
 /* With one group who votes may go on voting, and who has copied comes before who has not: a plan
  * would send a vote back to the node that lost it. Only the zones' limit overrides that order. */
 static uint32_t target_of_one(const struct config_register *r, const struct cluster *c)
@@ -425,6 +439,32 @@ RESULT register_wish_remove(struct config_register *r, uint32_t node, struct exp
     register_plan(r);
     r->version++;
     return OK;
+}
+
+RESULT register_wish_back(struct config_register *r, uint32_t node, struct explain *why)
+{
+    const struct cluster *c = register_latest(r);
+
+    for (const struct cluster_member *m = c->members; m < c->members + c->members_n; m++) {
+        struct register_wish w = {
+            .node = node, .control_port = m->control_port, .data_port = m->data_port};
+
+        if (m->node != node || register_wish_of(r, node) != REGISTER_NOWHERE ||
+            r->wishes_n == CLUSTER_MAX) {
+            continue;
+        }
+        memcpy(w.address, m->address, sizeof(w.address));
+        TRY(check_place(r, &w, 0, why));
+        insert_wish(r, &w);
+        for (uint32_t g = 0; g < r->current.groups_n; g++) { /* What has not moved yet stays. */
+            r->groups[g].target = register_voting_wishes(r, g);
+        }
+        register_plan(r);
+        r->version++;
+        return OK;
+    }
+    explain(why, "node %u is not being removed; one that has left must join again", node);
+    return ERR_POLICY;
 }
 
 RESULT register_wish_replace(struct config_register *r, uint32_t node,

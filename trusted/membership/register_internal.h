@@ -56,6 +56,8 @@ uint32_t register_carry(uint32_t set, const struct cluster *from, const struct c
 uint32_t register_new_incarnation(struct config_register *r);
 /* Places of `c` whose nodes are to be members. */
 uint32_t register_wanted(const struct config_register *r, const struct cluster *c);
+/* The wishes of the nodes that vote in the group. */
+uint32_t register_voting_wishes(const struct config_register *r, uint32_t group);
 /* Places of `c` that are to vote in the group. */
 uint32_t register_target(const struct config_register *r, const struct cluster *c, uint32_t group);
 /* Which places of `c` share a zone; which wishes do. */

@@ -176,6 +176,8 @@ static bool choose_place(const struct supervisor *s, json_t *order, struct expla
 static json_t *obey(struct supervisor *s, json_t *q)
 {
     const char *what = json_string_value(json_object_get(q, "do"));
+    const bool is_estimate = field_is(q, "do", "estimate");
+    const char *key = is_estimate ? "order" : "do";
     struct explain why = {{0}};
     enum err err = OK;
     json_t *answer = NULL, *o;
@@ -192,7 +194,7 @@ static json_t *obey(struct supervisor *s, json_t *q)
         supervisor_tell_lost(s, true);
         supervisor_kill_lost(s);
     }
-    if ((strcmp(what, "add") == 0 || strcmp(what, "replace") == 0) && !choose_place(s, q, &why)) {
+    if ((field_is(q, key, "add") || field_is(q, key, "replace")) && !choose_place(s, q, &why)) {
         err = ERR_IO;
     }
     if (err == OK) {
@@ -201,10 +203,13 @@ static json_t *obey(struct supervisor *s, json_t *q)
     if (err != OK) {
         return json_pack("{s:s,s:s}", "status", err_name(err), "why", why.text);
     }
-    node_log("info", "order: %s %lld", what, (long long)field_number(answer, "node"));
+    if (!is_estimate) {
+        node_log("info", "order: %s %lld", what, (long long)field_number(answer, "node"));
+    }
     (void)!supervisor_progress(s, &why); /* the next turn tries again, and logs the reason */
     o = status_json(s);
     (void)json_object_set(o, "node", json_object_get(answer, "node"));
+    (void)json_object_set(o, "estimate", json_object_get(answer, "estimate"));
     json_decref(answer);
     return o;
 }

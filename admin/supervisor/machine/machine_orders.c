@@ -164,6 +164,57 @@ static enum err check_files(const struct machine *m, struct explain *why)
     return ERR_POLICY;
 }
 
+/* NULL if the CAS does not answer, or is of a release before 0.7. */
+static json_t *ask_for_turn(const struct machine *m)
+{
+    struct cas_link cas = {0};
+    struct explain unused;
+    json_t *answer = NULL;
+
+    if (machine_link(m, "machine.key", &cas, &unused) == OK) {
+        const struct cas_link_ask ask = {"POST", "/v1/turn", json_object(), MACHINE_ANSWER_MS};
+
+        (void)!cas_link_call(&cas, &ask, &answer, &unused);
+    }
+    cas_link_close(&cas);
+    return answer;
+}
+
+/* CAS-55. A replica that is told to end waits for the others only for a while, and cannot be called
+ * back. So one without a disk is told only after every other voter has been heard once more. */
+static enum err take_turn(const struct machine *m, struct explain *why)
+{
+    enum { HEARD_MS = 8000, ASK_MS = 300 };
+    const struct progress_wait wait = progress_wait_begin(HEARD_MS, 0);
+    uint64_t began_s = 0;
+
+    if (m->is_cas || machine_is_listed(m) || durable_has_disks(m->fd) ||
+        node_process_peek(m->fd, machine_number(m)).state != NODE_ALIVE) {
+        return OK;
+    }
+    for (;;) {
+        json_t *answer = ask_for_turn(m);
+        const int64_t taken_by = field_number(answer, "taken_by");
+        const int64_t unheard = field_number(answer, "unheard");
+        const uint64_t heard_s = field_unsigned(answer, "heard_s");
+
+        began_s = began_s == 0 ? field_unsigned(answer, "now_s") : began_s;
+        json_decref(answer);
+        if (taken_by == 0 && (unheard == 0 || heard_s > began_s)) {
+            return OK;
+        }
+        if (taken_by != 0 || progress_wait_is_over(&wait)) {
+            explain(why,
+                    "node %u keeps running, because stopping it could lose data: node %lld %s; see "
+                    "'avocado status', and 'avocado down --help'",
+                    machine_number(m), (long long)(taken_by != 0 ? taken_by : unheard),
+                    taken_by != 0 ? "is being stopped at the same time" : "has just fallen silent");
+            return ERR_POLICY;
+        }
+        (void)poll(NULL, 0, ASK_MS);
+    }
+}
+
 /* A durable node flushes before it ends, so it may stop even if the cluster stops with it. */
 int machine_down(struct machine *m, const void *at_once)
 {
@@ -177,6 +228,9 @@ int machine_down(struct machine *m, const void *at_once)
          machine_check_return(m, NULL, &why) != OK)) {
         return cli_fail(m->cli, CLI_REFUSED, "POLICY", "%s. --accept-data-loss stops it anyway",
                         why.text);
+    }
+    if (!*(const bool *)at_once && !is_needed && take_turn(m, &why) != OK) {
+        return cli_fail_err(m->cli, ERR_POLICY, why.text);
     }
     err = is_needed && !is_durable ? err : stop(m, *(const bool *)at_once, &why);
     if (err != OK) {
@@ -211,6 +265,7 @@ static int restart_with(struct machine *m, const char *programs)
 
     err = err == OK && is_running_cas(m) ? check_files(m, &why) : err;
     err = err == OK ? machine_check_return(m, programs, &why) : err;
+    err = err == OK ? take_turn(m, &why) : err;
     err = err == OK ? stop(m, false, &why) : err;
     if (err != OK) {
         return cli_fail_err(m->cli, err, why.text);

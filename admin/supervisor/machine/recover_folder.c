@@ -56,12 +56,28 @@ static enum err take_copy(const struct machine *m, const char *path, struct expl
     return err;
 }
 
-/* A single CAS on an old state answers too, until the first node asks it. */
+static bool hears_a_node(const json_t *health)
+{
+    const json_t *node;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "nodes"), i, node)
+    {
+        if (field_flag(node, "live")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A single CAS on an old state answers too, until the first node asks it. One that a node reports
+ * to is sound, even if the nodes have no majority. */
 static enum err check_needed(const struct machine *m, struct explain *why)
 {
     json_t *health = NULL;
     bool serves = !machine_has(m, RECOVER_FILE) && machine_health(m, &health, why) == OK &&
-                  (status_health_serves(health) || field_number(health, "cas_voters") > 1);
+                  (status_health_serves(health) || hears_a_node(health) ||
+                   field_number(health, "cas_voters") > 1);
 
     json_decref(health);
     explain(why,

@@ -13,8 +13,8 @@ singleHost: false
 requireZones: false
 
 nodes: 3
-groups: 1             # With 1, nodes beyond three stand by. With 16, all nodes share the keys.
-hashTags: false       # Recommended with several groups or workers. Set it before the keys are divided.
+groups: 1             # With 1, nodes beyond three stand by. With 16 and hashTags, all share the keys.
+hashTags: false       # Set it with several groups or workers. It cannot be turned on afterwards.
 memory: 1Gi           # For the values of each node.
 enclaveMemory: 94Mi   # For the index and the sessions of each node.
 valueMax: 1Mi

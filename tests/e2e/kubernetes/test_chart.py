@@ -59,11 +59,16 @@ class Chart(Case):
     def test_small_volumes_get_a_warning(self):
         for values, word in {"memory=2Gi": "storage.node is too small .* 12Gi", "storage.node=6000Mi": "storage.node .* 6Gi",
                              "durable=false,memory=4Gi,backup.every=1h": "storage.cas .* 12Gi",
-                             f"nodes=12,groups=16,{BACKUPS}": "storage.cas .* 12Gi"}.items():
+                             f"nodes=12,groups=16,hashTags=true,{BACKUPS}": "storage.cas .* 12Gi"}.items():
             self.assertRegex(helm("template", "avocado", CHART, "--set", values).stdout, "avocado/warning: .*" + word)
             for way in "--set=storage.expandable=true", "--set=storage.node=1Ti,storage.cas=12Gi":
                 done = helm("template", "avocado", CHART, "--set", values, way)
                 self.assertEqual((done.returncode, "WARNING" in done.stdout), (OK, False), way)
+
+    def test_dividing_the_keys_without_hash_tags_gets_a_warning(self):
+        for values in "nodes=6,groups=16", "workers=2":
+            self.assertRegex(helm("template", "avocado", CHART, "--set", values).stdout, "avocado/warning: .*hashTags")
+            self.assertNotIn("WARNING", helm("template", "avocado", CHART, "--set", f"{values},hashTags=true").stdout)
 
     def test_the_plain_manifests_are_generated_from_it(self):
         self.expect(subprocess.run([ROOT / "scripts/manifests", "--check", "--helm", helm_program()], capture_output=True), OK)

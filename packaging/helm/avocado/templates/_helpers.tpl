@@ -72,6 +72,9 @@ A line for each volume that is too small. This cannot be an error: `helm templat
 new cluster from an installed one, which cannot change these sizes.
 */}}
 {{- define "avocado.warnings" }}
+{{- if and (not .Values.hashTags) (or (gt (int .Values.groups) 1) (gt (int .Values.workers) 1)) }}
+WARNING: several groups or workers divide the keys, and hashTags cannot be turned on afterwards. Without it, a transaction, script or large collection takes 3 to 5 round trips instead of 1. Set hashTags=true before the keys are divided.
+{{- end }}
 {{- range $part, $use := dict "node" "a durable node with this memory" "cas" "the backups of a cluster with this memory" }}
 {{- $needed := include (printf "avocado.%sStorage" $part) $ | int64 }}
 {{- if and (not $.Values.storage.expandable) (lt (include "avocado.bytes" (get $.Values.storage $part) | int64) $needed) }}
