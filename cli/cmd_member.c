@@ -289,15 +289,14 @@ static bool preview(const struct member *m, const json_t *q, int *ret_code)
 /* Takes `q` over. */
 static int carry_out(struct member *m, json_t *q)
 {
-    const bool has_cost =
-        !m->is_list && !field_is(q, "do", "lost") && !field_is(q, "do", "replace-after");
+    const bool has_preview = !m->is_list && (m->is_dry_run || !field_is(q, "do", "replace-after"));
     int code = CLI_OK;
     json_t *a;
 
     if (m->is_forced) {
         (void)json_object_set_new(q, "force", json_true());
     }
-    if ((has_cost || (m->is_dry_run && !m->is_list)) && !preview(m, q, &code)) {
+    if (has_preview && !preview(m, q, &code)) {
         json_decref(q);
         return code;
     }

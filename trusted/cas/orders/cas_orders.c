@@ -293,6 +293,10 @@ static void answer_estimate(struct cas_turn *t, const struct order_kind *kind,
     if (o->refusal.text[0] != '\0' && !o->is_forced) {
         (void)json_object_set_new(estimate, "refusal", json_string(o->refusal.text));
     }
+    /* After each new configuration, members take some seconds to say whom they miss. */
+    if (kind->act == order_lost) {
+        (void)json_object_set_new(estimate, "waits", json_boolean(o->refusal.text[0] != '\0'));
+    }
     (void)json_object_set_new(answer, "estimate", estimate);
     (void)json_object_set_new(answer, "node", json_integer(o->node));
     cas_answer(t, 200, answer);
