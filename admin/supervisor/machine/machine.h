@@ -103,14 +103,14 @@ struct machine {
     struct https_line *line; /* for the regular questions to the CAS */
     bool is_heir_refused;    /* recover.h */
     bool is_removed;
-    /* CAS-93 */
-    uint32_t run;             /* tells this process from others with the machine's key */
-    bool has_had_replica;     /* under this supervisor */
-    int64_t last_incarnation; /* of that replica; 0: unknown */
-    bool has_sought_original, is_copy;
     enum machine_wait waits_for;
     json_t *saved_place;       /* what a guest's disk holds, see machine_guest.c */
     bool is_place_unconfirmed; /* It was read from that disk, and no CAS has answered since. */
+    /* CAS-93 */
+    bool has_had_replica; /* under this supervisor */
+    bool has_sought_original, is_copy;
+    uint32_t run;             /* tells this process from others with the machine's key */
+    int64_t last_incarnation; /* of its last replica; 0: unknown */
     struct machine_programs programs;
     struct machine_gateway gateway;
     struct collateral_keeper *collateral; /* fetches for a CAS in an enclave, which cannot */

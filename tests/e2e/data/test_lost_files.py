@@ -66,6 +66,8 @@ class LostFiles(Case):
                     self.expect(c.up(), OK)
                     self.assertEqual(content(c), wanted)
                     self.expect(run("avocado", "client", "list", "--dir", c.dir), OK, f"client{number}")
+            for folder in folders:  # This is harmless.
+                each_file(lambda file: file.touch())(folder)
             self.assertFalse({alarm for alarm in self.alarms(c) if "JOURNAL" in alarm or "STATE" in alarm})
 
     def test_down_right_after_a_cleanup_loses_nothing(self):

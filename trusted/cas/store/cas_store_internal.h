@@ -49,7 +49,6 @@ struct cas_store {
     /* The file at `path`, as it was after so many changes of `db` (CAS-92). */
     struct stat stamp;
     int stamp_changes;
-    bool has_journal_file;
     int anchor_fd; /* of the file at `anchor`, locked; -1: none yet */
     uint64_t version;
     struct cas_digests digest;
@@ -59,7 +58,7 @@ struct cas_store {
     uint64_t kept_version, kept_entry; /* as given to cas_store_truncate */
     struct cas_recent recent[CAS_RECENT_MAX];
     FILE *records; /* of the commit that is being written */
-    bool has_key, is_open, broken;
+    bool has_key, is_open, broken, has_journal_file;
 };
 
 #define CAS_HEAD_TABLE "head"

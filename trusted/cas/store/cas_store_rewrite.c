@@ -3,6 +3,7 @@
  * whole state, so this needs nothing of the former file. CAS-92 */
 #include "trusted/cas/store/cas_store_internal.h"
 
+#include "common/arithmetic.h"
 #include "os/clock.h"
 #include "os/file_identity.h"
 #include "os/replace.h"
@@ -16,6 +17,25 @@ static const char journal_suffix[] = "-journal";
 static const char *beside(const struct cas_store *s, const char *suffix, char to[static PATH_MAX])
 {
     return snprintf(to, PATH_MAX, "%s%s", s->path, suffix) < PATH_MAX ? to : "";
+}
+
+/* It reads through SQLite's descriptor, because closing another one would release the lock. */
+static bool file_matches_cache(const struct cas_store *s)
+{
+    sqlite3_int64 n = 0;
+    unsigned char *image = sqlite3_serialize(s->db, "main", &n, 0), chunk[4096];
+    sqlite3_file *file = NULL;
+    bool matches = image != NULL && sqlite3_file_control(s->db, "main", SQLITE_FCNTL_FILE_POINTER,
+                                                         (void *)&file) == SQLITE_OK;
+
+    for (sqlite3_int64 at = 0; matches && at < n; at += (sqlite3_int64)sizeof(chunk)) {
+        const size_t length = lesser((size_t)(n - at), sizeof(chunk));
+
+        matches = file->pMethods->xRead(file, chunk, (int)length, at) == SQLITE_OK &&
+                  memcmp(chunk, image + at, length) == 0;
+    }
+    sqlite3_free(image);
+    return matches;
 }
 
 static bool is_state_in_place(struct cas_store *s)
@@ -37,8 +57,17 @@ static bool is_state_in_place(struct cas_store *s)
         s->stamp = now;
         s->has_journal_file = has_journal;
     }
-    return now.st_size == s->stamp.st_size && now.st_mtim.tv_sec == s->stamp.st_mtim.tv_sec &&
-           now.st_mtim.tv_nsec == s->stamp.st_mtim.tv_nsec;
+    if (now.st_size != s->stamp.st_size) {
+        return false;
+    }
+    /* `touch` changes only the time, and so may a network file system. */
+    if ((now.st_mtim.tv_sec != s->stamp.st_mtim.tv_sec ||
+         now.st_mtim.tv_nsec != s->stamp.st_mtim.tv_nsec) &&
+        !file_matches_cache(s)) {
+        return false;
+    }
+    s->stamp = now;
+    return true;
 }
 
 static bool is_anchor_in_place(const struct cas_store *s)
