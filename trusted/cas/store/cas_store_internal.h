@@ -53,11 +53,11 @@ struct cas_store {
     uint64_t version;
     struct cas_digests digest;
     struct cas_history history; /* empty: the state is one of release 0.1 */
-    bool writes_old;            /* commits have the format of release 0.1 */
     uint64_t promised;
     uint64_t kept_version, kept_entry; /* as given to cas_store_truncate */
     struct cas_recent recent[CAS_RECENT_MAX];
-    FILE *records; /* of the commit that is being written */
+    FILE *records;   /* of the commit that is being written */
+    bool writes_old; /* commits have the format of release 0.1 */
     bool has_key, is_open, broken, has_journal_file;
 };
 
