@@ -34,6 +34,7 @@ RESULT cas_anchor_lock(struct cas_store *s, struct explain *why)
             fstat(fd, &locked) == 0 && stat(s->anchor, &there) == 0 &&
             locked.st_ino == there.st_ino) {
             s->anchor_fd = fd;
+            s->anchor_stamp = there;
             return OK;
         }
         (void)close(fd);
@@ -64,6 +65,7 @@ RESULT cas_anchor_write(struct cas_store *s, struct explain *why)
         (void)close(s->anchor_fd);
     }
     s->anchor_fd = r.fd;
+    (void)stat(s->anchor, &s->anchor_stamp);
     return OK;
 }
 

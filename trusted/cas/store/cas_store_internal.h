@@ -48,6 +48,7 @@ struct cas_store {
     char *path, *anchor;
     /* The file at `path`, as it was after so many changes of `db` (CAS-92). */
     struct stat stamp;
+    struct stat anchor_stamp; /* By its path: in Gramine a renamed descriptor has another inode. */
     int stamp_changes;
     int anchor_fd; /* of the file at `anchor`, locked; -1: none yet */
     uint64_t version;

@@ -72,7 +72,11 @@ static bool is_state_in_place(struct cas_store *s)
 
 static bool is_anchor_in_place(const struct cas_store *s)
 {
-    return s->anchor_fd < 0 || file_is_at(s->anchor_fd, s->anchor);
+    struct stat now;
+
+    return s->anchor_fd < 0 ||
+           (stat(s->anchor, &now) == 0 && file_is_same(&now, &s->anchor_stamp) &&
+            now.st_size == s->anchor_stamp.st_size);
 }
 
 bool cas_store_is_in_place(struct cas_store *s)
@@ -82,7 +86,9 @@ bool cas_store_is_in_place(struct cas_store *s)
 
 static bool has_other_holder(const struct cas_store *s)
 {
-    const int fd = is_anchor_in_place(s) ? -1 : open(s->anchor, O_RDWR | O_CLOEXEC);
+    struct stat now;
+    const bool is_ours = stat(s->anchor, &now) == 0 && file_is_same(&now, &s->anchor_stamp);
+    const int fd = is_ours ? -1 : open(s->anchor, O_RDWR | O_CLOEXEC);
     const bool is_locked = fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
 
     if (fd >= 0) {
