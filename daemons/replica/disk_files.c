@@ -2,6 +2,7 @@
 #include "daemons/replica/disk_files.h"
 
 #include "os/clock.h"
+#include "os/enclave.h"
 #include "os/file_identity.h"
 #include "os/log.h"
 #include "os/log_queue.h"
@@ -108,6 +109,7 @@ bool disk_files_open(const char *folder, uint32_t shard, struct disk_files *ret)
 
     ret->folder = folder;
     ret->shard = shard;
+    ret->is_in_enclave = enclave_runs_us();
     for (int i = 0; i < JOURNAL_FILES; i++) {
         char name[32];
 
@@ -167,12 +169,25 @@ static bool has_other_head(const struct disk_files *f, unsigned file)
            memcmp(head, f->head[file], sizeof(head)) != 0;
 }
 
+/* Gramine derives a file's size from the position of its descriptor, and does not ask the host. */
+static bool has_other_length(const struct disk_files *f, unsigned file, bool thorough)
+{
+    uint8_t last;
+
+    if (!f->is_in_enclave) {
+        return (uint64_t)stat_of(f, file).st_size != f->length[file];
+    }
+    return thorough && f->length[file] != 0 &&
+           pread(f->fd[file], &last, 1, (off_t)(f->length[file] - 1)) == 0;
+}
+
 enum disk_file_state disk_files_check(struct disk_files *f, unsigned file, bool thorough)
 {
     const struct file_path path = path_of(f, "", file);
     bool is_altered;
 
-    if (!file_is_at(f->fd[file], path.text) || (thorough && is_missing(path.text))) {
+    if (!file_is_at(f->fd[file], path.text) ||
+        (thorough && f->is_in_enclave && is_missing(path.text))) {
         return DISK_FILE_MISPLACED;
     }
     /* A truncation can hold the lock for seconds, and leaves nothing to compare. */
@@ -180,8 +195,7 @@ enum disk_file_state disk_files_check(struct disk_files *f, unsigned file, bool 
                                              : pthread_mutex_trylock(&f->lock[file]) != 0) {
         return DISK_FILE_INTACT;
     }
-    is_altered = (uint64_t)stat_of(f, file).st_size != f->length[file] ||
-                 (thorough && has_other_head(f, file));
+    is_altered = has_other_length(f, file, thorough) || (thorough && has_other_head(f, file));
     (void)pthread_mutex_unlock(&f->lock[file]);
     return is_altered ? DISK_FILE_ALTERED : DISK_FILE_INTACT;
 }
@@ -193,6 +207,10 @@ static int create_in_place_of_other(const struct disk_files *f, unsigned file)
     char prefix[32];
     struct stat other;
 
+    if (f->is_in_enclave) { /* Gramine believes that the former file is still there. */
+        errno = EPERM;
+        return -1;
+    }
     (void)snprintf(prefix, sizeof(prefix), "found-%" PRIu64 "-", clock_wall_ns() / 1000000);
     if (stat(path.text, &other) == 0 && other.st_size > 0) {
         const struct file_path aside = path_of(f, prefix, file);

@@ -16,6 +16,7 @@ enum { DISK_MARKS_MAX = 1024 };
 struct disk_files {
     const char *folder;
     uint32_t shard;
+    bool is_in_enclave;
     int fd[JOURNAL_FILES];
     pthread_mutex_t lock[JOURNAL_FILES]; /* over each change of a file's length or allocation */
     /* What this process has written, to notice changes by others. The lock covers both. */

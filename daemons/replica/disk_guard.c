@@ -97,8 +97,8 @@ static const char *remedy_of(int error)
     case ERROR_HIDDEN:
         return "a mount hides the whole folder of this machine; unmount it";
     case EPERM:
-        return "this process may create no files, as in split mode; restart the nodes one at a "
-               "time, with 'avocado restart'";
+        return "this process may create no files, as in split mode or an enclave; restart the "
+               "nodes one at a time, with 'avocado restart'";
     case EWOULDBLOCK:
         return "another replica is using that folder";
     default:
