@@ -199,9 +199,9 @@ void register_slots(const struct config_register *r, uint32_t place, uint32_t *r
                     uint32_t *ret_joining);
 /* The slots that have no majority in that configuration if only the members at `places` answer. */
 uint32_t register_slots_unserved(const struct config_register *r, uint32_t places);
-/* The groups that will lack a majority, once they have moved, if the members at these places of
- * `current` stay silent. In units of 1 / GROUPS_MAX of all slots, so a split changes nothing. */
-uint32_t register_groups_outvoted(const struct config_register *r, uint32_t silent);
+/* The slots that will lack a majority, once they have moved, if the members at these places of
+ * `current` stay silent. */
+uint32_t register_slots_outvoted(const struct config_register *r, uint32_t silent);
 /* The configuration to hand out: `next` while PENDING, else `current`. */
 const struct cluster *register_latest(const struct config_register *r);
 /* One line for a person: what is going on, or what to do. */

@@ -141,15 +141,17 @@ uint32_t register_slots_unserved(const struct config_register *r, uint32_t place
     return n;
 }
 
-uint32_t register_groups_outvoted(const struct config_register *r, uint32_t silent)
+uint32_t register_slots_outvoted(const struct config_register *r, uint32_t silent)
 {
     uint32_t n = 0;
 
     for (uint32_t g = 0; g < r->current.groups_n; g++) {
-        n +=
-            register_count(register_target(r, &r->current, g) & silent) > r->replication_factor / 2;
+        if (register_count(register_target(r, &r->current, g) & silent) >
+            r->replication_factor / 2) {
+            n += slot_first(g + 1, r->current.groups_n) - slot_first(g, r->current.groups_n);
+        }
     }
-    return n * GROUPS_MAX / r->current.groups_n;
+    return n;
 }
 
 /* The worst group of all: who of its voters is alive. */

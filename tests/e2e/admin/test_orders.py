@@ -151,6 +151,7 @@ class Losses(Case):
 class Choices(Case):
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="avocado-e2e-")))
+        self.addCleanup(kill_all, self.folder / "d")
 
     def test_sizes_that_cannot_work_are_refused_before_anything_is_made(self):
         accept = self.folder / "accept"

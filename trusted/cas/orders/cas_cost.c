@@ -51,7 +51,7 @@ static RESULT check_space(const struct cas *c, const struct capacity_estimate *e
                     "writes would fail; first add a node, delete keys, or raise the memory to at "
                     "least %llu MiB with 'avocado grow --host-memory'",
                     e->nodes_n, n->node, memory,
-                    (unsigned long long)((n->limit.host >> 20) * (memory + 1) / 80 + 1));
+                    (unsigned long long)(n->limit.host >> 20) * (memory + 1) / 80 + 1);
         }
         if (n->lacks_disk && disk > worst) {
             worst = disk;
@@ -102,7 +102,7 @@ static RESULT check_silent(struct cas *c, const struct config_register *next, st
     if ((silent & staying) == 0) {
         return OK;
     }
-    if (register_groups_outvoted(next, silent) > register_groups_outvoted(&c->reg, silent)) {
+    if (register_slots_outvoted(next, silent) > register_slots_outvoted(&c->reg, silent)) {
         explain(why,
                 "node %u does not answer, and some keys would have no quorum without it; first "
                 "bring it back, or remove it",
