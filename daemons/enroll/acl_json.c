@@ -54,6 +54,12 @@ static bool read_rules(const json_t *may, struct access *to)
     return json_is_array(may);
 }
 
+static bool read_log_settings(const json_t *log, struct access_log_settings *to)
+{
+    to->bytes = field_unsigned(log, "size");
+    return log == NULL || read_rules(json_object_get(log, "keys"), &to->keys);
+}
+
 /* The rules of the roles come first in l->rules, then those of single clients. */
 static bool read_entries(struct acl *l, json_t *clients, size_t roles_n)
 {
@@ -73,6 +79,7 @@ static bool read_entries(struct acl *l, json_t *clients, size_t roles_n)
         }
         e->since = field_unsigned(j, "since");
         e->is_revoked = field_flag(j, "revoked");
+        e->is_gateway = field_flag(j, "gateway");
         e->rules = may != NULL ? next++ : role != NULL ? &l->rules[json_integer_value(role)] : NULL;
     }
     return json_is_object(clients);
@@ -104,7 +111,7 @@ struct acl *acl_from_json(const json_t *answer)
     for (size_t i = 0; good && i < roles_n; i++) {
         good = read_rules(json_array_get(roles, i), &l->rules[i]);
     }
-    if (!good) {
+    if (!good || !read_log_settings(json_object_get(answer, "access_log"), &l->log)) {
         acl_free(l);
         return NULL;
     }

@@ -292,6 +292,7 @@ static void open_session(struct server *s, struct control_action *a)
                                                               : REPLICA_PEER_CLIENT,
                               .member = a->member,
                               .access = a->access,
+                              .log_access = a->log_access,
                               .params = a->params};
 
     node_post(s->node, a->shard, &c);
@@ -330,6 +331,7 @@ static void act(struct server *s, struct control_action *a)
     case CONTROL_ACT_SESSION_RULES:
         c.kind = SHARD_SESSION_RULES;
         c.access = a->access;
+        c.log_access = a->log_access;
         node_post(s->node, a->shard, &c);
         break;
     case CONTROL_ACT_RECONFIGURE:

@@ -60,6 +60,8 @@ test('cas-acl', cas_acl, suite: 'unit', timeout: 120)
 test('cas-acl-full', cas_acl, args: 'full', suite: ['unit', 'slow'], timeout: 300)
 test('cas-floor', executable('test_cas_floor', 'test_cas_floor.c', 'acl_world.c', 'no_flush.c',
     dependencies: [cas_world_dep, cas_dep, enroll_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
+test('cas-access-log', executable('test_cas_access_log', 'test_cas_access_log.c', 'acl_world.c', 'no_flush.c',
+    dependencies: [cas_world_dep, cas_dep, enroll_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('cas-years', executable('test_cas_years', 'test_cas_years.c', 'acl_world.c', 'no_flush.c',
     dependencies: [cas_world_dep, cas_dep, enroll_dep, check_dep, cmocka]), suite: ['unit', 'slow'], timeout: 600)
 cas_truncate = executable('test_cas_truncate', 'test_cas_truncate.c', 'acl_world.c', 'no_flush.c', 'store_place.c',

@@ -31,6 +31,8 @@ test('replica-fence', executable('test_replica_fence', 'test_replica_fence.c', i
     dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-kinds', executable('test_replica_kinds', 'test_replica_kinds.c', include_directories: root,
     dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
+test('replica-access-log', executable('test_replica_access_log', 'test_replica_access_log.c', include_directories: root,
+    dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-space', executable('test_replica_space', 'test_replica_space.c', include_directories: root,
     dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-flushes', executable('test_replica_flushes', 'test_replica_flushes.c', include_directories: root,

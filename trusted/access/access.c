@@ -67,7 +67,7 @@ static enum err add(struct access *a, const char *text, const char *literals)
     unsigned rights = take_rights(&text);
     uint8_t prefix[ACCESS_PREFIXES_MAX];
 
-    if (rights == 0) {
+    if (rights == 0 || ((rights & ACCESS_AUDIT) != 0 && *text != '\0')) {
         return ERR_MALFORMED;
     }
     while (*text != '\0') {
@@ -196,7 +196,7 @@ unsigned access_lacks_spaces(const struct access *a, unsigned rights, struct byt
                              struct bytes high, uint8_t *ret_owner_min)
 {
     const bool of_pages = key_space_has_owners(key_space_of(low));
-    uint8_t shortest[RIGHTS_N] = {UINT8_MAX, UINT8_MAX, UINT8_MAX, UINT8_MAX};
+    uint8_t shortest[RIGHTS_N] = {UINT8_MAX, UINT8_MAX, UINT8_MAX, UINT8_MAX, UINT8_MAX};
     size_t at = 0;
 
     if (!strip_range(&low, &high)) {
@@ -227,4 +227,9 @@ unsigned access_lacks(const struct access *a, unsigned rights)
         rights &= ~(unsigned)a->rule[i].rights;
     }
     return a->rules_n == 0 ? 0 : rights;
+}
+
+bool access_has_audit(const struct access *a)
+{
+    return a->rules_n != 0 && access_lacks(a, ACCESS_AUDIT) == 0;
 }

@@ -8,7 +8,7 @@
  * ACL-n.
  *
  *   rule     rights ":" prefix              read,scan:orders/
- *   rights   of read, write, scan, status in this order, joined by ","
+ *   rights   of read, write, scan, status, audit in this order, joined by ","
  *   prefix   bytes; all but A-Z a-z 0-9 . _ ~ - / as %XX, upper case; none: every key
  */
 
@@ -20,7 +20,13 @@ enum access_right {
     ACCESS_WRITE = 1 << 1,  /* put and delete; with READ every read-modify-write */
     ACCESS_SCAN = 1 << 2,   /* list keys; with READ their values, too */
     ACCESS_STATUS = 1 << 3, /* ask a node for its state; of a rule with any prefix */
+    /* Read the access log. Only a rule without a prefix has it, and it is not among the rights of
+     * a client without rules. */
+    ACCESS_AUDIT = 1 << 4,
 };
+
+/* What a session may do with the access log (LOG-2). Each includes the one before. */
+enum log_access { LOG_ACCESS_NONE, LOG_ACCESS_READ, LOG_ACCESS_WRITE };
 
 enum {
     ACCESS_RIGHTS = ACCESS_READ | ACCESS_WRITE | ACCESS_SCAN | ACCESS_STATUS,
@@ -40,6 +46,12 @@ struct access {
     uint8_t rules_n;
     struct access_rule rule[ACCESS_RULES_MAX];
     uint8_t prefix[ACCESS_PREFIXES_MAX]; /* one behind the other */
+};
+
+/* The policy's mapping `access_log`, which gateways get with the access list. */
+struct access_log_settings {
+    uint64_t bytes;     /* 0: the log is off */
+    struct access keys; /* Each prefix of recorded keys has a rule `read`. There may be none. */
 };
 
 /* Adds a rule in its one spelling. MALFORMED: another spelling; TOO_BIG: more than the bounds
@@ -64,6 +76,7 @@ unsigned access_lacks_key(const struct access *a, unsigned rights, struct bytes 
 unsigned access_lacks_range(const struct access *a, unsigned rights, struct bytes low,
                             struct bytes high);
 unsigned access_lacks(const struct access *a, unsigned rights);
+bool access_has_audit(const struct access *a);
 /* The same for a range whose keys of all spaces are listed. Of a range of pages, the answer holds
  * for those whose owner has at least *ret_owner_min bytes. */
 unsigned access_lacks_spaces(const struct access *a, unsigned rights, struct bytes low,

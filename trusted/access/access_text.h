@@ -6,8 +6,9 @@
 
 #include "trusted/access/access.h"
 
-enum { RIGHTS_N = 4 };
-static const char *const names[RIGHTS_N] = {"read", "write", "scan", "status"}; /* by bit */
+enum { RIGHTS_N = 5 };
+static const char *const names[RIGHTS_N] = {"read", "write", "scan", "status",
+                                            "audit"}; /* by bit */
 
 static inline bool is_plain(char c)
 {

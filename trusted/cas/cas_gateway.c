@@ -194,14 +194,14 @@ static bool add_acl(struct cas_turn *t, uint32_t life_s, json_t *to)
 {
     struct identity_name name = {
         .role = ROLE_CLIENT, .client = IDENTITY_GATEWAY_CLIENT, .acl_version = CAS_ACL_EXEMPT};
-    json_t *list =
-        cas_acl_json(t->c, field_flag(t->body, "deny") ? CAS_ACL_GATEWAY : CAS_ACL_OLD_GATEWAY);
+    json_t *list = cas_acl_json(
+        t->c, cas_acl_reader_of(field_flag(t->body, "deny"), field_flag(t->body, "log")));
 
     if (json_object_set_new(to, "access_list", list) != 0) {
         cas_answer(t, 503, NULL);
         return false;
     }
-    return !cas_acl_has_users(t->c) || certify_client(t, &name, life_s, list);
+    return !cas_acl_needs_gateway_client(t->c) || certify_client(t, &name, life_s, list);
 }
 
 /* FWD-2: only attested gateways learn this, so no other gateway can join their pools. A new policy

@@ -62,6 +62,7 @@ cas_lib = static_library('cas', files(
     'policy/cas_admission.c',
     'policy/cas_emergency.c',
     'policy/cas_policy.c',
+    'policy/cas_policy_access_log.c',
     'policy/cas_policy_backup.c',
     'policy/cas_policy_effect.c',
     'policy/cas_policy_guests.c',

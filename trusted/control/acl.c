@@ -48,3 +48,19 @@ const char *acl_judge(const struct acl *l, const struct identity_name *client, s
     }
     return NULL;
 }
+
+enum log_access acl_log_access(const struct acl *l, const struct identity_name *client,
+                               bool runs_gateway)
+{
+    const struct acl_entry *e = acl_find(l, client->client);
+    const bool is_owner = strcmp(client->client, "owner") == 0;
+    struct access rules;
+
+    if (runs_gateway &&
+        (client->gateway_version != 0 || is_owner || (e != NULL && e->is_gateway))) {
+        return LOG_ACCESS_WRITE;
+    }
+    (void)acl_judge(l, client, &rules);
+    return access_has_audit(&rules) || (is_owner && rules.rules_n == 0) ? LOG_ACCESS_READ
+                                                                        : LOG_ACCESS_NONE;
+}

@@ -83,8 +83,9 @@ struct control_action {
     uint8_t member;
     bool with_keys; /* REPORT: the owner asks for the hot keys, too */
     uint32_t shard, index;
-    enum control_role role; /* SESSION_OPEN */
-    struct access access;   /* SESSION_OPEN of a client: what it may do */
+    enum control_role role;     /* SESSION_OPEN */
+    struct access access;       /* SESSION_OPEN of a client: what it may do */
+    enum log_access log_access; /* wherever `access` is set */
     struct rpc_session_params params;
     struct bytes bytes; /* WRITE: valid until the next call */
     struct explain why; /* LOG */

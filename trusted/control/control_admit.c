@@ -199,6 +199,7 @@ static void open_session(struct control *c, struct stream *s, uint32_t shard,
     e->role = s->role;
     if (s->role == ROLE_CLIENT) {
         (void)acl_judge(c->acl, tls_peer(s->tls), &e->access);
+        e->log_access = acl_log_access(c->acl, tls_peer(s->tls), s->gateway_list != 0);
         e->member = account_of(tls_peer(s->tls)->client);
     }
     e->params = *p;

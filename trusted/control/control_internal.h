@@ -112,6 +112,7 @@ struct queued {
     uint8_t member;
     enum control_role role;
     struct access access;
+    enum log_access log_access;
     struct rpc_session_params params;
     bool with_keys;
     char *text; /* heap; LOG */

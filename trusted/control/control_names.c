@@ -130,13 +130,17 @@ static void judge_again(struct control *c, struct stream *s, const struct acl *f
 {
     struct access before, now;
     const char *refusal = acl_judge(c->acl, tls_peer(s->tls), &now);
+    const enum log_access log_access =
+        acl_log_access(c->acl, tls_peer(s->tls), s->gateway_list != 0);
 
     if (refusal != NULL) {
         control_refuse(c, s, ERR_POLICY, "%s", refusal);
         return;
     }
     (void)acl_judge(former, tls_peer(s->tls), &before);
-    if (!s->has_sessions || memcmp(&before, &now, sizeof(now)) == 0) {
+    if (!s->has_sessions ||
+        (memcmp(&before, &now, sizeof(now)) == 0 &&
+         log_access == acl_log_access(former, tls_peer(s->tls), s->gateway_list != 0))) {
         return;
     }
     for (uint32_t i = 0; i < s->index_n; i++) {
@@ -146,6 +150,7 @@ static void judge_again(struct control *c, struct stream *s, const struct acl *f
         e->shard = control_shard_of(c, s, i);
         e->index = s->index[i];
         e->access = now;
+        e->log_access = log_access;
     }
 }
 

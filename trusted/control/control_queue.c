@@ -61,6 +61,7 @@ bool control_queue_take(struct control *c, struct control_action *ret)
         .role = e->role,
         .with_keys = e->with_keys,
         .access = e->access,
+        .log_access = e->log_access,
         .params = e->params,
     };
     if (e->text != NULL) {

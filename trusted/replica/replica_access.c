@@ -46,6 +46,37 @@ RESULT replica_session_set_rules(struct replica *r, uint32_t index, const struct
     return OK;
 }
 
+void replica_session_set_log_access(struct replica *r, uint32_t index, enum log_access access)
+{
+    rpc_session_unmark(r->rpc, index, REPLICA_READS_LOG | REPLICA_WRITES_LOG);
+    (void)rpc_session_mark(r->rpc, index,
+                           (access >= LOG_ACCESS_READ ? REPLICA_READS_LOG : 0) |
+                               (access == LOG_ACCESS_WRITE ? REPLICA_WRITES_LOG : 0));
+}
+
+bool replica_access_scans_log(const struct client_request *m)
+{
+    struct scan_ask ask;
+
+    return scan_ask_decode(m->value, false, &ask) == OK && key_is_of_access_log(ask.low) &&
+           key_is_of_access_log(ask.high);
+}
+
+unsigned replica_access_judge_log(uint64_t user, const struct client_request *m)
+{
+    if ((user & REPLICA_IS_FORWARDED) != 0) { /* The member that forwards it has judged it. */
+        return 0;
+    }
+    if (m->op == CLIENT_GET || m->op == CLIENT_SCAN) {
+        return (user & REPLICA_READS_LOG) != 0 ? 0 : ACCESS_READ;
+    }
+    /* The items of a commit are not judged here, so no transaction may name such a key. */
+    if (m->rmw == CLIENT_RMW_TXN || m->rmw == CLIENT_RMW_COMMIT) {
+        return ACCESS_WRITE;
+    }
+    return (user & REPLICA_WRITES_LOG) != 0 ? 0 : ACCESS_WRITE;
+}
+
 const struct access *replica_session_rules(void *replica, uint32_t session)
 {
     static const struct access all = {0};
@@ -83,6 +114,9 @@ bool replica_access_may_read(const struct replica *r, uint64_t user, uint32_t se
 {
     const struct replica_access *kept;
 
+    if (key_is_of_access_log(key)) {
+        return false;
+    }
     if ((user & REPLICA_HAS_RULES) == 0) {
         return true;
     }
@@ -111,6 +145,9 @@ bool replica_access_may_watch(const struct replica *r, uint32_t session, struct 
     const unsigned rights = ACCESS_READ | ACCESS_SCAN;
     uint8_t end[KEY_MAX], owner_min;
 
+    if (key_is_of_access_log(key)) {
+        return false;
+    }
     if (kept == NULL || kept->session != session) {
         return true;
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Requests of clients: decodes them, checks their rights, and hands them to their group. */
 #include "common/check.h"
+#include "trusted/replica/replica_access.h"
 #include "trusted/replica/replica_flush.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/store/store_sample.h"
@@ -102,10 +103,12 @@ static bool is_read(const struct client_request *m)
 static enum err judge(struct replica *r, const struct rpc_event *e, struct client_request *m,
                       unsigned *ret_lacks)
 {
-    enum err err =
-        (e->user & REPLICA_HAS_RULES) == 0 ? OK : replica_access_judge(r, e->session, m, ret_lacks);
-
-    return err == OK && *ret_lacks != 0 ? ERR_POLICY : err;
+    if (replica_access_names_log(m)) {
+        *ret_lacks = replica_access_judge_log(e->user, m);
+    } else if ((e->user & REPLICA_HAS_RULES) != 0) {
+        TRY(replica_access_judge(r, e->session, m, ret_lacks));
+    }
+    return *ret_lacks != 0 ? ERR_POLICY : OK;
 }
 
 /* GROW-10 */

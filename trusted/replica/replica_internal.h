@@ -273,6 +273,8 @@ static inline bool replica_holds_back(const struct replica_group *g)
 /* What the transport calls a session: user = only_group << 24 | flags | kind << 8 | member. */
 static const uint64_t REPLICA_HAS_RULES = UINT64_C(1) << 16;
 static const uint64_t REPLICA_IS_FORWARDED = UINT64_C(1) << 17; /* of a request, not a session */
+static const uint64_t REPLICA_READS_LOG = UINT64_C(1) << 18;
+static const uint64_t REPLICA_WRITES_LOG = UINT64_C(1) << 19;
 
 static inline uint64_t replica_user_of_group(uint32_t group)
 {
@@ -397,7 +399,8 @@ bool replica_access_may_watch(const struct replica *r, uint32_t session, struct 
 enum err replica_access_judge(const struct replica *r, uint32_t session, struct client_request *m,
                               unsigned *ret_lacks);
 
-/* Whether that session may read the key; one without rules may. */
+/* Whether that session may read the key without a coordinator. That never holds for the access
+ * log, and always for the other keys if the session has no rules. */
 bool replica_access_may_read(const struct replica *r, uint64_t user, uint32_t session,
                              struct bytes key);
 

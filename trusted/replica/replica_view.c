@@ -286,7 +286,7 @@ static bool has_stages(const struct replica_group *g)
 }
 
 /* SNAP-1 */
-static enum err open_view(struct replica_group *g, const struct view_request *m)
+static enum err open_view(struct replica_group *g, const struct view_request *m, uint64_t user)
 {
     struct replica *r = g->replica;
     struct view **slot;
@@ -307,6 +307,7 @@ static enum err open_view(struct replica_group *g, const struct view_request *m)
     v->group = g;
     v->id = m->id;
     v->flags = m->flags;
+    v->shows_access_log = (user & REPLICA_READS_LOG) != 0;
     v->asked_ns = r->now_ns;
     v->opened_ms = abd_timer_after(g->abd, r->now_ns);
     v->opened_ts = store_greatest_ts(g->store);
@@ -417,7 +418,7 @@ void replica_on_view(struct replica_group *g, const struct rpc_event *e,
     }
     v = find_view(g, q.id);
     err = v != NULL             ? take_step(v, e->request, &q)
-          : q.step == VIEW_OPEN ? open_view(g, &q)
+          : q.step == VIEW_OPEN ? open_view(g, &q, e->user)
                                 : ERR_NOT_FOUND;
     update_pause(g->replica);
     body[0] = (uint8_t)err;

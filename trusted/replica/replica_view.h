@@ -31,6 +31,7 @@ struct view {
     uint64_t opened_ts; /* A tag with a greater timestamp was written later. */
     enum err failure;   /* If there is one, the view only waits to tell its reader. */
     bool is_confirmed, wants_pause;
+    bool shows_access_log; /* Its reader has that right (LOG-2). */
     uint8_t flags;
     struct bytes low, high;
     struct view_position after;

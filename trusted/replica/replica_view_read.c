@@ -16,8 +16,17 @@ static bool is_hidden(const struct view *v, struct bytes key)
     return key_space_of(key) != 0 && (v->flags & (VIEW_SPACES | VIEW_PREFIX)) == 0;
 }
 
+/* LOG-2 */
+static bool is_forbidden(const struct view *v, struct bytes key)
+{
+    return key_is_of_access_log(key) && !v->shows_access_log;
+}
+
 static bool is_in_range(const struct view *v, struct bytes key)
 {
+    if (is_forbidden(v, key)) {
+        return false;
+    }
     if ((v->flags & VIEW_PREFIX) != 0) {
         return key_space_has_prefix(key, v->low);
     }
@@ -269,11 +278,35 @@ static RESULT walk_on(const struct view *v, struct store_walk *walk)
     return store_walk_next(v->group->store, walk);
 }
 
+/* Takes the next key that the view shows. It passes a forbidden access log in one step. */
+static RESULT walk_visible(const struct view *v, struct store_walk *walk,
+                           uint8_t seek[static SEEK_MAX])
+{
+    const bool by_prefix = (v->flags & VIEW_PREFIX) != 0 && v->after.stage == VIEW_KEYS;
+    const bool is_down = (v->flags & VIEW_DOWN) != 0;
+    const struct bytes none = {0};
+    struct bytes low = v->low, high = v->high;
+
+    TRY(by_prefix ? walk_prefix(v, walk, seek) : walk_on(v, walk));
+    if (!is_forbidden(v, walk->key)) {
+        return OK;
+    }
+    if (is_down) {
+        high = key_space_join(KEY_SPACE_ACCESS_LOG, none, seek);
+    } else {
+        low = key_space_join(KEY_SPACE_ACCESS_LOG + 1, none, seek);
+    }
+    if (high.n != 0 && bytes_compare(low, high) >= 0) {
+        return ERR_NOT_FOUND;
+    }
+    store_walk_begin(low, high, is_down, walk);
+    return by_prefix ? walk_prefix(v, walk, seek) : walk_on(v, walk);
+}
+
 /* SNAP-5. Records among the keys are listed too, so that every page is bounded. */
 static RESULT add_page(const struct view *v, struct batch_writer *w, size_t page_bytes)
 {
     const size_t begin = w->len;
-    const bool by_prefix = (v->flags & VIEW_PREFIX) != 0 && v->after.stage == VIEW_KEYS;
     uint8_t seek[SEEK_MAX];
     struct store_walk walk;
     enum err err = OK;
@@ -283,7 +316,7 @@ static RESULT add_page(const struct view *v, struct batch_writer *w, size_t page
         size_t len;
 
         do {
-            err = by_prefix ? walk_prefix(v, &walk, seek) : walk_on(v, &walk);
+            err = walk_visible(v, &walk, seek);
         } while (err == OK && (!is_ahead(v, (struct view_position){v->after.stage, walk.key}) ||
                                stage_of(walk.key) > v->after.stage));
         if (err != OK) {

@@ -157,6 +157,7 @@ static inline uint32_t rpc_slots_for(bool is_between_replicas, uint32_t level)
 void rpc_session_close(struct rpc *r, uint32_t index, bool say);
 /* Sets these bits in the `user` of the session's further events. False: it is unknown. */
 bool rpc_session_mark(struct rpc *r, uint32_t index, uint64_t bits);
+void rpc_session_unmark(struct rpc *r, uint32_t index, uint64_t bits);
 
 /* Says a word (PING), so that the peer knows that we have the session; and whether one came. */
 void rpc_session_greet(struct rpc *r, uint32_t index);

@@ -169,6 +169,15 @@ bool rpc_session_mark(struct rpc *r, uint32_t index, uint64_t bits)
     return s != NULL;
 }
 
+void rpc_session_unmark(struct rpc *r, uint32_t index, uint64_t bits)
+{
+    struct rpc_session *s = rpc_session_find(r, index);
+
+    if (s != NULL) {
+        s->user &= ~bits;
+    }
+}
+
 void rpc_session_close(struct rpc *r, uint32_t index, bool say)
 {
     struct rpc_session *s = rpc_session_find(r, index);

@@ -81,6 +81,9 @@ static void run_command(struct shard *s, struct shard_command *c)
     switch (c->kind) {
     case SHARD_SESSION_OPEN:
         err = replica_session_open(s->replica, s->now_ns, &peer, &c->params);
+        if (err == OK) {
+            replica_session_set_log_access(s->replica, c->params.index, c->log_access);
+        }
         s->host.bad_descriptors += err == ERR_BOUNDARY;
         note_unopened(s, c->params.index, err == ERR_ENCLAVE_MEMORY);
         wipe(&c->params, sizeof(c->params));
@@ -90,6 +93,7 @@ static void run_command(struct shard *s, struct shard_command *c)
         note_unopened(s, c->index, false);
         break;
     case SHARD_SESSION_RULES:
+        replica_session_set_log_access(s->replica, c->index, c->log_access);
         if (replica_session_set_rules(s->replica, c->index, &c->access) != OK) {
             replica_session_close(s->replica, s->now_ns, c->index);
             note_unopened(s, c->index, true);

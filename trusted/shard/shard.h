@@ -63,6 +63,7 @@ struct shard_command {
     enum replica_peer_kind peer;           /* SESSION_OPEN */
     uint8_t member;                        /* SESSION_OPEN: as in struct replica_peer */
     struct access access;                  /* SESSION_OPEN of a client, SESSION_RULES */
+    enum log_access log_access;            /* likewise */
     uint32_t index;                        /* SESSION_CLOSE, SESSION_RULES */
     const struct replica_members *members; /* RECONFIGURE; copied */
     struct hot_keys *hot;                  /* REPORT: filled before it is given, unless NULL */

@@ -8,6 +8,7 @@
  *
  *   prefix, database (1 to 15), key
  *   prefix, KEY_SPACE_SYSTEM, name
+ *   prefix, KEY_SPACE_ACCESS_LOG, the position of a block (LOG-1)
  *   prefix, KEY_SPACE_PAGES + database, the owner's key, the page's name
  *   prefix, KEY_SPACE_MARKERS + database, the owner's key, the marker's name (page_keys.h)
  *   prefix, KEY_SPACE_DEADLINES, the owner's key, the entry's name (deadline_index.h)
@@ -22,6 +23,7 @@ enum {
     KEY_SPACE_HEAD_LEN = sizeof(KEY_SPACE_PREFIX), /* with the number of the space */
     KEY_SPACE_DATABASES = 16,
     KEY_SPACE_SYSTEM = 16,
+    KEY_SPACE_ACCESS_LOG = 17,
     KEY_SPACE_PAGES = 32,
     KEY_SPACE_MARKERS = 48,
     KEY_SPACE_DEADLINES = KEY_SPACE_MARKERS + KEY_SPACE_DATABASES,
@@ -35,6 +37,11 @@ static inline unsigned key_space_of(struct bytes stored)
                    memcmp(stored.p, KEY_SPACE_PREFIX, KEY_SPACE_HEAD_LEN - 1) == 0
                ? stored.p[KEY_SPACE_HEAD_LEN - 1]
                : 0;
+}
+
+static inline bool key_is_of_access_log(struct bytes stored)
+{
+    return key_space_of(stored) == KEY_SPACE_ACCESS_LOG;
 }
 
 static inline size_t key_space_head_len(unsigned space)
@@ -91,13 +98,14 @@ static inline struct bytes key_space_user_key(struct bytes stored)
     return key;
 }
 
-/* Whether the user's key begins so. A system key has only the empty prefix. */
+/* Whether the user's key begins so. System keys and the access log have only the empty prefix. */
 static inline bool key_space_has_prefix(struct bytes stored, struct bytes prefix)
 {
     const struct bytes key = key_space_user_key(stored);
 
-    return prefix.n == 0 || (key_space_of(stored) != KEY_SPACE_SYSTEM && key.n >= prefix.n &&
-                             memcmp(key.p, prefix.p, prefix.n) == 0);
+    return prefix.n == 0 ||
+           (key_space_of(stored) != KEY_SPACE_SYSTEM && !key_is_of_access_log(stored) &&
+            key.n >= prefix.n && memcmp(key.p, prefix.p, prefix.n) == 0);
 }
 
 /* The keys outside of database 0 are exactly those from key_spaces_begin up to key_spaces_end. */

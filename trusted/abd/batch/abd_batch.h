@@ -102,11 +102,12 @@ struct abd_batch {
     uint64_t own, met_key;
     bool down, values, ttls, versions, records, intents, spaces, more;
     bool knows_kinds;
-    bool ends_in_spaces; /* The range that was asked has no key beyond the spaces. */
-    uint8_t owner_min;   /* as in the request */
-    bool needs_flush;    /* DUR-20 */
-    bool prints;         /* values are compared, too */
-    bool listed;         /* somebody held other things */
+    bool ends_in_spaces;   /* The range that was asked has no key beyond the spaces. */
+    bool is_of_access_log; /* The range that was asked lies within it (LOG-2). */
+    uint8_t owner_min;     /* as in the request */
+    bool needs_flush;      /* DUR-20 */
+    bool prints;           /* values are compared, too */
+    bool listed;           /* somebody held other things */
     uint16_t keys_max;
     uint32_t bytes_max;
     uint8_t secret[16];
@@ -135,7 +136,8 @@ static inline struct bytes item_body(const struct abd_batch *b, const struct abd
 static inline bool batch_hides(const struct abd_batch *b, struct bytes key)
 {
     return key_space_of(key) != 0 && b->kind == BATCH_KIND_SCAN &&
-           (!b->spaces || key_space_user_key(key).n < b->owner_min);
+           (!b->spaces || key_space_user_key(key).n < b->owner_min ||
+            (key_is_of_access_log(key) && !b->is_of_access_log));
 }
 
 static inline void close_item(struct abd_item *i, enum err status)

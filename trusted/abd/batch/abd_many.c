@@ -414,7 +414,7 @@ RESULT abd_mget_start(struct abd *a, struct abd_batch *b, struct bytes body, str
     b->kind = BATCH_KIND_MGET;
     abd_prefetch(a, list);
     while (batch_list_next(&list, &m)) {
-        if (txn_is_record_key(m.key)) {
+        if (txn_is_record_key(m.key) || key_is_of_access_log(m.key)) {
             return ERR_USAGE;
         }
         TRY(abd_batch_add(a, b, m.key, out, &i));

@@ -99,7 +99,8 @@ RESULT abd_mput_start(struct abd *a, struct abd_batch *b, struct bytes body, str
     b->kind = BATCH_KIND_MPUT;
     TRY(abd_buffer_room(a, &b->bytes, body.n, out));
     while (batch_list_next(&list, &m)) {
-        if ((m.state == BATCH_TOMBSTONE && m.value.n != 0) || txn_is_record_key(m.key)) {
+        if ((m.state == BATCH_TOMBSTONE && m.value.n != 0) || txn_is_record_key(m.key) ||
+            key_is_of_access_log(m.key)) {
             return ERR_USAGE;
         }
         if (is_named(&b->name)) {

@@ -210,6 +210,7 @@ RESULT abd_scan_start(struct abd *a, struct abd_batch *b, struct bytes body, str
     b->records = ask.records;
     b->intents = ask.intents;
     b->spaces = ask.spaces;
+    b->is_of_access_log = key_is_of_access_log(ask.low) && key_is_of_access_log(ask.high);
     b->own = ask.own;
     b->met_key = ask.met_key;
     b->keys_max = ask.keys_max;

@@ -3,6 +3,7 @@
  * replica computes the same result from the same base. */
 #include "common/patch.h"
 #include "trusted/abd/stage/abd_stage.h"
+#include "trusted/wire/key_space.h"
 
 enum { RESULT_FLAGS = COMMIT_WRITES | COMMIT_DELETES | COMMIT_IF_VERSION };
 
@@ -51,6 +52,8 @@ RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_rol
         }
         if (role == STAGE_HOME) {
             locate_key(a, m.key, &first_tag, ret);
+            /* LOG-2: the client then commits in single steps, whose keys are judged. */
+            ret->has_foreign_key |= key_is_of_access_log(m.key);
         }
         ret->keys_n++;
         if (commit_item_has(&m, COMMIT_WRITES)) {

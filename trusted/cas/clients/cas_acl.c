@@ -72,20 +72,63 @@ static bool is_user(const struct cas_record *r)
     return r->has_rules || r->password_hash[0] != '\0';
 }
 
-bool cas_acl_has_users(const struct cas *c)
+bool cas_acl_needs_gateway_client(const struct cas *c)
 {
     for (uint32_t i = 0; i < c->clients.n; i++) {
         if (is_user(&c->clients.record[i])) {
             return true;
         }
     }
-    return false;
+    return c->policy->access_log.bytes != 0;
+}
+
+enum cas_acl_reader cas_acl_reader_of(bool knows_denials, bool knows_access_log)
+{
+    if (!knows_denials) {
+        return CAS_ACL_GATEWAY_0_3;
+    }
+    return knows_access_log ? CAS_ACL_GATEWAY : CAS_ACL_GATEWAY_0_6;
+}
+
+static bool is_old_gateway(enum cas_acl_reader reader)
+{
+    return reader == CAS_ACL_GATEWAY_0_3 || reader == CAS_ACL_GATEWAY_0_6;
+}
+
+/* LOG-3: a gateway that cannot write the access log must serve nobody while that is on. */
+static bool would_bypass_log(const struct cas *c, enum cas_acl_reader reader)
+{
+    return is_old_gateway(reader) && c->policy->access_log.bytes != 0;
+}
+
+/* An old gateway could not parse the right `audit`, so its holders count as revoked there. */
+static bool is_unreadable(const struct access *rules, enum cas_acl_reader reader)
+{
+    return is_old_gateway(reader) && access_has_audit(rules);
+}
+
+static json_t *role_json(const struct access *rules, enum cas_acl_reader reader)
+{
+    return is_unreadable(rules, reader) ? json_pack("[s]", "status:") : cas_rules_json(rules);
+}
+
+/* Returns 0, or -1 without memory. */
+static int add_log_settings(const struct cas *c, enum cas_acl_reader reader, json_t *list)
+{
+    const struct access_log_settings *log = &c->policy->access_log;
+
+    if (reader != CAS_ACL_GATEWAY || log->bytes == 0) {
+        return 0;
+    }
+    return json_object_set_new(
+        list, "access_log",
+        json_pack("{s:I,s:o}", "size", (json_int_t)log->bytes, "keys", cas_rules_json(&log->keys)));
 }
 
 /* ACL-14. The owner restores, and gateways hold their users back themselves. */
 static bool is_held(const struct cas *c, const struct cas_record *r, enum cas_acl_reader reader)
 {
-    return c->clients.is_paused && reader != CAS_ACL_GATEWAY &&
+    return c->clients.is_paused && reader < CAS_ACL_GATEWAY_0_6 &&
            (reader != CAS_ACL_NODE || !(r->is_gateway || strcmp(r->name, CAS_OWNER_CLIENT) == 0 ||
                                         strcmp(r->name, CAS_BACKUP_CLIENT) == 0));
 }
@@ -101,7 +144,8 @@ static json_t *entry_of(const struct cas *c, const char *name, bool with_roles,
     json_t *e;
 
     /* The commands of the owner must not lose their client by an edit of the policy. */
-    if (r.is_revoked || (reader == CAS_ACL_OLD_GATEWAY && r.deny[0] != '\0') ||
+    if (r.is_revoked || (reader == CAS_ACL_GATEWAY_0_3 && r.deny[0] != '\0') ||
+        would_bypass_log(c, reader) || is_unreadable(&rules, reader) ||
         (source == CAS_RULES_NONE && strcmp(name, CAS_OWNER_CLIENT) != 0)) {
         return json_pack("{s:b}", "revoked", true);
     }
@@ -115,9 +159,10 @@ static json_t *entry_of(const struct cas *c, const char *name, bool with_roles,
         e = json_object();
     }
     if ((r.since != 0 && json_object_set_new(e, "since", json_integer((json_int_t)r.since)) != 0) ||
-        (reader == CAS_ACL_GATEWAY && r.deny[0] != '\0' &&
+        (r.is_gateway && json_object_set_new(e, "gateway", json_true()) != 0) ||
+        (reader >= CAS_ACL_GATEWAY_0_6 && r.deny[0] != '\0' &&
          json_object_set_new(e, "deny", json_string(r.deny)) != 0) ||
-        (reader == CAS_ACL_GATEWAY && r.timeout_ms != 0 &&
+        (reader >= CAS_ACL_GATEWAY_0_6 && r.timeout_ms != 0 &&
          json_object_set_new(e, "timeout_ms", json_integer(r.timeout_ms)) != 0)) {
         json_decref(e);
         return NULL;
@@ -130,13 +175,15 @@ json_t *cas_acl_json(const struct cas *c, enum cas_acl_reader reader)
     const bool with_users = reader != CAS_ACL_NODE, is_paused = c->clients.is_paused;
     const uint64_t now_s = cas_clock_dated(&c->clock);
     const struct cas_policy *p = c->policy;
+    const bool is_closed =
+        p->clients_n > 0 || (is_paused && !with_users) || would_bypass_log(c, reader);
     json_t *roles = json_array(), *clients = json_object();
     json_t *users = with_users ? json_object() : NULL, *list;
     int failed =
         json_object_set_new(clients, CAS_OWNER_CLIENT, entry_of(c, CAS_OWNER_CLIENT, true, reader));
 
     for (uint32_t i = 0; i < p->client_roles_n; i++) {
-        failed |= json_array_append_new(roles, cas_rules_json(&p->client_role[i].access));
+        failed |= json_array_append_new(roles, role_json(&p->client_role[i].access, reader));
     }
     for (uint32_t i = 0; i < p->clients_n; i++) {
         const char *name = p->client[i].name;
@@ -147,7 +194,7 @@ json_t *cas_acl_json(const struct cas *c, enum cas_acl_reader reader)
         const struct cas_record *r = &c->clients.record[i];
 
         if (r->is_revoked || r->since != 0 || is_user(r) || r->deny[0] != '\0' ||
-            r->timeout_ms != 0 || is_paused) {
+            r->timeout_ms != 0 || r->is_gateway || is_paused) {
             failed |= json_object_set_new(clients, r->name, entry_of(c, r->name, true, reader));
         }
         if (with_users && is_user(r)) {
@@ -160,9 +207,9 @@ json_t *cas_acl_json(const struct cas *c, enum cas_acl_reader reader)
         }
     }
     list = json_pack("{s:I,s:b,s:b,s:o,s:o,s:o*}", "version", (json_int_t)c->clients.version,
-                     "closed", p->clients_n > 0 || (is_paused && !with_users), "paused", is_paused,
-                     "roles", roles, "clients", clients, "users", users);
-    if (failed != 0 || !cas_floor_describe(c, list)) {
+                     "closed", is_closed, "paused", is_paused, "roles", roles, "clients", clients,
+                     "users", users);
+    if (failed != 0 || add_log_settings(c, reader, list) != 0 || !cas_floor_describe(c, list)) {
         json_decref(list);
         return NULL;
     }
@@ -187,8 +234,8 @@ static bool is_gateway(const struct cas *c, const struct identity_name *certific
 void cas_on_acl(struct cas_turn *t)
 {
     const struct cas *c = t->c;
-    const enum cas_acl_reader reader =
-        strstr(t->r->query, "deny=1") != NULL ? CAS_ACL_GATEWAY : CAS_ACL_OLD_GATEWAY;
+    const enum cas_acl_reader reader = cas_acl_reader_of(strstr(t->r->query, "deny=1") != NULL,
+                                                         strstr(t->r->query, "log=1") != NULL);
 
     if (!t->has_name || t->name.role != ROLE_CLIENT) {
         if (!cas_is_current(t)) {

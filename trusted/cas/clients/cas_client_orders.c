@@ -115,6 +115,11 @@ static bool take_rules(struct order *o)
     if (bad != NULL) {
         cas_refuse(o->t, 400, "USAGE", "'%.64s' is not among " ACCESS_RULES_PERMITTED, bad);
     }
+    if (bad == NULL && access_has_audit(&o->record.rules) && o->t->c->cluster.level < LEVEL_0_7) {
+        cas_refuse(o->t, 409, "LEVEL",
+                   "the right 'audit' needs level 6; finish the upgrade with 'avocado upgrade'");
+        return false;
+    }
     o->record.has_rules = true;
     return bad == NULL;
 }

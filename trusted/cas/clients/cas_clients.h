@@ -97,11 +97,18 @@ bool cas_is_revoked(const struct cas *c, const char *name);
 bool cas_acl_admits(struct cas_turn *t);
 /* "acl", and "revoked" for the nodes of earlier releases. */
 void cas_acl_describe(const struct cas *c, json_t *to);
-/* A gateway before release 0.4 knows neither denied commands nor the pause. */
-enum cas_acl_reader { CAS_ACL_NODE, CAS_ACL_OLD_GATEWAY, CAS_ACL_GATEWAY };
+enum cas_acl_reader {
+    CAS_ACL_NODE,
+    CAS_ACL_GATEWAY_0_3, /* It knows neither denied commands nor the pause. */
+    CAS_ACL_GATEWAY_0_6, /* It knows neither the access log nor the right `audit`. */
+    CAS_ACL_GATEWAY,
+};
+/* What a gateway knows, by its own word. */
+enum cas_acl_reader cas_acl_reader_of(bool knows_denials, bool knows_access_log);
 /* The whole list; for a gateway with its users. NULL: no memory. */
 json_t *cas_acl_json(const struct cas *c, enum cas_acl_reader reader);
-bool cas_acl_has_users(const struct cas *c);
+/* Whether an attested gateway needs a client of its own, for users or for the access log. */
+bool cas_acl_needs_gateway_client(const struct cas *c);
 void cas_on_acl(struct cas_turn *t);
 
 /* ---- cas_floor.c ---- */

@@ -86,6 +86,14 @@ static bool has_host(const struct gateway_users *g, const char *host)
     return false;
 }
 
+/* LOG-3: a gateway that missed this change would serve without recording. */
+static bool records_more(const struct access_log_settings *now,
+                         const struct access_log_settings *next)
+{
+    return next->bytes != 0 &&
+           (now->bytes == 0 || memcmp(&now->keys, &next->keys, sizeof(now->keys)) != 0);
+}
+
 enum cas_acl_change cas_change_of_policy(const struct cas *c, const struct cas_policy *next)
 {
     const struct gateway_users *before = &c->policy->gateway, *after = &next->gateway;
@@ -104,7 +112,8 @@ enum cas_acl_change cas_change_of_policy(const struct cas *c, const struct cas_p
         }
     }
     if ((before->certificates_optional && !after->certificates_optional) ||
-        !keeps_clients(c->policy, next)) {
+        !keeps_clients(c->policy, next) ||
+        records_more(&c->policy->access_log, &next->access_log)) {
         return CAS_ACL_NARROWS;
     }
     return CAS_ACL_WIDENS;

@@ -3,6 +3,7 @@
 
 #include "common/decimal.h"
 #include "common/hex.h"
+#include "trusted/cas/policy/cas_policy_access_log.h"
 #include "trusted/cas/policy/cas_policy_backup.h"
 #include "trusted/cas/policy/cas_policy_guests.h"
 #include "trusted/config/explain.h"
@@ -48,6 +49,7 @@ struct raw {
     struct raw_list software_roots;
     char *durable, *flush_interval, *expire_while_off, *operator;
     struct raw_backup *backup;
+    struct raw_access_log *access_log;
     struct raw_role *roles;
     struct raw_client_role *client_roles;
     struct raw_client *clients;
@@ -130,6 +132,8 @@ static const cyaml_schema_field_t policy_fields[] = {
     TEXT(gateway, CYAML_FLAG_OPTIONAL, raw),
     CYAML_FIELD_MAPPING_PTR("backup", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw, backup,
                             cas_backup_fields),
+    CYAML_FIELD_MAPPING_PTR("access_log", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw,
+                            access_log, cas_access_log_fields),
     MAPPINGS(roles, 0, &role_schema),
     MAPPINGS(client_roles, CYAML_FLAG_OPTIONAL, &client_role_schema),
     MAPPINGS(clients, CYAML_FLAG_OPTIONAL, &client_schema),
@@ -327,6 +331,7 @@ static enum err add_client_role(struct schema *s, const struct raw_client_role *
             cas_policy_needs(to, LEVEL_0_3);
         }
     }
+    cas_policy_needs(to, access_has_audit(&r->access) ? LEVEL_0_7 : LEVEL_0_1);
     to->client_roles_n++;
     return OK;
 }
@@ -514,6 +519,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     TRY(get_secrets(s, raw, to));
     s->nth = 0;
     TRY(cas_policy_get_backup(s, raw->backup, to));
+    TRY(cas_policy_get_access_log(s, raw->access_log, to));
     TRY(get_gateway(s, raw->gateway, to));
     TRY(cas_policy_get_durable(s, raw->durable, raw->flush_interval, to));
     TRY(cas_policy_get_downtime(s, raw->expire_while_off, to));

@@ -105,6 +105,7 @@ struct cas_policy {
     char guest[CAS_GUESTS_MAX][CAS_GUEST_ADDRESS_LEN + 1];
     bool has_operator; /* QRM-37 */
     struct cas_backup_rules backup;
+    struct access_log_settings access_log;
     bool is_durable;
     bool counts_downtime; /* `expire_while_off` (DUR-34) */
     uint32_t flush_ms;    /* 0: synchronous */
