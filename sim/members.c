@@ -380,12 +380,37 @@ static bool copy_awaits_operator(struct run *r)
     return is_destroyed;
 }
 
+/* A split makes a full store larger, because more groups push more of the index into host memory.
+ * The CAS would then refuse to put all groups on one node (MEM-40), but the simulator's keeper
+ * estimates nothing. Only live bytes count here, so fragmentation is no excuse. */
+static bool data_does_not_fit(struct run *r)
+{
+    const struct replicas *c = replicas_of(r);
+
+    for (uint8_t host = 0; r->swarm.paged && host < r->swarm.hosts_n; host++) {
+        struct store *store = c->runs[host] == NOBODY ? NULL : r->ops->store(r, host, 0);
+        struct replica_report report;
+        struct store_stats stats;
+
+        if (store == NULL) {
+            continue;
+        }
+        shards_report(&c->ends[c->runs[host]], &report);
+        store_stats(store, &stats);
+        if (report.copy_err == ERR_HOST_MEMORY &&
+            stats.arena_live > stats.arena_limit + r->swarm.spare_bytes / 2) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const char *members_want(struct run *r)
 {
     const struct replicas *c = replicas_of(r);
     const struct config_register *k = &c->keeper.reg;
 
-    if (!r->swarm.dynamic || copy_awaits_operator(r)) {
+    if (!r->swarm.dynamic || copy_awaits_operator(r) || data_does_not_fit(r)) {
         return NULL;
     }
     if (c->keeper.is_away || register_health(k) != REGISTER_HEALTH_WHOLE) {
