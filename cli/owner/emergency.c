@@ -10,6 +10,7 @@
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/replace.h"
+#include "os/slurp.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
@@ -29,7 +30,7 @@ struct emergency {
 
     struct cas_link cas;
     char *policy;
-    json_t *health, *rules, *answer;
+    json_t *health, *firmware, *rules, *answer;
 };
 
 static const char *check_options(struct emergency *e)
@@ -104,6 +105,20 @@ static enum err read_policy(struct emergency *e, struct explain *why)
     return e->policy == NULL ? ERR_USAGE : OK;
 }
 
+/* Returns NULL if nothing is known of the machines. */
+static json_t *learn_firmware(const struct emergency *e, const struct cas_policy *policy)
+{
+    char path[OWNER_PATH_MAX], via[CAS_ADDRESS_MAX] = "";
+
+    if (!e->is_offline) {
+        return json_incref(json_object_get(e->health, "firmware"));
+    }
+    (void)slurp_into(AT_FDCWD, owner_home_path(owner_folder(&e->owner), "cas/address", path), via,
+                     sizeof(via));
+    via[strcspn(via, "\r\n")] = '\0';
+    return emergency_ask_machines(policy, via);
+}
+
 /* Sets e->rules, unless the emergency is to end. */
 static enum err choose_rules(struct emergency *e, struct explain *why)
 {
@@ -117,7 +132,8 @@ static enum err choose_rules(struct emergency *e, struct explain *why)
         has_effect = policy->emergency.until_s != 0;
         explain(why, "the policy has no emergency");
     } else {
-        e->rules = emergency_rules(policy, json_object_get(e->health, "firmware"));
+        e->firmware = learn_firmware(e, policy);
+        e->rules = emergency_rules(policy, e->firmware);
         has_effect = json_object_size(e->rules) > 0;
         explain(why,
                 "no machine is known to be below the policy's minimums, so there is nothing to "
@@ -188,8 +204,21 @@ static enum err apply(struct emergency *e, struct explain *why)
     return OK;
 }
 
+static void warn(const struct emergency *e)
+{
+    if (emergency_rules_are_unlimited(e->rules)) {
+        cli_error("warning: this emergency admits firmware of any age, because the advisories of "
+                  "the cluster's machines are not all known. To narrow it, repeat this command "
+                  "once the machines run release 0.7 or later.");
+    } else if (!e->ends && json_array_size(e->firmware) == 0) {
+        cli_error("warning: no machine has demoted firmware, so this emergency admits nothing new. "
+                  "Repeat this command when status names one.");
+    }
+}
+
 static void report(const struct emergency *e)
 {
+    warn(e);
     if (e->cli->json) {
         cli_json_print(json_pack("{s:s,s:b,s:O*,s:s?,s:O*,s:O*}", "status", "OK", "in_force",
                                  !e->is_offline, "policy", json_object_get(e->answer, "policy"),
@@ -198,15 +227,15 @@ static void report(const struct emergency *e)
         return;
     }
     if (e->is_offline) {
-        cli_print("%s is changed. After 'avocado recover', repeat this without --offline.\n",
-                  e->file);
+        cli_print("%s is changed. After 'avocado recover', repeat this without --offline.\n%s",
+                  e->file, e->ends ? "" : "Check that your machines need what it admits:\n");
     } else if (e->ends) {
         cli_print("The emergency has ended.\n");
     } else {
-        cli_print("Until %s the cluster admits demoted firmware, which may have known flaws; "
-                  "'avocado policy show' has the rules.\n",
+        cli_print("Until %s the cluster admits demoted firmware, which may have known flaws:\n",
                   e->until);
     }
+    emergency_rules_print(e->rules);
     roster_print(e->answer, ROSTER_FIRMWARE_REFUSED, ROSTER_FIRMWARE_EXCUSED);
 }
 
@@ -233,6 +262,7 @@ static int run(struct emergency *e)
     }
     cas_link_close(&e->cas);
     json_decref(e->health);
+    json_decref(e->firmware);
     json_decref(e->rules);
     json_decref(e->answer);
     free(e->policy);

@@ -1,23 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Chooses what `avocado owner emergency` relaxes: the statuses that a demotion leads to, and the
- * minimums down to what the cluster's machines have. Programs, platform flags and forbidden
- * advisories stay as the owner has set them.
+ * Chooses what `avocado owner emergency` relaxes: the statuses, advisories and minimums, each as
+ * far as the cluster's machines need it. Programs, platform flags and forbidden advisories stay as
+ * the owner has set them.
  */
 #include "cli/owner/emergency_rules.h"
 
+#include "admin/cli.h"
+#include "client/login/cas_proof.h"
 #include "os/json_field.h"
+#include "trusted/attest/attest_record.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-static uint32_t relaxed_statuses(uint32_t accepted, enum attest_kind kind, const json_t *firmware)
+enum { EVIDENCE_MS = 5000 };
+
+/* An empty list would leave the role's own rule in force, so "none" takes a name that Intel does
+ * not use. */
+static const char no_advisory[] = "INTEL-SA-00000";
+static const char any_advisory[] = "waived";
+
+/* The statuses that a demotion can lead to. */
+static uint32_t demoted_statuses(uint32_t accepted, enum attest_kind kind)
 {
     const uint32_t configuration =
         1U << ATTEST_TCB_CONFIGURATION | 1U << ATTEST_TCB_CONFIGURATION_SW_HARDENING;
-    uint32_t statuses = accepted | 1U << ATTEST_TCB_SW_HARDENING | 1U << ATTEST_TCB_OUT_OF_DATE;
-    const json_t *entry;
-    size_t i;
+    uint32_t statuses = 1U << ATTEST_TCB_SW_HARDENING | 1U << ATTEST_TCB_OUT_OF_DATE;
 
     if (kind == ATTEST_TDX) {
         statuses |= 1U << ATTEST_TCB_RELAUNCH;
@@ -25,17 +34,75 @@ static uint32_t relaxed_statuses(uint32_t accepted, enum attest_kind kind, const
     if ((accepted & configuration) != 0) {
         statuses |= configuration | 1U << ATTEST_TCB_OUT_OF_DATE_CONFIGURATION;
     }
-    json_array_foreach(firmware, i, entry)
-    {
-        enum attest_tcb status;
+    return statuses;
+}
 
-        if (field_is(entry, "kind", attest_kind_name(kind)) &&
-            attest_tcb_parse(field_text(entry, "tcb_status"), &status) &&
-            status != ATTEST_TCB_REVOKED && status != ATTEST_TCB_NOT_SUPPORTED) {
-            statuses |= 1U << status;
+static bool contains(const json_t *list, const json_t *item)
+{
+    const json_t *each;
+    size_t i;
+
+    json_array_foreach(list, i, each)
+    {
+        if (json_equal(each, item)) {
+            return true;
         }
     }
-    return statuses;
+    return false;
+}
+
+/* What the machines of one kind of evidence need. */
+struct needs {
+    uint32_t statuses;
+    json_t *advisories;
+    bool has_unknown_advisories;
+};
+
+static void add_needs(struct needs *n, const json_t *machine)
+{
+    const json_t *advisories = json_object_get(machine, "advisories");
+    enum attest_tcb status;
+    json_t *id;
+    size_t i;
+
+    if (!attest_tcb_parse(field_text(machine, "tcb_status"), &status) ||
+        status == ATTEST_TCB_REVOKED || status == ATTEST_TCB_NOT_SUPPORTED) {
+        return;
+    }
+    n->statuses |= 1U << status;
+    /* A CAS of release 0.6 reports no advisories. */
+    n->has_unknown_advisories |= advisories == NULL || field_flag(machine, "more_advisories");
+    json_array_foreach(advisories, i, id)
+    {
+        if (!contains(n->advisories, id)) {
+            (void)json_array_append(n->advisories, id);
+        }
+    }
+}
+
+static struct needs needs_of(const json_t *firmware, enum attest_kind kind, uint32_t accepted)
+{
+    struct needs n = {.advisories = json_array()};
+    const json_t *machine;
+    size_t i;
+
+    if (firmware == NULL) {
+        n.statuses = demoted_statuses(accepted, kind);
+        n.has_unknown_advisories = true;
+    }
+    json_array_foreach(firmware, i, machine)
+    {
+        if (field_is(machine, "kind", attest_kind_name(kind))) {
+            add_needs(&n, machine);
+        }
+    }
+    if (n.has_unknown_advisories || json_array_size(n.advisories) > ATTEST_LISTED_MAX) {
+        (void)json_array_clear(n.advisories);
+        (void)json_array_append_new(n.advisories, json_string(any_advisory));
+    } else if (json_array_size(n.advisories) == 0) {
+        (void)json_array_append_new(n.advisories, json_string(no_advisory));
+    }
+    return n;
 }
 
 static uint64_t lowest(const json_t *firmware, enum attest_kind kind, enum attest_product product,
@@ -89,8 +156,10 @@ static json_t *relaxed_minimums(const struct attest_minimums *m, enum attest_kin
 static json_t *intel_section(const struct attest_tcb_rules *rules, enum attest_kind kind,
                              const json_t *firmware)
 {
-    const uint32_t statuses = relaxed_statuses(rules->statuses, kind, firmware);
-    json_t *section = json_pack("{s:[],s:[s]}", "tcb_statuses", "advisories_allowed", "waived");
+    const struct needs needs = needs_of(firmware, kind, rules->statuses);
+    const uint32_t statuses = rules->statuses | needs.statuses;
+    json_t *section =
+        json_pack("{s:[],s:o}", "tcb_statuses", "advisories_allowed", needs.advisories);
 
     for (enum attest_tcb status = ATTEST_TCB_UP_TO_DATE; status < ATTEST_TCB_N; status++) {
         if ((statuses >> status & 1) != 0) {
@@ -147,4 +216,141 @@ json_t *emergency_rules(const struct cas_policy *policy, const json_t *firmware)
         json_decref(rules);
     }
     return keys;
+}
+
+/* ---- without a CAS that serves ---- */
+
+static void ask_machine(const struct cas_policy *policy, const char *address, json_t *firmware)
+{
+    struct cas_proof *proof = calloc(1, sizeof(*proof));
+    struct explain why;
+
+    if (proof == NULL) {
+        return;
+    }
+    proof->policy = policy->role[CAS_ROLE_CAS].evidence;
+    proof->software_roots = policy->software_roots;
+    if (cas_proof_ask(proof, address, EVIDENCE_MS, &why) == OK &&
+        (cas_proof_judge(proof, &why) == OK || proof->verdict.verifies)) {
+        json_t *record = attest_record_make(&proof->verdict);
+
+        (void)json_object_set(record, "tcb_status", json_object_get(record, "status"));
+        (void)json_array_append_new(firmware, record);
+    } else {
+        cli_error("warning: the firmware at %s is not known: %s", address, why.text);
+    }
+    cas_proof_end(proof);
+    free(proof);
+}
+
+json_t *emergency_ask_machines(const struct cas_policy *policy, const char *via)
+{
+    json_t *firmware = json_array();
+
+    for (uint32_t i = 0; i < policy->guests_n; i++) {
+        ask_machine(policy, policy->guest[i], firmware);
+        if (strcmp(via, policy->guest[i]) == 0) {
+            via = "";
+        }
+    }
+    if (via[0] != '\0') {
+        ask_machine(policy, via, firmware);
+    }
+    if (json_array_size(firmware) == 0) {
+        json_decref(firmware);
+        return NULL;
+    }
+    return firmware;
+}
+
+/* ---- for the owner to read ---- */
+
+static void print_list(const char *title, const json_t *list)
+{
+    const json_t *item;
+    size_t i;
+
+    cli_print(" %s", title);
+    json_array_foreach(list, i, item)
+    {
+        const char *text = json_string_value(item);
+
+        if (strcmp(text, no_advisory) == 0) {
+            text = "none";
+        } else if (strcmp(text, any_advisory) == 0) {
+            text = "ANY";
+        }
+        cli_print("%s %s", i == 0 ? "" : ",", text);
+    }
+    cli_print(";");
+}
+
+static void print_section(const char *name, json_t *section)
+{
+    const char *key;
+    json_t *value;
+
+    cli_print("  %s:", name);
+    json_object_foreach(section, key, value)
+    {
+        if (json_is_array(value)) {
+            print_list(strcmp(key, "tcb_statuses") == 0 ? "statuses" : "advisories", value);
+        } else {
+            cli_print(" %s %lld;", key, (long long)json_integer_value(value));
+        }
+    }
+    cli_print("\n");
+}
+
+/* The distinct sections of all roles, each as [name, section]. For AMD the name is the product. */
+static json_t *distinct_sections(const json_t *rules)
+{
+    json_t *all = json_array(), *copy = json_deep_copy(rules), *role, *section;
+    const char *key, *name;
+
+    json_object_foreach(copy, key, role)
+    {
+        (void)json_object_update(role, json_object_get(json_object_get(role, "snp"), "products"));
+        (void)json_object_del(role, "snp");
+        (void)json_object_del(role, "version");
+        json_object_foreach(role, name, section)
+        {
+            json_t *entry = json_pack("[s,O]", name, section);
+
+            if (!contains(all, entry)) {
+                (void)json_array_append(all, entry);
+            }
+            json_decref(entry);
+        }
+    }
+    json_decref(copy);
+    return all;
+}
+
+bool emergency_rules_are_unlimited(const json_t *rules)
+{
+    json_t *sections = distinct_sections(rules), *any = json_string(any_advisory), *entry;
+    bool is_unlimited = false;
+    size_t i;
+
+    json_array_foreach(sections, i, entry)
+    {
+        is_unlimited |=
+            contains(json_object_get(json_array_get(entry, 1), "advisories_allowed"), any);
+    }
+    json_decref(any);
+    json_decref(sections);
+    return is_unlimited;
+}
+
+void emergency_rules_print(const json_t *rules)
+{
+    json_t *sections = distinct_sections(rules), *entry;
+    size_t i;
+
+    json_array_foreach(sections, i, entry)
+    {
+        print_section(json_string_value(json_array_get(entry, 0)), json_array_get(entry, 1));
+    }
+    json_decref(sections);
 }

@@ -5,9 +5,19 @@
 #include "trusted/cas/policy/cas_policy.h"
 
 /*
- * The keys ROLE_evidence of an emergency that admits demoted firmware (CAS-13). `firmware` is that
- * list of the CAS's health, and may be NULL. The result is empty if there is nothing to relax.
+ * The keys ROLE_evidence of an emergency that admits the firmware of the cluster's machines
+ * (CAS-13). `firmware` is that list of the CAS's health, or NULL if nothing is known of the
+ * machines. The result is empty if there is nothing to relax.
  */
 json_t *emergency_rules(const struct cas_policy *policy, const json_t *firmware);
+
+/* Asks each member of the CAS for its evidence, and returns a list like that of the CAS's health.
+ * `via` is one more address, or "". Returns NULL if no member shows genuine evidence. */
+json_t *emergency_ask_machines(const struct cas_policy *policy, const char *via);
+
+/* Whether these rules admit firmware with any advisory. */
+bool emergency_rules_are_unlimited(const json_t *rules);
+/* Prints a line for each distinct rule. */
+void emergency_rules_print(const json_t *rules);
 
 #endif

@@ -22,7 +22,7 @@ def new_signer(software):
     return key, certificate.public_bytes(serialization.Encoding.PEM) + (software / "root/root_ca.pem").read_bytes()
 
 
-def demote(software, early=False):
+def demote(software, early=False, advisories=()):
     """Publishes the next TCB evaluation, which rates the unchanged platform OutOfDate."""
     platform = software / "platform"
     key, chain = new_signer(software)
@@ -32,6 +32,8 @@ def demote(software, early=False):
         body["tcbEvaluationDataNumber"] += 1
         if member == "tcbInfo":
             body["tcbLevels"][0]["tcb"]["sgxtcbcomponents"][0]["svn"] += 1
+            if advisories:
+                body["tcbLevels"][1]["advisoryIDs"] = list(advisories)
         text = json.dumps(body, separators=(",", ":"))
         r, s = utils.decode_dss_signature(key.sign(text.encode(), ec.ECDSA(hashes.SHA256())))
         files[name] = f'{{"{member}":{text},"signature":"{r:064x}{s:064x}"}}'.encode()

@@ -14,18 +14,24 @@ static json_t *hex_json(const uint8_t *p, size_t n)
     return n > ATTEST_DIGEST_MAX ? NULL : json_string(hex_encode(p, n, text));
 }
 
-static int add_tcb_level(const struct attest_verdict *v, json_t *record)
+int attest_record_add_advisories(const struct attest_verdict *v, json_t *to)
 {
-    const struct attest_tcb_level *level = &v->tcb_level;
     json_t *advisories = json_array();
     int failed = 0;
 
     for (uint32_t i = 0; i < v->advisories_n; i++) {
         failed |= json_array_append_new(advisories, json_string(v->advisory[i]));
     }
-    failed |= json_object_set_new(record, "advisories", advisories);
-    failed |=
-        json_object_set_new(record, "more_advisories", json_boolean(v->advisories_incomplete));
+    failed |= json_object_set_new(to, "advisories", advisories);
+    return failed |
+           json_object_set_new(to, "more_advisories", json_boolean(v->advisories_incomplete));
+}
+
+static int add_tcb_level(const struct attest_verdict *v, json_t *record)
+{
+    const struct attest_tcb_level *level = &v->tcb_level;
+    int failed = attest_record_add_advisories(v, record);
+
     failed |= json_object_update_new(
         record, json_pack("{s:s*,s:o,s:o,s:i,s:i}", "status", attest_tcb_name(v->tcb_status),
                           "fmspc", hex_json(v->fmspc, sizeof(v->fmspc)), "components",

@@ -12,6 +12,9 @@
 /* Returns NULL if memory runs out. The CAS stores this object, so its keys are a format. */
 json_t *attest_record_make(const struct attest_verdict *v);
 
+/* Sets "advisories", and "more_advisories" if the vendor may know further ones. Returns 0 or -1. */
+int attest_record_add_advisories(const struct attest_verdict *v, json_t *to);
+
 /* Too large for a stack. The verdict borrows from `values` and from the record. */
 struct attest_review {
     struct attest_verdict verdict;

@@ -60,7 +60,7 @@ class Roster(SiteCase):
         self.assertRegex(s.owner("status", "--metrics").stdout.decode(),
                          r'(?m)^avocado_cas_firmware_announced\{.*program="node 2 at 127.0.0.1".*\} 1$')
 
-        demote(s.base / "sw")
+        demote(s.base / "sw", advisories=["INTEL-SA-01200"])
         self.alarm_names("FIRMWARE REFUSED", *everybody)
         self.expect(s.owner("client", "add", "web", "--prefix", "web:", "--password"), OK)
         self.expect(s.owner("owner", "accept", s.rules), OK, "FIRMWARE REFUSED")
@@ -73,7 +73,8 @@ class Roster(SiteCase):
         self.says("cas2", "OutOfDate")
         self.assertTrue(self.writes())
 
-        self.expect(s.owner("owner", "emergency", "--for", "30d", "--reason", 'late: "Friday" #1'), OK, "UNDER EMERGENCY")
+        self.expect(s.owner("owner", "emergency", "--for", "30d", "--reason", 'late: "Friday" #1'), OK, "UNDER EMERGENCY",
+                    "software: statuses UpToDate, OutOfDate; advisories INTEL-SA-01200;")
         self.expect(s.owner("policy", "audit"), OK, "Friday")
         self.has_three_voters()
         s.stop("gateway")
@@ -86,6 +87,10 @@ class Roster(SiteCase):
         self.expect(self.verify(), REFUSED, "has declared an emergency")
         self.expect(self.verify("--allow-emergency"), OK, "EMERGENCY: until")
 
+        # The emergency admits no firmware with a further flaw.
+        demote(s.base / "sw", advisories=["INTEL-SA-01200", "INTEL-SA-00161"])
+        self.alarm_names("FIRMWARE REFUSED", "INTEL-SA-00161")
+
         self.expect(s.owner("owner", "emergency", "--end"), OK, "FIRMWARE REFUSED")
         self.expect(s.owner("owner", "emergency", "--end"), REFUSED, "no emergency")
         self.has_the_data()
@@ -93,14 +98,14 @@ class Roster(SiteCase):
     def test_a_cas_is_recovered_on_demoted_firmware(self):
         s = self.site
         self.serve()
-        demote(s.base / "sw")
+        demote(s.base / "sw", advisories=["INTEL-SA-01200"])
         s.stop("cas0", "cas1", "cas2")
         s.boot_cas(0, 1, 2)
         self.says("cas0", "or its owner", times=2)
         recover = ("recover", "--timeout", HANG_S)
         self.expect(s.owner(*recover), REFUSED, "owner emergency --offline")
         emergency = ("owner", "emergency", "--for", "1d", "--reason", "late")
-        self.expect(s.owner(*emergency, "--offline"), OK)
+        self.expect(s.owner(*emergency, "--offline"), OK, "advisories INTEL-SA-01200;")
         self.expect(s.owner(*recover), OK)
         self.expect(s.owner(*emergency), OK)
         self.has_three_voters()

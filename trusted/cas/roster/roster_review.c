@@ -73,6 +73,7 @@ static json_t *firmware_finding(struct review *r, const struct attest_statements
                                v->failure[0].found, v->failure[0].wanted),
                   "tcb_status", attest_tcb_name(v->tcb_status));
 
+    r->failed |= attest_record_add_advisories(v, finding);
     r->failed |= json_object_set_new(finding, "emergency",
                                      json_boolean(meets(r, statements, r->emergency, 0)));
     return finding;
