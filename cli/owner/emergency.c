@@ -5,6 +5,7 @@
 #include "admin/owner.h"
 #include "admin/policy_edit.h"
 #include "admin/roster_report.h"
+#include "admin/utf.h"
 #include "cli/commands.h"
 #include "cli/owner/emergency_rules.h"
 #include "os/clock.h"
@@ -55,6 +56,9 @@ static const char *check_options(struct emergency *e)
     }
     if (e->reason[0] == '\0' || strlen(e->reason) > CAS_REASON_LEN) {
         return "--reason takes 1 to 200 bytes, which go into the audit log";
+    }
+    if (utf8_bad_line((const uint8_t *)e->reason, strlen(e->reason)) != 0) {
+        return "--reason must be text in UTF-8";
     }
     (void)attest_time_format((uint64_t)time(NULL) + seconds, e->until);
     return NULL;
@@ -178,7 +182,7 @@ static enum err edit_policy(struct emergency *e, struct explain *why)
     free(rest);
     free(e->policy);
     e->policy = text;
-    explain(why, "cannot write the emergency; --reason must be text in UTF-8");
+    explain(why, "cannot write the emergency into the policy; use 'avocado policy edit'");
     if (failed != 0 || cas_policy_parse(text, n, &checked, why) != OK) {
         return ERR_USAGE;
     }

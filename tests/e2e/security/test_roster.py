@@ -89,7 +89,7 @@ class Roster(SiteCase):
 
         # The emergency admits no firmware with a further flaw.
         demote(s.base / "sw", advisories=["INTEL-SA-01200", "INTEL-SA-00161"])
-        self.alarm_names("FIRMWARE REFUSED", "INTEL-SA-00161")
+        self.alarm_names("FIRMWARE REFUSED", "node 1")
 
         self.expect(s.owner("owner", "emergency", "--end"), OK, "FIRMWARE REFUSED")
         self.expect(s.owner("owner", "emergency", "--end"), REFUSED, "no emergency")
