@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Builds an image from this checkout: docs/operate/containers.md
 # A release has a smaller one that is used in the same way (packaging/container).
-ARG BASE=debian:12-slim
+ARG BASE=debian:13-slim
 
 FROM $BASE AS build
 WORKDIR /src

@@ -9,7 +9,7 @@ import uuid
 from typing import Any
 from urllib.parse import quote
 
-from . import guest
+from . import guest, openssl
 from .release import Release, libraries_of, packages_of, run, sha256
 
 
@@ -54,6 +54,11 @@ def software(r: Release) -> None:
         for disk in map(r.file, guest.IMAGE_ENDINGS):
             kinds[disk] = "operating-system"
             needs[disk.name] = packages
+    if r.openssl is not None:
+        unpacked["openssl"] = f"{openssl.version(r)} amd64 openssl"
+        for file, kind in kinds.items():
+            if kind in ("container", "operating-system"):
+                needs[file.name] = ["openssl" if name == openssl.REPLACED_PACKAGE else name for name in needs[file.name]]
     ours = [{"type": kind, "bom-ref": f.name, "name": f.name, "version": r.version,
              "hashes": [{"alg": "SHA-256", "content": sha256(f)}]} for f, kind in kinds.items()]
     theirs = [debian_package(name, unpacked.get(name)) for name in sorted({name for names in needs.values() for name in names})]

@@ -89,7 +89,7 @@ def compare(first: Path, second: Path) -> int:
 
 
 def check_complete(folder: Path, tag: Tag, registry: str) -> None:
-    advice = f"build it with 'scripts/release --kernel DEB --registry {registry}' at {tag.name}"
+    advice = f"build it with 'scripts/release --kernel DEB --openssl DSC --registry {registry}' at {tag.name}"
     packages = re.findall(r"^Package: (.*)$", committed(tag.commit, "debian/control"), re.M)
     patterns = [f"{package}_{tag.version}_*.deb" for package in packages]
     patterns += [f"avocado_kv-{tag.version}-*.whl", *(tag.file(folder, ending).name for ending in ENDINGS)]

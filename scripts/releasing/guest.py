@@ -4,6 +4,7 @@
 import shutil
 from pathlib import Path
 
+from . import openssl
 from .release import Release, libraries_of, packages_of, run
 
 IMAGE_ENDINGS = ["-guest-azure.vhd", "-guest-google.tar.gz", "-guest-aws.raw"]
@@ -20,7 +21,8 @@ def build(r: Release) -> None:
     shutil.copytree(r.installed / "usr/bin", programs)
     for name in UNPACKAGED_PROGRAMS:
         run("strip", "-o", programs / name, r.source / "build-debian" / name)
-    run(scripts / "build", programs / "avocadod", r.kernel, r.work / "guest")
+    with openssl.in_use(r):
+        run(scripts / "build", programs / "avocadod", r.kernel, r.work / "guest")
     run(scripts / "publish", programs / "avocado", r.work / "guest", r.out)
 
 

@@ -7,6 +7,7 @@ import shutil
 from pathlib import Path
 from typing import Any
 
+from . import openssl
 from .release import IMAGE_TOOLS, Release, read_member, run
 
 USER = 65532  # As in the Containerfile.
@@ -36,6 +37,11 @@ def fill(r: Release, root: Path) -> None:
         # Scanners for vulnerabilities look here in images that have no package manager.
         native = package if package == "ca-certificates" else f"{package}:amd64"
         place(f"/var/lib/dpkg/status.d/{package}").write_text(run("dpkg-query", "--status", native))
+    if r.openssl is not None:
+        for library in openssl.LIBRARIES:
+            shutil.copy(r.openssl_folder / library, next(root.rglob(library)))
+        shutil.copy(r.openssl_folder / "copyright", root / "usr/share/doc" / openssl.REPLACED_PACKAGE)
+        place(f"/var/lib/dpkg/status.d/{openssl.REPLACED_PACKAGE}").write_text(openssl.package_status(r))
     # These are Debian's CAs, without those that the administrator of this machine has added.
     place("/etc/ssl/certs/ca-certificates.crt").write_bytes(
         b"\n".join(f.read_bytes() for f in sorted(Path("/usr/share/ca-certificates/mozilla").glob("*.crt"))))

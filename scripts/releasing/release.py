@@ -57,6 +57,11 @@ class Release:
     work: Path
     registry: str
     kernel: Path | None = None  # The package for the guest images.
+    openssl: Path | None = None  # The .dsc file of the OpenSSL for all images and enclaves.
+
+    @property
+    def openssl_folder(self) -> Path:
+        return self.work / "openssl"
 
     @property
     def source(self) -> Path:
