@@ -2,6 +2,9 @@
 #include "admin/cas_link.h"
 
 #include "admin/owner_key.h"
+#include "admin/policy_edit.h"
+#include "admin/policy_witness.h"
+#include "os/json_field.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 
@@ -9,6 +12,13 @@
 #include <string.h>
 
 enum { PEM_MAX = 1 << 16 };
+
+static const char policy_route[] = "/v1/policy";
+
+struct cas_link_witness {
+    char folder[PATH_MAX];
+    bool has_compared; /* The CAS has shown a policy that is not older than the record. */
+};
 
 void cas_link_address(int dir, char to[static CAS_ADDRESS_MAX])
 {
@@ -95,13 +105,26 @@ RESULT cas_link_open_kept(int dir, const struct cas_link_files *f, struct https_
 
 void cas_link_close(struct cas_link *l)
 {
+    free(l->witness);
     free(l->ca_pem);
     EVP_PKEY_free(l->key);
     X509_free(l->cert);
     *l = (struct cas_link){0};
 }
 
-RESULT cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,
+RESULT cas_link_refuse_rollbacks(struct cas_link *l, const char *folder, struct explain *why)
+{
+    l->witness = calloc(1, sizeof(*l->witness));
+    if (l->witness == NULL) {
+        cas_link_close(l);
+        explain(why, "out of memory");
+        return ERR_FULL;
+    }
+    (void)snprintf(l->witness->folder, sizeof(l->witness->folder), "%s", folder);
+    return OK;
+}
+
+static enum err call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,
                      struct explain *why)
 {
     const struct cas_ask whole = {.method = ask->method,
@@ -113,4 +136,77 @@ RESULT cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, j
                                   .refused = ""};
 
     return cas_call(&l->at, &whole, ret, why);
+}
+
+/* Asks for the policy, and returns in *ret_known the highest number that was known before. Another
+ * command may set and record a policy while the answer travels, so a lower number is asked again. */
+static enum err get_policy(const struct cas_link *l, uint32_t timeout_ms, json_t **ret,
+                           uint64_t *ret_known, struct explain *why)
+{
+    const struct cas_link_ask get = {"GET", policy_route, NULL, timeout_ms};
+
+    TRY(call(l, &get, ret, why));
+    *ret_known = policy_witness_update(l->witness->folder, field_text(*ret, "text"),
+                                       field_unsigned(*ret, "policy"));
+    if (field_unsigned(*ret, "policy") >= *ret_known) {
+        return OK;
+    }
+    json_decref(*ret);
+    *ret = NULL;
+    return call(l, &get, ret, why);
+}
+
+/* A host may lead each connection to another copy of the CAS, so every policy that a command reads
+ * is compared. Other requests are preceded by one comparison. */
+static enum err call_as_witness(const struct cas_link *l, const struct cas_link_ask *ask,
+                                json_t **ret, struct explain *why)
+{
+    const bool is_policy = strcmp(ask->path, policy_route) == 0;
+    const bool reads_policy = is_policy && ask->body == NULL;
+    const char *offered = is_policy ? field_text(ask->body, "policy") : "";
+    uint64_t known = 0;
+    enum err err;
+
+    if (reads_policy || !l->witness->has_compared) {
+        json_t *answer = NULL;
+        uint64_t in_force;
+
+        err = get_policy(l, ask->timeout_ms, &answer, &known, why);
+        in_force = field_unsigned(answer, "policy");
+        l->witness->has_compared = err == OK && in_force >= known;
+        if (reads_policy && l->witness->has_compared) {
+            *ret = answer;
+            return OK;
+        }
+        json_decref(answer);
+        /* Setting a policy that is new enough is the remedy for a rollback. */
+        if (err == OK && in_force < known && policy_edit_number(offered) < known) {
+            policy_witness_explain(l->witness->folder, "POLICY ROLLED BACK: ", in_force, known,
+                                   why);
+            return ERR_POLICY;
+        }
+        /* POLICY means that the key is not the owner's, which matters only to some requests. */
+        if (err != OK && (err != ERR_POLICY || reads_policy)) {
+            return err;
+        }
+    }
+    (void)json_incref(ask->body);
+    TRY(call(l, ask, ret, why));
+    if (is_policy) {
+        (void)policy_witness_update(l->witness->folder, offered, field_unsigned(*ret, "policy"));
+    }
+    return OK;
+}
+
+RESULT cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,
+                     struct explain *why)
+{
+    enum err err;
+
+    if (l->witness == NULL) {
+        return call(l, ask, ret, why);
+    }
+    err = call_as_witness(l, ask, ret, why);
+    json_decref(ask->body);
+    return err;
 }

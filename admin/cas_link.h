@@ -17,7 +17,8 @@ struct cas_link {
     char address[CAS_ADDRESS_MAX]; /* of the folder, as a text */
     char *ca_pem;
     EVP_PKEY *key;
-    X509 *cert; /* shows the key */
+    X509 *cert;                       /* shows the key */
+    struct cas_link_witness *witness; /* NULL unless cas_link_refuse_rollbacks was called */
 };
 
 /* UNAVAILABLE: the CAS has not left its CA yet; IO, MALFORMED. */
@@ -35,6 +36,9 @@ RESULT cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_l
 RESULT cas_link_open_kept(int dir, const struct cas_link_files *f, struct https_line **line,
                           struct cas_link *ret, struct explain *why);
 void cas_link_close(struct cas_link *l); /* of one that was never opened, too */
+/* For the owner's commands. From now on calls fail with POLICY if the CAS has an older policy than
+ * the record in `folder` knows (policy_witness.h). Closes the link if it fails. FULL */
+RESULT cas_link_refuse_rollbacks(struct cas_link *l, const char *folder, struct explain *why);
 
 struct cas_link_ask {
     const char *method, *path;

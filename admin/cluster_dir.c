@@ -2,6 +2,7 @@
 #include "admin/cluster_dir.h"
 
 #include "admin/folder_space.h"
+#include "admin/policy_witness.h"
 #include "client/login/client_yaml.h"
 #include "os/address_cache.h"
 #include "os/replace.h"
@@ -246,8 +247,9 @@ static enum err commit(int dir, struct explain *why)
 static const char *const folders[] = {"ca",      "cas",         "log",  "run",   "sw",
                                       "sw/root", "sw/platform", "next", "commit"};
 enum { FOLDERS = sizeof(folders) / sizeof(folders[0]), NEW_FOLDERS = FOLDERS - 2 };
-static const char *const top_files[] = {"owner.key",   "owner.pub", "recovery.key", "recovery.pub",
-                                        "policy.yaml", "measured",  "wanted.yaml"};
+static const char *const top_files[] = {"owner.key",    "owner.pub",        "recovery.key",
+                                        "recovery.pub", "policy.yaml",      "measured",
+                                        "wanted.yaml",  POLICY_WITNESS_FILE};
 
 static enum err fill_new(int dir, const struct cluster_dir_file *files, size_t n,
                          struct explain *why)

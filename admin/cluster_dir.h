@@ -10,6 +10,7 @@
  *   client.key                       ... and its secret (0600)
  *   owner.key, owner.pub             the owner's key: whoever has it orders the CAS about
  *   recovery.key, recovery.pub       opens backups; the public keys that they are sealed for
+ *   policy-seen                      the highest number of a policy that the CAS has shown
  *   policy.yaml, measured            the policy, and the measurements in it that are of our making
  *   upgrade.json                     how far the last upgrade came (upgrade.h)
  *   sw/                              root and platform of software evidence

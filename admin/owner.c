@@ -4,6 +4,7 @@
 #include "admin/cluster_dir.h"
 #include "admin/nearest.h"
 #include "admin/owner_files.h"
+#include "admin/policy_witness.h"
 #include "client/profile.h"
 #include "os/json_field.h"
 #include "os/replace.h"
@@ -110,6 +111,9 @@ static int open_folder(const struct cli *c, const char *dir, struct cas_link *re
     if (fd >= 0) {
         (void)close(fd);
     }
+    if (err == OK) {
+        err = cas_link_refuse_rollbacks(ret, dir, &why);
+    }
     if (err == ERR_USAGE) {
         return cli_fail(c, CLI_UNAVAILABLE, "USAGE",
                         "%s does not say where the CAS is; give --cas HOST:PORT --ca FILE "
@@ -201,6 +205,7 @@ int owner_open(const struct cli *c, const struct owner *o, struct cas_link *ret)
     struct owner_files found;
     const struct cas_link_files f = {found.address, found.ca, o->files.key};
     struct explain why = {{0}};
+    char folder[PATH_MAX];
     enum err err;
 
     replace_act_for_owner_of(dir != NULL ? dir : f.key != NULL ? f.key : "");
@@ -221,5 +226,7 @@ int owner_open(const struct cli *c, const struct owner *o, struct cas_link *ret)
         cas_link_close(ret);
         return cli_fail_err(c, ERR_USAGE, why.text);
     }
-    return CLI_OK;
+    policy_witness_folder(f.key, f.ca, folder);
+    err = cas_link_refuse_rollbacks(ret, folder, &why);
+    return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
 }

@@ -11,17 +11,34 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* *at is the place of the digits. */
+static bool find_number(const char *policy, struct yaml_value *at, uint64_t *ret)
+{
+    if (!yaml_find(policy, at, "policy")) {
+        return false;
+    }
+    at->begin += strspn(at->begin, "\"'");
+    at->end = decimal_prefix(at->begin, UINT64_MAX - 1, ret);
+    return at->end != NULL;
+}
+
+uint64_t policy_edit_number(const char *policy)
+{
+    struct yaml_value v;
+    uint64_t version = 0;
+
+    return find_number(policy, &v, &version) ? version : 0;
+}
+
 char *policy_edit_next(const char *policy)
 {
     struct yaml_value v;
     uint64_t version = 0;
 
-    if (!yaml_find(policy, &v, "policy")) {
+    if (!find_number(policy, &v, &version)) {
         return NULL;
     }
-    v.begin += strspn(v.begin, "\"'");
-    v.end = decimal_prefix(v.begin, UINT64_MAX - 1, &version);
-    return v.end == NULL ? NULL : yaml_splice(policy, v.begin, v.end, "%" PRIu64, version + 1);
+    return yaml_splice(policy, v.begin, v.end, "%" PRIu64, version + 1);
 }
 
 /* A new key becomes the first one of its block. */

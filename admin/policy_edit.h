@@ -11,6 +11,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* The value of the key `policy`, or 0 if there is none. */
+uint64_t policy_edit_number(const char *policy);
 /* The same policy with the next version; heap. NULL: it has no version, or out of memory. */
 char *policy_edit_next(const char *policy);
 /* A copy whose block `configuration` has this size under `key`; heap. NULL: that is not written as

@@ -72,6 +72,7 @@ int roll_open_local(struct roll *r, const char *command)
     r->is_local = true;
     r->poll = poll_supervisor;
     err = err == OK ? cas_link_open(r->folder.fd, &r->cas, &why) : err;
+    err = err == OK ? cas_link_refuse_rollbacks(&r->cas, r->dir, &why) : err;
     if (err != OK) {
         return cli_fail(r->cli, err == ERR_AUTH ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err),
                         "%s", why.text);

@@ -106,7 +106,8 @@ RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct 
     const struct cas_link_files files = {g->address, owner_home_path(g->dir, "ca.crt", ca),
                                          owner_home_path(g->dir, "owner.key", key)};
 
-    return cas_link_open_files(AT_FDCWD, &files, ret, why);
+    TRY(cas_link_open_files(AT_FDCWD, &files, ret, why));
+    return cas_link_refuse_rollbacks(ret, g->dir, why);
 }
 
 /* The i-th of `--zones` is that of node i and of the i-th member of the CAS. It is set once, so

@@ -7,6 +7,7 @@
 #include "admin/folder_space.h"
 #include "admin/owner_files.h"
 #include "admin/owner_key.h"
+#include "admin/policy_witness.h"
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/machine/machine.h"
 #include "cli/status/status_udp.h"
@@ -424,6 +425,33 @@ static bool needs_recovery(const struct cas_link *cas)
     return without_state > 0 && 2 * without_state >= all;
 }
 
+/* CAS-94. The number is public, so this works while the owner's key is locked. A lower number is
+ * asked again, because another command may have set and recorded a policy in the meantime. */
+static void compare_policy(const struct source *s, const struct cas_link *cas, uint32_t timeout_ms,
+                           struct survey *v)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/admission", NULL, timeout_ms};
+    uint64_t known, in_force = field_unsigned(v->health, "policy");
+    char folder[PATH_MAX];
+
+    policy_witness_folder(s->owner_key, s->ca, folder);
+    known = policy_witness_update_own(folder, in_force);
+    if (in_force < known || in_force == 0) { /* The health of release 0.6 has no number. */
+        json_t *answer = NULL;
+        struct explain why;
+
+        if (cas_link_call(cas, &ask, &answer, &why) != OK) {
+            return;
+        }
+        in_force = field_unsigned(answer, "policy");
+        json_decref(answer);
+        (void)policy_witness_update_own(folder, in_force);
+    }
+    if (in_force < known) {
+        policy_witness_explain(folder, "", in_force, known, &v->rollback);
+    }
+}
+
 static void ask_cas(const struct source *s, uint32_t timeout_ms, struct survey *v)
 {
     const struct cas_link_ask ask = {"GET", "/v1/health", NULL, timeout_ms};
@@ -442,7 +470,9 @@ static void ask_cas(const struct source *s, uint32_t timeout_ms, struct survey *
             v->needs_recovery = is_occupied && needs_recovery(&cas);
             v->health = NULL;
             drop_prefix(&v->cas_why, "nothing was done: "); /* Nothing was ordered. */
-        } else if (s->folder[0] == '\0' && s->owner_key[0] == '\0') {
+        } else if (s->owner_key[0] != '\0') {
+            compare_policy(s, &cas, timeout_ms, v);
+        } else if (s->folder[0] == '\0') {
             https_members_write(field_text(v->health, "cas_addresses"), AT_FDCWD, s->ca);
         }
         cas_link_close(&cas);

@@ -33,6 +33,7 @@ struct survey {
     char cas[CAS_ADDRESS_MAX]; /* "": its address is not known */
     json_t *health;            /* NULL: it does not answer, */
     struct explain cas_why;    /* because of this */
+    struct explain rollback;   /* "" unless its policy is older than the owner knows */
     bool needs_recovery;       /* Too many members say that they have no state. */
 
     /* From a folder on this machine. */

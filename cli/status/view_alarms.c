@@ -323,6 +323,9 @@ static void add_cas(json_t *list, const struct view *v)
     const json_t *member;
     size_t i, at = 0;
 
+    if (s->rollback.text[0] != '\0') {
+        add(list, "POLICY ROLLED BACK", critical, NULL, "%s.", s->rollback.text);
+    }
     if (s->needs_recovery) {
         add(list, "RECOVERY NEEDED", critical, NULL,
             "most members of the CAS have lost their state; the owner must run 'avocado recover'.");

@@ -326,6 +326,7 @@ void cas_on_health(struct cas_turn *t)
                   c->cluster.name, "epoch", (json_int_t)c->cluster.epoch, "members",
                   (int)c->cluster.members_n, "joined", (int)c->claims_n, "las", (int)c->las_n,
                   "shards", (int)c->cluster.shards, "nodes", nodes);
+    field_set_unsigned(o, "policy", c->policy->version);
     cas_describe_state(c, &r, o);
     cas_backup_describe(t, is_owner, o);
     cas_disks_describe(c, o);
