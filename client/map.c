@@ -140,6 +140,7 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     c->factor = k->replication_factor;
     c->profile.host_memory = k->host_memory;
     c->profile.eviction = k->eviction;
+    c->profile.requires_post_quantum = k->requires_post_quantum;
     if (c->is_before_kinds) {
         core_disown_kinds(c->core);
     }
@@ -253,6 +254,11 @@ bool client_take_papers(struct avo_client *c, const struct client_papers *papers
         client_set_nodes(c, k, clock_now_ns());
     }
     return true;
+}
+
+bool client_requires_post_quantum(const struct avo_client *c)
+{
+    return c->profile.requires_post_quantum;
 }
 
 const struct eviction *client_eviction(const struct avo_client *c, uint64_t *ret_host_memory)

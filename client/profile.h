@@ -39,6 +39,7 @@ struct profile {
     /* An open client takes these from the cluster's configuration. */
     uint64_t host_memory;
     struct eviction eviction;
+    bool requires_post_quantum;
 };
 
 /* IO, TOO_BIG, MALFORMED; *why is one line for a person that names `path`. */
@@ -64,6 +65,8 @@ void client_want_hot_keys(struct avo_client *c, size_t place, bool wants);
 
 /* The eviction policy, valid as long as the client, and a node's memory for values. */
 const struct eviction *client_eviction(const struct avo_client *c, uint64_t *ret_host_memory);
+/* CTL-20; false until the client has a configuration. */
+bool client_requires_post_quantum(const struct avo_client *c);
 
 struct avo_txn;
 /* TXN-25: marks a transaction that has just begun as a gateway's. Its gets of absent keys have

@@ -155,6 +155,7 @@ RESULT found_describe(const struct found_wishes *w, const struct cluster *previo
         c.epoch = previous->epoch + 1;
         c.eviction = previous->eviction;
         c.uses_hash_tags |= previous->uses_hash_tags;
+        c.requires_post_quantum = previous->requires_post_quantum;
     } else if (getrandom(c.id, sizeof(c.id), 0) != (ssize_t)sizeof(c.id)) {
         return fail(ERR_IO, why, "the kernel gives no random bytes");
     } else {

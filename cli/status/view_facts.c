@@ -257,6 +257,65 @@ static void add_eviction(json_t *list, const struct view *v)
     }
 }
 
+/* The names of those who have a classical key exchange with a node or with the CAS, as keys. Returns
+ * NULL if no node has told anything. */
+static json_t *classical_peers(const struct view *v)
+{
+    json_t *peers = json_object();
+    bool is_known = false;
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        const struct view_node *n = &v->nodes[i];
+        json_t *sessions = json_object_get(n->report->json, "classical_sessions");
+        const json_t *with_cas = json_object_get(n->member, "post_quantum");
+        const bool is_older_release =
+            sessions == NULL && field_number(n->report->json, "epoch") != 0;
+        char name[32];
+
+        is_known |= sessions != NULL || with_cas != NULL || is_older_release;
+        if (json_is_false(with_cas) || is_older_release) {
+            (void)snprintf(name, sizeof(name), "node %lld", number(n->json, "node"));
+            (void)json_object_set_new(peers, name, json_true());
+        } else { /* A node without the hybrid exchange would name all of its peers. */
+            (void)json_object_update(peers, sessions);
+        }
+    }
+    if (!is_known) {
+        json_decref(peers);
+        return NULL;
+    }
+    return peers;
+}
+
+/* CTL-20 */
+static void add_key_exchange(json_t *list, const struct view *v)
+{
+    enum { NAMES_SHOWN = 6 };
+    json_t *peers = classical_peers(v), *value;
+    struct explain names = {{0}}, before;
+    size_t shown = 0;
+    const char *name;
+
+    json_object_foreach(peers, name, value)
+    {
+        before = names;
+        if (shown < NAMES_SHOWN) {
+            explain(&names, "%s%s%s", before.text, shown == 0 ? "" : ", ", name);
+        } else if (shown == NAMES_SHOWN) {
+            explain(&names, "%s and %zu more", before.text, json_object_size(peers) - shown);
+        }
+        shown++;
+    }
+    if (shown > 0) {
+        add(list, "key exchange", true, "not post-quantum with %s", names.text);
+    } else if (peers != NULL) {
+        add(list, "key exchange", true, "post-quantum%s",
+            field_flag(v->survey->health, "requires_post_quantum") ? ", as the policy requires"
+                                                                   : "");
+    }
+    json_decref(peers);
+}
+
 static const char *zone_members(const json_t *zone, struct explain *room)
 {
     size_t i, at = strlen(view_name_nodes(json_object_get(zone, "nodes"), room));
@@ -317,6 +376,7 @@ json_t *view_facts(const struct view *v)
     add_disks(list, v);
     add_backups(list, v->survey->health);
     add_trust(list, v);
+    add_key_exchange(list, v);
     add_rotation(list, v->survey);
     add_eviction(list, v);
     if (view_placement(v) != NULL) {

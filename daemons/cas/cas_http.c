@@ -15,6 +15,7 @@
 #include "trusted/cas/group/cas_group.h"
 #include "trusted/collateral/collateral_keeper.h"
 #include "trusted/config/explain.h"
+#include "trusted/crypto/key_exchange.h"
 
 #include <event2/buffer.h>
 #include <event2/bufferevent_ssl.h>
@@ -346,6 +347,7 @@ static void on_request(struct evhttp_request *r, void *arg)
         .peer = tls == NULL ? NULL : SSL_get0_peer_certificate(tls),
         .now_s = now_s(),
         .up_s = clock_now_ms() / 1000 + 1,
+        .is_hybrid = tls != NULL && key_exchange_is_hybrid(tls),
     };
     struct pending *p;
 

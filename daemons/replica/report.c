@@ -303,6 +303,24 @@ static void add_certificate(json_t *o, const struct node *n, const struct contro
     (void)json_object_set_new(o, "cas", json_string(n->options.cas));
 }
 
+static void count_classical(void *peers, const char *peer)
+{
+    enum { NAMES_MAX = 48 };
+    const char *name = json_object_size(peers) < NAMES_MAX || json_object_get(peers, peer) != NULL
+                           ? peer
+                           : "others";
+
+    field_set_unsigned(peers, name, field_unsigned(peers, name) + 1);
+}
+
+static void add_classical_sessions(json_t *o, const struct control *control)
+{
+    json_t *peers = json_object();
+
+    control_each_classical(control, count_classical, peers);
+    (void)json_object_set_new(o, "classical_sessions", peers);
+}
+
 json_t *node_report(const struct node *n, const struct control *control)
 {
     const struct cluster *c = &n->cluster;
@@ -344,6 +362,7 @@ json_t *node_report(const struct node *n, const struct control *control)
     add_slots(o, c, n->self, up);
     add_reach(o, c, up, t.groups_lacking);
     add_certificate(o, n, control);
+    add_classical_sessions(o, control);
     (void)json_object_set_new(o, "copying", json_boolean(t.copying));
     if (t.err != OK) {
         (void)json_object_set_new(o, "copy_waits_for", json_string(err_name(t.err)));

@@ -9,6 +9,7 @@
 #include "gateway/server/peer_uid.h"
 #include "os/address.h"
 #include "os/log.h"
+#include "trusted/crypto/key_exchange.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -48,7 +49,8 @@ struct connection {
     enum state state;
     LIST_ENTRY(connection) holding_link;
     bool is_holding, is_reading, awaits_users, is_last_reply_corked;
-    bool is_surplus; /* It is beyond the limit, and may stay only within its user's share. */
+    bool is_surplus;   /* It is beyond the limit, and may stay only within its user's share. */
+    bool is_classical; /* It uses TLS without a post-quantum key exchange. */
     /* What the socket has reported, for `serve` to act on. */
     bool is_refused, is_drained, has_peer_ended, is_broken, is_closed;
     uint64_t held_ms;               /* since when it is holding */
@@ -195,6 +197,8 @@ static void take_handshake(struct connection *c, const struct io_report *r)
     }
     if (r->is_established) {
         c->state = SERVING;
+        c->is_classical = r->is_classical;
+        c->gateway->engine.counters.connections_classical += c->is_classical;
         vouch_by_certificate(c);
     } else {
         c->gateway->engine.counters.logins_failed += r->refusal != NULL;
@@ -266,6 +270,10 @@ void connection_open(struct gateway *g, struct stream stream, const char *peer,
         stream_close(&stream);
         free(c);
         return;
+    }
+    /* If the library cannot do this, `check` closes the connection after its handshake. */
+    if (is_tls && g->requires_post_quantum && !key_exchange_require_hybrid(stream.ssl)) {
+        ERR_clear_error();
     }
     session_init(&c->session, &g->engine);
     describe_socket(g, &c->session, &stream, peer);
@@ -369,6 +377,7 @@ static void bury(struct connection *c)
             gateway_complain(c->gateway, s->peer, s->complaint);
         }
         c->gateway->surplus_n -= c->is_surplus;
+        c->gateway->engine.counters.connections_classical -= c->is_classical;
         session_fini(s);
         X509_free(c->certificate);
         free(c);
@@ -574,6 +583,8 @@ static void check(struct connection *c, uint64_t now_ms)
     }
     if (c->state == HANDSHAKING && c->leaving_ms != 0) {
         lose(c);
+    } else if (c->is_classical && c->gateway->requires_post_quantum) {
+        drop(c, KEY_EXCHANGE_REQUIRED);
     } else if (s->user == NULL && s->started_n == 0 &&
                now_ms - s->anonymous_since_ms >
                    s->engine->options->login_timeout_s * UINT64_C(1000)) {

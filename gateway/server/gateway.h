@@ -37,8 +37,9 @@ struct gateway {
     struct acl_poll *acl_poll;   /* with files */
     struct directory *directory; /* NULL until the CAS has told it */
     uint64_t directory_changes;
-    bool is_behind; /* Replicas refuse our access list as too old (ACL-16). */
-    bool has_news;  /* an event has come in this turn */
+    bool is_behind;             /* Replicas refuse our access list as too old (ACL-16). */
+    bool requires_post_quantum; /* of Redis clients that use TLS (CTL-20) */
+    bool has_news;              /* an event has come in this turn */
     bool is_ending;
     uint64_t next_complaint_ms;
 };

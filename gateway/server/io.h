@@ -20,6 +20,7 @@ enum { IO_READ_MAX = 64 << 10 };
 /* What has happened to a socket since its last report, in this order. */
 struct io_report {
     bool has_handshake_ended, is_established;
+    bool is_classical;   /* established without a post-quantum key exchange */
     X509 *certificate;   /* of the peer, or NULL; the receiver frees it */
     const char *refusal; /* as in stream_handshake */
     /* Each of these three ends an io_read. */

@@ -2,6 +2,7 @@
 /* The handshakes, reads and writes of a socket, on the thread that it belongs to. */
 #include "gateway/server/io_internal.h"
 #include "os/clock.h"
+#include "trusted/crypto/key_exchange.h"
 
 #include <stdlib.h>
 
@@ -95,6 +96,7 @@ static void shake_hands(struct io_socket *s)
     }
     s->is_handshaking = false;
     r.is_established = result == STREAM_DONE;
+    r.is_classical = r.is_established && !key_exchange_is_hybrid(s->stream.ssl);
     r.certificate = r.is_established ? SSL_get1_peer_certificate(s->stream.ssl) : NULL;
     pause_reading(s);
     report(s, r);

@@ -5,6 +5,7 @@
 #include "common/hex.h"
 #include "trusted/cas/recovery/cas_pack.h"
 #include "trusted/crypto/entropy.h"
+#include "trusted/crypto/key_exchange.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -73,6 +74,10 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
     }
     if (c->policy->cluster.uses_hash_tags && f->level < LEVEL_0_6) {
         explain(why, "hash_tags needs format level %d", LEVEL_0_6);
+        return ERR_POLICY;
+    }
+    if (c->policy->cluster.requires_post_quantum && f->level < LEVEL_0_7) {
+        explain(why, "require_post_quantum needs format level %d", LEVEL_0_7);
         return ERR_POLICY;
     }
     c->policy->cluster.level = f->level;
@@ -362,7 +367,11 @@ static void dispatch(struct cas_turn *t)
 {
     const struct route *route = find_route(t);
 
-    if (route != NULL && strcmp(route->method, "POST") == 0 && !json_is_object(t->body)) {
+    /* CTL-20. The health is public, and load balancers ask for it. */
+    if (route != NULL && route->on != cas_on_health && t->c->cluster.requires_post_quantum &&
+        !t->r->is_hybrid) {
+        cas_refuse(t, 403, "KEY_EXCHANGE", KEY_EXCHANGE_REQUIRED);
+    } else if (route != NULL && strcmp(route->method, "POST") == 0 && !json_is_object(t->body)) {
         cas_refuse(t, 400, "MALFORMED", "the request is no JSON object");
     } else if (route != NULL) {
         route->on(t);

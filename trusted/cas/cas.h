@@ -121,6 +121,7 @@ struct cas_request {
     X509 *peer;     /* the certificate shown in TLS, of whatever issuer; NULL: none */
     uint64_t now_s; /* Unix time, as the host's clock says */
     uint64_t up_s;  /* of a clock that nobody sets, CAS-28; 0: there is none */
+    bool is_hybrid; /* The key exchange of its connection was post-quantum. */
 };
 
 struct cas_response {

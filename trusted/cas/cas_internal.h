@@ -46,9 +46,10 @@ struct cas_claim {
     uint64_t shown_version; /* of the state of ours whose mark it showed last */
     struct node_memory memory;
     uint64_t commits_in_one_tag, commits_across_tags, old_clients;
-    bool outlives_losses;                /* it has reported since a member was lost */
-    bool leaves;                         /* it was told that it may end */
-    uint64_t turn_until_s;               /* its machine may stop it until then, and no other may */
+    bool is_hybrid;        /* Its last request came with a post-quantum key exchange. */
+    bool outlives_losses;  /* it has reported since a member was lost */
+    bool leaves;           /* it was told that it may end */
+    uint64_t turn_until_s; /* its machine may stop it until then, and no other may */
     uint8_t heir[EVIDENCE_KEY_HASH_LEN]; /* who wants its place, and since when */
     uint64_t heir_s;
     uint32_t renewals; /* that the audit log has not heard of, and the newest key */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Limits of memory and values that a new policy changes (GROW-2), and its eviction (EVI-1). */
+/* The settings that a new policy changes: limits of memory and values (GROW-2), eviction (EVI-1)
+ * and the key exchange (CTL-20). */
 #include "trusted/cas/cas_internal.h"
 
 #include "common/hex.h"
@@ -75,6 +76,8 @@ void cas_limits_describe(const struct cas *c, json_t *to)
     field_set_unsigned(to, "shards", c->cluster.shards);
     field_set_unsigned(to, "groups", c->cluster.groups_n);
     (void)json_object_set_new(to, "hash_tags", json_boolean(c->cluster.uses_hash_tags));
+    (void)json_object_set_new(to, "requires_post_quantum",
+                              json_boolean(c->cluster.requires_post_quantum));
     field_set_unsigned(to, "host_memory", c->cluster.host_memory);
     field_set_unsigned(to, "enclave_memory", c->cluster.enclave_memory);
     field_set_unsigned(to, "value_max", c->cluster.value_max);
@@ -91,6 +94,7 @@ void cas_limits_describe_member(const struct cas_claim *claim, json_t *to)
         field_set_unsigned(to, "commits_in_one_tag", claim->commits_in_one_tag);
         field_set_unsigned(to, "commits_across_tags", claim->commits_across_tags);
         field_set_unsigned(to, "old_clients", claim->old_clients);
+        (void)json_object_set_new(to, "post_quantum", json_boolean(claim->is_hybrid));
     }
 }
 
@@ -246,7 +250,33 @@ static struct cluster wanted_limits(const struct cas_turn *t, const struct cas_p
     if (field_flag(t->body, "eviction") || !eviction_equal(&is->eviction, &was->eviction)) {
         c.eviction = is->eviction;
     }
+    c.requires_post_quantum = is->requires_post_quantum;
     return c;
+}
+
+/* The requirement must shut out neither a node nor the owner, who could not take it back. */
+static RESULT check_post_quantum(const struct cas_turn *t, struct explain *why)
+{
+    const struct cluster *now = &t->c->cluster;
+
+    if (!t->r->is_hybrid) {
+        explain(why, "require_post_quantum would shut you out, because this connection has a "
+                     "classical key exchange; run this command and the CAS with OpenSSL 3.5 or "
+                     "later");
+        return ERR_POLICY;
+    }
+    for (uint32_t i = 0; i < now->members_n; i++) {
+        const struct cas_claim *claim = cas_find_claim(t->c, now->members[i].incarnation);
+
+        if (claim == NULL || !claim->is_hybrid) {
+            explain(why,
+                    "require_post_quantum would shut out node %u, which has not reached the CAS "
+                    "with a post-quantum key exchange; run both with OpenSSL 3.5 or later",
+                    now->members[i].node);
+            return ERR_POLICY;
+        }
+    }
+    return OK;
 }
 
 bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
@@ -257,13 +287,16 @@ bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
     struct cluster *to;
 
     if (wanted.host_memory == now->host_memory && wanted.enclave_memory == now->enclave_memory &&
-        wanted.value_max == now->value_max && eviction_equal(&wanted.eviction, &now->eviction)) {
+        wanted.value_max == now->value_max && eviction_equal(&wanted.eviction, &now->eviction) &&
+        wanted.requires_post_quantum == now->requires_post_quantum) {
         return true;
     }
     if (!cas_is_founded(t)) {
         return false;
     }
-    if (check(t->c, &wanted, &why) != OK) {
+    if (check(t->c, &wanted, &why) != OK ||
+        (wanted.requires_post_quantum && !now->requires_post_quantum &&
+         check_post_quantum(t, &why) != OK)) {
         cas_refuse(t, 409, "POLICY", "%s", why.text);
         return false;
     }
@@ -276,5 +309,6 @@ bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
     to->enclave_memory = wanted.enclave_memory;
     to->value_max = wanted.value_max;
     to->eviction = wanted.eviction;
+    to->requires_post_quantum = wanted.requires_post_quantum;
     return true;
 }

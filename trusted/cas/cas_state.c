@@ -88,6 +88,7 @@ void cas_seen(struct cas_turn *t)
     }
     if (claim != NULL) {
         claim->seen_s = t->c->clock.steady_s;
+        claim->is_hybrid = t->r->is_hybrid;
     }
 }
 

@@ -68,6 +68,7 @@ struct cluster {
     uint32_t groups_first; /* before the first split, as older clients still see it; 0: no split */
     uint32_t split_into;   /* GROW-13: the number of groups after a split that is due; else 0 */
     bool uses_hash_tags;   /* GROW-14; from level 5 on */
+    bool requires_post_quantum; /* CTL-20; from level 6 on */
     struct cluster_group groups[GROUPS_MAX];
     struct cluster_return returning;
     struct eviction eviction; /* from level 2 on */

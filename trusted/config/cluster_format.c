@@ -121,6 +121,9 @@ char *cluster_format(const struct cluster *c)
     if (c->uses_hash_tags) {
         failed |= fprintf(f, "#@%d hash_tags: yes\n", LEVEL_0_6) < 0;
     }
+    if (c->requires_post_quantum) {
+        failed |= fprintf(f, "#@%d require_post_quantum: yes\n", LEVEL_0_7) < 0;
+    }
     if (c->eviction.mode != EVICTION_NONE) {
         failed |= fprintf(f, "#@%d eviction: \"%s\"\n", LEVEL_0_3,
                           eviction_format(&c->eviction, eviction)) < 0;

@@ -23,7 +23,7 @@ struct raw {
     char *version, *cluster, *name, *epoch, *replication_factor, *shards;
     char *datagram_bytes, *value_max, *enclave_memory, *host_memory, *level, *data_since;
     char *return_successors, *return_sources, *return_groups, *split_groups, *split_into;
-    char *eviction, *hash_tags;
+    char *eviction, *hash_tags, *require_post_quantum;
     struct raw_member *members;
     struct raw_group *groups;
     uint32_t members_count, groups_count;
@@ -72,6 +72,7 @@ static const cyaml_schema_field_t cluster_fields[] = {
     TEXT(split_groups, CYAML_FLAG_OPTIONAL, raw),
     TEXT(split_into, CYAML_FLAG_OPTIONAL, raw),
     TEXT(hash_tags, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(require_post_quantum, CYAML_FLAG_OPTIONAL, raw),
     TEXT(eviction, CYAML_FLAG_OPTIONAL, raw),
     CYAML_FIELD_SEQUENCE("members", CYAML_FLAG_POINTER, struct raw, members, &member_schema, 0,
                          CYAML_UNLIMITED),
@@ -404,6 +405,7 @@ static enum err get_cluster(struct schema *s, const struct raw *r, struct cluste
     TRY(get_split(s, r, &c));
     TRY(get_due_split(s, r->split_into, &c));
     TRY(get_flag(s, "hash_tags", r->hash_tags, &c.uses_hash_tags));
+    TRY(get_flag(s, "require_post_quantum", r->require_post_quantum, &c.requires_post_quantum));
     TRY(get_return(s, r, &c));
     TRY(get_eviction(s, r->eviction, &c.eviction));
     *ret = c;

@@ -155,6 +155,9 @@ uint8_t control_self(const struct control *c);
 
 /* GROW-16: the connected clients that know no hash tags. */
 uint32_t control_old_clients(const struct control *c);
+/* CTL-20: names the peer of each connection with sessions whose key exchange was classical. */
+void control_each_classical(const struct control *c, void (*on)(void *arg, const char *peer),
+                            void *arg);
 /* Which members have a live control stream with us (bit = place; our own bit is set). */
 uint32_t control_members_up(const struct control *c);
 /* CTL-19: the host's Unix time, which clients are told. Set it before control_received. */

@@ -3,6 +3,7 @@
 #include "trusted/control/control_internal.h"
 
 #include "common/check.h"
+#include "trusted/crypto/key_exchange.h"
 
 #include <openssl/crypto.h>
 
@@ -49,6 +50,15 @@ static bool check_level(struct control *c, struct stream *s, uint32_t known)
                        "its program knows levels up to %u and the cluster is at level %u; run the "
                        "release that the other members run",
                        known, c->cluster.level);
+        return false;
+    }
+    return true;
+}
+
+bool control_check_key_exchange(struct control *c, struct stream *s)
+{
+    if (c->cluster.requires_post_quantum && !s->is_hybrid) {
+        control_refuse(c, s, ERR_POLICY, KEY_EXCHANGE_REQUIRED);
         return false;
     }
     return true;
@@ -330,6 +340,10 @@ void control_admit(struct control *c, struct stream *s, const struct control_mes
         return;
     }
     s->role = peer->role;
+    s->is_hybrid = tls_is_hybrid(s->tls);
+    if (!control_check_key_exchange(c, s)) {
+        return;
+    }
     if (!(s->role == ROLE_REPLICA ? check_replica(c, s, hello) : check_client(c, s, hello))) {
         return;
     }
@@ -373,7 +387,8 @@ void control_admit_dialed(struct control *c, struct stream *s)
     struct rpc_session_params p[SHARDS_MAX] = {0};
     enum err err = OK;
 
-    if (!check_level(c, s, dialer_level(s->dialer))) {
+    s->is_hybrid = dialer_is_hybrid(s->dialer);
+    if (!check_level(c, s, dialer_level(s->dialer)) || !control_check_key_exchange(c, s)) {
         return;
     }
     if (!pin(&c->members[s->member], m->boot)) {

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "trusted/config/explain.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 /* After a change members look for each other at once: they arrive within milliseconds. */
@@ -123,6 +124,25 @@ uint32_t control_old_clients(const struct control *c)
     return n;
 }
 
+void control_each_classical(const struct control *c, void (*on)(void *arg, const char *peer),
+                            void *arg)
+{
+    for (uint32_t i = 0; i < c->streams_end; i++) {
+        const struct stream *s = c->streams[i];
+        char peer[96];
+
+        if (s == NULL || s->phase != STREAM_LIVE || !s->has_sessions || s->is_hybrid) {
+            continue;
+        }
+        if (s->role == ROLE_CLIENT) {
+            control_name(tls_peer(s->tls), peer);
+        } else {
+            (void)snprintf(peer, sizeof(peer), "node %u", c->cluster.members[s->member].node);
+        }
+        on(arg, peer);
+    }
+}
+
 bool control_is_bound_to_groups(const struct control *c, const struct stream *s)
 {
     return c->cluster.groups_first != 0 && !s->is_dialed && s->role == ROLE_CLIENT &&
@@ -148,7 +168,9 @@ void control_tell_clients(struct control *c)
         struct stream *s = c->streams[i];
 
         if (s != NULL && s->phase == STREAM_LIVE && s->role == ROLE_CLIENT) {
-            control_tell_config(c, s);
+            if (control_check_key_exchange(c, s)) {
+                control_tell_config(c, s);
+            }
             control_touch(c, s);
         }
     }

@@ -74,6 +74,7 @@ struct stream {
     bool has_indices;  /* index[] is taken from the pools */
     bool has_sessions; /* SESSION_OPEN was queued for them */
     bool owes_report;
+    bool is_hybrid;          /* Its key exchange was post-quantum; known once it is admitted. */
     uint64_t clock_error_ms; /* of a client, by its own word (CTL-19) */
     bool is_watcher;         /* a client that wants no sessions, CTL-9 */
     bool is_former;          /* the next one with this member stands; ends at due_at_ns */
@@ -260,6 +261,8 @@ void control_admit(struct control *c, struct stream *s, const struct control_mes
 /* A dialed stream got its WELCOME: sessions, or the end of it. */
 void control_admit_dialed(struct control *c, struct stream *s);
 /* "node 2 (incarnation 12)", "client alice" */
+/* CTL-20. Returns false if the stream is refused. */
+bool control_check_key_exchange(struct control *c, struct stream *s);
 void control_name(const struct identity_name *n, char to[static 96]);
 
 #endif

@@ -316,6 +316,11 @@ const struct control_message *dialer_welcome(const struct dialer *d)
     return &d->welcome;
 }
 
+bool dialer_is_hybrid(const struct dialer *d)
+{
+    return tls_is_hybrid(d->tls);
+}
+
 uint32_t dialer_level(const struct dialer *d)
 {
     return tls_level(d->tls);

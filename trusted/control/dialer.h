@@ -50,6 +50,8 @@ bool dialer_ready(const struct dialer *d);
 const struct control_message *dialer_welcome(const struct dialer *d);
 /* The newest level that both ends know (LVL-7); valid while ready. */
 uint32_t dialer_level(const struct dialer *d);
+/* Whether the key exchange was post-quantum; valid when ready. */
+bool dialer_is_hybrid(const struct dialer *d);
 /* Parameters of the session to shard s (s < welcome.shards_n): indices and secrets filled, addr
  * from `host` and the welcomed port. The caller wipes the secrets. */
 RESULT dialer_session(struct dialer *d, uint32_t shard, struct abi_addr host,

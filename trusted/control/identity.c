@@ -7,6 +7,7 @@
 #include "trusted/control/alpn.h"
 #include "trusted/control/ca_kind.h"
 #include "trusted/control/identity_internal.h"
+#include "trusted/crypto/key_exchange.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -180,14 +181,13 @@ static enum err check_own(X509_STORE *store, X509 *cert, uint64_t now_s, struct 
 /* CTL-1. Takes its own references; the caller keeps store, certificate and key. */
 static SSL_CTX *make_ctx(X509_STORE *store, X509 *cert, EVP_PKEY *key)
 {
-    char groups[] = "X25519:P-256", signatures[] = "ecdsa_secp256r1_sha256";
+    char signatures[] = "ecdsa_secp256r1_sha256";
     SSL_CTX *ctx = SSL_CTX_new(TLS_method());
 
     if (ctx == NULL || SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_max_proto_version(ctx, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_ciphersuites(ctx, "TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256") != 1 ||
-        SSL_CTX_set1_groups_list(ctx, groups) != 1 ||
-        SSL_CTX_set1_sigalgs_list(ctx, signatures) != 1 ||
+        !key_exchange_prefer_hybrid(ctx) || SSL_CTX_set1_sigalgs_list(ctx, signatures) != 1 ||
         SSL_CTX_use_certificate(ctx, cert) != 1 || SSL_CTX_use_PrivateKey(ctx, key) != 1 ||
         SSL_CTX_check_private_key(ctx) != 1 || SSL_CTX_set_num_tickets(ctx, 0) != 1 ||
         SSL_CTX_set_max_early_data(ctx, 0) != 1 || SSL_CTX_set_recv_max_early_data(ctx, 0) != 1 ||

@@ -6,6 +6,7 @@
 #include "trusted/config/explain.h"
 #include "trusted/control/alpn.h"
 #include "trusted/control/identity_internal.h"
+#include "trusted/crypto/key_exchange.h"
 
 #include <openssl/err.h>
 #include <openssl/evp.h>
@@ -333,6 +334,11 @@ uint64_t tls_peer_until(const struct tls *t)
 {
     CHECK(t->is_ready);
     return t->peer_until_s;
+}
+
+bool tls_is_hybrid(const struct tls *t)
+{
+    return key_exchange_is_hybrid(t->ssl);
 }
 
 uint32_t tls_level(const struct tls *t)

@@ -41,6 +41,8 @@ uint64_t tls_peer_until(const struct tls *t);
 X509 *tls_peer_certificate(const struct tls *t); /* borrowed; valid when ready */
 /* The newest level that both ends know (LVL-7); valid when ready. */
 uint32_t tls_level(const struct tls *t);
+/* Whether the key exchange was post-quantum (CTL-20); valid when ready. */
+bool tls_is_hybrid(const struct tls *t);
 
 /* Application bytes. tls_write queues all of `in` (CLOSED if the connection is over). tls_read
  * returns how many bytes it gave, 0 when there are none. */

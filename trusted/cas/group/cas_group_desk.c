@@ -104,8 +104,9 @@ void desk_add(struct cas_group *g, const struct cas_request *r, void *request)
     } else if (r->body.n > HANDED_BODY_MAX) {
         finish(g, &j, cas_error(413, "TOO_BIG", "a CAS of several members takes 1 MiB at most"));
     } else {
-        j.asked = json_pack("{s:s,s:s,s:s,s:s,s:o}", "kind", "request", "method", r->method, "path",
-                            r->path, "query", r->query, "body", cas_json_bytes(r->body));
+        j.asked = json_pack("{s:s,s:s,s:s,s:s,s:o,s:b}", "kind", "request", "method", r->method,
+                            "path", r->path, "query", r->query, "body", cas_json_bytes(r->body),
+                            "hybrid", r->is_hybrid);
         j.peer = r->peer != NULL && X509_up_ref(r->peer) == 1 ? r->peer : NULL;
         enqueue(g, &j);
     }
@@ -174,7 +175,8 @@ static void execute(struct cas_group *g, struct group_job *j)
                                   .body = {body, n},
                                   .peer = j->peer,
                                   .now_s = g->now.unix_s,
-                                  .up_s = g->now.ms / 1000 + 1};
+                                  .up_s = g->now.ms / 1000 + 1,
+                                  .is_hybrid = field_flag(j->asked, "hybrid")};
 
     cas_handle(g->c, &r, &j->answer);
     if (body != NULL) {
