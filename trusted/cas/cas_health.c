@@ -111,6 +111,9 @@ void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, j
     if (claim != NULL) {
         cas_tee_describe(&claim->tee, to);
     }
+    if (claim != NULL && claim->seen_s != 0) {
+        (void)json_object_set_new(to, "post_quantum", json_boolean(claim->is_hybrid));
+    }
     (void)json_object_set_new(
         to, "zone", json_string(register_zone_of(&c->reg, c->cluster.members[place].node)));
     (void)json_object_set_new(to, "incarnation", json_integer(incarnation));

@@ -137,6 +137,7 @@ static bool take_place(struct cas_turn *t, const struct cluster_member *m, const
     struct cas_claim next = {.incarnation = m->incarnation,
                              .at_s = t->r->now_s,
                              .seen_s = t->c->clock.steady_s,
+                             .is_hybrid = t->r->is_hybrid,
                              .ca_step = t->c->ca_step.n,
                              .tee = t->tee,
                              .policy = t->c->policy->version};

@@ -94,7 +94,6 @@ void cas_limits_describe_member(const struct cas_claim *claim, json_t *to)
         field_set_unsigned(to, "commits_in_one_tag", claim->commits_in_one_tag);
         field_set_unsigned(to, "commits_across_tags", claim->commits_across_tags);
         field_set_unsigned(to, "old_clients", claim->old_clients);
-        (void)json_object_set_new(to, "post_quantum", json_boolean(claim->is_hybrid));
     }
 }
 
