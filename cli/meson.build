@@ -133,6 +133,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/gateway_reports.c',
     'status/gateway_view.c',
     'status/screen.c',
+    'status/series_limit.c',
     'status/source.c',
     'status/status_connections.c',
     'status/status_print.c',

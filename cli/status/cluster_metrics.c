@@ -6,8 +6,7 @@
 
 #include <inttypes.h>
 
-/* Any client can report as a gateway, so the rows of all commands and users together are limited.
- */
+/* The rows of commands and users in one scrape, separately for attested gateways and the others. */
 enum { ROWS_MAX = 4096 };
 
 static void write_nodes(const struct metrics *m, const struct survey *s)
@@ -50,18 +49,14 @@ static void write_cas(const struct metrics *m, const struct survey *s)
     json_decref(health);
 }
 
-/* The CAS vouches for `reporter`, so no client can replace the series of another. Gateways behind a
- * load balancer may have the same name and reporter, and differ only in `process`. */
 static void add_gateway(const json_t *row, size_t *rows_left, json_t *reports)
 {
     json_t *report = json_object_get(row, "report");
     const size_t rows_n = json_object_size(json_object_get(report, "commands")) +
                           json_object_size(json_object_get(report, "users"));
-    char labels[METRICS_LABELS_MAX] = "";
+    char labels[METRICS_LABELS_MAX];
 
-    if (!metrics_add_label(labels, "gateway", field_text(report, "name")) ||
-        !metrics_add_label(labels, "reporter", field_text(row, "reporter")) ||
-        !metrics_add_label(labels, "process", field_text(row, "id"))) {
+    if (!gateway_reports_labels(row, labels)) {
         return;
     }
     if (rows_n <= *rows_left) {
@@ -89,6 +84,34 @@ static void write_gateways(const struct metrics *m, const struct gateway_reports
     json_decref(reports);
 }
 
+static void write_dropped(const struct metrics *m, const struct gateway_reports *gateways)
+{
+    json_t *sums = json_object();
+    const json_t *each;
+    const char *name;
+
+    json_object_foreach(gateways->all, name, each)
+    {
+        const uint64_t dropped = field_unsigned(each, "series_dropped");
+        char labels[METRICS_LABELS_MAX] = "";
+
+        if (dropped > 0 && metrics_add_label(labels, "reporter", field_text(each, "reporter"))) {
+            field_set_unsigned(sums, labels, field_unsigned(sums, labels) + dropped);
+        }
+    }
+    if (json_object_size(sums) > 0) {
+        (void)fputs("# HELP avocado_exporter_series_dropped Series of a client's gateways that "
+                    "exceed --client-series.\n# TYPE avocado_exporter_series_dropped gauge\n",
+                    m->to);
+    }
+    json_object_foreach(sums, name, each)
+    {
+        (void)fprintf(m->to, "avocado_exporter_series_dropped{%s} %" PRIu64 "\n", name,
+                      field_unsigned(sums, name));
+    }
+    json_decref(sums);
+}
+
 const char *cluster_metrics_problem(const struct survey *s, const struct gateway_reports *gateways)
 {
     const char *why;
@@ -114,5 +137,6 @@ void cluster_metrics_write(const struct metrics *m, const struct survey *s,
     write_nodes(m, s);
     write_cas(m, s);
     write_gateways(m, gateways);
+    write_dropped(m, gateways);
     cluster_metrics_write_ok(m, cluster_metrics_problem(s, gateways) == NULL);
 }

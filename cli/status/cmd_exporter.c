@@ -7,6 +7,7 @@
 #include "admin/supervisor/machine/machine.h"
 #include "cli/commands.h"
 #include "cli/status/cluster_metrics.h"
+#include "cli/status/series_limit.h"
 #include "cli/status/view.h"
 #include "os/clock.h"
 #include "os/log.h"
@@ -38,6 +39,7 @@ struct exporter {
     uint64_t interval_ms;
     struct source_options options;
     struct source source;
+    struct series_limit limit;
     struct explain logged; /* the last problem */
     struct figures buffers[2];
     pthread_mutex_t lock;
@@ -75,6 +77,7 @@ static void survey_once(struct exporter *e)
         next->gateways.retry_ms = e->served->gateways.retry_ms;
         next->gateways.why = e->served->gateways.why;
         gateway_reports_refresh(&next->gateways, &e->source, false);
+        series_limit_apply(&e->limit, &next->gateways, clock_now_ms());
     }
     if (view_is_refused(&next->survey, &why)) { /* A new login may replace the files. */
         source_close(&e->source);
@@ -154,12 +157,15 @@ int cmd_exporter(struct cli *c, int argc, char **argv)
         TEXT_OPTION("listen", "[IP:]PORT", &listen, "where to serve (default 127.0.0.1:9469)"),
         {"interval", "TIME", "time between updates (default 5s)", OPTION_MS, &e.interval_ms, 100,
          INTERVAL_MAX_MS, NULL},
+        U32_OPTION("client-series", "N", &e.limit.per_client, 0, UINT32_MAX,
+                   "most series of one client's gateways (default 10000)"),
         {0},
     };
     struct explain warning;
     int rest, code;
 
     e.interval_ms = INTERVAL_MS;
+    e.limit.per_client = SERIES_PER_CLIENT;
     if (!cli_parse(c, &(struct cli_line){"exporter", specs, 0, 0}, argc, argv, &rest, &code)) {
         return code;
     }

@@ -2,6 +2,7 @@
 /* avocado status: one survey of the cluster, and its view. */
 #include "cli/commands.h"
 #include "cli/status/cluster_metrics.h"
+#include "cli/status/series_limit.h"
 #include "cli/status/source.h"
 #include "cli/status/status_connections.h"
 #include "cli/status/status_print.h"
@@ -42,6 +43,7 @@ static void print_metrics(const struct cli *c, const struct source *from, const 
     const uint64_t until_ms = clock_now_ms() + (c->timeout_ms == 0 ? GATEWAYS_MS : c->timeout_ms);
     uint64_t expected = metrics_gateways_running(s->health);
     struct gateway_reports gateways = {0};
+    struct series_limit limit = {.per_client = SERIES_PER_CLIENT};
 
     if (expected == 0 && s->is_local && s->gateway_process == NODE_ALIVE) {
         expected = 1;
@@ -54,6 +56,8 @@ static void print_metrics(const struct cli *c, const struct source *from, const 
         }
         (void)usleep(GATEWAYS_PAUSE_US);
     }
+    series_limit_apply(&limit, &gateways, clock_now_ms());
+    series_limit_clear(&limit);
     cluster_metrics_write(&(struct metrics){.to = stdout}, s, &gateways);
     gateway_reports_clear(&gateways);
 }

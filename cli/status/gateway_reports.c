@@ -101,3 +101,13 @@ void gateway_reports_clear(struct gateway_reports *r)
     json_decref(r->all);
     *r = (struct gateway_reports){0};
 }
+
+/* The CAS vouches for `reporter`, so no client can replace the series of another. Gateways behind a
+ * load balancer may have the same name and reporter, and differ only in `process`. */
+bool gateway_reports_labels(const json_t *row, char to[static METRICS_LABELS_MAX])
+{
+    to[0] = '\0';
+    return metrics_add_label(to, "gateway", field_text(json_object_get(row, "report"), "name")) &&
+           metrics_add_label(to, "reporter", field_text(row, "reporter")) &&
+           metrics_add_label(to, "process", field_text(row, "id"));
+}

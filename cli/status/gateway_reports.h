@@ -8,6 +8,7 @@
  */
 
 #include "cli/status/source.h"
+#include "os/net/metrics.h"
 
 struct gateway_reports {
     /* One member for each process: "reporter", "tee" and "age_s" from the CAS, and the parsed
@@ -21,6 +22,8 @@ struct gateway_reports {
 /* Asks the CAS, with the owner's key or else as the client. */
 void gateway_reports_refresh(struct gateway_reports *r, const struct source *s, bool with_keys);
 void gateway_reports_clear(struct gateway_reports *r);
+/* Writes the labels of the metrics of a member of `all`. Returns false if they are not valid. */
+bool gateway_reports_labels(const json_t *row, char to[static METRICS_LABELS_MAX]);
 
 /* gateway_view.c: adds "redis" to a view, and extends its "load", "alarms" and "not_shown". */
 void gateway_view_add(const struct gateway_reports *r, json_t *view);

@@ -258,11 +258,10 @@ static json_t *table(json_t *all, const char *section, json_t *(*row_of)(json_t 
 
 static void add_slow_commands(const struct gateway *g, json_t *list)
 {
-    const json_t *entry;
-    size_t i;
+    const json_t *entries = json_object_get(g->now, "slowlog");
 
-    json_array_foreach(json_object_get(g->now, "slowlog"), i, entry)
-    {
+    for (size_t i = 0; i < json_array_size(entries) && i < ROWS_MAX; i++) {
+        const json_t *entry = json_array_get(entries, i);
         json_t *o = json_pack("{s:o*,s:o*,s:o*,s:o*,s:o*}", "gateway", text_of(g->now, "name"),
                               "command", text_of(entry, "command"), "user", text_of(entry, "user"),
                               "peer", text_of(entry, "peer"), "key", key_of(g, entry));

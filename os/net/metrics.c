@@ -115,12 +115,40 @@ void metrics_gauge(const struct metrics *m, const char *name, uint64_t value, co
                   value);
 }
 
+uint64_t metrics_count_series(const char *section)
+{
+    uint64_t n = 0;
+
+    for (const struct counter *c = counters; c->name != NULL; c++) {
+        if (strcmp(c->section, section) == 0) {
+            n += c->kind == COUNTER_TIMES ? LATENCY_BUCKETS + 2 : 1;
+        }
+    }
+    return n;
+}
+
+/* Metrics also reach terminals. So this refuses control characters, and those that change the
+ * direction of text (U+2028 to U+202E, U+2066 to U+2069). JSON's strings are valid UTF-8. */
+static bool is_plain_label(const char *value)
+{
+    for (const uint8_t *p = (const uint8_t *)value; *p != '\0'; p++) {
+        const bool is_control = *p < ' ' || *p == 0x7f || (*p == 0xc2 && p[1] < 0xa0);
+        const bool is_directional = *p == 0xe2 && ((p[1] == 0x80 && p[2] >= 0xa8 && p[2] <= 0xae) ||
+                                                   (p[1] == 0x81 && p[2] >= 0xa6 && p[2] <= 0xa9));
+
+        if (is_control || is_directional || *p == '"' || *p == '\\') {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool metrics_add_label(char labels[static METRICS_LABELS_MAX], const char *name, const char *value)
 {
     const size_t used = strlen(labels), left = METRICS_LABELS_MAX - used;
     const int n = snprintf(labels + used, left, "%s%s=\"%s\"", used == 0 ? "" : ",", name, value);
 
-    return (size_t)n < left && strpbrk(value, "\"\\\n") == NULL;
+    return (size_t)n < left && is_plain_label(value);
 }
 
 /* Writes a sample for each member of `rows`, whose name becomes the value of a further label. */
@@ -194,7 +222,7 @@ static void print_tee(struct family *f, const char *role, const char *name, cons
 {
     const char *tee = field_text(member, "tee");
 
-    if (tee[0] != '\0' && strpbrk(tee, "\"\\\n") == NULL && strpbrk(name, "\"\\\n") == NULL) {
+    if (tee[0] != '\0' && is_plain_label(tee) && is_plain_label(name)) {
         describe(f, "gauge");
         (void)fprintf(f->m->to, "%s{role=\"%s\",member=\"%s\",tee=\"%s\"} %d\n", f->name, role,
                       name, tee, field_flag(member, "protected"));
@@ -261,7 +289,7 @@ void metrics_zones(const struct metrics *m, const json_t *health)
             char labels[2 * LABELS_MAX];
 
             (void)snprintf(labels, sizeof(labels), "zone=\"%.64s\"", field_text(zone, "zone"));
-            if (strpbrk(field_text(zone, "zone"), "\"\\\n") == NULL) {
+            if (is_plain_label(field_text(zone, "zone"))) {
                 print_sample(f, labels, json_object_get(zone, f->name + strlen("avocado_zone_")));
             }
         }

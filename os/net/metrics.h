@@ -27,7 +27,10 @@ struct metrics_node {
 void metrics_section(const struct metrics *m, const char *section, const json_t *values);
 /* Writes a number that is in none of the lists. */
 void metrics_gauge(const struct metrics *m, const char *name, uint64_t value, const char *help);
-/* Appends name="value". Returns false, and spoils `labels`, if it is too long or needs escaping. */
+/* The most series that a section has for one set of labels. */
+uint64_t metrics_count_series(const char *section);
+/* Appends name="value". Returns false, and spoils `labels`, if it is too long, needs escaping, or
+ * is not printable. */
 enum { METRICS_LABELS_MAX = 768 };
 bool metrics_add_label(char labels[static METRICS_LABELS_MAX], const char *name, const char *value);
 /* Each member of `reports` has the "counters", "commands" and "users" of a gateway. Its name is

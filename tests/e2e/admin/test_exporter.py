@@ -166,7 +166,8 @@ class Exporter(Case):
             tls.load_cert_chain(web.with_name("client.crt"), web.with_name("client.key"))
             good = {"name": "g", "counters": {"connections": 1, "commands": "text"}, "users": {'a"\n': {"connections": 1}}}
             reports = [good, good, good | {"name": 'g"} 1\n'}, good | {"name": "ä" * 999}, [],
-                       good | {"users": {n: {"connections": 1} for n in range(5000)}}]
+                       good | {"users": {n: {"connections": 1} for n in range(5000)}},
+                       good | {"name": "g\x1b[2J"}, good | {"name": "g\x9b2J"}]
 
             def series():
                 for number, report in enumerate(reports):
@@ -179,6 +180,7 @@ class Exporter(Case):
             with exporter(c.yaml, port):
                 self.eventually("only the valid parts are served", lambda: series() == [
                     f'avocado_gateway_connections{{gateway="g",reporter="client web",process="{n}"}} 1' for n in (0, 1, 5)])
+                self.assertIn('\navocado_exporter_series_dropped{reporter="client web"} 10000\n', get(port, "/metrics")[1])
                 for listen, reason in (port, b"cannot listen"), ("9x", b"neither PORT"), (f"0.0.0.0:{port}", b"not on loopback"):
                     done = run("avocado", "exporter", "--dir", c.dir, "--listen", listen)
                     self.assertEqual((done.returncode, reason in done.stderr), (USAGE, True), done.stderr)
