@@ -3,6 +3,7 @@
 
 #include "admin/backup/s3_text.h"
 #include "admin/utf.h"
+#include "os/address.h"
 #include "os/slurp.h"
 
 #include <errno.h>
@@ -293,4 +294,34 @@ RESULT s3_settings_read(const char *path, struct s3_settings *ret, struct explai
     }
     set_default(ret, S3_ENCRYPTION, ret->text[S3_KMS_KEY][0] == '\0' ? "" : "aws:kms");
     return ret->text[S3_ACCESS_KEY][0] == '\0' ? complete_sts(ret, why) : OK;
+}
+
+static bool is_unencrypted_and_remote(const char *url)
+{
+    struct address address;
+    char host[ADDRESS_IP_TEXT];
+
+    if (strncmp(url, "http://", strlen("http://")) != 0) {
+        return false;
+    }
+    url += strlen("http://");
+    if (url[0] == '[') {
+        (void)snprintf(host, sizeof(host), "%.*s", (int)strcspn(url + 1, "]"), url + 1);
+    } else {
+        (void)snprintf(host, sizeof(host), "%.*s", (int)strcspn(url, ":"), url);
+    }
+    return strcmp(host, "localhost") != 0 &&
+           !(address_parse(host, 0, &address) && address_is_loopback(&address));
+}
+
+/* Amazon's signatures reveal no key, and its session token is of no use without one. */
+enum s3_setting s3_settings_exposing_token(const struct s3_settings *s)
+{
+    if (s->api != S3_API_AMAZON) {
+        return is_unencrypted_and_remote(s->text[S3_ENDPOINT]) ? S3_ENDPOINT : S3_SETTINGS;
+    }
+    if (s->text[S3_ACCESS_KEY][0] == '\0' && is_unencrypted_and_remote(s->text[S3_STS_ENDPOINT])) {
+        return S3_STS_ENDPOINT;
+    }
+    return S3_SETTINGS;
 }

@@ -37,6 +37,7 @@ class CloudBuckets(Case):
         bucket, instance = self.enterContext(Bucket(cloud)), Instance(cloud)
         self.start_script(instance, bucket.url)
         self.await_file("console", "got credentials")
+        self.await_file("console", "reaches the bucket unencrypted")
         c = self.enterContext(Cluster(nodes=1))
         (c.dir / "s3.env").write_text(f"AVOCADO_S3_CREDENTIALS_DIR={self.folder}\n")
         policy = (c.dir / "policy.yaml").read_text().replace("policy: 1\n", "policy: 2\n")
