@@ -102,7 +102,7 @@ int main(int argc, char **argv)
     if (serves) {
         error = serve(&device, argv[3]);
     } else if (converts) {
-        error = convert_ext4(&device, disk.path);
+        error = convert_ext4(&device);
     } else if (!volume_format(&device)) {
         error = "it is too small; attach a larger disk";
     }

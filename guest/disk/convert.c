@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "guest/disk/convert.h"
 
+#include "guest/disk/ext4_reader.h"
 #include "guest/disk/table.h"
 
 #include <stdlib.h>
-#include <sys/types.h>
-
-#include <ext2fs/ext2fs.h>
 
 static const char DAMAGED[] =
     "it cannot be read as the ext4 of release 0.5; if that persists, attach a new disk";
@@ -141,8 +139,7 @@ static int on_entry(ext2_ino_t folder, int kind, struct ext2_dir_entry *entry, i
 
 static const char *convert_all(struct conversion *c)
 {
-    if (c->ext4->blocksize != VOLUME_BLOCK || ext2fs_read_block_bitmap(c->ext4) != 0 ||
-        !find_used_blocks(c)) {
+    if (ext2fs_read_block_bitmap(c->ext4) != 0 || !find_used_blocks(c)) {
         return DAMAGED;
     }
     /* Listing a folder appends its entries, so the loop reaches all folders. */
@@ -159,13 +156,15 @@ static const char *convert_all(struct conversion *c)
     return table_install(c->volume) ? NULL : FULL;
 }
 
-const char *convert_ext4(const struct device *device, const char *path)
+const char *convert_ext4(const struct device *device)
 {
-    struct conversion c = {.inodes = {EXT2_ROOT_INO}};
+    struct conversion c = {.ext4 = ext4_open(device), .inodes = {EXT2_ROOT_INO}};
 
-    if (ext2fs_open(path, EXT2_FLAG_64BITS, 0, 0, unix_io_manager, &c.ext4) != 0) {
+    if (c.ext4 == NULL) {
         return DAMAGED;
     }
+    /* The repairs of e2fsck must be durable before we write to blocks that they have freed. */
+    device->flush(device->context);
     c.volume = table_new(device);
     const char *error = convert_all(&c);
 

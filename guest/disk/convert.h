@@ -9,7 +9,7 @@
 
 #include "guest/disk/volume.h"
 
-/* `path` names the same device. Returns NULL, or why it failed. */
-const char *convert_ext4(const struct device *device, const char *path);
+/* Returns NULL, or why it failed. */
+const char *convert_ext4(const struct device *device);
 
 #endif

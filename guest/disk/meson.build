@@ -6,7 +6,12 @@ volume_dep = declare_dependency(include_directories: root, dependencies: volume_
 # Only the guest image has this program, so it is not installed, and its libraries are optional.
 libfuse = dependency('fuse3', version: '>= 3.12', required: false, include_type: 'system')
 libext2fs = dependency('ext2fs', required: false, include_type: 'system')
+if libext2fs.found()
+    convert_dep = declare_dependency(dependencies: [volume_dep, libext2fs],
+        link_with: static_library('convert', 'convert.c', 'ext4_reader.c', dependencies: [volume_dep, libext2fs],
+            build_by_default: false))
+endif
 if libfuse.found() and libext2fs.found()
-    programs += {'avocado-disk': {'sources': files('avocado-disk.c', 'convert.c', 'serve.c'), 'install': false,
-        'dependencies': [volume_dep, libfuse, libext2fs]}}
+    programs += {'avocado-disk': {'sources': files('avocado-disk.c', 'serve.c'), 'install': false,
+        'dependencies': [convert_dep, libfuse]}}
 endif

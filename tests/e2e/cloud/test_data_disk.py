@@ -125,7 +125,7 @@ class DataDisk(Case):
             self.expect(subprocess.run(["e2fsck", "-fn", self.disk.medium], capture_output=True), OK)
             with mounted_as_0_5(self.disk.medium, self.data):
                 self.assertTrue(contents(self.data) == files)
-            self.disk.fail_at_flush(2 + cuts // 3)  # The first is of libext2fs, before anything is written.
+            self.disk.fail_at_flush(2 + cuts // 3)  # The first comes before anything is written.
             done = run("avocado-disk", "convert", self.disk.path)
             self.assertTrue(done.returncode == OK or b"Input/output error" in done.stderr, done)
             self.disk.power_cycle()
@@ -138,6 +138,14 @@ class DataDisk(Case):
         # Release 0.5 formats a disk in which blkid finds nothing, and repairs one that has its label.
         signatures = subprocess.run(["blkid", "--probe", self.disk.medium], capture_output=True)
         self.assertNotIn(b"LABEL", self.expect(signatures, OK).stdout)
+
+    def test_a_superblock_that_release_0_5_cannot_have_written_is_refused(self):
+        for field in "first_data_block 65", "blocks_count 1000000", "desc_size 1024", "feature_incompat 0x2d2":
+            format_as_0_5(self.disk.medium)
+            subprocess.run(["debugfs", "-w", "-R", f"ssv {field}", self.disk.medium], check=True, capture_output=True)
+            before = self.disk.medium.read_bytes()
+            self.assertIn(b"cannot be read as the ext4", self.expect(run("avocado-disk", "convert", self.disk.medium), 1).stderr)
+            self.assertTrue(self.disk.medium.read_bytes() == before, field)
 
     def test_a_completely_full_disk_of_0_5_is_converted_once_it_is_enlarged(self):
         files = self.write_as_0_5()
