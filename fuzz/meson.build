@@ -52,10 +52,17 @@ fuzz_targets = {
     'vtpm': attest_dep,
     'watch': [client_core_dep, replica_dep],
 }
+guest_targets = {'lease': lease_dep, 'place': admin_dep}
+if libext2fs.found()
+    guest_targets += {'ext4': convert_dep}
+endif
 fuzzers = []
 replay_main = static_library('replay_main', 'replay/main.c', include_directories: root)
-foreach name, deps : fuzz_targets
+foreach name, deps : fuzz_targets + guest_targets
     source = (name.endswith('_wire') ? 'wire/' : '') + 'fuzz_@0@.c'.format(name)
+    if name in guest_targets
+        source = 'guest' / source
+    endif
     replay = executable('replay_' + name, source, link_whole: replay_main,
         include_directories: root, dependencies: [deps, check_dep])
     test('corpus-' + name, replay, args: [meson.current_source_dir() / 'corpus' / name], suite: 'fuzz')

@@ -5,19 +5,19 @@
  */
 #include "guest/launcher/sandbox.h"
 
+#include "guest/launcher/filter.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
 #include <limits.h>
 #include <linux/openat2.h>
 #include <sched.h>
-#include <seccomp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/resource.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -169,45 +169,7 @@ static void isolate_files(const struct role *role)
     require(chdir(role->working_dir) == 0, role->working_dir);
 }
 
-/* ---- system calls ---- */
-
-/* Loading the filter also sets no_new_privs, so a role cannot use this program. */
-static void filter_calls(void)
-{
-    static const int denied[] = {SCMP_SYS(add_key),
-                                 SCMP_SYS(bpf),
-                                 SCMP_SYS(io_uring_setup),
-                                 SCMP_SYS(keyctl),
-                                 SCMP_SYS(modify_ldt),
-                                 SCMP_SYS(perf_event_open),
-                                 SCMP_SYS(personality),
-                                 SCMP_SYS(pidfd_getfd),
-                                 SCMP_SYS(process_vm_readv),
-                                 SCMP_SYS(process_vm_writev),
-                                 SCMP_SYS(ptrace),
-                                 SCMP_SYS(request_key),
-                                 SCMP_SYS(setns),
-                                 SCMP_SYS(splice),
-                                 SCMP_SYS(unshare),
-                                 SCMP_SYS(userfaultfd),
-                                 SCMP_SYS(vmsplice)};
-    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
-    int error = filter == NULL ? -ENOMEM : 0;
-
-    for (size_t i = 0; error == 0 && i < sizeof(denied) / sizeof(denied[0]); i++) {
-        error = seccomp_rule_add(filter, SCMP_ACT_ERRNO(EPERM), denied[i], 0);
-    }
-    if (error == 0) { /* The families above include netlink, vsock and the kernel's ciphers. */
-        error = seccomp_rule_add(filter, SCMP_ACT_ERRNO(EAFNOSUPPORT), SCMP_SYS(socket), 1,
-                                 SCMP_A0(SCMP_CMP_GT, AF_INET6, 0));
-    }
-    if (error == 0) {
-        error = seccomp_load(filter);
-    }
-    errno = -error;
-    require(error == 0, "seccomp");
-    seccomp_release(filter);
-}
+/* ---- privileges ---- */
 
 static void become(uid_t uid)
 {
@@ -225,5 +187,6 @@ void sandbox_enter(const struct role *role)
     (void)umask(0077);
     require(close_range(STDERR_FILENO + 1, ~0U, 0) == 0, "closing descriptors");
     become(role->uid);
-    filter_calls();
+    errno = filter_load(FILTER_ROLE); /* With its no_new_privs a role cannot use this program. */
+    require(errno == 0, "seccomp");
 }

@@ -8,7 +8,7 @@ from . import openssl
 from .release import Release, libraries_of, packages_of, run
 
 IMAGE_ENDINGS = ["-guest-azure.vhd", "-guest-google.tar.gz", "-guest-aws.raw"]
-UNPACKAGED_PROGRAMS = ["avocado-disk", "avocado-launcher"]
+UNPACKAGED_PROGRAMS = ["avocado-confine", "avocado-disk", "avocado-launcher", "avocado-lease"]
 # packaging/guest/build takes programs or data from these.
 TOOL_PACKAGES = ["busybox", "ca-certificates", "curl", "dmsetup", "e2fsprogs", "systemd-boot-efi", "util-linux"]
 CHRONY_VERSION = Path("/usr/local/lib/avocado-guest/version")  # scripts/packages writes it.

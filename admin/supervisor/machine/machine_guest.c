@@ -7,6 +7,7 @@
 
 #include "admin/supervisor/backup_attested.h"
 #include "admin/supervisor/backup_outbox.h"
+#include "admin/supervisor/machine/machine_place.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/replace.h"
@@ -100,11 +101,6 @@ void machine_guest_save_place(struct machine *m)
     json_decref(place);
 }
 
-static bool is_in_range(const json_t *place, const char *name, int64_t max)
-{
-    return field_number(place, name) >= 1 && field_number(place, name) <= max;
-}
-
 /* The host can write this file. It could name the same values through a CAS of its own. */
 bool machine_guest_restore_place(struct machine *m)
 {
@@ -116,13 +112,11 @@ bool machine_guest_restore_place(struct machine *m)
     size_t n = 0;
 
     if (slurp_at(AT_FDCWD, on_disk(m, "place.json", path), PLACE_MAX, &text, &n) == SLURP_OK) {
-        place = json_loadb((const char *)text, n, 0, NULL);
+        place = machine_place_parse((struct bytes){text, n});
     }
     free(text);
     ca = field_text(place, "ca");
-    if (!is_in_range(place, "node", INT32_MAX) || !is_in_range(place, "port", UINT16_MAX) ||
-        !is_in_range(place, "shards", SHARDS_MAX) ||
-        machine_write(m, "ca/ca.crt", ca, strlen(ca), &unused) != OK) {
+    if (place == NULL || machine_write(m, "ca/ca.crt", ca, strlen(ca), &unused) != OK) {
         json_decref(place);
         return false;
     }

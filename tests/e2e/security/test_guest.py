@@ -22,7 +22,8 @@ KERNEL = os.environ.get("AVOCADO_GUEST_KERNEL")
 BOOT_S, PAUSE_S = 1800, 4
 CAS, GATEWAY = (6, 7, 8), 9
 PASSWORD = "a password for nobody else"
-OTHER_PROGRAMS = ("avocado", "avocado-backup", "avocado-disk", "avocado-launcher", "avocado-resolver")
+OTHER_PROGRAMS = ("avocado", "avocado-backup", "avocado-confine", "avocado-disk", "avocado-launcher", "avocado-lease",
+                  "avocado-resolver")
 CLOUDS = {1: "aws", 2: "google", 3: "azure"}
 
 
