@@ -14,18 +14,21 @@ from data_disks import format_as_0_5, mounted, mounted_as_0_5
 from guests import METADATA, ROUTER, address_of, ip
 from lossy_disk import LossyDisk
 from security.test_guest import BOOT_S, KERNEL, GuestCase
-from time_server import time_server
+from time_server import make_certificate, nts_server_command, time_server
 
 AWS_TIME_SERVER = "169.254.169.123"
 
 
 class Host(GuestCase):
-    def boot(self, *disks, days_off, more=(), **how):
-        """Returns once the guest has corrected its clock, which starts wrong by that many days."""
+    def boot_directly(self, *disks, days_off=0, role="replica", more=(), **how):
+        return self.site.boot(1, self.image / "root.img", *disks, uefi=False, **how, more=(
+            "-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd.img", "-append", (self.image / f"cmdline-{role}").read_text(),
+            "-rtc", f"base={datetime.now(timezone.utc) + timedelta(days_off):%FT%T}", *more))
+
+    def boot(self, *disks, **how):
+        """Returns once the guest has corrected its clock, which starts wrong by `days_off`."""
         began = datetime.now(timezone.utc)
-        guest = self.site.boot(1, self.image / "root.img", *disks, uefi=False, **how, more=(
-            "-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd.img", "-append", (self.image / "cmdline").read_text(),
-            "-rtc", f"base={began + timedelta(days_off):%FT%T}", *more))
+        guest = self.boot_directly(*disks, **how)
         self.says(guest, "chronyd exiting")
         date = datetime.fromisoformat(re.search(r"(\S+) chronyd exiting", guest.console())[1])
         self.assertTrue(began < date < datetime.now(timezone.utc) + timedelta(seconds=2), guest.console())
@@ -114,10 +117,41 @@ class Host(GuestCase):
             "-device", "virtio-scsi-pci", "-drive", "file=late,id=late,if=none,format=raw",
             "-drive", "file=temporary,id=local,if=none,format=raw", "-device", "scsi-hd,drive=local,product=EphemeralDisk"))
         self.says(guest, "waiting for a data disk")
+        self.assertIn("can forge the answers of 'ntp'", guest.console())
         self.monitor(guest, "device_add scsi-hd,drive=late")
         self.says(guest, "data is kept on")
         self.assertTrue((self.dir / "late").read_bytes().startswith(b"avocado data"))
         self.assertTrue([path.read_bytes() for path in others] == before)
+
+    def test_only_a_server_of_the_given_ca_sets_the_clock_by_nts(self):
+        def settings(ca):
+            return self.settings(f"{ca}.img", "--node", 1, "--cas", f"{ROUTER}:7000", "--owner", "0" * 64, "--nts", ROUTER, "--nts-ca", ca)
+
+        self.site.start(*nts_server_command(self.dir, ROUTER), stderr=subprocess.DEVNULL)
+        self.boot(settings("nts.crt"), days_off=3).lose_power()
+        make_certificate(self.dir, "other", ROUTER)
+        guest = self.boot_directly(settings("other.crt"), days_off=3)
+        self.says(guest, "no source of time has answered")
+        self.assertIn("certificate is NOT trusted", guest.console())
+
+    def test_the_role_host_starts_under_its_filters(self):
+        with open(self.dir / "data1", "ab") as disk:
+            disk.truncate(128 << 20)
+        self.enterContext(time_server(METADATA))
+        text = self.settings("text", "--user-data", "--role", "host", "--cas", f"{address_of(1)}:7000", "--owner", "0" * 64,
+                             "--disk", "auto", "--bucket-endpoint", f"http://{ROUTER}").read_bytes()
+        guest = self.boot_directly("data1", role="host", cloud="google", user_data=text)
+        for words in "reaches the bucket unencrypted", "got credentials for the bucket", f"waiting at {address_of(1)}:7000":
+            self.says(guest, words)
+        guest.press_power_button()
+        self.says(guest, "the host stopped in order")
+
+    def test_the_role_host_converts_no_disk(self):
+        with open(self.dir / "data1", "ab") as disk:
+            disk.truncate(128 << 20)
+        format_as_0_5(self.dir / "data1")
+        settings = self.settings("host.img", "--role", "host", "--cas", f"{address_of(1)}:7000", "--owner", "0" * 64, "--disk", "128M")
+        self.says(self.boot_directly(settings, "data1", role="host"), "holds something else, and is left as it is")
 
 
 def load_tests(_loader, tests, _pattern):

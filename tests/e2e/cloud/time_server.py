@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An NTP server (RFC 5905) for guests, which tells this machine's time."""
+"""Time servers for guests, with NTP (RFC 5905) or NTS, which tell this machine's time."""
 
 import contextlib
 import socketserver
 import struct
+import subprocess
 import threading
 import time
 
@@ -25,3 +26,17 @@ def time_server(address):
             yield
         finally:
             server.shutdown()
+
+
+def make_certificate(folder, name, address):
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}",
+                    "-addext", f"subjectAltName=IP:{address}", "-keyout", f"{name}.key", "-out", f"{name}.crt"],
+                   cwd=folder, check=True, capture_output=True)
+
+
+def nts_server_command(folder, address):
+    """Writes the server's certificate to nts.crt. With -x, chronyd leaves this machine's clock alone."""
+    make_certificate(folder, "nts", address)
+    return ["/usr/local/lib/avocado-guest/chronyd", "-x", "-d", "-u", "root", "local stratum 1", "allow", f"bindaddress {address}",
+            "cmdport 0", "bindcmdaddress /", f"pidfile {folder}/nts.pid", f"ntsservercert {folder}/nts.crt",
+            f"ntsserverkey {folder}/nts.key"]
