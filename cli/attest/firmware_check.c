@@ -42,7 +42,8 @@ static const struct {
     {"mrtd", NULL, FIRMWARE_UNVERIFIED,
      "NOT VERIFIED: the paravisor and firmware, for which there is no endorsement to check"},
     {"rtmr0", NULL, FIRMWARE_SETTINGS,
-     "NOT VERIFIED: the firmware's variables and ACPI tables, which Google does not sign"},
+     "NOT VERIFIED: the firmware's variables and ACPI tables, which Google does not sign; code in "
+     "those tables can read the guest"},
     {"vtpm_key", NULL, FIRMWARE_UNVERIFIED,
      "NOT VERIFIED: the key of one instance's TPM; compare it with that instance's console"},
 };
@@ -96,6 +97,27 @@ void firmware_check(const struct cloud_platform *p, struct firmware_value *value
             return;
         }
     }
+}
+
+/* Evidence does not show the kernel's command line, so only the user knows whether AML is off. */
+const char *firmware_trusted_party(const struct attest_verdict *v, const struct cloud_platform *p)
+{
+    if (v->vtpm != ATTEST_VTPM_NONE) {
+        return attest_vtpm_trusts(v->vtpm);
+    }
+    if (!firmware_has_acpi(v)) {
+        return NULL;
+    }
+    if (p != NULL && strcmp(p->cloud, "google") == 0) {
+        return "Google, whose ACPI tables can run code in the guest and read its memory";
+    }
+    return "the host, whose ACPI tables can run code in the guest and read its memory, unless the "
+           "measurement is of a direct boot with cmdline-ROLE-no-aml";
+}
+
+bool firmware_has_acpi(const struct attest_verdict *v)
+{
+    return v->kind == ATTEST_SNP || v->kind == ATTEST_TDX;
 }
 
 /* ---- --accept-firmware ---- */

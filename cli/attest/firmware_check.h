@@ -27,6 +27,12 @@ struct firmware_value {
 /* Fetches the endorsement of an MRTD from Google, or from $AVOCADO_GOOGLE_ENDORSEMENTS. */
 void firmware_check(const struct cloud_platform *p, struct firmware_value *value);
 
+/* Whom the user trusts besides the processor's vendor, as words that follow "trusts", or NULL. The
+ * evidence is of hardware, and `p` is NULL outside a known cloud. */
+const char *firmware_trusted_party(const struct attest_verdict *v, const struct cloud_platform *p);
+/* Whether the evidence is of a VM, whose kernel gets ACPI tables. */
+bool firmware_has_acpi(const struct attest_verdict *v);
+
 /* In these, `option` is the value of --accept-firmware, or NULL. USAGE */
 RESULT firmware_option_check(const char *option, struct explain *why);
 bool firmware_option_has(const char *option, const char *word);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Prints what `avocado verify` has proven, and what it cannot prove, as text or JSON. */
 #include "admin/roster_report.h"
+#include "cli/attest/firmware_check.h"
 #include "cli/attest/verify.h"
 #include "os/json_field.h"
 
@@ -22,7 +23,7 @@ static bool is_protected(const struct verify *v)
 
 static const char *trusted_party(const struct verify *v)
 {
-    return has_hardware_evidence(v) ? attest_vtpm_trusts(v->proof.verdict.vtpm) : NULL;
+    return has_hardware_evidence(v) ? firmware_trusted_party(&v->proof.verdict, v->cloud) : NULL;
 }
 
 static const char *present_fingerprint(const struct verify *v, char to[static INVITE_PIN_LEN + 1])
@@ -39,6 +40,10 @@ static json_t *list_limits(const struct verify *v)
     if (json_array_size(v->cloud_firmware) > 0) {
         (void)json_array_append_new(
             list, json_string("what the provider's firmware does; it measures the image"));
+    }
+    if (firmware_has_acpi(&v->proof.verdict)) {
+        (void)json_array_append_new(
+            list, json_string("what the bytecode in a guest's ACPI tables does, if it runs"));
     }
     if (v->fingerprint == NULL && v->ca == NULL) {
         (void)json_array_append_new(

@@ -124,6 +124,8 @@ class Bootstrap(PageCase):
         told = self.verify()
         self.assertEqual((told["protected"], {row["register"]: row["endorsed"] for row in told["cloud_firmware"]}),
                          (True, {"mrtd": True, "rtmr0": False}))
+        self.assertRegex(told["trusts"], "^Google, whose ACPI tables can run code")
+        self.assertIn("ACPI tables", " ".join(told["not_proven"]))
         self.assertIn("rtmr1", self.verify(release="new", code=REFUSED)["error"])
         c.published.clear()
         self.assertEqual(self.verify(code=REFUSED)["status"], "FIRMWARE")

@@ -309,23 +309,48 @@ class Image(GuestCase):
         guest.qemu.wait(BOOT_S)
         self.assertIn("Kernel panic", guest.console())
 
-    def boot_directly(self, settings):
+    def boot_directly(self, settings, *more, cmdline="cmdline"):
         return self.site.boot(1, self.image / "root.img", settings, uefi=False, more=(
             "-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd.img",
-            "-append", (self.image / "cmdline").read_text()))
+            "-append", (self.image / cmdline).read_text(), *more))
 
-    def test_direct_boot_serves_under_a_cas_outside(self):
+    def start_cas_outside(self):
         self.cas = f"{ROUTER}:7000"
         owner = self.init("", "--nodes", address_of(1))
         self.site.start(BUILD / "avocado-cas", "--guest", "--state", "cas.db", "--listen", self.cas, "--address", self.cas,
                         "--peers", self.cas, "--owner", owner, "--evidence", "software:sw/platform", stderr=subprocess.DEVNULL)
         self.succeeds(self.owner, "guests", "found")
+
+    def test_direct_boot_serves_under_a_cas_outside(self):
+        self.start_cas_outside()
         guest = self.boot_directly(self.settings("node.img", "--node", 1, *self.joining(), "--address", f"{address_of(1)}/24"))
         self.says(guest, "ready: node 1")
         self.succeeds(self.client, "put", "greeting", "hello")
         self.assertIn(b"hello", self.succeeds(self.client, "get", "greeting"))
         guest.press_power_button()
         self.says(guest, "the replica stopped in order")
+
+    def test_the_hosts_acpi_bytecode_runs_only_without_no_aml(self):
+        """The host's table only writes a word to QEMU's debug port."""
+        stores = b"".join(b"\x70\x0a" + bytes([letter]) + b"PORT" for letter in b"ran")  # Store (letter, PORT)
+        (self.dir / "aml").write_bytes(b"\x5b\x80DBGR\x01\x0a\xe9\x01"  # OperationRegion (DBGR, SystemIO, 0xe9, 1)
+                                       b"\x5b\x81\x0bDBGR\x01PORT\x08" + stores)  # Field (DBGR, ByteAcc) {PORT, 8}
+        host = ("-acpitable", "sig=SSDT,data=aml", "-debugcon", "file:port", "-smp", "2")
+        self.start_cas_outside()
+        settings = self.settings("node.img", "--node", 1, *self.joining())
+
+        guest = self.boot_directly(settings, *host)
+        self.eventually("the table has run", lambda: (self.dir / "port").exists() and b"ran" in (self.dir / "port").read_bytes())
+        guest.lose_power()
+
+        guest = self.boot_directly(settings, *host, cmdline="cmdline-replica-no-aml")
+        self.says(guest, "ACPI bytecode is off")
+        self.says(guest, "ready: node 1")
+        self.succeeds(self.client, "put", "greeting", "hello")
+        guest.qemu.stdin.write(b"sendkey ctrl-alt-delete\n")
+        self.says(guest, "the replica stopped in order")
+        self.assertEqual(guest.qemu.wait(BOOT_S), 0)
+        self.assertNotIn(b"ran", (self.dir / "port").read_bytes())
 
     def test_direct_boot_says_what_is_wrong_with_the_settings(self):
         (self.dir / "node.img").write_bytes(b"node=one\n".ljust(65536, b"\0"))
