@@ -153,9 +153,10 @@ static const struct cli_command cli_commands[] = {
     {CLI_ACCESS, "renew", "[--cluster FILE | --dir D] [--cas HOST:PORT]",
      "Renews a client's key and certificate. The current certificate must not have expired.",
      cmd_renew},
-    {CLI_ACCESS, "rotate", "ca [--now] | owner | recovery [--keys FILE [--need M]] | all",
-     "Replaces the CA, the owner's key or the recovery keys. The cluster serves meanwhile. After a "
-     "leak, 'all' replaces each of them at once.",
+    {CLI_ACCESS, "rotate",
+     "ca [--now] | owner | recovery [--keys FILE [--need M]] | journals | all",
+     "Replaces a key of the cluster while it serves. 'journals' are the keys of a durable "
+     "cluster's disks. After a leak, 'all' replaces each of them at once.",
      cmd_rotate},
     {CLI_BACKUP, "backup",
      "FILE [--since OLD] [--to KEYS] | --verify FILE [--key KEY] | --scheduled D",

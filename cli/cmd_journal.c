@@ -74,12 +74,15 @@ static enum err export_journal(const struct cas_link *cas, uint64_t id, const ch
     from.value_max = (uint32_t)field_unsigned(answer, "value_max");
     key = field_text(answer, "cluster"); /* A CAS that does not name it knows no splits. */
     (void)!hex_decode(key, strlen(key), HEX_LOWER, from.cluster_id, sizeof(from.cluster_id));
+    key = field_text(answer, "former_key");
+    from.keys.has_former =
+        hex_decode(key, strlen(key), HEX_LOWER, &from.keys.former, sizeof(from.keys.former));
     key = field_text(answer, "key");
     explain(why, "the CAS has sent no key for journal %" PRIu64, id);
-    if (hex_decode(key, strlen(key), HEX_LOWER, &from.key, sizeof(from.key))) {
+    if (hex_decode(key, strlen(key), HEX_LOWER, &from.keys.present, sizeof(from.keys.present))) {
         err = journal_export(&from, stdout, &counts, why);
     }
-    wipe(&from.key, sizeof(from.key));
+    wipe(&from.keys, sizeof(from.keys));
     json_decref(answer);
     TRY(err);
     if (fflush(stdout) != 0 || ferror(stdout) != 0) {

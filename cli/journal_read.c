@@ -197,7 +197,7 @@ static enum err load_shard(struct reading *r, const struct journal_source *from,
                            struct aead *aead)
 {
     struct journal_config config = {
-        .disk = {.ctx = r, .read = read_at}, .key = from->key, .shard = shard};
+        .disk = {.ctx = r, .read = read_at}, .keys = from->keys, .shard = shard};
     struct mbytes room = {.n = (size_t)from->value_max + value_intent_extra(from->value_max) +
                                2 * (size_t)JOURNAL_BLOCK};
     struct journal *j = aligned_alloc(_Alignof(struct journal), sizeof(*j));

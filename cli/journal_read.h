@@ -5,13 +5,13 @@
 /* Reads the journal that a node has kept aside, and writes its keys as `avocado export` does. */
 
 #include "trusted/config/cluster.h"
-#include "trusted/crypto/key.h"
+#include "trusted/journal/journal.h"
 
 #include <stdio.h>
 
 struct journal_source {
     const char *folder;
-    struct secret key;
+    struct journal_keys keys;
     uint8_t cluster_id[CLUSTER_ID_LEN];
     uint32_t shards, value_max;
 };

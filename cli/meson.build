@@ -41,6 +41,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'access/purpose.c',
     'access/cmd_rotate.c',
     'access/rotate_cas.c',
+    'access/rotate_journals.c',
     'access/rotate_keys.c',
     'attest/admission.c',
     'attest/attest_explain.c',

@@ -85,6 +85,7 @@ sim_lib = static_library('sim', files(
     'redis/subscribers.c',
     'registrar.c',
     'faults/releases.c',
+    'faults/rekeys.c',
     'faults/returns.c',
     'replicas.c',
     'run.c',

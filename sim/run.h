@@ -130,6 +130,7 @@ struct swarm {
     bool upgrades;         /* Members are of different releases (releases.h). */
     uint8_t oldest_level;  /* Unless it is 0, upgrades begin at this level. */
     bool restarts_alone;   /* Few restarts of durable members are power cuts. */
+    bool rotates_keys;     /* The keys of journals change (DUR-41). */
     bool holds_level_1;    /* The level has not risen, so heirs serve at once. */
     bool all_named;        /* No client is of release 0.1, and once.h judges the run. */
     uint8_t greed;         /* enum greed */

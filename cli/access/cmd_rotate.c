@@ -11,25 +11,33 @@
 #include "trusted/config/explain.h"
 
 enum { WAIT_MS = 120000 };
-enum { OWNER = 1, RECOVERY = 2, CA = 4 };
+enum { OWNER = 1, RECOVERY = 2, CA = 4, JOURNALS = 8, ALL = OWNER | RECOVERY | CA | JOURNALS };
 
 static unsigned keys_named(const char *word)
 {
-    return strcmp(word, "owner") == 0      ? OWNER
-           : strcmp(word, "recovery") == 0 ? RECOVERY
-           : strcmp(word, "ca") == 0       ? CA
-           : strcmp(word, "all") == 0      ? OWNER | RECOVERY | CA
-                                           : 0;
+    static const struct {
+        const char *word;
+        unsigned keys;
+    } names[] = {
+        {"owner", OWNER}, {"recovery", RECOVERY}, {"ca", CA}, {"journals", JOURNALS}, {"all", ALL}};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        if (strcmp(word, names[i].word) == 0) {
+            return names[i].keys;
+        }
+    }
+    return 0;
 }
 
 static const char *fault_of(const struct rotate *r, unsigned keys, const struct owner *o,
                             const char *out)
 {
     const int choices = (r->next.source != NULL) + r->next.has_passphrase + r->wants_plain;
+    const bool writes_key_file = (keys & (OWNER | RECOVERY)) != 0;
 
     if (keys == 0) {
-        return "say which key: ca, owner, recovery or all; a client's is replaced by 'avocado "
-               "client rotate NAME'";
+        return "say which key: ca, owner, recovery, journals or all; a client's is replaced by "
+               "'avocado client rotate NAME'";
     }
     if (r->is_hurried && (keys & CA) == 0) {
         return "--now is for the CA; other keys are always replaced at once";
@@ -40,10 +48,10 @@ static const char *fault_of(const struct rotate *r, unsigned keys, const struct 
     if (choices > 1 || (choices == 1 && (keys & OWNER) == 0)) {
         return "--new-key, --passphrase and --no-passphrase are for the owner's key; give one";
     }
-    if (out == NULL && keys != CA && o->files.key != NULL && token_is_uri(o->files.key)) {
+    if (out == NULL && writes_key_file && o->files.key != NULL && token_is_uri(o->files.key)) {
         return "with a URI as --owner-key, --out must name a folder for the new key's file";
     }
-    if (out != NULL && (keys == CA || owner_folder(o) != NULL)) {
+    if (out != NULL && (!writes_key_file || owner_folder(o) != NULL)) {
         return "--out is for new private keys, and goes with --owner-key: a cluster's folder needs "
                "them itself";
     }
@@ -67,23 +75,27 @@ static void find_files(struct rotate *r, const struct owner *o, const char *out)
     }
 }
 
-/* In this order: the owner's key gives all others, and the root key that of the CA. */
+/* In this order: the owner's key gives all others, and the root key gives that of the CA. With the
+ * CA's key one can pose as a node, and ask for the keys of its journal. */
 static enum err run(struct rotate *r, unsigned keys, struct explain *why)
 {
+    r->is_of_all = keys == ALL;
     TRY(rotate_begin(r, why));
     /* Members of the CAS get a new root key, and gateways a new CA, only for new evidence. */
-    if (keys != OWNER && stop_rule(r->state, STOP_ANY_NODE, STOP_FIRMWARE, why) != STOP_ALLOWED) {
+    if ((keys & (RECOVERY | CA)) != 0 &&
+        stop_rule(r->state, STOP_ANY_NODE, STOP_FIRMWARE, why) != STOP_ALLOWED) {
         return ERR_POLICY;
     }
     TRY((keys & RECOVERY) != 0 ? rotate_check_recovery(r, why) : OK);
     TRY((keys & OWNER) != 0 ? rotate_owner(r, why) : OK);
     TRY((keys & RECOVERY) != 0 ? rotate_recovery(r, why) : OK);
-    if (keys == (OWNER | RECOVERY | CA)) {
+    if (keys == ALL) {
         r->is_hurried = true;
         /* The next CA of a rotation under way lay under the former root key. */
         TRY(rotate_finish_ca(r, why));
     }
-    return (keys & CA) != 0 ? rotate_ca(r, why) : OK;
+    TRY((keys & CA) != 0 ? rotate_ca(r, why) : OK);
+    return (keys & JOURNALS) != 0 ? rotate_journals(r, why) : OK;
 }
 
 int cmd_rotate(struct cli *c, int argc, char **argv)

@@ -17,6 +17,7 @@ struct rotate {
     struct owner_key_options next; /* --new-key and --passphrase */
     bool wants_plain;              /* --no-passphrase */
     bool is_hurried;
+    bool is_of_all;     /* `rotate all`, until it has given its last order */
     bool has_new_owner; /* An interrupted rotation of the owner's key was completed. */
     uint64_t until_ms;
     json_t *state; /* the last answer of the CAS */
@@ -37,12 +38,18 @@ RESULT rotate_order(struct rotate *r, const char *path, json_t *body, struct exp
 RESULT rotate_wait(struct rotate *r,
                    bool (*is_done)(const json_t *state, const void *arg, struct explain *ret),
                    const void *arg, struct explain *why);
+/* Whether the CAS hears from this node. */
+bool rotate_is_live(const json_t *state, int64_t node);
 /* A line for people. */
 __attribute__((format(printf, 2, 3))) void rotate_say(const struct rotate *r, const char *format,
                                                       ...);
 /* Completes a rotation that is under way, if any. r->is_hurried must be set. */
 RESULT rotate_finish_ca(struct rotate *r, struct explain *why);
 RESULT rotate_ca(struct rotate *r, struct explain *why);
+
+/* ---- rotate_journals.c ---- */
+
+RESULT rotate_journals(struct rotate *r, struct explain *why);
 
 /* ---- rotate_keys.c ---- */
 

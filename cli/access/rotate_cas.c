@@ -80,14 +80,29 @@ RESULT rotate_wait(struct rotate *r,
         if (!rotate_rest(r)) {
             explain(why,
                     "not done yet: waiting %.300s. The CAS goes on by itself, and 'avocado "
-                    "status' shows the step",
-                    err == OK ? waits.text : "for the CAS");
+                    "status' shows the step%s",
+                    err == OK ? waits.text : "for the CAS",
+                    r->is_of_all ? ". Then repeat this command for the remaining keys" : "");
             return ERR_UNAVAILABLE;
         }
         err = rotate_refresh(r, why);
         TRY(err == ERR_UNAVAILABLE ? OK : err);
     }
     return OK;
+}
+
+bool rotate_is_live(const json_t *state, int64_t node)
+{
+    const json_t *each;
+    size_t i;
+
+    json_array_foreach(json_object_get(state, "nodes"), i, each)
+    {
+        if (field_number(each, "node") == node && field_flag(each, "live")) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool is_ca_done(const json_t *state, const void *unused, struct explain *ret)
@@ -97,18 +112,11 @@ static bool is_ca_done(const json_t *state, const void *unused, struct explain *
     const int step = field_is(facts, "ca_next", "switch")   ? 1
                      : field_is(facts, "ca_next", "retire") ? 2
                                                             : 3;
-    const json_t *each;
-    bool is_live = false;
-    size_t i;
 
     (void)unused;
-    json_array_foreach(json_object_get(state, "nodes"), i, each)
-    {
-        is_live |= field_number(each, "node") == node && field_flag(each, "live");
-    }
     if (node == 0 && step == 2) {
         explain(ret, "for running clients to renew (step 2 of 3)");
-    } else if (node == 0 || is_live) {
+    } else if (node == 0 || rotate_is_live(state, node)) {
         explain(ret, "for the nodes (step %d of 3)", step);
     } else {
         explain(ret,

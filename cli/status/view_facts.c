@@ -237,6 +237,10 @@ static void add_rotation(json_t *list, const struct survey *s)
             "step 2 of 2, nodes that lack the CAS's state under its new root key: %lld",
             number(facts, "root_nodes_behind"));
     }
+    if (json_array_size(json_object_get(facts, "journals_behind")) > 0) {
+        add(list, "journal keys", true, "nodes that are moving to a new key: %zu",
+            json_array_size(json_object_get(facts, "journals_behind")));
+    }
 }
 
 static void add_eviction(json_t *list, const struct view *v)

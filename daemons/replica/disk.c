@@ -33,8 +33,9 @@ enum { EXIT_UNAVAILABLE = 3 };
 
 struct disk {
     char folder[PATH_MAX];
-    struct secret *key;       /* in OpenSSL's heap, which is private; NULL: no disk was granted */
-    struct secret *cache_key; /* of the former journal, until that is read; may be NULL */
+    /* These are in OpenSSL's heap, which is private. */
+    struct journal_keys *keys;       /* NULL: no disk was granted */
+    struct journal_keys *cache_keys; /* of the former journal, until that is read; may be NULL */
     _Atomic uint64_t load_bytes, cache_read_bytes;
     bool is_inherited, counts_downtime, has_thread;
     uint64_t mark_least, ended; /* ended: the least mark of the journals that were loaded */
@@ -92,8 +93,8 @@ void disk_free(struct disk *d)
     if (d->marks_fd >= 0) {
         (void)close(d->marks_fd);
     }
-    OPENSSL_clear_free(d->key, sizeof(*d->key));
-    OPENSSL_clear_free(d->cache_key, sizeof(*d->cache_key));
+    OPENSSL_clear_free(d->keys, sizeof(*d->keys));
+    OPENSSL_clear_free(d->cache_keys, sizeof(*d->cache_keys));
     OPENSSL_clear_free(d->marks.key, sizeof(*d->marks.key));
     free(d);
 }
@@ -185,7 +186,7 @@ RESULT disk_start(struct disk *d, struct explain *why)
     sigset_t all, before;
     bool has_writers = true;
 
-    if (d->key == NULL) {
+    if (d->keys == NULL) {
         return OK;
     }
     /* Marks must rise even if the CAS, set back, has given out an incarnation twice. */
@@ -251,7 +252,9 @@ uint64_t disk_exchange_marks(struct disk *d, const struct marks *heard)
 static enum err refuse(struct disk *d, enum err err, struct explain *why)
 {
     const char *reason =
-        err == ERR_NOT_FOUND   ? "it is empty, damaged at its beginning, or another member's"
+        err == ERR_NOT_FOUND
+            ? "it is empty, damaged at its beginning, or another member's, or its key has "
+              "been replaced"
         : err == ERR_INTEGRITY ? "it is damaged, or one of its files is missing"
         : err == ERR_REPLAY
             ? "it is an old copy or damaged: it ends before what the cluster has seen of it"
@@ -279,7 +282,7 @@ static enum err open_journal(void *disk, const struct disk_user *user, struct mb
         .room = room};
     enum err err;
 
-    c.journal.key = *d->key;
+    c.journal.keys = *d->keys;
     entropy_fill(c.journal.salt, sizeof(c.journal.salt));
     /* Replicas get the same writes, and should not all take their snapshots at the same time. */
     c.growth_bytes = GROWTH_BYTES + (uint64_t)GROWTH_BYTES * c.journal.salt[0] / 256;
@@ -334,9 +337,9 @@ static void load_caches(struct disk *d)
 
     (void)snprintf(kept, sizeof(kept), "%s/kept-%u", d->folder, d->kept);
     begin_loading(d, folder);
-    disk_load_caches(folder, d->cache_key, d->users, d->shards_n, &d->cache_read_bytes);
-    OPENSSL_clear_free(d->cache_key, sizeof(*d->cache_key));
-    d->cache_key = NULL;
+    disk_load_caches(folder, d->cache_keys, d->users, d->shards_n, &d->cache_read_bytes);
+    OPENSSL_clear_free(d->cache_keys, sizeof(*d->cache_keys));
+    d->cache_keys = NULL;
 }
 
 static enum err attach(struct disk *d, const struct disk_user *users, uint32_t n)
@@ -349,10 +352,11 @@ static enum err attach(struct disk *d, const struct disk_user *users, uint32_t n
     }
     if (d->is_inherited) {
         begin_loading(d, d->folder);
-    } else if (d->cache_key != NULL) {
+    } else if (d->cache_keys != NULL) {
         load_caches(d);
     }
     TRY(disk_load_each(users, n, open_journal, d));
+    secret_wipe(&d->keys->former);
     d->guard = (struct disk_guard){
         .files = d->files, .shards_n = n, .marks = &d->marks, .marks_fd = d->marks_fd};
     d->load_bytes = 0;
@@ -366,7 +370,7 @@ static enum err attach(struct disk *d, const struct disk_user *users, uint32_t n
 
 RESULT disk_attach(struct disk *d, const struct disk_user *users, uint32_t n, struct explain *why)
 {
-    const enum err err = d->key == NULL ? OK : attach(d, users, n);
+    const enum err err = d->keys == NULL ? OK : attach(d, users, n);
 
     return err == OK ? OK : refuse(d, err, why);
 }
@@ -383,7 +387,7 @@ struct disk_progress disk_progress(const struct disk *d)
 
 struct disk_health *disk_health_of(struct disk *d)
 {
-    return d->key == NULL ? NULL : &d->health;
+    return d->keys == NULL ? NULL : &d->health;
 }
 
 /* ---- with the CAS ---- */
@@ -414,6 +418,29 @@ static struct secret *take_key(const json_t *grant, const char *name)
     return key;
 }
 
+/* NULL: there are none, or no memory. */
+static struct journal_keys *take_keys(const json_t *grant, const char *name,
+                                      const char *former_name)
+{
+    const bool has_former = json_object_get(grant, former_name) != NULL;
+    struct secret *present = take_key(grant, name), *former = take_key(grant, former_name);
+    struct journal_keys *keys = NULL;
+
+    if (present != NULL && (former != NULL) == has_former) {
+        keys = OPENSSL_zalloc(sizeof(*keys));
+    }
+    if (keys != NULL) {
+        keys->present = *present;
+    }
+    if (keys != NULL && former != NULL) {
+        keys->former = *former;
+        keys->has_former = true;
+    }
+    OPENSSL_clear_free(present, sizeof(*present));
+    OPENSSL_clear_free(former, sizeof(*former));
+    return keys;
+}
+
 RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why)
 {
     json_t *grant = json_object_get(answer, "disk");
@@ -424,9 +451,9 @@ RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why
         disk_files_remove(d->folder);
         return OK;
     }
-    d->key = take_key(grant, "key");
-    if (d->key == NULL || json_unpack(grant, "{s:b,s:I,s:i}", "inherited", &is_inherited, "mark",
-                                      &mark, "flush_ms", &flush_ms) != 0) {
+    d->keys = take_keys(grant, "key", "former_key");
+    if (d->keys == NULL || json_unpack(grant, "{s:b,s:I,s:i}", "inherited", &is_inherited, "mark",
+                                       &mark, "flush_ms", &flush_ms) != 0) {
         explain(why, "the CAS gave us no usable key for our disk");
         return ERR_MALFORMED;
     }
@@ -436,7 +463,7 @@ RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why
     d->flush_ms = (uint32_t)flush_ms;
     d->kept = (uint32_t)field_unsigned(grant, "keep");
     d->mark = mark_first((uint32_t)field_unsigned(answer, "incarnation"));
-    d->cache_key = take_key(grant, "cache_key");
+    d->cache_keys = take_keys(grant, "cache_key", "cache_former_key");
     d->marks.key = take_key(grant, "marks_key");
     disk_marks_take(&d->marks, json_string_value(json_object_get(answer, "disk_marks")));
     return OK;
@@ -444,12 +471,37 @@ RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why
 
 bool disk_is_in_use(const struct disk *d)
 {
-    return d->key != NULL;
+    return d->keys != NULL;
 }
 
 bool disk_is_inherited(const struct disk *d)
 {
     return d->is_inherited;
+}
+
+static bool has_one_key(const struct disk *d)
+{
+    for (uint32_t i = 0; i < d->shards_n; i++) {
+        if (!shard_disk_has_one_key(d->users[i].shard)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* DUR-41: the CAS forgets the former key of the journal when it hears the id of the present one. */
+static void add_key_ids(const struct disk *d, json_t *request)
+{
+    char id[DISK_KEY_ID_SIZE];
+
+    if (has_one_key(d)) {
+        (void)json_object_set_new(request, "disk_key_id",
+                                  json_string(disk_key_id(d->keys->present.b, id)));
+    }
+    if (d->marks.key != NULL) {
+        (void)json_object_set_new(request, "marks_key_id",
+                                  json_string(disk_key_id(d->marks.key->b, id)));
+    }
 }
 
 void disk_add_to_report(struct disk *d, json_t *request)
@@ -468,9 +520,10 @@ void disk_add_to_report(struct disk *d, json_t *request)
         (void)json_object_set_new(request, "disk_state",
                                   json_string(disk_health_state(&d->health)));
         (void)json_object_set_new(request, "journal", json_string(disk_health_journal(&d->health)));
+        add_key_ids(d, request);
         field_set_unsigned(request, "disk_needed", d->health.needed_bytes);
         field_set_unsigned(request, "disk_limit", d->health.limit_bytes);
-    } else if (d->key != NULL) {
+    } else if (d->keys != NULL) {
         (void)json_object_del(request, "copied");
     }
     if (d->refusal != NULL) {
@@ -478,6 +531,27 @@ void disk_add_to_report(struct disk *d, json_t *request)
             json_object_set_new(request, "disk_refused", json_string(d->refusal)) == 0;
     }
     (void)pthread_mutex_unlock(&d->lock);
+}
+
+void disk_take_keys(struct disk *d, const json_t *answer)
+{
+    struct secret *key = take_key(answer, "disk_key"), *marks_key = take_key(answer, "marks_key");
+
+    (void)pthread_mutex_lock(&d->lock);
+    if (d->runs && key != NULL && has_one_key(d)) {
+        node_log("info", "our journal has a new key, and is written again under it");
+        d->keys->present = *key;
+        for (const struct disk_user *u = d->users; u < d->users + d->shards_n; u++) {
+            shard_disk_offer_key(u->shard, &d->keys->present);
+            u->wake(u->ctx);
+        }
+    }
+    if (d->runs && marks_key != NULL && d->marks.key != NULL) {
+        disk_marks_change_key(&d->marks, marks_key);
+    }
+    (void)pthread_mutex_unlock(&d->lock);
+    OPENSSL_clear_free(key, sizeof(*key));
+    OPENSSL_clear_free(marks_key, sizeof(*marks_key));
 }
 
 void disk_take_answer(struct disk *d, const json_t *answer)

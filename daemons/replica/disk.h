@@ -36,6 +36,8 @@ struct disk_progress {
 struct disk_progress disk_progress(const struct disk *d);
 /* Flushes first, so that nothing is reported as copied which is not on the disk (DUR-6). */
 void disk_add_to_report(struct disk *d, json_t *request);
+/* DUR-41, DUR-42: moves to the new keys in the answer to a report, if it has any. */
+void disk_take_keys(struct disk *d, const json_t *answer);
 void disk_take_answer(struct disk *d, const json_t *answer);
 /* The inherited disk is of no use, and the CAS has not heard that yet. */
 bool disk_has_untold_refusal(struct disk *d);

@@ -118,7 +118,7 @@ uint64_t disk_load_bytes(const char *folder, uint32_t n)
 
 struct former_disk {
     const char *folder;
-    const struct secret *key;
+    const struct journal_keys *keys;
     _Atomic uint64_t *read_bytes;
     _Atomic uint64_t values;
 };
@@ -155,7 +155,7 @@ static enum err load_cache(void *disk, const struct disk_user *user, struct mbyt
     for (unsigned i = 0; i < JOURNAL_FILES; i++) {
         f.fd[i] = open(name_of(f.disk->folder, user->number, i).path, O_RDONLY | O_CLOEXEC);
     }
-    c.journal.key = *f.disk->key;
+    c.journal.keys = *f.disk->keys;
     f.disk->values += shard_cache_load(user->shard, &c);
     wipe(&c, sizeof(c));
     for (unsigned i = 0; i < JOURNAL_FILES; i++) {
@@ -166,10 +166,10 @@ static enum err load_cache(void *disk, const struct disk_user *user, struct mbyt
     return OK;
 }
 
-void disk_load_caches(const char *folder, const struct secret *key, const struct disk_user *users,
-                      uint32_t n, _Atomic uint64_t *read_bytes)
+void disk_load_caches(const char *folder, const struct journal_keys *keys,
+                      const struct disk_user *users, uint32_t n, _Atomic uint64_t *read_bytes)
 {
-    struct former_disk disk = {.folder = folder, .key = key};
+    struct former_disk disk = {.folder = folder, .keys = keys};
     const uint64_t began_ms = clock_now_ms();
 
     disk.read_bytes = read_bytes;

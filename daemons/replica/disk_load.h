@@ -18,7 +18,7 @@ uint64_t disk_load_bytes(const char *folder, uint32_t n);
 
 /* DUR-30: lets each shard cache the values of its journal in the folder. A journal that cannot be
  * read only means that more is copied. Adds to *read_bytes as it goes. */
-void disk_load_caches(const char *folder, const struct secret *key, const struct disk_user *users,
-                      uint32_t n, _Atomic uint64_t *read_bytes);
+void disk_load_caches(const char *folder, const struct journal_keys *keys,
+                      const struct disk_user *users, uint32_t n, _Atomic uint64_t *read_bytes);
 
 #endif

@@ -26,6 +26,14 @@ void disk_marks_take(struct disk_marks *m, const char *text)
     }
 }
 
+void disk_marks_change_key(struct disk_marks *m, const struct secret *key)
+{
+    (void)pthread_mutex_lock(&m->lock);
+    *m->key = *key;
+    m->is_unsaved = true;
+    (void)pthread_mutex_unlock(&m->lock);
+}
+
 uint64_t disk_marks_get(struct disk_marks *m, uint32_t node)
 {
     uint64_t mark;

@@ -11,7 +11,7 @@
 
 struct disk_marks {
     struct secret *key;   /* in OpenSSL's heap; NULL: the CAS is of release 0.2 and gave none */
-    pthread_mutex_t lock; /* over what follows */
+    pthread_mutex_t lock; /* over what follows, and over changes of *key */
     struct marks known;
     char text[MARKS_TEXT_MAX]; /* without a key: the table as the CAS sent it */
     bool is_unsaved;
@@ -20,6 +20,8 @@ struct disk_marks {
 void disk_marks_merge(struct disk_marks *m, const struct marks *other);
 /* A table from the CAS; may be NULL. */
 void disk_marks_take(struct disk_marks *m, const char *text);
+/* DUR-42. Only the thread that calls disk_marks_take may call this, and only if there is a key. */
+void disk_marks_change_key(struct disk_marks *m, const struct secret *key);
 uint64_t disk_marks_get(struct disk_marks *m, uint32_t node);
 void disk_marks_text(struct disk_marks *m, char to[static MARKS_TEXT_MAX]);
 /* Writes and flushes the file if the table has changed. One thread at a time. */

@@ -288,6 +288,9 @@ static struct polled poll_cas(struct renewal *k)
     }
     if (err == OK) {
         take(k, answer);
+        if (witness_has_stored(&k->witness, &k->from)) { /* A recovered CAS must know the keys. */
+            disk_take_keys(k->from.disk, answer);
+        }
         disk_take_answer(k->from.disk, answer);
         found.other_cas = (uint64_t)field_number(answer, "ca_step") != k->from.ca_step;
         found.changes = field_flag(answer, "ca_changes");

@@ -96,6 +96,12 @@ uint64_t witness_version(const struct witness *w)
     return (uint64_t)json_integer_value(json_object_get(w->capsule, "version"));
 }
 
+bool witness_has_stored(const struct witness *w, const struct join *j)
+{
+    return w->has_files && !w->has_failed && w->token != NULL &&
+           witness_version(w) >= j->state_version;
+}
+
 bool witness_is_behind(const struct witness *w, uint64_t epoch)
 {
     return w->has_files && w->epoch < epoch;

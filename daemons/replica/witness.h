@@ -22,6 +22,8 @@ void witness_close(struct witness *w);
 void witness_hear(struct witness *w, struct join *j, const json_t *answer);
 /* The state version of the capsule; 0: there is none. */
 uint64_t witness_version(const struct witness *w);
+/* Whether our disk has the CAS's state as of its last answer. */
+bool witness_has_stored(const struct witness *w, const struct join *j);
 /* QRM-27: the capsule on the disk is older than this epoch, which must not be reported yet. */
 bool witness_is_behind(const struct witness *w, uint64_t epoch);
 /* Somebody is at an address of the CAS and does not serve: it may be a recovery. `cluster` is the

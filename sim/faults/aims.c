@@ -412,6 +412,16 @@ static void aim_returns(struct swarm *s, struct prng *p, enum level level)
     s->ops_n *= 2;
 }
 
+static void aim_rekeys(struct swarm *s, struct prng *p, enum level level)
+{
+    if (prng_chance(p, 1, 2)) {
+        aim_returns(s, p, level);
+    } else {
+        aim_tears(s, p, level);
+    }
+    s->rotates_keys = true;
+}
+
 /* Seeds draw among the first aims only, so that a new one leaves recorded seeds as they are. */
 enum { AIMS_DRAWN = 14 };
 
@@ -469,6 +479,7 @@ const struct aim aims[] = {
      aim_timers},
     {"restarts", "single members restart, and use their disks or old ones as caches", true,
      aim_restarts},
+    {"rekeys", "the power fails while journals move to new keys", true, aim_rekeys},
     {"journals", "members copy intents on keys with a time to live, and return from disks", true,
      aim_journals},
     {"held-answers", "the power fails while answers wait for slow flushes", true, aim_held_answers},

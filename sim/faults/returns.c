@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "sim/faults/faults.h"
+#include "sim/faults/rekeys.h"
 #include "sim/faults/splits.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
@@ -20,6 +21,8 @@ enum { COPIED, DEAF, WITNESS };
 struct report {
     uint64_t mark, ended;
     struct marks seen;
+    bool has_one_key;
+    uint64_t key_number;
 };
 
 static struct returns *returns_of(const struct run *r)
@@ -193,6 +196,9 @@ void returns_hear(struct run *r, uint32_t incarnation, const void *report)
     if (!d->is_inherited) {
         ledger_hear_kept(&t->ledger, d->node, ledger_to_keep(&t->ledger, d->node));
     }
+    if (r->swarm.rotates_keys) {
+        rekeys_hear(r, d, m->has_one_key, m->key_number);
+    }
     show_marks(r, &m->seen);
     store_news(r);
     (void)marks_raise(&t->answered, d->node, m->mark);
@@ -200,6 +206,7 @@ void returns_hear(struct run *r, uint32_t incarnation, const void *report)
         return;
     }
     h->heard_ns = r->world.now_ns;
+    rekeys_hand_out(r, d, h);
     if (process_find(replicas_of(r), incarnation) != NOBODY &&
         (h != &t->host[DEAF] || r->seed % 2 == 0)) {
         (void)marks_merge(&h->seen, &t->ledger.marks);
@@ -267,7 +274,8 @@ void *returns_report(struct run *r, uint8_t process)
     }
     m = malloc(sizeof(*m));
     CHECK(m != NULL);
-    *m = (struct report){h->has_marked ? h->mark : 0, h->ended, h->seen};
+    *m = (struct report){h->has_marked ? h->mark : 0, h->ended, h->seen, rekeys_has_one_key(r, e),
+                         h->key_number};
     return m;
 }
 
@@ -286,6 +294,9 @@ void returns_join(struct run *r, uint8_t process, struct replica_disk_config *c)
     }
     store_news(r);
     c->is_inherited = d->is_inherited;
+    c->journal.keys = rekeys_for_journal(&d->keys);
+    h->key_number = d->keys.present.number;
+    h->inherited_number = d->is_inherited ? h->key_number : 0;
     c->mark_least = marks_get(&t->ledger.marks, m.node);
     if (!d->is_inherited && h->is_left_out && t->hidden.served_epoch != 0 &&
         t->hidden.witness == e->host && marks_get(&h->seen, t->hidden.node) == t->hidden.mark &&
@@ -307,7 +318,7 @@ void returns_join(struct run *r, uint8_t process, struct replica_disk_config *c)
     h->heard_ns = 0;
 }
 
-/* All simulated disks have one key, so any of them opens. That is more than a host can forge. */
+/* Simulated disks begin with one key, so any of them opens. That is more than a host can forge. */
 void returns_load_cache(struct run *r, uint8_t process, const struct replica_disk_config *c)
 {
     struct replicas *all = replicas_of(r);
@@ -315,11 +326,13 @@ void returns_load_cache(struct run *r, uint8_t process, const struct replica_dis
     struct replica_disk_config former = *c;
     struct returns *t = returns_of(r);
     struct power_disk *disk = &all->disks[e->host];
+    const struct ledger_cache *cache = ledger_find_cache(&t->ledger, registrar_node(e->host));
     struct power_journal journal;
 
-    if (c->is_inherited || ledger_find_cache(&t->ledger, registrar_node(e->host)) == NULL) {
+    if (c->is_inherited || cache == NULL) {
         return;
     }
+    former.journal.keys = rekeys_for_journal(&cache->keys);
     if ((r->seed + e->incarnation) % 2 == 0) {
         disk = has_old_disk(r) ? &t->copy : &all->disks[(e->host + 1) % all->hosts_n];
     }

@@ -18,7 +18,8 @@ struct returns_host {
     uint32_t incarnation; /* of the process that it ran last */
     uint64_t mark, ended; /* that process's; as in daemons/replica/disk.c */
     bool has_marked;
-    struct marks seen; /* its file of marks */
+    uint64_t key_number, inherited_number; /* of its journal's key, and of its predecessor's or 0 */
+    struct marks seen;                     /* its file of marks */
     uint64_t heard_ns, late_until_ns;
     bool is_bad;      /* its disk was emptied or set back */
     bool was_cut;     /* the last process that served did not stop in order */

@@ -174,6 +174,63 @@ static void a_journal_of_short_blocks_opens_and_goes_on_in_whole_sectors(void **
     assert_string_equal(seen, "abcde");
 }
 
+static void change_key(void)
+{
+    config.keys.former = config.keys.present;
+    config.keys.has_former = true;
+    config.keys.present.b[0]++;
+    journal_change_key(&journal, &config.keys.present);
+}
+
+static void take_snapshot(char letter)
+{
+    journal_begin_snapshot(&journal);
+    put(letter, 10);
+    journal_end_snapshot(&journal);
+}
+
+static void a_new_key_hides_later_records_and_a_snapshot_frees_the_former_one(void **state)
+{
+    struct journal_keys both;
+
+    (void)state;
+    put('d', JOURNAL_BLOCK); /* It begins under one key, and ends under the other. */
+    change_key();
+    put('e', 10);
+    journal_flush(&journal);
+    assert_false(journal_has_one_key(&journal));
+    both = config.keys;
+    config.keys = (struct journal_keys){.present = both.former};
+    assert_int_equal(load(0), OK);
+    assert_string_equal(seen, "abc");
+
+    config.keys = both;
+    assert_int_equal(load(3), OK);
+    assert_string_equal(seen, "abcde");
+    journal_start(&journal);
+    assert_false(journal_has_one_key(&journal));
+    take_snapshot('s');
+    assert_true(journal_has_one_key(&journal));
+    config.keys.has_former = false;
+    assert_int_equal(load(3), OK);
+    assert_string_equal(seen, "s");
+}
+
+static void a_snapshot_that_began_under_the_former_key_does_not_free_it(void **state)
+{
+    (void)state;
+    journal_begin_snapshot(&journal);
+    put('s', JOURNAL_BLOCK);
+    change_key();
+    journal_end_snapshot(&journal);
+    assert_false(journal_has_one_key(&journal));
+    take_snapshot('t');
+    assert_true(journal_has_one_key(&journal));
+    config.keys.has_former = false;
+    assert_int_equal(load(3), OK);
+    assert_string_equal(seen, "t");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, write_abc, end)
 
 int main(void)
@@ -185,6 +242,8 @@ int main(void)
         TEST(half_a_snapshot_needs_the_former_file),
         TEST(a_torn_sector_holds_nothing_that_was_flushed),
         TEST(a_journal_of_short_blocks_opens_and_goes_on_in_whole_sectors),
+        TEST(a_new_key_hides_later_records_and_a_snapshot_frees_the_former_one),
+        TEST(a_snapshot_that_began_under_the_former_key_does_not_free_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

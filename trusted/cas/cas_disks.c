@@ -3,6 +3,7 @@
 
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
+#include "trusted/control/marks_text.h"
 #include "trusted/crypto/entropy.h"
 #include "trusted/membership/keeping.h"
 
@@ -10,6 +11,53 @@
 
 /* DUR-10, DUR-33. A member that is left out has to start again, and to load its disk once more. */
 enum { ABSENT_MS = 3000, BUSY_MS = 15000, ADVANCING_MS = 120000 };
+
+/* ---- keys, DUR-41 and DUR-42 ---- */
+
+void cas_disks_draw_marks_key(struct cas *c)
+{
+    struct cas_disks *all = &c->disks;
+
+    entropy_fill(&all->marks_key, sizeof(all->marks_key));
+    all->has_marks_key = true;
+    ledger_note_marks_key(&all->ledger, &c->reg);
+}
+
+static void draw_due_keys(struct cas_turn *t, const struct config_register *next,
+                          struct cas_batch *b)
+{
+    struct ledger *l = &t->c->disks.ledger;
+    unsigned drawn = 0;
+
+    for (struct ledger_disk *d = l->disk; d < l->disk + l->disks_n; d++) {
+        if (ledger_begin_rekey(l, next, d)) {
+            entropy_fill(d->keys.present.bytes, LEDGER_KEY_LEN);
+            drawn++;
+        }
+    }
+    if (drawn != 0) {
+        cas_batch_audit(b, t->r->now_s, "disk", "cas", "new keys for the journals of %u nodes",
+                        drawn);
+    }
+}
+
+/* Whether this member of a report names the key. */
+static bool reports_key(const json_t *report, const char *name,
+                        const uint8_t key[static LEDGER_KEY_LEN])
+{
+    char id[DISK_KEY_ID_SIZE];
+
+    return field_is(report, name, disk_key_id(key, id));
+}
+
+/* A node of release 0.6 names no key. One whose journal is changing its key names "". */
+static void offer_key(const json_t *report, const char *id_name, const char *name,
+                      const uint8_t key[static LEDGER_KEY_LEN], json_t *to)
+{
+    if (!field_is(report, id_name, "") && !reports_key(report, id_name, key)) {
+        (void)json_object_set_new(to, name, cas_disks_key_json(key));
+    }
+}
 
 /* ---- joins and reports ---- */
 
@@ -36,10 +84,9 @@ void cas_disks_create(struct cas *c, const struct cluster_member *m, struct cas_
 
     if (c->policy->is_durable && ledger_find(&all->ledger, m->incarnation) == NULL) {
         if (!all->has_marks_key) {
-            entropy_fill(&all->marks_key, sizeof(all->marks_key));
-            all->has_marks_key = true;
+            cas_disks_draw_marks_key(c);
         }
-        entropy_fill(ledger_add(&all->ledger, &c->reg, m, c->policy->flush_ms)->key,
+        entropy_fill(ledger_add(&all->ledger, &c->reg, m, c->policy->flush_ms)->keys.present.bytes,
                      LEDGER_KEY_LEN);
     }
     if (!c->policy->is_durable) {
@@ -53,27 +100,27 @@ void cas_disks_grant(struct cas *c, uint32_t incarnation, json_t *to)
     struct ledger *l = &c->disks.ledger;
     const struct ledger_disk *d = ledger_find(l, incarnation);
     const struct ledger_cache *cache;
+    json_t *grant;
+    int failed;
 
     if (d == NULL) {
         return;
     }
     cas_marks_add(c, to);
-    /* An heir that missed this would vote with an empty memory, so it gets no certificate then. */
-    if (json_object_set_new(
-            to, "disk",
-            json_pack("{s:o,s:b,s:I,s:i,s:I,s:o}", "key", cas_disks_key_json(d->key), "inherited",
-                      d->is_inherited, "mark", (json_int_t)marks_get(&l->marks, d->node),
-                      "flush_ms", (int)d->flush_ms, "keep",
-                      (json_int_t)(d->is_inherited ? 0 : ledger_to_keep(l, d->node)), "marks_key",
-                      cas_disks_key_json(c->disks.marks_key.b))) != 0) {
-        (void)json_object_clear(to);
-    }
-    (void)json_object_set_new(json_object_get(to, "disk"), "expire_while_off",
-                              json_boolean(c->policy->counts_downtime));
+    grant = json_pack("{s:b,s:I,s:i,s:I,s:o,s:b}", "inherited", d->is_inherited, "mark",
+                      (json_int_t)marks_get(&l->marks, d->node), "flush_ms", (int)d->flush_ms,
+                      "keep", (json_int_t)(d->is_inherited ? 0 : ledger_to_keep(l, d->node)),
+                      "marks_key", cas_disks_key_json(c->disks.marks_key.b), "expire_while_off",
+                      c->policy->counts_downtime);
+    failed = cas_disks_add_keys(grant, "", &d->keys);
     cache = ledger_find_cache(l, d->node);
     if (cache != NULL && !d->is_inherited) {
-        (void)json_object_set_new(json_object_get(to, "disk"), "cache_key",
-                                  cas_disks_key_json(cache->key));
+        (void)cas_disks_add_keys(grant, "cache_", &cache->keys);
+    }
+    failed |= json_object_set_new(to, "disk", grant);
+    /* An heir that missed this would vote with an empty memory, so it gets no certificate then. */
+    if (failed != 0) {
+        (void)json_object_clear(to);
     }
 }
 
@@ -104,6 +151,9 @@ void cas_disks_hear(struct cas_turn *t, struct config_register *next, struct cas
         if (!d->is_inherited) {
             ledger_hear_kept(l, d->node, cas_number(t->body, "disk_kept"));
         }
+        if (reports_key(t->body, "disk_key_id", d->keys.present.bytes)) {
+            ledger_end_rekey(l, d);
+        }
     }
     (void)cas_marks_take(t->c, t->body); /* A broken CAS commits and answers nothing. */
 }
@@ -115,6 +165,10 @@ void cas_disks_answer(struct cas_turn *t, json_t *to)
     cas_marks_add(t->c, to);
     if (d != NULL && d->is_refused && d->is_loaded) {
         (void)json_object_set_new(to, "disk_is_old", json_true());
+    }
+    if (d != NULL && !d->is_refused && !register_is_lost(&t->c->reg, d->incarnation)) {
+        offer_key(t->body, "disk_key_id", "disk_key", d->keys.present.bytes, to);
+        offer_key(t->body, "marks_key_id", "marks_key", t->c->disks.marks_key.b, to);
     }
 }
 
@@ -248,6 +302,7 @@ void cas_disks_return(struct cas_turn *t, struct config_register *next, struct c
         take_view(t->c, &view);
         events = ledger_step(&t->c->disks.ledger, next, &view);
         audit_events(t, b, &events);
+        draw_due_keys(t, next, b);
     }
 }
 

@@ -27,6 +27,9 @@ void cas_disks_put(struct cas *c, const struct config_register *next, struct cas
 /* A key in hex. */
 json_t *cas_disks_key_json(const uint8_t key[static LEDGER_KEY_LEN]);
 
+/* Sets "key", and "former_key" if there is one, each with this prefix. Returns -1 on failure. */
+int cas_disks_add_keys(json_t *to, const char *prefix, const struct ledger_keys *keys);
+
 /* DUR-6: marks change with every report, so they are stored outside the history. */
 void cas_marks_load(struct cas *c);
 /* As `disk_marks`, for a replica or another member of the CAS. */
@@ -50,6 +53,9 @@ void cas_disks_grant(struct cas *c, uint32_t incarnation, json_t *to);
 void cas_disks_hear(struct cas_turn *t, struct config_register *next, struct cas_batch *b);
 void cas_disks_answer(struct cas_turn *t, json_t *to);
 
+/* DUR-42: draws a key for the marks, and thereby makes the keys of all disks due. */
+void cas_disks_draw_marks_key(struct cas *c);
+
 /* For accept-loss: voters that were to return and have not come count as lost. */
 void cas_disks_give_up(struct cas *c, struct config_register *next);
 
@@ -60,6 +66,8 @@ bool cas_disks_is_awaited(struct cas *c, const struct cluster_member *m);
 /* Corrects `health`, `what` and `advice` of an answer while the cluster depends on disks. */
 void cas_disks_advise(struct cas *c, json_t *to);
 void cas_disks_describe(struct cas *c, json_t *to);
+/* Adds how far the keys of journals and marks are replaced to the "rotation" of the health. */
+void cas_disks_describe_keys(const struct cas *c, json_t *to);
 void cas_on_journal(struct cas_turn *t);
 
 #endif

@@ -138,6 +138,24 @@ void cas_disks_describe(struct cas *c, json_t *to)
                       is_outdated));
 }
 
+void cas_disks_describe_keys(const struct cas *c, json_t *to)
+{
+    const struct ledger *l = &c->disks.ledger;
+    json_t *nodes;
+
+    if (!c->disks.has_marks_key) {
+        return;
+    }
+    nodes = json_array();
+    for (const struct ledger_disk *d = l->disk; d < l->disk + l->disks_n; d++) {
+        if (c->reg.current.level >= LEVEL_0_7 && ledger_is_rekeying(l, d) &&
+            !register_is_lost(&c->reg, d->incarnation)) {
+            (void)json_array_append_new(nodes, json_integer(d->node));
+        }
+    }
+    (void)json_object_set_new(to, "journals_behind", nodes);
+}
+
 /* ---- POST /v1/journal ---- */
 
 static void give_key(struct cas_turn *t, const struct ledger_kept *k)
@@ -150,11 +168,40 @@ static void give_key(struct cas_turn *t, const struct ledger_kept *k)
     cas_batch_audit(&b, t->r->now_s, "journal", "owner", "reads journal %u of node %u", k->id,
                     k->node);
     if (cas_commit(t, &b)) {
-        cas_answer(t, 200,
-                   json_pack("{s:s,s:o,s:I,s:i,s:I}", "cluster", id, "key",
-                             cas_disks_key_json(k->key), "node", (json_int_t)k->node, "shards",
-                             (int)t->c->cluster.shards, "value_max",
-                             (json_int_t)t->c->cluster.value_max));
+        json_t *answer =
+            json_pack("{s:s,s:I,s:i,s:I}", "cluster", id, "node", (json_int_t)k->node, "shards",
+                      (int)t->c->cluster.shards, "value_max", (json_int_t)t->c->cluster.value_max);
+
+        if (cas_disks_add_keys(answer, "", &k->keys) != 0) {
+            json_decref(answer);
+            answer = NULL;
+        }
+        cas_answer(t, answer == NULL ? 503 : 200, answer);
+    }
+}
+
+/* DUR-42 */
+static void rotate_keys(struct cas_turn *t)
+{
+    struct config_register next = t->c->reg;
+    struct cas_batch b;
+
+    if (!t->c->disks.has_marks_key) {
+        cas_refuse(t, 409, "POLICY", "the cluster is not durable, so it has no keys of journals");
+        return;
+    }
+    if (next.current.level < LEVEL_0_7) {
+        cas_refuse(t, 409, "LEVEL",
+                   "a node of release 0.6 cannot change the key of its journal; finish the upgrade "
+                   "first");
+        return;
+    }
+    cas_disks_draw_marks_key(t->c);
+    t->c->disks.ledger.has_new_marks = true; /* The stored table is under the former key. */
+    cas_batch_start(t->c, &b);
+    cas_batch_audit(&b, t->r->now_s, "journal", "owner", "rotates the keys of journals and marks");
+    if (cas_register_commit(t, &next, &b) && cas_marks_take(t->c, NULL)) {
+        cas_on_health(t);
     }
 }
 
@@ -202,8 +249,10 @@ void cas_on_journal(struct cas_turn *t)
             return;
         }
         forget(t, NULL);
+    } else if (field_is(t->body, "do", "rotate")) {
+        rotate_keys(t);
     } else if (!field_is(t->body, "do", "key") && !field_is(t->body, "do", "discard")) {
-        cas_refuse(t, 400, "USAGE", "\"do\" must be key, discard or dismiss");
+        cas_refuse(t, 400, "USAGE", "\"do\" must be key, discard, dismiss or rotate");
     } else if (k == NULL) {
         cas_refuse(t, 400, "USAGE",
                    "no journal %u is kept; 'avocado journal list' shows those that are",

@@ -6,6 +6,8 @@
 #include "trusted/cas/cas_internal.h"
 #include "trusted/control/marks_text.h"
 
+#include <stdio.h>
+
 static const char MARKS_NOTE[] = "marks";
 
 json_t *cas_disks_key_json(const uint8_t key[static LEDGER_KEY_LEN])
@@ -19,6 +21,20 @@ json_t *cas_disks_key_json(const uint8_t key[static LEDGER_KEY_LEN])
     return text;
 }
 
+int cas_disks_add_keys(json_t *to, const char *prefix, const struct ledger_keys *keys)
+{
+    char name[32];
+    int failed;
+
+    (void)snprintf(name, sizeof(name), "%skey", prefix);
+    failed = json_object_set_new(to, name, cas_disks_key_json(keys->present.bytes));
+    if (keys->has_former) {
+        (void)snprintf(name, sizeof(name), "%sformer_key", prefix);
+        failed |= json_object_set_new(to, name, cas_disks_key_json(keys->former.bytes));
+    }
+    return failed;
+}
+
 /* ---- reading ---- */
 
 static bool read_key(const json_t *object, const char *name, uint8_t to[static LEDGER_KEY_LEN])
@@ -27,6 +43,22 @@ static bool read_key(const json_t *object, const char *name, uint8_t to[static L
 
     return json_is_string(text) && hex_decode(json_string_value(text), json_string_length(text),
                                               HEX_LOWER, to, LEDGER_KEY_LEN);
+}
+
+static bool read_keys(const json_t *o, struct ledger_keys *to)
+{
+    to->has_former = json_object_get(o, "former_key") != NULL;
+    return read_key(o, "key", to->present.bytes) &&
+           (!to->has_former || read_key(o, "former_key", to->former.bytes));
+}
+
+/* Until level 6 has numbered a key, a disk keeps its first one. */
+static void read_origin(const json_t *o, const char *name, bool is_inherited, struct ledger_key *to)
+{
+    const json_t *origin = json_object_get(o, name);
+
+    to->number = field_unsigned(origin, "number");
+    to->is_inherited = origin == NULL ? is_inherited : field_flag(origin, "inherited");
 }
 
 static bool read_disk(struct ledger *l, const json_t *o)
@@ -45,7 +77,9 @@ static bool read_disk(struct ledger *l, const json_t *o)
         d->is_closed = d->is_inherited && mark < mark_first(d->incarnation);
     }
     (void)marks_raise(&l->marks, d->node, mark);
-    return read_key(o, "key", d->key);
+    read_origin(o, "origin", d->is_inherited, &d->keys.present);
+    read_origin(o, "former_origin", false, &d->keys.former);
+    return read_keys(o, &d->keys);
 }
 
 static bool read_kept(struct ledger *l, const json_t *o)
@@ -55,7 +89,7 @@ static bool read_kept(struct ledger *l, const json_t *o)
     *k = (struct ledger_kept){.node = cas_number(o, "node"),
                               .id = cas_number(o, "id"),
                               .is_aside = field_flag(o, "aside")};
-    return read_key(o, "key", k->key);
+    return read_keys(o, &k->keys);
 }
 
 static bool read_caches(struct ledger *l, const json_t *caches)
@@ -66,7 +100,7 @@ static bool read_caches(struct ledger *l, const json_t *caches)
         const json_t *o = json_array_get(caches, l->caches_n);
 
         l->cache[l->caches_n].node = cas_number(o, "node");
-        good = read_key(o, "key", l->cache[l->caches_n].key);
+        good = read_keys(o, &l->cache[l->caches_n].keys);
     }
     return good;
 }
@@ -82,6 +116,8 @@ bool cas_disks_read(struct cas_disks *d, const json_t *row)
 
     memset(l, 0, sizeof(*l));
     d->has_marks_key = good;
+    l->keys_drawn = field_unsigned(row, "keys_drawn");
+    l->marks_key_number = field_unsigned(row, "marks_key_number");
     while (good && l->disks_n < json_array_size(disks)) {
         good = read_disk(l, json_array_get(disks, l->disks_n));
     }
@@ -103,13 +139,37 @@ bool cas_disks_read(struct cas_disks *d, const json_t *row)
 
 /* ---- writing ---- */
 
-static json_t *disk_json(const struct ledger *l, const struct ledger_disk *d)
+/* Takes `o` over. Returns NULL if memory runs out. */
+static json_t *with_keys(json_t *o, const struct ledger_keys *keys)
 {
-    return json_pack("{s:i,s:I,s:I,s:I,s:b,s:b,s:I,s:i,s:o}", "flush_ms", (int)d->flush_ms, "node",
-                     (json_int_t)d->node, "incarnation", (json_int_t)d->incarnation, "mark",
-                     (json_int_t)marks_get(&l->marks, d->node), "inherited", d->is_inherited,
-                     "closed", d->is_closed, "writer", (json_int_t)d->writer, "writer_ms",
-                     (int)d->writer_ms, "key", cas_disks_key_json(d->key));
+    if (cas_disks_add_keys(o, "", keys) != 0) {
+        json_decref(o);
+        return NULL;
+    }
+    return o;
+}
+
+static json_t *origin_json(const struct ledger_key *key)
+{
+    return json_pack("{s:I,s:b}", "number", (json_int_t)key->number, "inherited",
+                     key->is_inherited);
+}
+
+static json_t *disk_json(const struct ledger *l, const struct ledger_disk *d, bool *failed)
+{
+    json_t *o =
+        json_pack("{s:i,s:I,s:I,s:I,s:b,s:b,s:I,s:i}", "flush_ms", (int)d->flush_ms, "node",
+                  (json_int_t)d->node, "incarnation", (json_int_t)d->incarnation, "mark",
+                  (json_int_t)marks_get(&l->marks, d->node), "inherited", d->is_inherited, "closed",
+                  d->is_closed, "writer", (json_int_t)d->writer, "writer_ms", (int)d->writer_ms);
+
+    if (l->keys_drawn != 0) {
+        *failed |= json_object_set_new(o, "origin", origin_json(&d->keys.present)) != 0;
+    }
+    if (d->keys.has_former) {
+        *failed |= json_object_set_new(o, "former_origin", origin_json(&d->keys.former)) != 0;
+    }
+    return with_keys(o, &d->keys);
 }
 
 static json_t *row_json(const struct cas_disks *all, bool *failed)
@@ -118,13 +178,13 @@ static json_t *row_json(const struct cas_disks *all, bool *failed)
     json_t *disks = json_array(), *kept = json_array(), *gaps = json_array();
 
     for (const struct ledger_disk *d = l->disk; d < l->disk + l->disks_n; d++) {
-        *failed |= json_array_append_new(disks, disk_json(l, d)) != 0;
+        *failed |= json_array_append_new(disks, disk_json(l, d, failed)) != 0;
     }
     for (const struct ledger_kept *k = l->kept; k < l->kept + l->kept_n; k++) {
-        *failed |=
-            json_array_append_new(kept, json_pack("{s:I,s:I,s:b,s:o}", "node", (json_int_t)k->node,
-                                                  "id", (json_int_t)k->id, "aside", k->is_aside,
-                                                  "key", cas_disks_key_json(k->key))) != 0;
+        json_t *o = json_pack("{s:I,s:I,s:b}", "node", (json_int_t)k->node, "id", (json_int_t)k->id,
+                              "aside", k->is_aside);
+
+        *failed |= json_array_append_new(kept, with_keys(o, &k->keys)) != 0;
     }
     for (const struct ledger_gap *g = l->gap; g < l->gap + l->gaps_n; g++) {
         *failed |= json_array_append_new(
@@ -143,8 +203,9 @@ static json_t *caches_json(const struct ledger *l, bool *failed)
     json_t *caches = json_array();
 
     for (const struct ledger_cache *k = l->cache; k < l->cache + l->caches_n; k++) {
-        *failed |= json_array_append_new(caches, json_pack("{s:I,s:o}", "node", (json_int_t)k->node,
-                                                           "key", cas_disks_key_json(k->key))) != 0;
+        json_t *o = json_pack("{s:I}", "node", (json_int_t)k->node);
+
+        *failed |= json_array_append_new(caches, with_keys(o, &k->keys)) != 0;
     }
     return caches;
 }
@@ -162,6 +223,12 @@ void cas_disks_put(struct cas *c, const struct config_register *next, struct cas
     b->failed |= row == NULL;
     if (l->caches_n != 0 && json_object_set_new(row, "caches", caches_json(l, &b->failed)) != 0) {
         b->failed = true;
+    }
+    if (l->keys_drawn != 0) {
+        json_t *numbers = json_pack("{s:I,s:I}", "keys_drawn", (json_int_t)l->keys_drawn,
+                                    "marks_key_number", (json_int_t)l->marks_key_number);
+
+        b->failed |= json_object_update_new(row, numbers) != 0;
     }
     cas_batch_put(b, "disks", "all", row);
     l->has_changed = false;

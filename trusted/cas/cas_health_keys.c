@@ -23,5 +23,6 @@ void cas_keys_describe(struct cas *c, json_t *to)
 
     field_set_unsigned(keys, "root_nodes_behind", nodes_behind_root(c));
     cas_ca_describe(c, keys);
+    cas_disks_describe_keys(c, keys);
     (void)json_object_set_new(to, "rotation", keys);
 }

@@ -40,3 +40,14 @@ bool marks_from_text(const struct secret *key, const char *text, struct marks *r
     *ret = s.marks;
     return true;
 }
+
+const char *disk_key_id(const uint8_t key[static sizeof(struct secret)],
+                        char to[static DISK_KEY_ID_SIZE])
+{
+    uint8_t id[DISK_KEY_ID_SIZE / 2];
+    SECRET_LOCAL secret;
+
+    memcpy(secret.b, key, sizeof(secret.b));
+    kdf_expand(&secret, "avocado disk key id", (struct mbytes){id, sizeof(id)});
+    return hex_encode(id, sizeof(id), to);
+}

@@ -15,4 +15,10 @@ void marks_to_text(const struct secret *key, const struct marks *m, char to[stat
 /* False: `text` is NULL, or not a table under this key. */
 bool marks_from_text(const struct secret *key, const char *text, struct marks *ret);
 
+enum { DISK_KEY_ID_SIZE = 2 * 16 + 1 };
+
+/* How a node's report names the key of its journal or of the marks (DUR-41). Returns `to`. */
+const char *disk_key_id(const uint8_t key[static sizeof(struct secret)],
+                        char to[static DISK_KEY_ID_SIZE]);
+
 #endif

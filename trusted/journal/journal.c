@@ -10,15 +10,17 @@ static void derive_key(struct journal *j)
     const struct journal_config *c = &j->config;
     const struct bytes parts[] = {{(const uint8_t *)&c->shard, sizeof(c->shard)},
                                   {j->next.salt, JOURNAL_SALT_LEN}};
+    const struct secret *disk_key = j->uses_former_key ? &c->keys.former : &c->keys.present;
     SECRET_LOCAL key;
 
-    hmac_sha256((struct bytes){c->key.b, sizeof(c->key.b)}, parts, 2, key.b);
+    hmac_sha256((struct bytes){disk_key->b, sizeof(disk_key->b)}, parts, 2, key.b);
     aead_key_init(j->aead, &j->key, &key);
 }
 
-void journal_use_salt(struct journal *j, const uint8_t salt[static JOURNAL_SALT_LEN])
+void journal_use_key(struct journal *j, bool is_former, const uint8_t salt[static JOURNAL_SALT_LEN])
 {
-    if (memcmp(j->next.salt, salt, JOURNAL_SALT_LEN) != 0) {
+    if (j->uses_former_key != is_former || memcmp(j->next.salt, salt, JOURNAL_SALT_LEN) != 0) {
+        j->uses_former_key = is_former;
         memcpy(j->next.salt, salt, JOURNAL_SALT_LEN);
         aead_key_fini(j->aead, &j->key);
         derive_key(j);
@@ -74,11 +76,14 @@ static void append(struct journal *j)
 
 void journal_start(struct journal *j)
 {
-    journal_use_salt(j, j->config.salt);
+    journal_use_key(j, false, j->config.salt);
+    secret_wipe(&j->config.keys.former);
+    j->config.keys.has_former = false;
     /* What was loaded may have come from the kernel's cache, so this file is flushed first. */
     cut(j, j->file);
     if (j->next.has_snapshot) {
         j->size[1 - j->file] = 0;
+        j->has_former_blocks[1 - j->file] = false;
     }
     cut(j, 1 - j->file);
     if (j->size[j->file] % JOURNAL_SECTOR != 0) {
@@ -146,5 +151,24 @@ void journal_end_snapshot(struct journal *j)
     journal_flush(j);
     j->snapshot_end = j->size[j->file];
     j->size[1 - j->file] = 0;
+    j->has_former_blocks[1 - j->file] = false;
     cut(j, 1 - j->file);
+}
+
+/* Block numbers go on rising, so no nonce repeats even if an earlier key comes back. */
+void journal_change_key(struct journal *j, const struct secret *key)
+{
+    CHECK(!j->uses_former_key);
+    j->config.keys.present = *key;
+    aead_key_fini(j->aead, &j->key);
+    derive_key(j);
+    for (unsigned file = 0; file < JOURNAL_FILES; file++) {
+        j->has_former_blocks[file] = j->size[file] != 0;
+    }
+}
+
+/* A cut follows the flush of the snapshot that has replaced its file. */
+bool journal_has_one_key(const struct journal *j)
+{
+    return !journal_has_former_blocks(j) && journal_completed(j).cuts == j->begun.cuts;
 }

@@ -36,9 +36,15 @@ struct journal_disk {
     struct journal_calls (*completed)(void *ctx);
 };
 
+/* The keys of a node's disk. While one replaces the other, blocks of both are read (DUR-41). */
+struct journal_keys {
+    struct secret present, former;
+    bool has_former;
+};
+
 struct journal_config {
     struct journal_disk disk;
-    struct secret key; /* of the node's disk */
+    struct journal_keys keys;
     uint32_t shard;
     uint8_t salt[JOURNAL_SALT_LEN]; /* random, and never used again */
     bool has_short_blocks;          /* Tests only: it writes as release 0.2 does. */
@@ -60,13 +66,15 @@ enum {
 _Static_assert(sizeof(struct journal_head) == 64, "it is stored as it lies in memory");
 
 struct journal {
-    struct aead_key key; /* of next.salt */
+    struct aead_key key;  /* derived for next.salt */
+    bool uses_former_key; /* `key` is derived from that one; only while the journal is loaded */
     struct aead *aead;
     struct journal_config config;
     struct journal_head next; /* of the block that is being filled */
     unsigned file;            /* that is appended to */
     uint64_t size[JOURNAL_FILES];
-    uint64_t snapshot_end; /* where the last complete snapshot ended in its file */
+    bool has_former_blocks[JOURNAL_FILES]; /* The present key does not open all of this file. */
+    uint64_t snapshot_end;                 /* where the last complete snapshot ended in its file */
     struct journal_calls begun;
     uint8_t block[JOURNAL_BLOCK];
 };
@@ -102,7 +110,18 @@ struct journal_calls journal_completed(const struct journal *j);
 void journal_begin_snapshot(struct journal *j);
 void journal_end_snapshot(struct journal *j);
 
+/* DUR-41: seals all further blocks under this key. Snapshots then remove the earlier ones. */
+void journal_change_key(struct journal *j, const struct secret *key);
+/* Whether the present key alone opens all that is on the disk. */
+bool journal_has_one_key(const struct journal *j);
+
+static inline bool journal_has_former_blocks(const struct journal *j)
+{
+    return j->has_former_blocks[0] || j->has_former_blocks[1];
+}
+
 /* For journal_load.c. */
-void journal_use_salt(struct journal *j, const uint8_t salt[static JOURNAL_SALT_LEN]);
+void journal_use_key(struct journal *j, bool is_former,
+                     const uint8_t salt[static JOURNAL_SALT_LEN]);
 
 #endif

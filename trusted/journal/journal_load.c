@@ -12,7 +12,7 @@ struct loader {
 };
 
 /* Opens the next block of a file, in j->block. Each byte is read from the host once. */
-static bool open_block(struct journal *j, unsigned file, struct journal_head *ret)
+static bool open_with(struct journal *j, bool is_former, unsigned file, struct journal_head *ret)
 {
     const struct journal_disk *d = &j->config.disk;
     struct mbytes sealed = {.p = j->block + JOURNAL_CLEAR};
@@ -27,7 +27,7 @@ static bool open_block(struct journal *j, unsigned file, struct journal_head *re
         !d->read(d->ctx, file, j->size[file] + JOURNAL_CLEAR, sealed)) {
         return false;
     }
-    journal_use_salt(j, ret->salt);
+    journal_use_key(j, is_former, ret->salt);
     memcpy(nonce, &ret->number, sizeof(ret->number));
     if (aead_open(j->aead, &j->key, nonce, (struct bytes){j->block, JOURNAL_CLEAR},
                   (struct bytes){sealed.p, sealed.n}, sealed.p) != OK) {
@@ -36,6 +36,15 @@ static bool open_block(struct journal *j, unsigned file, struct journal_head *re
     memcpy(ret, j->block, sizeof(*ret));
     return ret->used <= ret->size - sizeof(*ret) - AEAD_TAG_LEN &&
            ret->begins_file == (j->size[file] == 0);
+}
+
+/* A failed attempt wipes the block, so the attempt with the other key reads it anew. */
+static bool open_block(struct journal *j, unsigned file, struct journal_head *ret)
+{
+    const bool last_was_former = j->uses_former_key;
+
+    return open_with(j, last_was_former, file, ret) ||
+           (j->config.keys.has_former && open_with(j, !last_was_former, file, ret));
 }
 
 /* Records, and their lengths too, may go on in the next block. */
@@ -79,6 +88,7 @@ static RESULT load_file(struct loader *l, unsigned file)
         memcpy(j->next.previous, j->block + h.size - AEAD_TAG_LEN, AEAD_TAG_LEN);
         j->file = file;
         j->size[file] += h.size;
+        j->has_former_blocks[file] |= j->uses_former_key;
         if (h.has_snapshot && (h.begins_file || !l->last.has_snapshot)) {
             j->snapshot_end = j->size[file];
         }

@@ -45,7 +45,56 @@ static void add_cache(struct ledger *l, const struct ledger_disk *d)
             ledger_forget_cache(l, l->cache[0].node);
         }
         l->cache[l->caches_n].node = d->node;
-        memcpy(l->cache[l->caches_n++].key, d->key, sizeof(d->key));
+        l->cache[l->caches_n++].keys = d->keys;
+    }
+}
+
+/* ---- keys, DUR-41 and DUR-42 ---- */
+
+/* Below level 6 a CAS of release 0.6 may lead again, and would drop the numbers. */
+static uint64_t next_key_number(struct ledger *l, const struct config_register *r)
+{
+    l->has_changed = true;
+    return r->current.level >= LEVEL_0_7 ? ++l->keys_drawn : 0;
+}
+
+void ledger_note_marks_key(struct ledger *l, const struct config_register *r)
+{
+    l->marks_key_number = next_key_number(l, r);
+}
+
+static bool is_outdated(const struct ledger *l, const struct ledger_key *key)
+{
+    return key->number < l->marks_key_number ||
+           (key->is_inherited && !planted(l->plants, LEDGER_PLANT_HEIR_KEEPS_KEY));
+}
+
+bool ledger_is_rekeying(const struct ledger *l, const struct ledger_disk *d)
+{
+    return d->keys.has_former || is_outdated(l, &d->keys.present);
+}
+
+/* The keys of a closed disk stay as they are, because it may yet turn out to be an old copy. The
+ * right one must then still open. */
+bool ledger_begin_rekey(struct ledger *l, const struct config_register *r, struct ledger_disk *d)
+{
+    if (r->current.level < LEVEL_0_7 || d->is_closed || d->keys.has_former ||
+        register_is_lost(r, d->incarnation) || !is_outdated(l, &d->keys.present)) {
+        return false;
+    }
+    d->keys.former = d->keys.present;
+    d->keys.has_former = true;
+    d->keys.present = (struct ledger_key){.number = next_key_number(l, r)};
+    CHECK(d->keys.present.number > l->marks_key_number);
+    return true;
+}
+
+void ledger_end_rekey(struct ledger *l, struct ledger_disk *d)
+{
+    if (d->keys.has_former && !d->is_closed) {
+        d->keys.former = (struct ledger_key){0};
+        d->keys.has_former = false;
+        l->has_changed = true;
     }
 }
 
@@ -68,7 +117,7 @@ struct ledger_disk *ledger_add(struct ledger *l, const struct config_register *r
     CHECK(l->disks_n < CLUSTER_MAX);
     l->disk[l->disks_n] =
         (struct ledger_disk){.node = m->node, .incarnation = m->incarnation, .flush_ms = flush_ms};
-    l->has_changed = true;
+    l->disk[l->disks_n].keys.present.number = next_key_number(l, r);
     return &l->disk[l->disks_n++];
 }
 
@@ -79,7 +128,7 @@ void ledger_remove(struct ledger *l, struct ledger_disk *d, bool keeps)
             ledger_discard(l, &l->kept[0]);
         }
         l->kept[l->kept_n] = (struct ledger_kept){.node = d->node, .id = d->incarnation};
-        memcpy(l->kept[l->kept_n++].key, d->key, sizeof(d->key));
+        l->kept[l->kept_n++].keys = d->keys;
     }
     add_cache(l, d);
     remove_at(l->disk, sizeof(*d), &l->disks_n, (size_t)(d - l->disk));

@@ -14,13 +14,25 @@
 
 enum { LEDGER_KEY_LEN = 32, LEDGER_KEPT_MAX = 2 * CLUSTER_MAX, LEDGER_GAPS_MAX = 2 * CLUSTER_MAX };
 
+struct ledger_key {
+    uint8_t bytes[LEDGER_KEY_LEN];
+    uint64_t number;   /* ledger.keys_drawn when it was drawn; 0: that was below level 6 */
+    bool is_inherited; /* An earlier process has held it too. */
+};
+
+/* DUR-41: the former key stays until the node reports that no block needs it. */
+struct ledger_keys {
+    struct ledger_key present, former;
+    bool has_former;
+};
+
 struct ledger_disk {
     uint32_t node, incarnation; /* whose memory it holds, or who is to load it */
     uint32_t flush_ms;          /* of the policy when its process joined */
     uint32_t writer, writer_ms; /* while closed: the last incarnation that served, its interval */
     bool is_inherited;
     bool is_closed; /* its heir has not served yet */
-    uint8_t key[LEDGER_KEY_LEN];
+    struct ledger_keys keys;
     /* Not stored. */
     bool is_loaded, is_refused, is_given_up;
     uint64_t ended; /* the mark at which the loaded journal ended; 0: the heir has not said */
@@ -30,13 +42,13 @@ struct ledger_disk {
 struct ledger_kept {
     uint32_t node, id;
     bool is_aside;
-    uint8_t key[LEDGER_KEY_LEN];
+    struct ledger_keys keys;
 };
 
 /* The key of the journal that a node's next process will find, and may use as a cache (DUR-30). */
 struct ledger_cache {
     uint32_t node;
-    uint8_t key[LEDGER_KEY_LEN];
+    struct ledger_keys keys;
 };
 
 /* The marks between the end of a loaded journal and its heir's first. None was ever written,
@@ -61,6 +73,7 @@ struct ledger {
     struct ledger_cache cache[CLUSTER_MAX];
     struct ledger_losses losses;
     struct marks marks;
+    uint64_t keys_drawn, marks_key_number; /* Keys are numbered in the order of their drawing. */
     /* What the keeper must store, and then clear, before it answers anybody. */
     bool has_changed, has_new_marks;
     /* Not stored. */
@@ -76,6 +89,8 @@ enum ledger_plant {
     LEDGER_PLANT_LATE_ERASED,
     LEDGER_PLANT_CUT_UNTOLD,
     LEDGER_PLANT_WAITS_FOR_FULL,
+    LEDGER_PLANT_REKEY_ENDS_EARLY,
+    LEDGER_PLANT_HEIR_KEEPS_KEY,
 };
 
 /* A member that has joined, as the keeper sees it. */
@@ -117,6 +132,20 @@ struct ledger_disk *ledger_add(struct ledger *l, const struct config_register *r
 void ledger_take_marks(struct ledger *l, const struct marks *shown);
 /* A member's report: its last mark, and where its journal ended if it has loaded one. */
 void ledger_hear(struct ledger *l, struct ledger_disk *d, uint64_t mark, uint64_t ended);
+
+/* DUR-42: the caller has drawn a key for the marks. All disks then need a new key too. */
+void ledger_note_marks_key(struct ledger *l, const struct config_register *r);
+/* DUR-41: whether the disk still needs a key that is inherited, or older than that of the marks. */
+bool ledger_is_rekeying(const struct ledger *l, const struct ledger_disk *d);
+/* Returns true if the disk gets its next key now. The caller then draws keys.present.bytes. */
+bool ledger_begin_rekey(struct ledger *l, const struct config_register *r, struct ledger_disk *d);
+/* The disk's process has reported that the present key opens its whole journal. */
+void ledger_end_rekey(struct ledger *l, struct ledger_disk *d);
+
+static inline const struct ledger_key *ledger_oldest_key(const struct ledger_disk *d)
+{
+    return d->keys.has_former ? &d->keys.former : &d->keys.present;
+}
 
 /* NULL: the node has no former journal. */
 const struct ledger_cache *ledger_find_cache(const struct ledger *l, uint32_t node);

@@ -239,6 +239,8 @@ static bool name_heirs(struct step *s)
         d->incarnation = register_latest(s->r)->members[i].incarnation;
         d->flush_ms = s->v->flush_ms;
         d->is_inherited = d->is_closed = s->l->has_changed = true;
+        d->keys.present.is_inherited = true;
+        d->keys.former.is_inherited = d->keys.has_former;
         d->is_loaded = d->is_given_up = false;
     }
     s->events.heirs = register_count(heirs);

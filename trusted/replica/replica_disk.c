@@ -211,6 +211,16 @@ void replica_disk_mark(struct replica *r, uint64_t mark)
     r->disk->has_news = false;
 }
 
+void replica_disk_change_key(struct replica *r, const struct secret *key)
+{
+    journal_change_key(&r->disk->journal, key);
+}
+
+bool replica_disk_has_one_key(const struct replica *r)
+{
+    return journal_has_one_key(&r->disk->journal);
+}
+
 /* ---- hints, by which home and partner flush at the same time (STG-17) ---- */
 
 /* A commit that gets no place in a hint only takes longer. */

@@ -47,6 +47,9 @@ uint64_t replica_disk_last_mark(const struct replica *r);
 uint64_t replica_disk_flushed_mark(const struct replica *r);
 /* DUR-6: asks for a flush, which carries this mark. */
 void replica_disk_mark(struct replica *r, uint64_t mark);
+/* DUR-41: as journal_change_key and journal_has_one_key. The snapshots follow by themselves. */
+void replica_disk_change_key(struct replica *r, const struct secret *key);
+bool replica_disk_has_one_key(const struct replica *r);
 /* Simulator only: the milliseconds that this replica's timer of a lease has left. */
 uint64_t replica_disk_time_left(struct replica *r, uint64_t now_ns, uint32_t group,
                                 struct bytes key, struct tag lease);

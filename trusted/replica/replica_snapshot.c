@@ -35,7 +35,7 @@ uint64_t replica_snapshot_deadline(const struct replica *r)
     }
     /* When the level has risen, a snapshot records what the timers have left (DUR-21). */
     if (file_size(d) > 2 * d->journal.snapshot_end + d->growth_bytes ||
-        (!d->is_timed && r->members.level >= LEVEL_0_3) ||
+        (!d->is_timed && r->members.level >= LEVEL_0_3) || journal_has_former_blocks(&d->journal) ||
         (d->is_damaged != NULL && d->is_damaged(d->journal.config.disk.ctx))) {
         return replica_space_fits_snapshot(r) ? r->now_ns : UINT64_MAX;
     }

@@ -20,6 +20,9 @@ enum {
     NS_PER_MS = 1000000,
 };
 
+/* DUR-41. Another thread takes the step to KEY_OFFERED, and the shard takes the others. */
+enum disk_key_state { KEY_SETTLED, KEY_OFFERED, KEY_CHANGING };
+
 /* What two threads write lies on lines of their own: padding is the point.
  * NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding) */
 struct shard {
@@ -34,6 +37,8 @@ struct shard {
     _Atomic bool disk_has_news;
     uint64_t mark_at_close; /* 0: none */
     _Atomic uint64_t mark_asked, mark_written;
+    _Atomic(enum disk_key_state) key_state;
+    const struct secret *offered_key;
 
     /* Single producer (control thread), single consumer (this shard). */
     _Alignas(64) _Atomic uint64_t produced;
@@ -317,10 +322,24 @@ static uint64_t give_memory(struct shard *s, struct abi_poll *io)
     return again;
 }
 
+static void follow_disk_key(struct shard *s)
+{
+    if (atomic_load(&s->key_state) == KEY_OFFERED) {
+        replica_disk_change_key(s->replica, s->offered_key);
+        atomic_store(&s->key_state, KEY_CHANGING);
+    }
+    if (replica_disk_has_one_key(s->replica)) {
+        atomic_store(&s->key_state, KEY_SETTLED);
+    }
+}
+
 static void serve_disk(struct shard *s)
 {
     uint64_t mark = atomic_load(&s->mark_asked);
 
+    if (atomic_load(&s->key_state) != KEY_SETTLED) {
+        follow_disk_key(s);
+    }
     if (mark != replica_disk_last_mark(s->replica)) {
         replica_disk_mark(s->replica, mark);
     }
@@ -336,6 +355,7 @@ RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c)
     c->aead = s->aead;
     TRY(replica_disk_open(s->replica, s->now_ns, c));
     s->has_disk = true;
+    s->key_state = replica_disk_has_one_key(s->replica) ? KEY_SETTLED : KEY_CHANGING;
     s->mark_asked = s->mark_written = replica_disk_last_mark(s->replica);
     return OK;
 }
@@ -359,6 +379,18 @@ bool shard_disk_has_news(const struct shard *s)
 void shard_disk_ask_mark(struct shard *s, uint64_t mark)
 {
     atomic_store(&s->mark_asked, mark);
+}
+
+bool shard_disk_has_one_key(const struct shard *s)
+{
+    return atomic_load(&s->key_state) == KEY_SETTLED;
+}
+
+void shard_disk_offer_key(struct shard *s, const struct secret *key)
+{
+    CHECK(shard_disk_has_one_key(s));
+    s->offered_key = key;
+    atomic_store(&s->key_state, KEY_OFFERED);
 }
 
 void shard_disk_mark_at_close(struct shard *s, uint64_t mark)

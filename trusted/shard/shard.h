@@ -107,6 +107,10 @@ RESULT shard_space_open(struct shard *s, const struct replica_space_config *c);
 bool shard_disk_has_news(const struct shard *s);
 void shard_disk_ask_mark(struct shard *s, uint64_t mark);
 uint64_t shard_disk_mark(const struct shard *s); /* at first that of the journal that was loaded */
+/* DUR-41; one thread at a time. A key may be offered only while the journal has one key. It must
+ * lie in private memory, and stay unchanged until the journal has one key again. */
+bool shard_disk_has_one_key(const struct shard *s);
+void shard_disk_offer_key(struct shard *s, const struct secret *key);
 /* By the thread that will call shard_close, which then writes this mark behind all records. */
 void shard_disk_mark_at_close(struct shard *s, uint64_t mark);
 /* The first part of shard_close, which alone may follow: writes that mark, and flushes. */

@@ -7,7 +7,7 @@ import resource
 import shutil
 import signal
 
-from cluster import OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
+from cluster import HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
 from test_backup import HARD, amend_policy, content, load
 from marks import mark_in
 
@@ -47,6 +47,39 @@ class Durable(Case):
             self.expect(c.avocado("export", "--prefix", "lease"), OK, "\tttl_ms=")
             for file in c.dir.glob("disk/*/*"):
                 self.assertNotIn(bytes(range(32)), file.read_bytes())
+
+    def test_journals_move_to_new_keys_while_a_node_hangs_and_the_power_fails(self):
+        def first_blocks():
+            heads = (f.read_bytes()[:4096] for f in c.dir.glob("disk/node-*/shard-*"))
+            return {head for head in heads if any(head)}
+
+        def rotate(*options):
+            return run("avocado", "rotate", "journals", "--dir", c.dir, *options)
+
+        with Cluster("--flush-interval", 0, "--workers", 2) as c:
+            load(c, HARD)
+            before, hung = first_blocks(), c.pid(3)
+            self.assertEqual(len(before), 6)
+            os.kill(hung, signal.SIGSTOP)
+            self.expect(rotate("--timeout", 1), UNAVAILABLE, "not done yet")
+            self.expect(c.avocado("incr", "n", "--timeout", HANG_S), OK, "1")
+            os.kill(hung, signal.SIGCONT)
+            self.expect(rotate("--timeout", "1ms"), UNAVAILABLE, "not done yet")
+            self.expect(c.avocado("incr", "n", "--timeout", HANG_S), OK, "2")
+            cut_power(c)
+            self.expect(c.up(), OK)
+            self.eventually("no journal has a former key", lambda: not first_blocks() & before)
+
+            before = first_blocks()
+            self.expect(rotate(), OK, "are replaced")
+            self.assertFalse(first_blocks() & before)
+            shutil.copytree(c.dir / "disk/node-1", c.base / "old")
+            self.write_until_marked(c, "new")
+            cut_power(c)
+            shutil.copytree(c.base / "old", c.dir / "disk/node-1", dirs_exist_ok=True)
+            self.expect(c.up(), OK)
+            self.assertEqual(content(c), {**HARD, b"n": b"2", b"new": b"1"})
+            self.expect(run("avocado", "policy", "audit", "--dir", c.dir), OK, "node 1 refuses its disk: it is an old copy")
 
     def test_snapshots_keep_the_disk_small_in_split_mode(self):
         with Cluster("--durable", "--io", "ring", nodes=1) as c:

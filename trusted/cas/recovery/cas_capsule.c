@@ -65,30 +65,37 @@ RESULT cas_core_read(struct cas_store *store, json_t **ret, struct explain *why)
     return OK;
 }
 
-static json_t *token_of(const struct ledger_disk *d)
+static json_t *token_of(const struct ledger_key *disk_key)
 {
     uint8_t token[SHA256_LEN];
     SECRET_LOCAL key;
 
-    memcpy(key.b, d->key, sizeof(key.b));
+    memcpy(key.b, disk_key->bytes, sizeof(key.b));
     kdf_expand(&key, "avocado disk witness", (struct mbytes){token, sizeof(token)});
     return cas_json_bytes((struct bytes){token, sizeof(token)});
 }
 
+static bool is_token_of(const json_t *token, const struct ledger_key *disk_key)
+{
+    json_t *ours = token_of(disk_key);
+    const size_t n = json_string_length(ours);
+    const bool is_equal = n > 0 && json_string_length(token) == n &&
+                          CRYPTO_memcmp(json_string_value(token), json_string_value(ours), n) == 0;
+
+    json_decref(ours);
+    return is_equal;
+}
+
+/* DUR-41: a node that has not heard of its next key has the token of the former one. */
 uint32_t cas_witness_of_token(const struct cas *c, const json_t *token)
 {
     uint32_t incarnation = 0;
 
     for (const struct ledger_disk *d = c->disks.ledger.disk;
          d < c->disks.ledger.disk + c->disks.ledger.disks_n; d++) {
-        json_t *ours = token_of(d);
-        size_t n = json_string_length(ours);
-
-        if (n > 0 && json_string_length(token) == n &&
-            CRYPTO_memcmp(json_string_value(token), json_string_value(ours), n) == 0) {
+        if (is_token_of(token, &d->keys.present) || is_token_of(token, ledger_oldest_key(d))) {
             incarnation = d->incarnation;
         }
-        json_decref(ours);
     }
     return incarnation;
 }
@@ -119,7 +126,7 @@ void cas_capsule_attach(struct cas_turn *t)
     for (const struct ledger_disk *d = c->disks.ledger.disk;
          d < c->disks.ledger.disk + c->disks.ledger.disks_n; d++) {
         if (d->incarnation == t->name.incarnation) {
-            (void)json_object_set_new(t->to->body, "disk_token", token_of(d));
+            (void)json_object_set_new(t->to->body, "disk_token", token_of(&d->keys.present));
         }
     }
 }
