@@ -22,21 +22,23 @@ static const struct {
     [ROSTER_FIRMWARE_EXCUSED] = {"FIRMWARE UNDER EMERGENCY", "firmware",
                                  "only the emergency admits the firmware of",
                                  "Have it updated before the emergency ends."},
-    [ROSTER_CAS_KEYS_EXPOSED] =
-        {"KEYS NOT ROTATED", "exposed_keys",
-         "the root key or the CA's key has not been rotated since a program "
-         "that is now shut out held it, last as",
-         "If that release had a flaw, the owner should run 'avocado rotate "
-         "all' once it is gone."},
-    [ROSTER_GATEWAY_KEYS_EXPOSED] = {"KEYS NOT ROTATED", "exposed_keys",
-                                     "Redis clients still trust the certificate of a program that "
-                                     "is now shut out, last run as",
-                                     "If that release had a flaw, the owner should run 'avocado "
-                                     "rotate ca --now' and change the passwords."},
+    /* The keys and the advice depend on the entries. */
+    [ROSTER_KEYS_EXPOSED] = {"KEYS NOT ROTATED", "exposed_keys", "", ""},
     [ROSTER_KEYS_ROTATED] = {"KEYS ROTATED", "exposed_keys",
-                             "the keys have been rotated, or have expired, since a program that is "
-                             "now shut out held them as",
+                             "the keys have been rotated, or have expired, since a program or "
+                             "firmware that is now refused held them as",
                              "Changes of passwords are not tracked."},
+};
+
+/* In the order of `avocado rotate all`. */
+static const struct {
+    const char *name, *text, *rotation;
+} keys[] = {
+    {"root", "the root key", "all"},
+    {"ca", "the CA's key", "ca --now"},
+    {"certificates", "certificates of gateways or backups", "ca --now"},
+    {"journals", "keys of journals", "journals"},
+    {"marks", "the key of marks", "journals"},
 };
 
 const char *roster_topic_name(enum roster_topic topic)
@@ -55,10 +57,7 @@ static enum roster_topic topic_of(const json_t *entry)
     if (json_object_get(entry, "rotated") == NULL) {
         return ROSTER_UNFIT;
     }
-    if (field_flag(entry, "rotated")) {
-        return ROSTER_KEYS_ROTATED;
-    }
-    return field_is(entry, "role", "cas") ? ROSTER_CAS_KEYS_EXPOSED : ROSTER_GATEWAY_KEYS_EXPOSED;
+    return field_flag(entry, "rotated") ? ROSTER_KEYS_ROTATED : ROSTER_KEYS_EXPOSED;
 }
 
 /* Appends to a text of the object, with a separator unless it is the first part. */
@@ -68,6 +67,60 @@ static void append(json_t *object, const char *key, const char *separator, const
 
     (void)json_object_set_new(
         object, key, json_sprintf("%s%s%s", before, before[0] == '\0' ? "" : separator, part));
+}
+
+/* A CAS of release 0.6 does not list the keys. */
+static bool holds_key(const json_t *entry, const char *name)
+{
+    const json_t *held = json_object_get(entry, "keys"), *each;
+    size_t i;
+
+    if (held == NULL && field_is(entry, "role", "cas")) {
+        return strcmp(name, "ca") == 0 ||
+               (strcmp(name, "root") == 0 && !field_flag(entry, "root_rotated"));
+    }
+    json_array_foreach(held, i, each)
+    {
+        if (json_is_string(each) && strcmp(json_string_value(each), name) == 0) {
+            return true;
+        }
+    }
+    return held == NULL && strcmp(name, "certificates") == 0;
+}
+
+static json_t *exposure_text(const json_t *entries, const char *who)
+{
+    bool has_access = false, saw_passwords = false;
+    json_t *text = json_object(), *entry, *sentence;
+    const char *rotation = NULL;
+    size_t i;
+
+    for (size_t k = 0; k < sizeof(keys) / sizeof(keys[0]); k++) {
+        bool is_held = false;
+
+        json_array_foreach(entries, i, entry)
+        {
+            if (!field_flag(entry, "rotated") && holds_key(entry, keys[k].name)) {
+                is_held = true;
+                has_access |= field_flag(entry, "has_access");
+                saw_passwords |= field_is(entry, "role", "gateway");
+            }
+        }
+        if (is_held) {
+            append(text, "keys", ", ", keys[k].text);
+            rotation = rotation == NULL || strcmp(rotation, keys[k].rotation) == 0
+                           ? keys[k].rotation
+                           : "all";
+        }
+    }
+    sentence = json_sprintf(
+        "a program or firmware that the policy refuses has held keys that are still in use (%s), "
+        "as %s). If it had a flaw, the owner should run 'avocado rotate %s'%s%s.",
+        field_text(text, "keys"), who, rotation == NULL ? "all" : rotation,
+        has_access ? " once it has lost its access" : "",
+        saw_passwords ? ", and change the passwords" : "");
+    json_decref(text);
+    return sentence;
 }
 
 json_t *roster_topic_text(const json_t *answer, enum roster_topic topic)
@@ -91,7 +144,10 @@ json_t *roster_topic_text(const json_t *answer, enum roster_topic topic)
         append(text, "who", "), and ", json_string_value(entry));
         append(text, "who", " (", reason);
     }
-    if (json_object_size(text) > 0) {
+    if (json_object_size(text) > 0 && topic == ROSTER_KEYS_EXPOSED) {
+        sentence =
+            exposure_text(json_object_get(answer, topics[topic].list), field_text(text, "who"));
+    } else if (json_object_size(text) > 0) {
         sentence = json_sprintf("%s %s). %s", topics[topic].before, field_text(text, "who"),
                                 topics[topic].after);
     }

@@ -97,9 +97,10 @@ static bool has_refused_firmware(const json_t *health, struct explain *why)
 
     json_array_foreach(json_object_get(health, "firmware"), i, each)
     {
-        /* A LAS stays registered for a while after its machine was removed. */
+        /* A CAS of release 0.6 does not say that a LAS need not attest again. */
         if (field_is(each, "state", "refused") && !field_flag(each, "emergency") &&
-            !field_is(each, "role", "las")) {
+            !field_is(each, "role", "las") &&
+            !json_is_false(json_object_get(each, "attests_again"))) {
             explain(why,
                     "%s would have to attest again, and the policy refuses its firmware; "
                     "update that first, or see 'avocado owner emergency'",

@@ -354,7 +354,8 @@ static bool accepts_status(struct comparison *c, const json_t *entry)
     enum attest_kind kind;
     enum attest_tcb status;
 
-    return select_role(c, field_text(entry, "role")) &&
+    return select_role(c,
+                       field_text(entry, field_is(entry, "rules_of", "") ? "role" : "rules_of")) &&
            field_is(entry, "rule", attest_rule_name(ATTEST_RULE_TCB_STATUS)) &&
            attest_kind_parse(field_text(entry, "kind"), &kind) &&
            attest_tcb_parse(field_text(entry, "tcb_status"), &status) &&

@@ -274,7 +274,7 @@ static void print_outcome(const struct outcome *o)
     if (count_unfit(o->health) > 0 && field_number(o->health, "level") == LEVEL_0_5) {
         cli_print("Nobody is expelled before the upgrade to release 0.6 is finished.\n");
     }
-    roster_print(o->health, ROSTER_CAS_KEYS_EXPOSED, ROSTER_GATEWAY_KEYS_EXPOSED);
+    roster_print(o->health, ROSTER_KEYS_EXPOSED, ROSTER_KEYS_EXPOSED);
 }
 
 static enum err send_rules(const struct cli *c, struct owner_home *g,

@@ -620,7 +620,7 @@ static void add_trust(json_t *list, const struct view *v)
 
 static void add_roster(json_t *list, const json_t *health)
 {
-    for (enum roster_topic topic = ROSTER_UNFIT; topic <= ROSTER_FIRMWARE_EXCUSED; topic++) {
+    for (enum roster_topic topic = ROSTER_UNFIT; topic <= ROSTER_KEYS_EXPOSED; topic++) {
         json_t *text = roster_topic_text(health, topic);
 
         if (text != NULL) {
@@ -629,6 +629,32 @@ static void add_roster(json_t *list, const json_t *health)
                 json_string_value(text));
         }
         json_decref(text);
+    }
+}
+
+static void add_shared_machines(json_t *list, const json_t *health)
+{
+    const json_t *each, *address;
+    size_t i, k;
+
+    json_array_foreach(json_object_get(health, "shared_machines"), i, each)
+    {
+        char addresses[512] = "";
+        size_t at = 0;
+
+        json_array_foreach(json_object_get(each, "addresses"), k, address)
+        {
+            if (json_is_string(address) && at < sizeof(addresses)) {
+                at += (size_t)snprintf(addresses + at, sizeof(addresses) - at, "%s%s",
+                                       at == 0 ? "" : ", ", json_string_value(address));
+            }
+        }
+        add(list, "MAJORITY ON ONE MACHINE", warning,
+            json_deep_copy(json_object_get(each, "nodes")),
+            "the %s at %s run on one physical machine (id %.16s), and are a majority. Its host "
+            "alone can stop them, and controls their clocks and disks; move them apart.",
+            field_is(each, "role", "cas") ? "members of the CAS" : "replicas", addresses,
+            field_text(each, "machine"));
     }
 }
 
@@ -656,6 +682,7 @@ json_t *view_alarms(const struct view *v)
     add_storage(list, v->survey);
     add_zones(list, v);
     add_roster(list, v->survey->health);
+    add_shared_machines(list, v->survey->health);
     add_trust(list, v);
     add_redis_ca(list, v->survey->health);
     return list;

@@ -119,7 +119,7 @@ void world_publish(struct cas_world *w, uint32_t evaluation)
                             OPENSSL_strndup((const char *)key.p, key.n)};
     struct software_wishes wishes = {.now_s = w->now_s,
                                      .days = 30,
-                                     .platform_svn = SOFTWARE_SVN,
+                                     .platform_svn = SOFTWARE_SVN - w->has_old_firmware,
                                      .evaluation = evaluation,
                                      .root = &root};
     struct software_files files = {0};

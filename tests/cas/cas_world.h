@@ -20,9 +20,10 @@ struct cas_world {
     struct cas *cas;
     struct software_files files;
     struct software_platform *platform;
-    uint64_t now_s, up_s; /* what the clocks say; up_s 0: there is no second one */
-    const char *query;    /* of the next requests; NULL: none */
-    struct levels levels; /* that joining processes say they know */
+    uint64_t now_s, up_s;  /* what the clocks say; up_s 0: there is no second one */
+    const char *query;     /* of the next requests; NULL: none */
+    struct levels levels;  /* that joining processes say they know */
+    bool has_old_firmware; /* The next world_publish makes a platform that is out of date. */
     json_t *answer;
     unsigned status;
     EVP_PKEY *owner;

@@ -47,6 +47,8 @@ test('cas-keys', executable('test_cas_keys', 'test_cas_keys.c', 'group_net.c', '
     dependencies: [cas_world_dep, cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)
 test('cas-roster', executable('test_cas_roster', 'test_cas_roster.c', 'group_net.c', 'no_flush.c', 'host_disk.c', '../../trusted/cas/roster/roster_expel.c',
     c_args: '-DAVOCADO_PLANTS', dependencies: [cas_world_dep, cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)
+test('cas-holders', executable('test_cas_holders', 'test_cas_holders.c', 'no_flush.c',
+    dependencies: [cas_world_dep, cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)
 test('cas-recovery', executable('test_cas_recovery', 'test_cas_recovery.c', 'no_flush.c', 'host_disk.c',
     dependencies: [cas_world_dep, cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)
 executable('bench_join', 'bench_join.c', include_directories: root, dependencies: [avocadod_dep, check_dep, threads])

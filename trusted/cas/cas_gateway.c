@@ -56,7 +56,10 @@ static enum gateway_standing standing_of(struct cas_turn *t)
         cas_refuse(t, 403, "SHUT_OUT", "the policy no longer accepts this gateway: %s", refusal);
         return GATEWAY_SHUT_OUT;
     }
-    return cas_gateways_attested_until(t->c, row) == 0 ? GATEWAY_UNPROVEN : GATEWAY_ATTESTED;
+    if (cas_gateways_attested_until(t->c, row) == 0 || cas_gateways_is_expelled(t)) {
+        return GATEWAY_UNPROVEN;
+    }
+    return GATEWAY_ATTESTED;
 }
 
 void cas_on_edition(struct cas_turn *t)

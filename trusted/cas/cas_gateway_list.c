@@ -13,20 +13,13 @@
 enum {
     ID_BYTES = 12,
     ID_SIZE = 2 * ID_BYTES + 1,
-    REMOVED_MAX = 4,   /* with each attestation: more than it adds */
-    ROTATION_STEPS = 3 /* add, switch, retire */
+    REMOVED_MAX = 4, /* with each attestation: more than it adds */
 };
 
 bool cas_gateways_read(struct cas *c, const char *id, json_t *row)
 {
     c->gateways = c->gateways == NULL ? json_object() : c->gateways;
     return json_object_set(c->gateways, id, row) == 0;
-}
-
-/* The step of CAS-41 that retires the CA which issues now. */
-static uint64_t retiring_step(const struct cas *c)
-{
-    return ((c->ca_step.n + 1) / ROTATION_STEPS + 1) * ROTATION_STEPS;
 }
 
 static bool counts(const struct cas *c, const json_t *row)
@@ -149,7 +142,7 @@ static json_t *attestation_terms(const struct cas *c)
     for (uint32_t i = 0; i < c->las_n; i++) {
         las_revoked = cas_later(las_revoked, cas_record_of(c, c->las[i].name).since);
     }
-    return json_pack("[I,I,i,o]", (json_int_t)retiring_step(c), (json_int_t)las_revoked,
+    return json_pack("[I,I,i,o]", (json_int_t)cas_ca_retiring_step(c), (json_int_t)las_revoked,
                      (int)c->policy->role[CAS_ROLE_GATEWAY].las, roots_digest(c));
 }
 
@@ -179,7 +172,7 @@ void cas_gateways_add(struct cas_turn *t, const char *host, EVP_PKEY *previous, 
     const char *predecessor;
 
     field_set_unsigned(row, "until", cas_clock_dated(&c->clock) + c->policy->certificate_s);
-    field_set_unsigned(row, "ca_ends", retiring_step(c));
+    field_set_unsigned(row, "ca_ends", cas_ca_retiring_step(c));
     field_set_unsigned(row, "heard", c->clock.steady_s);
     field_set_unsigned(row, "acl", c->clients.version);
     /* Merging rows may extend "until", but not the attestation of this key. */
@@ -221,6 +214,13 @@ json_t *cas_gateways_find(const struct cas_turn *t)
     (void)hex_encode(t->key_hash, ID_BYTES, id);
     row = json_object_get(t->c->gateways, id);
     return t->has_key && counts(t->c, row) ? row : NULL;
+}
+
+bool cas_gateways_is_expelled(const struct cas_turn *t)
+{
+    char id[ID_SIZE];
+
+    return cas_roster_has_expelled_gateway(t->c, hex_encode(t->key_hash, ID_BYTES, id));
 }
 
 void cas_gateways_hear(struct cas_turn *t)

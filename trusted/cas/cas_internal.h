@@ -272,6 +272,12 @@ static inline uint64_t cas_later(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
+/* The step of CAS-41 that retires the CA which issues now. */
+static inline uint64_t cas_ca_retiring_step(const struct cas *c)
+{
+    return ((c->ca_step.n + 1) / CAS_ROTATION_STEPS + 1) * CAS_ROTATION_STEPS;
+}
+
 /* Whether the process in this seat answers. */
 static inline bool cas_seat_is_live(const struct cas *c, int place)
 {
@@ -464,6 +470,8 @@ json_t *cas_gateways_find(const struct cas_turn *t);
 bool cas_gateways_is_live(const struct cas *c, const json_t *row);
 /* ROS-7: why the policy no longer accepts the gateway that asks, or NULL. */
 const char *cas_gateways_refusal(const struct cas_turn *t);
+/* ROS-7: whether its certificates have been ended. */
+bool cas_gateways_is_expelled(const struct cas_turn *t);
 bool cas_gateways_read(struct cas *c, const char *id, json_t *row);
 void cas_gateways_describe(const struct cas *c, json_t *to);
 /* QRM-36: the key "gateway" of a node whose supervisor has no key, and so does not report. */

@@ -339,6 +339,10 @@ bool cas_judge(struct cas_turn *t, enum cas_role_kind kind, enum attest_kind *re
 
         *ret_kind = claim.kind;
         t->record = cas_roster_hash_record(claim.kind, claim.debug, t->program);
+        if (!cas_roster_add_platform(t->c, claim.las, t->record)) {
+            cas_refuse(t, 503, "WAIT", "out of memory");
+            return false;
+        }
         t->tee = cas_tee_of(claim.kind, las->vtpm, claim.debug || las->is_debug);
         (void)snprintf(ret_by, 96, "LAS '%s' (%s)", claim.las, t->tee.name);
         cas_nonce_use(t->c, t->c->clock.steady_s, claim.binding.nonce);

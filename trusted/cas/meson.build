@@ -78,6 +78,8 @@ cas_lib = static_library('cas', files(
     'recovery/cas_recovery.c',
     'roster/roster_describe.c',
     'roster/roster_expel.c',
+    'roster/roster_holders.c',
+    'roster/roster_machines.c',
     'roster/roster_review.c',
     'roster/roster_rows.c',
     'roster/roster_statements.c',

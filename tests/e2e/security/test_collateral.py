@@ -278,6 +278,14 @@ class Fleet(VendorCase):
         v.evaluation, v.svn = 18, 6
         self.set_day(2)
         finds({1: "refused", 2: "refused"})
+        self.assertEqual(self.world.stop("cas"), OK)
+        hidden = self.folder.rename(self.dir / "hidden")  # A host that withholds the statements hides no demotion.
+        self.folder.mkdir()
+        self.run_cas()
+        finds({1: "refused", 2: "refused"})
+        self.assertEqual(self.world.stop("cas"), OK)
+        shutil.copytree(hidden, self.folder, dirs_exist_ok=True)
+        self.run_cas(*self.sources)
         policy = self.dir / "policy.yaml"
         policy.write_text(policy.read_text().replace('_min": 1', '_min": 6').replace("policy: 1", "policy: 2"))
         self.expect(owner("policy", "set", policy), OK, "node 3 at", "microcode is 5")

@@ -62,6 +62,7 @@ class Roster(SiteCase):
 
         demote(s.base / "sw", advisories=["INTEL-SA-01200"])
         self.alarm_names("FIRMWARE REFUSED", *everybody)
+        self.alarm_names("KEYS NOT ROTATED", "the root key", "certificates", "once it has lost its access")
         self.expect(s.owner("client", "add", "web", "--prefix", "web:", "--password"), OK)
         self.expect(s.owner("owner", "accept", s.rules), OK, "FIRMWARE REFUSED")
         self.expect(self.verify("--allow-emergency"), REFUSED, "OutOfDate")
@@ -85,7 +86,7 @@ class Roster(SiteCase):
         self.eventually("the gateway serves", self.writes, HANG_S)
         self.alarm_names("EMERGENCY")
         self.expect(self.verify(), REFUSED, "has declared an emergency")
-        self.expect(self.verify("--allow-emergency"), OK, "EMERGENCY: until")
+        self.expect(self.verify("--allow-emergency"), OK, "EMERGENCY: until", "KEYS NOT ROTATED")
 
         # The emergency admits no firmware with a further flaw.
         demote(s.base / "sw", advisories=["INTEL-SA-01200", "INTEL-SA-00161"])
@@ -144,6 +145,7 @@ class Roster(SiteCase):
             return {each["role"]: each["rotated"] for each in report["admission"]["exposed_keys"]}
 
         self.expect(self.verify(), OK, "KEYS NOT ROTATED")
+        self.alarm_names("KEYS NOT ROTATED", "'avocado rotate all'")
         self.assertEqual(rotated(), {"cas": False, "gateway": False})
         self.expect(s.owner("rotate", "ca", "--now"), OK)
         self.assertEqual(rotated(), {"cas": False, "gateway": True})  # The old root key opens the new CA's.

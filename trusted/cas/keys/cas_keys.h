@@ -30,7 +30,8 @@ enum {
     CAS_FORMER_ROOTS_MAX = 8,
     CAS_ISSUED_MAX = 4096,
     CAS_ISSUED_ID_LEN = 24,
-    CAS_HURRIED_S = 15, /* between switch and retire, for running clients to renew */
+    CAS_ROTATION_STEPS = 3, /* of a CA: add, switch, retire */
+    CAS_HURRIED_S = 15,     /* between switch and retire, for running clients to renew */
 };
 
 /* A client's certificate that the next commit acknowledges. */

@@ -4,7 +4,8 @@
 
 /*
  * The roster keeps the evidence of every admitted process, judges it again when the policy or the
- * vendor's statements change, and expels programs that the policy no longer accepts.
+ * vendor's statements change, and expels programs that the policy no longer accepts. It also knows
+ * which keys each program has held on each platform, and whether those have been replaced since.
  * docs/internals/protocol/roster.md has the rules and the rows.
  */
 
@@ -15,10 +16,11 @@ struct cas_batch;
 
 /* Each object may be NULL. */
 struct cas_roster {
-    json_t *processes, *programs;     /* the stored rows, by id */
-    json_t *findings;                 /* by the id of a row; a row that meets all rules has none */
-    uint64_t judged_s;                /* clock.steady_s; 0: the rows have changed since */
-    uint64_t judged_policy, policy_s; /* its version, and when this process first judged by it */
+    json_t *processes, *programs;      /* the stored rows, by id */
+    json_t *findings;                  /* by the id of a row; a row that meets all rules has none */
+    uint64_t judged_s;                 /* clock.steady_s; 0: the rows have changed since */
+    uint64_t judged_policy, policy_s;  /* its version, and when this process first judged by it */
+    uint64_t reports_from_s, report_s; /* Replicas have reported without a gap between these. */
     /* These outlive a reload of the state. */
     json_t *statements; /* verified ones of the vendor, by their source */
     json_t *own;        /* the record of this process */
@@ -31,6 +33,9 @@ void cas_roster_inherit(struct cas_roster *next, const struct cas_roster *previo
 void cas_roster_free(struct cas_roster *r);
 /* The record of a process of which only the program's hash is known, as from a LAS. */
 json_t *cas_roster_hash_record(enum attest_kind kind, bool is_debug, const char *program);
+/* Adds the record of the LAS that has vouched for it, which says on which firmware it runs.
+ * Returns false if memory runs out. */
+bool cas_roster_add_platform(const struct cas *c, const char *las, json_t *record);
 
 /* These put the process into the batch. `key` is a seat, the id of a gateway or a LAS's name. */
 void cas_roster_add(struct cas *c, enum cas_role_kind role, const char *key, const char *address,
@@ -39,6 +44,8 @@ void cas_roster_add_replica(struct cas *c, const struct cluster_member *m, json_
                             struct cas_batch *b);
 /* Whether this seat was removed because of its program. It may return with other evidence. */
 bool cas_roster_has_expelled(const struct cas *c, const struct cas_id *seat);
+/* ROS-7: whether this gateway's certificates have been ended, so that it needs new evidence. */
+bool cas_roster_has_expelled_gateway(const struct cas *c, const char *id);
 /* ROS-2: the record of this process if the state lacks it, and otherwise NULL. It is borrowed. */
 json_t *cas_roster_own_update(struct cas *c, uint64_t now_s);
 
@@ -56,6 +63,9 @@ bool cas_roster_enforce(struct cas_turn *t);
 int cas_roster_describe(struct cas *c, json_t *health);
 int cas_roster_describe_process(struct cas *c, enum cas_role_kind role, const char *key,
                                 json_t *member);
+
+/* roster_machines.c: ROS-11. Returns -1 on failure. */
+int cas_roster_describe_machines(const struct cas *c, json_t *health);
 
 #ifdef AVOCADO_PLANTS
 /* For tests/cas/test_cas_roster.c: each breaks one rule. */

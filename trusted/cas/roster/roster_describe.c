@@ -2,8 +2,6 @@
 /* Tells status, `owner accept` and `verify` what the roster has found. ROS-9 */
 #include "trusted/cas/roster/roster_internal.h"
 
-#include "trusted/membership/keeping.h"
-
 /* A member of the CAS may have moved since its row was written. */
 static const char *address_of(const struct cas *c, const json_t *row)
 {
@@ -23,6 +21,9 @@ static json_t *name_of(const json_t *row, const char *address)
     if (role == CAS_ROLE_LAS) {
         return json_sprintf("the LAS %s", address);
     }
+    if (role == CAS_ROLE_BACKUP) {
+        return json_string("the backup program");
+    }
     return json_sprintf("the %s at %s", role == CAS_ROLE_CAS ? "CAS" : "gateway", address);
 }
 
@@ -34,48 +35,61 @@ static json_t *begin_entry(const struct cas *c, const json_t *row, const char *r
                      name_of(row, address), "address", address, "reason", reason);
 }
 
-/* Whether some replica may still accept the certificates that gateways of this program have. */
-static bool gateways_have_access(const struct cas *c, const json_t *program)
+/* A refused LAS cannot vouch any more, and has no data. */
+static bool has_access(const struct cas *c, const json_t *process)
 {
-    return c->clock.time_s <= field_unsigned(program, "until") &&
-           !field_flag(json_object_get(program, "out"), "confirmed");
-}
-
-/* For a process whose program is refused. Such a LAS cannot vouch any more, and has no data. */
-static bool has_access(const struct cas *c, const json_t *row)
-{
-    const uint32_t incarnation = cas_number(row, "incarnation");
-    const enum cas_role_kind role = roster_role(row);
+    const char *program = field_text(process, "program");
+    const enum cas_role_kind role = roster_role(process);
 
     if (role == CAS_ROLE_REPLICA) {
-        return keeping_place(&c->reg.current, incarnation) >= 0 ||
-               keeping_place(&c->cluster, incarnation) >= 0;
+        return roster_is_member(c, process);
     }
     if (role == CAS_ROLE_GATEWAY) {
-        return gateways_have_access(
-            c, json_object_get(c->roster.programs, field_text(row, "program")));
+        return roster_has_access(c, program, json_object_get(c->roster.programs, program));
     }
     return role == CAS_ROLE_CAS;
 }
 
-/* A gateway stays listed long after it has stopped, and its firmware then matters to nobody. */
-static bool is_expected_to_run(const struct cas *c, const json_t *row)
+/* Whether a rolling restart or a rotation would make it show evidence of this firmware. */
+static bool attests_again(const struct cas *c, const json_t *row)
 {
-    return roster_role(row) != CAS_ROLE_GATEWAY ||
-           cas_gateways_is_live(c, json_object_get(c->gateways, field_text(row, "key")));
+    if (roster_role(row) == CAS_ROLE_GATEWAY &&
+        !cas_gateways_is_live(c, json_object_get(c->gateways, field_text(row, "key")))) {
+        return false;
+    }
+    /* A LAS stays registered for a while after its machine was removed. */
+    return roster_role(row) != CAS_ROLE_LAS &&
+           !field_flag(json_object_get(row, "record"), "hash_only");
 }
 
-static int add_firmware(const struct cas *c, json_t *list, const json_t *row, json_t *finding)
+static int add_firmware(const struct cas *c, json_t *list, const char *id, const json_t *row)
 {
-    const json_t *record = json_object_get(row, "record");
+    const json_t *record = roster_platform(row);
     json_t *entry = begin_entry(c, row, NULL);
-    int failed = json_object_update(entry, finding);
+    int failed = json_object_update(
+        entry, json_object_get(json_object_get(c->roster.findings, id), "firmware"));
 
-    failed |= json_object_update_new(entry, json_pack("{s:s,s:O*,s:O*}", "kind",
+    failed |= json_object_update_new(entry, json_pack("{s:s,s:O*,s:O*,s:b}", "kind",
                                                       field_text(record, "kind"), "product",
                                                       json_object_get(record, "product"), "numbers",
-                                                      json_object_get(record, "numbers")));
+                                                      json_object_get(record, "numbers"),
+                                                      "attests_again", attests_again(c, row)));
+    if (field_flag(json_object_get(row, "record"), "hash_only")) {
+        failed |= json_object_set_new(entry, "rules_of", json_string(cas_role_name(CAS_ROLE_LAS)));
+    }
     return failed | json_array_append_new(list, entry);
+}
+
+/* A stopped node or LAS is listed too, because it could not start again on this firmware. A gateway
+ * stays listed long after it has stopped, so it counts only while it has access. */
+static bool is_firmware_relevant(const struct cas *c, const char *id, const json_t *process)
+{
+    if (roster_role(process) != CAS_ROLE_GATEWAY) {
+        return true;
+    }
+    return has_access(c, process) &&
+           (roster_refused_firmware(c, id) != NULL ||
+            cas_gateways_is_live(c, json_object_get(c->gateways, field_text(process, "key"))));
 }
 
 static int describe_processes(const struct cas *c, json_t *unfit, json_t *firmware)
@@ -86,39 +100,54 @@ static int describe_processes(const struct cas *c, json_t *unfit, json_t *firmwa
 
     json_object_foreach(c->roster.processes, id, row)
     {
-        json_t *finding = json_object_get(c->roster.findings, id);
         const char *refusal = roster_refusal(c, id);
 
-        if (finding == NULL || !roster_is_listed(c, row)) {
+        if (json_object_get(c->roster.findings, id) == NULL || !roster_is_listed(c, row)) {
             continue;
         }
         if (refusal != NULL && has_access(c, row)) {
             failed |= json_array_append_new(unfit, begin_entry(c, row, refusal));
-        } else if (refusal == NULL && is_expected_to_run(c, row)) {
-            failed |= add_firmware(c, firmware, row, json_object_get(finding, "firmware"));
+        } else if (refusal == NULL && is_firmware_relevant(c, id, row)) {
+            failed |= add_firmware(c, firmware, id, row);
         }
     }
     return failed;
 }
 
-static int add_keys(const struct cas *c, json_t *list, const json_t *program, const char *refusal)
+static int add_keys(const struct cas *c, json_t *list, const char *id, const json_t *program)
 {
-    const uint64_t ca_ends = field_unsigned(json_object_get(program, "out"), "ca_ends");
-    bool is_rotated = ca_ends != 0 && c->ca_step.n >= ca_ends;
-    json_t *entry = begin_entry(c, program, refusal);
-    int failed;
+    static const char *const names[ROSTER_KEYS_N] = {[ROSTER_KEY_ROOT] = "root",
+                                                     [ROSTER_KEY_CA] = "ca",
+                                                     [ROSTER_KEY_JOURNALS] = "journals",
+                                                     [ROSTER_KEY_MARKS] = "marks",
+                                                     [ROSTER_KEY_CERTIFICATES] = "certificates"};
+    const unsigned held = roster_keys_held(c, id, program);
+    json_t *entry, *keys;
+    int failed = 0;
 
-    if (roster_role(program) == CAS_ROLE_GATEWAY) {
-        is_rotated |= c->clock.time_s > field_unsigned(program, "until");
-        failed = json_object_set(entry, "until", json_object_get(program, "until"));
-    } else {
-        failed = json_object_set_new(entry, "root_rotated", json_boolean(ca_ends != 0));
+    if (held == 0 && roster_role(program) == CAS_ROLE_BACKUP) {
+        return 0;
     }
-    failed |= json_object_set_new(entry, "rotated", json_boolean(is_rotated));
+    entry = begin_entry(c, program, roster_any_refusal(c, id));
+    keys = json_array();
+    for (enum roster_key key = 0; key < ROSTER_KEYS_N; key++) {
+        if ((held >> key & 1) != 0) {
+            failed |= json_array_append_new(keys, json_string(names[key]));
+        }
+    }
+    if (roster_role(program) == CAS_ROLE_GATEWAY) {
+        failed |= json_object_set(entry, "until", json_object_get(program, "until"));
+    } else if (roster_role(program) == CAS_ROLE_CAS) {
+        failed |= json_object_set_new(entry, "root_rotated",
+                                      json_boolean((held >> ROSTER_KEY_ROOT & 1) == 0));
+    }
+    failed |=
+        json_object_update_new(entry, json_pack("{s:b,s:o,s:b}", "rotated", held == 0, "keys", keys,
+                                                "has_access", roster_has_access(c, id, program)));
     return failed | json_array_append_new(list, entry);
 }
 
-static int describe_programs(const struct cas *c, json_t *unfit, json_t *keys)
+static int describe_programs(const struct cas *c, json_t *unfit, json_t *firmware, json_t *keys)
 {
     const char *id;
     int failed = 0;
@@ -128,14 +157,19 @@ static int describe_programs(const struct cas *c, json_t *unfit, json_t *keys)
     {
         const char *refusal = roster_refusal(c, id);
 
-        if (refusal == NULL || roster_role(row) == CAS_ROLE_BACKUP) {
+        if (roster_any_refusal(c, id) == NULL) {
             continue;
         }
-        failed |= add_keys(c, keys, row, refusal);
+        failed |= add_keys(c, keys, id, row);
         /* A gateway that another one has replaced in the list may still be running. */
-        if (roster_role(row) == CAS_ROLE_GATEWAY && gateways_have_access(c, row) &&
-            !roster_is_in_use(c, id)) {
+        if (roster_role(row) != CAS_ROLE_GATEWAY || !roster_has_access(c, id, row) ||
+            roster_is_in_use(c, id)) {
+            continue;
+        }
+        if (refusal != NULL) {
             failed |= json_array_append_new(unfit, begin_entry(c, row, refusal));
+        } else {
+            failed |= add_firmware(c, firmware, id, row);
         }
     }
     return failed;
@@ -147,7 +181,7 @@ int cas_roster_describe(struct cas *c, json_t *health)
     int failed = roster_review(c) ? 0 : -1;
 
     failed |= describe_processes(c, unfit, firmware);
-    failed |= describe_programs(c, unfit, keys);
+    failed |= describe_programs(c, unfit, firmware, keys);
     failed |= json_object_set_new(health, "unfit", unfit);
     failed |= json_object_set_new(health, "firmware", firmware);
     return failed | json_object_set_new(health, "exposed_keys", keys);

@@ -4,7 +4,11 @@
 
 #include "common/check.h"
 
-enum { ROTATION_STEPS = 3 /* of a CA: add, switch, retire */ };
+enum {
+    GATEWAY_SILENT_S = 30, /* after which one on refused firmware loses its certificates */
+    REPORT_GAP_S = 10,     /* Without a replica's request for so long, the CAS may be cut off. */
+    RATINGS_PER_COMMIT = 32,
+};
 
 static bool is_majority(uint32_t part, uint32_t of)
 {
@@ -153,13 +157,7 @@ static bool expel_seats(struct cas_turn *t)
     return cas_commit(t, &b);
 }
 
-/* ---- gateways and keys, ROS-7 and ROS-8 ---- */
-
-/* The step of CAS-41 that retires every CA which exists now, including a prepared one. */
-static json_int_t end_of_present_cas(const struct cas *c)
-{
-    return (json_int_t)((c->ca_step.n + 2) / ROTATION_STEPS + 1) * ROTATION_STEPS;
-}
+/* ---- gateways and backup programs, ROS-7 ---- */
 
 /* A backup's certificate outlasts its run. Those that were issued later stay valid. */
 static bool revoke_backups(struct cas *c, const json_t *program, struct cas_batch *b)
@@ -187,43 +185,89 @@ static bool replicas_refuse_gateways_before(const struct cas *c, uint64_t acl_ve
     return c->clients.floor.certificate >= acl_version;
 }
 
-/* Takes the program's row one step further. Returns whether it has changed. */
-static bool follow_program(struct cas_turn *t, const char *id, json_t *row, struct cas_batch *b)
+static void hear_replica(const struct cas_turn *t)
+{
+    struct cas_roster *r = &t->c->roster;
+    const uint64_t now_s = t->c->clock.steady_s;
+
+    if (r->report_s == 0 || now_s > r->report_s + REPORT_GAP_S) {
+        r->reports_from_s = now_s;
+    }
+    if (t->has_name && t->name.role == ROLE_REPLICA) {
+        r->report_s = now_s;
+    }
+}
+
+/* Whether no gateway with this program is heard. Silence counts only while replicas are heard. */
+static bool are_gateways_silent(const struct cas *c, const char *program)
+{
+    const char *id;
+    json_t *row;
+
+    json_object_foreach(c->roster.processes, id, row)
+    {
+        const json_t *listed = json_object_get(c->gateways, field_text(row, "key"));
+        const uint64_t heard_s =
+            cas_later(field_unsigned(listed, "heard"), c->roster.reports_from_s);
+
+        if (listed != NULL && field_is(row, "program", program) &&
+            c->clock.steady_s < heard_s + GATEWAY_SILENT_S) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A demotion hits all machines at once, so a gateway on refused firmware may go on serving. But one
+ * that has gone silent may only be hiding, and its certificates would last for weeks. */
+static bool follow_gateway(struct cas_turn *t, const char *id, json_t *row, struct cas_batch *b)
 {
     struct cas *c = t->c;
-    const json_int_t root = field_number(c->keys, "root_version");
+    const char *refusal = roster_any_refusal(c, id);
     json_t *out = json_object_get(row, "out");
 
-    if (roster_refusal(c, id) == NULL) {
+    if (refusal == NULL) {
         return json_object_del(row, "out") == 0;
     }
-    if (out == NULL && roster_role(row) == CAS_ROLE_GATEWAY) {
-        cas_acl_expel_gateways(c, b);
-        cas_batch_audit(b, t->r->now_s, "expel", "cas", "gateways, by %s", roster_refusal(c, id));
-        out = json_pack("{s:I,s:I}", "acl", (json_int_t)c->clients.wanted.certificate, "ca_ends",
-                        end_of_present_cas(c));
-        b->failed |= json_object_set_new(row, "out", out) != 0;
-        return true;
-    }
-    if (roster_role(row) == CAS_ROLE_GATEWAY) {
+    if (out != NULL) {
         return !field_flag(out, "confirmed") &&
                replicas_refuse_gateways_before(c, field_unsigned(out, "acl")) &&
                json_object_set_new(out, "confirmed", json_true()) == 0;
     }
+    if (roster_refusal(c, id) == NULL &&
+        (!roster_has_access(c, id, row) || !are_gateways_silent(c, id))) {
+        return false;
+    }
+    cas_acl_expel_gateways(c, b);
+    cas_batch_audit(b, t->r->now_s, "expel", "cas", "gateways, by %s", refusal);
+    out = json_pack("{s:I,s:I}", "acl", (json_int_t)c->clients.wanted.certificate, "ca_ends",
+                    (json_int_t)roster_end_of_present_cas(c));
+    b->failed |= json_object_set_new(row, "out", out) != 0;
+    return true;
+}
+
+/* The CAS cannot see whether a backup program still runs. The revocation is final. */
+static bool follow_backup(struct cas *c, const char *id, json_t *row, struct cas_batch *b)
+{
+    if (roster_any_refusal(c, id) == NULL ||
+        field_flag(roster_refused_firmware(c, id), "emergency") || !roster_has_access(c, id, row) ||
+        !revoke_backups(c, row, b)) {
+        return false;
+    }
+    b->failed |= json_object_set_new(row, "out", json_object()) != 0;
+    return true;
+}
+
+/* Takes the program's row one step further. Returns whether it has changed. */
+static bool follow_program(struct cas_turn *t, const char *id, json_t *row, struct cas_batch *b)
+{
+    if (roster_role(row) == CAS_ROLE_GATEWAY) {
+        return follow_gateway(t, id, row, b);
+    }
     if (roster_role(row) == CAS_ROLE_BACKUP) {
-        if (out != NULL || !revoke_backups(c, row, b)) {
-            return false;
-        }
-        b->failed |= json_object_set_new(row, "out", json_object()) != 0;
-        return true;
+        return follow_backup(t->c, id, row, b);
     }
-    if (out == NULL) {
-        return !roster_is_in_use(c, id) &&
-               json_object_set_new(row, "out", json_pack("{s:I}", "root", root)) == 0;
-    }
-    /* Until the root key is new, its former holder could also read the key of any new CA. */
-    return json_object_get(out, "ca_ends") == NULL && field_number(out, "root") != root &&
-           json_object_set_new(out, "ca_ends", json_integer(end_of_present_cas(c))) == 0;
+    return roster_note_departure(t->c, id, row);
 }
 
 static bool follow_programs(struct cas_turn *t)
@@ -246,6 +290,36 @@ static bool follow_programs(struct cas_turn *t)
         }
     }
     return true;
+}
+
+/* ---- ratings, ROS-10 ---- */
+
+/* The next leader may not get these statements from its host, and must not forget a demotion. */
+static bool store_ratings(struct cas_turn *t)
+{
+    struct cas *c = t->c;
+    struct cas_batch b;
+    json_t *finding;
+    const char *id;
+
+    cas_batch_start(c, &b);
+    json_object_foreach(c->roster.findings, id, finding)
+    {
+        json_t *rating = json_object_get(finding, "rating");
+        json_t *process = json_object_get(c->roster.processes, id);
+        json_t *row = process != NULL ? process : json_object_get(c->roster.programs, id);
+
+        if (rating == NULL || row == NULL || b.n == RATINGS_PER_COMMIT) {
+            continue;
+        }
+        b.failed |= json_object_set(row, "rating", rating) != 0;
+        if (process != NULL) {
+            roster_put_process(c, id, row, &b);
+        } else {
+            roster_put_program(c, id, row, &b);
+        }
+    }
+    return b.n == 0 || cas_commit(t, &b);
 }
 
 /* ---- rows that no admission has written ---- */
@@ -283,16 +357,32 @@ static bool add_missing_row(struct cas_turn *t)
     return b.n == 0 || cas_commit(t, &b);
 }
 
+/* All of them, because this request may be the join that replaces one of the rows. */
+static bool add_missing_holders(struct cas_turn *t)
+{
+    for (uint32_t i = 0; t->c->disks.has_marks_key && i < t->c->cluster.members_n; i++) {
+        struct cas_batch b;
+
+        cas_batch_start(t->c, &b);
+        roster_add_missing_holder(t->c, &t->c->cluster.members[i], &b);
+        if (b.n != 0 && !cas_commit(t, &b)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool cas_roster_enforce(struct cas_turn *t)
 {
     if (t->c->cluster.level < LEVEL_0_6) {
         return true;
     }
-    if (!add_missing_row(t)) {
+    hear_replica(t);
+    if (!add_missing_row(t) || !add_missing_holders(t)) {
         return false;
     }
     if (!roster_review(t->c)) { /* Incomplete findings would count unfit members as sound. */
         return true;
     }
-    return follow_programs(t) && expel_seats(t) && expel_replicas(t);
+    return store_ratings(t) && follow_programs(t) && expel_seats(t) && expel_replicas(t);
 }

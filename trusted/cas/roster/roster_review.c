@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Judges every row of the roster by the present policy and statements (ROS-3, ROS-4). A finding is
- * {"unfit": reason} or {"firmware": {"state", "reason", ...}}.
+ * {"unfit": reason} or {"firmware": {"state", "reason", ...}}. The latter also has "rating" if
+ * the row has yet to store the statements that refuse it.
  */
 #include "trusted/cas/roster/roster_internal.h"
 
@@ -79,58 +80,113 @@ static json_t *firmware_finding(struct review *r, const struct attest_statements
     return finding;
 }
 
+/* ROS-10: what the statements of the last verdict say of the platform. */
+static json_t *rating_of(struct review *r, const struct attest_statements *statements)
+{
+    json_t *rated = attest_record_make(&r->last.verdict);
+    json_t *rating = json_pack("{s:O*,s:O,s:O,s:I}", "status", json_object_get(rated, "status"),
+                               "advisories", json_object_get(rated, "advisories"),
+                               "more_advisories", json_object_get(rated, "more_advisories"),
+                               "evaluation", (json_int_t)statements->tcb_info.evaluation);
+
+    r->failed |= rating == NULL;
+    json_decref(rated);
+    return rating;
+}
+
 /* Returns NULL if the role's ordinary rules accept the platform, also by the early statements. */
 static json_t *review_firmware(struct review *r)
 {
+    const uint32_t recorded = cas_number(json_object_get(r->record, "numbers"), "tcb_evaluation");
     const struct attest_policy *rules = &r->role->evidence;
+    json_t *rating = NULL, *firmware = NULL, *finding;
     struct roster_statements s;
 
-    if (field_flag(r->record, "hash_only")) { /* The record of its LAS has the platform. */
-        return NULL;
-    }
     roster_find_statements(r->cas, r->record, &s);
     if (r->kind != ATTEST_SNP && s.present.tcb_info.root == NULL &&
         field_is(r->record, "status", "")) {
         return NULL; /* No statement has rated this platform yet. */
     }
     if (!meets(r, &s.present, rules, 0)) {
-        return firmware_finding(r, &s.present, "refused");
+        rating = s.present.tcb_info.evaluation > recorded ? rating_of(r, &s.present) : NULL;
+        firmware = firmware_finding(r, &s.present, "refused");
+    } else if (s.early.tcb_info.evaluation > s.present.tcb_info.evaluation &&
+               !meets(r, &s.early, rules, 0)) {
+        firmware = firmware_finding(r, &s.early, "announced");
+    } else {
+        return NULL;
     }
-    if (s.early.tcb_info.evaluation > s.present.tcb_info.evaluation &&
-        !meets(r, &s.early, rules, 0)) {
-        return firmware_finding(r, &s.early, "announced");
-    }
-    return NULL;
+    finding = json_pack("{s:o,s:o*}", "firmware", firmware, "rating", rating);
+    r->failed |= finding == NULL;
+    return finding;
 }
 
-static void review_rows(struct review *r, json_t *rows, bool with_firmware)
+/* False: the policy has no rules for this record. */
+static bool select_rules(struct review *r, enum cas_role_kind role, const json_t *record)
 {
     const struct cas_policy *policy = r->cas->policy;
-    json_t *row, *findings = r->cas->roster.findings;
+
+    r->record = record;
+    r->role = &policy->role[role];
+    /* Without its role, members of the CAS admit each other (QRM-10). */
+    if ((role == CAS_ROLE_CAS && !r->role->given) ||
+        !attest_kind_parse(field_text(record, "kind"), &r->kind)) {
+        return false;
+    }
+    r->emergency = cas_policy_emergency(policy, role, r->kind, r->cas->clock.time_s);
+    return true;
+}
+
+/* Returns a copy of the row's platform, with the rating that the row has stored since. */
+static json_t *rated_platform(struct review *r, const json_t *row)
+{
+    json_t *rating = json_object_get(row, "rating"), *record;
+
+    if (rating == NULL) {
+        return json_incref(roster_platform(row));
+    }
+    record = json_deep_copy(roster_platform(row));
+    r->failed |= json_object_update(record, rating);
+    r->failed |= json_object_set(json_object_get(record, "numbers"), "tcb_evaluation",
+                                 json_object_get(rating, "evaluation"));
+    return record;
+}
+
+/* Returns the finding, or NULL. The firmware under a LAS is judged by the rules for that LAS. */
+static json_t *review_row(struct review *r, const json_t *row)
+{
+    const bool is_vouched = field_flag(json_object_get(row, "record"), "hash_only");
+    json_t *platform, *finding = NULL;
+    struct explain why;
+
+    if (!select_rules(r, roster_role(row), json_object_get(row, "record"))) {
+        return NULL;
+    }
+    if (!program_fits(r, &why)) {
+        finding = json_pack("{s:s}", "unfit", why.text);
+        r->failed |= finding == NULL;
+        return finding;
+    }
+    platform = rated_platform(r, row);
+    if (select_rules(r, is_vouched ? CAS_ROLE_LAS : roster_role(row), platform) &&
+        (!is_vouched || program_fits(r, &why))) {
+        finding = review_firmware(r);
+    }
+    json_decref(platform);
+    return finding;
+}
+
+static void review_rows(struct review *r, json_t *rows)
+{
     const char *id;
+    json_t *row;
 
     json_object_foreach(rows, id, row)
     {
-        const enum cas_role_kind role = roster_role(row);
-        json_t *firmware;
-        struct explain why;
+        json_t *finding = review_row(r, row);
 
-        r->record = json_object_get(row, "record");
-        r->role = &policy->role[role];
-        /* Without its role, members of the CAS admit each other (QRM-10). */
-        if ((role == CAS_ROLE_CAS && !r->role->given) ||
-            !attest_kind_parse(field_text(r->record, "kind"), &r->kind)) {
-            continue;
-        }
-        r->emergency = cas_policy_emergency(policy, role, r->kind, r->cas->clock.time_s);
-        if (!program_fits(r, &why)) {
-            r->failed |= json_object_set_new(findings, id, json_pack("{s:s}", "unfit", why.text));
-            continue;
-        }
-        firmware = with_firmware ? review_firmware(r) : NULL;
-        if (firmware != NULL) {
-            r->failed |=
-                json_object_set_new(findings, id, json_pack("{s:o}", "firmware", firmware));
+        if (finding != NULL) {
+            r->failed |= json_object_set_new(r->cas->roster.findings, id, finding);
         }
     }
 }
@@ -156,8 +212,8 @@ bool roster_review(struct cas *c)
     r->cas = c;
     json_decref(roster->findings);
     roster->findings = json_object();
-    review_rows(r, roster->processes, true);
-    review_rows(r, roster->programs, false);
+    review_rows(r, roster->processes);
+    review_rows(r, roster->programs);
     is_complete = r->failed == 0;
     roster->judged_s = is_complete ? c->clock.steady_s : 0;
     free(r);
@@ -167,6 +223,20 @@ bool roster_review(struct cas *c)
 const char *roster_refusal(const struct cas *c, const char *id)
 {
     return json_string_value(json_object_get(json_object_get(c->roster.findings, id), "unfit"));
+}
+
+const json_t *roster_refused_firmware(const struct cas *c, const char *id)
+{
+    const json_t *firmware = json_object_get(json_object_get(c->roster.findings, id), "firmware");
+
+    return field_is(firmware, "state", "refused") ? firmware : NULL;
+}
+
+const char *roster_any_refusal(const struct cas *c, const char *id)
+{
+    const json_t *firmware = roster_refused_firmware(c, id);
+
+    return firmware == NULL ? roster_refusal(c, id) : field_text(firmware, "reason");
 }
 
 const char *cas_roster_refusal(struct cas *c, enum cas_role_kind role, const char *key)

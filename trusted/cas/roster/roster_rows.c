@@ -4,6 +4,7 @@
 
 #include "common/decimal.h"
 #include "trusted/collateral/collateral_keeper.h"
+#include "trusted/membership/keeping.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -82,7 +83,7 @@ void roster_put_process(struct cas *c, const char *id, json_t *row, struct cas_b
 
 void roster_put_program(struct cas *c, const char *id, json_t *row, struct cas_batch *b)
 {
-    put(&c->roster, "program", id, row, b);
+    put(&c->roster, strncmp(id, "holder/", 7) == 0 ? "holder" : "program", id, row, b);
 }
 
 void cas_roster_inherit(struct cas_roster *next, const struct cas_roster *previous)
@@ -111,6 +112,14 @@ static bool has_las(const struct cas *c, const char *name)
     return false;
 }
 
+bool roster_is_member(const struct cas *c, const json_t *replica)
+{
+    const uint32_t incarnation = cas_number(replica, "incarnation");
+
+    return keeping_place(&c->reg.current, incarnation) >= 0 ||
+           keeping_place(&c->cluster, incarnation) >= 0;
+}
+
 bool roster_is_listed(const struct cas *c, const json_t *process)
 {
     const char *key = field_text(process, "key");
@@ -118,7 +127,8 @@ bool roster_is_listed(const struct cas *c, const json_t *process)
 
     switch (roster_role(process)) {
     case CAS_ROLE_REPLICA:
-        return cas_find_member(&c->cluster, (json_int_t)decimal_after(key, "")) != NULL;
+        return cas_find_member(&c->cluster, (json_int_t)decimal_after(key, "")) != NULL ||
+               roster_is_member(c, process);
     case CAS_ROLE_CAS:
         return cas_seats_find(&c->seats, &seat) != CAS_NO_SEAT || cas_id_is(&seat, &c->self.seat);
     case CAS_ROLE_GATEWAY:
@@ -139,7 +149,8 @@ bool roster_is_in_use(const struct cas *c, const char *program)
 
     json_object_foreach(c->roster.processes, id, row)
     {
-        if (field_is(row, "program", program) && roster_is_listed(c, row)) {
+        if (field_is(row, "program", program) && roster_is_listed(c, row) &&
+            (roster_role(row) != CAS_ROLE_REPLICA || roster_is_member(c, row))) {
             return true;
         }
     }
@@ -166,8 +177,21 @@ static void sweep_processes(struct cas *c, const char *new_address, struct cas_b
     }
 }
 
+/* What is lost if the row is forgotten, from least to most. */
+enum row_worth { HOLDS_NO_KEY, HOLDS_KEYS, HOLDS_KEYS_AND_IS_REFUSED };
+
+static enum row_worth worth_of(const struct cas *c, const char *id, const json_t *program)
+{
+    if (roster_keys_held(c, id, program) == 0) {
+        return HOLDS_NO_KEY;
+    }
+    return roster_any_refusal(c, id) == NULL ? HOLDS_KEYS : HOLDS_KEYS_AND_IS_REFUSED;
+}
+
+/* No number of accepted programs can push out a refused one whose keys are still in use. */
 static void sweep_programs(struct cas *c, enum cas_role_kind role, struct cas_batch *b)
 {
+    enum row_worth least = HOLDS_KEYS_AND_IS_REFUSED;
     const char *id, *oldest = NULL;
     uint64_t oldest_s = UINT64_MAX;
     unsigned unused = 0;
@@ -175,11 +199,15 @@ static void sweep_programs(struct cas *c, enum cas_role_kind role, struct cas_ba
 
     json_object_foreach(c->roster.programs, id, row)
     {
+        enum row_worth worth;
+
         if (roster_role(row) != role || roster_is_in_use(c, id)) {
             continue;
         }
         unused++;
-        if (field_unsigned(row, "until") < oldest_s) {
+        worth = worth_of(c, id, row);
+        if (worth < least || (worth == least && field_unsigned(row, "until") < oldest_s)) {
+            least = worth;
             oldest_s = field_unsigned(row, "until");
             oldest = id;
         }
@@ -194,27 +222,56 @@ static void sweep_programs(struct cas *c, enum cas_role_kind role, struct cas_ba
     roster_put_program(c, oldest, NULL, b);
 }
 
-/* ROS-8: the keys of these roles outlive the process, so the program gets a row of its own. */
+/* ROS-8: keys outlive the process, so the program gets a row of its own. Those of replicas are in
+ * another table, because release 0.6 would take them for members of the CAS. */
 static void add_program(struct cas *c, json_t *process, struct cas_batch *b)
 {
+    const enum cas_role_kind role = roster_role(process);
     char *text = json_dumps(json_object_get(process, "record"), JSON_COMPACT | JSON_SORT_KEYS);
-    const struct roster_id id = make_id("program", roster_role(process), text == NULL ? "" : text);
+    const struct roster_id id =
+        make_id(role == CAS_ROLE_REPLICA ? "holder" : "program", role, text == NULL ? "" : text);
     const json_t *before = json_object_get(c->roster.programs, id.text);
-    json_t *row = json_copy(process);
+    json_t *rating = json_object_get(before, "rating"), *row;
 
-    (void)json_object_del(row, "key");
+    b->failed |= rating != NULL && json_object_set(process, "rating", rating) != 0;
+    row = json_copy(process);
+    if (role != CAS_ROLE_REPLICA) {
+        (void)json_object_del(row, "key");
+    }
     field_set_unsigned(row, "acl", c->clients.version);
+    field_set_unsigned(row, "ca_ends", cas_ca_retiring_step(c));
     field_set_unsigned(row, "until",
                        cas_later(field_unsigned(before, "until"),
                                  cas_clock_dated(&c->clock) + c->policy->certificate_s));
     if (before == NULL) {
-        sweep_programs(c, roster_role(process), b);
+        sweep_programs(c, role, b);
     }
     b->failed |= text == NULL || row == NULL;
     b->failed |= json_object_set_new(process, "program", json_string(id.text)) != 0;
     roster_put_program(c, id.text, row, b);
     json_decref(row);
     free(text);
+}
+
+void roster_add_missing_holder(struct cas *c, const struct cluster_member *m, struct cas_batch *b)
+{
+    const struct roster_id id = roster_replica_id(m->node);
+    json_t *row = json_object_get(c->roster.processes, id.text);
+
+    if (row != NULL && json_object_get(row, "program") == NULL &&
+        ledger_find(&c->disks.ledger, cas_number(row, "incarnation")) != NULL) {
+        add_program(c, row, b);
+        roster_put_process(c, id.text, row, b);
+    }
+}
+
+/* A LAS has only its own key, which the CAS refuses as soon as the policy refuses the LAS. */
+static bool gets_lasting_keys(const struct cas *c, enum cas_role_kind role)
+{
+    if (role == CAS_ROLE_REPLICA) { /* An heir gets them even if the policy has changed. */
+        return c->policy->is_durable || c->disks.ledger.disks_n != 0;
+    }
+    return role != CAS_ROLE_LAS;
 }
 
 /* Below level 5 a member of the CAS may go back to a release that would leave its row outdated. */
@@ -234,7 +291,7 @@ static void add_process(struct cas *c, enum cas_role_kind role, json_t *row, str
         /* One batch must not both remove and write a row. */
         (void)json_object_del(c->roster.processes, id.text);
         sweep_processes(c, field_text(row, "address"), b);
-        if (role != CAS_ROLE_REPLICA && role != CAS_ROLE_LAS) {
+        if (gets_lasting_keys(c, role)) {
             add_program(c, row, b);
         }
         roster_put_process(c, id.text, row, b);
@@ -269,6 +326,27 @@ static json_t *find(const struct cas *c, enum cas_role_kind role, const char *ke
     const struct roster_id id = roster_process_id(role, key);
 
     return json_object_get(c->roster.processes, id.text);
+}
+
+bool cas_roster_add_platform(const struct cas *c, const char *las, json_t *record)
+{
+    json_t *platform = json_object_get(find(c, CAS_ROLE_LAS, las), "record");
+
+    return platform == NULL || json_object_set(record, "platform", platform) == 0;
+}
+
+json_t *roster_platform(const json_t *row)
+{
+    json_t *record = json_object_get(row, "record");
+
+    return field_flag(record, "hash_only") ? json_object_get(record, "platform") : record;
+}
+
+bool cas_roster_has_expelled_gateway(const struct cas *c, const char *id)
+{
+    const char *program = field_text(find(c, CAS_ROLE_GATEWAY, id), "program");
+
+    return json_object_get(json_object_get(c->roster.programs, program), "out") != NULL;
 }
 
 bool cas_roster_has_expelled(const struct cas *c, const struct cas_id *seat)

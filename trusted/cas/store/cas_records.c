@@ -242,7 +242,8 @@ static enum err read_one(struct load *l, const struct cas_row *row, json_t *j)
     if (strcmp(row->table, "gateway") == 0) {
         return cas_gateways_read(l->c, row->id, j) ? OK : ERR_IO;
     }
-    if (strcmp(row->table, "process") == 0 || strcmp(row->table, "program") == 0) {
+    if (strcmp(row->table, "process") == 0 || strcmp(row->table, "program") == 0 ||
+        strcmp(row->table, "holder") == 0) {
         return cas_roster_read(&l->c->roster, row->table, row->id, j) ? OK : ERR_IO;
     }
     if (strcmp(row->table, "former") == 0) {
