@@ -284,8 +284,8 @@ static void accepted_programs_do_not_push_a_refused_one_out(void **state)
         restart(i, NEW);
     }
     set_policy(shuts_out_old, durable);
-    for (uint16_t release = NEW + 1; release < NEW + 40; release++) {
-        restart(0, release);
+    for (int release = NEW + 1; release < NEW + 40; release++) {
+        restart(0, (uint16_t)release);
     }
     expect_held("[\"marks\"]");
 }
