@@ -259,8 +259,10 @@ void cmd_acl_log(struct call *c)
         if (c->argc == 2 || call_integer(c, c->argv[2], &most)) {
             reply_entries(c, most);
         }
-    } else if (!session_may_see_status(c->session)) {
-        reply_error(&c->reply, "NOPERM User %s lacks the right 'status'", c->session->user->name);
+    } else if (!session_is_administrator(c->session)) {
+        reply_error(&c->reply,
+                    "NOPERM ACL LOG RESET empties the log for all users, so it needs the right "
+                    "'status' and the rights to read and write every key");
     } else {
         if (log != NULL) {
             log->first_shown_id = log->next_id;

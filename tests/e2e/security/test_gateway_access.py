@@ -155,6 +155,7 @@ class Access(ClientsCase):
         self.assertEqual(entries(self.admin)[3]["username"], b"forged?addr?1")
         watcher = self.connect("watcher", self.add_user("watcher", "status:"))
         self.assertNotIn("secret", str(entries(watcher)))
+        self.assertRegex(watcher("ACL", "LOG", "RESET"), "^NOPERM")
 
         redis.pipeline(*(f"GET secret-{i}" for i in range(5000)))
         reasons = [e["reason"] for e in entries(self.admin)]
