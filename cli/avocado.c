@@ -141,6 +141,10 @@ static const struct cli_command cli_commands[] = {
      "read,scan:orders/. 'grant' replaces a client's rules, and 'rotate' its keys and password. "
      "'pause' blocks all applications, for example during a restore.",
      cmd_client},
+    {CLI_ACCESS, "audit", "[--follow] [--after CURSOR] [--user NAME] [--prefix P] [OPTION...]",
+     "Prints the access log: who has logged in, and what they did. The policy turns this log on, and "
+     "reading it needs the right 'audit'.",
+     cmd_access_log},
     {CLI_ACCESS, "login", "[HOST:PORT] [--invite FILE|TEXT] [--out client.yaml] [--client NAME]",
      "Creates a client's key and certificate. The library renews them automatically.", cmd_login},
     {CLI_ACCESS, "invite", "[new | list | revoke ID] [OPTION...]",

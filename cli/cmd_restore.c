@@ -54,7 +54,9 @@ static enum err next_wanted(struct restore *r, struct backup_record *ret, uint64
         if (ret->key.n == 0) {
             return ERR_NOT_FOUND;
         }
-        if (!key_space_has_prefix(ret->key,
+        /* The access log of a cluster holds only what its own gateways have written. */
+        if (key_is_of_access_log(ret->key) ||
+            !key_space_has_prefix(ret->key,
                                   (struct bytes){r->wanted.prefix, r->wanted.prefix_len})) {
             continue;
         }

@@ -55,6 +55,7 @@ int cmd_mget(struct cli *c, int argc, char **argv);
 int cmd_mput(struct cli *c, int argc, char **argv);
 int cmd_txn(struct cli *c, int argc, char **argv);
 int cmd_scan(struct cli *c, int argc, char **argv);
+int cmd_access_log(struct cli *c, int argc, char **argv);
 int cmd_watch(struct cli *c, int argc, char **argv);
 int cmd_export(struct cli *c, int argc, char **argv);
 int cmd_import(struct cli *c, int argc, char **argv);

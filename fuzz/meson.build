@@ -25,6 +25,7 @@ fuzz_targets = {
     'frame': frame_dep,
     'gateway': declare_dependency(sources: ['fakes/gateway_rig.c', 'fakes/gateway_rig_watch.c'], dependencies: gateway_dep),
     'object': declare_dependency(sources: 'fakes/object_store.c', dependencies: gateway_dep),
+    'log_wire': gateway_dep,
     'lua': declare_dependency(dependencies: gateway_dep, link_args: '-Wl,--wrap=evaluation_read_ahead'),
     'resp': gateway_dep,
     'control_message': wire_dep,

@@ -10,6 +10,7 @@
 
 #include "common/limits.h"
 #include "os/clock.h"
+#include "trusted/wire/key_space.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -220,7 +221,8 @@ static int export_all(const struct cli *c, struct range_scan *scan)
     records_write_first(stdout);
     while (
         (status = range_scan_next(scan, &e, &why)) == AVO_OK &&
-        live_filter_add(&filter, &(struct stored_record){e.key, e.value, e.expires_ms, e.kind})) {
+        (key_is_of_access_log(e.key) || /* No import could write it. */
+         live_filter_add(&filter, &(struct stored_record){e.key, e.value, e.expires_ms, e.kind}))) {
     }
     range_scan_close(scan);
     if (status == AVO_NOT_FOUND && live_filter_finish(&filter)) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/commands/commands.h"
 
+#include "gateway/commands/server/access_log.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/commands/server/audit.h"
 #include "gateway/engine/blocking/blocking.h"
@@ -77,4 +78,5 @@ const struct command_set redis_commands = {
     .blocker = &wait_queues,
     .pager = &pager,
     .forwarder = &forwarder,
+    .recorder = &access_log_recorder,
 };

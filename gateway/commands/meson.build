@@ -30,6 +30,7 @@ gateway_sources += files(
     'list/list.c',
     'list/list_ends.c',
     'list/table.c',
+    'server/access_log.c',
     'server/acl.c',
     'server/audit.c',
     'server/categories.c',

@@ -88,6 +88,9 @@ void call_release(struct call *c)
     if (c->early_read != NULL) {
         early_read_drop(c);
     }
+    if (c->trail != NULL) {
+        recorder_of(c)->drop_trail(c);
+    }
     c->uses_n += c->keys_skipped;
     if (c->uses_n > 1) {
         memory_give(m, c->uses, c->uses_n * sizeof(*c->uses));
@@ -109,6 +112,9 @@ static void count_lookups(const struct call *c)
 size_t call_evaluate(struct call *c, struct batch *b)
 {
     buffer_clear(&c->reply.buffer);
+    if (c->trail != NULL) {
+        recorder_of(c)->drop_trail(c);
+    }
     c->batch = b;
     c->nested_database = c->database;
     c->is_on_copies = true;

@@ -82,10 +82,11 @@ struct call {
     bool is_tracked;             /* CLIENT TRACKING covers the keys that it reads */
     bool is_silent;              /* by CLIENT REPLY */
     bool is_audited;             /* Its denial is in the audit log. */
+    bool is_recorded;            /* in the access log, before its reply has ended */
     bool awaits_client;          /* to read the parts of its reply (GW-40) */
-    bool is_overloaded; /* Its request was dropped, because no memory became free for it. */
-    bool is_shared;     /* The pipeline and a MULTI both have to release it. */
-    unsigned pending;   /* answers that its handler waits for */
+    bool is_overloaded;          /* It has waited in vain for memory, or for the access log. */
+    bool is_shared;              /* The pipeline and a MULTI both have to release it. */
+    unsigned pending;            /* answers that its handler waits for */
     uint64_t arrived_us;
     uint64_t began_us; /* It is later if the command has blocked. */
     uint64_t ends_at;  /* in the bytes that the session has received */
@@ -112,6 +113,7 @@ struct call {
     struct call *parent;   /* the script that has called it */
     struct waiter *waiter; /* blocking.h */
     struct early_read *early_read;
+    struct access_trail *trail; /* for the access log: what its last evaluation has done */
     /* As a step of a remote session. */
     uint32_t position; /* in its sequence */
     uint8_t failure;   /* the status, if the store has failed it (GW-7) */
@@ -290,6 +292,8 @@ void pipeline_refuse(struct session *s, enum avo_status status);
 
 /* Whether it has to wait for all commands before it, and all behind it for this one. */
 bool call_is_barrier(const struct call *c);
+/* While the access log is behind: whether the call must not be dispatched yet. */
+bool call_awaits_access_log(struct call *c);
 /* Judges the call. Then it is refused, queued by MULTI, run, or left to pipeline_start. */
 void dispatch(struct call *c);
 /* Checks the arguments against the command's row; and limits and rights. False: it has replied. */

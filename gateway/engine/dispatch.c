@@ -68,12 +68,28 @@ static NOINLINE void refuse_subcommand(struct call *c)
                 command_title(c->command, title));
 }
 
+static NOINLINE void refuse_overloaded(struct call *c)
+{
+    const struct session *s = c->session;
+
+    if (s->engine->log_behind_ms == 0 || s->user == NULL) {
+        call_fail(c, AVO_BUSY);
+        return;
+    }
+    call_fail(c, AVO_UNAVAILABLE);
+    if (s->user->quorum == QUORUM_PRESENT) {
+        buffer_clear(&c->reply.buffer);
+        reply_error(&c->reply, "UNAVAILABLE The gateway cannot write the access log; nothing was "
+                               "done. Try again later, or at another gateway");
+    }
+}
+
 bool call_is_well_formed(struct call *c)
 {
     const size_t limit = exceeded_limit(c);
 
     if (c->is_overloaded) {
-        call_fail(c, AVO_BUSY);
+        refuse_overloaded(c);
     } else if (c->kind == RESP_MALFORMED && c->session->user != NULL &&
                strncmp(c->session->complaint, "invalid ", strlen("invalid ")) == 0) {
         refuse_size(c, "Protocol error: ", c->session->complaint);
@@ -371,6 +387,22 @@ bool call_is_barrier(const struct call *c)
         return transaction_is_barrier(s);
     }
     return !call_is_step(c) || (flags & COMMAND_BLOCKING) != 0;
+}
+
+/* LOG-6. A command that has waited for its user's timeout is marked, and then refused. */
+bool call_awaits_access_log(struct call *c)
+{
+    const struct engine *e = c->session->engine;
+    const struct user *u = c->session->user;
+    const uint64_t arrived_ms = c->arrived_us / 1000;
+    const uint64_t since_ms = arrived_ms > e->log_behind_ms ? arrived_ms : e->log_behind_ms;
+
+    if (e->access_log == NULL || u == NULL || c->is_spliced ||
+        !recorder_of(c)->touches_recorded_data(c)) {
+        return false;
+    }
+    c->is_overloaded |= u->quorum == QUORUM_LOST || e->now_ms > since_ms + u->habits.timeout_ms;
+    return !c->is_overloaded;
 }
 
 void dispatch(struct call *c)

@@ -434,9 +434,11 @@ struct engine {
     struct engine_cluster *cluster;
     struct engine_stats *stats;
     struct audit_log *audit;
-    uint64_t slow_entries_n;             /* that were ever made, for all users */
-    uint32_t idle_timeout_s;             /* 0: idle connections stay */
-    uint32_t tcp_keepalive_s;            /* 0: no probes */
+    struct access_log *access_log; /* NULL while it is off. The server owns it. */
+    uint64_t log_behind_ms;   /* LOG-6: since when commands wait for that log; 0: they do not */
+    uint64_t slow_entries_n;  /* that were ever made, for all users */
+    uint32_t idle_timeout_s;  /* 0: idle connections stay */
+    uint32_t tcp_keepalive_s; /* 0: no probes */
     struct user_numbers default_numbers; /* An administrator can change those of the slow log. */
     struct key_cache *dates;
     struct key_state *contention;

@@ -134,17 +134,47 @@ struct forwarder {
     void (*finished)(struct call *c);
 };
 
+/* Records commands in the access log. All but `drop_trail` are called only while that is on. */
+struct recorder {
+    /* The call's reply is about to be sent, or the first part of it. */
+    void (*replying)(const struct call *c);
+    void (*streaming)(struct call *c);
+    /* A command of a script has its reply. */
+    void (*ran_nested)(const struct call *c);
+    /* The handler opens a key that it may use. */
+    void (*opening)(struct call *c, unsigned space, struct bytes key);
+    /* Its password was right. */
+    void (*logged_in)(const struct call *c);
+    /* A call that has a trail is evaluated again, or freed. */
+    void (*drop_trail)(struct call *c);
+    /* For the next call to be dispatched: whether it has to wait while the log is behind. */
+    bool (*touches_recorded_data)(const struct call *c);
+    /* Whether only an evaluation shows which recorded keys the command uses. */
+    bool (*may_open_named_keys)(const struct call *c);
+};
+
 struct command_set {
     const struct family *const *families; /* ends with NULL */
     struct observer observer;
     const struct blocker *blocker;
     const struct pager *pager;
     const struct forwarder *forwarder;
+    const struct recorder *recorder;
 };
 
 static inline const struct observer *observer_of(const struct call *c)
 {
     return &c->session->engine->commands->observer;
+}
+
+static inline const struct recorder *recorder_of(const struct call *c)
+{
+    return c->session->engine->commands->recorder;
+}
+
+static inline bool access_log_is_on(const struct call *c)
+{
+    return c->session->engine->access_log != NULL;
 }
 
 static inline const struct blocker *blocker_of(const struct call *c)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The commands that a script calls. They run on the copies of the script's batch. */
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/hooks.h"
 
 struct call *call_nest(struct call *script, const struct bytes *argv, size_t argc, bool resp3)
 {
@@ -76,5 +77,8 @@ void call_run_nested(struct call *c)
             (void)evaluation_wait(b);
         }
         read_ahead_note_reply(c);
+    }
+    if (access_log_is_on(c)) {
+        recorder_of(c)->ran_nested(c);
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-21: keys that a step adds to its batch while it runs. */
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/hooks.h"
 #include "gateway/engine/transaction.h"
 
 enum { GUESSING_EVALUATIONS_MAX = 4 };
@@ -127,8 +128,13 @@ static struct cell *open_cell(struct call *c, unsigned space, struct bytes key, 
 
 struct cell *call_open(struct call *c, unsigned space, struct bytes key, unsigned rights)
 {
-    return call_may_use(c, space, key, rights | ACCESS_READ) ? open_cell(c, space, key, false)
-                                                             : NULL;
+    if (!call_may_use(c, space, key, rights | ACCESS_READ)) {
+        return NULL;
+    }
+    if (access_log_is_on(c)) {
+        recorder_of(c)->opening(c, space, key);
+    }
+    return open_cell(c, space, key, false);
 }
 
 /* Steps that wait for their keys one after the other would take a round trip for each. */

@@ -374,6 +374,9 @@ static bool dispatch_next(struct session *s)
     if (!c->is_spliced && (s->held.length > 0 || awaits_delivery(c))) {
         return false;
     }
+    if (s->engine->log_behind_ms != 0 && call_awaits_access_log(c)) {
+        return false;
+    }
     if (s->barrier != NULL) { /* Messages keep their order on the way, and so can leave together. */
         s->barrier = c;
     } else if (c->state == CALL_RECEIVED && call_is_barrier(c)) {
@@ -452,6 +455,9 @@ static void retire_calls(struct session *s)
         note_reply(s, c);
         if (!s->is_internal) {
             note_latency(s->engine, c);
+            if (s->engine->access_log != NULL) {
+                recorder_of(c)->replying(c);
+            }
             s->engine->commands->observer.replying(c);
         }
         if (c->is_silent) {

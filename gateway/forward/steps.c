@@ -57,9 +57,11 @@ static bool user_may_write_keys(const struct call *c)
     return lacks == 0;
 }
 
+/* LOG-4: only this gateway records the command, so it has to see which keys that opens. */
 static bool can_leave(const struct call *c)
 {
-    return is_portable(c) && script_is_at_hand(c) && user_may_write_keys(c);
+    return is_portable(c) && script_is_at_hand(c) && user_may_write_keys(c) &&
+           !(access_log_is_on(c) && recorder_of(c)->may_open_named_keys(c));
 }
 
 bool steps_can_travel(struct call *c)

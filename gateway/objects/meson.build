@@ -11,6 +11,7 @@ object_format_sources = files(
     'flush.c',
     'hidden.c',
     'large_leaf.c',
+    'log_block.c',
     'long_key.c',
     'merge.c',
     'object.c',

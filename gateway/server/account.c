@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/account.h"
 
+#include "gateway/commands/server/access_log.h"
 #include "gateway/resp/word.h"
 #include "gateway/server/acl_poll.h"
 #include "gateway/server/directory.h"
+#include "gateway/server/peer_uid.h"
 #include "os/log.h"
 
 #include <stdlib.h>
@@ -246,6 +248,17 @@ struct account *account_by_uid(const struct gateway *g, uint32_t uid)
         }
     }
     return found != NULL && account_is_open(found) ? found : NULL;
+}
+
+void accounts_vouch_by_uid(const struct gateway *g, struct session *s, int fd, bool is_open)
+{
+    uint32_t uid = geteuid();
+    struct account *a = is_open || (fd >= 0 && peer_uid(fd, &uid)) ? account_by_uid(g, uid) : NULL;
+
+    if (a != NULL) {
+        session_vouch(s, &a->driver.user, &(struct access){0});
+        access_log_login(s, word_of(a->driver.user.name), "local", true);
+    }
 }
 
 /* Of several users that act as this client, the one that also has its name goes first. */

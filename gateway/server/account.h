@@ -32,6 +32,7 @@ struct account {
     bool is_granted, is_retired;
     bool is_denied;       /* by the access list */
     bool is_guest;        /* directory.h */
+    bool writes_log;      /* It is a guest without a user, for log_writer.h. */
     uint64_t guest_since; /* as in its entry of the access list */
     uint64_t used_ms;
     enum avo_status readiness_logged;
@@ -85,6 +86,9 @@ bool account_is_open(const struct account *a);
 struct account *account_by_name(const struct gateway *g, struct bytes name); /* with a password */
 struct account *account_by_uid(const struct gateway *g, uint32_t uid);
 struct account *account_by_certificate(const struct gateway *g, const struct identity_name *name);
+/* Logs a new session in as the user of its socket's Unix user, if there is one. With `is_open`
+ * that is the gateway's own Unix user. */
+void accounts_vouch_by_uid(const struct gateway *g, struct session *s, int fd, bool is_open);
 
 /* ---- account_io.c ---- */
 

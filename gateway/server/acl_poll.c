@@ -102,7 +102,7 @@ static enum err fetch_list(struct acl_poll *p, const struct https_peer *cas)
     for (size_t i = 0; i < p->asking.n && p->list == NULL && err != ERR_UNAVAILABLE; i++) {
         json_t *answer = NULL;
 
-        err = ask_as(p, cas, p->asking.asker[i].path, "/v1/acl?deny=1", NULL, &answer);
+        err = ask_as(p, cas, p->asking.asker[i].path, "/v1/acl?deny=1&log=1", NULL, &answer);
         if (err != OK && p->has_users && strcmp(p->asking.asker[i].path, p->own.path) == 0) {
             return err;
         }

@@ -70,9 +70,9 @@ static void forget_answer(struct attested *a)
 
 static json_t *request_body(const struct attested *a)
 {
-    /* "deny" says that we enforce ACL-12. */
-    return json_pack("{s:s,s:O*,s:b,s:b}", "host", a->gateway->options.host, "previous",
-                     a->previous, "deny", true, "client_only", true);
+    /* "deny" says that we enforce ACL-12, and "log" that we write the access log (LOG-3). */
+    return json_pack("{s:s,s:O*,s:b,s:b,s:b}", "host", a->gateway->options.host, "previous",
+                     a->previous, "deny", true, "log", true, "client_only", true);
 }
 
 static enum err prove_self(struct attested *a)

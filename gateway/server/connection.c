@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/connection.h"
 
+#include "gateway/commands/server/access_log.h"
 #include "gateway/commands/server/audit.h"
 #include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 #include "gateway/resp/word.h"
 #include "gateway/server/directory.h"
-#include "gateway/server/peer_uid.h"
 #include "os/address.h"
 #include "os/log.h"
 #include "trusted/crypto/key_exchange.h"
@@ -153,6 +153,7 @@ static void vouch_by_certificate(struct connection *c)
         a = a != NULL ? a : directory_account_of(c->gateway, &name);
         if (a != NULL) {
             session_vouch(&c->session, &a->driver.user, &rules);
+            access_log_login(&c->session, word_of(a->driver.user.name), "certificate", true);
         }
     } else {
         audit_note_handshake(&c->session, name.client);
@@ -174,17 +175,6 @@ static bool is_certificate_revoked(struct connection *c)
     }
     c->directory_changes = c->gateway->directory_changes;
     return false;
-}
-
-static void vouch_by_uid(struct connection *c, int fd, bool is_open)
-{
-    uint32_t uid = geteuid();
-    struct account *a =
-        is_open || (fd >= 0 && peer_uid(fd, &uid)) ? account_by_uid(c->gateway, uid) : NULL;
-
-    if (a != NULL) {
-        session_vouch(&c->session, &a->driver.user, &(struct access){0});
-    }
 }
 
 /* ---- bytes ---- */
@@ -284,7 +274,7 @@ void connection_open(struct gateway *g, struct stream stream, const char *peer,
     c->moved_ms = g->engine.now_ms;
     c->certificate_until_s = UINT64_MAX;
     if (kind == CONNECTION_LOCAL || kind == CONNECTION_OPEN) {
-        vouch_by_uid(c, stream.fd, kind == CONNECTION_OPEN);
+        accounts_vouch_by_uid(g, &c->session, stream.fd, kind == CONNECTION_OPEN);
     }
     c->keepalive_s = g->engine.tcp_keepalive_s;
     stream_keep_alive(&stream, c->keepalive_s);

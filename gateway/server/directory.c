@@ -5,6 +5,7 @@
 #include "gateway/commands/server/categories.h"
 #include "gateway/resp/word.h"
 #include "gateway/server/connection.h"
+#include "gateway/server/log_writer.h"
 #include "gateway/server/report.h"
 #include "os/json_field.h"
 #include "os/log.h"
@@ -41,21 +42,34 @@ const char *directory_judge(const struct gateway *g, const struct identity_name 
     return acl_judge(g->directory == NULL ? NULL : g->directory->list, certificate, ret);
 }
 
-/* NULL: there is no such user. */
-static const struct acl_entry *find_user(const struct directory *d, struct bytes name,
-                                         const char **ret_hash)
+static const struct acl_entry *find_entry(const struct directory *d, struct bytes name)
 {
     char text[NAME_MAX_LEN + 1];
-    const struct acl_entry *e;
 
     if (d == NULL || name.n == 0 || name.n > NAME_MAX_LEN || memchr(name.p, 0, name.n) != NULL) {
         return NULL;
     }
     memcpy(text, name.p, name.n);
     text[name.n] = '\0';
-    e = acl_find(d->list, text);
-    *ret_hash = json_string_value(json_object_get(d->users, text));
-    return e == NULL || e->is_revoked || *ret_hash == NULL ? NULL : e;
+    return acl_find(d->list, text);
+}
+
+bool directory_knows(const struct gateway *g, struct bytes name)
+{
+    return find_entry(g->directory, name) != NULL;
+}
+
+/* NULL: there is no such user. */
+static const struct acl_entry *find_user(const struct directory *d, struct bytes name,
+                                         const char **ret_hash)
+{
+    const struct acl_entry *e = find_entry(d, name);
+
+    if (e == NULL || e->is_revoked) {
+        return NULL;
+    }
+    *ret_hash = json_string_value(json_object_get(d->users, e->name));
+    return *ret_hash == NULL ? NULL : e;
 }
 
 const char *directory_hash(const struct gateway *g, struct bytes name)
@@ -143,16 +157,24 @@ static void describe_guest(struct account *a, const struct acl_entry *e, const c
     directory_apply_timeout(a);
 }
 
+/* Gives a guest the gateway's present identity. False: there is none, or no memory. */
+static bool renew_guest(const struct directory *d, const struct account *a)
+{
+    struct grant grant = {0};
+    struct explain why;
+
+    return d != NULL && d->own.lend != NULL && d->own.lend(d->own.source, &grant, &why) == OK &&
+           (grant.path != NULL || client_take_papers(a->driver.client, &grant.papers));
+}
+
 static void update_guest(const struct directory *d, struct account *a)
 {
     const char *hash;
     const struct acl_entry *e = find_user(d, word_of(a->driver.user.name), &hash);
-    struct grant grant = {0};
-    struct explain why;
 
-    if (e == NULL || e->since != a->guest_since || d->own.lend == NULL ||
-        d->own.lend(d->own.source, &grant, &why) != OK ||
-        (grant.path == NULL && !client_take_papers(a->driver.client, &grant.papers))) {
+    if (a->writes_log) {
+        a->is_retired = !renew_guest(d, a);
+    } else if (e == NULL || e->since != a->guest_since || !renew_guest(d, a)) {
         account_retire(a);
     } else {
         describe_guest(a, e, hash);
@@ -196,8 +218,9 @@ bool directory_take(struct gateway *g, json_t *list, const struct own_identity *
     struct directory *d = list == NULL ? NULL : calloc(1, sizeof(*d));
     struct account *a;
 
-    if (list != NULL && (d == NULL || (d->list = acl_from_json(list)) == NULL)) {
-        free(d);
+    if (list != NULL && (d == NULL || (d->list = acl_from_json(list)) == NULL ||
+                         !log_writer_configure(g, &d->list->log))) {
+        directory_free(d);
         return false;
     }
     if (d != NULL) {
@@ -236,7 +259,7 @@ bool directory_is_full(const struct gateway *g)
     unsigned n = 0;
 
     TAILQ_FOREACH (a, &g->accounts, link) {
-        n += a->is_guest && a->driver.user.references > 0;
+        n += a->is_guest && !a->writes_log && a->driver.user.references > 0;
     }
     return n >= DIRECTORY_GUESTS_MAX;
 }
@@ -248,7 +271,7 @@ static bool has_room(struct gateway *g)
     unsigned n = 0;
 
     TAILQ_FOREACH (a, &g->accounts, link) {
-        n += a->is_guest;
+        n += a->is_guest && !a->writes_log;
         idle = idle == NULL && a->is_guest && a->driver.user.references == 0 ? a : idle;
     }
     if (n >= DIRECTORY_GUESTS_MAX && idle != NULL) {
@@ -257,25 +280,52 @@ static bool has_room(struct gateway *g)
     return n < DIRECTORY_GUESTS_MAX || idle != NULL;
 }
 
-static struct account *open_guest(struct gateway *g, const struct acl_entry *e, const char *hash)
+static enum err connect_guest(struct gateway *g, const char *client, struct account **ret,
+                              struct explain *why)
 {
     const struct own_identity *own = &g->directory->own;
     struct gateway_user user = {.uid = GATEWAY_UID_NONE, .habits = own->habits};
     struct identity_name name = {.role = ROLE_CLIENT};
     struct grant grant = {.description = &user, .name = &name, .is_borrowed = true};
+
+    (void)snprintf(user.name, sizeof(user.name), "%s", client);
+    (void)snprintf(name.client, sizeof(name.client), "%s", client);
+    memcpy(name.cluster, own->cluster, sizeof(name.cluster));
+    TRY(own->lend(own->source, &grant, why));
+    TRY(account_new(g, &grant, ret, why));
+    (*ret)->is_guest = true;
+    return OK;
+}
+
+static struct account *open_guest(struct gateway *g, const struct acl_entry *e, const char *hash)
+{
     struct explain why = {"128 users of 'avocado client' are logged in; start another gateway"};
     struct account *a = NULL;
 
-    memcpy(user.name, e->name, sizeof(user.name));
-    memcpy(name.client, e->name, sizeof(name.client));
-    memcpy(name.cluster, own->cluster, sizeof(name.cluster));
-    if (!has_room(g) || own->lend(own->source, &grant, &why) != OK ||
-        account_new(g, &grant, &a, &why) != OK) {
+    if (!has_room(g) || connect_guest(g, e->name, &a, &why) != OK) {
         gateway_complain(g, e->name, why.text);
         return NULL;
     }
-    a->is_guest = true;
     describe_guest(a, e, hash);
+    return a;
+}
+
+/* No client can have this name. Without rights on keys the engine gives the account no work. */
+struct account *directory_open_log_account(struct gateway *g)
+{
+    static const char name[] = "(access-log)";
+    struct account *a = NULL;
+    struct explain why;
+
+    if (g->directory == NULL || g->directory->own.lend == NULL) {
+        return NULL;
+    }
+    if (connect_guest(g, name, &a, &why) != OK) {
+        gateway_complain(g, name, why.text);
+        return NULL;
+    }
+    a->writes_log = true;
+    a->driver.user.access = (struct access){.rules_n = 1, .rule = {{.rights = ACCESS_STATUS}}};
     return a;
 }
 

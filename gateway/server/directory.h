@@ -46,6 +46,10 @@ void directory_apply_denials(struct account *a);
 bool directory_is_full(const struct gateway *g);
 /* A timeout that the owner has given to the user's client replaces that of the gateway's source. */
 void directory_apply_timeout(struct account *a);
+/* Whether the list has a client of this name. */
+bool directory_knows(const struct gateway *g, struct bytes name);
+/* A new account with the gateway's own identity, for the access log. NULL: there is none now. */
+struct account *directory_open_log_account(struct gateway *g);
 /* Its open account, which is made if need be. NULL: there is no such user, or no room now. */
 struct account *directory_account(struct gateway *g, struct bytes name);
 /* The same for a certificate that directory_judge admits. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/gateway.h"
 
+#include "common/arithmetic.h"
 #include "common/hex.h"
 #include "common/sanitizer.h"
 #include "gateway/commands/commands.h"
@@ -12,6 +13,7 @@
 #include "gateway/server/connection.h"
 #include "gateway/server/health.h"
 #include "gateway/server/listener.h"
+#include "gateway/server/log_writer.h"
 #include "gateway/server/passwords.h"
 #include "gateway/server/report.h"
 #include "gateway/server/sources.h"
@@ -147,6 +149,7 @@ void gateway_free(struct gateway *g)
     health_free(g->health);
     files_stop(g->files);
     accounts_close(g);
+    log_writer_free(g->log_writer);
     audit_write_lines(&g->engine, true);
     engine_fini(&g->engine);
     allocator_trim(&g->engine.allocator);
@@ -266,8 +269,9 @@ static uint64_t next_due_ms(struct gateway *g)
 {
     const uint64_t clients_ns = accounts_mark_due(g);
     const uint64_t clients_ms = clients_ns == UINT64_MAX ? UINT64_MAX : clients_ns / 1000000 + 1;
+    const uint64_t log_ms = g->log_writer == NULL ? UINT64_MAX : log_writer_due_ms(g->log_writer);
 
-    return clients_ms < g->engine.due_ms ? clients_ms : g->engine.due_ms;
+    return lesser(lesser(clients_ms, log_ms), g->engine.due_ms);
 }
 
 /* A busy gateway on rings seldom runs libevent, and so keeps its short timers itself. */
@@ -296,7 +300,7 @@ static void serve(struct gateway *g, struct event *soon, struct event *due)
 
     while (!g->is_ending || g->engine.counters.connections > 0 || g->engine.locks.table.n > 0 ||
            g->engine.background_n > 0 || forwarding_has_work(&g->engine) ||
-           g->engine.resume_left_ms != 0) {
+           g->engine.resume_left_ms != 0 || !log_writer_finish(g->log_writer)) {
         const uint64_t due_ms = next_due_ms(g);
         const enum backlog backlog = driver_backlog(&g->engine);
         const bool is_due =
@@ -331,6 +335,9 @@ static void serve(struct gateway *g, struct event *soon, struct event *due)
         }
         connections_serve(g);
         passwords_serve(g->passwords);
+        if (g->log_writer != NULL) {
+            log_writer_serve(g->log_writer);
+        }
         io_flush(g->io);
     }
     driver_serve(&g->engine); /* The last batches free their transactions. */

@@ -6,6 +6,8 @@ test('gateway-engine', executable('test_gateway_engine', 'test_engine.c',
 gateway_manual = executable('gateway_manual', 'manual.c', include_directories: root, dependencies: [gateway_dep, check_dep])
 test('gateway-manual', gateway_manual, args: files('../../docs/reference/man/avocado-gateway.8'), suite: 'unit')
 test('gateway-command-list', gateway_manual, args: files('../../docs/reference/redis-commands.md'), suite: 'unit')
+test('gateway-access-log', executable('test_gateway_access_log', 'test_access_log.c',
+    dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-admission', executable('test_gateway_admission', 'test_admission.c',
     dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-atomicity', executable('test_gateway_atomicity', 'test_atomicity.c',

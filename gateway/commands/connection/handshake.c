@@ -121,6 +121,9 @@ void login_finish(struct login *l, struct user *user)
         }
     } else {
         session_set_user(s, user);
+        if (access_log_is_on(c)) {
+            recorder_of(c)->logged_in(c);
+        }
         if (c->command->run == cmd_auth) {
             reply_ok(&c->reply);
         } else if (read_hello(c, &h)) {

@@ -2,6 +2,7 @@
 #include "gateway/commands/server/audit.h"
 
 #include "gateway/commands/connection/client.h"
+#include "gateway/commands/server/access_log.h"
 #include "gateway/engine/batch.h"
 
 enum { GROUP_MS = 60000, SHOWN_DEFAULT = 10 }; /* as in Redis */
@@ -153,6 +154,9 @@ void audit_note(struct call *c, enum audit_reason reason, struct bytes subject)
     if (c->parent != NULL && !c->is_on_copies) { /* redis.acl_check_cmd only asks. */
         return;
     }
+    if (reason == AUDIT_AUTH) {
+        access_log_login(c->session, subject, "password", false);
+    }
     if (!c->session->is_remote) {
         (c->parent != NULL ? c->parent : c)->is_audited = true;
         record_call(c, reason, subject);
@@ -176,6 +180,7 @@ void audit_note_error(const struct call *c)
 void audit_note_handshake(const struct session *s, const char *user)
 {
     record(s, &(struct audit_event){AUDIT_AUTH, "TLS", "toplevel", .user = word_of(user)});
+    access_log_login(s, word_of(user), "certificate", false);
 }
 
 void audit_end(struct engine *e)

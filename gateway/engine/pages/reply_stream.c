@@ -7,6 +7,7 @@
  * command that turns out to be large takes the lease and starts again.
  */
 #include "gateway/engine/admission.h"
+#include "gateway/engine/hooks.h"
 #include "gateway/engine/pages/large.h"
 #include "gateway/engine/pages/lease.h"
 #include "gateway/engine/pages/pages.h"
@@ -92,6 +93,9 @@ static void start(struct call *c)
 {
     struct batch *b = c->batch;
 
+    if (access_log_is_on(c)) {
+        recorder_of(c)->streaming(c);
+    }
     b->has_effects = true;
     b->stream->has_started = true;
     b->attempt.is_validated = true;

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/data/log_reader.h"
+
+#include "common/decimal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* ---- cursors ---- */
+
+const char *log_cursor_format(const struct log_cursor *c, char to[static LOG_CURSOR_TEXT])
+{
+    if (c->is_set) {
+        (void)snprintf(to, LOG_CURSOR_TEXT, "%" PRIu64 "-%" PRIu32 "-%" PRIu32, c->position,
+                       c->events_n, c->check);
+    } else {
+        (void)snprintf(to, LOG_CURSOR_TEXT, "start");
+    }
+    return to;
+}
+
+bool log_cursor_parse(const char *text, struct log_cursor *ret)
+{
+    static const uint64_t most[] = {INT64_MAX, UINT32_MAX, UINT32_MAX};
+    uint64_t parts[3] = {0};
+
+    *ret = (struct log_cursor){0};
+    if (strcmp(text, "start") == 0) {
+        return true;
+    }
+    for (size_t i = 0; i < 3; i++) {
+        text = decimal_prefix(text, most[i], &parts[i]);
+        if (text == NULL || *text++ != (i < 2 ? '-' : '\0')) {
+            return false;
+        }
+    }
+    *ret = (struct log_cursor){true, parts[0], (uint32_t)parts[1], (uint32_t)parts[2]};
+    return true;
+}
+
+/* The start of a block has its run and its serial number. This is FNV-1a. */
+static uint32_t check_of(struct bytes value)
+{
+    enum { CHECKED_LEN = 26 };
+    uint32_t hash = 2166136261;
+
+    for (size_t i = 0; i < value.n && i < CHECKED_LEN; i++) {
+        hash = (hash ^ value.p[i]) * 16777619;
+    }
+    return hash;
+}
+
+bool log_cursor_names(const struct log_cursor *c, uint64_t position, struct bytes value)
+{
+    return c->position == position && c->check == check_of(value);
+}
+
+/* ---- gaps ---- */
+
+static void release_gap(struct log_reader *r)
+{
+    if (r->has_gap) {
+        r->gap.cursor = r->cursor;
+        r->emit(r->context, &r->gap);
+    }
+    r->has_gap = false;
+}
+
+/* Only the last gap before a block may get that block's cursor. */
+static void note_gap(struct log_reader *r, enum log_record_kind kind, uint64_t unix_ms,
+                     struct bytes gateway)
+{
+    release_gap(r);
+    r->gap = (struct log_record){.kind = kind, .unix_ms = unix_ms, .gateway = gateway};
+    r->has_gap = !r->resume.is_set;
+}
+
+static struct bytes name_of(const struct log_run *run)
+{
+    return (struct bytes){run->name, run->name_len};
+}
+
+static void note_silence(struct log_reader *r, struct log_run *run)
+{
+    if (run->is_recording && !run->is_silent) {
+        run->is_silent = true;
+        note_gap(r, RECORD_SILENT, run->unix_ms, name_of(run));
+    }
+}
+
+static bool is_overdue(const struct log_run *run, uint64_t unix_ms)
+{
+    return unix_ms > run->unix_ms && unix_ms - run->unix_ms > LOG_SILENCE_MS;
+}
+
+/* The run that was heard longest ago makes room for a new one. */
+static struct log_run *add_run(struct log_reader *r)
+{
+    struct log_run *oldest = r->runs;
+
+    if (r->runs_n < LOG_RUNS_MAX) {
+        return &r->runs[r->runs_n++];
+    }
+    for (struct log_run *run = r->runs; run < r->runs + r->runs_n; run++) {
+        oldest = run->unix_ms < oldest->unix_ms ? run : oldest;
+    }
+    note_silence(r, oldest);
+    release_gap(r); /* It borrows the name. */
+    r->has_all_runs = false;
+    return oldest;
+}
+
+/* Reports what this block shows about its own gateway and the others. Returns its run. */
+static struct log_run *follow_runs(struct log_reader *r, const struct log_block *b)
+{
+    struct log_run *own = NULL;
+
+    for (struct log_run *run = r->runs; run < r->runs + r->runs_n; run++) {
+        if (run->id == b->run) {
+            own = run;
+        } else if (is_overdue(run, b->unix_ms) ||
+                   (b->serial == 0 && !b->may_overlap && bytes_equal(name_of(run), b->gateway))) {
+            note_silence(r, run);
+        }
+    }
+    if (own != NULL ? b->serial != own->serial + 1 : r->has_all_runs && b->serial != 0) {
+        note_gap(r, RECORD_LOST, b->unix_ms, b->gateway);
+    } else if (own != NULL && own->is_silent) {
+        note_gap(r, RECORD_RESUMED, b->unix_ms, b->gateway);
+    }
+    if (own == NULL) {
+        own = add_run(r);
+        *own =
+            (struct log_run){.id = b->run, .is_recording = true, .name_len = (uint8_t)b->gateway.n};
+        bytes_copy(own->name, b->gateway);
+    }
+    own->serial = b->serial;
+    own->unix_ms = b->unix_ms;
+    own->is_silent = false;
+    return own;
+}
+
+/* ---- blocks ---- */
+
+static void emit_events(struct log_reader *r, const struct log_block *b, struct log_run *run)
+{
+    struct log_record record = {.kind = RECORD_EVENT, .gateway = b->gateway};
+    struct bytes events = b->events;
+
+    while (log_event_next(&events, &record.event)) {
+        if (record.event.type == LOG_START || record.event.type == LOG_STOP) {
+            run->is_recording = record.event.type == LOG_START;
+        }
+        r->cursor.events_n++;
+        if (!r->resume.is_set ||
+            (r->cursor.position == r->resume.position && r->cursor.events_n > r->resume.events_n)) {
+            record.unix_ms = log_event_unix_ms(b, &record.event);
+            record.cursor = r->cursor;
+            r->emit(r->context, &record);
+        }
+    }
+}
+
+void log_reader_take(struct log_reader *r, uint64_t position, struct bytes value)
+{
+    struct log_run *run = NULL;
+    struct log_block b;
+    const bool is_good = log_block_decode(value, &b);
+
+    if (r->resume.is_set && position >= r->resume.position &&
+        !log_cursor_names(&r->resume, position, value)) {
+        r->resume.is_set = false;
+        note_gap(r, RECORD_CURSOR_GONE, 0, (struct bytes){0});
+    }
+    r->has_all_runs = position == 0 || (r->has_all_runs && position == r->next_position);
+    if (position != r->next_position) {
+        note_gap(r, RECORD_OVERWRITTEN, is_good ? b.unix_ms : 0, (struct bytes){0});
+    }
+    if (is_good) {
+        run = follow_runs(r, &b);
+    } else {
+        note_gap(r, RECORD_DAMAGED, 0, (struct bytes){0});
+    }
+    r->cursor = (struct log_cursor){true, position, 0, check_of(value)};
+    r->next_position = log_position_after(position, value.n);
+    release_gap(r);
+    if (is_good) {
+        emit_events(r, &b, run);
+    }
+    r->resume.is_set &= position < r->resume.position;
+}
+
+void log_reader_reach_end(struct log_reader *r, uint64_t unix_ms)
+{
+    for (struct log_run *run = r->runs; run < r->runs + r->runs_n; run++) {
+        if (is_overdue(run, unix_ms)) {
+            note_silence(r, run);
+        }
+    }
+    release_gap(r);
+}
+
+void log_reader_restart(struct log_reader *r)
+{
+    r->resume = r->cursor = (struct log_cursor){0};
+    r->next_position = 0;
+    r->runs_n = 0;
+    note_gap(r, RECORD_CURSOR_GONE, 0, (struct bytes){0});
+    release_gap(r);
+}

@@ -1,0 +1,389 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/commands/server/access_log.h"
+
+#include "gateway/engine/transaction.h"
+
+enum { QUEUE_SHARE = 8 }; /* of memory_max */
+
+/* The events of a command's latest evaluation. */
+struct access_trail {
+    struct buffer events;
+    bool is_committed;
+};
+
+/* ---- the queue ---- */
+
+void access_log_init(struct access_log *log, struct engine *e)
+{
+    log->memory = (struct memory){.allocator = &e->allocator, .limit = SIZE_MAX};
+    log->queue = (struct buffer){.memory = &log->memory};
+    log->queue_max = e->memory_max / QUEUE_SHARE;
+}
+
+static bool append(struct buffer *to, const struct log_event *v)
+{
+    uint8_t *p = buffer_extend(to, log_event_len(v));
+
+    if (p != NULL) {
+        log_event_encode(v, p);
+    }
+    return p != NULL;
+}
+
+static bool enqueue(struct access_log *log, const struct log_event *v)
+{
+    log->memory.failed = false;
+    return buffer_length(&log->queue) < log->queue_max && append(&log->queue, v);
+}
+
+void access_log_add_dropped(struct access_log *log)
+{
+    const struct log_event v = {
+        .type = LOG_DROPPED, .clock_ms = log->dropped_clock_ms, .number = log->dropped};
+
+    if (log->dropped != 0 && enqueue(log, &v)) {
+        log->dropped = 0;
+    }
+}
+
+void access_log_add(struct access_log *log, struct engine *e, const struct log_event *v)
+{
+    if (log->dropped != 0) {
+        access_log_add_dropped(log);
+    }
+    if (log->dropped == 0 && enqueue(log, v)) {
+        return;
+    }
+    if (log->dropped == 0) {
+        log->dropped_clock_ms = v->clock_ms;
+    }
+    log->dropped += log->dropped < UINT32_MAX;
+    e->counters.access_log_dropped++;
+}
+
+/* Adds who has caused the event, and when. */
+static void record(const struct session *s, struct log_event *v)
+{
+    v->clock_ms = (uint32_t)s->engine->now_ms;
+    v->address = word_of(s->peer);
+    if (v->type != LOG_LOGIN && s->user != NULL) {
+        v->user = word_of(s->user->name);
+    }
+    access_log_add(s->engine->access_log, s->engine, v);
+}
+
+void access_log_login(const struct session *s, struct bytes user, const char *method, bool is_good)
+{
+    const struct access_log *log = s->engine->access_log;
+    struct log_event v = {.type = LOG_LOGIN,
+                          .outcome = is_good ? LOG_OK : LOG_DENIED,
+                          .user = user,
+                          .command = word_of(method)};
+
+    if (log == NULL) {
+        return;
+    }
+    if (!is_good && word_is(v.command, "password") && !log->is_user(log->server, user)) {
+        v.user.n = 0;
+    }
+    record(s, &v);
+}
+
+/* ---- which commands are recorded ---- */
+
+static bool is_named(const struct access_log *log, struct bytes key)
+{
+    return log->keys.rules_n != 0 && access_lacks_key(&log->keys, ACCESS_READ, key) == 0;
+}
+
+/* Flushes, SWAPDB and changes of functions write without naming a key. */
+static bool is_administrative(const struct command *command)
+{
+    const bool writes =
+        (command->flags & (COMMAND_WRITE | COMMAND_PUBSUB | COMMAND_CONTROL)) == COMMAND_WRITE;
+
+    if ((command->categories & CAT_ADMIN) != 0) {
+        return true;
+    }
+    if (command->keys != KEYS_NONE) {
+        return false;
+    }
+    return writes || strcmp(command->name, "script|flush") == 0 ||
+           strcmp(command->name, "script|kill") == 0 || strcmp(command->name, "function|kill") == 0;
+}
+
+/* KEYS and SCAN may show named keys. */
+static bool is_recorded_without_key(const struct access_log *log, const struct command *command)
+{
+    return is_administrative(command) ||
+           (log->keys.rules_n != 0 && (command->flags & COMMAND_SCAN) != 0);
+}
+
+static bool may_open_named_keys(const struct call *c)
+{
+    const struct access_log *log = c->session->engine->access_log;
+
+    return log->keys.rules_n != 0 && (c->command->flags & COMMAND_OPENS) != 0;
+}
+
+static bool may_use_named_keys(const struct call *c)
+{
+    const struct access_log *log = c->session->engine->access_log;
+
+    for (size_t i = 0; i < c->keys.n; i++) {
+        if (is_named(log, call_key(c, i))) {
+            return true;
+        }
+    }
+    return may_open_named_keys(c) || is_recorded_without_key(log, c->command);
+}
+
+static bool touches_recorded_data(const struct call *c)
+{
+    const struct transaction *t = &c->session->transaction;
+    const struct call *queued;
+
+    if (c->command == NULL || (c->command->flags & ACCESS_RIGHTS) == 0 || c->session->is_internal) {
+        return false;
+    }
+    if (c->command->run != cmd_exec) {
+        return !t->is_open && may_use_named_keys(c);
+    }
+    TAILQ_FOREACH (queued, &t->multi.queued, step_link) {
+        if (may_use_named_keys(queued)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- the events of a command ---- */
+
+/* Only fixed outcomes are recorded, since the text of an error may quote a value. */
+static enum log_outcome outcome_of(struct bytes reply)
+{
+    static const struct {
+        const char *start;
+        enum log_outcome outcome;
+    } errors[] = {
+        {"-NOPERM ", LOG_DENIED},           {"-NOAUTH ", LOG_DENIED},
+        {"-INDETERMINATE ", LOG_UNKNOWN},   {"-UNAVAILABLE ", LOG_UNAVAILABLE},
+        {"-CLUSTERDOWN ", LOG_UNAVAILABLE}, {"-OVERLOADED ", LOG_UNAVAILABLE},
+        {"-LOADING ", LOG_UNAVAILABLE},
+    };
+
+    if (reply.n == 0 || reply.p[0] != '-') {
+        return LOG_OK;
+    }
+    for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+        if (word_has_prefix(reply, word_of(errors[i].start))) {
+            return errors[i].outcome;
+        }
+    }
+    return LOG_ERROR;
+}
+
+static void note_commit(struct call *step, struct bytes data)
+{
+    (void)data;
+    if (step->trail != NULL) {
+        step->trail->is_committed = true;
+    }
+}
+
+/* Without memory the session fails, and so does the evaluation. */
+static void add_to_trail(struct call *step, const struct log_event *v)
+{
+    struct memory *memory = &step->session->memory;
+
+    if (step->session->is_remote) { /* Its gateway has not yet heard that the log is on. */
+        return;
+    }
+    if (step->trail == NULL) {
+        step->trail = memory_take(memory, sizeof(*step->trail));
+        if (step->trail == NULL) {
+            return;
+        }
+        *step->trail = (struct access_trail){.events.memory = memory};
+        call_defer(step, note_commit, NULL, 0);
+    }
+    (void)append(&step->trail->events, v);
+}
+
+static void drop_trail(struct call *c)
+{
+    buffer_clear(&c->trail->events);
+    memory_give(&c->session->memory, c->trail, sizeof(*c->trail));
+    c->trail = NULL;
+}
+
+static void emit(const struct call *c, struct log_event *v)
+{
+    if (c->parent != NULL) {
+        add_to_trail(c->parent, v);
+    } else {
+        record(c->session, v);
+    }
+}
+
+static void set_key(struct log_event *v, struct bytes key)
+{
+    v->type = LOG_KEY;
+    v->key = key;
+    v->number = (uint32_t)key.n;
+}
+
+/* A denied command is recorded with all its keys, any other with the named ones. */
+static void emit_command(const struct call *c, enum log_outcome outcome, enum log_context context)
+{
+    const struct access_log *log = c->session->engine->access_log;
+    const size_t keys_n = c->keys.n + c->keys_skipped;
+    struct log_event v = {.type = LOG_COMMAND,
+                          .outcome = outcome,
+                          .context = context,
+                          .database = c->database,
+                          .command = word_of(c->command->name)};
+
+    if (keys_n == 0 && (outcome == LOG_DENIED || is_recorded_without_key(log, c->command))) {
+        emit(c, &v);
+    }
+    for (size_t i = 0; i < keys_n; i++) {
+        if (outcome == LOG_DENIED || is_named(log, call_key(c, i))) {
+            set_key(&v, call_key(c, i));
+            emit(c, &v);
+        }
+    }
+}
+
+/* What an evaluation has done counts only if it was committed. Otherwise it shares the outcome of
+ * its command. */
+static void record_call(const struct call *c, enum log_outcome outcome, enum log_context context)
+{
+    struct bytes trail = c->trail == NULL ? (struct bytes){0} : buffer_bytes(&c->trail->events);
+    struct log_event v;
+
+    emit_command(c, outcome, context);
+    while (trail.n > 0 && log_event_next(&trail, &v)) {
+        if (v.outcome == LOG_OK && !c->trail->is_committed) {
+            v.outcome = outcome;
+        }
+        if (v.context == LOG_TOPLEVEL) {
+            v.context = context;
+        }
+        record(c->session, &v);
+    }
+}
+
+/* Returns what follows the first reply. The replies are well-formed, or cut off for lack of
+ * memory. */
+static struct bytes skip_reply(struct bytes replies)
+{
+    for (uint64_t left = 1; left > 0 && replies.n > 0; left--) {
+        const uint8_t *end = memchr(replies.p, '\n', replies.n);
+        const uint8_t type = replies.p[0];
+        size_t n = end == NULL ? replies.n : (size_t)(end - replies.p) + 1;
+        int64_t count = 0;
+
+        if (n > strlen("*\r\n") &&
+            word_to_integer((struct bytes){replies.p + 1, n - strlen("*\r\n")}, &count) &&
+            count >= 0) {
+            if (type == '$' || type == '=') {
+                n += (size_t)count + strlen("\r\n");
+            } else if (type == '*' || type == '~' || type == '>') {
+                left += (uint64_t)count;
+            } else if (type == '%') {
+                left += 2 * (uint64_t)count;
+            }
+        }
+        n = n < replies.n ? n : replies.n;
+        replies = (struct bytes){replies.p + n, replies.n - n};
+    }
+    return replies;
+}
+
+/* The reply of an EXEC has those of its commands, wherever they have run. */
+static void record_transaction(const struct call *exec)
+{
+    struct bytes replies = buffer_bytes(&exec->reply.buffer);
+    const enum log_outcome outcome = outcome_of(replies);
+    const uint8_t *line_end = replies.n == 0 ? NULL : memchr(replies.p, '\n', replies.n);
+    const struct call *c;
+
+    if (line_end == NULL) {
+        return;
+    }
+    replies = (struct bytes){line_end + 1, replies.n - (size_t)(line_end + 1 - replies.p)};
+    if (outcome == LOG_OK && replies.n == 0) { /* A watched key has changed, and nothing has run. */
+        return;
+    }
+    TAILQ_FOREACH (c, &exec->multi->queued, step_link) {
+        record_call(c, outcome == LOG_OK ? outcome_of(replies) : outcome, LOG_MULTI);
+        replies = skip_reply(replies);
+    }
+}
+
+/* ---- hooks ---- */
+
+static void on_reply(const struct call *c)
+{
+    if (c->command == NULL || c->state == CALL_QUEUED || c->is_recorded) {
+        return;
+    }
+    if (c->multi != NULL) {
+        record_transaction(c);
+    }
+    /* A queued command of a MULTI gets here only if it was refused. */
+    record_call(c, outcome_of(buffer_bytes(&c->reply.buffer)),
+                c->is_spliced ? LOG_MULTI : LOG_TOPLEVEL);
+}
+
+static void on_stream(struct call *c)
+{
+    record_call(c, LOG_OK, LOG_TOPLEVEL);
+    c->is_recorded = true;
+}
+
+static void on_nested(const struct call *c)
+{
+    emit_command(c, outcome_of(buffer_bytes(&c->reply.buffer)), LOG_SCRIPT);
+}
+
+static bool has_key(const struct call *c, unsigned space, struct bytes key)
+{
+    for (size_t i = 0; space == c->database && i < c->keys.n; i++) {
+        if (bytes_equal(call_key(c, i), key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A flush opens every key, and is recorded as one command. */
+static void on_open(struct call *c, unsigned space, struct bytes key)
+{
+    struct log_event v = {.context = c->parent != NULL ? LOG_SCRIPT : LOG_TOPLEVEL,
+                          .database = (uint8_t)space,
+                          .command = word_of(c->command->name)};
+
+    if (space < KEY_SPACE_DATABASES && (c->command->flags & COMMAND_SCAN) == 0 &&
+        is_named(c->session->engine->access_log, key) && !has_key(c, space, key)) {
+        set_key(&v, key);
+        add_to_trail(c->parent != NULL ? c->parent : c, &v);
+    }
+}
+
+static void on_login(const struct call *c)
+{
+    access_log_login(c->session, word_of(c->session->user->name), "password", true);
+}
+
+const struct recorder access_log_recorder = {
+    .replying = on_reply,
+    .streaming = on_stream,
+    .ran_nested = on_nested,
+    .opening = on_open,
+    .logged_in = on_login,
+    .drop_trail = drop_trail,
+    .touches_recorded_data = touches_recorded_data,
+    .may_open_named_keys = may_open_named_keys,
+};

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What the engine does when the access log falls behind or its queue is full. LOG-4, LOG-6 */
+#include "gateway/commands/server/access_log.h"
+#include "tests/gateway/talk.h"
+
+static struct access_log log_state;
+
+static int turn_on(void **state)
+{
+    (void)set_up(state);
+    log_state = (struct access_log){0};
+    access_log_init(&log_state, &rig->engine);
+    assert_int_equal(access_add(&log_state.keys, "read:card"), OK);
+    rig->engine.access_log = &log_state;
+    rig->engine.now_ms += 1000;
+    rig->engine.now_us = rig->engine.now_ms * 1000;
+    return 0;
+}
+
+static int turn_off(void **state)
+{
+    rig->engine.access_log = NULL;
+    buffer_clear(&log_state.queue);
+    return tear_down(state);
+}
+
+/* Takes the queued events. */
+static const char *recorded(void)
+{
+    static const char *const outcomes[] = {"ok", "denied", "error", "unavailable", "unknown"};
+    static char text[1024];
+    struct bytes queue = buffer_bytes(&log_state.queue);
+    struct log_event v;
+    int n = 0;
+
+    for (text[0] = '\0'; log_event_next(&queue, &v);) {
+        if (v.type == LOG_DROPPED) {
+            n += snprintf(text + n, sizeof(text) - (size_t)n, "dropped %u;", v.number);
+        } else {
+            n += snprintf(text + n, sizeof(text) - (size_t)n, "%.*s %.*s %s;",
+                          WORD_QUOTE(v.command), WORD_QUOTE(v.key), outcomes[v.outcome]);
+        }
+    }
+    buffer_clear(&log_state.queue);
+    return text;
+}
+
+static void wake(void)
+{
+    session_wake(me);
+    rig_advance(rig);
+}
+
+TEST(recorded_commands_wait_while_the_log_is_behind)
+{
+    static const char *const waiting[][2] = {
+        {"get card", "$-1"}, {"exec", "*1 $-1"}, {"eval return 0", "$-1"}, {"flushall", "+OK"}};
+
+    for (size_t i = 0; i < sizeof(waiting) / sizeof(waiting[0]); i++) {
+        rig->engine.log_behind_ms = rig->engine.now_ms;
+        TALK(me, "ping;get other", "+PONG $-1");
+        if (i == 1) {
+            TALK(me, "multi;get card", "+OK +QUEUED");
+        }
+        TALK(me, waiting[i][0], "");
+        rig->engine.log_behind_ms = 0;
+        wake();
+        HEARS(me, waiting[i][1]);
+    }
+    assert_string_equal(recorded(), "get card ok;get card ok;flushall  ok;");
+}
+
+TEST(they_are_refused_after_the_timeout)
+{
+    rig->engine.log_behind_ms = rig->engine.now_ms;
+    TALK(me, "set card 1;set other 1", "");
+    rig->engine.now_ms += rig->user.habits.timeout_ms + 1;
+    wake();
+    HEARS(me, "-UNAVAILABLE -UNAVAILABLE");
+    rig->engine.log_behind_ms = 0;
+    TALK(me, "exists card other", ":0");
+    assert_string_equal(recorded(), "set card unavailable;exists card ok;");
+}
+
+TEST(a_full_queue_counts_what_it_drops)
+{
+    log_state.queue_max = 1;
+    TALK(me, "get card1;get card2;get card3", "$-1 $-1 $-1");
+    assert_string_equal(recorded(), "get card1 ok;");
+    log_state.queue_max = 1000;
+    TALK(me, "get card4", "$-1");
+    assert_string_equal(recorded(), "dropped 2;get card4 ok;");
+    assert_int_equal(rig->engine.counters.access_log_dropped, 2);
+}
+
+TEST(a_transaction_that_a_watch_stops_is_not_recorded)
+{
+    session_vouch(other, &rig->user, &rig->user.access);
+    TALK(me, "set w 0;watch w", "+OK +OK");
+    TALK(other, "set w 1", "+OK");
+    TALK(me, "multi;set card 1;exec", "+OK +QUEUED *-1");
+    assert_string_equal(recorded(), "");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(recorded_commands_wait_while_the_log_is_behind, turn_on,
+                                        turn_off),
+        cmocka_unit_test_setup_teardown(they_are_refused_after_the_timeout, turn_on, turn_off),
+        cmocka_unit_test_setup_teardown(a_full_queue_counts_what_it_drops, turn_on, turn_off),
+        cmocka_unit_test_setup_teardown(a_transaction_that_a_watch_stops_is_not_recorded, turn_on,
+                                        turn_off),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
