@@ -142,7 +142,7 @@ static const struct cli_command cli_commands[] = {
      "'pause' blocks all applications, for example during a restore.",
      cmd_client},
     {CLI_ACCESS, "audit", "[--follow] [--after CURSOR] [--user NAME] [--prefix P] [OPTION...]",
-     "Prints the access log: who has logged in, and what they did. The policy turns this log on, and "
+     "Prints the access log: who has logged in, and what they did. The policy turns it on, and "
      "reading it needs the right 'audit'.",
      cmd_access_log},
     {CLI_ACCESS, "login", "[HOST:PORT] [--invite FILE|TEXT] [--out client.yaml] [--client NAME]",
