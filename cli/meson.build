@@ -136,6 +136,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/cmd_top.c',
     'status/gateway_reports.c',
     'status/gateway_view.c',
+    'status/protection.c',
     'status/screen.c',
     'status/series_limit.c',
     'status/source.c',

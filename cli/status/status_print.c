@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/status/status_print.h"
 
-#include "admin/protection.h"
+#include "cli/status/protection.h"
 #include "common/slots.h"
 #include "os/json_field.h"
 #include "trusted/config/time_left.h"

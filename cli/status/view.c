@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/status/view.h"
 
-#include "admin/protection.h"
+#include "cli/status/protection.h"
 #include "common/slots.h"
 #include "os/json_field.h"
 #include "trusted/config/condition.h"

@@ -5,9 +5,9 @@
 
 #include "admin/certificates.h"
 #include "admin/gateways.h"
-#include "admin/protection.h"
 #include "admin/refusal.h"
 #include "admin/roster_report.h"
+#include "cli/status/protection.h"
 #include "common/slots.h"
 #include "os/json_field.h"
 #include "trusted/attest/attest.h"

@@ -5,7 +5,7 @@
 
 #include "admin/certificates.h"
 #include "admin/gateways.h"
-#include "admin/protection.h"
+#include "cli/status/protection.h"
 #include "common/slots.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"

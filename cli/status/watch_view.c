@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/status/watch.h"
 
-#include "admin/protection.h"
+#include "cli/status/protection.h"
 #include "cli/status/view.h"
 #include "common/quantile.h"
 #include "common/slots.h"

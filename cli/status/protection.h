@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef ADMIN_PROTECTION_H
-#define ADMIN_PROTECTION_H
+#ifndef CLI_STATUS_PROTECTION_H
+#define CLI_STATUS_PROTECTION_H
 
 /* What status, top and the console say about TEEs. Only the CAS, which judged the evidence, can
  * call a member protected; a node's own report can only admit that it is not. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "admin/protection.h"
+#include "cli/status/protection.h"
 
 #include "os/json_field.h"
 #include "trusted/attest/attest.h"
