@@ -139,7 +139,7 @@ static enum err call(const struct cas_link *l, const struct cas_link_ask *ask, j
 }
 
 /* Asks for the policy, and returns in *ret_known the highest number that was known before. Another
- * command may set and record a policy while the answer travels, so a lower number is asked again. */
+ * command may set and record a policy meanwhile, so a lower number is asked for again. */
 static enum err get_policy(const struct cas_link *l, uint32_t timeout_ms, json_t **ret,
                            uint64_t *ret_known, struct explain *why)
 {

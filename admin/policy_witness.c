@@ -2,7 +2,6 @@
 #include "admin/policy_witness.h"
 
 #include "admin/policy_edit.h"
-#include "admin/supervisor/machine/machine.h"
 #include "admin/token.h"
 #include "admin/utf.h"
 #include "admin/yaml_edit.h"
@@ -60,10 +59,22 @@ static char *read_text(const char *folder, const char *name)
     return (char *)text;
 }
 
+/* Whether `avocado owner init` has made the folder. */
+static bool is_owner_folder(const char *folder)
+{
+    char *text = read_text(folder, "machine.json");
+    json_t *settings = text == NULL ? NULL : json_loads(text, 0, NULL);
+    const bool is_owner = field_is(settings, "command", "guests");
+
+    json_decref(settings);
+    free(text);
+    return is_owner;
+}
+
 /* An owner's folder from an earlier release has no record yet, but it has the last policy. */
 static uint64_t number_of_own_policy(const char *folder, const char *cluster)
 {
-    char *policy = machine_is_of_guests(folder) ? read_text(folder, "policy.yaml") : NULL;
+    char *policy = is_owner_folder(folder) ? read_text(folder, "policy.yaml") : NULL;
     char id[ID_SIZE];
     uint64_t number = 0;
 

@@ -261,8 +261,8 @@ static void add_eviction(json_t *list, const struct view *v)
     }
 }
 
-/* The names of those who have a classical key exchange with a node or with the CAS, as keys. Returns
- * NULL if no node has told anything. */
+/* The names of those who have a classical key exchange with a node or with the CAS, as keys.
+ * Returns NULL if no node has told anything. */
 static json_t *classical_peers(const struct view *v)
 {
     json_t *peers = json_object();
