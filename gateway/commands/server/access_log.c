@@ -101,6 +101,7 @@ static bool is_administrative(const struct command *command)
 {
     const bool writes =
         (command->flags & (COMMAND_WRITE | COMMAND_PUBSUB | COMMAND_CONTROL)) == COMMAND_WRITE;
+    const struct bytes name = word_of(command->name);
 
     if ((command->categories & CAT_ADMIN) != 0) {
         return true;
@@ -108,8 +109,8 @@ static bool is_administrative(const struct command *command)
     if (command->keys != KEYS_NONE) {
         return false;
     }
-    return writes || strcmp(command->name, "script|flush") == 0 ||
-           strcmp(command->name, "script|kill") == 0 || strcmp(command->name, "function|kill") == 0;
+    return writes || word_is(name, "script|flush") || word_is(name, "script|kill") ||
+           word_is(name, "function|kill");
 }
 
 /* KEYS and SCAN may show named keys. */
