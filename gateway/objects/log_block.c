@@ -54,8 +54,9 @@ size_t log_event_len(const struct log_event *v)
 
 void log_event_encode(const struct log_event *v, uint8_t *to)
 {
-    struct writer w = {.to = {to, log_event_len(v)}};
+    struct writer w = {.to.n = log_event_len(v)};
 
+    w.to.p = to;
     put_u16(&w, (uint16_t)(w.to.n - sizeof(uint16_t)));
     put_u8(&w, (uint8_t)v->type);
     put_u8(&w, (uint8_t)v->outcome);
@@ -119,8 +120,9 @@ struct bytes log_events_within(struct bytes events, size_t most)
 
 size_t log_block_encode_head(const struct log_block *b, uint8_t to[static LOG_HEAD_MAX])
 {
-    struct writer w = {.to = {to, LOG_HEAD_MAX}};
+    struct writer w = {.to.n = LOG_HEAD_MAX};
 
+    w.to.p = to;
     put_u8(&w, VERSION);
     put_u8(&w, b->may_overlap ? FLAG_MAY_OVERLAP : 0);
     put_u64(&w, b->run);
