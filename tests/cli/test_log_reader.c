@@ -61,7 +61,11 @@ static void keep(void *context, const struct log_record *r)
 {
     (void)context;
     cursors[records_n] = r->cursor;
-    text[records_n++] = r->kind == RECORD_EVENT ? (char)r->event.key.p[0] : "?OCLDSR"[r->kind];
+    if (r->kind == RECORD_EVENT) {
+        text[records_n++] = (char)r->event.key.p[0];
+    } else {
+        text[records_n++] = "?OCLDSR"[r->kind];
+    }
     text[records_n] = '\0';
 }
 
