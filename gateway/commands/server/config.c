@@ -279,7 +279,8 @@ static const char *objection(const struct session *s, const struct setting *sett
     is_same = bytes_equal(buffer_bytes(&present), value);
     buffer_clear(&present);
     return is_same ? NULL
-                   : "a client cannot change it; see the cluster's policy and avocado-gateway(8)";
+                   : "a client cannot change it; see 'avocado eviction', the cluster's policy and "
+                     "avocado-gateway(8)";
 }
 
 static bool are_values_good(struct call *c)
