@@ -41,7 +41,7 @@ ELSEWHERE = {"down": "below", "up": "test_lifecycle.py", "init": "below", "join"
              "kubernetes": "test_kubelets.py", "supervise": "test_lifecycle.py"}
 # These only read, or change just the keys that they name.
 HARMLESS = set("put get scan watch stat expire incr cas putnx append getset delif mget mput txn status top console exporter "
-               "ready login renew backup export doctor verify measure attest".split())
+               "ready login renew backup export doctor verify measure attest audit".split())
 CLIENT_COMMANDS = ("check", "restore", "import", "del")
 ROWS = [(words[:-len(MOMENTS)], words[-len(MOMENTS):]) for words in map(str.split, TABLE.strip().splitlines())]
 
