@@ -34,6 +34,7 @@ class Instance:
         self.cloud, self.user_data, self.first = cloud, user_data, list(first)
         self.token, self.is_ready, self.asked = secrets.token_urlsafe(40) + "==", False, []
         self.access_token = ACCESS_TOKEN  # None: the machine has no identity.
+        self.client_id = None  # If it is set, the machine has several identities, and a request must name this one.
         self.role_keys = {"AccessKeyId": "MOCK", "SecretAccessKey": "se/cr+et", "Token": "session=="}
 
     def answer(self, method, path, headers, body):
@@ -70,8 +71,9 @@ class Instance:
     def azure(self, request, headers, body):
         if request == ("GET", "/metadata/instance/compute/userData?api-version=2021-01-01&format=text"):
             return (200, base64.b64encode(self.user_data or b"")) if headers["Metadata"] == "true" else (400, b"")
-        if request == ("GET", "/metadata/identity/oauth2/token?api-version=2018-02-01&resource=https%3A%2F%2Fstorage.azure.com%2F"):
-            return self.credentials() if headers["Metadata"] == "true" else (400, b"")
+        path, _, client_id = request[1].partition("&client_id=")
+        if path == "/metadata/identity/oauth2/token?api-version=2018-02-01&resource=https%3A%2F%2Fstorage.azure.com%2F":
+            return self.credentials() if headers["Metadata"] == "true" and self.client_id in (None, client_id) else (400, b"")
         if headers["x-ms-version"] != "2012-11-30":
             return 400, b""
         if request == ("GET", "/machine?comp=goalstate"):

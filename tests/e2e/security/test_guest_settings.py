@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """The guest's scripts for settings and user data, run by BusyBox on this machine, against a mock on loopback."""
 
+import os
 import shutil
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
-from clouds import Instance, Metadata
+from clouds import GOAL_STATE, Instance, Metadata
 from cluster import ROOT
 from guests import start_command, tool
 
@@ -27,9 +29,9 @@ class GuestSettings(unittest.TestCase):
         return done, {file.name: file.read_bytes() for file in folder.glob("out/*")}
 
     def fetch(self, what, instance):
-        mock = Metadata(("127.0.0.1", 0), {"127.0.0.1": instance})
-        self.addCleanup(mock.close)
-        return script("metadata", what, f"127.0.0.1:{mock.server_address[1]}")
+        service = Metadata(("127.0.0.1", 0), {"127.0.0.1": instance})
+        self.addCleanup(service.close)
+        return script("metadata", what, f"127.0.0.1:{service.server_address[1]}")
 
     def test_a_disk_of_release_0_2_is_a_replica(self):
         done, values = self.read((GOOD + b"address=192.0.2.7/24\ngateway=\n").ljust(65536, b"\0"))
@@ -100,3 +102,21 @@ class GuestSettings(unittest.TestCase):
     def test_azure_hears_that_the_guest_is_ready(self):
         instance = Instance("azure")
         self.assertEqual((self.fetch("azure-ready", instance).returncode, instance.is_ready), (0, True))
+
+    def test_the_report_is_repeated_until_azure_takes_it(self):
+        instance = Instance("azure", first=[(410, b""), (200, GOAL_STATE), (410, b"")])
+        self.assertEqual((self.fetch("azure-ready", instance).returncode, instance.is_ready), (0, True))
+
+    def test_the_request_for_a_token_names_the_identity(self):
+        instance = Instance("azure")
+        instance.client_id = "0a1b2c3d-0000-4000-8000-0123456789ab"
+        self.assertNotEqual(self.fetch("azure-credentials", instance).returncode, 0)
+        with mock.patch.dict(os.environ, AZURE_CLIENT_ID=instance.client_id):
+            self.assertIn(instance.access_token.encode(), self.fetch("azure-credentials", instance).stdout)
+
+    def test_only_the_padding_is_cut_from_an_event_log(self):
+        for log in (b"e", b"event" * 6, b"\xff" * 100 + b"\x0f", b"a" + b"\xff" * 99 + bytes(range(255))):
+            for padding in (0, 1, 31, 1 << 18):
+                done = subprocess.run(["busybox", "sh", ROOT / "packaging/guest/root/trim-event-log"],
+                                      input=log + b"\xff" * padding, capture_output=True, timeout=300)
+                self.assertEqual(done.stdout, log)
