@@ -60,6 +60,7 @@ programs += {
             'cas/avocado-cas.c',
             'cas/ca_file.c',
             'cas/cas_conns.c',
+            'cas/cas_evidence.c',
             'cas/cas_founding.c',
             'cas/cas_guest.c',
             'cas/cas_home.c',

@@ -54,7 +54,6 @@ gateway_server = files(
     'server/report.c',
     'server/stream.c',
     'server/usage.c',
-    'server/worker.c',
 )
 programs += {
     'avocado-gateway': {

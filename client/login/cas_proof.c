@@ -11,7 +11,7 @@
 
 enum { BUSY_PAUSE_MS = 100 };
 
-/* The CAS makes evidence for one client at a time. */
+/* The CAS makes evidence for one client at a time, and lets only a few wait. */
 static enum err get(struct cas_proof *p, uint32_t timeout_ms, struct https_answer *ret,
                     struct explain *why)
 {

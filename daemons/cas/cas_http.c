@@ -4,6 +4,7 @@
 #include "common/hex.h"
 #include "daemons/cas/ca_file.h"
 #include "daemons/cas/cas_conns.h"
+#include "daemons/cas/cas_evidence.h"
 #include "daemons/cas/cas_guest.h"
 #include "daemons/cas/cas_lanes.h"
 #include "daemons/cas/cas_metrics.h"
@@ -31,7 +32,6 @@ enum {
     HEAD_MAX = 8 << 10,
     IDLE_S = 30,
     EVIDENCE_LIFE_S = 60,     /* of evidence that nobody asked a nonce for */
-    EVIDENCE_PAUSE_MS = 50,   /* between two with a nonce: hardware is slow */
     IDENTITY_RENEW_S = 86400, /* certificates hold 30 days */
     LAST_ANSWER_S = 2,
 };
@@ -48,10 +48,9 @@ struct cas_http {
     struct event *on_term, *on_int, *on_renew, *on_tick;
     struct cas_tls tls;
     const char *ca_out;
-    struct evidence_source evidence;
-    bool has_evidence;
-    json_t *cached; /* evidence over a nonce of zeros */
-    uint64_t cached_at_s, asked_at_ms;
+    struct cas_evidence *evidence; /* NULL without --evidence */
+    json_t *cached;                /* evidence over a nonce of zeros */
+    uint64_t cached_at_s;
     struct metrics_port *metrics;
     struct cas_traffic traffic;
 };
@@ -125,29 +124,38 @@ static void reply_error(struct evhttp_request *r, unsigned status, const char *c
     json_decref(body);
 }
 
-static json_t *make_evidence(struct cas_http *h, const uint8_t nonce[static EVIDENCE_NONCE_LEN],
-                             struct explain *why)
+/* Evidence of another key than this connection's would look relayed. Clients retry. */
+static void reply_new_key(struct evhttp_request *r)
 {
-    struct evidence_binding binding = {0};
-    uint8_t data[EVIDENCE_REPORT_DATA_LEN];
-    struct evidence e = {0};
-    json_t *body = NULL;
+    reply_error(r, 429, "BUSY", "the CAS has a new TLS key; ask on a new connection");
+}
 
-    memcpy(binding.key_hash, h->tls.key_hash, sizeof(binding.key_hash));
-    memcpy(binding.nonce, nonce, sizeof(binding.nonce));
-    evidence_report_data(&binding, data);
-    if (evidence_make(&h->evidence, data, &e, why) != OK) {
-        return NULL;
+static void on_evidence_made(void *arg, const struct cas_evidence_answer *a)
+{
+    static const uint8_t no_nonce[EVIDENCE_NONCE_LEN];
+    struct cas_http *h = arg;
+    json_t *body;
+
+    if (a->err == ERR_BUSY) {
+        reply_error(a->request, 429, "BUSY", a->why);
+    } else if (a->err != OK) {
+        node_log("error", "no evidence of ourselves: %s", a->why);
+        reply_error(a->request, 503, "EVIDENCE", a->why);
+    } else if (memcmp(a->binding->key_hash, h->tls.key_hash, EVIDENCE_KEY_HASH_LEN) != 0) {
+        reply_new_key(a->request);
+    } else {
+        body = json_pack("{s:o,s:s,s:O*}", "evidence",
+                         collateral_keeper_attach(cas_collateral(h->cas), a->evidence), "ca",
+                         cas_ca_pem(h->cas), "founded_with", h->home->founded_with);
+        cas_add_redis_ca(h->cas, body);
+        reply(a->request, 200, body);
+        if (memcmp(a->binding->nonce, no_nonce, sizeof(no_nonce)) == 0) {
+            json_decref(h->cached);
+            h->cached = json_incref(body);
+            h->cached_at_s = now_s();
+        }
+        json_decref(body);
     }
-    body = json_pack("{s:o,s:s,s:O*}", "evidence",
-                     collateral_keeper_attach(cas_collateral(h->cas), &e), "ca", cas_ca_pem(h->cas),
-                     "founded_with", h->home->founded_with);
-    evidence_free(&e);
-    if (body == NULL) {
-        explain(why, "out of memory");
-    }
-    cas_add_redis_ca(h->cas, body);
-    return body;
 }
 
 static bool read_nonce(const char *query, uint8_t ret[static EVIDENCE_NONCE_LEN])
@@ -161,40 +169,21 @@ static bool read_nonce(const char *query, uint8_t ret[static EVIDENCE_NONCE_LEN]
 /* CAS-2: evidence of ourselves at one URL; fresh for whoever sends a nonce. */
 static void on_evidence(struct cas_http *h, struct evhttp_request *r, const char *query)
 {
-    uint8_t nonce[EVIDENCE_NONCE_LEN] = {0};
-    struct explain why = {0};
-    json_t *body = NULL;
+    struct evidence_binding binding = {0};
 
-    if (!h->has_evidence) {
+    memcpy(binding.key_hash, h->tls.key_hash, sizeof(binding.key_hash));
+    if (h->evidence == NULL) {
         reply_error(r, 404, "NO_EVIDENCE",
                     "this CAS was started without --evidence; trust its CA "
                     "instead");
-        return;
-    }
-    if (query[0] == '\0') {
-        if (h->cached == NULL || now_s() > h->cached_at_s + EVIDENCE_LIFE_S) {
-            json_decref(h->cached);
-            h->cached = make_evidence(h, nonce, &why);
-            h->cached_at_s = now_s();
-        }
-        body = json_incref(h->cached);
-    } else if (!read_nonce(query, nonce)) {
+    } else if (query[0] != '\0' && !read_nonce(query, binding.nonce)) {
         reply_error(r, 400, "MALFORMED", "permitted is nonce=, with 64 lower-case hex digits");
-        return;
-    } else if (clock_now_ms() < h->asked_at_ms + EVIDENCE_PAUSE_MS) {
-        reply_error(r, 429, "BUSY", "evidence was asked for a moment ago; try again");
-        return;
+    } else if (query[0] == '\0' && h->cached != NULL &&
+               now_s() <= h->cached_at_s + EVIDENCE_LIFE_S) {
+        reply(r, 200, h->cached);
     } else {
-        h->asked_at_ms = clock_now_ms();
-        body = make_evidence(h, nonce, &why);
+        cas_evidence_ask(h->evidence, r, &binding);
     }
-    if (body == NULL) {
-        node_log("error", "no evidence of ourselves: %s", why.text);
-        reply_error(r, 503, "EVIDENCE", why.text);
-        return;
-    }
-    reply(r, 200, body);
-    json_decref(body);
 }
 
 /* NULL: libevent got no bufferevent of ours and took the connection in plain text. */
@@ -356,9 +345,8 @@ static void on_request(struct evhttp_request *r, void *arg)
         return;
     }
     if (!is_post && strcmp(ask.path, "/v1/evidence") == 0) {
-        /* Evidence of a newer key than this connection's would look relayed. Clients retry. */
         if (SSL_get_SSL_CTX(tls) != h->tls.ctx) {
-            reply_error(r, 429, "BUSY", "the CAS has a new TLS key; ask on a new connection");
+            reply_new_key(r);
         } else {
             on_evidence(h, r, ask.query);
         }
@@ -468,9 +456,13 @@ RESULT cas_http_start(const struct cas_http_options *o, struct cas_home *home,
     h->tls.is_guest = home->is_guest;
     h->tls.keeps_key = home->recovery != NULL;
     h->ca_out = o->ca_out;
-    h->has_evidence = o->evidence != NULL;
     if (o->evidence != NULL) {
-        h->evidence = *o->evidence;
+        h->evidence = cas_evidence_open(h->base, o->evidence, on_evidence_made, h);
+        if (h->evidence == NULL) {
+            explain(why, "out of memory or descriptors");
+            cas_http_stop(h);
+            return ERR_UNAVAILABLE;
+        }
     }
     err = cas_tls_renew(&h->tls, h->cas, now_s(), why);
     err = err == OK ? write_ca(h, why) : err;
@@ -507,6 +499,7 @@ void cas_http_stop(struct cas_http *h)
     if (h == NULL) {
         return;
     }
+    cas_evidence_close(h->evidence);
     cas_group_close(h->group);
     cas_lanes_close(h->lanes);
     cas_resolver_close(h->resolver);

@@ -8,6 +8,24 @@
 #include <string.h>
 #include <time.h>
 
+/* A guest has no shell, so its owner reads these on the provider's console. */
+static void log_registers(const struct attest_verdict *v)
+{
+    char hex[2 * ATTEST_DIGEST_MAX + 1];
+
+    for (uint32_t i = 0; i < v->fields_n; i++) {
+        const struct bytes value = v->field[i].value;
+
+        if (value.n <= ATTEST_DIGEST_MAX) {
+            (void)hex_encode(value.p, value.n, hex);
+            node_log("info", "%s is %s", v->field[i].name, hex);
+        }
+    }
+    for (uint32_t i = 0; i < v->numbers_n; i++) {
+        node_log("info", "%s is %llu", v->number[i].name, (unsigned long long)v->number[i].value);
+    }
+}
+
 struct cas_tee own_tee(const struct evidence_source *source, struct evidence *e)
 {
     const uint8_t data[EVIDENCE_REPORT_DATA_LEN] = {0};
@@ -30,12 +48,7 @@ struct cas_tee own_tee(const struct evidence_source *source, struct evidence *e)
                                              .now_s = (uint64_t)time(NULL)},
                       v);
         tee = v->parsed ? cas_tee_of(e->kind, v->vtpm, v->debug) : tee;
-        if (v->vtpm == ATTEST_VTPM_HOST) { /* The owner reads it on the provider's console. */
-            char hex[2 * sizeof(v->vtpm_key) + 1];
-
-            (void)hex_encode(v->vtpm_key, sizeof(v->vtpm_key), hex);
-            node_log("info", "vtpm_key is %s", hex);
-        }
+        log_registers(v);
     }
     free(v);
     return tee;

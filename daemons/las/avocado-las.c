@@ -7,6 +7,7 @@
 #include "os/log.h"
 #include "os/log_queue.h"
 #include "os/net/metrics_port.h"
+#include "os/net/worker.h"
 #include "os/notify.h"
 #include "os/options.h"
 #include "trusted/config/explain.h"
@@ -46,7 +47,13 @@ struct las {
     struct event *on_time, *on_term, *on_int, *on_hangup;
     struct las_serve *serve;
     unsigned retry_s;
-    bool is_early; /* SIGHUP asked for this attempt, so a refusal does not end us */
+    bool is_early;     /* SIGHUP asked for this attempt, so a refusal does not end us */
+    bool is_early_due; /* SIGHUP came during an attempt, which may have read the old files */
+    /* Evidence can take seconds, so a thread attests while the loop gives out tokens. */
+    struct worker worker;
+    enum err err;
+    struct explain why;
+    json_t *answer;
     struct metrics_port *metrics;
     json_int_t attestations, attestations_failed;
     struct explain refused;
@@ -117,53 +124,80 @@ static void set_trust(struct las *l, const char *ca_pem)
     }
 }
 
-/* Proves itself; how long until the next time, in seconds. */
-static unsigned attest(struct las *l)
+static void attest(void *job)
 {
-    struct explain why = {0};
-    json_t *answer = NULL;
-    json_int_t renew_s = 0;
+    struct las *l = job;
     const struct prove_ask ask = {"POST", "/v1/las", json_pack("{s:s}", "name", l->name), l->key,
                                   l->cert};
-    enum err err;
 
     https_members_read(&l->prove.cas, AT_FDCWD, l->ca_file);
-    err = prove(&l->prove, &ask, &answer, &why);
-    if (err == OK) {
-        renew_s = json_integer_value(json_object_get(answer, "renew_after_s"));
-        set_trust(l, json_string_value(json_object_get(answer, "ca")));
-        json_decref(answer);
-        las_serve_set_attested(l->serve, true);
-        node_log("info", "%s is attested; again in %lld s", l->name, (long long)renew_s);
-        l->attestations++;
-        notify_ready();
-        l->retry_s = RETRY_MIN_S;
-        return renew_s < RENEW_MIN_S ? RENEW_MIN_S : (unsigned)renew_s;
+    l->err = prove(&l->prove, &ask, &l->answer, &l->why);
+}
+
+static void attest_again_in(const struct las *l, json_int_t seconds)
+{
+    (void)event_add(l->on_time, &(struct timeval){.tv_sec = (time_t)seconds});
+}
+
+static void take_attestation(struct las *l)
+{
+    const json_int_t renew_s = json_integer_value(json_object_get(l->answer, "renew_after_s"));
+
+    set_trust(l, json_string_value(json_object_get(l->answer, "ca")));
+    json_decref(l->answer);
+    l->answer = NULL;
+    las_serve_set_attested(l->serve, true);
+    node_log("info", "%s is attested; again in %lld s", l->name, (long long)renew_s);
+    l->attestations++;
+    notify_ready();
+    l->retry_s = RETRY_MIN_S;
+    attest_again_in(l, renew_s < RENEW_MIN_S ? RENEW_MIN_S : renew_s);
+}
+
+static void start_attempt(struct las *l, bool is_early)
+{
+    l->is_early = is_early;
+    if (!worker_start(&l->worker)) {
+        node_log("warning", "no thread can be started to attest; see ulimit -u and -l");
+        attest_again_in(l, RETRY_MIN_S);
     }
-    if (l->is_early) {
-        node_log("warning", "SIGHUP: %s; the former attestation stays", why.text);
-        return 0;
-    }
-    if (err == ERR_POLICY || err == ERR_AUTH) {
-        l->refused = why;
+}
+
+static void on_attempt_over(void *job)
+{
+    struct las *l = job;
+
+    if (l->err == OK) {
+        take_attestation(l);
+    } else if (l->is_early) {
+        node_log("warning", "SIGHUP: %s; the former attestation stays", l->why.text);
+    } else if (l->err == ERR_POLICY || l->err == ERR_AUTH) {
+        l->refused = l->why;
         (void)event_base_loopexit(l->base, NULL);
-        return RETRY_MAX_S;
+    } else {
+        l->attestations_failed++;
+        /* What was attested stays so until the CAS says otherwise: tokens go on. */
+        node_log("warning", "%s; next attempt in %u s", l->why.text, l->retry_s);
+        l->retry_s = l->retry_s * 2 > RETRY_MAX_S ? RETRY_MAX_S : l->retry_s * 2;
+        attest_again_in(l, l->retry_s);
     }
-    l->attestations_failed++;
-    /* What was attested stays so until the CAS says otherwise: tokens go on. */
-    node_log("warning", "%s; next attempt in %u s", why.text, l->retry_s);
-    l->retry_s = l->retry_s * 2 > RETRY_MAX_S ? RETRY_MAX_S : l->retry_s * 2;
-    return l->retry_s;
+    if (l->is_early_due) {
+        l->is_early_due = false;
+        start_attempt(l, true);
+    }
 }
 
 static void on_time(evutil_socket_t fd, short what, void *arg)
 {
     struct las *l = arg;
-    struct timeval next = {.tv_sec = (time_t)attest(l)};
 
     (void)fd;
     (void)what;
-    (void)event_add(l->on_time, &next);
+    if (l->worker.is_busy) {
+        attest_again_in(l, RETRY_MIN_S);
+    } else {
+        start_attempt(l, false);
+    }
 }
 
 /* Attesting reads the platform's certificates and the collateral again, and fetches the CAs. */
@@ -174,9 +208,11 @@ static void on_hangup(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     node_log_reopen();
-    l->is_early = true;
-    (void)attest(l);
-    l->is_early = false;
+    if (l->worker.is_busy) {
+        l->is_early_due = true;
+    } else {
+        start_attempt(l, true);
+    }
 }
 
 static void on_signal(evutil_socket_t fd, short what, void *base)
@@ -199,7 +235,6 @@ static bool on_metrics(void *arg, const struct metrics *m)
 
 static enum err start(struct las *l, const char *socket, struct explain *why)
 {
-    const struct timeval now = {0};
     struct las_serve_options so = {
         .socket = socket, .name = l->name, .kind = l->evidence.kind, .gramine = l->evidence.path};
 
@@ -216,8 +251,9 @@ static enum err start(struct las *l, const char *socket, struct explain *why)
     l->on_term = evsignal_new(l->base, SIGTERM, on_signal, l->base);
     l->on_int = evsignal_new(l->base, SIGINT, on_signal, l->base);
     l->on_hangup = evsignal_new(l->base, SIGHUP, on_hangup, l);
+    l->worker = (struct worker){.base = l->base, .work = attest, .done = on_attempt_over, .job = l};
     if (l->on_hangup == NULL || event_add(l->on_hangup, NULL) != 0 || l->on_time == NULL ||
-        l->on_term == NULL || l->on_int == NULL || event_add(l->on_time, &now) != 0 ||
+        l->on_term == NULL || l->on_int == NULL || !worker_init(&l->worker) ||
         event_add(l->on_term, NULL) != 0 || event_add(l->on_int, NULL) != 0) {
         explain(why, "out of memory");
         return ERR_UNAVAILABLE;
@@ -229,6 +265,8 @@ static void end(struct las *l)
 {
     struct event *events[] = {l->on_time, l->on_term, l->on_int, l->on_hangup};
 
+    worker_fini(&l->worker);
+    json_decref(l->answer);
     metrics_port_close(l->metrics);
     las_serve_stop(l->serve);
     for (size_t i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
@@ -273,6 +311,9 @@ int main(int argc, char **argv)
         if (l.evidence.kind == ATTEST_SOFTWARE) {
             node_log("warning", "SOFTWARE, NOT PROTECTED: no hardware stands behind this LAS");
         }
+        /* No token can be given before this, so early callers wait rather than being refused. */
+        attest(&l);
+        on_attempt_over(&l);
         (void)event_base_dispatch(l.base);
         code = l.refused.text[0] == '\0' ? 0 : fail(EXIT_REFUSED, l.refused.text);
     }

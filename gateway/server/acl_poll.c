@@ -3,11 +3,12 @@
 
 #include "client/profile.h"
 #include "gateway/server/directory.h"
+#include "gateway/server/gateway.h"
 #include "gateway/server/report.h"
-#include "gateway/server/worker.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/net/worker.h"
 #include "os/slurp.h"
 #include "trusted/config/file.h"
 #include "trusted/https/cas_call.h"
@@ -218,6 +219,7 @@ static void on_asked(void *job)
 {
     struct acl_poll *p = job;
 
+    gateway_awake(p->gateway);
     if (p->err != OK && p->is_heard) {
         node_log("warning", "%s; changes of users and rules wait", p->why.text);
     }
@@ -341,7 +343,7 @@ RESULT acl_poll_start(struct gateway *g, struct explain *why)
 
     if (p != NULL) {
         p->gateway = g;
-        p->worker = (struct worker){.gateway = g, .work = ask_cas, .done = on_asked, .job = p};
+        p->worker = (struct worker){.base = g->base, .work = ask_cas, .done = on_asked, .job = p};
         p->entries = json_object();
         p->askers_are_new = p->is_heard = true;
     }

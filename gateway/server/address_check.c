@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/address_check.h"
 
-#include "gateway/server/worker.h"
+#include "gateway/server/gateway.h"
 #include "os/address.h"
 #include "os/log.h"
+#include "os/net/worker.h"
 
 #include <poll.h>
 #include <stdlib.h>
@@ -19,6 +20,7 @@ enum {
 };
 
 struct address_check {
+    struct gateway *gateway;
     struct worker worker;
     uint64_t began_ms, next_ms, failures;
     int fd; /* the connection that the job has made, or -1 */
@@ -44,7 +46,7 @@ static int connect_to(const struct address *to)
 static void dial(void *job)
 {
     struct address_check *a = job;
-    const struct gateway_options *o = &a->worker.gateway->options;
+    const struct gateway_options *o = &a->gateway->options;
     struct address_list list;
 
     if (address_resolve(o->announced_host, o->announced_port, &list) != NULL) {
@@ -72,10 +74,11 @@ static bool has_arrived(const struct address_check *a, const struct engine *e)
 static void on_dialed(void *job)
 {
     struct address_check *a = job;
-    const struct engine *e = &a->worker.gateway->engine;
+    const struct engine *e = &a->gateway->engine;
     struct gateway_node *self = &e->cluster->self;
     const uint64_t pause_ms = a->failures * PAUSE_MS;
 
+    gateway_awake(a->gateway);
     if (a->fd >= 0) {
         self->is_confirmed = has_arrived(a, e);
         (void)close(a->fd);
@@ -103,7 +106,8 @@ void address_check_tick(struct gateway *g)
     }
     k->is_leaving = g->is_ending;
     if (a == NULL && (a = calloc(1, sizeof(*a))) != NULL) {
-        a->worker = (struct worker){.gateway = g, .work = dial, .done = on_dialed, .job = a};
+        a->gateway = g;
+        a->worker = (struct worker){.base = g->base, .work = dial, .done = on_dialed, .job = a};
         a->fd = -1;
         if (!worker_init(&a->worker)) {
             address_check_free(a);

@@ -9,12 +9,13 @@
 #include "common/hex.h"
 #include "daemons/enroll/prove.h"
 #include "gateway/server/directory.h"
+#include "gateway/server/gateway.h"
 #include "gateway/server/report.h"
 #include "gateway/server/sources.h"
 #include "gateway/server/stream.h"
-#include "gateway/server/worker.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/net/worker.h"
 #include "trusted/config/file.h"
 #include "trusted/crypto/entropy.h"
 #include "trusted/https/renewal_schedule.h"
@@ -326,6 +327,7 @@ static void on_asked(void *job)
     struct attested *a = job;
     const bool is_failed_renewal = a->request == REQUEST_RENEWAL && a->err != OK;
 
+    gateway_awake(a->gateway);
     digest(a);
     if (is_failed_renewal) {
         complain_once(a, "the gateway serves on while its last attestation lasts, and tries again");
@@ -400,7 +402,7 @@ RESULT attested_start(struct gateway *g, struct explain *why)
 
     if (a != NULL) {
         a->gateway = g;
-        a->worker = (struct worker){.gateway = g, .work = ask_cas, .done = on_asked, .job = a};
+        a->worker = (struct worker){.base = g->base, .work = ask_cas, .done = on_asked, .job = a};
     }
     if (a == NULL || !worker_init(&a->worker)) {
         explain(why, "out of memory or descriptors");

@@ -12,10 +12,11 @@
 
 #include "client/quorum.h"
 #include "gateway/server/account.h"
-#include "gateway/server/worker.h"
+#include "gateway/server/gateway.h"
 #include "os/address.h"
 #include "os/clock.h"
 #include "os/log.h"
+#include "os/net/worker.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -30,6 +31,7 @@ enum {
 
 /* While the worker is busy, its thread owns `nodes`, `nodes_n` and `silent_n`. */
 struct health {
+    struct gateway *gateway;
     struct worker worker;
     struct address nodes[CLUSTER_MAX];
     size_t nodes_n, silent_n;
@@ -130,9 +132,10 @@ static void close_connections(struct gateway *g)
 static void on_counted(void *job)
 {
     struct health *h = job;
-    struct gateway *g = h->worker.gateway;
+    struct gateway *g = h->gateway;
     const bool was_cut_off = h->is_cut_off;
 
+    gateway_awake(h->gateway);
     h->is_cut_off = 2 * h->silent_n >= h->nodes_n && !any_user_has_majority(g);
     if (!h->is_cut_off) {
         h->next_check_ms = g->engine.now_ms + RETRY_MS;
@@ -163,7 +166,7 @@ static void start_check(struct health *h)
 {
     const struct account *a;
 
-    TAILQ_FOREACH (a, &h->worker.gateway->accounts, link) {
+    TAILQ_FOREACH (a, &h->gateway->accounts, link) {
         if (account_is_open(a)) {
             list_nodes(h, a->driver.client);
             if (h->nodes_n > 0) {
@@ -181,8 +184,9 @@ static struct health *health_new(struct gateway *g)
     if (h == NULL) {
         return NULL;
     }
-    h->worker =
-        (struct worker){.gateway = g, .work = count_silent_machines, .done = on_counted, .job = h};
+    h->gateway = g;
+    h->worker = (struct worker){
+        .base = g->base, .work = count_silent_machines, .done = on_counted, .job = h};
     if (!worker_init(&h->worker)) {
         health_free(h);
         return NULL;

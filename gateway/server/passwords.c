@@ -5,7 +5,8 @@
 #include "gateway/engine/call.h"
 #include "gateway/server/acl_poll.h"
 #include "gateway/server/directory.h"
-#include "gateway/server/worker.h"
+#include "gateway/server/gateway.h"
+#include "os/net/worker.h"
 #include "os/password.h"
 #include "trusted/crypto/entropy.h"
 
@@ -125,6 +126,7 @@ static void on_compared(void *job)
     struct passwords *p = job;
     struct account *a = account_by_name(p->gateway, p->login->name);
 
+    gateway_awake(p->gateway);
     p->is_due = true;
     for (size_t i = 0; i < PASSWORDS_PER_USER; i++) {
         if (strcmp(hash_of(p->gateway, p->login->name, i), p->hashes[i]) != 0) {
@@ -320,7 +322,7 @@ struct passwords *passwords_start(struct gateway *g)
         return NULL;
     }
     p->gateway = g;
-    p->worker = (struct worker){.gateway = g, .work = compare, .done = on_compared, .job = p};
+    p->worker = (struct worker){.base = g->base, .work = compare, .done = on_compared, .job = p};
     p->poll = evtimer_new(g->base, on_poll, p);
     STAILQ_INIT(&p->arrived);
     STAILQ_INIT(&p->waiting);

@@ -14,6 +14,7 @@ import threading
 import time
 
 ATTESTS = "fixedtpm|fixedparent|sensitivedataorigin|userwithauth|restricted|sign"
+TDX_QUOTE_S = 1
 
 
 def pcrs_of(image):
@@ -127,6 +128,13 @@ class Metadata(http.server.ThreadingHTTPServer):
         self.server_close()
 
 
+def quote_slowly(machine, data):
+    """Linux asks for one TDX quote at a time, and looks for the answer only once a second."""
+    with machine.__dict__.setdefault("quoting", threading.Lock()):
+        time.sleep(TDX_QUOTE_S if machine.kind == "tdx" else 0)
+        return machine.evidence(data)
+
+
 def run_paravisor(tpm, metadata, machine, key):
     """Stores the HCL report of `machine` for this key, and gives the metadata service what belongs to it."""
     claims = json.dumps({"keys": [{"kid": "HCLAkPub", "kty": "RSA", "e": "AQAB", "n": base64url(key[-261:-5])}]})
@@ -139,7 +147,7 @@ def run_paravisor(tpm, metadata, machine, key):
         leaf, _, chain = machine.leaf.chain.decode().partition(end)
         metadata.certificates = {"vcekCert": leaf + end, "certificateChain": chain}
     else:
-        metadata.quote = lambda td_report: machine.evidence(td_report[128:192]) if len(td_report) == 1024 else b""
+        metadata.quote = lambda td_report: quote_slowly(machine, td_report[128:192]) if len(td_report) == 1024 else b""
 
 
 def serve_tsm(folder, machine):
@@ -151,7 +159,7 @@ def serve_tsm(folder, machine):
             except FileNotFoundError:
                 return
             (folder / "generation").write_text(f"{generation}\n")
-            (folder / "outblob").write_bytes(machine.evidence(data))
+            (folder / "outblob").write_bytes(quote_slowly(machine, data))
 
     folder.mkdir()
     (folder / "provider").write_text("sev_guest\n" if machine.kind == "snp" else "tdx_guest\n")

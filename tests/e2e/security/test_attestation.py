@@ -119,6 +119,20 @@ class Attestation(WorldCase):
         las.send(b"\x01\x02half")
         self.assertEqual(las.recv(4096), b"", "the LAS hangs up on nonsense")
 
+    def test_a_las_answers_while_it_attests_again(self):
+        w = self.world
+        self.founded()
+        self.attested_las()
+        self.assertEqual(w.stop("cas"), 0)
+        with socket.create_server(("127.0.0.1", w.ports[0])) as silent_cas, socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as las:
+            w.running["las"].send_signal(signal.SIGHUP)
+            with silent_cas.accept()[0]:
+                las.connect(str(w.dir / "las.sock"))
+                las.send(bytes([1, 1]))
+                self.assertEqual(las.recv(4096)[1], 0)
+                self.assertNotIn("the former attestation stays", w.log("las"), "the attempt is still under way")
+        self.says("las", "the former attestation stays")
+
     @LOOKING
     def test_who_only_connects_keeps_nobody_out(self):
         """CAS-3: descriptors are bounded, others are served meanwhile, and plain text is refused."""

@@ -1,8 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/server/worker.h"
+#include "os/net/worker.h"
 
+#include <event2/event.h>
+
+#include <signal.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
+
+/* Programs that lock their memory lock the whole stack, and the default of 8 MiB may be refused. */
+enum { STACK_BYTES = 1 << 20 };
 
 static void *run(void *arg)
 {
@@ -19,7 +25,6 @@ static void on_finished(evutil_socket_t fd, short what, void *arg)
     eventfd_t count;
 
     (void)what;
-    gateway_awake(w->gateway);
     if (eventfd_read(fd, &count) == 0 && w->is_busy) {
         (void)pthread_join(w->thread, NULL);
         w->is_busy = false;
@@ -34,7 +39,7 @@ bool worker_init(struct worker *w)
     if (fd < 0) {
         return false;
     }
-    w->finished = event_new(w->gateway->base, fd, EV_READ | EV_PERSIST, on_finished, w);
+    w->finished = event_new(w->base, fd, EV_READ | EV_PERSIST, on_finished, w);
     if (w->finished == NULL) {
         (void)close(fd);
         return false;
@@ -44,7 +49,19 @@ bool worker_init(struct worker *w)
 
 bool worker_start(struct worker *w)
 {
-    w->is_busy = pthread_create(&w->thread, NULL, run, w) == 0;
+    pthread_attr_t attributes;
+    sigset_t all, before;
+
+    if (pthread_attr_init(&attributes) != 0) {
+        return false;
+    }
+    /* The thread inherits the mask, so that no signal interrupts the job's system calls. */
+    (void)sigfillset(&all);
+    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
+    w->is_busy = pthread_attr_setstacksize(&attributes, STACK_BYTES) == 0 &&
+                 pthread_create(&w->thread, &attributes, run, w) == 0;
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    (void)pthread_attr_destroy(&attributes);
     return w->is_busy;
 }
 

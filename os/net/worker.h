@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_SERVER_WORKER_H
-#define GATEWAY_SERVER_WORKER_H
+#ifndef OS_NET_WORKER_H
+#define OS_NET_WORKER_H
 
 /* Runs one slow job at a time on a thread, beside the event loop. */
 
-#include "gateway/server/gateway.h"
-
 #include <pthread.h>
+#include <stdbool.h>
+
+struct event;
+struct event_base;
 
 struct worker {
-    struct gateway *gateway;
+    struct event_base *base;
     void (*work)(void *job); /* on the thread, which owns the job meanwhile */
     void (*done)(void *job); /* on the loop afterwards */
     void *job;
