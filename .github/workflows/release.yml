@@ -63,8 +63,8 @@ jobs:
         run: |
           package=$(apt-cache depends linux-image-6.12-cloud-amd64 | awk '$1 == "Depends:" { print $2; exit }')
           apt-get -qq download "$package"
-      - run: scripts/openssl-source
-      - run: scripts/release --registry "$REGISTRY" --kernel ./linux-image-*.deb --openssl ./openssl_*.dsc
+      - run: scripts/debian-source --from trixie openssl
+      - run: scripts/release --registry "$REGISTRY" --kernel ./linux-image-*.deb --openssl ./openssl_*.dsc --sources
       - uses: actions/upload-artifact@v4
         with:
           name: build-${{ matrix.copy }}

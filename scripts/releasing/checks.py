@@ -20,7 +20,7 @@ VERSION_FIELDS = [
 ]
 ENDINGS = [".tar.gz", "-image.tar", "-chart.tgz", "-kubernetes.tar", "-measurements.json", "-enclaves.tar",
            "-enclaves.txt", "-sbom.cdx.json", "-cbom.cdx.json", "-guest-azure.vhd", "-guest-google.tar.gz",
-           "-guest-secure-boot.der", "-guest-aws.raw", "-guest.txt", "-terraform.tar.gz"]
+           "-guest-secure-boot.der", "-guest-aws.raw", "-guest.txt", "-terraform.tar.gz", "-notices.txt", "-sources.tar"]
 GUEST_REGISTERS = ["azure/pcr4", "google/rtmr1", "aws/pcr4"]
 ENCLAVES = ["avocadod", "avocado-cas", "avocado-las", "avocado-gateway", "avocado-backup"]
 
@@ -89,7 +89,7 @@ def compare(first: Path, second: Path) -> int:
 
 
 def check_complete(folder: Path, tag: Tag, registry: str) -> None:
-    advice = f"build it with 'scripts/release --kernel DEB --openssl DSC --registry {registry}' at {tag.name}"
+    advice = f"build it with 'scripts/release --kernel DEB --openssl DSC --sources --registry {registry}' at {tag.name}"
     packages = re.findall(r"^Package: (.*)$", committed(tag.commit, "debian/control"), re.M)
     patterns = [f"{package}_{tag.version}_*.deb" for package in packages]
     patterns += [f"avocado_kv-{tag.version}-*.whl", *(tag.file(folder, ending).name for ending in ENDINGS)]

@@ -4,6 +4,7 @@
 import json
 import re
 import tomllib
+from urllib.parse import unquote
 
 from cluster import BUILD, ROOT
 from released import INSTALLED, RELEASE, ReleaseCase, must, need, released
@@ -24,6 +25,18 @@ class Files(ReleaseCase):
         self.assertEqual(components["avocadod"]["hashes"][0]["content"], digest)
         self.assertIn("libssl3", " ".join(needs["avocadod"]))
         self.assertEqual({name for names in needs.values() for name in names}, set(components))
+
+    def test_every_package_in_an_image_has_its_licence_and_names_its_source(self):
+        notices = released("*-notices.txt").read_text()
+        sbom = json.loads(released("*-sbom.cdx.json").read_text())
+        components = {c["bom-ref"]: c for c in sbom["components"]}
+        in_images = {name for d in sbom["dependencies"] for name in d["dependsOn"]
+                     if components.get(d["ref"], {}).get("type") in ("container", "operating-system")}
+        for name in in_images:
+            self.assertIn(f"======== {name} ========", notices)
+            self.assertIn(f"\n    {unquote(components[name]['purl'].split('upstream=')[1])} ", notices)
+        self.assertIn("GNU GENERAL PUBLIC LICENSE", notices)
+        self.assertEqual("DOES NOT INCLUDE" in notices, not list(RELEASE.glob("*-sources.tar")))
 
     def test_all_have_one_version(self):
         version = must(BUILD / "avocado", "--version").split()[1]

@@ -107,7 +107,8 @@ class Publish(unittest.TestCase):
         packages = re.findall(r"(?m)^Package: (.*)", (ROOT / "debian/control").read_text())
         for name in (*(f"{p}_{VERSION}_amd64.deb" for p in packages), f"avocado_kv-{VERSION}-py3-none-linux_x86_64.whl",
                      *(f"{NAME}-{e}" for e in ("measurements.json", "enclaves.tar", "sbom.cdx.json", "cbom.cdx.json", "guest-azure.vhd",
-                                               "guest-google.tar.gz", "guest-secure-boot.der", "guest-aws.raw", "terraform.tar.gz"))):
+                                               "guest-google.tar.gz", "guest-secure-boot.der", "guest-aws.raw", "terraform.tar.gz",
+                                               "notices.txt", "sources.tar"))):
             (r.out / name).write_text(name)
         (r.out / f"avocado_{VERSION}_amd64.buildinfo").write_text(str(r.work))
         r.file("-enclaves.txt").write_text("".join(f"{n:064}  {name}\n" for n, name in enumerate(checks.ENCLAVES)))
