@@ -357,6 +357,8 @@ class Image(GuestCase):
         guest = self.boot_directly("node.img")
         self.says(guest, "bad settings: 'node' in line 1 is wrong")
         self.assertEqual(guest.qemu.wait(BOOT_S), 0)
+        for line in r"  \[ *[\d.]+\] \w", r"disk \w+ has \d+ MiB", "network card eth0 is down", "the boot has failed":
+            self.assertRegex(guest.console(), f"guest: {line}")
 
     def test_two_builds_give_the_same_bytes(self):
         for name in PROGRAMS + OTHER_PROGRAMS:
