@@ -6,10 +6,11 @@
  * The one judgement of a survey that status, member, top and the console show (ADR 170). It asks
  * nobody, so tests can draw its input. docs/operate/operations.md describes the result.
  *
- *   view.c         the state of the cluster and of each node
- *   view_alarms.c  what needs attention, once for each cause
- *   view_facts.c   CAS, disks, backups, certificates, zones; and what could not be learned
- *   view_parts.c   how the keys are divided among groups and workers
+ *   view.c             the state of the cluster and of each node
+ *   view_alarms.c      what needs attention, once for each cause
+ *   view_alarms_cas.c  those alarms that rest on the report of the CAS
+ *   view_facts.c       CAS, disks, backups, certificates, zones; and what could not be learned
+ *   view_parts.c       how the keys are divided among groups and workers
  */
 
 #include "cli/status/survey.h"
@@ -40,6 +41,9 @@ double view_keys_per_slot(const struct survey *s, bool with_internal);
 bool view_is_refused(const struct survey *s, const char **ret_why);
 
 json_t *view_alarms(const struct view *v);
+/* Parts of view_alarms: about the CAS itself; and about disks, backups, zones and machines. */
+void view_alarms_of_cas(json_t *list, const struct view *v);
+void view_alarms_of_data(json_t *list, const struct view *v);
 json_t *view_facts(const struct view *v);
 json_t *view_not_shown(const struct view *v);
 /* Returns whether a group or worker holds far more than the others, and says which. */

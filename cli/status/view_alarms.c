@@ -6,43 +6,13 @@
 #include "admin/certificates.h"
 #include "admin/gateways.h"
 #include "admin/refusal.h"
-#include "admin/roster_report.h"
+#include "cli/status/alarm_list.h"
 #include "cli/status/protection.h"
-#include "common/slots.h"
 #include "os/json_field.h"
 #include "trusted/attest/attest.h"
 #include "trusted/collateral/collateral_set.h"
 
-#include <stdarg.h>
-
 enum { OVERDUE_MANY = 100000, MEMORY_FULL_PERCENT = 95, STUCK_STAGE_MS = 5000 };
-
-static const char critical[] = "critical", warning[] = "warning", notice[] = "notice";
-
-/* Takes `nodes` over, which may be NULL. The list stays sorted by severity. */
-__attribute__((format(printf, 5, 6))) static void
-add(json_t *list, const char *name, const char *severity, json_t *nodes, const char *format, ...)
-{
-    size_t at = 0;
-    va_list args;
-    json_t *text;
-
-    va_start(args, format);
-    text = json_vsprintf(format, args);
-    va_end(args);
-    for (; at < json_array_size(list); at++) {
-        const json_t *other = json_array_get(list, at);
-
-        if (severity != notice && !field_is(other, "severity", critical) &&
-            !field_is(other, "severity", severity)) {
-            break;
-        }
-    }
-    (void)json_array_insert_new(list, at,
-                                json_pack("{s:s,s:s,s:o,s:o}", "name", name, "severity", severity,
-                                          "text", text == NULL ? json_string("") : text, "nodes",
-                                          nodes == NULL ? json_array() : nodes));
-}
 
 /* ---- nodes ---- */
 
@@ -135,59 +105,60 @@ NODE_TEST(is_unprotected, n->report->is_up ? !n->report->is_protected
                                            : json_is_false(json_object_get(n->member, "protected")))
 
 static const struct {
-    const char *name, *severity;
+    const char *name;
+    enum alarm_severity severity;
     node_test *applies;
     const char *text;
 } node_alarms[] = {
-    {"DIVERGENCE", critical, has_diverged,
+    {"DIVERGENCE", ALARM_CRITICAL, has_diverged,
      "replicas hold different values for the same version of a key; replace the node that "
      "differs from the others ('diverged_from' in --json)."},
-    {"INTEGRITY", critical, was_tampered_with,
+    {"INTEGRITY", ALARM_CRITICAL, was_tampered_with,
      "the host has altered or destroyed encrypted data; move the node to another host."},
-    {"NO INTACT COPY", critical, awaits_damaged_value,
+    {"NO INTACT COPY", ALARM_CRITICAL, awaits_damaged_value,
      "the rebuild waits for a value that a host has damaged and no replica has repaired; if this "
      "persists, overwrite or delete the keys whose reads fail with INTEGRITY, and it resumes "
      "automatically (docs/operate/operations.md)."},
-    {"GROUPS WITHOUT MEMORY", critical, lacks_groups,
+    {"GROUPS WITHOUT MEMORY", ALARM_CRITICAL, lacks_groups,
      "enclave memory does not suffice to serve every group; raise it with 'avocado grow'."},
-    {"DISK FULL", critical, has_full_disk,
+    {"DISK FULL", ALARM_CRITICAL, has_full_disk,
      "while the disks of a majority are full, only reads and deletes are served; delete keys or "
      "other files, or enlarge the disk."},
-    {"JOURNAL LOST", critical, has_lost_journal,
+    {"JOURNAL LOST", ALARM_CRITICAL, has_lost_journal,
      "its files were deleted, replaced or hidden by a mount, so the node has its data only in "
      "memory. Keep it running: it writes them again, or its log says why it cannot."},
-    {"JOURNAL REWRITTEN", warning, has_rewritten_journal,
+    {"JOURNAL REWRITTEN", ALARM_WARNING, has_rewritten_journal,
      "its files were deleted, replaced or hidden within the last day, and the node has written "
      "them again; find the job or mount that did it."},
-    {"NO ANSWER", warning, is_down,
+    {"NO ANSWER", ALARM_WARNING, is_down,
      "the process has exited, hangs or is unreachable; read its log (log/node-N.log, journalctl "
      "or kubectl logs), and leave the other nodes alone."},
-    {"GATEWAY UNKNOWN", warning, has_unknown_gateway,
+    {"GATEWAY UNKNOWN", ALARM_WARNING, has_unknown_gateway,
      "the machine's supervisor has not reported the gateway's state; if this persists, run "
      "'avocado join' there again."},
-    {"DISK NEARLY FULL", warning, has_nearly_full_disk,
+    {"DISK NEARLY FULL", ALARM_WARNING, has_nearly_full_disk,
      "less than a tenth of the disk is free; delete keys or other files, or enlarge the disk."},
-    {"SLOW DISK", warning, has_slow_disk,
+    {"SLOW DISK", ALARM_WARNING, has_slow_disk,
      "writes and flushes stall, and faster nodes are preferred; look for other load on the disk, "
      "or replace it."},
-    {"OPEN COMMIT", warning, has_stuck_stage,
+    {"OPEN COMMIT", ALARM_WARNING, has_stuck_stage,
      "a staged commit has waited over 5 s for a majority to store it, and may block its keys and "
      "new members; look for nodes that are down, or lack disk space or memory."},
-    {"NOT REPLACED YET", warning, cannot_copy,
+    {"NOT REPLACED YET", ALARM_WARNING, cannot_copy,
      "the rebuild waits for memory; delete keys, and it resumes automatically."},
-    {"DELETED KEYS", warning, keeps_tombstones,
+    {"DELETED KEYS", ALARM_WARNING, keeps_tombstones,
      "deleted keys cannot be freed while a member is down; start that member, or run 'avocado "
      "member replace'."},
-    {"EXPIRY", warning, is_behind_expiry,
+    {"EXPIRY", ALARM_WARNING, is_behind_expiry,
      "many expired keys have not been deleted yet; if this persists, check the node's clock and "
      "its connections to the other nodes."},
-    {"CERTIFICATE NOT RENEWED", warning, is_not_renewed,
+    {"CERTIFICATE NOT RENEWED", ALARM_WARNING, is_not_renewed,
      "new clients refuse a node whose certificate has expired; check that it reaches the CAS, "
      "and read its log."},
-    {"SWAPPABLE", warning, is_swappable,
+    {"SWAPPABLE", ALARM_WARNING, is_swappable,
      "enclave memory may be swapped to disk; run 'avocado doctor' on that machine "
      "(locked-memory)."},
-    {"ENCLAVE MEMORY", notice, pages_its_index,
+    {"ENCLAVE MEMORY", ALARM_NOTICE, pages_its_index,
      "80 % or more is used; with more keys the index is paged to host memory, which is slower. "
      "'avocado grow' raises the limit."},
 };
@@ -202,8 +173,8 @@ static void add_refusals(json_t *list, const struct view *v)
     {
         const json_int_t node = field_number(refusal, "node");
 
-        add(list, "REFUSED", warning, node == 0 ? NULL : json_pack("[I]", node), "%s.",
-            refusal_explain(refusal, &text));
+        alarm_add(list, "REFUSED", ALARM_WARNING, node == 0 ? NULL : json_pack("[I]", node), "%s.",
+                  refusal_explain(refusal, &text));
     }
 }
 
@@ -214,7 +185,7 @@ static void add_memory(json_t *list, const struct view *v)
     struct explain uneven;
 
     if (view_uneven_parts(v, &uneven)) {
-        add(list, "UNEVEN", notice, NULL, "%s", uneven.text);
+        alarm_add(list, "UNEVEN", ALARM_NOTICE, NULL, "%s", uneven.text);
     }
     for (size_t i = 0; i < v->nodes_n; i++) {
         int64_t percent = field_number(v->nodes[i].json, "memory_short_percent");
@@ -222,7 +193,8 @@ static void add_memory(json_t *list, const struct view *v)
         most = is_short_of_memory(v, &v->nodes[i]) && percent > most ? percent : most;
     }
     if (nodes != NULL) {
-        add(list, "MEMORY", most >= MEMORY_FULL_PERCENT ? critical : warning, nodes,
+        alarm_add(
+            list, "MEMORY", most >= MEMORY_FULL_PERCENT ? ALARM_CRITICAL : ALARM_WARNING, nodes,
             "the fullest uses %d %% of its host memory; a full node takes only deletes and values "
             "that are no longer than the old ones. Delete keys, or see 'avocado grow'.",
             (int)most);
@@ -261,8 +233,8 @@ static bool add_udp(json_t *list, const struct survey *s, bool among_nodes)
         json_decref(nodes);
         return false;
     }
-    add(list, "UDP BLOCKED", among_nodes ? warning : critical, nodes, "%s%s.",
-        among_nodes ? "" : "this machine gets ", field_text(first, "text"));
+    alarm_add(list, "UDP BLOCKED", among_nodes ? ALARM_WARNING : ALARM_CRITICAL, nodes, "%s%s.",
+              among_nodes ? "" : "this machine gets ", field_text(first, "text"));
     return true;
 }
 
@@ -291,10 +263,10 @@ static void add_links(json_t *list, const struct view *v)
         }
     }
     if (from != 0) {
-        add(list, "LINK DOWN", warning, json_incref(nodes),
-            "node %lld does not reach node %lld, although both run; let TCP and UDP pass "
-            "between these nodes, and do not restart them.",
-            (long long)from, (long long)to);
+        alarm_add(list, "LINK DOWN", ALARM_WARNING, json_incref(nodes),
+                  "node %lld does not reach node %lld, although both run; let TCP and UDP pass "
+                  "between these nodes, and do not restart them.",
+                  (long long)from, (long long)to);
     }
     json_decref(nodes);
 }
@@ -304,9 +276,10 @@ static void add_network(json_t *list, const struct view *v)
     json_t *nodes = nodes_where(v, is_unreachable);
 
     if (nodes != NULL) {
-        add(list, "UNREACHABLE", v->silent_n == v->nodes_n ? critical : warning, nodes,
-            "this machine gets no answer, although others did seconds ago; if this persists, "
-            "check its network.");
+        alarm_add(list, "UNREACHABLE", v->silent_n == v->nodes_n ? ALARM_CRITICAL : ALARM_WARNING,
+                  nodes,
+                  "this machine gets no answer, although others did seconds ago; if this persists, "
+                  "check its network.");
     }
     (void)add_udp(list, v->survey, false);
     if (!add_udp(list, v->survey, true)) {
@@ -314,104 +287,7 @@ static void add_network(json_t *list, const struct view *v)
     }
 }
 
-/* ---- what the CAS knows ---- */
-
-static void add_cas(json_t *list, const struct view *v)
-{
-    const struct survey *s = v->survey;
-    char silent[512] = "";
-    const json_t *member;
-    size_t i, at = 0;
-
-    if (s->rollback.text[0] != '\0') {
-        add(list, "POLICY ROLLED BACK", critical, NULL, "%s.", s->rollback.text);
-    }
-    if (s->needs_recovery) {
-        add(list, "RECOVERY NEEDED", critical, NULL,
-            "most members of the CAS have lost their state; the owner must run 'avocado recover'.");
-    }
-    if (s->cas[0] != '\0' && s->health == NULL && (!s->is_local || s->cas_process != NODE_NONE)) {
-        add(list, "NO CAS", warning, NULL,
-            "joins, renewals of certificates and changes of members wait for it%s.",
-            v->reports_n > 0 ? "; reads and writes do not" : "");
-    }
-    json_array_foreach(json_object_get(s->health, "cas_members"), i, member)
-    {
-        if (!field_flag(member, "live") && at < sizeof(silent)) {
-            at += (size_t)snprintf(silent + at, sizeof(silent) - at, "%s%s", at == 0 ? "" : ", ",
-                                   field_text(member, "address"));
-        }
-    }
-    if (at > 0 ||
-        field_number(s->health, "cas_voters_live") < field_number(s->health, "cas_voters")) {
-        add(list, "CAS MEMBER SILENT", warning, NULL,
-            "%s %s; bring it back before another fails, or see 'avocado quorum --help'.",
-            at > 0 ? "no answer from" : "a restarted member", at > 0 ? silent : "has no vote yet");
-    }
-    if (field_flag(s->health, "cas_changes_lost")) {
-        add(list, "CAS CHANGES LOST", critical, NULL,
-            "the CAS was restarted from an outdated disk ('avocado policy audit'). Check "
-            "revocations and invites, then set the policy again to clear this.");
-    }
-    if (!field_is(s->health, "policy_old_firmware", "")) {
-        add(list, "OLD FIRMWARE ACCEPTED", warning, NULL, "%s.",
-            field_text(s->health, "policy_old_firmware"));
-    }
-    if (!field_is(s->health, "policy_mixed_roles", "")) {
-        add(list, "ROLES NOT SEPARATED", warning, NULL, "%s.",
-            field_text(s->health, "policy_mixed_roles"));
-    }
-    if (!field_is(s->health, "emergency_until", "")) {
-        add(list, "EMERGENCY", warning, NULL,
-            "until %s machines may join under relaxed rules; 'avocado policy audit' shows the "
-            "reason and who joined.",
-            field_text(s->health, "emergency_until"));
-    }
-}
-
-static void add_cas_files(json_t *list, const json_t *health)
-{
-    if (!field_is(health, "cas_state_lost", "")) {
-        add(list, "CAS STATE LOST", critical, NULL,
-            "the files of the CAS at %s were deleted, replaced or hidden by a mount, and it cannot "
-            "write them again. Keep it running; its log says why.",
-            field_text(health, "cas_state_lost"));
-    }
-    if (!field_is(health, "cas_state_rewritten", "")) {
-        add(list, "CAS STATE REWRITTEN", warning, NULL,
-            "the files of the CAS at %s were deleted, replaced or hidden within the last day, and "
-            "it has written them again; find the job or mount that did it.",
-            field_text(health, "cas_state_rewritten"));
-    }
-}
-
-static void add_claimants(json_t *list, const json_t *health)
-{
-    const json_t *each;
-    size_t i;
-
-    json_array_foreach(json_object_get(health, "claimants"), i, each)
-    {
-        const json_int_t node = field_number(each, "node");
-
-        if (json_object_get(each, "address") == NULL) {
-            add(list, "CLONED MACHINE", warning, node == 0 ? NULL : json_pack("[I]", node),
-                "two machines run from copies of the folder of %s%s. Run 'avocado down' on the "
-                "copy, and delete its folder.",
-                node == 0 ? "the CAS at " : "this node", field_text(each, "cas"));
-        } else if (field_flag(each, "copy")) {
-            add(list, "CLONED MACHINE", warning, json_pack("[I]", node),
-                "a copy of its machine runs at %s, and is kept out; the CAS's log shows where its "
-                "requests come from. Run 'avocado down' there, and delete that folder.",
-                field_text(each, "address"));
-        } else {
-            add(list, "MACHINE WAITS", warning, json_pack("[I]", node),
-                "a machine at %s has this node's key, but the node may still run elsewhere. If "
-                "that is a copy, stop it. If the node has ended, run 'avocado member lost %lld'.",
-                field_text(each, "address"), (long long)node);
-        }
-    }
-}
+/* ---- gateways and trust ---- */
 
 /* One alarm for each kind of failure. A machine that is away has the alarm of its node. */
 static void add_gateways(json_t *list, const struct view *v)
@@ -433,12 +309,13 @@ static void add_gateways(json_t *list, const struct view *v)
     }
     json_object_foreach(by_state, state, nodes)
     {
-        add(list, "GATEWAY DOWN", any_serves ? warning : critical, json_incref(nodes),
-            "the gateway %s.", gateways_failure(state));
+        alarm_add(list, "GATEWAY DOWN", any_serves ? ALARM_WARNING : ALARM_CRITICAL,
+                  json_incref(nodes), "the gateway %s.", gateways_failure(state));
     }
     json_decref(by_state);
     if (v->survey->gateway_process == NODE_DEAD) { /* that of `avocado up` */
-        add(list, "GATEWAY DOWN", critical, NULL, "the gateway %s.", gateways_failure("ended"));
+        alarm_add(list, "GATEWAY DOWN", ALARM_CRITICAL, NULL, "the gateway %s.",
+                  gateways_failure("ended"));
     }
 }
 
@@ -453,7 +330,8 @@ static void add_gateway_clocks(json_t *list, const struct view *v)
         }
     }
     if (worst_ms != 0) {
-        add(list, "GATEWAY CLOCK WRONG", warning, NULL,
+        alarm_add(
+            list, "GATEWAY CLOCK WRONG", ALARM_WARNING, NULL,
             "a gateway's clock differs from the nodes' clocks by %.1f s; its log has a warning. "
             "Check the time service of its machine.",
             (double)worst_ms / 1000);
@@ -467,107 +345,11 @@ static void add_lagging_gateways(json_t *list, const json_t *health)
 
     json_array_foreach(json_object_get(health, "gateways_lagging"), i, name)
     {
-        add(list, "GATEWAY LAGS", warning, NULL,
+        alarm_add(
+            list, "GATEWAY LAGS", ALARM_WARNING, NULL,
             "the gateway %s has missed a change of access rights, so the nodes refuse it. Check "
             "its log, and that it can reach the CAS.",
             json_is_string(name) ? json_string_value(name) : "?");
-    }
-}
-
-static void add_backups(json_t *list, const json_t *health)
-{
-    static const char *const steps[][2] = {{"backup", "the last one could not be taken"},
-                                           {"folder", "the folder lacks the newest one"},
-                                           {"s3", "the bucket lacks the newest one"},
-                                           {"command", "the command has not taken the newest one"},
-                                           {"check", "no machine can look for the last one"}};
-
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
-        const json_t *f = json_object_get(json_object_get(health, "backup_failures"), steps[i][0]);
-
-        if (f != NULL) {
-            add(list, "BACKUP FAILED", warning, NULL, "%s: %s.", steps[i][1],
-                field_is(f, "error", "")
-                    ? "the CAS's machine logs why, and status with the owner's key says it"
-                    : field_text(f, "error"));
-        }
-    }
-    if (!field_is(health, "backup_before_shrink", "")) {
-        add(list, "BACKUP SHRANK", warning, NULL,
-            "the last backup is less than half as large as %s. If keys were deleted by mistake, "
-            "restore that one; it is kept for 7 days after the deletion.",
-            field_text(health, "backup_before_shrink"));
-    }
-    if (!field_is(health, "backup_obstacle", "")) {
-        add(list, "NO BACKUPS", warning, NULL, "%s.", field_text(health, "backup_obstacle"));
-    } else if (field_flag(health, "backup_missing")) {
-        add(list, "BACKUP MISSING", warning, NULL,
-            "no machine finds the last backup; 'avocado backup --scheduled D --find-last' says "
-            "why, and without --find-last takes a new one.");
-    } else if (field_flag(health, "backup_overdue")) {
-        add(list, "BACKUP OVERDUE", warning, NULL,
-            "the last good backup is missing or too old; the CAS's machine logs why "
-            "(log/supervisor.log and backup.log, journalctl or kubectl logs).");
-    }
-}
-
-static void add_storage(json_t *list, const struct survey *s)
-{
-    const json_t *health = s->health;
-
-    if (field_number(health, "old_disk_node") != 0) {
-        add(list, "DATA LOST", critical, NULL,
-            "node %lld returned from an old disk, so acknowledged writes may be missing. A kept "
-            "journal may have them: see docs/operate/recovery.md.",
-            (long long)field_number(health, "old_disk_node"));
-    }
-    if (field_number(health, "unflushed_generation") != 0) {
-        add(list, "UNFLUSHED WRITES", warning, NULL,
-            "a power cut or crash may have lost puts and deletes of the last flush interval; "
-            "generation %lld began after it ('avocado journal dismiss' clears this).",
-            (long long)field_number(health, "unflushed_generation"));
-    }
-    if (field_number(health, "disks_refused") > 0) {
-        add(list, "DISKS REFUSED", warning, NULL,
-            "%lld; 'avocado policy audit' says why, docs/operate/recovery.md what to do.",
-            (long long)field_number(health, "disks_refused"));
-    }
-    if (field_number(health, "backup_broken") != 0) {
-        add(list, "BROKEN OBJECTS", warning, NULL,
-            "scheduled backups fail until these objects are restored or removed; see 'avocado "
-            "check'.");
-    }
-    if (field_flag(health, "paused")) {
-        add(list, "PAUSED", critical, NULL,
-            "applications and scheduled backups wait; after the restore, run 'avocado client "
-            "resume'.");
-    }
-    add_backups(list, health);
-    if (s->is_folder_full) {
-        add(list, "DISK FULL", critical, NULL,
-            "the disk of %s is full; without space there no process starts, the CAS changes "
-            "nothing, and logs are lost.",
-            s->folder);
-    }
-}
-
-/* While a node is away or copies, that is the cause, and the state of the cluster tells it. */
-static void add_zones(json_t *list, const struct view *v)
-{
-    const json_t *health = v->survey->health, *zone;
-    size_t i;
-
-    if (!field_is(health, "state", "whole") || v->silent_n > 0) {
-        return;
-    }
-    json_array_foreach(json_object_get(health, "zones"), i, zone)
-    {
-        if (field_number(zone, "slots_at_risk") != 0) {
-            add(list, "ZONE AT RISK", warning, json_deep_copy(json_object_get(zone, "nodes")),
-                "the loss of zone %s would stop %lld of %d slots; see the line 'zones'.",
-                field_text(zone, "zone"), (long long)field_number(zone, "slots_at_risk"), SLOTS_N);
-            return;
-        }
     }
 }
 
@@ -580,7 +362,8 @@ static void add_redis_ca(json_t *list, const json_t *health)
     if (n == 0) {
         return;
     }
-    add(list, "CLIENTS CAN POSE AS GATEWAYS", notice, NULL,
+    alarm_add(
+        list, "CLIENTS CAN POSE AS GATEWAYS", ALARM_NOTICE, NULL,
         "a Redis client that trusts ca.crt and checks no host name accepts the certificates of "
         "replicas and of %lld client key%s. %s redis-ca.crt ('avocado gateway --ca-kind redis'); "
         "'avocado renew --client-only' removes a client from this count.",
@@ -600,12 +383,13 @@ static void add_trust(json_t *list, const struct view *v)
     char until[32];
 
     if (s->certificate.until_s != 0 && certificate_ends_soon(&s->certificate, s->now_s)) {
-        add(list, "YOUR CERTIFICATE ENDS", warning, NULL,
-            "at %s, and then the cluster refuses you; 'avocado renew' gets a new one.",
-            attest_time_format(s->certificate.until_s, until));
+        alarm_add(list, "YOUR CERTIFICATE ENDS", ALARM_WARNING, NULL,
+                  "at %s, and then the cluster refuses you; 'avocado renew' gets a new one.",
+                  attest_time_format(s->certificate.until_s, until));
     }
     if (ends || trouble[0] != '\0') {
-        add(list, "COLLATERAL", warning, NULL,
+        alarm_add(
+            list, "COLLATERAL", ALARM_WARNING, NULL,
             "%s%sonce it expires, machines cannot join; renew it with 'avocado attest fetch'.",
             trouble, trouble[0] == '\0' ? "" : "; ");
     }
@@ -614,47 +398,7 @@ static void add_trust(json_t *list, const struct view *v)
     }
     p = protection_of(s->health, says_software);
     if (!p.is_protected && (s->health != NULL || v->reports_n > 0)) {
-        add(list, p.title, notice, nodes_where(v, is_unprotected), "%s.", p.detail);
-    }
-}
-
-static void add_roster(json_t *list, const json_t *health)
-{
-    for (enum roster_topic topic = ROSTER_UNFIT; topic <= ROSTER_KEYS_EXPOSED; topic++) {
-        json_t *text = roster_topic_text(health, topic);
-
-        if (text != NULL) {
-            add(list, roster_topic_name(topic),
-                topic == ROSTER_FIRMWARE_REFUSED ? critical : warning, NULL, "%s",
-                json_string_value(text));
-        }
-        json_decref(text);
-    }
-}
-
-static void add_shared_machines(json_t *list, const json_t *health)
-{
-    const json_t *each, *address;
-    size_t i, k;
-
-    json_array_foreach(json_object_get(health, "shared_machines"), i, each)
-    {
-        char addresses[512] = "";
-        size_t at = 0;
-
-        json_array_foreach(json_object_get(each, "addresses"), k, address)
-        {
-            if (json_is_string(address) && at < sizeof(addresses)) {
-                at += (size_t)snprintf(addresses + at, sizeof(addresses) - at, "%s%s",
-                                       at == 0 ? "" : ", ", json_string_value(address));
-            }
-        }
-        add(list, "MAJORITY ON ONE MACHINE", warning,
-            json_deep_copy(json_object_get(each, "nodes")),
-            "the %s at %s run on one physical machine (id %.16s), and are a majority. Its host "
-            "alone can stop them, and controls their clocks and disks; move them apart.",
-            field_is(each, "role", "cas") ? "members of the CAS" : "replicas", addresses,
-            field_text(each, "machine"));
+        alarm_add(list, p.title, ALARM_NOTICE, nodes_where(v, is_unprotected), "%s.", p.detail);
     }
 }
 
@@ -666,23 +410,18 @@ json_t *view_alarms(const struct view *v)
         json_t *nodes = nodes_where(v, node_alarms[i].applies);
 
         if (nodes != NULL) {
-            add(list, node_alarms[i].name, node_alarms[i].severity, nodes, "%s",
-                node_alarms[i].text);
+            alarm_add(list, node_alarms[i].name, node_alarms[i].severity, nodes, "%s",
+                      node_alarms[i].text);
         }
     }
     add_refusals(list, v);
     add_memory(list, v);
     add_network(list, v);
-    add_cas(list, v);
-    add_cas_files(list, v->survey->health);
-    add_claimants(list, v->survey->health);
+    view_alarms_of_cas(list, v);
     add_gateways(list, v);
     add_gateway_clocks(list, v);
     add_lagging_gateways(list, v->survey->health);
-    add_storage(list, v->survey);
-    add_zones(list, v);
-    add_roster(list, v->survey->health);
-    add_shared_machines(list, v->survey->health);
+    view_alarms_of_data(list, v);
     add_trust(list, v);
     add_redis_ca(list, v->survey->health);
     return list;

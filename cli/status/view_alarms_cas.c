@@ -1,0 +1,275 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The alarms that rest on the report of the CAS: about the CAS itself, and about disks, backups,
+ * zones and machines. Their names appear in JSON, and must not change. */
+#include "cli/status/view.h"
+
+#include "admin/roster_report.h"
+#include "cli/status/alarm_list.h"
+#include "common/slots.h"
+#include "os/json_field.h"
+
+#include <stdio.h>
+
+static void add_cas(json_t *list, const struct view *v)
+{
+    const struct survey *s = v->survey;
+    char silent[512] = "";
+    const json_t *member;
+    size_t i, at = 0;
+
+    if (s->rollback.text[0] != '\0') {
+        alarm_add(list, "POLICY ROLLED BACK", ALARM_CRITICAL, NULL, "%s.", s->rollback.text);
+    }
+    if (s->needs_recovery) {
+        alarm_add(
+            list, "RECOVERY NEEDED", ALARM_CRITICAL, NULL,
+            "most members of the CAS have lost their state; the owner must run 'avocado recover'.");
+    }
+    if (s->cas[0] != '\0' && s->health == NULL && (!s->is_local || s->cas_process != NODE_NONE)) {
+        alarm_add(list, "NO CAS", ALARM_WARNING, NULL,
+                  "joins, renewals of certificates and changes of members wait for it%s.",
+                  v->reports_n > 0 ? "; reads and writes do not" : "");
+    }
+    json_array_foreach(json_object_get(s->health, "cas_members"), i, member)
+    {
+        if (!field_flag(member, "live") && at < sizeof(silent)) {
+            at += (size_t)snprintf(silent + at, sizeof(silent) - at, "%s%s", at == 0 ? "" : ", ",
+                                   field_text(member, "address"));
+        }
+    }
+    if (at > 0 ||
+        field_number(s->health, "cas_voters_live") < field_number(s->health, "cas_voters")) {
+        alarm_add(list, "CAS MEMBER SILENT", ALARM_WARNING, NULL,
+                  "%s %s; bring it back before another fails, or see 'avocado quorum --help'.",
+                  at > 0 ? "no answer from" : "a restarted member",
+                  at > 0 ? silent : "has no vote yet");
+    }
+    if (field_flag(s->health, "cas_changes_lost")) {
+        alarm_add(list, "CAS CHANGES LOST", ALARM_CRITICAL, NULL,
+                  "the CAS was restarted from an outdated disk ('avocado policy audit'). Check "
+                  "revocations and invites, then set the policy again to clear this.");
+    }
+    if (!field_is(s->health, "policy_old_firmware", "")) {
+        alarm_add(list, "OLD FIRMWARE ACCEPTED", ALARM_WARNING, NULL, "%s.",
+                  field_text(s->health, "policy_old_firmware"));
+    }
+    if (!field_is(s->health, "policy_mixed_roles", "")) {
+        alarm_add(list, "ROLES NOT SEPARATED", ALARM_WARNING, NULL, "%s.",
+                  field_text(s->health, "policy_mixed_roles"));
+    }
+    if (!field_is(s->health, "emergency_until", "")) {
+        alarm_add(
+            list, "EMERGENCY", ALARM_WARNING, NULL,
+            "until %s machines may join under relaxed rules; 'avocado policy audit' shows the "
+            "reason and who joined.",
+            field_text(s->health, "emergency_until"));
+    }
+}
+
+static void add_cas_files(json_t *list, const json_t *health)
+{
+    if (!field_is(health, "cas_state_lost", "")) {
+        alarm_add(
+            list, "CAS STATE LOST", ALARM_CRITICAL, NULL,
+            "the files of the CAS at %s were deleted, replaced or hidden by a mount, and it cannot "
+            "write them again. Keep it running; its log says why.",
+            field_text(health, "cas_state_lost"));
+    }
+    if (!field_is(health, "cas_state_rewritten", "")) {
+        alarm_add(
+            list, "CAS STATE REWRITTEN", ALARM_WARNING, NULL,
+            "the files of the CAS at %s were deleted, replaced or hidden within the last day, and "
+            "it has written them again; find the job or mount that did it.",
+            field_text(health, "cas_state_rewritten"));
+    }
+}
+
+static void add_claimants(json_t *list, const json_t *health)
+{
+    const json_t *each;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "claimants"), i, each)
+    {
+        const json_int_t node = field_number(each, "node");
+
+        if (json_object_get(each, "address") == NULL) {
+            alarm_add(
+                list, "CLONED MACHINE", ALARM_WARNING, node == 0 ? NULL : json_pack("[I]", node),
+                "two machines run from copies of the folder of %s%s. Run 'avocado down' on the "
+                "copy, and delete its folder.",
+                node == 0 ? "the CAS at " : "this node", field_text(each, "cas"));
+        } else if (field_flag(each, "copy")) {
+            alarm_add(
+                list, "CLONED MACHINE", ALARM_WARNING, json_pack("[I]", node),
+                "a copy of its machine runs at %s, and is kept out; the CAS's log shows where its "
+                "requests come from. Run 'avocado down' there, and delete that folder.",
+                field_text(each, "address"));
+        } else {
+            alarm_add(
+                list, "MACHINE WAITS", ALARM_WARNING, json_pack("[I]", node),
+                "a machine at %s has this node's key, but the node may still run elsewhere. If "
+                "that is a copy, stop it. If the node has ended, run 'avocado member lost %lld'.",
+                field_text(each, "address"), (long long)node);
+        }
+    }
+}
+
+void view_alarms_of_cas(json_t *list, const struct view *v)
+{
+    add_cas(list, v);
+    add_cas_files(list, v->survey->health);
+    add_claimants(list, v->survey->health);
+}
+
+static void add_backups(json_t *list, const json_t *health)
+{
+    static const char *const steps[][2] = {{"backup", "the last one could not be taken"},
+                                           {"folder", "the folder lacks the newest one"},
+                                           {"s3", "the bucket lacks the newest one"},
+                                           {"command", "the command has not taken the newest one"},
+                                           {"check", "no machine can look for the last one"}};
+
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        const json_t *f = json_object_get(json_object_get(health, "backup_failures"), steps[i][0]);
+
+        if (f != NULL) {
+            alarm_add(list, "BACKUP FAILED", ALARM_WARNING, NULL, "%s: %s.", steps[i][1],
+                      field_is(f, "error", "")
+                          ? "the CAS's machine logs why, and status with the owner's key says it"
+                          : field_text(f, "error"));
+        }
+    }
+    if (!field_is(health, "backup_before_shrink", "")) {
+        alarm_add(
+            list, "BACKUP SHRANK", ALARM_WARNING, NULL,
+            "the last backup is less than half as large as %s. If keys were deleted by mistake, "
+            "restore that one; it is kept for 7 days after the deletion.",
+            field_text(health, "backup_before_shrink"));
+    }
+    if (!field_is(health, "backup_obstacle", "")) {
+        alarm_add(list, "NO BACKUPS", ALARM_WARNING, NULL, "%s.",
+                  field_text(health, "backup_obstacle"));
+    } else if (field_flag(health, "backup_missing")) {
+        alarm_add(
+            list, "BACKUP MISSING", ALARM_WARNING, NULL,
+            "no machine finds the last backup; 'avocado backup --scheduled D --find-last' says "
+            "why, and without --find-last takes a new one.");
+    } else if (field_flag(health, "backup_overdue")) {
+        alarm_add(list, "BACKUP OVERDUE", ALARM_WARNING, NULL,
+                  "the last good backup is missing or too old; the CAS's machine logs why "
+                  "(log/supervisor.log and backup.log, journalctl or kubectl logs).");
+    }
+}
+
+static void add_storage(json_t *list, const struct survey *s)
+{
+    const json_t *health = s->health;
+
+    if (field_number(health, "old_disk_node") != 0) {
+        alarm_add(
+            list, "DATA LOST", ALARM_CRITICAL, NULL,
+            "node %lld returned from an old disk, so acknowledged writes may be missing. A kept "
+            "journal may have them: see docs/operate/recovery.md.",
+            (long long)field_number(health, "old_disk_node"));
+    }
+    if (field_number(health, "unflushed_generation") != 0) {
+        alarm_add(list, "UNFLUSHED WRITES", ALARM_WARNING, NULL,
+                  "a power cut or crash may have lost puts and deletes of the last flush interval; "
+                  "generation %lld began after it ('avocado journal dismiss' clears this).",
+                  (long long)field_number(health, "unflushed_generation"));
+    }
+    if (field_number(health, "disks_refused") > 0) {
+        alarm_add(list, "DISKS REFUSED", ALARM_WARNING, NULL,
+                  "%lld; 'avocado policy audit' says why, docs/operate/recovery.md what to do.",
+                  (long long)field_number(health, "disks_refused"));
+    }
+    if (field_number(health, "backup_broken") != 0) {
+        alarm_add(
+            list, "BROKEN OBJECTS", ALARM_WARNING, NULL,
+            "scheduled backups fail until these objects are restored or removed; see 'avocado "
+            "check'.");
+    }
+    if (field_flag(health, "paused")) {
+        alarm_add(list, "PAUSED", ALARM_CRITICAL, NULL,
+                  "applications and scheduled backups wait; after the restore, run 'avocado client "
+                  "resume'.");
+    }
+    add_backups(list, health);
+    if (s->is_folder_full) {
+        alarm_add(list, "DISK FULL", ALARM_CRITICAL, NULL,
+                  "the disk of %s is full; without space there no process starts, the CAS changes "
+                  "nothing, and logs are lost.",
+                  s->folder);
+    }
+}
+
+/* While a node is away or copies, that is the cause, and the state of the cluster tells it. */
+static void add_zones(json_t *list, const struct view *v)
+{
+    const json_t *health = v->survey->health, *zone;
+    size_t i;
+
+    if (!field_is(health, "state", "whole") || v->silent_n > 0) {
+        return;
+    }
+    json_array_foreach(json_object_get(health, "zones"), i, zone)
+    {
+        if (field_number(zone, "slots_at_risk") != 0) {
+            alarm_add(
+                list, "ZONE AT RISK", ALARM_WARNING, json_deep_copy(json_object_get(zone, "nodes")),
+                "the loss of zone %s would stop %lld of %d slots; see the line 'zones'.",
+                field_text(zone, "zone"), (long long)field_number(zone, "slots_at_risk"), SLOTS_N);
+            return;
+        }
+    }
+}
+
+static void add_roster(json_t *list, const json_t *health)
+{
+    for (enum roster_topic topic = ROSTER_UNFIT; topic <= ROSTER_KEYS_EXPOSED; topic++) {
+        json_t *text = roster_topic_text(health, topic);
+
+        if (text != NULL) {
+            alarm_add(list, roster_topic_name(topic),
+                      topic == ROSTER_FIRMWARE_REFUSED ? ALARM_CRITICAL : ALARM_WARNING, NULL, "%s",
+                      json_string_value(text));
+        }
+        json_decref(text);
+    }
+}
+
+static void add_shared_machines(json_t *list, const json_t *health)
+{
+    const json_t *each, *address;
+    size_t i, k;
+
+    json_array_foreach(json_object_get(health, "shared_machines"), i, each)
+    {
+        char addresses[512] = "";
+        size_t at = 0;
+
+        json_array_foreach(json_object_get(each, "addresses"), k, address)
+        {
+            if (json_is_string(address) && at < sizeof(addresses)) {
+                at += (size_t)snprintf(addresses + at, sizeof(addresses) - at, "%s%s",
+                                       at == 0 ? "" : ", ", json_string_value(address));
+            }
+        }
+        alarm_add(
+            list, "MAJORITY ON ONE MACHINE", ALARM_WARNING,
+            json_deep_copy(json_object_get(each, "nodes")),
+            "the %s at %s run on one physical machine (id %.16s), and are a majority. Its host "
+            "alone can stop them, and controls their clocks and disks; move them apart.",
+            field_is(each, "role", "cas") ? "members of the CAS" : "replicas", addresses,
+            field_text(each, "machine"));
+    }
+}
+
+void view_alarms_of_data(json_t *list, const struct view *v)
+{
+    add_storage(list, v->survey);
+    add_zones(list, v);
+    add_roster(list, v->survey->health);
+    add_shared_machines(list, v->survey->health);
+}
