@@ -22,6 +22,7 @@ enum { ANSWER_MS = 10000, WAIT_MS = 30000, POLL_US = 50000 };
 struct change {
     struct owner owner;
     struct cas_link cas;
+    struct eviction former; /* the policy before this command */
     struct explain why;
 };
 
@@ -159,40 +160,62 @@ static void wait_for_folder(const struct change *x, const struct eviction *e)
     }
 }
 
-static int report(struct cli *c, const struct eviction *e)
+static bool drops_prefix(const struct eviction *former, const struct eviction *e)
+{
+    for (unsigned i = 0; i < former->prefixes_n; i++) {
+        bool is_kept = false;
+
+        for (unsigned k = 0; k < e->prefixes_n; k++) {
+            is_kept |= strcmp(former->prefixes[i], e->prefixes[k]) == 0;
+        }
+        if (!is_kept) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int report(struct cli *c, const struct eviction *former, const struct eviction *e)
 {
     static const char *const meanings[EVICTION_MODES_N] = {
         "a full store refuses writes", "a full store deletes the least recently used keys",
         "a full store deletes the least recently used keys that have a time to live",
         "a full store deletes the keys whose time to live ends soonest"};
-    char text[EVICTION_TEXT_MAX];
+    char text[EVICTION_TEXT_MAX], former_text[EVICTION_TEXT_MAX];
+    const char *replaced = eviction_equal(former, e) ? NULL : eviction_format(former, former_text);
 
     if (c->json) {
-        cli_json_print(
-            json_pack("{s:s,s:s}", "status", "OK", "eviction", eviction_format(e, text)));
-    } else {
-        cli_print("%s\n%s%s\n", eviction_format(e, text), meanings[e->mode],
-                  e->prefixes_n != 0 ? ", among those with these prefixes" : "");
+        cli_json_print(json_pack("{s:s,s:s,s:s*}", "status", "OK", "eviction",
+                                 eviction_format(e, text), "replaced", replaced));
+        return CLI_OK;
+    }
+    cli_print("%s\n%s%s\n", eviction_format(e, text), meanings[e->mode],
+              e->prefixes_n != 0 ? ", among those with these prefixes" : "");
+    if (drops_prefix(former, e)) {
+        cli_print(
+            "This replaces: %s\n"
+            "Earlier prefixes are not kept. To keep one, name it again in the same command.\n",
+            replaced);
     }
     return CLI_OK;
 }
 
 static RESULT run(struct change *x, const struct cli *c, bool sets, struct eviction *e)
 {
-    struct eviction now = {0};
     char text[EVICTION_TEXT_MAX];
     json_t *cluster;
     int64_t level;
 
     TRY(ask(x, "/v1/members", NULL, &cluster));
     level = field_number(cluster, "level");
-    (void)eviction_parse(field_text(cluster, "eviction"), &now); /* An older CAS names none. */
+    /* An older CAS names none. */
+    (void)eviction_parse(field_text(cluster, "eviction"), &x->former);
     json_decref(cluster);
     if (!sets) {
-        *e = now;
+        *e = x->former;
         return OK;
     }
-    if (!eviction_equal(e, &now)) {
+    if (!eviction_equal(e, &x->former)) {
         if (level < LEVEL_0_3) {
             explain(&x->why, "eviction needs release 0.3 or later on every machine; finish "
                              "'avocado upgrade' first");
@@ -227,5 +250,5 @@ int cmd_eviction(struct cli *c, int argc, char **argv)
         err = run(&x, c, rest != argc, &e);
         cas_link_close(&x.cas);
     }
-    return err == OK ? report(c, &e) : cli_fail_err(c, err, x.why.text);
+    return err == OK ? report(c, &x.former, &e) : cli_fail_err(c, err, x.why.text);
 }

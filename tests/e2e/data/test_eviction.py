@@ -85,6 +85,15 @@ class Eviction(Case):
             transfer_and_write(range(80, 100))
             self.assertEqual(redis.pipeline("GET lock", "GET ada", "GET bob"), [b"me", b"-100", b"100"])
 
+    def test_dropped_prefixes_are_named(self):
+        with Cluster(nodes=1) as cluster:
+            for prefixes in ["a:"], ["b:", "a:"], ["b:", "a:"]:
+                self.assertNotIn(b"replaces", self.policy(cluster, "allkeys-lru", *prefixes).stdout)
+            self.assertIn(b"This replaces: allkeys-lru b: a:\n", self.policy(cluster, "allkeys-lru", "a:").stdout)
+            self.assertIn(b"This replaces: allkeys-lru a:\n", self.policy(cluster, "allkeys-lru").stdout)
+            self.assertEqual(json.loads(self.policy(cluster, "noeviction", "--json").stdout)["replaced"], "allkeys-lru")
+            self.assertNotIn("replaced", json.loads(self.policy(cluster, "--json").stdout))
+
     def test_the_policy_outlasts_the_data(self):
         with Cluster(nodes=1) as cluster:
             self.policy(cluster, "volatile-ttl", "#a")
