@@ -16,6 +16,9 @@
 
 enum { RULES_MAX = 64 << 10 };
 
+/* Every report of `avocado measure` has a line that begins like this. */
+static const char MEASURE_REPORT[] = "\n  in a policy of evidence";
+
 /* Replaces a list of measurements by its rules. Rules stay as they are. */
 static enum err convert_list(struct accepted *a, struct explain *why)
 {
@@ -79,6 +82,12 @@ RESULT accept_read(const char *option, const char *value, const char *role, stru
         ret->has_bare_snp =
             rules->section[ATTEST_SNP].given && rules->section[ATTEST_SNP].vtpm == ATTEST_VTPM_NONE;
         err = OK;
+    }
+    if (err != OK && ret->rules != NULL && strstr(ret->rules, MEASURE_REPORT) != NULL) {
+        explain(&inner, "this is the report that 'avocado measure' prints for people to read. Give "
+                        "a release's list of measurements, which 'avocado-enclave measure' or "
+                        "'avocado measure --list' prints, or copy the report's values into a file "
+                        "of rules (docs/reference/policy.md)");
     }
     free(selected);
     free(rules);

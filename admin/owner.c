@@ -25,9 +25,11 @@ void owner_options(struct owner *o, struct option_spec to[static OWNER_OPTIONS])
     const struct option_spec specs[OWNER_OPTIONS] = {
         TEXT_OPTION("dir", "D", &o->dir, "folder of the cluster (default ./avocado-data)"),
         TEXT_OPTION("owner-key", "FILE", &o->files.key,
-                    "or the owner's key, on any machine: with --cluster, or --cas and --ca"),
-        TEXT_OPTION("cas", "HOST:PORT", &o->files.address, "the cluster's CAS"),
-        TEXT_OPTION("ca", "FILE", &o->files.ca, "the certificate of the cluster's CA"),
+                    "the owner's key, if you are not in the cluster's folder; also give "
+                    "--cluster, or --cas and --ca"),
+        TEXT_OPTION("cas", "HOST:PORT", &o->files.address, "address of the cluster's CAS"),
+        TEXT_OPTION("ca", "FILE", &o->files.ca,
+                    "certificate of the cluster's certificate authority"),
     };
 
     memcpy(to, specs, sizeof(specs));

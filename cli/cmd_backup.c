@@ -239,10 +239,12 @@ int cmd_backup(struct cli *c, int argc, char **argv)
             "to", "FILE", &l.to,
             "encrypt for these public keys in PEM (default: recovery.pub beside client.yaml)"),
         TEXT_OPTION("since", "OLD", &l.since,
-                    "only what has changed since this backup; keep both in one folder"),
+                    "save only what has changed since the backup OLD; keep both files in one "
+                    "folder"),
         TEXT_OPTION("prefix", "P", &l.prefix, "only keys that begin with P"),
         FLAG_OPTION("key-hex", &l.key_hex, "P is hexadecimal"),
-        FLAG_OPTION("snapshot", &l.is_snapshot, "fail unless it is a point-in-time snapshot"),
+        FLAG_OPTION("snapshot", &l.is_snapshot,
+                    "fail if the backup cannot be a point-in-time snapshot"),
         FLAG_OPTION("key-by-key", &l.is_key_by_key,
                     "take no snapshot; the backup may then hold parts of transactions"),
         {"rate", "N", "read at most N records a second (default 250000; 0: no limit)",
@@ -259,7 +261,7 @@ int cmd_backup(struct cli *c, int argc, char **argv)
                     "take the backup that the policy asks for, now; D is the folder of a CAS"),
         FLAG_OPTION("if-due", &l.if_due, "with --scheduled: only if that backup is due"),
         FLAG_OPTION("find-last", &l.finds_last,
-                    "with --scheduled: only see whether the last one still exists"),
+                    "with --scheduled: only check that the last backup still exists"),
         {0},
     };
     struct backup_choice choice = {0};

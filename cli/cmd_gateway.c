@@ -318,18 +318,23 @@ int cmd_gateway(struct cli *c, int argc, char **argv)
     struct option_spec specs[] = {
         [OWNER_OPTIONS] = TEXT_OPTION(
             "ca-out", "FILE", &k.ca.out,
-            "write the CA there; name it redis-ca.crt for the one that admits only gateways"),
+            "write the CA certificate to FILE; if you name it redis-ca.crt, you get the CA that "
+            "certifies only gateways"),
         CHOICE_OPTION("ca-kind", GATEWAY_CA_CHOICES, &k.ca.choice,
-                      "which CA (default auto: what the file has, or else by its name)"),
+                      "which CA certificate to write (default auto: the kind that FILE already "
+                      "has, or that its name suggests)"),
         TEXT_OPTION("names", "LIST", &k.settings.names,
-                    "DNS names or balancers by which applications reach the machines"),
+                    "DNS names or load balancer addresses at which applications reach the "
+                    "gateways"),
         {"port", "P", "port for Redis clients (default 6379)", OPTION_NUMBER, &k.settings.port, 1,
          UINT16_MAX, NULL},
         TEXT_OPTION("password-file", "FILE", &k.password_file,
-                    "password of the user 'default', if that is new (default: a random one)"),
+                    "password of the user 'default', if that user does not exist yet (default: "
+                    "a random one)"),
         TEXT_OPTION("accept", "HEX|FILE", &k.accept,
-                    "in TEEs: the evidence that gateways must show, as for 'init'"),
-        FLAG_OPTION("no-wait", &k.no_wait, "do not wait until they serve"),
+                    "admit only gateways in TEEs that have this measurement, or meet the rules "
+                    "in this file"),
+        FLAG_OPTION("no-wait", &k.no_wait, "do not wait until the gateways are running"),
         {0},
     };
     int rest, code;

@@ -423,8 +423,9 @@ int cmd_grow(struct cli *c, int argc, char **argv)
          OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
         HASH_TAGS_OPTION(&g.wants_hash_tags),
         FLAG_OPTION("dry-run", &g.is_dry_run,
-                    "only say what it would cost, and what a split would make faster or slower"),
-        FLAG_OPTION("force", &g.is_forced, "split although the data would not fit"),
+                    "only print the cost of the change, and which operations it would make "
+                    "faster or slower"),
+        FLAG_OPTION("force", &g.is_forced, "split the keys even if the data would not fit"),
     };
     struct owner owner = {0};
     int rest, code;

@@ -118,23 +118,30 @@ int cmd_host(struct cli *c, int argc, char **argv)
     struct join *o = &h.node;
     struct option_spec specs[OPTIONS_MAX] = {
         TEXT_OPTION("owner", "HEX", &o->owner, "fingerprint of the owner's public key"),
-        TEXT_OPTION("bundle", "DIR", &o->in_enclave.bundle, "the signed enclaves"),
-        TEXT_OPTION("dir", "D", &o->dir, "for sealed state and logs (default ./avocado-data)"),
+        TEXT_OPTION("bundle", "DIR", &o->in_enclave.bundle, "folder with the signed enclaves"),
+        TEXT_OPTION("dir", "D", &o->dir,
+                    "folder for encrypted state and logs (default ./avocado-data)"),
         TEXT_OPTION("address", "HOST", &o->address,
-                    "this machine's address in the owner's list (default: the one that it has)"),
+                    "this machine's address in the owner's list of machines (default: detected)"),
         TEXT_OPTION("listen", "ADDRESS", &o->listen, "address to bind, if that differs (NAT)"),
         TEXT_OPTION("evidence", "KIND", &o->evidence,
                     "sgx (default), or software:DIR to try it without protection"),
         TEXT_OPTION("guest", "DIR", &o->guest,
-                    "for the guest image, with --evidence agent:DIR: its folder on the data disk"),
+                    "used by the image for confidential VMs, with --evidence agent:DIR: the "
+                    "folder on its data disk"),
         FLAG_OPTION("foreground", &h.is_foreground,
-                    "run in the foreground, and stop on SIGTERM: for units and containers"),
-        TEXT_OPTION("gateway-options", "WORDS", &o->gateway_options, "as for join"),
-        TEXT_OPTION("io", "KIND", &o->io, "as for join"),
-        TEXT_OPTION("cpus", "LIST", &o->cpus, "as for join"),
-        TEXT_OPTION("arena-dir", "DIR", &o->arena_dir, "as for join"),
+                    "run in the foreground, and stop on SIGTERM: use this in systemd units and "
+                    "containers"),
+        TEXT_OPTION("gateway-options", "WORDS", &o->gateway_options,
+                    "more options for avocado-gateway, separated by spaces"),
+        TEXT_OPTION("io", "KIND", &o->io,
+                    "how the replica communicates; see 'avocado join --help'"),
+        TEXT_OPTION("cpus", "LIST", &o->cpus, "pin the workers to these processors, such as 0-3,8"),
+        TEXT_OPTION("arena-dir", "DIR", &o->arena_dir,
+                    "keep the encrypted values in a file in DIR, for example on hugetlbfs"),
         TEXT_OPTION("collateral", "DIR", &h.member.collateral,
-                    "Intel's collateral, if you fetch it yourself"),
+                    "folder with Intel's certificates and revocation lists, if you download "
+                    "them yourself"),
         {0},
     };
     int rest, code;

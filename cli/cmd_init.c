@@ -268,6 +268,31 @@ static const char *default_dir(void)
     return is_inside ? cli_nearest_dir() : cli_default_dir;
 }
 
+/* The size of the cluster, and of each node. */
+// clang-format off
+#define INIT_SIZE_OPTIONS(w, mib) \
+    {"nodes", "N", "machines that must join before the cluster serves (default: --rf)", \
+     OPTION_NUMBER, &(w)->nodes, 1, CLUSTER_MAX, NULL}, \
+    {"rf", "R", "how many nodes store each key: 1, 3, 5 or 7 (default 3)", OPTION_NUMBER, \
+     &(w)->factor, 1, NODES_MAX, NULL}, \
+    {"groups", "G", \
+     "number of groups into which the keys are divided. With 1, nodes beyond --rf are " \
+     "standbys; with more, all nodes share the data (default 1 if --nodes equals --rf, " \
+     "otherwise 16 to 64)", \
+     OPTION_NUMBER, &(w)->groups, 1, GROUPS_MAX, NULL}, \
+    {"workers", "W", \
+     "worker threads on each node, which cannot be changed later (default 1, or as many as " \
+     "the memory requires)", \
+     OPTION_NUMBER, &(w)->workers, 1, SHARDS_MAX, NULL}, \
+    {"value-max", "BYTES", "largest value (default 1M)", OPTION_BYTES, &(w)->value_max, 1, \
+     VALUE_MAX, NULL}, \
+    {"enclave-memory", "BYTES", \
+     "each node's protected memory, for keys and index (default 94M)", OPTION_BYTES, \
+     &(w)->enclave_memory, 8 * (mib), (mib) << 20, NULL}, \
+    {"host-memory", "BYTES", "each node's memory for encrypted values (default 1G)", \
+     OPTION_BYTES, &(w)->host_memory, 8 * (mib), (mib) << 24, NULL}
+// clang-format on
+
 int cmd_init(struct cli *c, int argc, char **argv)
 {
     const uint64_t mib = UINT64_C(1) << 20, year_ms = UINT64_C(366) * 86400000;
@@ -277,24 +302,30 @@ int cmd_init(struct cli *c, int argc, char **argv)
     struct option_spec specs[OPTIONS_MAX] = {
         TEXT_OPTION("listen", "HOST:PORT", &o.listen, "address on which the CAS listens"),
         TEXT_OPTION("address", "HOST:PORT", &o.address,
-                    "where others reach it, if that differs (NAT, 0.0.0.0)"),
+                    "address at which other machines reach the CAS, if it differs from "
+                    "--listen, as with NAT or 0.0.0.0"),
         MACHINE_ZONE_OPTIONS(&o.zone),
         INIT_GATEWAYS_OPTIONS(&o.gateways),
         TEXT_OPTION("dir", "D", &o.dir,
-                    "folder for its state and the owner's key (default ./avocado-data)"),
+                    "folder for the state of the CAS and the owner's key (default "
+                    "./avocado-data)"),
         FLAG_OPTION("foreground", &m.is_foreground,
-                    "run in the foreground, and stop on SIGTERM: for units and containers"),
+                    "run in the foreground, and stop on SIGTERM: use this in systemd units and "
+                    "containers"),
         TEXT_OPTION("or-join", "HOST:PORT", &o.or_join,
-                    "if D is empty and the --invite exists, join this CAS instead"),
-        TEXT_OPTION("invite", "FILE", &o.invite, "for members of the CAS, with --or-join"),
+                    "if D is empty and the file of --invite exists, join the CAS at this "
+                    "address instead of creating a cluster"),
+        TEXT_OPTION("invite", "FILE", &o.invite,
+                    "with --or-join: an invite for a new member of the CAS"),
         TEXT_OPTION("accept", "HEX|FILE", &o.accept,
-                    "replicas run in TEEs: with this measurement (SGX, SNP), or by these rules of "
-                    "evidence"),
+                    "admit only replicas in TEEs that have this measurement (SGX, SEV-SNP), or "
+                    "meet the rules in this file"),
         TEXT_OPTION("evidence", "KIND", &o.evidence,
-                    "kind of evidence of the CAS itself: sgx, snp or tdx"),
+                    "the TEE in which the CAS itself runs: sgx, snp or tdx"),
         FLAG_OPTION("enclave", &o.in_enclave.is_wanted,
-                    "run the CAS under Gramine, and accept replicas that do"),
-        TEXT_OPTION("bundle", "DIR", &o.in_enclave.bundle, "the same, with these enclaves"),
+                    "run the CAS in Gramine, and admit replicas that run in Gramine"),
+        TEXT_OPTION("bundle", "DIR", &o.in_enclave.bundle,
+                    "like --enclave, but with the signed enclaves in DIR"),
         TEXT_OPTION("recovery-keys", "FILE", &o.holders,
                     "public keys that recover the CAS (default: D/recovery.pub)"),
         {"recovery-need", "M", "how many of these keys a recovery needs", OPTION_NUMBER, &o.need, 1,
@@ -307,24 +338,7 @@ int cmd_init(struct cli *c, int argc, char **argv)
         EVICTION_OPTION(w),
         HASH_TAGS_OPTION(&w->hash_tags),
         DURABLE_OPTIONS(&w->durable),
-        {"nodes", "N", "machines that must join before the cluster serves (default: --rf)",
-         OPTION_NUMBER, &w->nodes, 1, CLUSTER_MAX, NULL},
-        {"rf", "R", "nodes that keep each key: 1, 3, 5 or 7 (default 3)", OPTION_NUMBER, &w->factor,
-         1, NODES_MAX, NULL},
-        {"groups", "G",
-         "partitions of the keys: with 1, further machines stand by; with more, they share the "
-         "data (default as for 'up')",
-         OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
-        {"workers", "W",
-         "worker threads of a node; cannot be changed later (default 1, or the fewest that can "
-         "use the memory)",
-         OPTION_NUMBER, &w->workers, 1, SHARDS_MAX, NULL},
-        {"value-max", "BYTES", "largest value (default 1M)", OPTION_BYTES, &w->value_max, 1,
-         VALUE_MAX, NULL},
-        {"enclave-memory", "BYTES", "enclave memory of a node (default 94M)", OPTION_BYTES,
-         &w->enclave_memory, 8 * mib, mib << 20, NULL},
-        {"host-memory", "BYTES", "memory for the values of a node (default 1G)", OPTION_BYTES,
-         &w->host_memory, 8 * mib, mib << 24, NULL},
+        INIT_SIZE_OPTIONS(w, mib),
         {0},
     };
     char listen[ADDRESS_TEXT];

@@ -344,8 +344,8 @@ int join_run(struct machine *m, const struct join *o)
 static struct option_spec enclave_option(int argc, char **argv, struct join *o)
 {
     static const char help[] =
-        "run under Gramine, in SGX if there is any; with a /PATH: gramine-sgx runs your own "
-        "PATH.manifest.sgx";
+        "run in Gramine, which uses SGX if this machine has it; with a /PATH, gramine-sgx runs "
+        "your own PATH.manifest.sgx";
 
     for (int i = 0; i < argc; i++) {
         if (strncmp(argv[i], "--enclave=", strlen("--enclave=")) == 0 ||
@@ -356,15 +356,36 @@ static struct option_spec enclave_option(int argc, char **argv, struct join *o)
     return (struct option_spec)FLAG_OPTION("enclave", &o->in_enclave.is_wanted, help);
 }
 
+/* How the replica uses the network, the processors and the memory. */
+// clang-format off
+#define JOIN_TUNING_OPTIONS(o) \
+    TEXT_OPTION("io", "KIND", &(o)->io, \
+                "how the replica communicates: udp (default), shm, ring (default in an " \
+                "enclave), ring+shm or dpdk"), \
+    TEXT_OPTION("dpdk-ports", "PORTS", &(o)->dpdk_ports, \
+                "network ports for DPDK, separated by spaces; see --dpdk-port in avocadod(8)"), \
+    TEXT_OPTION("dpdk-eal", "WORDS", &(o)->dpdk_eal, \
+                "arguments for DPDK's EAL, separated by spaces"), \
+    TEXT_OPTION("poll", "KIND", &(o)->poll, \
+                "how workers wait for packets: adaptive (default) or busy"), \
+    TEXT_OPTION("cpus", "LIST", &(o)->cpus, "pin the workers to these processors, such as 0-3,8"), \
+    TEXT_OPTION("arena-dir", "DIR", &(o)->arena_dir, \
+                "keep the encrypted values in a file in DIR, for example on hugetlbfs"), \
+    TEXT_OPTION("memory", "KIND", &(o)->memory, \
+                "kind of memory for the keys and the index: auto (default), secret or huge")
+// clang-format on
+
 int cmd_join(struct cli *c, int argc, char **argv)
 {
     struct machine m = {.cli = c, .fd = -1};
     struct join o = {.dir = cli_default_dir};
     struct option_spec specs[OPTIONS_MAX] = {
         TEXT_OPTION("invite", "FILE|TEXT", &o.invite,
-                    "from 'avocado init' or 'avocado invite'; needed the first time"),
+                    "the invite that 'avocado init' or 'avocado invite' printed; needed only "
+                    "the first time"),
         TEXT_OPTION("owner", "HEX", &o.owner,
-                    "in place of an invite, as for 'host'; HOST:PORT then lists all of the CAS"),
+                    "fingerprint of the owner's public key, instead of an invite; HOST:PORT "
+                    "then lists all members of the CAS"),
         FLAG_OPTION("cas", &m.is_cas,
                     "join as a member of the CAS; --listen and --address then take HOST:PORT"),
         TEXT_OPTION("dir", "D", &o.dir,
@@ -372,7 +393,7 @@ int cmd_join(struct cli *c, int argc, char **argv)
         MACHINE_ZONE_OPTIONS(&o.zone),
         TEXT_OPTION("address", "HOST", &o.address,
                     "name or address at which nodes and clients reach this machine (default: "
-                    "its address towards the CAS)"),
+                    "the address from which it reaches the CAS)"),
         TEXT_OPTION("listen", "ADDRESS", &o.listen,
                     "address to bind, if that differs (NAT, containers), such as 0.0.0.0"),
         {"port", "P", "TCP port, and the first of one UDP port per worker (default 7101)",
@@ -382,30 +403,28 @@ int cmd_join(struct cli *c, int argc, char **argv)
         {"gateway-port", "P", "port of this machine's gateway, if not the cluster's", OPTION_NUMBER,
          &o.gateway_port, 1, UINT16_MAX, NULL},
         TEXT_OPTION("gateway-options", "WORDS", &o.gateway_options,
-                    "more options for avocado-gateway, separated by blanks"),
+                    "more options for avocado-gateway, separated by spaces"),
         TEXT_OPTION("evidence", "KIND[:DIR]", &o.evidence,
-                    "sgx, snp, tdx or software:DIR (default: software evidence from the CAS)"),
-        TEXT_OPTION("collateral", "DIR", &o.collateral, "collateral to send with the evidence"),
+                    "how this machine proves what it runs: sgx, snp, tdx or software:DIR "
+                    "(default: software, which protects nothing)"),
+        TEXT_OPTION("collateral", "DIR", &o.collateral,
+                    "folder with the vendor's certificates, to send with the evidence"),
         enclave_option(argc, argv, &o),
         TEXT_OPTION("bundle", "DIR", &o.in_enclave.bundle,
-                    "the same, with these enclaves instead of the installed programs"),
-        TEXT_OPTION("las", "PATH", &o.las, "socket of a LAS that runs already"),
-        TEXT_OPTION("io", "KIND", &o.io,
-                    "udp (default), shm, ring (default in an enclave), ring+shm or dpdk"),
-        TEXT_OPTION("dpdk-ports", "PORTS", &o.dpdk_ports,
-                    "each as avocadod's --dpdk-port, separated by blanks"),
-        TEXT_OPTION("dpdk-eal", "WORDS", &o.dpdk_eal, "as for avocadod"),
+                    "like --enclave, but with the signed enclaves in DIR"),
+        TEXT_OPTION("las", "PATH", &o.las,
+                    "use the local attestation service (LAS) at this socket instead of starting "
+                    "one"),
+        JOIN_TUNING_OPTIONS(&o),
         {"node", "N",
          "the node's number: a new one, or that of a dead machine (default: chosen by the CAS)",
          OPTION_NUMBER, &o.node, 1, INT32_MAX, NULL},
         TEXT_OPTION("pod", "NAME", &o.pod,
-                    "name of a pod in a StatefulSet: avocado-0 is node 1, also without its volume"),
+                    "take the node's number from the name of this StatefulSet pod, even if its "
+                    "volume was lost: avocado-0 is node 1"),
         FLAG_OPTION("foreground", &m.is_foreground,
-                    "run in the foreground, and stop on SIGTERM: for units and containers"),
-        TEXT_OPTION("poll", "KIND", &o.poll, "as for avocadod"),
-        TEXT_OPTION("cpus", "LIST", &o.cpus, "as for avocadod"),
-        TEXT_OPTION("arena-dir", "DIR", &o.arena_dir, "as for avocadod"),
-        TEXT_OPTION("memory", "KIND", &o.memory, "as for avocadod"),
+                    "run in the foreground, and stop on SIGTERM: use this in systemd units and "
+                    "containers"),
         {0},
     };
     char listen[ADDRESS_TEXT];

@@ -67,8 +67,10 @@ int cmd_login(struct cli *c, int argc, char **argv)
     const char *word = NULL, *dir = NULL;
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &dir,
-                    "folder of 'init' or 'join': it names the CAS, and gets the client.yaml"),
-        TEXT_OPTION("invite", "FILE|TEXT", &word, "from 'avocado init' or 'avocado invite'"),
+                    "folder of 'init' or 'join', from which the address of the CAS is read, and "
+                    "into which client.yaml is written"),
+        TEXT_OPTION("invite", "FILE|TEXT", &word,
+                    "the invite that 'avocado init' or 'avocado invite' printed"),
         TEXT_OPTION("out", "FILE", &l.path,
                     "where to write (default client.yaml); CA, key and certificate go beside it"),
         TEXT_OPTION("client", "NAME", &l.client,
@@ -76,11 +78,13 @@ int cmd_login(struct cli *c, int argc, char **argv)
         TEXT_OPTION("measurement", "HEX", &trust.measurement,
                     "the expected measurement of the CAS (avocado measure avocado-cas)"),
         TEXT_OPTION("policy", "FILE", &trust.policy,
-                    "or a policy of evidence that it must meet (docs/reference/policy.md)"),
+                    "attestation rules that the CAS must meet, instead of --measurement "
+                    "(docs/reference/policy.md)"),
         TEXT_OPTION("software", "FILE", &trust.software,
                     "accept software evidence under this root: not protected"),
         FLAG_OPTION("client-only", &l.client_only,
-                    "a certificate that no server can use; libraries before 0.5 refuse it"),
+                    "get a certificate that cannot be used as a server's; libraries before 0.5 "
+                    "refuse it"),
         {0},
     };
     char own_invite[PATH_MAX], yaml[PATH_MAX] = "client.yaml";

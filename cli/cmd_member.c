@@ -400,7 +400,9 @@ static int order(struct member *m, char **words, int n)
         k++;
     }
     if (k == sizeof(orders) / sizeof(orders[0]) || n - 1 < orders[k].min || n - 1 > orders[k].max) {
-        return cli_fail(m->cli, CLI_USAGE, "USAGE", "see avocado member --help");
+        return cli_fail(m->cli, CLI_USAGE, "USAGE",
+                        "unknown subcommand, or wrong number of operands; see avocado member "
+                        "--help");
     }
     for (int i = 1; i < n; i++) {
         numbers[i - 1] = node_of(words[i]);
@@ -447,15 +449,18 @@ int cmd_member(struct cli *c, int argc, char **argv)
     struct option_spec specs[] = {
         [OWNER_OPTIONS] =
             FLAG_OPTION("no-wait", &m.no_wait, "return without waiting for the change to complete"),
-        FLAG_OPTION("dry-run", &m.is_dry_run, "only say what the change would cost"),
+        FLAG_OPTION("dry-run", &m.is_dry_run,
+                    "only print how much memory and disk the nodes would use"),
         FLAG_OPTION("force", &m.is_forced,
-                    "go on although the data would not fit, or a node could still return"),
+                    "continue even if the data would not fit, or a missing node could still "
+                    "return"),
         TEXT_OPTION("address", "IP", &m.address,
                     "address of the new node, in a cluster of several machines"),
-        TEXT_OPTION("zone", "NAME", &m.zone, "its availability zone"),
-        {"port", "P", "its TCP port (default 7101)", OPTION_NUMBER, &m.port, 1, UINT16_MAX, NULL},
-        {"data-port", "P", "its first UDP port (default: --port)", OPTION_NUMBER, &m.data_port, 1,
+        TEXT_OPTION("zone", "NAME", &m.zone, "the new node's availability zone"),
+        {"port", "P", "the new node's TCP port (default 7101)", OPTION_NUMBER, &m.port, 1,
          UINT16_MAX, NULL},
+        {"data-port", "P", "the new node's first UDP port (default: --port)", OPTION_NUMBER,
+         &m.data_port, 1, UINT16_MAX, NULL},
         {0},
     };
     struct cluster_dir d = {.fd = -1};

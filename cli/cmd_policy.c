@@ -385,9 +385,8 @@ int cmd_policy(struct cli *c, int argc, char **argv)
     struct option_spec specs[] = {
         [OWNER_OPTIONS] =
             TEXT_OPTION("new-evidence", "KINDS", &p.new_evidence,
-                        "with set: these kinds of evidence (sgx, tdx, snp, software) may be "
-                        "accepted where they "
-                        "never were"),
+                        "with set: confirm that the new policy admits these kinds of evidence "
+                        "for the first time (sgx, tdx, snp, software)"),
         {"from", "N", "with audit: begin at entry N", OPTION_NUMBER, &p.from, 1, INT64_MAX, NULL},
         {0},
     };

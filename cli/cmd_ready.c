@@ -60,7 +60,8 @@ int cmd_ready(struct cli *c, int argc, char **argv)
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &dir, "folder of 'up', 'init' or 'join' (default ./avocado-data)"),
         FLAG_OPTION("gateway", &asks_gateway,
-                    "ask only its gateway, if it has one; that needs no CAS"),
+                    "check only this machine's gateway, if it has one; this works while the CAS "
+                    "is down"),
         {0},
     };
     int rest, code;

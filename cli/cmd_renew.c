@@ -191,13 +191,15 @@ int cmd_renew(struct cli *c, int argc, char **argv)
     const char *cas = NULL, *dir = NULL;
     bool is_auto = false, client_only = false;
     const struct option_spec specs[] = {
-        TEXT_OPTION("dir", "D", &dir, "folder of a cluster on this machine: the client.yaml there"),
+        TEXT_OPTION("dir", "D", &dir, "renew the client.yaml in this folder"),
         TEXT_OPTION("cas", "HOST:PORT", &cas,
                     "the cluster's CAS (default: as client.yaml or the nodes say)"),
         FLAG_OPTION("auto", &is_auto,
-                    "also name the CAS in client.yaml, so that libavocado renews from now on"),
+                    "also write the address of the CAS into client.yaml, so that the library "
+                    "renews automatically from now on"),
         FLAG_OPTION("client-only", &client_only,
-                    "a certificate that no server can use; libraries before 0.5 refuse it"),
+                    "get a certificate that cannot be used as a server's; libraries before 0.5 "
+                    "refuse it"),
         {0},
     };
     int rest, code;

@@ -417,8 +417,8 @@ int cmd_restore(struct cli *c, int argc, char **argv)
         TEXT_OPTION("key", "FILE", &r.source.key,
                     "the private key that opens it (default: recovery.key beside client.yaml)"),
         TEXT_OPTION("existing", "RULE", &rule,
-                    "if keys exist with other values: refuse to begin (default), keep "
-                    "them, or replace them"),
+                    "what to do if keys already exist with other values: refuse (default), keep "
+                    "or replace"),
         TEXT_OPTION("prefix", "P", &prefix, "only keys that begin with P"),
         FLAG_OPTION("key-hex", &key_hex, "P is hexadecimal"),
         TEXT_OPTION("ca", "FILE", &r.source.ca,

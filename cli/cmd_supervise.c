@@ -18,14 +18,15 @@ int cmd_supervise(struct cli *c, int argc, char **argv)
     }
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &dir, "folder of the cluster (default ./avocado-data)"),
-        TEXT_OPTION("restart", "yes|no", &restart, "start members again that end (default yes)"),
-        FLAG_OPTION("found", &s->founds, "the folder is new: the CAS founds the cluster"),
-        TEXT_OPTION("io", "KIND", &io, "of members: udp, shm, ring, ring+shm or dpdk"),
-        TEXT_OPTION("poll", "KIND", &s->wishes.poll, "for avocadod"),
-        TEXT_OPTION("cpus", "LIST", &s->wishes.cpus, "for avocadod"),
+        TEXT_OPTION("restart", "yes|no", &restart, "restart nodes that exit (default yes)"),
+        FLAG_OPTION("found", &s->founds, "the folder is new, so the CAS creates the cluster"),
+        TEXT_OPTION("io", "KIND", &io,
+                    "how replicas communicate: udp, shm, ring, ring+shm or dpdk"),
+        TEXT_OPTION("poll", "KIND", &s->wishes.poll, "passed on to avocadod"),
+        TEXT_OPTION("cpus", "LIST", &s->wishes.cpus, "passed on to avocadod"),
         TEXT_OPTION("homes", "LIST", &ignored, "has no effect"),
-        TEXT_OPTION("arena-dir", "DIR", &s->wishes.arena_dir, "for avocadod"),
-        TEXT_OPTION("memory", "KIND", &s->wishes.memory, "for avocadod"),
+        TEXT_OPTION("arena-dir", "DIR", &s->wishes.arena_dir, "passed on to avocadod"),
+        TEXT_OPTION("memory", "KIND", &s->wishes.memory, "passed on to avocadod"),
         {0},
     };
     if (!cli_parse(c, &(struct cli_line){"supervise", specs, 0, 0}, argc, argv, &rest, &code)) {

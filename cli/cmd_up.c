@@ -547,6 +547,28 @@ static int go(struct up *u)
                     "%s holds something other than a cluster; choose another --dir", u->dir);
 }
 
+/* How the replicas use the network, the processors and the memory. */
+// clang-format off
+#define UP_TUNING_OPTIONS(u) \
+    TEXT_OPTION( \
+        "io", "KIND", &(u)->io, \
+        "how replicas communicate: udp (default); ring, through a separate process that " \
+        "owns the sockets; shm, through shared memory; ring+shm, both of these; or dpdk, " \
+        "with DPDK over shared memory"), \
+    TEXT_OPTION("poll", "KIND", &(u)->poll, \
+                "how workers wait for packets: adaptive (default), or busy, which never " \
+                "sleeps"), \
+    TEXT_OPTION( \
+        "cpus", "LIST", &(u)->cpus, \
+        "pin the workers to these processors, such as 0-3,8; or auto (default); or any, " \
+        "which pins none"), \
+    TEXT_OPTION("arena-dir", "DIR", &(u)->arena_dir, \
+                "keep the encrypted values in files in DIR, for example on hugetlbfs"), \
+    TEXT_OPTION("memory", "KIND", &(u)->memory, \
+                "kind of memory for the keys and the index: auto (default), secret (requires " \
+                "memfd_secret) or huge (huge pages)")
+// clang-format on
+
 int cmd_up(struct cli *c, int argc, char **argv)
 {
     const uint64_t mib = UINT64_C(1) << 20;
@@ -563,32 +585,19 @@ int cmd_up(struct cli *c, int argc, char **argv)
     w = &u->wishes;
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &u->dir, "folder of the cluster (default ./avocado-data)"),
-        {"nodes", "N", "nodes, 1 to 32 (default 3)", OPTION_NUMBER, &w->nodes, 1, CLUSTER_MAX,
-         NULL},
-        {"rf", "R", "nodes that keep each key: 1, 3, 5 or 7 (default 3; 1 if there are fewer)",
+        {"nodes", "N", "number of nodes, 1 to 32 (default 3)", OPTION_NUMBER, &w->nodes, 1,
+         CLUSTER_MAX, NULL},
+        {"rf", "R",
+         "how many nodes store each key: 1, 3, 5 or 7 (default 3, or 1 with fewer than 3 "
+         "nodes)",
          OPTION_NUMBER, &w->factor, 1, NODES_MAX, NULL},
         {"groups", "G",
-         "number of partitions of the keys (default 1 if every node keeps every key, else 16 to "
-         "64, in equal shares)",
+         "number of groups into which the keys are divided (default 1 if every node stores "
+         "every key, otherwise 16 to 64)",
          OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
-        {"workers", "W", "worker threads, each with a shard, per node (default 1)", OPTION_NUMBER,
-         &w->workers, 1, SHARDS_MAX, NULL},
-        TEXT_OPTION(
-            "io", "KIND", &u->io,
-            "udp (default), ring: a separate process owns the sockets; shm: shared memory "
-            "between replicas and their clients; ring+shm: both; or dpdk: replicas talk by DPDK "
-            "through shared memory"),
-        TEXT_OPTION("poll", "KIND", &u->poll,
-                    "adaptive (default) or busy: spin instead of sleeping"),
-        TEXT_OPTION(
-            "cpus", "LIST", &u->cpus,
-            "bind shards to these processors in turn, e.g. 0-3,8; auto (default), any: do not"),
-        TEXT_OPTION("arena-dir", "DIR", &u->arena_dir,
-                    "keep host memory in files there, e.g. on hugetlbfs"),
-        TEXT_OPTION(
-            "memory", "KIND", &u->memory,
-            "enclave memory: auto (default), secret (fail without memfd_secret), or huge (huge "
-            "pages)"),
+        {"workers", "W", "worker threads on each node (default 1)", OPTION_NUMBER, &w->workers, 1,
+         SHARDS_MAX, NULL},
+        UP_TUNING_OPTIONS(u),
         TEXT_OPTION("restart", "yes|no", &u->restart, "restart nodes that exit (default yes)"),
         {"base-port", "P", "first of the ports to use (default: free ones)", OPTION_NUMBER,
          &w->base_port, 1024, UINT16_MAX, NULL},
@@ -597,12 +606,15 @@ int cmd_up(struct cli *c, int argc, char **argv)
                     "run in the foreground, and stop the cluster on SIGTERM"),
         {"value-max", "BYTES", "largest value, e.g. 64k (default 1M)", OPTION_BYTES, &w->value_max,
          1, VALUE_MAX, NULL},
-        {"enclave-memory", "BYTES", "enclave memory of a node (default 94M)", OPTION_BYTES,
+        {"enclave-memory", "BYTES",
+         "each node's protected memory, for keys and index (default 94M)", OPTION_BYTES,
          &w->enclave_memory, 8 * mib, mib << 20, NULL},
-        {"host-memory", "BYTES", "host memory for values of a node (default 1G, or what fits)",
+        {"host-memory", "BYTES",
+         "each node's memory for encrypted values (default 1G, or less if that does not fit)",
          OPTION_BYTES, &w->host_memory, 8 * mib, mib << 24, NULL},
         FLAG_OPTION("enclave", &u->in_enclave,
-                    "run replicas, CAS and gateway under Gramine: in SGX if there is any"),
+                    "run the replicas, the CAS and the gateway in Gramine, which uses SGX if "
+                    "this machine has it"),
         EVICTION_OPTION(w),
         HASH_TAGS_OPTION(&w->hash_tags),
         DURABLE_OPTIONS(&w->durable),

@@ -18,11 +18,13 @@ static int fail_midway(const struct upgrade *u)
 
     if (u->goes_back || !r->is_local) {
         return cli_fail(r->cli, r->trouble.code, r->trouble.name,
-                        "%s. No other node is touched; the same command goes on", r->trouble.text);
+                        "%s. The remaining nodes were not restarted; run the same command again "
+                        "to continue",
+                        r->trouble.text);
     }
     return cli_fail(r->cli, r->trouble.code, r->trouble.name,
-                    "%s. No other node is touched; the same command goes on, and 'avocado upgrade "
-                    "--dir %s --back%s' goes back",
+                    "%s. The remaining nodes were not restarted; run the same command again to "
+                    "continue, or 'avocado upgrade --dir %s --back%s' to roll back",
                     r->trouble.text, cli_quote(r->dir, dir),
                     field_is(u->journal, "from_id", "") ? " --to FORMER_PROGRAMS" : "");
 }
@@ -101,15 +103,21 @@ static int conclude(struct upgrade *u, bool holds)
         cli_json_print(json_pack("{s:s,s:i,s:i}", "status", "OK", "restarted", r->restarted,
                                  "level", (int)u->level));
     } else if (!r->is_local) {
-        roll_tell(r, "the cluster is at level %u%s\n", u->level,
-                  holds ? ", which is held until --finish" : "");
+        roll_tell(r, "the cluster is at level %u of its data formats%s\n", u->level,
+                  holds ? ", and stays there until you run 'avocado upgrade --finish'" : "");
     } else if (u->level > before) {
-        roll_tell(r, "the level has risen from %u to %u\n", before, u->level);
+        roll_tell(r,
+                  "the level has risen from %u to %u: the cluster now uses the new release's "
+                  "data formats and features, and cannot be rolled back\n",
+                  before, u->level);
     } else if (holds && u->roll.target.levels.newest > u->level) {
-        roll_tell(r, "level %u is held: --finish lets it rise%s\n", u->level,
-                  u->goes_back ? "" : ", --back goes back");
+        roll_tell(r,
+                  "level %u is held: the cluster keeps its present data formats. Run 'avocado "
+                  "upgrade --finish' to turn on the new ones%s\n",
+                  u->level, u->goes_back ? "" : ", or 'avocado upgrade --back' to roll back");
     } else {
-        roll_tell(r, "the level stays at %u\n", u->level);
+        roll_tell(r, "the level stays at %u: the cluster's data formats have not changed\n",
+                  u->level);
     }
     return CLI_OK;
 }
@@ -141,7 +149,8 @@ static int run_local(struct upgrade *u, const struct wishes *w)
     u->level = r->folder.cluster.level;
     if (w->finish && u->journal != NULL && !field_flag(u->journal, "done")) {
         return cli_fail(r->cli, CLI_REFUSED, "UNFINISHED",
-                        "not all programs are exchanged yet; go on with --to FOLDER, or --back");
+                        "not all programs are exchanged yet; continue the upgrade with --to "
+                        "FOLDER, or roll back with --back");
     }
     if (w->finish) {
         return upgrade_ask_level(u) ? conclude(u, false) : roll_report(r);
@@ -158,7 +167,8 @@ static int run_local(struct upgrade *u, const struct wishes *w)
     if (!exchange_local(u, cas_answers)) {
         return fail_midway(u);
     }
-    roll_tell(r, "all processes run release %s; nothing was lost\n", u->roll.target.version);
+    roll_tell(r, "all processes run release %s; %s\n", u->roll.target.version,
+              r->restarted == 0 ? "no node had to be restarted" : "nothing was lost");
     return conclude(u, w->hold || u->goes_back);
 }
 
@@ -197,7 +207,8 @@ static bool finish_remote(struct upgrade *u)
     {
         if (!field_is(m, "program", program)) {
             return roll_fail(&u->roll, CLI_REFUSED, "UNFINISHED",
-                             "the nodes run different programs; go on with --to FOLDER");
+                             "the nodes run different programs; continue the upgrade with --to "
+                             "FOLDER");
         }
     }
     if (found_measure(upgrade_has_enclaves(u), &u->roll.target.measured, &why) == OK &&
@@ -206,7 +217,7 @@ static bool finish_remote(struct upgrade *u)
         upgrade_list_programs(u)) {
         return upgrade_dismiss(u);
     }
-    roll_tell(&u->roll, "the policy stays as it is\n");
+    roll_tell(&u->roll, "the policy was not changed, so it still admits the same programs\n");
     return true;
 }
 
@@ -224,13 +235,22 @@ static int run_remote(struct upgrade *u, const struct wishes *w)
         return roll_report(r);
     }
     if (w->no_wait) {
-        roll_tell(r, "now restart one machine at a time, each while 'avocado status' says whole\n");
+        roll_tell(r, "now restart one machine at a time; before each, wait until 'avocado status' "
+                     "says whole\n");
         return conclude(u, true);
     }
     if (!exchange_remote(u)) {
         return fail_midway(u);
     }
-    roll_tell(r, "all nodes run release %s; see that machines start %s after a reboot, too\n",
+    if (r->restarted == 0) {
+        roll_tell(r,
+                  "no node was restarted: their programs are identical to those in %s, and "
+                  "they keep running from their present folders\n",
+                  u->roll.target.folder);
+    }
+    roll_tell(r,
+              "all nodes run release %s; make sure that the machines also start the "
+              "programs in %s after a reboot\n",
               u->roll.target.version, u->roll.target.folder);
     return conclude(u, w->hold || u->goes_back);
 }
@@ -270,12 +290,14 @@ int cmd_upgrade(struct cli *c, int argc, char **argv)
     struct option_spec specs[] = {
         [OWNER_OPTIONS] = TEXT_OPTION("to", "FOLDER", &w.to, "folder with the new programs"),
         FLAG_OPTION("hold", &w.hold,
-                    "keep the current format level, so that --back stays possible"),
-        FLAG_OPTION("back", &u.goes_back, "roll back, unless the format level has risen"),
+                    "keep the current format level, so that you can still roll back"),
+        FLAG_OPTION("back", &u.goes_back,
+                    "return to the previous programs; not possible once the format level has "
+                    "been raised"),
         FLAG_OPTION("finish", &w.finish, "raise the format level after --hold"),
         FLAG_OPTION("no-wait", &w.no_wait,
-                    "on several machines: only admit the programs and hold the level; you "
-                    "restart the machines"),
+                    "on several machines: only let the new programs join and keep the format "
+                    "level; you then restart the machines yourself"),
         {0},
     };
     bool is_elsewhere;
@@ -290,7 +312,8 @@ int cmd_upgrade(struct cli *c, int argc, char **argv)
     if (w.finish == (w.to != NULL || u.goes_back || (is_elsewhere && w.hold)) ||
         (w.finish && (w.hold || w.no_wait))) {
         return cli_fail(c, CLI_USAGE, "USAGE",
-                        "say --to FOLDER, --back or --finish; see avocado upgrade --help");
+                        "give one of --to FOLDER, --back and --finish; see avocado upgrade "
+                        "--help");
     }
     if (is_elsewhere) {
         code = run_elsewhere(&u, &owner, &w);

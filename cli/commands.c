@@ -25,11 +25,12 @@ int cli_common_options(struct cli *c, struct option_spec to[static CLI_COMMON_OP
     const struct option_spec specs[CLI_COMMON_OPTIONS] = {
         TEXT_OPTION("dir", "D", &c->dir, "folder of the cluster (default ./avocado-data)"),
         TEXT_OPTION("cluster", "FILE", &c->cluster,
-                    "client.yaml (else $AVOCADO_CLUSTER, or that in ./avocado-data or .)"),
-        {"timeout", "TIME", "timeout in seconds, or e.g. 500ms", OPTION_MS, &c->timeout_ms, 1,
-         600000, NULL},
+                    "the client.yaml to connect with (default: $AVOCADO_CLUSTER, or the one in "
+                    "./avocado-data or in the current folder)"),
+        {"timeout", "TIME", "how long to wait: seconds, or a time such as 500ms", OPTION_MS,
+         &c->timeout_ms, 1, 600000, NULL},
         FLAG_OPTION("json", &c->json, "print one JSON object"),
-        FLAG_OPTION("help", &c->help, "show this"),
+        FLAG_OPTION("help", &c->help, "show this help"),
     };
 
     memcpy(to, specs, sizeof(specs));
@@ -54,6 +55,32 @@ static bool matters(const char *command, const char *option)
            (strstr(offline, word) == NULL && strstr(" top console ready ", word) == NULL);
 }
 
+/* Each line of a summary is a paragraph, or else a row of a list: a name, a tab, and its text. */
+static void print_summary(const char *summary)
+{
+    enum { NAME_WIDTH = 18 };
+    bool was_row = false;
+
+    for (const char *at = summary; *at != '\0'; at += strspn(at, "\n")) {
+        const int length = (int)strcspn(at, "\n"), name = (int)strcspn(at, "\t\n");
+        const bool is_row = name < length;
+        char line[1024];
+
+        CHECK(length < (int)sizeof(line));
+        (void)snprintf(line, sizeof(line), "%.*s", length, at);
+        if (at != summary && !(is_row && was_row)) {
+            (void)putchar('\n');
+        }
+        if (is_row) {
+            print_wrapped(printf("  %-*.*s ", NAME_WIDTH, name, line), line + name + 1);
+        } else {
+            print_wrapped(0, line);
+        }
+        was_row = is_row;
+        at += length;
+    }
+}
+
 static void print_help(const struct cli_command *c, const struct option_spec *specs)
 {
     struct option_spec shown[OPTIONS_MAX + 1] = {0};
@@ -67,7 +94,7 @@ static void print_help(const struct cli_command *c, const struct option_spec *sp
     n = printf("usage: avocado %s ", c->name);
     print_wrapped(n, c->synopsis);
     (void)putchar('\n');
-    print_wrapped(0, c->summary);
+    print_summary(c->summary);
     (void)putchar('\n');
     options_print(shown);
 }

@@ -38,7 +38,7 @@ static const struct {
 /* packaging/completion.py takes a line that begins with two blanks and a word for a command. */
 static void print_line(const struct cli_command *command)
 {
-    (void)printf("  %-9s  %.*s\n", command->name, (int)strcspn(command->summary, "."),
+    (void)printf("  %-10s  %.*s\n", command->name, (int)strcspn(command->summary, "."),
                  command->summary);
 }
 
@@ -61,7 +61,7 @@ void help_overview(const struct cli *c, const struct option_spec *specs)
     (void)puts("\nThree ways to create a cluster:\n"
                "- on this machine, to try it:   avocado up\n"
                "- on machines that you trust:   avocado init, then avocado join on each\n"
-               "- on untrusted hosts, in TEEs:  avocado owner init, then avocado host on each,\n"
+               "- on untrusted machines (TEE):  avocado owner init, then avocado host on each,\n"
                "                                then avocado owner bootstrap");
     for (enum cli_group group = 0; group < CLI_GROUPS; group++) {
         (void)printf("\n%s:\n", titles[group]);
@@ -74,11 +74,21 @@ void help_overview(const struct cli *c, const struct option_spec *specs)
     (void)puts("\nOptions, before or after the command:");
     options_print(specs);
     (void)puts("\n"
-               "Exit codes: 0 done, 1 no such key or compare failed, 2 wrong usage,\n"
-               "3 unavailable, 4 outcome unknown, 5 refused, 6 integrity,\n"
-               "7 the cluster admits more programs than 'verify' expects.\n\n"
-               "'avocado help COMMAND' shows a command's operands and options.\n"
-               "The CAS is the cluster's configuration and attestation service.");
+               "Exit codes:\n"
+               "  0  success\n"
+               "  1  the key does not exist, or a comparison failed\n"
+               "  2  wrong arguments or input\n"
+               "  3  the cluster is unavailable\n"
+               "  4  unknown outcome: the write may or may not have happened\n"
+               "  5  refused, for example for lack of rights\n"
+               "  6  data is damaged or was tampered with\n"
+               "  7  the cluster admits more programs than 'verify' expects\n\n"
+               "The CAS is the configuration and attestation service. It checks each machine\n"
+               "that joins, issues certificates, and keeps the list of nodes.\n"
+               "A TEE (trusted execution environment) is hardware that protects a program from\n"
+               "the machine's administrator: Intel SGX, Intel TDX or AMD SEV-SNP.\n"
+               "The owner is whoever has the key that may change the cluster.\n\n"
+               "'avocado help COMMAND' shows a command's operands and options.");
 }
 
 int help_command(struct cli *c, const struct option_spec *specs, int argc, char **argv)

@@ -18,15 +18,15 @@ struct init_gateways {
 
 #define INIT_GATEWAYS_OPTIONS(g)                                                                   \
     FLAG_OPTION("gateways", &(g)->is_on,                                                           \
-                "each machine that joins serves Redis clients, over TLS"),                         \
+                "run a gateway for Redis clients, with TLS, on each machine that joins"),          \
         TEXT_OPTION("gateway-names", "LIST", &(g)->names,                                          \
-                    "DNS names or balancers by which clients reach the gateways"),                 \
+                    "DNS names or load balancer addresses at which clients reach the gateways"),   \
         {"gateway-port", "P", "the Redis port (default 6379)", OPTION_NUMBER, &(g)->port, 1,       \
          UINT16_MAX,     NULL},                                                                    \
         TEXT_OPTION("gateway-password-file", "FILE", &(g)->password_file,                          \
                     "password of the user 'default' (default: random)"),                           \
         TEXT_OPTION("gateway-accept", "HEX|FILE", &(g)->accept,                                    \
-                    "as --accept, for gateways; needed with SGX")
+                    "like --accept, but for the gateways; required with SGX")
 
 /* Before anything is written. `replicas` is what --accept says. USAGE, IO */
 RESULT init_gateways_check(struct init_gateways *g, const struct accepted *replicas,

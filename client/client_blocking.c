@@ -113,7 +113,7 @@ static enum avo_status report_of(struct avo_client *c, struct link *l, uint64_t 
         }
         text = link_report(l, &n);
         if (text != NULL && n == sizeof(no) - 1 && memcmp(text, no, n) == 0) {
-            explain(why, "this client does not have the right status");
+            explain(why, "this client does not have the right 'status'");
             return AVO_REFUSED;
         }
         if (text != NULL) {

@@ -119,7 +119,7 @@ void client_refuse_lacking(struct avo_client *c, const char *op, unsigned lacks)
     access_rights_format(lacks & ACCESS_RIGHTS, rights);
     (void)snprintf(
         c->last_error, sizeof(c->last_error),
-        "%s: this client does not have the right %s here, nothing was done; ask the cluster's "
+        "%s: this client does not have the right '%s' here, nothing was done; ask the cluster's "
         "owner for it",
         op, rights);
 }

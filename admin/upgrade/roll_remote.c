@@ -106,8 +106,9 @@ static bool has_bundle(struct roll *r, const json_t *machine, bool is_late, stru
     if (supervisor == NULL && is_late) {
         r->is_refused = true;
         return roll_fail(r, CLI_UNAVAILABLE, "UNAVAILABLE",
-                         "the supervisor of %s does not report; run 'avocado host' there. Machines "
-                         "of release 0.5 are upgraded by hand (docs/operate/confidential.md)",
+                         "the supervisor of %s does not report; run 'avocado host' there. "
+                         "Machines of release 0.5 are upgraded by hand "
+                         "(docs/operate/upgrades.md)",
                          name_of(machine, name));
     }
     if (!field_is(supervisor, "check", r->check)) {
@@ -263,8 +264,8 @@ static bool order_restart(struct roll *r, json_t *machine, void *unused)
     }
     (void)snprintf(r->run, sizeof(r->run), "%s", field_text(supervisor_of(r, machine), "run"));
     if (r->run[0] == '\0') {
-        roll_tell(r, "%s has no supervisor of ours: send it SIGTERM now, and start it%s\n", name,
-                  r->target.id[0] != '\0' ? " and its LAS with the new programs" : " again");
+        roll_tell(r, "%s is not run by Avocado's supervisor: send it SIGTERM now, and start it%s\n",
+                  name, r->target.id[0] != '\0' ? " and its LAS with the new programs" : " again");
     } else {
         roll_tell(r, "%s restarts\n", name);
     }
@@ -300,8 +301,8 @@ bool roll_machines(struct roll *r)
         (json_array_size(cas_machines) == 0 ||
          json_array_size(cas_machines) <
              json_array_size(json_object_get(r->status, "cas_members")))) {
-        roll_tell(r,
-                  "a CAS that is not named below has no supervisor of ours: restart it yourself\n");
+        roll_tell(r, "a CAS that is not named below is not run by Avocado's supervisor: restart it "
+                     "yourself\n");
     }
     good = good && roll_each(r, cas_machines, order_restart, NULL);
     json_decref(cas_machines);

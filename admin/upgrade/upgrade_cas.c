@@ -165,9 +165,9 @@ bool upgrade_list_programs(struct upgrade *u)
     }
     return has_replica ||
            roll_fail(&u->roll, CLI_REFUSED, "POLICY",
-                     "this cluster runs in TEEs, whose measurements no folder of programs "
-                     "tells; use 'avocado owner upgrade', or see "
-                     "\"Upgrading in TEEs\" in docs/operate/compatibility.md");
+                     "this cluster runs in TEEs, so a folder of programs does not give the new "
+                     "measurements; use 'avocado owner upgrade', or see \"Upgrading in TEEs\" "
+                     "in docs/operate/upgrades.md");
 }
 
 /* Changes the heap text *policy for one program, which had the measurement `former` and is to have
@@ -256,10 +256,10 @@ static bool change_policy(struct upgrade *u, policy_change change, const char *p
 
 bool upgrade_admit(struct upgrade *u)
 {
-    return change_policy(u, admit, "the policy lets these programs in\n");
+    return change_policy(u, admit, "the policy now admits these programs\n");
 }
 
 bool upgrade_dismiss(struct upgrade *u)
 {
-    return change_policy(u, dismiss, "the policy keeps the other programs out\n");
+    return change_policy(u, dismiss, "the policy no longer admits the replaced programs\n");
 }

@@ -123,9 +123,9 @@ bool upgrade_services(struct upgrade *u)
     if (runs_target(u, NODE_SUPERVISOR)) {
         return roll_wait(&u->roll, is_cas_serving, NULL);
     }
-    roll_tell(&u->roll, "supervisor, CAS and LAS end ...");
+    roll_tell(&u->roll, "restarting the supervisor and the attestation services (CAS and LAS) ...");
     good = exchange_undisturbed(u) && roll_wait(&u->roll, is_cas_serving, NULL);
-    roll_tell(&u->roll, "%s\n", good ? " are back" : "");
+    roll_tell(&u->roll, "%s\n", good ? " they are back" : "");
     return good;
 }
 

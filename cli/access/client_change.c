@@ -151,6 +151,29 @@ static void print_effect(const struct change *c, const json_t *result)
     }
 }
 
+/* A command that the first rule of the client allows. */
+static const char *command_to_try(const json_t *client)
+{
+    const char *rule = json_string_value(json_array_get(json_object_get(client, "may"), 0));
+    struct access first = {0};
+    unsigned rights;
+
+    if (rule == NULL || access_add_typed(&first, rule) != OK) { /* It may do everything. */
+        return "get KEY";
+    }
+    rights = first.rule[0].rights;
+    if ((rights & ACCESS_READ) != 0) {
+        return "get KEY";
+    }
+    if ((rights & ACCESS_WRITE) != 0) {
+        return "put KEY VALUE";
+    }
+    if ((rights & ACCESS_SCAN) != 0) {
+        return "scan --prefix PREFIX";
+    }
+    return (rights & ACCESS_STATUS) != 0 ? "status" : "audit";
+}
+
 static void print_credentials(const struct change *c, const json_t *result)
 {
     char quoted[CLI_QUOTED_MAX];
@@ -163,7 +186,8 @@ static void print_credentials(const struct change *c, const json_t *result)
                   owner_published_cas(&c->k->owner, &c->k->cas, &(struct owner_files){0}),
                   field_text(result, "invite"));
     } else if (c->k->out != NULL) {
-        cli_print("Try:\n  avocado --cluster %s get KEY\n", cli_quote(c->k->out, quoted));
+        cli_print("Try:\n  avocado --cluster %s %s\n", cli_quote(c->k->out, quoted),
+                  command_to_try(json_object_get(result, "client")));
     }
 }
 

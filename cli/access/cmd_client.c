@@ -48,9 +48,9 @@ static const char *add_rule(struct access *to, const char *rule)
         return "a prefix is no pattern: 'user:' covers every key that begins so";
     }
     return err == OK ? NULL
-                     : "a rule is RIGHTS:PREFIX, with rights of read,write,scan,status in this "
-                       "order; in a prefix write %XX for bytes other than letters, digits and "
-                       "._~-/" ACCESS_TYPED;
+                     : "a rule is RIGHTS:PREFIX, with rights of read,write,scan,status,audit "
+                       "in this order; in a prefix write %XX for bytes other than letters, "
+                       "digits and ._~-/" ACCESS_TYPED;
 }
 
 static const char *take_prefix(void *rules, const char *prefix)
@@ -208,29 +208,31 @@ int cmd_client(struct cli *c, int argc, char **argv)
     struct client_command k = {.cli = c};
     struct option_spec specs[] = {
         [OWNER_OPTIONS] = CALL_OPTION("prefix", "PREFIX", take_prefix, &k.rules,
-                                      "it may read, write and scan these keys; may be repeated"),
-        FLAG_OPTION("all", &k.has_all_rights, "it may do everything"),
+                                      "allow reading, writing and listing the keys with this "
+                                      "prefix; may be repeated"),
+        FLAG_OPTION("all", &k.has_all_rights, "allow everything on all keys"),
         CALL_OPTION("deny", "LIST", take_deny, &k,
-                    "Redis commands that it may not run, such as flushall,@admin; or none"),
+                    "Redis commands that the client may not run, such as flushall,@admin; or "
+                    "'none'"),
         CALL_OPTION("timeout-ms", "MS", take_timeout, &k,
-                    "its Redis commands fail after so long without replicas; or default"),
-        FLAG_OPTION("password", &k.wants_password,
-                    "generate a password for gateways, and print it"),
+                    "how long the client's Redis commands wait for unreachable replicas before "
+                    "they fail; or 'default'"),
+        FLAG_OPTION("password", &k.wants_password, "generate a Redis password, and print it"),
         TEXT_OPTION("password-file", "FILE", &k.password_file,
                     "take the password from this file; '-' is standard input"),
         {"overlap", "TIME", "rotate only the password, and accept the old one for TIME", OPTION_MS,
          &k.overlap_ms, 1000, UINT64_C(366) * 86400000, NULL},
         FLAG_OPTION("end-overlap", &k.ends_overlap, "stop accepting the former password now"),
-        TEXT_OPTION(
-            "out", "FILE", &k.out,
-            "write its client.yaml, key and certificate here instead of printing an invite"),
-        FLAG_OPTION(
-            "client-only", &k.client_only,
-            "with --out: a certificate that no server can use; libraries before 0.5 refuse it"),
+        TEXT_OPTION("out", "FILE", &k.out,
+                    "write the client's client.yaml to FILE, with key and certificate beside it, "
+                    "instead of printing an invite"),
+        FLAG_OPTION("client-only", &k.client_only,
+                    "with --out: issue a certificate that cannot be used as a server's; libraries "
+                    "before 0.5 refuse it"),
         FLAG_OPTION("old-library", &k.for_old_library,
-                    "with --out: a certificate that every library accepts (the default)"),
+                    "with --out: issue a certificate that every library accepts (the default)"),
         FLAG_OPTION("gateway", &k.is_gateway,
-                    "a gateway that runs as this client serves the other clients"),
+                    "let a gateway that runs as this client act for the other clients"),
         FLAG_OPTION("no-gateway", &k.is_no_gateway, "undo --gateway"),
         FLAG_OPTION("force", &k.force, "accept a name of which the CAS has no record"),
         {0},

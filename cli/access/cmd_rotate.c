@@ -112,10 +112,14 @@ int cmd_rotate(struct cli *c, int argc, char **argv)
         {"need", "M", "how many of them a recovery needs", OPTION_NUMBER, &r.need, 1, HOLDERS_MAX,
          NULL},
         TEXT_OPTION("new-key", "FILE|URI", &r.next.source,
-                    "the owner's next key, such as one in a PKCS #11 token"),
-        FLAG_OPTION("passphrase", &r.next.has_passphrase, "or make one with a new passphrase"),
-        FLAG_OPTION("no-passphrase", &r.wants_plain, "or make one in a plain file"),
-        TEXT_OPTION("out", "FOLDER", &out, "for new key files (default: that of the owner's key)"),
+                    "use this existing key as the owner's new key, for example one in a PKCS "
+                    "#11 token"),
+        FLAG_OPTION("passphrase", &r.next.has_passphrase,
+                    "create a new owner's key, encrypted with a new passphrase"),
+        FLAG_OPTION("no-passphrase", &r.wants_plain,
+                    "create a new owner's key without a passphrase"),
+        TEXT_OPTION("out", "FOLDER", &out,
+                    "folder for new key files (default: that of the owner's key)"),
         {0},
     };
     struct explain why;

@@ -415,8 +415,8 @@ static int check_line(struct verify *v)
 
     if (!wants_evidence(v) && v->ca == NULL) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE",
-                        "say whom to trust: --accept, --measurement, --policy or --ca; see avocado "
-                        "verify --help");
+                        "give --accept, --measurement, --policy or --ca to say whom to trust; "
+                        "see avocado verify --help");
     }
     if (v->accept != NULL && (v->trust.measurement != NULL || v->trust.policy != NULL)) {
         return cli_fail(
@@ -465,30 +465,32 @@ int cmd_verify(struct cli *c, int argc, char **argv)
     const struct option_spec specs[] = {
         TEXT_OPTION(
             "accept", "FILE", &v->accept,
-            "a release's list of measurements, or rules of evidence; the cluster must admit "
-            "nothing else"),
+            "a release's list of measurements, or a file of attestation rules; the cluster must "
+            "admit nothing else"),
         ACCEPT_FIRMWARE_OPTION(&v->accept_firmware),
         TEXT_OPTION("fingerprint", "HEX", &v->fingerprint,
                     "the cluster's fingerprint, from its owner"),
         FLAG_OPTION("allow-emergency", &v->allows_emergency,
-                    "accept demoted firmware while the owner has declared an emergency"),
+                    "accept outdated firmware while the owner has declared an emergency"),
         TEXT_OPTION("ca-out", "FILE", &v->ca_out, "write the CA file for Redis clients there"),
         TEXT_OPTION("measurement", "HEX", &v->trust.measurement,
-                    "or only the expected measurement of the CAS (avocado measure avocado-cas)"),
+                    "check only that the CAS has this measurement (see 'avocado measure')"),
         TEXT_OPTION("policy", "FILE", &v->trust.policy,
-                    "or a policy of evidence that it must meet (docs/reference/policy.md)"),
+                    "check only that the CAS meets these attestation rules "
+                    "(docs/reference/policy.md)"),
         TEXT_OPTION("software", "FILE", &v->trust.software,
                     "accept software evidence under this root: not protected"),
         TEXT_OPTION("ca", "FILE", &v->ca,
-                    "or the cluster's CA, if it is known already: no evidence is needed then"),
+                    "trust this CA certificate, which you already have, instead of checking "
+                    "evidence"),
         TEXT_OPTION("collateral", "DIR", &v->collateral,
-                    "the vendor's statements, if the CAS sends none"),
+                    "folder with the vendor's certificates, if the CAS sends none"),
         TEXT_OPTION("out", "FILE", &v->files.out,
                     "write a client.yaml there, and CA, key and certificate beside it"),
         TEXT_OPTION("client", "NAME", &v->files.client, "the client's name (default client)"),
         TEXT_OPTION("owner-key", "FILE", &v->files.owner_key,
-                    "the owner's key, to get the certificate immediately; else a request "
-                    "for the owner is written"),
+                    "the owner's key, to get the certificate immediately; without it, a request "
+                    "is written for the owner to sign"),
         TEXT_OPTION("request", "FILE", &v->files.request,
                     "certify this request instead of a new key"),
         {0},

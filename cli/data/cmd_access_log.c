@@ -236,11 +236,12 @@ static int parse_and_run(struct cli *c, struct log_job *j, int argc, char **argv
     uint64_t since_ms = 0;
     const struct option_spec specs[] = {
         FLAG_OPTION("follow", &j->follows, "wait for further events"),
-        TEXT_OPTION("after", "CURSOR", &after, "resume behind the JSON line with this cursor"),
-        {"since", "TIME", "only the last 30s, 10m, 7d or the like", OPTION_MS, &since_ms, 1,
-         TERMS_TTL_MS_MAX, NULL},
+        TEXT_OPTION("after", "CURSOR", &after,
+                    "continue after the event with this cursor, which --json prints"),
+        {"since", "TIME", "only events of the last TIME, such as 30s, 10m or 7d", OPTION_MS,
+         &since_ms, 1, TERMS_TTL_MS_MAX, NULL},
         TEXT_OPTION("user", "NAME", &f->user, "only this user"),
-        TEXT_OPTION("address", "HOST", &f->address, "only connections from there"),
+        TEXT_OPTION("address", "HOST", &f->address, "only connections from this address"),
         TEXT_OPTION("command", "NAME", &f->command, "only this command, such as get or config"),
         TEXT_OPTION("prefix", "P", &f->prefix, "only keys that begin with P"),
         TEXT_OPTION("outcome", "WORD", &f->outcome, "only " LOG_OUTCOME_NAMES),

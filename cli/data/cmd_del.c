@@ -193,8 +193,8 @@ int cmd_del(struct cli *c, int argc, char **argv)
     const struct option_spec specs[] = {
         FLAG_OPTION("key-hex", &key_hex, "every KEY, and P, is hexadecimal"),
         TEXT_OPTION("prefix", "P", &prefix,
-                    "all keys that begin with P; without --yes they are only counted"),
-        FLAG_OPTION("yes", &is_sure, "delete them"),
+                    "delete all keys that begin with P; without --yes they are only counted"),
+        FLAG_OPTION("yes", &is_sure, "confirm the deletion by --prefix"),
         TERMS_IF_PRESENT(terms),
         TERMS_IF_VERSION(terms),
         {0},

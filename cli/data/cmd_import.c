@@ -285,9 +285,8 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
                     "without FILE: delete broken objects, and free unused pages"),
         TEXT_OPTION("prefix", "P", &cluster.prefix, "without FILE: only keys that begin with P"),
         FLAG_OPTION("key-hex", &cluster.key_hex, "P is hexadecimal"),
-        CHOICE_OPTION(
-            "format", RECORDS_FORMATS, &o.format,
-            "what the file is (default: as its first line says, if that is not ambiguous)"),
+        CHOICE_OPTION("format", RECORDS_FORMATS, &o.format,
+                      "format of the file (default: detected from its first line)"),
         FLAG_OPTION("header", &o.header, "CSV, TSV: the first row names the columns"),
         FLAG_OPTION("no-header", &o.no_header, "CSV, TSV: the first row is a record"),
         CALL_OPTION("separator", "C", take_separator, &o.separator,

@@ -299,7 +299,7 @@ int cmd_scan(struct cli *c, int argc, char **argv)
     const struct option_spec specs[] = {
         TEXT_OPTION("prefix", "P", &line.prefix, "only keys that begin with P"),
         {"limit", "N", "at most N keys", OPTION_NUMBER, &line.limit, 1, UINT32_MAX, NULL},
-        FLAG_OPTION("reverse", &line.reverse, "from the end to the start"),
+        FLAG_OPTION("reverse", &line.reverse, "list the keys in descending order"),
         FLAG_OPTION("values", &line.values, "print values, too: KEY<tab>VALUE"),
         FLAG_OPTION("escape", &line.exports, "with --values: use the lossless format of 'export'"),
         FLAG_OPTION("raw", &line.raw, "with --values: do not refuse tabs and newlines"),
@@ -329,7 +329,7 @@ int cmd_export(struct cli *c, int argc, char **argv)
     const struct option_spec specs[] = {
         FLAG_OPTION("rdb", &is_rdb, "write all databases as an RDB file, which Redis 7 loads"),
         TEXT_OPTION("rdb-for", "SERVER", &target,
-                    "the same for redis-7.0, redis-7.4, redis-8.8 or valkey-9"),
+                    "write an RDB file for redis-7.0, redis-7.4, redis-8.8 or valkey-9"),
         TEXT_OPTION("prefix", "P", &line.prefix, "only keys that begin with P"),
         FLAG_OPTION("snapshot", &line.is_snapshot, "read a point-in-time snapshot"),
         FLAG_OPTION("key-hex", &line.key_hex, "START, END and P are hexadecimal"),

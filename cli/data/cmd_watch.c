@@ -134,11 +134,12 @@ int cmd_watch(struct cli *c, int argc, char **argv)
 {
     struct watch_line line = {0};
     const struct option_spec specs[] = {
-        TEXT_OPTION("prefix", "P", &line.prefix, "all keys that begin with P, in place of KEY"),
+        TEXT_OPTION("prefix", "P", &line.prefix,
+                    "watch all keys that begin with P, instead of one KEY"),
         TEXT_OPTION("after", "V", &line.after,
                     "print nothing while KEY has version V (see 'stat'), or is 'absent'"),
-        {"count", "N", "end after N changes", OPTION_NUMBER, &line.count, 1, UINT32_MAX, NULL},
-        FLAG_OPTION("keys-only", &line.is_keys_only, "name the keys, and read no values"),
+        {"count", "N", "exit after N changes", OPTION_NUMBER, &line.count, 1, UINT32_MAX, NULL},
+        FLAG_OPTION("keys-only", &line.is_keys_only, "print only the keys, without their values"),
         FLAG_OPTION("key-hex", &line.key_hex, "KEY and P are hexadecimal, as are printed keys"),
         {0},
     };

@@ -9,9 +9,9 @@
 // clang-format off
 #define REDIS_OPTIONS(o) \
     FLAG_OPTION("once", &(o)->once, "redis://: copy the server once, and do not follow it"), \
-    FLAG_OPTION("merge", &(o)->merges, "Redis: the cluster may have other keys"), \
+    FLAG_OPTION("merge", &(o)->merges, "Redis: allow that the cluster has other keys"), \
     FLAG_OPTION("dry-run", &(o)->is_dry_run, "Redis: only list unsupported keys"), \
-    FLAG_OPTION("skip-unsupported", &(o)->skips_unsupported, "Redis: leave those keys out"), \
+    FLAG_OPTION("skip-unsupported", &(o)->skips_unsupported, "Redis: skip unsupported keys"), \
     FLAG_OPTION("no-verify", &(o)->skips_verification, "Redis: do not compare at the end"), \
     FLAG_OPTION("scan", &(o)->scans, "redis://: read it once by SCAN and DUMP"), \
     FLAG_OPTION("all-primaries", &(o)->wants_all_primaries, \

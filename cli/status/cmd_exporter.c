@@ -158,7 +158,8 @@ int cmd_exporter(struct cli *c, int argc, char **argv)
         {"interval", "TIME", "time between updates (default 5s)", OPTION_MS, &e.interval_ms, 100,
          INTERVAL_MAX_MS, NULL},
         U32_OPTION("client-series", "N", &e.limit.per_client, 0, UINT32_MAX,
-                   "most series of one client's gateways (default 10000)"),
+                   "maximum number of time series from the gateways of one client (default "
+                   "10000)"),
         {0},
     };
     struct explain warning;

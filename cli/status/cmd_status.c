@@ -142,7 +142,8 @@ int cmd_status(struct cli *c, int argc, char **argv)
     struct form form = {0};
     struct option_spec specs[] = {
         [OWNER_OPTIONS] = FLAG_OPTION("connections", &form.connections,
-                                      "show every data session, too: round trips, losses"),
+                                      "also show each connection, with its round-trip time and "
+                                      "lost packets"),
         FLAG_OPTION("metrics", &form.metrics,
                     "print all counters in the text format of Prometheus"),
         {0},

@@ -111,56 +111,61 @@ static const struct {
     const char *text;
 } node_alarms[] = {
     {"DIVERGENCE", ALARM_CRITICAL, has_diverged,
-     "replicas hold different values for the same version of a key; replace the node that "
-     "differs from the others ('diverged_from' in --json)."},
+     "replicas hold different values for the same version of a key. Replace the node that "
+     "differs from the others; see 'diverged_from' in 'avocado status --json'."},
     {"INTEGRITY", ALARM_CRITICAL, was_tampered_with,
-     "the host has altered or destroyed encrypted data; move the node to another host."},
+     "the host has altered or destroyed encrypted data, so the machine is faulty or under "
+     "attack. Move the node to another machine."},
     {"NO INTACT COPY", ALARM_CRITICAL, awaits_damaged_value,
-     "the rebuild waits for a value that a host has damaged and no replica has repaired; if this "
-     "persists, overwrite or delete the keys whose reads fail with INTEGRITY, and it resumes "
-     "automatically (docs/operate/operations.md)."},
+     "the node cannot finish copying, because a value is damaged and no replica has repaired "
+     "it. If this persists, overwrite or delete the keys whose reads fail with INTEGRITY, and "
+     "the copy resumes automatically (docs/operate/operations.md)."},
     {"GROUPS WITHOUT MEMORY", ALARM_CRITICAL, lacks_groups,
-     "enclave memory does not suffice to serve every group; raise it with 'avocado grow'."},
+     "the node has too little enclave memory to serve all of its keys. Raise the limit with "
+     "'avocado grow --enclave-memory'."},
     {"DISK FULL", ALARM_CRITICAL, has_full_disk,
-     "while the disks of a majority are full, only reads and deletes are served; delete keys or "
-     "other files, or enlarge the disk."},
+     "if the disks of most nodes are full, writes fail and only reads and deletes work. Delete "
+     "keys or other files, or enlarge the disk."},
     {"JOURNAL LOST", ALARM_CRITICAL, has_lost_journal,
-     "its files were deleted, replaced or hidden by a mount, so the node has its data only in "
-     "memory. Keep it running: it writes them again, or its log says why it cannot."},
+     "the node's files were deleted, replaced or hidden by a mount, so its data is only in "
+     "memory. Keep it running: it will write the files again, or its log says why it cannot."},
     {"JOURNAL REWRITTEN", ALARM_WARNING, has_rewritten_journal,
-     "its files were deleted, replaced or hidden within the last day, and the node has written "
-     "them again; find the job or mount that did it."},
+     "the node's files were deleted, replaced or hidden within the last day, and it has written "
+     "them again. Find the job or mount that did this."},
     {"NO ANSWER", ALARM_WARNING, is_down,
-     "the process has exited, hangs or is unreachable; read its log (log/node-N.log, journalctl "
-     "or kubectl logs), and leave the other nodes alone."},
+     "the process has exited, hangs or is unreachable. Do not restart other nodes. If it does "
+     "not return by itself, read its log (log/node-N.log, journalctl, kubectl logs, or a "
+     "confidential VM's serial console)."},
     {"GATEWAY UNKNOWN", ALARM_WARNING, has_unknown_gateway,
      "the machine's supervisor has not reported the gateway's state; if this persists, run "
      "'avocado join' there again."},
     {"DISK NEARLY FULL", ALARM_WARNING, has_nearly_full_disk,
      "less than a tenth of the disk is free; delete keys or other files, or enlarge the disk."},
     {"SLOW DISK", ALARM_WARNING, has_slow_disk,
-     "writes and flushes stall, and faster nodes are preferred; look for other load on the disk, "
-     "or replace it."},
+     "writes to this disk take very long, so the cluster prefers faster nodes. Look for other "
+     "load on the disk, or replace it."},
     {"OPEN COMMIT", ALARM_WARNING, has_stuck_stage,
-     "a staged commit has waited over 5 s for a majority to store it, and may block its keys and "
-     "new members; look for nodes that are down, or lack disk space or memory."},
+     "a transaction has waited over 5 s for a majority of the nodes to store it. Until then it "
+     "may block its keys, and keep new nodes from joining. Look for nodes that are down, or "
+     "lack disk space or memory."},
     {"NOT REPLACED YET", ALARM_WARNING, cannot_copy,
-     "the rebuild waits for memory; delete keys, and it resumes automatically."},
+     "the node has too little memory to finish copying its data. Delete keys, and the copy "
+     "resumes automatically."},
     {"DELETED KEYS", ALARM_WARNING, keeps_tombstones,
-     "deleted keys cannot be freed while a member is down; start that member, or run 'avocado "
-     "member replace'."},
+     "the memory of deleted keys cannot be freed while a node is down. Start that node, or run "
+     "'avocado member replace'."},
     {"EXPIRY", ALARM_WARNING, is_behind_expiry,
      "many expired keys have not been deleted yet; if this persists, check the node's clock and "
      "its connections to the other nodes."},
     {"CERTIFICATE NOT RENEWED", ALARM_WARNING, is_not_renewed,
-     "new clients refuse a node whose certificate has expired; check that it reaches the CAS, "
-     "and read its log."},
+     "the node's certificate is about to expire, and new clients will then refuse the node. "
+     "Check that it reaches the CAS, and read its log."},
     {"SWAPPABLE", ALARM_WARNING, is_swappable,
-     "enclave memory may be swapped to disk; run 'avocado doctor' on that machine "
-     "(locked-memory)."},
+     "the operating system may swap enclave memory to disk. Run 'avocado doctor' on that "
+     "machine, and see its line 'locked-memory'."},
     {"ENCLAVE MEMORY", ALARM_NOTICE, pages_its_index,
-     "80 % or more is used; with more keys the index is paged to host memory, which is slower. "
-     "'avocado grow' raises the limit."},
+     "80 % or more is used. With more keys, parts of the index move to host memory, which is "
+     "slower. 'avocado grow --enclave-memory' raises the limit."},
 };
 
 static void add_refusals(json_t *list, const struct view *v)
@@ -193,11 +198,12 @@ static void add_memory(json_t *list, const struct view *v)
         most = is_short_of_memory(v, &v->nodes[i]) && percent > most ? percent : most;
     }
     if (nodes != NULL) {
-        alarm_add(
-            list, "MEMORY", most >= MEMORY_FULL_PERCENT ? ALARM_CRITICAL : ALARM_WARNING, nodes,
-            "the fullest uses %d %% of its host memory; a full node takes only deletes and values "
-            "that are no longer than the old ones. Delete keys, or see 'avocado grow'.",
-            (int)most);
+        alarm_add(list, "MEMORY", most >= MEMORY_FULL_PERCENT ? ALARM_CRITICAL : ALARM_WARNING,
+                  nodes,
+                  "the fullest node uses %d %% of its host memory, which holds the values. A full "
+                  "node refuses new keys and longer values. Delete keys, or raise the limit with "
+                  "'avocado grow --host-memory'.",
+                  (int)most);
     }
 }
 
@@ -264,8 +270,8 @@ static void add_links(json_t *list, const struct view *v)
     }
     if (from != 0) {
         alarm_add(list, "LINK DOWN", ALARM_WARNING, json_incref(nodes),
-                  "node %lld does not reach node %lld, although both run; let TCP and UDP pass "
-                  "between these nodes, and do not restart them.",
+                  "node %lld does not reach node %lld, although both are running. Allow TCP and "
+                  "UDP between these nodes, and do not restart them.",
                   (long long)from, (long long)to);
     }
     json_decref(nodes);
@@ -278,8 +284,8 @@ static void add_network(json_t *list, const struct view *v)
     if (nodes != NULL) {
         alarm_add(list, "UNREACHABLE", v->silent_n == v->nodes_n ? ALARM_CRITICAL : ALARM_WARNING,
                   nodes,
-                  "this machine gets no answer, although others did seconds ago; if this persists, "
-                  "check its network.");
+                  "this machine gets no answer, although other machines got one seconds ago. If "
+                  "this persists, check this machine's network.");
     }
     (void)add_udp(list, v->survey, false);
     if (!add_udp(list, v->survey, true)) {
@@ -384,14 +390,15 @@ static void add_trust(json_t *list, const struct view *v)
 
     if (s->certificate.until_s != 0 && certificate_ends_soon(&s->certificate, s->now_s)) {
         alarm_add(list, "YOUR CERTIFICATE ENDS", ALARM_WARNING, NULL,
-                  "at %s, and then the cluster refuses you; 'avocado renew' gets a new one.",
+                  "at %s, and the cluster will then refuse this client. Run 'avocado renew' to "
+                  "get a new one.",
                   attest_time_format(s->certificate.until_s, until));
     }
     if (ends || trouble[0] != '\0') {
-        alarm_add(
-            list, "COLLATERAL", ALARM_WARNING, NULL,
-            "%s%sonce it expires, machines cannot join; renew it with 'avocado attest fetch'.",
-            trouble, trouble[0] == '\0' ? "" : "; ");
+        alarm_add(list, "COLLATERAL", ALARM_WARNING, NULL,
+                  "%s%sonce the vendor's certificates and revocation lists expire, machines cannot "
+                  "join. Renew them with 'avocado attest fetch'.",
+                  trouble, trouble[0] == '\0' ? "" : "; ");
     }
     for (size_t i = 0; i < v->nodes_n; i++) {
         says_software |= strcmp(v->nodes[i].report->tee, "software") == 0;

@@ -27,8 +27,9 @@ static void add_cas(json_t *list, const struct view *v)
     }
     if (s->cas[0] != '\0' && s->health == NULL && (!s->is_local || s->cas_process != NODE_NONE)) {
         alarm_add(list, "NO CAS", ALARM_WARNING, NULL,
-                  "joins, renewals of certificates and changes of members wait for it%s.",
-                  v->reports_n > 0 ? "; reads and writes do not" : "");
+                  "the configuration and attestation service does not answer. Until it is back, "
+                  "no node can start or be replaced, and no certificate is renewed%s.",
+                  v->reports_n > 0 ? "; reads and writes continue" : "");
     }
     json_array_foreach(json_object_get(s->health, "cas_members"), i, member)
     {
@@ -40,14 +41,16 @@ static void add_cas(json_t *list, const struct view *v)
     if (at > 0 ||
         field_number(s->health, "cas_voters_live") < field_number(s->health, "cas_voters")) {
         alarm_add(list, "CAS MEMBER SILENT", ALARM_WARNING, NULL,
-                  "%s %s; bring it back before another fails, or see 'avocado quorum --help'.",
+                  "%s %s. Start that member before another one fails, or remove it with "
+                  "'avocado quorum remove'.",
                   at > 0 ? "no answer from" : "a restarted member",
                   at > 0 ? silent : "has no vote yet");
     }
     if (field_flag(s->health, "cas_changes_lost")) {
         alarm_add(list, "CAS CHANGES LOST", ALARM_CRITICAL, NULL,
-                  "the CAS was restarted from an outdated disk ('avocado policy audit'). Check "
-                  "revocations and invites, then set the policy again to clear this.");
+                  "the CAS was restarted from an outdated disk, and has forgotten recent "
+                  "changes; see 'avocado policy audit'. Check revocations and invites, then set "
+                  "the policy again to clear this alarm.");
     }
     if (!field_is(s->health, "policy_old_firmware", "")) {
         alarm_add(list, "OLD FIRMWARE ACCEPTED", ALARM_WARNING, NULL, "%s.",
@@ -124,11 +127,13 @@ void view_alarms_of_cas(json_t *list, const struct view *v)
 
 static void add_backups(json_t *list, const json_t *health)
 {
-    static const char *const steps[][2] = {{"backup", "the last one could not be taken"},
-                                           {"folder", "the folder lacks the newest one"},
-                                           {"s3", "the bucket lacks the newest one"},
-                                           {"command", "the command has not taken the newest one"},
-                                           {"check", "no machine can look for the last one"}};
+    static const char *const steps[][2] = {
+        {"backup", "the last backup could not be taken"},
+        {"folder", "the newest backup is not in the backup folder"},
+        {"s3", "the newest backup is not in the bucket"},
+        {"command", "the backup command has not taken the newest "
+                    "backup"},
+        {"check", "no machine can check that the last backup exists"}};
 
     for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
         const json_t *f = json_object_get(json_object_get(health, "backup_failures"), steps[i][0]);
@@ -136,7 +141,8 @@ static void add_backups(json_t *list, const json_t *health)
         if (f != NULL) {
             alarm_add(list, "BACKUP FAILED", ALARM_WARNING, NULL, "%s: %s.", steps[i][1],
                       field_is(f, "error", "")
-                          ? "the CAS's machine logs why, and status with the owner's key says it"
+                          ? "run 'avocado status' with the owner's key to see why, or read "
+                            "the log on the machine of the CAS"
                           : field_text(f, "error"));
         }
     }
@@ -153,12 +159,14 @@ static void add_backups(json_t *list, const json_t *health)
     } else if (field_flag(health, "backup_missing")) {
         alarm_add(
             list, "BACKUP MISSING", ALARM_WARNING, NULL,
-            "no machine finds the last backup; 'avocado backup --scheduled D --find-last' says "
-            "why, and without --find-last takes a new one.");
+            "no machine finds the last backup. On a machine of the CAS, 'avocado backup "
+            "--scheduled D --find-last' says why; without --find-last it takes a new backup. D "
+            "is the folder of the CAS.");
     } else if (field_flag(health, "backup_overdue")) {
         alarm_add(list, "BACKUP OVERDUE", ALARM_WARNING, NULL,
-                  "the last good backup is missing or too old; the CAS's machine logs why "
-                  "(log/supervisor.log and backup.log, journalctl or kubectl logs).");
+                  "the last good backup is missing or too old. The log on the machine of the "
+                  "CAS says why (log/supervisor.log and backup.log, journalctl, kubectl logs, "
+                  "or a confidential VM's serial console).");
     }
 }
 
@@ -175,31 +183,32 @@ static void add_storage(json_t *list, const struct survey *s)
     }
     if (field_number(health, "unflushed_generation") != 0) {
         alarm_add(list, "UNFLUSHED WRITES", ALARM_WARNING, NULL,
-                  "a power cut or crash may have lost puts and deletes of the last flush interval; "
-                  "generation %lld began after it ('avocado journal dismiss' clears this).",
+                  "a power cut or crash may have lost the puts and deletes of the last flush "
+                  "interval; generation %lld of the cluster's data began after that. Run "
+                  "'avocado journal dismiss' to clear this alarm.",
                   (long long)field_number(health, "unflushed_generation"));
     }
     if (field_number(health, "disks_refused") > 0) {
         alarm_add(list, "DISKS REFUSED", ALARM_WARNING, NULL,
-                  "%lld; 'avocado policy audit' says why, docs/operate/recovery.md what to do.",
+                  "%lld were outdated or damaged. 'avocado policy audit' says why, and "
+                  "docs/operate/recovery.md says what to do.",
                   (long long)field_number(health, "disks_refused"));
     }
     if (field_number(health, "backup_broken") != 0) {
-        alarm_add(
-            list, "BROKEN OBJECTS", ALARM_WARNING, NULL,
-            "scheduled backups fail until these objects are restored or removed; see 'avocado "
-            "check'.");
+        alarm_add(list, "BROKEN OBJECTS", ALARM_WARNING, NULL,
+                  "some collections or large values lack a part, and scheduled backups fail until "
+                  "they are restored or removed. 'avocado check' lists them.");
     }
     if (field_flag(health, "paused")) {
         alarm_add(list, "PAUSED", ALARM_CRITICAL, NULL,
-                  "applications and scheduled backups wait; after the restore, run 'avocado client "
-                  "resume'.");
+                  "applications are blocked, and no scheduled backup is taken. After the "
+                  "restore, run 'avocado client resume'.");
     }
     add_backups(list, health);
     if (s->is_folder_full) {
         alarm_add(list, "DISK FULL", ALARM_CRITICAL, NULL,
-                  "the disk of %s is full; without space there no process starts, the CAS changes "
-                  "nothing, and logs are lost.",
+                  "the disk of %s is full. Until you free some space, no process can start, the "
+                  "CAS cannot store changes, and log lines are lost.",
                   s->folder);
     }
 }

@@ -67,7 +67,9 @@ static void add_services(json_t *list, const struct survey *s)
             view_process_name(s->gateway_process));
     }
     if (field_flag(health, "level_held")) {
-        add(list, "upgrade", false, "level %lld is held; see 'avocado upgrade --help'",
+        add(list, "upgrade", false,
+            "level %lld is held, so the cluster keeps its present data formats until 'avocado "
+            "upgrade --finish'",
             number(health, "level"));
     }
 }

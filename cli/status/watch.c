@@ -15,7 +15,8 @@ void watch_options(struct watch *w, struct option_spec to[static WATCH_OPTIONS])
         {"interval", "TIME", "time between updates (default 1s)", OPTION_MS, &w->interval_ms, 100,
          60000, NULL},
         FLAG_OPTION("keys", &w->with_keys,
-                    "show hot keys, and those of slow commands; for the client named owner"),
+                    "show the busiest keys, and the keys of slow commands; only the client "
+                    "'owner' may"),
     };
 
     w->interval_ms = 1000;

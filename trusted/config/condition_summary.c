@@ -39,14 +39,16 @@ const char *condition_advice(enum condition k)
     case CONDITION_WHOLE:
         return "every key has all its replicas";
     case CONDITION_DEGRADED:
-        return "the cluster serves, but another failure may stop it; leave the running "
-               "nodes alone, and bring back what is missing or add a machine";
+        return "the cluster serves, but another failure may stop it; leave the running nodes "
+               "alone. A node that has exited is normally restarted automatically; if one stays "
+               "missing, start its machine or add a new one";
     case CONDITION_NO_MAJORITY:
-        return "keys without a majority are not served; check the network and the "
-               "missing machines, and do not restart a node that runs: its memory holds the data";
+        return "keys without a majority are not served; check the network and the missing "
+               "machines. Do not restart a running node, because its memory holds the data";
     case CONDITION_LOST:
         break;
     }
-    return "a majority has lost its memory, and its keys are not served; leave the "
-           "running nodes alone, and read about accept-loss in avocado(1) before you decide";
+    return "a majority has lost its memory, and its keys are not served; leave the running nodes "
+           "alone. 'avocado member accept-loss' continues with the remaining data, but first read "
+           "docs/operate/operations.md";
 }

@@ -21,11 +21,11 @@ struct up_gateway {
 
 #define UP_GATEWAY_OPTIONS(g)                                                                      \
     TEXT_OPTION("redis", "PORT|any|no", &(g)->wish,                                                \
-                "where Redis clients connect (default 6379 if it is free)"),                       \
+                "port for Redis clients (default 6379 if it is free)"),                            \
         TEXT_OPTION("redis-bind", "IP", &(g)->bind,                                                \
-                    "serve them at this address, with a password and without TLS"),                \
+                    "accept Redis clients at this address, with a password but without TLS"),      \
         TEXT_OPTION("redis-password-file", "FILE", &(g)->password_file,                            \
-                    "that password (default: a random one, which is printed)"),                    \
+                    "file with the password for --redis-bind (default: print a random one)"),      \
         FLAG_OPTION("redis-no-password", &(g)->has_no_password,                                    \
                     "give full access to anyone who reaches the port")
 

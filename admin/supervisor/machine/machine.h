@@ -276,7 +276,7 @@ struct machine_zone {
 };
 #define MACHINE_ZONE_OPTIONS(z)                                                                    \
     TEXT_OPTION("zone", "NAME", &(z)->name,                                                        \
-                "its availability zone; may be changed while it runs"),                            \
+                "this machine's availability zone, which you can change later"),                   \
         FLAG_OPTION("allow-empty-zone", &(z)->may_be_empty, "ignore an empty --zone")
 RESULT machine_check_zone(const struct machine_zone *zone, struct explain *why); /* USAGE */
 RESULT machine_set_zone(const struct machine *m, const struct machine_zone *zone,

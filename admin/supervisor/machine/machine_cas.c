@@ -23,6 +23,14 @@ const char *const machine_cas_options[MACHINE_CAS_OPTIONS][2] = {
     {"--collateral", "DIR"}, {"--pcs", "URL"},          {"--pcs-root-crl", "URL"},
     {"--kds", "URL"},        {"--tcb-update", "WHICH"}, {"--vendor-ca", "FILE"}};
 
+static const char *const cas_option_help[MACHINE_CAS_OPTIONS] = {
+    "folder with Intel's and AMD's certificates and revocation lists",
+    "download Intel's collateral from this PCS or PCCS",
+    "download the revocation list of Intel's root certificate from here",
+    "download AMD's collateral from this KDS",
+    "use Intel's standard (default) or early ratings of firmware",
+    "trust this CA for those downloads, instead of the system's CAs"};
+
 void machine_cas_specs(const char *values[static MACHINE_CAS_OPTIONS],
                        struct option_spec specs[static OPTIONS_MAX])
 {
@@ -36,7 +44,7 @@ void machine_cas_specs(const char *values[static MACHINE_CAS_OPTIONS],
         if (s->name == NULL) {
             *s = (struct option_spec){.name = name,
                                       .value_name = machine_cas_options[i][1],
-                                      .help = "as for avocado-cas",
+                                      .help = cas_option_help[i],
                                       .kind = OPTION_TEXT,
                                       .to = &values[i]};
         }

@@ -128,8 +128,8 @@ class Lifecycle(Case):
             self.assertEqual(self.expect(c.avocado("get", "k"), OK).stdout, b"v")
             code, status = c.status()
             self.assertEqual((code, status["cas"]["up"]), (OK, False))
-            self.expect(run("avocado", "status", "--dir", c.dir), OK, "NO CAS", "reads and writes do not",
-                        "joins, renewals of certificates and changes of members wait")
+            self.expect(run("avocado", "status", "--dir", c.dir), OK, "NO CAS", "reads and writes continue",
+                        "no node can start or be replaced, and no certificate is renewed")
             c.kill(2)
             with tempfile.NamedTemporaryFile() as log:
                 joiner = subprocess.Popen(c.daemon(2), stderr=log)

@@ -88,7 +88,7 @@ class Status(Case):
             added = self.expect(m.owner("client", "add", "web", "read:web/", "--json"), OK)
             web = self.log_in(m, "web", json.loads(added.stdout)["invite"])
             done = self.eventually("nodes answer", lambda: (d := within(web, "status")).returncode == REFUSED and d, HANG_S)
-            self.expect(done, REFUSED, "not shown", "right status")
+            self.expect(done, REFUSED, "not shown", "right 'status'")
             self.assertNotIn(b"has no quorum", done.stdout)
             self.eventually("JSON agrees", lambda: json.loads(within(web, "status", "--json").stdout)["status"] == "REFUSED")
 

@@ -135,5 +135,5 @@ class Words(Case):
             done = run("avocado", "status", "--dir", c.dir)
             self.assertEqual(done.returncode, UNAVAILABLE)
             self.assertIn(b"Connection refused", done.stdout)
-            self.assertNotIn(b"reads and writes do not", done.stdout)
+            self.assertNotIn(b"reads and writes continue", done.stdout)
             self.expect(c.up(), REFUSED, "all replicas lost their memory")

@@ -25,6 +25,13 @@ class Help(Case):
             needs = command not in "up init join login down ready verify supervise attest measure doctor".split()
             self.assertEqual("--cluster FILE" in said, needs, command)
 
+    def test_the_report_of_measure_is_no_list(self):
+        with tempfile.NamedTemporaryFile() as report:
+            Path(report.name).write_bytes(self.expect(run("avocado", "measure", BUILD / "avocado-cas"), OK).stdout)
+            for option in "--accept", "--policy":
+                self.expect(run("avocado", "verify", "127.0.0.1:1", option, report.name), USAGE,
+                            "the report that 'avocado measure' prints", "list of measurements")
+
     def test_no_cluster(self):
         with tempfile.TemporaryDirectory() as d:
             for words in (["avocado", "get", "x"], ["avocado-bench"]):

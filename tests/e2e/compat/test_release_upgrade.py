@@ -115,7 +115,7 @@ class Killed(UnderLoad):
         with OldCluster() as c:
             table = self.fill(c)
             with self.recorded(c, NEW, "mix"):
-                for words in (b"upgrading", b"LAS end", b"are back"):
+                for words in (b"upgrading", b"(CAS and LAS) ...", b"are back"):
                     self.kill_at(c.start_upgrade("--to", NEW), words)
                 self.kill_while_node_leaves(c, 2)
             self.eventually("node 2 is back", lambda: c.versions()[1] == version(NEW) and c.whole())
@@ -154,7 +154,7 @@ class Resumed(UnderLoad):
     def test_the_node_that_may_be_leaving_goes_first(self):
         """The journal is that of a run which was killed just when it was to signal node 3."""
         with OldCluster() as c:
-            self.kill_at(c.start_upgrade("--to", NEW), b"lets these programs in")
+            self.kill_at(c.start_upgrade("--to", NEW), b"now admits these programs")
             journal = c.dir / "upgrade.json"
             journal.write_text(json.dumps({**json.loads(journal.read_text()), "ending": {"node": 3, "pid": c.pid(3)}}))
             said = self.expect(c.upgrade("--to", NEW, "--hold"), OK).stdout

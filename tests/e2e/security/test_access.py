@@ -40,7 +40,7 @@ class Access(WorldCase):
             self.expect(web("put", key, "hidden" if key[0] != "a" else "seen"), OK)
 
         def refused(done, right):
-            self.expect(done, REFUSED, f"does not have the right {right}")
+            self.expect(done, REFUSED, f"does not have the right '{right}'")
             self.assertNotIn(b"hidden", done.stdout + done.stderr)
 
         # A reader reads, and does nothing else.
@@ -79,7 +79,7 @@ class Access(WorldCase):
         # Every refusal is counted; only who may see the state sees it.
         status = json.loads(of_b("status", "--json").stdout)
         self.assertGreaterEqual(total(status, "requests_forbidden"), 12)
-        self.assertIn(b"does not have the right status", reader("status").stdout)
+        self.assertIn(b"does not have the right 'status'", reader("status").stdout)
 
         # CAS-39: a client that is at work loses its sessions within the documented bound.
         def clients():

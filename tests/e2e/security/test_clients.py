@@ -36,6 +36,13 @@ def put(yaml, key):
 
 
 class Certificates(ClientsCase):
+    def test_the_suggested_command_is_allowed(self):
+        self.expect(self.cluster.avocado("put", "KEY", "x"), OK)
+        for right in "read", "write", "scan", "status", "audit":
+            yaml = self.cluster.base / f"may-{right}" / "client.yaml"
+            said = self.expect(self.client("add", f"may-{right}", f"{right}:", "--out", yaml), OK).stdout.decode()
+            self.expect(run(*said.split("Try:")[1].split()), OK)
+
     def test_a_leaked_key_is_replaced_under_its_name(self):
         yaml, stolen = (self.cluster.base / name / "client.yaml" for name in ("web", "stolen"))
         invite = self.ordered("add", "web", "--prefix", "web:", "read:prices:")["invite"]
