@@ -184,5 +184,11 @@ bool upgrade_journal_aim(struct upgrade *u)
         (void)json_object_del(u->journal, "supervisor");
         free(measured);
     }
+    /* Identical programs in another folder need a restart too. A supervisor starts the programs
+     * beside it, and the user may delete the folder that the cluster is said to have left. */
+    if (!field_is(u->journal, "to", "") && !field_is(u->journal, "to", u->roll.target.folder)) {
+        (void)json_object_del(u->journal, "supervisor");
+    }
+    (void)json_object_set_new(u->journal, "to", json_string(u->roll.target.folder));
     return upgrade_journal_set(u, "done", json_false());
 }

@@ -4,6 +4,7 @@
 import json
 import os
 import pty
+import shutil
 import signal
 import socket
 import subprocess
@@ -12,6 +13,7 @@ import time
 from pathlib import Path
 
 from cluster import BUILD, OK, REFUSED, Case, Cluster, run
+from releases import install
 from rights import LOOKING, MOUNTS
 
 
@@ -109,6 +111,20 @@ class Signals(Case):
                             lambda: "waits for the copy of node 1, 60 s at most" in log.read_text())
             signal.pidfd_send_signal(second, signal.SIGTERM)
             self.ends(second)
+
+    def test_going_back_between_identical_programs(self):
+        """The folder that the cluster has left can be deleted, and nodes still restart."""
+        with Cluster(restart=True) as c:
+            table = self.filled(c, c.base, 100)
+            copy = install(BUILD, c.base / "copy", "avocado-gateway")
+            self.expect(run("avocado", "upgrade", "--dir", c.dir, "--to", copy, "--hold", timeout=120), OK)
+            before = self.incarnations(c)
+            self.expect(run("avocado", "upgrade", "--dir", c.dir, "--back", timeout=120), OK, "nothing was lost")
+            self.assertTrue(self.new_and_whole(c, before))
+            self.expect(run("avocado", "upgrade", "--dir", c.dir, "--back"), OK, "no node had to be restarted")
+            shutil.rmtree(copy)
+            self.expect(run("avocado", "restart", "--dir", c.dir, timeout=120), OK)
+            self.expect(c.avocado("check", table), OK)
 
     def test_restart_under_load(self):
         """avocado restart: every process is a new one, no client sees an error, every key is there."""
