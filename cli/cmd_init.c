@@ -109,7 +109,7 @@ static enum err check(const struct init *o, struct explain *why)
     } else if (o->evidence != NULL && strncmp(o->evidence, "sgx", 3) == 0 &&
                o->in_enclave.bundle == NULL) {
         explain(why, "--evidence sgx needs the --bundle with the CAS's enclave; see "
-                     "docs/operate/enclaves.md");
+                     "docs/operate/confidential.md");
     } else if (o->evidence != NULL && o->accept == NULL) {
         explain(why, "--evidence is the CAS's own; say with --accept what replicas must show");
     } else if (o->replace_ms != 0 && o->replace_ms < REPLACE_MIN_MS) {

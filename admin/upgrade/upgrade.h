@@ -5,7 +5,7 @@
 /*
  * `avocado upgrade` makes every process of a cluster run the programs of one
  * folder. Going back is the same with the former folder. Every step looks at what is there before
- * it acts, so the command may be killed anywhere and given again. docs/operate/compatibility.md
+ * it acts, so the command may be killed anywhere and given again. docs/operate/upgrades.md
  *
  *   cmd_upgrade.c        the options, and the order of the steps
  *   upgrade_cas.c        the level, and the measurements in the policy

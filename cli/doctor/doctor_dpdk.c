@@ -66,10 +66,9 @@ static void examine_vfio(int root, struct doctor_sheet *to)
     doctor_text(c->found, sizeof(c->found), "/dev/vfio/vfio %s, %u IOMMU groups",
                 has_vfio ? "is there" : "is missing", groups);
     if (!has_vfio) {
-        doctor_advise(
-            c, DOCTOR_WORSE,
-            "modprobe vfio-pci, to give a NIC to --io dpdk (docs/operate/dpdk.md); others need it "
-            "not");
+        doctor_advise(c, DOCTOR_WORSE,
+                      "modprobe vfio-pci, to give a NIC to --io dpdk "
+                      "(docs/operate/deploy.md#networking-with-dpdk); otherwise ignore this");
     } else if (groups == 0) {
         doctor_advise(c, DOCTOR_WORSE,
                       "boot with intel_iommu=on or amd_iommu=on: without an IOMMU a NIC of --io "

@@ -6,7 +6,7 @@
  * Packets without the kernel: ports of DPDK, each with addresses of its own (host/dpdk/frame), one
  * queue per shard. All of it lies in avocado-dpdk.so, which is loaded with dpdk_open and not
  * before; where it was not built (meson option `dpdk`) that fails, with the remedy.
- * docs/operate/dpdk.md is for operators, docs/internals/adr/0071 says why it is so.
+ * docs/operate/deploy.md is for operators, docs/internals/adr/0071 says why it is so.
  *
  *   shard 0   shard 1   ...          one thread each, polls its queue of every port
  *     |  \    /  |                   a datagram for another shard goes to that one's inbox

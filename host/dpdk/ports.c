@@ -67,7 +67,8 @@ static RESULT start_eal(struct dpdk *d, char why[static DPDK_WHY])
         (void)snprintf(
             why, DPDK_WHY,
             "DPDK does not start: %s; its own words are above. Without hugepages it needs "
-            "--no-huge, without NICs --no-pci; see `avocado doctor` and docs/operate/dpdk.md",
+            "--no-huge, without NICs --no-pci; see `avocado doctor` and "
+            "docs/operate/deploy.md#networking-with-dpdk",
             rte_strerror(rte_errno));
         return ERR_IO;
     }

@@ -22,7 +22,7 @@ from local.clusters import pause
 sys.path.append(str(ROOT / "tests/e2e/resp"))
 from stock_workers import WorkersCase  # noqa: E402
 
-MANUAL = (ROOT / "docs/operate/load-balancer.md").read_text().replace(".example", ".test")
+MANUAL = (ROOT / "docs/operate/deploy.md").read_text().split("\n## A load balancer\n")[1].replace(".example", ".test")
 HAPROXY = shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin")
 # A gateway or balancer that takes a stall for a cut closes connections within 4 s.
 STALL_S = 5

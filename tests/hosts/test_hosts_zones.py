@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""docs/operate/zones.md: a cluster loses a zone, and one that serves is given zones."""
+"""docs/operate/deploy.md#zones: a cluster loses a zone, and one that serves is given zones."""
 
 import json
 

@@ -57,7 +57,7 @@ RESULT machine_check_enclave(const json_t *settings, struct explain *why)
                 evidence);
     } else if (is_sgx && json_object_get(settings, "bundle") == NULL) {
         explain(why, "--evidence sgx needs the --bundle that the policy names; see "
-                     "docs/operate/enclaves.md");
+                     "docs/operate/confidential.md");
     } else if (json_object_get(settings, "las") != NULL || field_is(settings, "io", "shm")) {
         explain(why, "an enclave reaches no Unix socket; leave out --las, and give --io ring+shm "
                      "for shm");

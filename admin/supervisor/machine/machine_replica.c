@@ -76,7 +76,7 @@ static enum err check_enclave(const json_t *settings, struct explain *why)
     (void)snprintf(path, sizeof(path), "%s.manifest.sgx", enclave);
     if (!field_is(settings, "evidence", "sgx") || enclave[0] != '/' || access(path, R_OK) != 0) {
         explain(why, "--evidence sgx goes with --enclave --bundle DIR, or with --enclave PATH for "
-                     "a signed PATH.manifest.sgx of your own; see docs/operate/enclaves.md");
+                     "a signed PATH.manifest.sgx of your own; see docs/operate/confidential.md");
     } else if ((setting(settings, "io") != NULL && !field_is(settings, "io", "udp")) ||
                setting(settings, "collateral") != NULL) {
         explain(why, "--enclave PATH goes with --io udp, and with collateral that the CAS has");

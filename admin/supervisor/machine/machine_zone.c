@@ -40,7 +40,7 @@ RESULT machine_check_zone(const struct machine_zone *zone, struct explain *why)
 
     if (zone->name != NULL && zone->name[0] == '\0' && zone->may_be_empty) {
         (void)fputs("avocado: warning: --zone is empty, so this machine names no zone; see "
-                    "docs/operate/zones.md\n",
+                    "docs/operate/deploy.md#zones\n",
                     stderr);
     } else if (zone->name != NULL && register_check_zone(zone->name, &inner) != OK) {
         explain(why, "--zone: %s", inner.text);

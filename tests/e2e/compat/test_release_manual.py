@@ -19,6 +19,7 @@ from gateway import python_accepts
 from releases import NEW, OLD, OLD_SOURCE, RELEASE, ReleaseCase, install, since
 
 sys.path.append(str(ROOT / "tests/e2e/kubernetes"))
+from check_docs import anchors  # noqa: E402
 from kubelets import CHART, helm_program  # noqa: E402
 
 PYTHON_LOGIN = "import avocado_kv as kv, sys; kv.login(*sys.argv[1:])"
@@ -149,6 +150,20 @@ class Commands(ReleaseCase):
             for words in documented(r"restore tuesday"):
                 self.succeed(*words, programs=programs)
             self.assertEqual(self.succeed("get", "balance", programs=OLD).strip(), "70")
+
+
+@since("0.6")
+class Paths(ReleaseCase):
+    def test_the_pages_that_it_names_still_exist(self):
+        """Its README and its packaging name them, and its programs print them."""
+        files = [OLD_SOURCE / "README.md", *(OLD_SOURCE / "packaging").rglob("*"), *OLD.glob("avocado*")]
+        named = {found.decode() for file in files if file.is_file()
+                 for found in re.findall(rb"docs/[\w/-]+\.md(?:#[\w-]+)?", file.read_bytes())}
+        self.assertGreater(len(named), 40)
+        for link in sorted(named):
+            path, _, anchor = link.partition("#")
+            with self.subTest(link):
+                self.assertIn(anchor, {"", *anchors(ROOT / path)})
 
 
 @since("0.4")

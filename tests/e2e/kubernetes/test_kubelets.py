@@ -95,7 +95,7 @@ class Kubelets(Lab):
         self.kubectl("wait", "--for=condition=Ready=Unknown", f"node/{host}", f"--timeout={HANG_S}s")
         self.await_status(f"host {host} .* does not answer")
         self.check("a host's death")
-        self.follow("A host that does not come back", HOST=host)
+        self.follow("A machine that does not come back", HOST=host)
         self.await_pods()
         self.check("its pods move")
         self.lab("node", host[-1])

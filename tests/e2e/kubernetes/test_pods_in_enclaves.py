@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Follows docs/operate/kubernetes-enclaves.md under real kubelets and gramine-direct, and then looks at all that the
+"""Follows docs/operate/kubernetes.md#in-enclaves under real kubelets and gramine-direct, and then looks at all that the
 administrators of that Kubernetes can see.
 
 Emulation cannot show three protections of SGX. The seal key of the CAS is the file seal.key, the key that signs
@@ -18,7 +18,6 @@ from pathlib import Path
 from cluster import ROOT
 from kubelets import CHART, HANG_S, PROGRAMS, WRITER, Lab
 
-PAGE = "kubernetes-enclaves.md"
 HOST_1 = "10.77.0.11"
 ADDR_NO_RANDOMIZE = 0x40000
 KEY, VALUE = "the-name-of-a-confidential-key", "the-value-that-no-administrator-may-see"
@@ -52,7 +51,7 @@ class InEnclaves(Lab):
         self.addCleanup(process.terminate)
         return process
 
-    def follow(self, heading, page=PAGE, **words):
+    def follow(self, heading, page="kubernetes.md", **words):
         """With the page's changes for a rehearsal. The lab has no registry, and no collateral is ever requested."""
         return super().follow(heading, page, **words, **{
             "skopeo copy docker-archive:": f"load() {{ {ROOT}/scripts/kubernetes-lab load {self.folder} $1; }}; load ",
@@ -187,7 +186,7 @@ class InEnclaves(Lab):
         self.until("a backup is taken", lambda: self.cluster_health().get("backup_at", 0) > since)
         newest = {pod: max(re.findall(r"\S+\.backup(?!\S)", self.kubectl("exec", pod, "--", "ls", "/data/backups", check=False)), default="")
                   for pod in self.pods() if "-cas" in pod}
-        self.follow("Backups", POD=max(newest, key=newest.get))
+        self.follow("Backups in enclaves", POD=max(newest, key=newest.get))
         self.backup = max((self.work / "backups").glob("*.backup"))
         self.assertEqual(self.redis(f"del {KEY}"), "1")
         self.owner("restore", self.backup, "--key", self.home / "recovery.key", "--ca", self.home / "ca.crt", "--existing=keep")

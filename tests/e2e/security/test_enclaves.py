@@ -219,7 +219,9 @@ class UnderGramine(Scenes, EnclaveCase):
     def test_the_manual(self):
         d = self.folder()
         self.addCleanup(run, "avocado", "down", "--dir", d / "avocado-data")
-        commands = "".join(re.findall(r"```sh\n(.*?)```", (ROOT / "docs/operate/enclaves.md").read_text(), re.S))
+        page = (ROOT / "docs/operate/confidential.md").read_text()
+        commands = "".join(re.search(rf"(?s)# {heading}\n.*?```sh\n(.*?)```", page)[1]
+                           for heading in ("Enclaves on one machine", "Build and measure a bundle"))
         done = subprocess.run(["bash", "-euc", commands], cwd=d, capture_output=True, timeout=900,
                               env={**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}", "AVOCADO_REDIS": "any"})
         self.expect(done, OK, "under gramine-direct", "\nhello\n", "  avocado-gateway\n", "mrsigner")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Patching hosts as docs/operate/enclaves.md says. A new key file stands for a microcode update. QRM-11"""
+"""Patching hosts as docs/operate/confidential.md says. A new key file stands for a microcode update. QRM-11"""
 
 import json
 import os
