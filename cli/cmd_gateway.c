@@ -290,8 +290,9 @@ static int run(struct command *k, const char *order)
         }
         return cli_fail(
             k->cli, CLI_USAGE, "USAGE",
-            "%s was not created by 'avocado init'; 'avocado up' starts a gateway with --redis, "
-            "and guests have a role for it",
+            "%s was not created by 'avocado init'. For a local cluster, 'avocado up' starts the "
+            "gateway, and the file gateway.port in its folder has the port. A confidential VM "
+            "runs a gateway if that is its role",
             dir);
     }
     k->dir = dir == NULL ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

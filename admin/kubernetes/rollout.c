@@ -69,8 +69,8 @@ static RESULT check_host(const json_t *pod, struct explain *why)
           field_is(condition(pod, "ContainersReady"), "status", "True")) ||
          field_is(condition(pod, "DisruptionTarget"), "reason", "DeletionByTaintManager"))) {
         explain(why,
-                "host %s of pod %s does not answer; see 'kubectl get nodes', and taint the host "
-                "as out of service if it is off for good",
+                "machine %s of pod %s does not answer; see 'kubectl get nodes', and taint the "
+                "machine as out of service if it is off for good",
                 kube_text(pod, "spec.nodeName"), name_of(pod));
         return ERR_POLICY;
     }
@@ -111,7 +111,7 @@ RESULT rollout_check_pod(const json_t *pod, struct explain *why)
 
     TRY(check_host(pod, why));
     if (kube_is_terminating(pod)) {
-        explain(why, "waiting for pod %s on host %s to stop", name_of(pod),
+        explain(why, "waiting for pod %s on machine %s to stop", name_of(pod),
                 kube_text(pod, "spec.nodeName"));
         return ERR_UNAVAILABLE;
     }

@@ -278,7 +278,7 @@ static void examine_guest(const struct machine *m, const struct guest *g, struct
         doctor_text(c->found, sizeof(c->found), "/%s", g->device);
     } else if (has_flag(m, g->host_flag) && !has_flag(m, "hypervisor")) {
         doctor_text(c->found, sizeof(c->found),
-                    "a host that can start such guests, and none itself");
+                    "this machine can start such guests, but is not one itself");
         doctor_advise(c, DOCTOR_MISSING, g->on_host);
     } else {
         doctor_text(c->found, sizeof(c->found), "no /%s", g->device);
@@ -291,11 +291,11 @@ static void examine_guests(const struct machine *m, struct doctor_sheet *to)
     static const struct guest guests[] = {
         {"snp-guest", "sev_guest", "dev/sev-guest", "sev_snp",
          "start this machine as an SEV-SNP guest (AMD EPYC 7003 or later), then modprobe sev-guest",
-         "run Avocado in an SEV-SNP guest of this host", FOR_SNP},
+         "run Avocado in an SEV-SNP guest on this machine", FOR_SNP},
         {"tdx-guest", "tdx_guest", "dev/tdx_guest", "tdx_host_platform",
          "start this machine as a TDX guest (Xeon of the 4th generation or later), then modprobe "
          "tdx-guest",
-         "run Avocado in a TDX guest of this host", FOR_TDX},
+         "run Avocado in a TDX guest on this machine", FOR_TDX},
     };
 
     for (size_t i = 0; i < sizeof(guests) / sizeof(guests[0]); i++) {

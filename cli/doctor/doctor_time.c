@@ -77,7 +77,7 @@ void doctor_examine_time(int root, struct doctor_sheet *to)
     char remedy[sizeof(c->remedy)];
 
     doctor_text(c->found, sizeof(c->found),
-                "no time service is visible; in a container, check the host too");
+                "no time service is visible; in a container, check its machine too");
     for (size_t i = 0; i < sizeof(services) / sizeof(services[0]); i++) {
         const struct time_service *s = &services[i];
 

@@ -168,7 +168,8 @@ int source_find(const struct cli *c, const struct owner *o, struct source *ret)
         if (access(yaml, F_OK) != 0) {
             return cli_fail(
                 c, CLI_UNAVAILABLE, "UNAVAILABLE",
-                "%s has no cluster yet; start the hosts, and run 'avocado owner bootstrap'", dir);
+                "%s has no cluster yet; start the machines, and run 'avocado owner bootstrap'",
+                dir);
         }
         (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", dir);
         own.cluster = yaml;

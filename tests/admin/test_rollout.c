@@ -144,7 +144,7 @@ static void test_a_silent_host_is_named_as_the_cause(void **state)
           "{\"type\": \"Ready\", \"status\": \"False\"},"
           "{\"type\": \"ContainersReady\", \"status\": \"True\"}]}}");
     assert_int_equal(rollout_check_pods(&r, &why), ERR_POLICY);
-    assert_non_null(strstr(why.text, "host h7 of pod a-cas-0 does not answer"));
+    assert_non_null(strstr(why.text, "machine h7 of pod a-cas-0 does not answer"));
 }
 
 static void test_a_silent_host_is_still_named_when_its_pods_are_deleted(void **state)
@@ -157,7 +157,7 @@ static void test_a_silent_host_is_still_named_when_its_pods_are_deleted(void **s
     for (int replicas = NODES; replicas >= NODES - 1; replicas--) {
         json_integer_set(kube_field(r.sets[ROLLOUT_NODES], "spec.replicas"), replicas);
         assert_int_equal(rollout_check_pods(&r, &why), ERR_POLICY);
-        assert_non_null(strstr(why.text, "host h7 of pod a-4 does not answer"));
+        assert_non_null(strstr(why.text, "machine h7 of pod a-4 does not answer"));
     }
 }
 

@@ -207,11 +207,11 @@ static void test_hosts(void **state)
     put_cpu(m, "sev sev_es sev_snp");
     s = look(m);
     assert_modes(&s, "software");
-    assert_non_null(strstr(remedy_of(&s, "snp-guest"), "guest of this host"));
-    assert_null(strstr(remedy_of(&s, "tdx-guest"), "guest of this host"));
+    assert_non_null(strstr(remedy_of(&s, "snp-guest"), "guest on this machine"));
+    assert_null(strstr(remedy_of(&s, "tdx-guest"), "guest on this machine"));
     put_cpu(m, "hypervisor sev_snp"); /* a guest that is shown its host's flags */
     s = look(m);
-    assert_null(strstr(remedy_of(&s, "snp-guest"), "guest of this host"));
+    assert_null(strstr(remedy_of(&s, "snp-guest"), "guest on this machine"));
 }
 
 static void test_sgx(void **state)

@@ -163,8 +163,8 @@ static enum err open_folder(struct machine *m, const char *dir, struct explain *
     }
     if (field_is(m->settings, "command", MACHINE_OF_GUESTS)) {
         explain(why,
-                "%s is the folder of 'avocado owner', and nothing runs in it; start and stop the "
-                "cluster at its hosts",
+                "%s is the folder of 'avocado owner', and nothing runs in it; start and stop "
+                "the cluster on its machines",
                 dir);
         return ERR_USAGE;
     }

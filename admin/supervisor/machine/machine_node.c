@@ -88,7 +88,7 @@ RESULT machine_find_address(const struct machine *m, const struct https_peer *ca
     char route[HOST_MAX_LEN + 1];
 
     if (!find_any_route(cas, route)) {
-        explain(why, "the CAS's host %s has no address, or no route leads there", cas->host);
+        explain(why, "the name %s of the CAS has no address, or no route leads there", cas->host);
         return ERR_UNAVAILABLE;
     }
     if (!field_flag(m->settings, "enrolled") && machine_is_loopback_alias(cas->host) &&

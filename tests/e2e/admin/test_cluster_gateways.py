@@ -209,6 +209,7 @@ class Upgrade(GatewayCase):
                 self.expect(m.owner("upgrade", "--to", new), OK)
 
             self.count_during([self.application(printed, port) for port in ports], upgrade)
+            self.expect(m.owner("upgrade", "--to", new), OK, "no node was restarted")
             scrape = http.client.HTTPConnection("127.0.0.1", metrics)
             self.addCleanup(scrape.close)
             scrape.request("GET", "/metrics")
