@@ -87,6 +87,18 @@ variable "peer_network_id" {
   }
 }
 
+variable "peer_vpn" {
+  description = "Whether the peering passes on the routes of a VPN that ends in the peered network."
+  type        = bool
+  default     = false
+  nullable    = false
+
+  validation {
+    condition     = !var.peer_vpn || var.peer_network_id != null
+    error_message = "peer_vpn needs peer_network_id, the network in which the VPN ends."
+  }
+}
+
 variable "client_cidrs" {
   description = "The ranges from which Redis clients may connect."
   type        = list(string)

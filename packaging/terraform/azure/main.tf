@@ -12,10 +12,19 @@ terraform {
 }
 
 locals {
-  zones          = var.zones
-  machine_type   = coalesce(var.machine_type, var.tee == "snp" ? "Standard_DC4as_v5" : "Standard_DC4es_v6")
-  cloud_settings = { bucket-endpoint = local.has_bucket ? "https://${var.backup_bucket}.blob.core.windows.net" : null }
-  group          = azurerm_resource_group.cluster.name
+  zones        = var.zones
+  machine_type = coalesce(var.machine_type, var.tee == "snp" ? "Standard_DC4as_v5" : "Standard_DC4es_v6")
+  group        = azurerm_resource_group.cluster.name
+
+  cloud_settings = {
+    bucket-endpoint = local.has_bucket ? "https://${var.backup_bucket}.blob.core.windows.net" : null
+
+    # An Azure policy may give a VM further identities. The image of release 0.6 would refuse this setting.
+    identity = startswith(basename(var.image_file), "avocado-0.6.") ? null : azurerm_user_assigned_identity.vms.client_id
+  }
+
+  # Azure demands a login for each VM. The private half of this key was discarded.
+  unused_ssh_key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBANlIjxOClyq+nKg1QTUIpYQWIuW9urd03aEeQ+jUBh"
 }
 
 data "azurerm_client_config" "current" {}
@@ -62,11 +71,11 @@ resource "azurerm_linux_virtual_machine" "vm" {
   provision_vm_agent         = false
   allow_extension_operations = false
 
-  # Azure demands a login. The guest has no SSH server and never reads this key, whose private half was discarded.
+  # The guest has no SSH server, and never reads this key.
   admin_username = "unused"
   admin_ssh_key {
     username   = "unused"
-    public_key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBANlIjxOClyq+nKg1QTUIpYQWIuW9urd03aEeQ+jUBh"
+    public_key = local.unused_ssh_key
   }
 
   os_disk {
@@ -84,7 +93,7 @@ resource "azurerm_linux_virtual_machine" "vm" {
 
   # A change would stop all three VMs at once. A VM takes the new values when it is replaced with -replace.
   lifecycle {
-    ignore_changes = [admin_ssh_key, identity, os_disk, size, source_image_id, user_data]
+    ignore_changes = [additional_capabilities, admin_ssh_key, identity, os_disk, size, source_image_id, user_data]
   }
 
   depends_on = [

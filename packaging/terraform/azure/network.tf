@@ -6,13 +6,23 @@ locals {
   existing_subnet_cidr = local.new_network ? null : [for range in data.azurerm_subnet.existing[0].address_prefixes : range if can(cidrnetmask(range))][0]
 
   # Azure refuses a rule whose ranges overlap, so members and administrators have separate rules.
-  allowed = [
+  allowed = concat([
     { name = "members-tcp", protocol = "Tcp", ports = local.cluster_tcp_ports, sources = var.addresses },
     { name = "members-udp", protocol = "Udp", ports = local.cluster_udp_ports, sources = var.addresses },
     { name = "admins-tcp", protocol = "Tcp", ports = local.cluster_tcp_ports, sources = var.admin_cidrs },
     { name = "admins-udp", protocol = "Udp", ports = local.cluster_udp_ports, sources = var.admin_cidrs },
     { name = "clients", protocol = "Tcp", ports = [local.redis_port], sources = var.client_cidrs },
-  ]
+    ], [
+    for nic in azurerm_network_interface.jump : { name = "jump-host", protocol = "Tcp", ports = local.jump_host_ports, sources = [nic.private_ip_address] }
+  ])
+
+  peering_from_peer = var.peer_network_id == null ? null : {
+    name                      = var.name
+    resource_group_name       = split("/", var.peer_network_id)[4]
+    virtual_network_name      = split("/", var.peer_network_id)[8]
+    remote_virtual_network_id = azurerm_virtual_network.cluster[0].id
+    allow_gateway_transit     = var.peer_vpn
+  }
 }
 
 data "azurerm_subnet" "existing" {
@@ -47,14 +57,34 @@ resource "azurerm_virtual_network_peering" "to_peer" {
   resource_group_name       = local.group
   virtual_network_name      = azurerm_subnet.vms[0].virtual_network_name
   remote_virtual_network_id = var.peer_network_id
+  use_remote_gateways       = var.peer_vpn
+  allow_forwarded_traffic   = var.peer_vpn
+
+  # The peer must offer its gateway first.
+  depends_on = [azurerm_virtual_network_peering.from_peer, var.peering_from_peer]
 }
 
+# A provider manages only one subscription, and a module cannot ask for a second provider just in some cases. So the caller
+# may create this half itself, from the output of the same name.
 resource "azurerm_virtual_network_peering" "from_peer" {
-  count                     = var.peer_network_id == null ? 0 : 1
-  name                      = var.name
-  resource_group_name       = split("/", var.peer_network_id)[4]
-  virtual_network_name      = split("/", var.peer_network_id)[8]
-  remote_virtual_network_id = azurerm_virtual_network.cluster[0].id
+  count                     = var.peer_network_id != null && var.peering_from_peer == null ? 1 : 0
+  name                      = local.peering_from_peer.name
+  resource_group_name       = local.peering_from_peer.resource_group_name
+  virtual_network_name      = local.peering_from_peer.virtual_network_name
+  remote_virtual_network_id = local.peering_from_peer.remote_virtual_network_id
+  allow_gateway_transit     = local.peering_from_peer.allow_gateway_transit
+
+  lifecycle {
+    precondition {
+      condition     = lower(split("/", var.peer_network_id)[2]) == lower(data.azurerm_client_config.current.subscription_id)
+      error_message = "peer_network_id is in another subscription, which needs a provider of its own; see peering_from_peer in docs/operate/clouds/azure.md."
+    }
+  }
+}
+
+output "peering_from_peer" {
+  description = "The arguments of the peering from peer_network_id to the new network."
+  value       = local.peering_from_peer
 }
 
 # VMs behind an internal load balancer have no outbound access, but the CAS fetches collateral from AMD or Intel.

@@ -66,6 +66,12 @@ variable "subnet_id" {
   }
 }
 
+variable "peering_from_peer" {
+  description = "The peering from peer_network_id to the new network, if the caller creates it. The default is that the module does."
+  type        = object({ id = string })
+  default     = null
+}
+
 variable "backup_bucket" {
   description = "The globally unique name of a new storage account for backups. The default is none."
   type        = string

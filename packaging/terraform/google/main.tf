@@ -102,8 +102,21 @@ resource "google_compute_disk" "data" {
   size   = var.disk_gb
   labels = var.tags
 
-  # The provider would shrink a disk by replacing it with an empty one.
-  deletion_policy = var.deletion_protection ? "PREVENT" : "DELETE"
+  # The resource below protects the disks. PREVENT would also keep an empty disk in a zone that has refused its VM.
+  deletion_policy = "DELETE"
+}
+
+# The provider would shrink a disk by replacing it with an empty one. This resource exists once the whole cluster has been
+# created, and must be destroyed before any data disk can be, which it refuses.
+resource "terraform_data" "deletion_protection" {
+  input            = var.deletion_protection
+  triggers_replace = google_compute_disk.data[*].disk_id
+  depends_on       = [google_compute_forwarding_rule.redis]
+
+  provisioner "local-exec" {
+    when    = destroy
+    command = self.output ? "echo This would delete a data disk. To permit that, first apply deletion_protection = false. && exit 1" : "exit 0"
+  }
 }
 
 module "bucket" {

@@ -9,12 +9,14 @@ locals {
   # The firewall of a shared VPC is in the project of its network.
   network_project = local.new_network ? null : split("/", var.subnet_id)[1]
 
-  allowed = {
+  allowed = merge({
     members       = { ports = { tcp = local.cluster_tcp_ports, udp = local.cluster_udp_ports }, sources = formatlist("%s/32", var.addresses) }
     admins        = { ports = { tcp = local.cluster_tcp_ports, udp = local.cluster_udp_ports }, sources = var.admin_cidrs }
     clients       = { ports = { tcp = [local.redis_port] }, sources = var.client_cidrs }
     health-checks = { ports = { tcp = [local.health_port] }, sources = ["35.191.0.0/16", "130.211.0.0/22"] }
-  }
+    }, {
+    for host in google_compute_instance.jump : "jump-host" => { ports = { tcp = local.jump_host_ports }, sources = ["${host.network_interface[0].network_ip}/32"] }
+  })
 }
 
 data "google_compute_subnetwork" "existing" {
@@ -46,6 +48,8 @@ resource "google_compute_network_peering" "to_peer" {
   network      = local.network
   peer_network = var.peer_network_id
   depends_on   = [google_compute_subnetwork.vms]
+
+  import_custom_routes = var.peer_vpn
 }
 
 resource "google_compute_network_peering" "from_peer" {
@@ -54,6 +58,8 @@ resource "google_compute_network_peering" "from_peer" {
   network      = var.peer_network_id
   peer_network = local.network
   depends_on   = [google_compute_network_peering.to_peer]
+
+  export_custom_routes = var.peer_vpn
 }
 
 # The VMs have no public address, but the CAS fetches collateral from Intel.

@@ -77,7 +77,7 @@ variable "backup_bucket" {
 }
 
 variable "deletion_protection" {
-  description = "Whether the provider refuses to delete a data disk. Apply false before you destroy the cluster."
+  description = "Whether an apply refuses to delete a data disk of a complete cluster. Apply false before you destroy the cluster."
   type        = bool
   default     = true
   nullable    = false

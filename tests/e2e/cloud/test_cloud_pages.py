@@ -306,6 +306,7 @@ class Folder(FolderCase):
         tofu.pack_modules(self.dir / "release/avocado-1-terraform.tar.gz")
         for cloud in ("azure", "google"):
             settings = json.loads(self.init(cloud, "--json").stdout)["user_data"].encode()
+            settings += f"identity={tofu.UUID}".encode() * (cloud == "azure")
             self.assertCountEqual(tofu.plan(self.dir / "tofu", cloud).user_data[0].split(), settings.split())
             for folder in ("tofu", "avocado-data"):
                 shutil.rmtree(self.dir / folder)

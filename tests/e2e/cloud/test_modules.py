@@ -98,10 +98,16 @@ class Modules(unittest.TestCase):
             refusals=[invalid("mistakes", machine_type="Standard_DC4ads_v5", zones=["1", "1", "2"], image_file="missing.vhd",
                               backup_bucket="my-backups", subnet_id="vms", region="West Europe"),
                       refused("other_tee", "var.machine_type", tee="tdx", machine_type="Standard_DC4as_v5"),
+                      refused("other_subscription", "azurerm_virtual_network_peering.from_peer",
+                              peer_network_id=(tofu.AZURE + tofu.AZURE_IDS["virtual_network"]).replace("1/", "2/", 1)),
+                      plan("image_of_0_6", image_file=self.file("avocado-0.6.0-guest-azure.vhd")),
                       refused("no_zones", "data.azurerm_location.region", no_zones)])
         self.assertLessEqual(plans["replace"].keys() - plans["upgrade"].keys(),
                              {"azurerm_linux_virtual_machine.vm[1]", "azurerm_virtual_machine_data_disk_attachment.data[1]"})
         self.assertIs(plans["existing"]["module.bucket[0].azurerm_storage_account.backups"]["after"]["shared_access_key_enabled"], False)
+        identity = f"\nidentity={tofu.UUID}\n".encode()
+        self.assertEqual([identity in tofu.user_data_of(plans[name][f"{tofu.VM['azure']}[0]"]["after"]) for name in ("existing", "image_of_0_6")],
+                         [True, False])
 
     def test_google(self):
         not_offered = block("override_data", "target = data.google_compute_machine_types.offered", values={"machine_types": []})
@@ -115,10 +121,13 @@ class Modules(unittest.TestCase):
                               addresses=[*ADDRESSES[:2], "10.78.0.256"], owner="abc", name="My cluster", disk_gb=10, admin_cidrs=[],
                               client_cidrs=["10.1.0.0"], subnet_cidr="10.78.0.0/30", extra_settings={"threads": "2\nrole=cas"}),
                       invalid("conflicts", load_balancer_address=ADDRESSES[0], extra_settings={"role": "cas"}, peer_network_id="default"),
+                      invalid("jump_host", jump_host_user_key="-----BEGIN OPENSSH PRIVATE KEY-----", jump_host_cidrs=[], peer_vpn=True),
+                      refused("no_host_key", "var.jump_host_key_file", jump_host_user_key="ssh-ed25519 AAAAC3"),
                       refused("reserved", LAYOUT, load_balancer_address="10.78.0.1"),
                       refused("not_offered", "data.google_compute_machine_types.offered", not_offered)],
-            later=[plan("new_ids", block("override_resource", "target = google_compute_instance.vm", values={"instance_id": "2"}))])
+            later=[plan("new_ids", block("override_resource", "target = google_compute_instance.vm", values={"instance_id": "2"})),
+                   block('run "unprotect"', block("variables", deletion_protection=False))])
         self.assertEqual(plans["replace"].keys() - plans["upgrade"].keys(), {"google_compute_instance.vm[1]"})
         # A replaced VM must join the load balancer again. Unlike Google, the mock gives it a new id only when told to.
         self.assertEqual(plans["new_ids"]["google_compute_instance_group_membership.vm[1]"]["actions"], ["delete", "create"])
-        self.assertEqual(plans["existing"]["google_compute_disk.data[0]"]["after"]["deletion_policy"], "PREVENT")
+        self.assertEqual(plans["existing"]["terraform_data.deletion_protection"]["after"]["input"], True)

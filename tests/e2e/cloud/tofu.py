@@ -43,7 +43,7 @@ MACHINE_TYPE = dict.fromkeys(("accelerators", "bundled_local_ssds", "deprecated"
 RESOURCES = {
     "azure": {name: {"id": AZURE + path} for name, path in AZURE_IDS.items()} | {
         "storage_blob": {"url": "https://images.invalid/guest.vhd"},
-        "user_assigned_identity": {"id": AZURE + "ManagedIdentity/userAssignedIdentities/x", "principal_id": UUID}},
+        "user_assigned_identity": {"id": AZURE + "ManagedIdentity/userAssignedIdentities/x", "principal_id": UUID, "client_id": UUID}},
     "google": {"service_account": {"email": "vms@project.invalid", "unique_id": "1"}, "compute_network": {"self_link": GOOGLE_NETWORK}},
 }
 DATA = {
@@ -75,12 +75,15 @@ def tofu(folder, *arguments):
     return done.stdout
 
 
-def init(folder):
+def link_plugins(plugins):
     """conda-forge files the providers under Terraform's registry, and OpenTofu looks under its own."""
-    plugins = folder / ".plugins"
     plugins.mkdir()
     shutil.copytree(installation() / "plugins/registry.terraform.io", plugins / "registry.opentofu.org", copy_function=os.symlink)
-    tofu(folder, "init", f"-plugin-dir={plugins}")
+    return plugins
+
+
+def init(folder):
+    tofu(folder, "init", f"-plugin-dir={link_plugins(folder / '.plugins')}")
 
 
 def block(head, *lines, **values):

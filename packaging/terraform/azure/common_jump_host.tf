@@ -1,0 +1,1 @@
+../common_jump_host.tf
