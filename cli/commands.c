@@ -3,6 +3,7 @@
 
 #include "admin/nearest.h"
 #include "admin/owner_files.h"
+#include "cli/cloud/tunnel.h"
 #include "common/check.h"
 
 #include <stdio.h>
@@ -199,6 +200,46 @@ static int check_environment(const struct cli *c, const char *command)
                     command, dir, yaml);
 }
 
+/* The folder of a named client or key, if that is an owner's. Otherwise the nearest one. */
+static const char *folder_of(const char *file, char to[static PATH_MAX])
+{
+    const char *slash = file == NULL ? NULL : strrchr(file, '/');
+    const int n = slash == NULL ? 0 : (int)(slash - file);
+
+    if (n == 0 || snprintf(to, PATH_MAX, "%.*s/machine.json", n, file) >= PATH_MAX ||
+        access(to, F_OK) != 0) {
+        return cli_nearest_dir();
+    }
+    to[n] = '\0';
+    return to;
+}
+
+/* Whether the command will probably connect. If it does so anyway, it logs in at that time. */
+static bool expects_connection(const struct cli_command *command, const struct option_spec *specs,
+                               const char *operand)
+{
+    for (const struct option_spec *s = specs; s->name != NULL; s++) {
+        if (strcmp(s->name, "offline") == 0 && *(const bool *)s->to) {
+            return false;
+        }
+    }
+    return command->group != CLI_DATA && strcmp(command->name, "attest") != 0 &&
+           strcmp(command->name, "measure") != 0 && strcmp(operand, "settings") != 0;
+}
+
+static void use_jump_host(const struct cli *c, const struct cli_command *command,
+                          const struct option_spec *specs, const char *operand)
+{
+    const char *dir = value_of(specs, "dir"), *key = value_of(specs, "owner-key");
+    char folder[PATH_MAX];
+
+    tunnel_choose(c,
+                  dir != NULL ? dir : folder_of(key != NULL ? key : cli_cluster_path(c), folder));
+    if (expects_connection(command, specs, operand)) {
+        tunnel_open();
+    }
+}
+
 bool cli_parse(struct cli *c, const struct cli_line *line, int argc, char **argv, int *ret_rest,
                int *ret_exit)
 {
@@ -240,6 +281,7 @@ bool cli_parse(struct cli *c, const struct cli_line *line, int argc, char **argv
             return false;
         }
     }
+    use_jump_host(c, command, specs, rest < argc ? argv[rest] : "");
     *ret_rest = rest;
     return true;
 }

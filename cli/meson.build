@@ -68,6 +68,9 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'attest/sigstruct.c',
     'attest/verify_cloud.c',
     'attest/verify_report.c',
+    'cloud/jump_host.c',
+    'cloud/tofu.c',
+    'cloud/tunnel.c',
     'data/cells.c',
     'data/check_cluster.c',
     'data/cmd_access_log.c',
@@ -112,6 +115,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'image/uki.c',
     'owner/accept.c',
     'owner/bootstrap.c',
+    'owner/cloud_access.c',
     'owner/cloud_init.c',
     'owner/cloud_policy.c',
     'owner/cloud_tofu.c',
@@ -152,7 +156,9 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/watch.c',
     'status/watch_view.c',
 ), c_args: [libdir_arg, cold_args], dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
-cli_dep = declare_dependency(link_with: cli_lib, dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
+# cloud/tunnel.h says why connect is wrapped.
+cli_dep = declare_dependency(link_with: cli_lib, link_args: '-Wl,--wrap=connect',
+    dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
 
 programs += {
     'avocado': {

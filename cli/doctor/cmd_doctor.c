@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado doctor: what this machine offers, and what is missing for what. */
+#include "admin/tcp_only.h"
 #include "cli/commands.h"
 #include "cli/doctor/doctor.h"
 #include "cli/status/status_udp.h"
@@ -113,7 +114,9 @@ static void examine_udp(const char *path, struct doctor_sheet *to)
     }
     c = doctor_add(to, "udp-to-nodes", 0);
     findings = json_array();
-    if (!status_udp_examine(path, TIMEOUT_MS, findings)) {
+    if (tcp_only_applies(path)) {
+        doctor_text(c->found, sizeof(c->found), "not tried: the jump host carries only TCP");
+    } else if (!status_udp_examine(path, TIMEOUT_MS, findings)) {
         doctor_text(c->found, sizeof(c->found), "not tried: no node connects by TCP");
         doctor_advise(c, DOCTOR_WORSE, "'avocado status' says why");
     } else if (json_array_size(findings) == 0) {

@@ -4,6 +4,7 @@
 
 #include "admin/redis_ca.h"
 #include "admin/verify_files.h"
+#include "cli/owner/cloud.h"
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -213,6 +214,7 @@ static void print_url(const struct founding *f)
         cli_print("The URL lacks user and password, which are not known here; see 'avocado "
                   "client'.\n");
     }
+    cloud_access_print_tunnel(&f->g, f->user.password);
     cli_print("Applications can check the cluster, and get the same CA file:\n"
               "  avocado verify %s --accept MEASUREMENTS --fingerprint %s --ca-out %s",
               cli_quote(f->g.address, quoted), field_text(f->result, "fingerprint"), REDIS_CA_FILE);

@@ -5,9 +5,10 @@
 /*
  * Three confidential VMs that each run all roles (docs/operate/clouds/README.md). For all other
  * commands they are machines of `avocado host`. The folder's machine.json also has an object
- * "cloud", with "name", "evidence", "balancer", "bucket_endpoint" and "tofu_dir".
+ * "cloud", with "name", "evidence", "balancer", "bucket_endpoint", "tofu_dir" and "ssh_key".
  *
  *   cloud_init.c    the options and defaults of `owner init --cloud`
+ *   cloud_access.c  how the owner reaches the VMs
  *   cloud_tofu.c    writes the root configuration
  *   cloud_policy.c  changes the registers in the policy
  *   firmware.c      shows and accepts the values that are known only after a boot
@@ -19,7 +20,9 @@
 #include "admin/supervisor/found.h"
 #include "cli/owner/owner_home.h"
 
-enum { CLOUD_VMS = 3, CLOUD_TEXT_SIZE = 256 };
+enum { CLOUD_VMS = 3, CLOUD_TEXT_SIZE = 256, CLOUD_SSH_KEY_SIZE = 3072 };
+
+#define CLOUD_AZURE_ID "/subscriptions/" /* how the id of a resource begins */
 
 /* The absolute paths of a release's files for one cloud; empty where that cloud needs none. */
 struct cloud_release {
@@ -29,14 +32,16 @@ struct cloud_release {
 /* The options of `owner init --cloud`. cloud_init_prepare fills in those that are NULL. */
 struct cloud_init {
     const char *name, *tee, *region, *project, *machine_type, *balancer, *bucket, *tofu_dir;
-    const char *subnet, *peer_network;
-    const char *addresses, *zones; /* with commas */
+    const char *subnet, *peer_network, *jump_host;
+    const char *addresses, *zones, *jump_host_from; /* with commas */
+    bool has_peer_vpn;
 
     const struct cloud_platform *platform;
     struct cloud_release release;
     uint64_t disk_gb;
     char default_zones[CLOUD_TEXT_SIZE], default_bucket[32], tofu_path[OWNER_PATH_MAX];
     char backup_url[CLOUD_TEXT_SIZE], bucket_endpoint[CLOUD_TEXT_SIZE];
+    char ssh_key[CLOUD_SSH_KEY_SIZE], ssh_key_path[PATH_MAX]; /* of --jump-host */
 };
 
 /* clang-format off */
@@ -49,6 +54,9 @@ struct cloud_init {
     TEXT_OPTION("balancer", "IP", &(o)->balancer, "cloud: the load balancer's address"), \
     TEXT_OPTION("subnet", "ID", &(o)->subnet, "cloud: use this subnet, not a new network"), \
     TEXT_OPTION("peer-network", "ID", &(o)->peer_network, "cloud: peer the new network with it"), \
+    FLAG_OPTION("peer-vpn", &(o)->has_peer_vpn, "cloud: use the VPN of the peered network"), \
+    TEXT_OPTION("jump-host", "KEY.pub", &(o)->jump_host, "cloud: create one for this SSH key"), \
+    TEXT_OPTION("jump-host-from", "RANGES", &(o)->jump_host_from, "cloud: admit SSH only from these"), \
     TEXT_OPTION("bucket", "NAME", &(o)->bucket, "cloud: for backups (default: a random name)"), \
     TEXT_OPTION("tofu-dir", "D", &(o)->tofu_dir, "cloud: for main.tf (default ./avocado-tofu)")
 /* clang-format on */
@@ -66,6 +74,17 @@ json_t *cloud_init_settings(const struct cloud_init *o);
 RESULT cloud_init_write(const struct cloud_init *o, const char *dir, const char *owner,
                         struct explain *why);
 
+/* ---- cloud_access.c ---- */
+
+/* Checks the options for a jump host and for peering, and reads the SSH key. USAGE */
+RESULT cloud_access_prepare(struct cloud_init *o, struct explain *why);
+/* Creates the jump host's own key beside main.tf. IO */
+RESULT cloud_access_write(const struct cloud_init *o, struct explain *why);
+/* Says how the owner will reach the VMs, or warns that there is no way. */
+void cloud_access_describe(const struct cli *c, const struct cloud_init *o, const char *dir);
+/* Prints the commands for a first Redis client, if this command uses a jump host. */
+void cloud_access_print_tunnel(const struct owner_home *g, const char *password);
+
 /* ---- cloud_tofu.c ---- */
 
 bool cloud_has_module(const char *cloud);
@@ -78,6 +97,10 @@ RESULT cloud_tofu_write(const struct cloud_init *o, const char *owner, struct ex
 RESULT cloud_tofu_update(const char *dir, const struct cloud_release *release, const char *owner,
                          struct explain *why);
 
+/* Before the bootstrap, the owner may choose other zones in main.tf. This copies them into the
+ * settings and machine.json. IO */
+RESULT cloud_tofu_adopt_zones(struct owner_home *g, struct explain *why);
+
 /* ---- replace_tool.c: the tools print to standard error. UNAVAILABLE: one has failed. ---- */
 
 struct replace_tool {
@@ -88,8 +111,8 @@ struct replace_tool {
 /* Sets the program. USAGE */
 RESULT replace_tool_find(struct replace_tool *t, struct explain *why);
 RESULT replace_tool_init(const struct replace_tool *t, struct explain *why);
-/* Plans to replace the VM with this index, or with -1 none. POLICY: the plan would also destroy
- * another VM or a data disk. */
+/* Plans to replace the VM with this index, or with -1 none. POLICY: the plan would also destroy a
+ * data disk, or could stop another VM. */
 RESULT replace_tool_plan(const struct replace_tool *t, int64_t index, struct explain *why);
 RESULT replace_tool_apply(const struct replace_tool *t, struct explain *why);
 

@@ -35,7 +35,8 @@ bool cloud_init_has_options(const struct cloud_init *o)
 {
     return o->tee != NULL || o->region != NULL || o->project != NULL || o->machine_type != NULL ||
            o->balancer != NULL || o->bucket != NULL || o->tofu_dir != NULL || o->subnet != NULL ||
-           o->peer_network != NULL;
+           o->peer_network != NULL || o->has_peer_vpn || o->jump_host != NULL ||
+           o->jump_host_from != NULL;
 }
 
 static bool is_name(const char *text, const char *permitted, size_t max)
@@ -278,6 +279,7 @@ RESULT cloud_init_prepare(struct cloud_init *o, const char *list, bool is_emulat
     choose_network(o);
     choose_bucket(o);
     TRY(check_addresses(o, why));
+    TRY(cloud_access_prepare(o, why));
     TRY(choose_sizes(o, cluster, why));
     TRY(cloud_release_find(list, o->platform, &o->release, why));
     return cloud_has_module(o->name) ? choose_tofu_dir(o, why) : OK;
@@ -285,9 +287,10 @@ RESULT cloud_init_prepare(struct cloud_init *o, const char *list, bool is_emulat
 
 json_t *cloud_init_settings(const struct cloud_init *o)
 {
-    return json_pack("{s:s,s:s,s:s*,s:s,s:s*}", "name", o->name, "evidence",
+    return json_pack("{s:s,s:s,s:s*,s:s,s:s*,s:s*}", "name", o->name, "evidence",
                      attest_kind_name(o->platform->kind), "balancer", o->balancer,
-                     "bucket_endpoint", o->bucket_endpoint, "tofu_dir", o->tofu_dir);
+                     "bucket_endpoint", o->bucket_endpoint, "tofu_dir", o->tofu_dir, "ssh_key",
+                     o->jump_host == NULL ? NULL : o->ssh_key_path);
 }
 
 /* On AWS the owner's environment has the bucket's settings, which an s3.env would hide. */
@@ -304,5 +307,6 @@ RESULT cloud_init_write(const struct cloud_init *o, const char *dir, const char 
         explain(why, "cannot write %s: %s", path, strerror(errno));
         return ERR_IO;
     }
-    return cloud_tofu_write(o, owner, why);
+    TRY(cloud_tofu_write(o, owner, why));
+    return cloud_access_write(o, why);
 }

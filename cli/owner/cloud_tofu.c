@@ -4,6 +4,8 @@
 #include "cli/owner/cloud.h"
 
 #include "admin/yaml_edit.h"
+#include "cli/cloud/jump_host.h"
+#include "cli/cloud/tofu.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 
@@ -122,6 +124,44 @@ static void list_marked(const struct cloud_release *release, const char *owner,
     to[3] = (struct argument){"secure_boot_certificate_file", r->certificate, .is_marked = true};
 }
 
+/* The peer may be in another subscription, and only the root can give it a provider of its own. */
+static void print_azure_peering(FILE *f, const char *network)
+{
+    static const char *const arguments[] = {"name", "resource_group_name", "virtual_network_name",
+                                            "remote_virtual_network_id", "allow_gateway_transit"};
+    const char *subscription = network + strlen(CLOUD_AZURE_ID);
+
+    (void)fputs("\nprovider \"azurerm\" {\n"
+                "  alias                           = \"peer\"\n"
+                "  resource_provider_registrations = \"none\"\n"
+                "  subscription_id                 = ",
+                f);
+    print_string(f, subscription, strcspn(subscription, "/"));
+    (void)fputs("\n  features {}\n}\n\n"
+                "resource \"azurerm_virtual_network_peering\" \"from_peer\" {\n"
+                "  provider                  = azurerm.peer\n",
+                f);
+    for (size_t i = 0; i < sizeof(arguments) / sizeof(arguments[0]); i++) {
+        (void)fprintf(f, "  %-25s = module.avocado.peering_from_peer.%s\n", arguments[i],
+                      arguments[i]);
+    }
+    (void)fputs("}\n", f);
+}
+
+static void print_access(FILE *f, const struct cloud_init *o, bool is_azure)
+{
+    print_argument(f, &(struct argument){.name = JUMP_HOST_VARIABLE, .value = o->ssh_key});
+    print_argument(f, &(struct argument){"jump_host_cidrs", o->jump_host_from, .is_list = true});
+    print_argument(f, &(struct argument){.name = "peer_network_id", .value = o->peer_network});
+    if (o->has_peer_vpn) {
+        (void)fprintf(f, "  %-21s = true\n", "peer_vpn");
+    }
+    if (is_azure && o->peer_network != NULL) {
+        (void)fprintf(f, "  %-21s = { id = azurerm_virtual_network_peering.from_peer.id }\n",
+                      "peering_from_peer");
+    }
+}
+
 static void print_configuration(FILE *f, const struct cloud_init *o, const char *owner)
 {
     const bool is_azure = strcmp(o->name, "azure") == 0;
@@ -158,9 +198,12 @@ static void print_configuration(FILE *f, const struct cloud_init *o, const char 
         "  # another type or other settings only through 'avocado owner replace'.\n",
         f);
     print_argument(f, &(struct argument){.name = "machine_type", .value = o->machine_type});
-    print_argument(f, &(struct argument){.name = "peer_network_id", .value = o->peer_network});
+    print_access(f, o, is_azure);
     (void)fprintf(f, "  %-21s = %" PRIu64 "\n}\n\n", "disk_gb", o->disk_gb);
     (void)fputs("output \"avocado\" {\n  value = module.avocado\n}\n", f);
+    if (is_azure && o->peer_network != NULL) {
+        print_azure_peering(f, o->peer_network);
+    }
 }
 
 struct buffer {
@@ -256,4 +299,59 @@ RESULT cloud_tofu_update(const char *dir, const struct cloud_release *release, c
     }
     free(present);
     return buffer_finish(&b, err, dir, why);
+}
+
+/* ---- zones ---- */
+
+/* Returns NULL unless `at` begins with a list of three plain strings. */
+static json_t *parse_zones(const char *at)
+{
+    static const char space[] = " \t\r\n,";
+    json_t *zones;
+
+    if (at == NULL || *at++ != '[') {
+        return NULL;
+    }
+    zones = json_array();
+    for (at += strspn(at, space); *at == '"'; at += strspn(at, space)) {
+        const size_t n = strspn(at + 1, "abcdefghijklmnopqrstuvwxyz0123456789-");
+
+        if (n == 0 || at[n + 1] != '"') {
+            break;
+        }
+        (void)json_array_append_new(zones, json_stringn(at + 1, n));
+        at += n + 2;
+    }
+    if (*at != ']' || json_array_size(zones) != CLOUD_VMS) {
+        json_decref(zones);
+        return NULL;
+    }
+    return zones;
+}
+
+RESULT cloud_tofu_adopt_zones(struct owner_home *g, struct explain *why)
+{
+    char path[OWNER_PATH_MAX], *text;
+    json_t *zones;
+    bool is_written;
+
+    if (access(owner_home_path(g->dir, "ca.crt", path), F_OK) == 0) {
+        return OK;
+    }
+    text = tofu_read_main(field_text(json_object_get(g->settings, "cloud"), "tofu_dir"));
+    zones = text == NULL ? NULL : parse_zones(tofu_find_argument(text, "zones"));
+    free(text);
+    if (zones == NULL || json_equal(zones, json_object_get(g->settings, "zones"))) {
+        json_decref(zones);
+        return OK;
+    }
+    (void)json_object_set_new(g->settings, "zones", zones);
+    (void)owner_home_path(g->dir, "machine.json", path);
+    text = json_dumps(g->settings, JSON_INDENT(2));
+    is_written = text != NULL && replace_file(AT_FDCWD, path, 0644, text, strlen(text));
+    if (!is_written) {
+        explain(why, "cannot store the zones of main.tf in %s: %s", path, strerror(errno));
+    }
+    free(text);
+    return is_written ? OK : ERR_IO;
 }

@@ -176,7 +176,11 @@ static enum err describe_cloud(struct init *o, struct explain *why)
         o->backup_every = "6h";
     }
     if (cloud->balancer != NULL) {
-        add_gateway_names(o, cloud->balancer);
+        char names[CLOUD_TEXT_SIZE]; /* Clients behind an SSH tunnel check the name localhost. */
+
+        (void)snprintf(names, sizeof(names), "%s%s", cloud->balancer,
+                       cloud->jump_host != NULL ? ",localhost" : "");
+        add_gateway_names(o, names);
     }
     make_durable(&o->cluster.durable);
     return cloud_list_rules(list, cloud->platform, &o->rules.text, why);
@@ -434,7 +438,7 @@ static enum err make_settings(struct init *o, struct explain *why)
 
     if (o->cloud.name != NULL &&
         json_object_set_new(settings, "cloud", cloud_init_settings(&o->cloud)) != 0) {
-        explain(why, "the path of --tofu-dir is not UTF-8 text; choose another");
+        explain(why, "the path of --tofu-dir or --jump-host is not UTF-8 text; choose another");
         err = ERR_USAGE;
     }
     o->settings = json_dumps(settings, JSON_INDENT(2));
@@ -589,6 +593,9 @@ int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
         enum err err = run(&o, &why);
 
         code = err == OK ? owner_print_settings(c, o.dir) : cli_fail_err(c, err, why.text);
+        if (code == CLI_OK && o.cloud.name != NULL) {
+            cloud_access_describe(c, &o.cloud, o.dir);
+        }
         if (code == CLI_OK && o.backup_s3 != NULL && !o.has_host_guests && !c->json) {
             cli_print("Backups need the bucket's endpoint and credentials %s; see "
                       "docs/operate/buckets.md.\n",

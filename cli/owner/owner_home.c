@@ -5,6 +5,7 @@
 #include "admin/policy_edit.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/utf.h"
+#include "cli/owner/cloud.h"
 #include "common/hex.h"
 #include "os/json_field.h"
 #include "os/replace.h"
@@ -68,6 +69,7 @@ RESULT owner_home_open(struct owner_home *g, const char *dir, struct explain *wh
     g->settings = json_load_file(owner_home_path(dir, "machine.json", path), 0, NULL);
     cloud = json_object_get(g->settings, "cloud");
     g->cloud = cloud_platform_find(field_text(cloud, "name"), field_text(cloud, "evidence"));
+    TRY(cloud_tofu_adopt_zones(g, why));
     (void)slurp_into(AT_FDCWD, owner_home_path(dir, "cas/address", path), g->address,
                      sizeof(g->address));
     g->address[strcspn(g->address, "\r\n")] = '\0';

@@ -2,37 +2,13 @@
 /* Runs what replaces a VM: OpenTofu or Terraform, or the user's command. */
 #include "cli/owner/cloud.h"
 
+#include "cli/cloud/tofu.h"
 #include "os/json_field.h"
-#include "os/spawn.h"
 
-#include <errno.h>
 #include <stdlib.h>
-#include <sys/mman.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define PLAN_FILE "avocado.tfplan"
-
-/* Standard error stays ours, so that warnings cannot end up in a plan's JSON. */
-static bool redirect_output(const void *output)
-{
-    return dup2(*(const int *)output, STDOUT_FILENO) >= 0;
-}
-
-static bool succeeds(const char *const *argv, int output)
-{
-    int status = 0;
-    pid_t child;
-
-    (void)fflush(stdout);
-    child = spawn(&(struct spawn){.argv = argv, .prepare = redirect_output, .arg = &output});
-    while (child > 0 && waitpid(child, &status, 0) < 0) {
-        if (errno != EINTR) {
-            return false;
-        }
-    }
-    return child > 0 && WIFEXITED(status) && WEXITSTATUS(status) == 0;
-}
 
 RESULT replace_tool_run_command(const char *command, const struct replace_target *vm,
                                 struct explain *why)
@@ -42,7 +18,7 @@ RESULT replace_tool_run_command(const char *command, const struct replace_target
     (void)snprintf(number, sizeof(number), "%u", vm->index + 1);
     if (setenv("AVOCADO_VM", number, 1) != 0 || setenv("AVOCADO_ADDRESS", vm->address, 1) != 0 ||
         setenv("AVOCADO_ZONE", vm->zone, 1) != 0 || setenv("AVOCADO_IMAGE", vm->image, 1) != 0 ||
-        !succeeds((const char *const[]){"sh", "-c", command, NULL}, STDERR_FILENO)) {
+        !tofu_spawn((const char *const[]){"sh", "-c", command, NULL}, STDERR_FILENO)) {
         explain(why, "the command of --replace-with has failed for VM %s", number);
         return ERR_UNAVAILABLE;
     }
@@ -51,36 +27,24 @@ RESULT replace_tool_run_command(const char *command, const struct replace_target
 
 /* ---- OpenTofu and Terraform ---- */
 
-/* The tools name different registries in the lock file, which tells who has used the folder. */
 RESULT replace_tool_find(struct replace_tool *t, struct explain *why)
 {
-    char path[OWNER_PATH_MAX], *lock = NULL;
-    const enum err err =
-        owner_read_text(owner_home_path(t->dir, ".terraform.lock.hcl", path), &lock, why);
-    const char *name = err == OK && strstr(lock, "opentofu") == NULL ? "terraform" : "tofu";
+    struct explain cause;
 
-    free(lock);
-    if (err != OK) {
+    if (tofu_find(t->dir, t->program, &cause) != OK) {
         explain(why,
-                "'tofu init' has not run in %s; name the folder that created the VMs with "
-                "--tofu-dir, or give --replace-with",
-                t->dir);
+                "%s; this command needs the tool and the folder (--tofu-dir) that created the VMs, "
+                "or else --replace-with",
+                cause.text);
         return ERR_USAGE;
     }
-    explain(why, "%s is not in PATH; install it, or give --replace-with", name);
-    return cli_find_program(name, t->program) ? OK : ERR_USAGE;
+    return OK;
 }
 
-/* `words` has four entries, of which the last ones may be NULL. */
-static enum err run_tofu(const struct replace_tool *t, const char *const *words, int output,
+static enum err run_tofu(const struct replace_tool *t, const char *const words[static TOFU_WORDS],
                          struct explain *why)
 {
-    char folder[OWNER_PATH_MAX];
-    const char *const argv[] = {t->program, folder, words[0], words[1], words[2], words[3], NULL};
-
-    (void)snprintf(folder, sizeof(folder), "-chdir=%s", t->dir);
-    explain(why, "'%s %s' has failed in %s; see its output", t->program, words[0], t->dir);
-    return succeeds(argv, output) ? OK : ERR_UNAVAILABLE;
+    return tofu_run(t->program, t->dir, words, STDERR_FILENO, why);
 }
 
 static bool has_action(const json_t *resource, const char *action)
@@ -97,15 +61,49 @@ static bool has_action(const json_t *resource, const char *action)
     return false;
 }
 
-/* In the modules, the resources of single VMs are named "vm" or "data", and have the VM's index. */
-static bool may_delete(const json_t *resource, int64_t index)
+static bool is_data_disk(const json_t *resource)
 {
-    if (field_is(resource, "type", "azurerm_managed_disk") ||
-        field_is(resource, "type", "google_compute_disk")) {
-        return false;
+    return field_is(resource, "type", "azurerm_managed_disk") ||
+           field_is(resource, "type", "google_compute_disk");
+}
+
+/* In the modules, the resources of single VMs are named "vm" or "data", and have the VM's index. */
+static bool is_of_other_vm(const json_t *resource, int64_t index)
+{
+    return (field_is(resource, "name", "vm") || field_is(resource, "name", "data")) &&
+           field_number(resource, "index") != index;
+}
+
+/* Providers stop a VM for many updates of it or of its disk, and a plan does not say for which. So
+ * only these attributes of a disk may change, of which we know that they stop nothing. */
+static bool is_harmless(const json_t *resource, const char *attribute)
+{
+    static const char *const harmless[] = {"size",   "disk_size_gb",     "deletion_policy", "tags",
+                                           "labels", "terraform_labels", "effective_labels"};
+
+    for (size_t i = 0; is_data_disk(resource) && i < sizeof(harmless) / sizeof(harmless[0]); i++) {
+        if (strcmp(attribute, harmless[i]) == 0) {
+            return true;
+        }
     }
-    return (!field_is(resource, "name", "vm") && !field_is(resource, "name", "data")) ||
-           field_number(resource, "index") == index;
+    return false;
+}
+
+/* Returns the first attribute whose update could stop the resource's VM, or NULL. */
+static const char *find_risky_update(const json_t *resource)
+{
+    const json_t *change = json_object_get(resource, "change"), *value;
+    json_t *before = json_object_get(change, "before");
+    const char *name;
+
+    json_object_foreach(before, name, value)
+    {
+        if (!json_equal(value, json_object_get(json_object_get(change, "after"), name)) &&
+            !is_harmless(resource, name)) {
+            return name;
+        }
+    }
+    return is_data_disk(resource) && before != NULL ? NULL : "an attribute";
 }
 
 /* Nobody reviews these plans, and the user may have changed anything in the configuration. */
@@ -116,11 +114,20 @@ static enum err check_plan(const json_t *plan, int64_t index, struct explain *wh
 
     json_array_foreach(changes, i, resource)
     {
-        if (has_action(resource, "delete") && !may_delete(resource, index)) {
+        if (has_action(resource, "delete") &&
+            (is_data_disk(resource) || is_of_other_vm(resource, index))) {
             explain(why,
                     "the plan was not applied, because it would destroy %s; 'tofu plan' shows "
                     "why",
                     field_text(resource, "address"));
+            return ERR_POLICY;
+        }
+        if (has_action(resource, "update") && is_of_other_vm(resource, index) &&
+            find_risky_update(resource) != NULL) {
+            explain(why,
+                    "the plan was not applied, because it would update %s of %s, which may stop "
+                    "that VM; review 'tofu plan', and undo that change or apply it yourself",
+                    find_risky_update(resource), field_text(resource, "address"));
             return ERR_POLICY;
         }
     }
@@ -130,22 +137,13 @@ static enum err check_plan(const json_t *plan, int64_t index, struct explain *wh
 
 static enum err review_plan(const struct replace_tool *t, int64_t index, struct explain *why)
 {
-    const int output = memfd_create("plan", MFD_CLOEXEC);
-    FILE *f = output < 0 ? NULL : fdopen(output, "r");
+    json_t *plan = NULL;
     enum err err;
 
-    if (f == NULL) {
-        explain(why, "cannot create a temporary file: %s", strerror(errno));
-        return ERR_IO;
-    }
-    err = run_tofu(t, (const char *const[4]){"show", "-json", PLAN_FILE}, output, why);
-    if (err == OK) {
-        json_t *plan = fseek(f, 0, SEEK_SET) == 0 ? json_loadf(f, 0, NULL) : NULL;
-
-        err = check_plan(plan, index, why);
-        json_decref(plan);
-    }
-    (void)fclose(f);
+    TRY(tofu_run_json(t->program, t->dir,
+                      (const char *const[TOFU_WORDS]){"show", "-json", PLAN_FILE}, &plan, why));
+    err = check_plan(plan, index, why);
+    json_decref(plan);
     return err;
 }
 
@@ -158,18 +156,18 @@ RESULT replace_tool_plan(const struct replace_tool *t, int64_t index, struct exp
                    strcmp(t->cloud, "azure") == 0 ? "azurerm_linux_virtual_machine"
                                                   : "google_compute_instance",
                    (int)index);
-    TRY(run_tofu(t, (const char *const[4]){"plan", "-input=false", out, index < 0 ? NULL : replace},
-                 STDERR_FILENO, why));
+    TRY(run_tofu(
+        t, (const char *const[TOFU_WORDS]){"plan", "-input=false", out, index < 0 ? NULL : replace},
+        why));
     return review_plan(t, index, why);
 }
 
 RESULT replace_tool_apply(const struct replace_tool *t, struct explain *why)
 {
-    return run_tofu(t, (const char *const[4]){"apply", "-input=false", PLAN_FILE}, STDERR_FILENO,
-                    why);
+    return run_tofu(t, (const char *const[TOFU_WORDS]){"apply", "-input=false", PLAN_FILE}, why);
 }
 
 RESULT replace_tool_init(const struct replace_tool *t, struct explain *why)
 {
-    return run_tofu(t, (const char *const[4]){"init", "-input=false"}, STDERR_FILENO, why);
+    return run_tofu(t, (const char *const[TOFU_WORDS]){"init", "-input=false"}, why);
 }

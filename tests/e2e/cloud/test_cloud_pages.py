@@ -26,6 +26,7 @@ HAS_TOOLS = all((*map(shutil.which, ("swtpm", "tpm2_quote", "ip")), importlib.ut
 if HAS_TOOLS:
     from cloud_pages import MICROSOFT_KEY, Cloud, Endorser, blocks, make_release
     CREATE, GROW, RECOVER, EXPORTER = blocks("README")
+    CREATE = re.sub(r" \\\n +--jump-host \S+", "", CREATE)  # test_jump_host.py keeps that option.
     UPGRADE, = (block for block in blocks("../upgrades") if "-guest.txt" in block)
 
 LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "takes long; set AVOCADO_LONG=1")

@@ -1,0 +1,252 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Follows docs/operate/clouds/README.md on a laptop: a network namespace that reaches only the jump host.
+
+The jump host is the real sshd with the files of the module's user data. The VMs and OpenTofu's apply are mocks."""
+
+import contextlib
+import ctypes
+import json
+import os
+import re
+import shutil
+import socket
+import ssl
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+import tofu
+from cluster import OK, REFUSED, UNAVAILABLE, USAGE, Case
+from gateway import Connection
+from guests import CLONE_NEWNET, ip, own_network
+from test_cloud_pages import HAS_TOOLS, LONG, NEEDS_TOOLS, FolderCase
+
+if HAS_TOOLS:
+    from cloud_pages import Cloud, blocks
+else:
+    Cloud = object
+
+SSHD = "/usr/sbin/sshd"
+NEEDS_SSH = unittest.skipUnless(all(map(shutil.which, (SSHD, "ssh", "redis-cli", "nft"))), "needs OpenSSH, redis-cli and nftables")
+ADDRESSES = ["203.0.113.7", "203.0.113.8"]
+
+
+def make_key(path):
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", path], check=True)
+    return f"{path}.pub"
+
+
+def enter(network):
+    if ctypes.CDLL(None, use_errno=True).setns(network.fileno(), CLONE_NEWNET) != 0:
+        raise OSError(ctypes.get_errno(), "setns")
+
+
+class CloudWithJumpHost(Cloud):
+    def __init__(self, case, folder):
+        super().__init__(case, folder, "google", "tdx")
+        self.jump_host, self.update, self.sshd = None, None, case.enterContext(contextlib.ExitStack())
+        tofu.pack_modules(folder / "release/avocado-1-terraform.tar.gz")
+        (folder / ".ssh").mkdir()
+        make_key(folder / ".ssh/id_ed25519")
+        self.env = {name: value for name, value in self.env.items() if name != "SSH_AUTH_SOCK"} | {"HOME": str(folder)}
+
+        self.network = case.enterContext(open("/proc/thread-self/ns/net"))
+        path = f"/proc/{os.getpid()}/fd/{self.network.fileno()}"
+        with own_network():
+            self.laptop = case.enterContext(open("/proc/thread-self/ns/net"))
+            ip("link set lo up", f"link add wan type veth peer name wan netns {path}", "address add 203.0.113.2/24 dev wan", "link set wan up")
+        ip(*(f"address add {address}/24 dev wan" for address in ADDRESSES), "link set wan up", "address add 10.77.0.100/32 dev lo")
+        subprocess.run(["nft", "add table balancer; add chain balancer out { type nat hook output priority -100; };"
+                               "add rule balancer out ip daddr 10.77.0.100 tcp dport 6379 dnat to 10.77.0.12"], check=True)
+        # The stub stands for the cloud's API, which a laptop does reach.
+        (folder / "bin/api").mkdir()
+        (folder / "bin/tofu").rename(folder / "bin/api/tofu")
+        (folder / "bin/tofu").write_text(f'#!/bin/sh\nexec nsenter --net={path} {folder}/bin/api/tofu "$@"\n')
+        (folder / "bin/tofu").chmod(0o755)
+
+    @contextlib.contextmanager
+    def on_laptop(self):
+        enter(self.laptop)
+        try:
+            yield
+        finally:
+            enter(self.network)
+
+    def type(self, *commands, **options):
+        with self.on_laptop():
+            return super().type(*commands, **options)
+
+    def tofu(self, line):
+        command = line.split()[2]
+        if command == "output":
+            return json.dumps({"avocado": {"value": {"jump_host": self.jump_host}}} if self.jump_host else {})
+        if command == "show" and self.update is not None:
+            return json.dumps({"resource_changes": [self.update]})
+        if command == "apply" and self.jump_host is None:
+            self.create_jump_host()
+        return super().tofu(line)
+
+    def create_jump_host(self):
+        planned = self.planned_by_module
+        host, = (change for change in planned["resource_changes"] if change["address"].endswith("google_compute_instance.jump[0]"))
+        header, text = host["change"]["after"]["metadata"]["user-data"].split("\n", 1)
+        assert header == "#cloud-config"
+        (self.dir / "etc-ssh").mkdir()
+        for file in json.loads(text)["write_files"]:
+            path = self.dir / "etc-ssh" / Path(file["path"]).relative_to("/etc/ssh")
+            path.write_text(file["content"])
+            path.chmod(int(file["permissions"], 8))
+        self.jump_host = planned["output_changes"]["avocado"]["after"]["jump_host"]
+        self.start_sshd(ADDRESSES[0])
+
+    def plan(self):
+        with tempfile.TemporaryDirectory() as work:
+            root = shutil.copytree(self.dir / "avocado-tofu", Path(work) / "root", ignore=shutil.ignore_patterns(".*"))
+            self.planned_by_module = json.loads(tofu.plan(root, "google").text)
+
+    def start_sshd(self, address):
+        def listens():
+            with socket.socket() as probe:
+                return probe.connect_ex((address, 22)) == 0
+
+        self.sshd.close()
+        self.jump_host["address"] = address
+        with open(self.dir / "sshd.log", "a") as log:
+            process = subprocess.Popen(["unshare", "--mount", "--pid", "--kill-child", "sh", "-ec",
+                                        f"mount --bind etc-ssh /etc/ssh; mount -t tmpfs run /run; mkdir /run/sshd; exec {SSHD} -De -oListenAddress={address}"],
+                                       cwd=self.dir, stdout=log, stderr=log)
+        self.sshd.callback(self.case.eventually, "sshd has ended", lambda: not listens())
+        self.sshd.callback(process.wait)
+        self.sshd.callback(process.kill)
+        self.case.eventually("sshd listens", listens)
+
+
+@NEEDS_TOOLS
+@NEEDS_SSH
+@unittest.skipUnless(os.geteuid() == 0, "a network namespace takes root")
+class Laptop(Case):
+    def setUp(self):
+        tofu.installation()
+        self.dir = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        c = self.cloud = CloudWithJumpHost(self, self.dir)
+        c.publish()
+        init, prepare, apply, bootstrap = blocks("README")[0].replace("\\\n", "").splitlines()
+        self.assertIn("through a jump host", c.type(init, prepare))
+        self.assertIn("run 'tofu apply'", c.type(bootstrap, code=USAGE))
+        c.plan()
+        self.said = c.type(apply, bootstrap, answers="y")
+        self.assertIn("PROTECTED.", self.said)
+        self.tunnel, self.redis_cli = re.findall(r"(?m)^  ((?:ssh|redis-cli) .*)", self.said)
+
+    def open_tunnel(self):
+        """This ssh goes into the background, so the test ends it by a control socket."""
+        control = f"-S {self.dir}/control"
+        self.cloud.type(f"{self.tunnel.replace('ssh ', f'ssh -M {control} ', 1)} >>tunnel.log 2>&1")
+        self.addCleanup(self.cloud.type, f"ssh -F none {control} -O exit avocado-jump", code=None)
+
+    def redis(self, words):
+        return self.cloud.type(self.redis_cli.replace("PING", f"--no-auth-warning {words}")).strip()
+
+    def test_the_page_up_to_a_write_and_what_can_go_wrong(self):
+        c = self.cloud
+        self.assertIn(self.tunnel, (tofu.PACKAGING.parent / "docs/operate/clouds/README.md").read_text())
+        self.open_tunnel()
+        self.assertEqual([self.redis(words) for words in ("PING", "SET greeting hello")], ["PONG", "OK"])
+        context = ssl.create_default_context(cafile=self.dir / "avocado-data/redis-ca.crt")
+        with c.on_laptop(), Connection(context.wrap_socket(socket.create_connection(("127.0.0.1", 16379), 60), server_hostname="localhost")) as redis:
+            self.assertEqual([redis("AUTH", re.search(r"default:(\w+)@", self.said)[1]), redis("GET", "greeting")], ["OK", b"hello"])
+
+        self.assertIn("unreachable", c.type("AVOCADO_JUMP_HOST=no avocado quorum --timeout 1", code=UNAVAILABLE))
+        self.assertNotIn("UDP", c.type("avocado status --timeout 60"))
+        self.assertIn('node="3"', c.type("avocado status --metrics --timeout 60"))
+        self.assertIn("\nPROTECTED", c.type(re.search("avocado verify .*", self.said)[0].replace("MEASUREMENTS", "release/*.txt")))
+        c.type("avocado owner firmware", "avocado client add web --prefix web/", "mkdir elsewhere", "cd elsewhere", "avocado member list --dir ../avocado-data")
+        for command in ("get greeting", "backup file"):
+            self.assertIn("needs UDP to the nodes", c.type(f"avocado {command}", code=USAGE))
+
+        for kind, name, attribute in (("google_compute_instance", "vm", "labels"), ("azurerm_managed_disk", "data", "storage_account_type")):
+            c.update = {"address": f"{kind}.{name}[2]", "type": kind, "name": name, "index": 2,
+                        "change": {"actions": ["update"], "before": {"name": "x", attribute: "a"}, "after": {"name": "x", attribute: "b"}}}
+            self.assertIn(f"would update {attribute} of {kind}.{name}[2]", c.type("avocado owner replace 1", code=REFUSED))
+        self.assertEqual(len(c.boots), 3)
+
+        for command in ("avocado-jump true", "-W 10.77.0.11:7080 avocado-jump", "-N -R 8000:localhost:22 avocado-jump"):
+            self.assertRegex(c.type(f"ssh -F avocado-data/ssh_config {command}", code=255), "open failed|forwarding failed")
+
+        other_key = Path(make_key(self.dir / "other"))
+        with self.changed("jump_user_key", other_key):
+            self.assertIn("has refused your SSH key", json.loads(c.type("avocado status --json", code=REFUSED))["error"])
+        with self.changed("jump_host_key", other_key.with_suffix("")):
+            self.assertIn("does not have the jump host's key", c.type("avocado owner bootstrap", code=REFUSED))
+        c.sshd.close()
+        self.assertRegex(c.type("avocado quorum --timeout 1", code=UNAVAILABLE), "jump host 203.0.113.7 does not answer .*Connection refused")
+        c.start_sshd(ADDRESSES[1])
+        c.type("avocado quorum")
+
+    @contextlib.contextmanager
+    def changed(self, name, source):
+        """sshd reads its files again for each connection."""
+        file = self.dir / "etc-ssh" / name
+        before = file.read_text()
+        file.write_text(source.read_text())
+        yield
+        file.write_text(before)
+
+    @LONG
+    def test_long_the_first_year(self):
+        c = self.cloud
+        self.open_tunnel()
+        self.assertEqual(self.redis("SET greeting hello"), "OK")
+        c.power_off(1)
+        self.eventually("status names the lost VM", lambda: "DEGRADED" in c.type("avocado status", code=None).upper(), 120)
+        c.type("avocado owner replace 1", "avocado owner upgrade new/avocado-1-guest.txt", "avocado grow --host-memory 64M",
+               "avocado client add web --all --password", "avocado client list", "avocado rotate ca", "avocado renew")
+        c.power_off(1, 2, 3)
+        c.boot(1, 2, 3)
+        self.eventually("recovery is needed", lambda: "RECOVERY NEEDED" in c.type("avocado status", code=None), 120)
+        c.type("avocado recover")
+        self.assertEqual(self.redis("GET greeting"), "hello")
+
+        with c.on_laptop():
+            c.start(self.enterContext(contextlib.ExitStack()), "exporter", "exporter", "--listen", "9469")
+        for address in ADDRESSES:
+            c.start_sshd(address)
+            self.eventually(f"the exporter uses {address}", lambda: "avocado-exporter-works" in c.type(
+                f"ss -Htn state established dst {address}:22 | grep -q . && curl -s localhost:9469/metrics | grep -q 'node=\"3\"' && "
+                "echo avocado-exporter-works", code=None), 120)
+
+
+@NEEDS_SSH
+class Init(FolderCase):
+    def init(self, *words):
+        for folder in ("tofu", "avocado-data"):
+            shutil.rmtree(self.dir / folder, ignore_errors=True)
+        return super().init(*words)
+
+    def test_it_says_how_the_owner_will_reach_the_vms(self):
+        peer = ("--peer-network", tofu.GOOGLE_NETWORK)
+        for options, route in ((("--jump-host", make_key(self.dir / "key"), "--jump-host-from", "192.0.2.0/24"), "SSH key from 192.0.2.0/24"),
+                               (peer, "needs --peer-vpn"), ((*peer, "--peer-vpn"), "through the VPN")):
+            done = self.init("google", *options)
+            self.expect(done, OK, route)
+            self.assertNotIn(b"no way in", done.stderr)
+        done = self.init("azure", "--json")
+        self.assertEqual(json.loads(done.stdout)["status"], "OK")
+        self.assertIn(b"warning: the VMs' new network has no way in", done.stderr)
+
+    def test_mistakes_are_refused_before_anything_is_written(self):
+        key = make_key(self.dir / "key")
+        for options, reason in ((f"google --jump-host {key[:-4]}", "ends in .pub"), (f"google --jump-host {key}x", "ssh-keygen"),
+                                (f"google --jump-host {key} --jump-host-from 192.0.2.1", "ranges"), (f"aws --jump-host {key}", "no module"),
+                                ("google --jump-host-from 192.0.2.0/24", "needs --jump-host"), ("azure --peer-vpn", "needs --peer-network"),
+                                ("azure --peer-network hub", "whole id")):
+            self.expect(self.init(*options.split()), USAGE, reason)
+            self.assertCountEqual(os.listdir(self.dir), ["release", "key", "key.pub"])
+
+    def test_corrected_zones_reach_the_folder(self):
+        self.init("google")
+        main = self.dir / "tofu/main.tf"
+        main.write_text(main.read_text().replace(' "us-central1-c"]', '\n    "us-central1-f",\n  ]'))
+        self.expect(self.owner("settings"), OK)
+        self.assertEqual(json.loads((self.dir / "avocado-data/machine.json").read_text())["zones"], [f"us-central1-{z}" for z in "abf"])
