@@ -88,6 +88,7 @@ static int set(const struct policy *p, const char *path)
     struct explain why = {{0}};
     enum slurp_result got;
     uint64_t bad_line;
+    bool has_access_log;
     uint8_t *text = NULL;
     size_t n = 0;
     json_t *a;
@@ -121,12 +122,17 @@ static int set(const struct policy *p, const char *path)
     }
     keep_copy(p, text, n);
     policy_warn_of_firmware((const char *)text);
+    has_access_log = strstr((const char *)text, "\naccess_log:") != NULL;
     free(text);
     if (p->cli->json) {
         cli_json_print(a);
         return CLI_OK;
     }
     (void)printf("policy %" PRId64 " is in force\n", field_number(a, "policy"));
+    if (has_access_log) {
+        (void)puts("gateways apply changes of access_log within a few seconds, and record by the "
+                   "former policy until then");
+    }
     if (field_is(a, "at_restart", "memory")) {
         (void)puts("nodes get more memory when they restart: 'avocado grow' restarts them in turn");
     } else if (field_is(a, "at_restart", "disks")) {

@@ -69,7 +69,8 @@ static void note_end(struct service *v, const char *why)
         (void)snprintf(v->end, sizeof(v->end), "%.*s; its log says why", (int)strcspn(why, ":"),
                        why);
     } else {
-        (void)snprintf(v->end, sizeof(v->end), "its log says why");
+        (void)snprintf(v->end, sizeof(v->end),
+                       "if no restart or upgrade stopped it, its log says why");
     }
 }
 

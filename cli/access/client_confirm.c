@@ -91,7 +91,8 @@ void client_print_gateways(const json_t *result)
     size_t i;
 
     if (field_flag(result, "gateways_confirmed")) {
-        cli_print("The nodes now refuse every gateway that has missed this change.\n");
+        cli_print("This applies at all gateways. If one were cut off from the CAS, the nodes would "
+                  "refuse it.\n");
     } else {
         cli_print("This is not confirmed for gateways that cannot reach the CAS. That needs a "
                   "report from every node, and a finished upgrade; see 'avocado status'.\n");

@@ -240,7 +240,8 @@ static void add_rotation(json_t *list, const struct survey *s)
             number(facts, "root_nodes_behind"));
     }
     if (json_array_size(json_object_get(facts, "journals_behind")) > 0) {
-        add(list, "journal keys", true, "nodes that are moving to a new key: %zu",
+        add(list, "journal keys", true,
+            "nodes that are moving to a new key: %zu of them, which needs no action",
             json_array_size(json_object_get(facts, "journals_behind")));
     }
 }
