@@ -32,6 +32,11 @@ static const char *remedy(const char *code)
     if (strcmp(code, "INVITE") == 0) {
         return "its invite is not valid. Make another with 'avocado invite'";
     }
+    if (strcmp(code, "minimum") == 0 || strcmp(code, "tcb_status") == 0 ||
+        strcmp(code, "advisory") == 0 || strcmp(code, "platform") == 0) {
+        return "its evidence fails this rule of the policy. Its log has details. In a cloud, "
+               "'avocado owner firmware' shows each VM's versions, and can accept them";
+    }
     /* The rules for evidence have names in lower case. */
     return islower((unsigned char)code[0])
                ? "its evidence fails this rule of the policy. Its log has details, and 'avocado "

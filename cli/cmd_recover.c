@@ -484,7 +484,7 @@ static int run(struct recover *r)
     int code = CLI_OK;
 
     if (err != OK) {
-        return cli_fail_err(r->cli, err, why.text);
+        return vms_fail_err(&r->vms, err, why.text);
     }
     if (r->cancels && r->m.settings != NULL && machine_cas_is_new(&r->m)) { /* nothing could run */
         (void)unlinkat(r->m.fd, "cas/founded", 0);

@@ -126,6 +126,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'owner/first_user.c',
     'owner/init.c',
     'owner/kubernetes_values.c',
+    'owner/old_firmware.c',
     'owner/owner_home.c',
     'owner/replace.c',
     'owner/replace_tool.c',

@@ -426,6 +426,11 @@ static int check_line(struct verify *v)
     if (v->accept_firmware != NULL && v->accept == NULL) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE", "--accept-firmware needs --accept");
     }
+    if (firmware_option_has_versions(v->accept_firmware)) {
+        return cli_fail(v->cli, CLI_USAGE, "USAGE",
+                        "only the owner's commands take versions in --accept-firmware; here "
+                        "--allow-emergency accepts old firmware");
+    }
     if (v->allows_emergency && v->accept == NULL) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE", "--allow-emergency needs --accept");
     }

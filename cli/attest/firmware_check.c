@@ -2,6 +2,7 @@
 #include "cli/attest/firmware_check.h"
 
 #include "cli/attest/google_endorsement.h"
+#include "common/decimal.h"
 #include "common/hex.h"
 #include "trusted/collateral/vendor_http.h"
 
@@ -134,19 +135,65 @@ static bool is_item(const char *item, const char *word)
     return strcspn(item, ",") == strlen(word) && strncasecmp(item, word, strlen(word)) == 0;
 }
 
+/* Reads PRODUCT:NAME=NUMBER. Returns the length up to the number, or 0 for any other item. */
+static size_t read_version(const char *item, uint64_t *ret)
+{
+    const size_t n = strcspn(item, ",=");
+    const char *end = NULL;
+
+    if (item[n] == '=' && memchr(item, ':', n) != NULL) {
+        end = decimal_prefix(item + n + 1, UINT32_MAX, ret);
+    }
+    return end != NULL && (*end == ',' || *end == '\0') ? n + 1 : 0;
+}
+
+static bool is_version_item(const char *item)
+{
+    bool is_status = false;
+    uint64_t unused;
+
+    for (enum attest_tcb status = ATTEST_TCB_UP_TO_DATE; status < ATTEST_TCB_NOT_SUPPORTED;
+         status++) {
+        is_status |= is_item(item, attest_tcb_name(status));
+    }
+    return is_status || read_version(item, &unused) > 0 || strncmp(item, "INTEL-", 6) == 0 ||
+           is_item(item, FIRMWARE_NO_ALIAS_CHECK) || is_item(item, FIRMWARE_UNKNOWN_ADVISORIES);
+}
+
 RESULT firmware_option_check(const char *option, struct explain *why)
 {
     for (const char *item = option; item != NULL; item = next_item(item)) {
         const size_t n = strcspn(item, ",");
 
-        if (!is_item(item, "endorsed") && !is_item(item, "any") &&
+        if (!is_item(item, "endorsed") && !is_item(item, "any") && !is_version_item(item) &&
             (hex_span(item, HEX_ANY) != n || (n != 64 && n != 96))) {
-            explain(why, "--accept-firmware takes values of 64 or 96 hex digits, 'endorsed' or "
-                         "'any', with commas");
+            explain(why, "--accept-firmware takes values of 64 or 96 hex digits, 'endorsed', "
+                         "'any', or the versions that a refusal prints, with commas");
             return ERR_USAGE;
         }
     }
     return OK;
+}
+
+bool firmware_option_has_versions(const char *option)
+{
+    while (option != NULL && !is_version_item(option)) {
+        option = next_item(option);
+    }
+    return option != NULL;
+}
+
+bool firmware_option_covers(const char *option, const char *item)
+{
+    uint64_t needed = 0, given = 0;
+    const size_t n = read_version(item, &needed);
+
+    for (const char *at = option; n > 0 && at != NULL; at = next_item(at)) {
+        if (read_version(at, &given) == n && strncasecmp(at, item, n) == 0 && given <= needed) {
+            return true;
+        }
+    }
+    return firmware_option_has(option, item);
 }
 
 bool firmware_option_has(const char *option, const char *word)

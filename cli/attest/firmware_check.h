@@ -7,8 +7,9 @@
 #include "admin/cloud_list.h"
 
 #define ACCEPT_FIRMWARE_OPTION(to)                                                                 \
-    TEXT_OPTION("accept-firmware", "LIST", to,                                                     \
-                "for a cloud's firmware: values in hex, 'endorsed' or 'any', with commas")
+    TEXT_OPTION(                                                                                   \
+        "accept-firmware", "LIST", to,                                                             \
+        "for a cloud's firmware: values in hex, 'endorsed', 'any' or versions, with commas")
 
 enum firmware_rating {
     FIRMWARE_UNVERIFIED, /* It could forge the registers of the image. */
@@ -37,5 +38,15 @@ bool firmware_has_acpi(const struct attest_verdict *v);
 RESULT firmware_option_check(const char *option, struct explain *why);
 bool firmware_option_has(const char *option, const char *word);
 bool firmware_option_accepts(const char *option, const struct firmware_value *value);
+
+/*
+ * Other items accept processors whose firmware is below the policy, which `any` does not cover:
+ * a version such as Milan:snp=24, one of Intel's statuses or advisories, or one of these words.
+ */
+#define FIRMWARE_NO_ALIAS_CHECK "no-alias-check"
+#define FIRMWARE_UNKNOWN_ADVISORIES "unknown-advisories"
+bool firmware_option_has_versions(const char *option);
+/* A version also covers all higher ones. */
+bool firmware_option_covers(const char *option, const char *item);
 
 #endif

@@ -64,6 +64,8 @@ static json_t *report_json(const struct verify *v)
 
     cli_json_bytes(o, "cluster", cluster, strlen(cluster));
     (void)json_object_set(o, "emergency_until", json_object_get(v->health, "emergency_until"));
+    (void)json_object_set(o, "policy_old_firmware",
+                          json_object_get(v->health, "policy_old_firmware"));
     (void)json_object_set(o, "founded_with", v->proof.founded_with);
     (void)json_object_set(o, "cloud_firmware", v->cloud_firmware);
     if (v->accept != NULL) {

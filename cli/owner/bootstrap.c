@@ -21,6 +21,7 @@ enum { TIMEOUT_MS = 300000, GUESTS_TIMEOUT_MS = 120000, PAUSE_US = 250000 };
 struct founding {
     const struct owner_command *command;
     struct owner_home g;
+    struct vms vms;
     json_t *request;
     char ca_file[OWNER_PATH_MAX];
     json_t *health;
@@ -254,10 +255,10 @@ static void report(const struct cli *c, const struct founding *f)
 }
 
 /* The first policy must name the firmware of all VMs, so this waits for all of them. */
-static enum err accept_firmware(const struct cli *c, struct founding *f, struct explain *why)
+static enum err accept_firmware(struct vms *v, struct explain *why)
 {
-    struct vms v = {.cli = c, .home = &f->g, .accept_firmware = f->command->accept_firmware};
-    enum err err = vms_attest_all(&v, c->timeout_ms == 0 ? TIMEOUT_MS : c->timeout_ms, why);
+    const uint64_t timeout_ms = v->cli->timeout_ms;
+    const enum err err = vms_attest_all(v, timeout_ms == 0 ? TIMEOUT_MS : timeout_ms, why);
 
     if (err == ERR_UNAVAILABLE) {
         const struct explain cause = *why;
@@ -267,14 +268,9 @@ static enum err accept_firmware(const struct cli *c, struct founding *f, struct 
                 "repeat this command",
                 cause.text);
     }
-    if (err == OK) {
-        err = firmware_confirm(&v, why);
-    }
-    if (err == OK) {
-        err = firmware_admit(&v, NULL, false, why);
-    }
-    vms_free(&v);
-    return err;
+    TRY(err);
+    TRY(firmware_confirm(v, why));
+    return firmware_admit(v, NULL, false, why);
 }
 
 static enum err run(struct cli *c, struct founding *f, struct explain *why)
@@ -286,7 +282,7 @@ static enum err run(struct cli *c, struct founding *f, struct explain *why)
         return ERR_USAGE;
     }
     if (f->g.cloud != NULL && access(f->ca_file, F_OK) != 0) {
-        TRY(accept_firmware(c, f, why));
+        TRY(accept_firmware(&f->vms, why));
     }
     TRY(read_request(f, why));
     TRY(converse(c, f, why));
@@ -299,12 +295,16 @@ int owner_bootstrap(struct cli *c, const struct owner_command *k)
     struct founding f = {.command = k, .result = json_object()};
     struct explain why = {{0}};
     enum err err;
+    int code;
 
+    f.vms = (struct vms){.cli = c, .home = &f.g, .accept_firmware = k->accept_firmware};
     (void)owner_home_path(k->dir, "ca.crt", f.ca_file);
     err = run(c, &f, &why);
+    code = err == OK ? CLI_OK : vms_fail_err(&f.vms, err, why.text);
+    vms_free(&f.vms);
     json_decref(f.result);
     json_decref(f.health);
     json_decref(f.request);
     owner_home_close(&f.g);
-    return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
+    return code;
 }

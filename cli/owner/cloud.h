@@ -12,6 +12,7 @@
  *   cloud_tofu.c    writes the root configuration
  *   cloud_policy.c  changes the registers in the policy
  *   firmware.c      shows and accepts the values that are known only after a boot
+ *   old_firmware.c  does the same for the processors' security versions
  *   replace.c       replaces one VM at a time
  *   replace_tool.c  runs OpenTofu, Terraform or the user's command for that
  *   vms.h           evidence, health and recovery of the VMs

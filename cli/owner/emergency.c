@@ -142,59 +142,17 @@ static enum err choose_rules(struct emergency *e, struct explain *why)
         explain(why,
                 "no machine is known to be below the policy's minimums, so there is nothing to "
                 "relax; to admit another machine, write the emergency into the policy "
-                "(docs/reference/policy.md)");
+                "(docs/reference/policy.md), or in a cloud run 'avocado owner firmware'");
     }
     cas_policy_free(policy);
     return has_effect ? OK : ERR_POLICY;
-}
-
-/* JSON is YAML too, and quotes whatever the reason contains. */
-static int write_block(const struct emergency *e, FILE *f)
-{
-    json_t *reason = json_string(e->reason), *rules;
-    const char *key;
-    int failed;
-
-    (void)fprintf(f, "emergency:\n  until: %s\n  reason: ", e->until);
-    failed = json_dumpf(reason, f, JSON_ENCODE_ANY);
-    json_decref(reason);
-    json_object_foreach(e->rules, key, rules)
-    {
-        (void)fprintf(f, "\n  %s: |\n    ", key);
-        failed |= json_dumpf(rules, f, 0);
-    }
-    return fputc('\n', f) == EOF ? -1 : failed;
-}
-
-static enum err edit_policy(struct emergency *e, struct explain *why)
-{
-    char *rest = policy_edit_top(e->policy, "emergency", NULL), *text = NULL;
-    struct cas_policy *checked = NULL;
-    size_t n = 0;
-    FILE *f = rest == NULL ? NULL : open_memstream(&text, &n);
-    int failed = -1;
-
-    if (f != NULL) {
-        (void)fprintf(f, "%s%s", rest, rest[strlen(rest) - 1] == '\n' ? "" : "\n");
-        failed = e->ends ? 0 : write_block(e, f);
-        failed |= fclose(f);
-    }
-    free(rest);
-    free(e->policy);
-    e->policy = text;
-    explain(why, "cannot write the emergency into the policy; use 'avocado policy edit'");
-    if (failed != 0 || cas_policy_parse(text, n, &checked, why) != OK) {
-        return ERR_USAGE;
-    }
-    cas_policy_free(checked);
-    return OK;
 }
 
 static enum err apply(struct emergency *e, struct explain *why)
 {
     TRY(read_policy(e, why));
     TRY(choose_rules(e, why));
-    TRY(edit_policy(e, why));
+    TRY(emergency_write(&e->policy, &(struct emergency_block){e->until, e->reason, e->rules}, why));
     if (!e->is_offline) {
         TRY(ask(e, "/v1/policy", json_pack("{s:s}", "policy", e->policy), &e->answer, why));
     }
@@ -231,8 +189,11 @@ static void report(const struct emergency *e)
         return;
     }
     if (e->is_offline) {
-        cli_print("%s is changed. After 'avocado recover', repeat this without --offline.\n%s",
-                  e->file, e->ends ? "" : "Check that your machines need what it admits:\n");
+        cli_print("%s is changed. %s\n%s", e->file,
+                  owner_home_is_bootstrapped(owner_folder(&e->owner))
+                      ? "After 'avocado recover', repeat this without --offline."
+                      : "'avocado owner bootstrap' puts it in force.",
+                  e->ends ? "" : "Check that your machines need what it admits:\n");
     } else if (e->ends) {
         cli_print("The emergency has ended.\n");
     } else {
@@ -281,7 +242,8 @@ int owner_emergency(struct cli *c, int argc, char **argv)
         TEXT_OPTION("for", "TIME", &e.duration, "how long it lasts, such as 7d; at most 30d"),
         TEXT_OPTION("reason", "TEXT", &e.reason, "why, for the audit log"),
         FLAG_OPTION("end", &e.ends, "end the emergency now"),
-        FLAG_OPTION("offline", &e.is_offline, "change only the folder's policy, before a recovery"),
+        FLAG_OPTION("offline", &e.is_offline,
+                    "change only the folder's policy, before a bootstrap or recovery"),
     };
     int rest, code;
 

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Chooses what `avocado owner emergency` relaxes: the statuses, advisories and minimums, each as
- * far as the cluster's machines need it. Programs, platform flags and forbidden advisories stay as
- * the owner has set them.
+ * far as the cluster's machines need it, and AMD's alias check, which comes with a firmware update.
+ * Programs, other platform flags and forbidden advisories stay as the owner has set them.
  */
 #include "cli/owner/emergency_rules.h"
 
 #include "admin/cli.h"
+#include "admin/policy_edit.h"
 #include "client/login/cas_proof.h"
 #include "os/json_field.h"
 #include "trusted/attest/attest_record.h"
@@ -172,10 +173,49 @@ static json_t *intel_section(const struct attest_tcb_rules *rules, enum attest_k
     return section;
 }
 
-/* Returns NULL if there is nothing to relax. */
-static json_t *amd_section(const struct attest_tcb_rules *rules, const json_t *firmware)
+/* The CAS's health has no flags, so its machines keep a waiver that the present emergency has. */
+static bool lacks_alias_check(const json_t *firmware, const struct attest_section *present)
 {
-    json_t *products = json_object(), *section = NULL;
+    const uint32_t flag = 1U << ATTEST_ALIAS_CHECK;
+    const json_t *machine;
+    bool lacks = false;
+    size_t i;
+
+    json_array_foreach(firmware, i, machine)
+    {
+        if (!field_is(machine, "kind", attest_kind_name(ATTEST_SNP))) {
+            continue;
+        }
+        if (json_object_get(machine, "flags_on") != NULL) {
+            lacks |= (field_unsigned(machine, "flags_on") & flag) == 0;
+        } else {
+            lacks |= present->given && (present->tcb.flags_required & flag) == 0;
+        }
+    }
+    return lacks;
+}
+
+static json_t *flags_without_alias_check(uint32_t required)
+{
+    json_t *flags = json_array();
+
+    for (enum attest_flag flag = 0; flag < ATTEST_FLAGS_N; flag++) {
+        if (flag != ATTEST_ALIAS_CHECK && (required >> flag & 1) != 0) {
+            (void)json_array_append_new(flags, json_string(attest_flag_name(flag)));
+        }
+    }
+    if (json_array_size(flags) == 0) {
+        (void)json_array_append_new(flags, json_string("waived"));
+    }
+    return flags;
+}
+
+/* Returns NULL if there is nothing to relax. */
+static json_t *amd_section(const struct cas_policy *policy, enum cas_role_kind role,
+                           const json_t *firmware)
+{
+    const struct attest_tcb_rules *rules = &policy->role[role].evidence.section[ATTEST_SNP].tcb;
+    json_t *products = json_object(), *section = json_object();
 
     for (enum attest_product p = ATTEST_MILAN; p < ATTEST_PRODUCTS_N; p++) {
         if ((rules->products >> p & 1) != 0) {
@@ -185,9 +225,18 @@ static json_t *amd_section(const struct attest_tcb_rules *rules, const json_t *f
         }
     }
     if (json_object_size(products) > 0) {
-        section = json_pack("{s:O}", "products", products);
+        (void)json_object_set(section, "products", products);
     }
     json_decref(products);
+    if ((rules->flags_required >> ATTEST_ALIAS_CHECK & 1) != 0 &&
+        lacks_alias_check(firmware, &policy->emergency.evidence[role].section[ATTEST_SNP])) {
+        (void)json_object_set_new(section, "platform_required",
+                                  flags_without_alias_check(rules->flags_required));
+    }
+    if (json_object_size(section) == 0) {
+        json_decref(section);
+        return NULL;
+    }
     return section;
 }
 
@@ -205,7 +254,7 @@ json_t *emergency_rules(const struct cas_policy *policy, const json_t *firmware)
             if (s->given) {
                 (void)json_object_set_new(rules, attest_kind_name(kind),
                                           kind == ATTEST_SNP
-                                              ? amd_section(&s->tcb, firmware)
+                                              ? amd_section(policy, role, firmware)
                                               : intel_section(&s->tcb, kind, firmware));
             }
         }
@@ -218,7 +267,60 @@ json_t *emergency_rules(const struct cas_policy *policy, const json_t *firmware)
     return keys;
 }
 
+/* ---- the policy's text ---- */
+
+/* JSON is YAML too, and quotes whatever the reason contains. */
+static int write_block(const struct emergency_block *block, FILE *f)
+{
+    json_t *reason = json_string(block->reason), *rules;
+    const char *key;
+    int failed;
+
+    (void)fprintf(f, "emergency:\n  until: %s\n  reason: ", block->until);
+    failed = json_dumpf(reason, f, JSON_ENCODE_ANY);
+    json_decref(reason);
+    json_object_foreach(block->rules, key, rules)
+    {
+        (void)fprintf(f, "\n  %s: |\n    ", key);
+        failed |= json_dumpf(rules, f, 0);
+    }
+    return fputc('\n', f) == EOF ? -1 : failed;
+}
+
+RESULT emergency_write(char **policy, const struct emergency_block *block, struct explain *why)
+{
+    char *rest = policy_edit_top(*policy, "emergency", NULL), *text = NULL;
+    struct cas_policy *checked = NULL;
+    size_t n = 0;
+    FILE *f = rest == NULL ? NULL : open_memstream(&text, &n);
+    int failed = -1;
+
+    if (f != NULL) {
+        (void)fprintf(f, "%s%s", rest, rest[strlen(rest) - 1] == '\n' ? "" : "\n");
+        failed = block->rules == NULL ? 0 : write_block(block, f);
+        failed |= fclose(f);
+    }
+    free(rest);
+    explain(why, "cannot write the emergency into the policy; use 'avocado policy edit'");
+    if (failed != 0 || cas_policy_parse(text, n, &checked, why) != OK) {
+        free(text);
+        return ERR_USAGE;
+    }
+    cas_policy_free(checked);
+    free(*policy);
+    *policy = text;
+    return OK;
+}
+
 /* ---- without a CAS that serves ---- */
+
+json_t *emergency_describe_machine(const struct attest_verdict *verdict)
+{
+    json_t *record = attest_record_make(verdict);
+
+    (void)json_object_set(record, "tcb_status", json_object_get(record, "status"));
+    return record;
+}
 
 static void ask_machine(const struct cas_policy *policy, const char *address, json_t *firmware)
 {
@@ -232,10 +334,7 @@ static void ask_machine(const struct cas_policy *policy, const char *address, js
     proof->software_roots = policy->software_roots;
     if (cas_proof_ask(proof, address, EVIDENCE_MS, &why) == OK &&
         (cas_proof_judge(proof, &why) == OK || proof->verdict.verifies)) {
-        json_t *record = attest_record_make(&proof->verdict);
-
-        (void)json_object_set(record, "tcb_status", json_object_get(record, "status"));
-        (void)json_array_append_new(firmware, record);
+        (void)json_array_append_new(firmware, emergency_describe_machine(&proof->verdict));
     } else {
         cli_error("warning: the firmware at %s is not known: %s", address, why.text);
     }
@@ -293,7 +392,9 @@ static void print_section(const char *name, json_t *section)
     cli_print("  %s:", name);
     json_object_foreach(section, key, value)
     {
-        if (json_is_array(value)) {
+        if (strcmp(key, "platform_required") == 0) {
+            cli_print(" no alias check;");
+        } else if (json_is_array(value)) {
             print_list(strcmp(key, "tcb_statuses") == 0 ? "statuses" : "advisories", value);
         } else {
             cli_print(" %s %lld;", key, (long long)json_integer_value(value));
@@ -310,8 +411,13 @@ static json_t *distinct_sections(const json_t *rules)
 
     json_object_foreach(copy, key, role)
     {
-        (void)json_object_update(role, json_object_get(json_object_get(role, "snp"), "products"));
-        (void)json_object_del(role, "snp");
+        json_t *snp = json_object_get(role, "snp");
+
+        (void)json_object_update(role, json_object_get(snp, "products"));
+        (void)json_object_del(snp, "products");
+        if (json_object_size(snp) == 0) {
+            (void)json_object_del(role, "snp");
+        }
         (void)json_object_del(role, "version");
         json_object_foreach(role, name, section)
         {

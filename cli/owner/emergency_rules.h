@@ -11,6 +11,15 @@
  */
 json_t *emergency_rules(const struct cas_policy *policy, const json_t *firmware);
 
+struct emergency_block {
+    const char *until, *reason;
+    json_t *rules; /* NULL removes the emergency. */
+};
+/* Replaces *policy, which is on the heap, by one with this emergency. USAGE */
+RESULT emergency_write(char **policy, const struct emergency_block *block, struct explain *why);
+
+/* What verified evidence says about a machine, as an entry of the list `firmware`. */
+json_t *emergency_describe_machine(const struct attest_verdict *verdict);
 /* Asks each member of the CAS for its evidence, and returns a list like that of the CAS's health.
  * `via` is one more address, or "". Returns NULL if no member shows genuine evidence. */
 json_t *emergency_ask_machines(const struct cas_policy *policy, const char *via);

@@ -6,7 +6,9 @@
 #include "cli/owner/vms.h"
 #include "os/json_field.h"
 
+#include <stdlib.h>
 #include <strings.h>
+#include <time.h>
 #include <unistd.h>
 
 enum { VALUES_MAX = 2 * CAS_GUESTS_MAX };
@@ -91,28 +93,38 @@ static void print_values(const struct vms *v, const struct found_values *all)
     }
 }
 
-static void print_review(const struct vms *v, const struct found_values *all)
+/* `old` has the items of --accept-firmware that old processors need. */
+static void print_review(const struct vms *v, const struct found_values *all, const json_t *old)
 {
     const struct cloud_platform *p = v->home->cloud;
 
-    cli_print("%d of %u VMs gave fresh evidence that %s vouches for. Their processors' security\n"
-              "versions meet your policy, and they report the release's image.\n"
-              "No release can name these values of the provider's:\n\n",
+    cli_print("%d of %u VMs gave fresh evidence that %s vouches for, and report the release's "
+              "image.\nTheir processors have these security versions:\n\n",
               __builtin_popcount(vms_attested(v)), vms_count(v),
               p->kind == ATTEST_SNP ? "AMD" : "Intel");
-    print_values(v, all);
-    cli_print("\n%s\nA value that is NOT VERIFIED comes from whoever answered at that address.\n",
-              p->vtpm == ATTEST_VTPM_HOST
-                  ? "You trust the provider: it runs these TPMs, so it can admit any program."
-                  : "You trust this firmware: it measures the image, and could read your data.");
+    old_firmware_print_versions(v);
+    if (json_object_size(old) > 0) {
+        old_firmware_print_effect(v, old);
+    }
+    if (all->new_n > 0) {
+        cli_print("\nNo release can name these values of the provider's:\n\n");
+        print_values(v, all);
+        cli_print(
+            "\n%s\nA value that is NOT VERIFIED comes from whoever answered at that address.\n",
+            p->vtpm == ATTEST_VTPM_HOST
+                ? "You trust the provider: it runs these TPMs, so it can admit any program."
+                : "You trust this firmware: it measures the image, and could read your data.");
+    }
     (void)fflush(stdout);
 }
 
-static enum err ask_owner(struct explain *why)
+static enum err ask_owner(bool has_new_values, bool has_old_firmware, struct explain *why)
 {
     char answer[16] = "";
 
-    (void)fputs("Accept the new values? [y/N] ", stderr);
+    (void)fprintf(stderr, "Accept %s%s%s? [y/N] ", has_old_firmware ? "the old firmware" : "",
+                  has_old_firmware && has_new_values ? " and " : "",
+                  has_new_values ? "the new values" : "");
     if (fgets(answer, sizeof(answer), stdin) != NULL &&
         (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0)) {
         return OK;
@@ -121,13 +133,44 @@ static enum err ask_owner(struct explain *why)
     return ERR_POLICY;
 }
 
-RESULT firmware_confirm(const struct vms *v, struct explain *why)
+/* Tells the value of --accept-firmware that accepts exactly what the review shows. */
+static void offer_option(struct vms *v, const struct found_values *all, json_t *old)
 {
-    const struct firmware_value *refused = NULL;
-    struct found_values all;
+    const char *item, *separator = "";
+    const json_t *unused;
+    char *option = NULL;
+    size_t n = 0;
+    FILE *f = open_memstream(&option, &n);
 
-    collect(v, &all);
-    for (struct found_value *f = all.at; f < all.at + all.n; f++) {
+    if (f == NULL) {
+        return;
+    }
+    json_object_foreach(old, item, unused)
+    {
+        (void)fprintf(f, "%s%s", separator, item);
+        separator = ",";
+    }
+    for (size_t i = 0; i < all->n; i++) {
+        if (all->at[i].is_new) {
+            (void)fprintf(f, "%s%s", separator, all->at[i].value.hex);
+            separator = ",";
+        }
+    }
+    if (fclose(f) == 0) {
+        vms_add_detail(v, "accept_firmware", json_string(option));
+        if (!v->cli->json) {
+            cli_print("\nThis option accepts all of the above:\n  --accept-firmware %s\n", option);
+            (void)fflush(stdout);
+        }
+    }
+    free(option);
+}
+
+/* Rates the new values. *refused describes the first that the option does not cover. POLICY */
+static enum err check_values(const struct vms *v, struct found_values *all, struct explain *refused,
+                             struct explain *why)
+{
+    for (struct found_value *f = all->at; f < all->at + all->n; f++) {
         if (f->is_new) {
             firmware_check(v->home->cloud, &f->value);
         }
@@ -136,28 +179,72 @@ RESULT firmware_confirm(const struct vms *v, struct explain *why)
                     __builtin_ctz(f->vms) + 1, f->value.finding.text);
             return ERR_POLICY;
         }
-        if (f->is_new && refused == NULL &&
+        if (f->is_new && refused->text[0] == '\0' &&
             !firmware_option_accepts(v->accept_firmware, &f->value)) {
-            refused = &f->value;
+            explain(refused, "%s %s (%s)", f->value.name, f->value.hex, f->value.finding.text);
         }
     }
-    if (all.new_n > 0 && !v->cli->json) {
-        print_review(v, &all);
+    return OK;
+}
+
+/* Returns the items that all VMs need. If the option lacks any, *refused describes one. */
+static json_t *check_versions(const struct vms *v, struct explain *refused)
+{
+    json_t *all = json_object();
+
+    for (uint32_t i = 0; i < vms_count(v); i++) {
+        json_t *items = old_firmware_items(v, i);
+        const json_t *unused;
+        const char *item;
+
+        json_object_foreach(items, item, unused)
+        {
+            if (refused->text[0] == '\0' && !firmware_option_covers(v->accept_firmware, item)) {
+                explain(refused, "%s of VM %u", item, i + 1);
+            }
+        }
+        (void)json_object_update_new(all, items);
     }
-    if (refused == NULL) {
+    return all;
+}
+
+static enum err get_consent(struct vms *v, const struct found_values *all, json_t *old,
+                            const struct explain *refused, struct explain *why)
+{
+    if ((all->new_n > 0 || json_object_size(old) > 0) && !v->cli->json) {
+        print_review(v, all, old);
+    }
+    if (refused->text[0] == '\0') {
         return OK;
     }
     if (v->accept_firmware == NULL && !v->cli->json && isatty(STDIN_FILENO)) {
-        return ask_owner(why);
+        return ask_owner(all->new_n > 0, json_object_size(old) > 0, why);
     }
+    offer_option(v, all, old);
     explain(
-        why, "%s. Not accepted: %s %s (%s)",
+        why, "%s. Not accepted: %s",
         v->accept_firmware == NULL
-            ? "new firmware needs your consent; repeat this on a terminal, or give "
-              "--accept-firmware with the new values or 'endorsed'"
-            : "--accept-firmware does not cover the new firmware; add the values that you trust",
-        refused->name, refused->hex, refused->finding.text);
+            ? "the VMs' firmware needs your consent; repeat this on a terminal, or give "
+              "--accept-firmware as this command has printed it"
+            : "--accept-firmware does not cover the VMs' firmware; add the items that you trust",
+        refused->text);
     return ERR_POLICY;
+}
+
+RESULT firmware_confirm(struct vms *v, struct explain *why)
+{
+    struct explain refused = {""};
+    struct found_values all;
+    json_t *old;
+    enum err err;
+
+    collect(v, &all);
+    TRY(check_values(v, &all, &refused, why));
+    old = check_versions(v, &refused);
+    err = get_consent(v, &all, old, &refused, why);
+    v->accepts_old_firmware = err == OK && json_object_size(old) > 0;
+    json_decref(old);
+    return err;
 }
 
 /* ---- the policy ---- */
@@ -187,6 +274,7 @@ static json_t *registers_of(const struct found_values *all)
 RESULT firmware_admit(const struct vms *v, const struct cas_link *cas, bool prunes,
                       struct explain *why)
 {
+    const bool relaxes = v->accepts_old_firmware && old_firmware_is_refused(v);
     struct owner_home *g = v->home;
     json_t *registers, *answer = NULL;
     struct found_values all;
@@ -198,8 +286,11 @@ RESULT firmware_admit(const struct vms *v, const struct cas_link *cas, bool prun
     }
     /* A vTPM's key ends with its instance, so the keys of replaced VMs are always removed. */
     prunes = (prunes || cloud_is_firmware(g->cloud, "vtpm_key")) && vms_attested(v) == vms_all(v);
-    if (all.new_n == 0 && (!prunes || count_in_policy(g) == all.n)) {
+    if (!relaxes && all.new_n == 0 && (!prunes || count_in_policy(g) == all.n)) {
         return OK;
+    }
+    if (relaxes) {
+        TRY(old_firmware_admit(v, why));
     }
     registers = registers_of(&all);
     err = cloud_policy_set(g, registers, !prunes, why);
@@ -226,9 +317,22 @@ void firmware_print_option(const struct owner_home *g)
         }
     }
     json_decref(registers);
+    if (g->policy->emergency.until_s > (uint64_t)time(NULL)) {
+        cli_print(" --allow-emergency");
+    }
 }
 
 /* ---- avocado owner firmware ---- */
+
+static json_t *list_versions(const struct vms *v)
+{
+    json_t *list = json_array();
+
+    for (uint32_t i = 0; i < vms_count(v); i++) {
+        (void)json_array_append_new(list, old_firmware_describe(v->at[i].machine));
+    }
+    return list;
+}
 
 static void report(const struct vms *v, bool is_in_force)
 {
@@ -236,13 +340,14 @@ static void report(const struct vms *v, bool is_in_force)
 
     collect(v, &all);
     if (v->cli->json) {
-        cli_json_print(json_pack("{s:s,s:I,s:b,s:o}", "status", "OK", "policy",
+        cli_json_print(json_pack("{s:s,s:I,s:b,s:o,s:o}", "status", "OK", "policy",
                                  (json_int_t)v->home->policy->version, "in_force", is_in_force,
-                                 "firmware", registers_of(&all)));
+                                 "firmware", registers_of(&all), "vms", list_versions(v)));
         return;
     }
     cli_print("The %s accepts the firmware of all VMs:\n",
               is_in_force ? "cluster" : "folder's policy");
+    old_firmware_print_versions(v);
     print_values(v, &all);
     cli_print("For 'avocado verify', these are all values of the policy:\n ");
     firmware_print_option(v->home);
@@ -275,7 +380,6 @@ static enum err review(struct vms *v, const struct cas_link *cas, bool prunes, s
 
 static enum err run(struct vms *v, const struct owner_command *k, struct explain *why)
 {
-    char ca[OWNER_PATH_MAX];
     struct cas_link cas;
     enum err err;
 
@@ -285,7 +389,7 @@ static enum err run(struct vms *v, const struct owner_command *k, struct explain
         return ERR_USAGE;
     }
     TRY(owner_home_set_address(v->home, k->via, why));
-    if (k->is_offline || access(owner_home_path(k->dir, "ca.crt", ca), F_OK) != 0) {
+    if (k->is_offline || !owner_home_is_bootstrapped(k->dir)) {
         return review(v, NULL, k->prunes, why);
     }
     TRY(owner_home_link(v->home, &cas, why));
@@ -300,8 +404,9 @@ int owner_firmware(const struct cli *c, const struct owner_command *k)
     struct vms v = {.cli = c, .home = &g, .accept_firmware = k->accept_firmware};
     struct explain why = {{0}};
     const enum err err = run(&v, k, &why);
+    const int code = err == OK ? CLI_OK : vms_fail_err(&v, err, why.text);
 
     vms_free(&v);
     owner_home_close(&g);
-    return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
+    return code;
 }

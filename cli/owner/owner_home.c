@@ -15,6 +15,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 enum { TEXT_MAX = 64 << 10 };
 
@@ -141,6 +142,14 @@ RESULT owner_home_set_zones(const struct owner_home *g, const struct cas_link *c
                       &answer, why));
     json_decref(answer);
     return OK;
+}
+
+bool owner_home_is_bootstrapped(const char *dir)
+{
+    char path[OWNER_PATH_MAX];
+
+    return access(owner_home_path(dir, "ca.crt", path), F_OK) == 0 ||
+           access(owner_home_path(dir, "ca/ca.crt", path), F_OK) == 0;
 }
 
 bool owner_home_is_emulated(const struct owner_home *g)

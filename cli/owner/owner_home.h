@@ -60,6 +60,8 @@ RESULT owner_home_link(const struct owner_home *g, struct cas_link *ret, struct 
 /* Sets the zones of `owner init`, unless the CAS's `health` shows any. */
 RESULT owner_home_set_zones(const struct owner_home *g, const struct cas_link *cas,
                             const json_t *health, struct explain *why);
+/* Whether the folder has the CA of a cluster. */
+bool owner_home_is_bootstrapped(const char *dir);
 /* Whether the policy admits a CAS with software evidence. */
 bool owner_home_is_emulated(const struct owner_home *g);
 /* Whether the machines are guests that each run all roles. */

@@ -305,7 +305,7 @@ static int run_upgrade(struct replacement *p)
     }
     if (!upgrade_set_hold(u, true) || !check(p, update_configuration(p, &p->why)) ||
         !replace_pending(p) || (!holds_level && !upgrade_release_level(u))) {
-        return cli_fail(r->cli, r->trouble.code, r->trouble.name,
+        return vms_fail(&p->vms, r->trouble.code, r->trouble.name,
                         "%s. The policy accepts both releases. Repeat this command to continue, "
                         "or give it the old list to go back",
                         r->trouble.text);
@@ -331,7 +331,7 @@ static int run_replace(struct replacement *p)
         *end++ = ' ';
         *end++ = (char)('1' + __builtin_ctz(rest));
     }
-    return cli_fail(r->cli, r->trouble.code, r->trouble.name, "%s%s%s", r->trouble.text,
+    return vms_fail(&p->vms, r->trouble.code, r->trouble.name, "%s%s%s", r->trouble.text,
                     p->pending == 0 ? "" : ". To continue, repeat this command for the VMs",
                     numbers);
 }

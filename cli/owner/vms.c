@@ -3,9 +3,11 @@
 
 #include "admin/gateways.h"
 #include "admin/refusal.h"
+#include "cli/owner/emergency_rules.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 
+#include <stdarg.h>
 #include <unistd.h>
 
 enum { PAUSE_US = 500000 };
@@ -41,11 +43,57 @@ const char *vms_host(const struct vms *v, uint32_t i, char to[static HTTPS_HOST_
     return to;
 }
 
+static void forget_vm(struct vm *vm)
+{
+    json_decref(vm->registers);
+    json_decref(vm->evidence);
+    json_decref(vm->failures);
+    json_decref(vm->machine);
+    *vm = (struct vm){0};
+}
+
 void vms_free(struct vms *v)
 {
     for (size_t i = 0; i < CAS_GUESTS_MAX; i++) {
-        json_decref(v->at[i].registers);
+        forget_vm(&v->at[i]);
     }
+    json_decref(v->details);
+}
+
+void vms_add_detail(struct vms *v, const char *key, json_t *value)
+{
+    if (v->details == NULL) {
+        v->details = json_object();
+    }
+    (void)json_object_set_new(v->details, key, value);
+}
+
+int vms_fail(const struct vms *v, int code, const char *name, const char *format, ...)
+{
+    char text[1024];
+    json_t *failure;
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    if (!v->cli->json) {
+        return cli_fail(v->cli, code, name, "%s", text);
+    }
+    failure = json_pack("{s:s}", "status", name);
+    cli_json_bytes(failure, "error", text, strlen(text));
+    (void)json_object_update(failure, v->details);
+    cli_json_print(failure);
+    return code;
+}
+
+int vms_fail_err(const struct vms *v, enum err err, const char *text)
+{
+    if (err == ERR_USAGE) {
+        return cli_fail_err(v->cli, err, text);
+    }
+    return vms_fail(v, err == ERR_POLICY || err == ERR_AUTH ? CLI_REFUSED : CLI_UNAVAILABLE,
+                    err_name(err), "%s", text);
 }
 
 bool vms_wait_more(const struct vms *v, struct vms_wait *wait, const struct explain *why)
@@ -64,39 +112,65 @@ bool vms_wait_more(const struct vms *v, struct vms_wait *wait, const struct expl
 
 /* ---- evidence ---- */
 
+static void keep_evidence(struct vm *vm, const struct cas_proof *proof)
+{
+    const struct attest_verdict *verdict = &proof->verdict;
+
+    vm->evidence = evidence_to_json(&proof->evidence);
+    vm->machine = verdict->verifies ? emergency_describe_machine(verdict) : NULL;
+    vm->failures = json_array();
+    for (uint32_t i = 0; i < verdict->failures_n; i++) {
+        const struct attest_failure *f = &verdict->failure[i];
+
+        (void)json_array_append_new(vm->failures,
+                                    json_pack("{s:s,s:s,s:s}", "rule", attest_rule_name(f->rule),
+                                              "found", f->found, "wanted", f->wanted));
+    }
+    memcpy(vm->key_hash, proof->binding.key_hash, sizeof(vm->key_hash));
+    vm->claims_state = proof->ca_pem[0] != '\0';
+}
+
+static void explain_refusal(struct vms *v, uint32_t i, const struct explain *cause)
+{
+    const struct attest_verdict *verdict = &v->home->proof->verdict;
+    const char *finding = "";
+
+    if (attest_has_failed(verdict, ATTEST_RULE_MEASUREMENT)) {
+        finding = " has not booted an accepted image, so replace it";
+    } else if (verdict->tcb_status == ATTEST_TCB_NOT_SUPPORTED ||
+               verdict->tcb_status == ATTEST_TCB_REVOKED) {
+        finding = " is on a host that no policy can admit, so replace it";
+    }
+    explain(&v->at[i].why, "VM %u%s: %s", i + 1, finding, cause->text);
+}
+
 void vms_attest(struct vms *v, uint32_t i)
 {
     struct owner_home *g = v->home;
     struct vm *vm = &v->at[i];
     struct explain cause = {{0}};
-    char hex[CLOUD_HEX_SIZE];
 
-    json_decref(vm->registers);
-    *vm = (struct vm){0};
+    forget_vm(vm);
     vm->err = owner_home_inspect(g, i == 0 ? g->address : g->policy->guest[i], &cause);
+    if (g->proof != NULL && g->proof->ca_pem != NULL) {
+        keep_evidence(vm, g->proof);
+    }
     /* A cloud's service for quotes may fail for a while, above all after a boot. */
     if (vm->err == ERR_AUTH && g->proof->refusal != NULL &&
         strcmp(g->proof->refusal, "NO_EVIDENCE") == 0) {
         vm->err = ERR_UNAVAILABLE;
     }
-    if (vm->err != OK) {
-        const bool has_other_image =
-            vm->err == ERR_AUTH && attest_has_failed(&g->proof->verdict, ATTEST_RULE_MEASUREMENT);
-
-        explain(&vm->why, "VM %u%s: %s", i + 1,
-                has_other_image ? " has not booted an accepted image, so replace it" : "",
-                cause.text);
-        return;
+    if (vm->err == ERR_AUTH && old_firmware_is_acceptable(g, vm->machine, &cause)) {
+        vm->err = OK;
     }
-    vm->registers = json_object();
-    for (uint32_t k = 0; k < g->proof->verdict.fields_n; k++) {
-        const char *name = g->proof->verdict.field[k].name;
-
-        (void)json_object_set_new(vm->registers, name,
-                                  json_string(cloud_register_value(&g->proof->verdict, name, hex)));
+    if (vm->err == OK) {
+        vm->registers = json_incref(json_object_get(vm->machine, "fields"));
+        vm->has_state = vm->claims_state;
+    } else if (vm->err == ERR_AUTH) {
+        explain_refusal(v, i, &cause);
+    } else {
+        explain(&vm->why, "VM %u: %s", i + 1, cause.text);
     }
-    memcpy(vm->key_hash, g->proof->binding.key_hash, sizeof(vm->key_hash));
-    vm->has_state = g->proof->ca_pem[0] != '\0';
 }
 
 enum err vms_attest_all(struct vms *v, uint64_t wait_ms, struct explain *why)

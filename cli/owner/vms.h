@@ -9,12 +9,19 @@
 #include "cli/owner/owner_home.h"
 
 struct vm {
-    /* OK: its evidence is genuine and fresh, and meets the policy except for a cloud's firmware. */
+    /* OK: its evidence is genuine and fresh, and meets the policy except for what the owner can
+     * accept in a cloud: the provider's firmware, and old firmware of the processor. */
     enum err err;
     struct explain why;
-    json_t *registers;                    /* {NAME: HEX}; NULL unless it is OK */
+    json_t *registers; /* {NAME: HEX}; NULL unless it is OK */
+    bool has_state;    /* It is OK, and has joined a CAS. */
+
+    /* These are set for a refused VM too, if it has sent evidence. */
+    json_t *evidence;                     /* as in /v1/evidence */
+    json_t *failures;                     /* [{"rule", "found", "wanted"}] */
+    json_t *machine;                      /* emergency_describe_machine; NULL unless it verifies */
     uint8_t key_hash[HTTPS_KEY_HASH_LEN]; /* differs after each boot */
-    bool has_state;                       /* It has joined a CAS. */
+    bool claims_state;
 };
 
 /* Begins zeroed, except for the first three members. */
@@ -23,6 +30,8 @@ struct vms {
     struct owner_home *home;
     const char *accept_firmware; /* the option, or NULL */
     struct vm at[CAS_GUESTS_MAX];
+    bool accepts_old_firmware; /* The owner has consented in the last firmware_confirm. */
+    json_t *details;           /* further keys for the JSON of a failure, or NULL */
 };
 
 /* ---- vms.c ---- */
@@ -37,6 +46,13 @@ void vms_attest(struct vms *v, uint32_t i);
  * AUTH, UNAVAILABLE. */
 enum err vms_attest_all(struct vms *v, uint64_t wait_ms, struct explain *why);
 void vms_free(struct vms *v);
+
+/* Takes over the value. */
+void vms_add_detail(struct vms *v, const char *key, json_t *value);
+/* Like cli_fail and cli_fail_err, with v->details. */
+__attribute__((format(printf, 4, 5))) int vms_fail(const struct vms *v, int code, const char *name,
+                                                   const char *format, ...);
+int vms_fail_err(const struct vms *v, enum err err, const char *text);
 
 /* In these, `members` is the answer of /v1/members. NULL: no node has the VM's address. */
 const json_t *vms_node(const struct vms *v, const json_t *members, uint32_t i);
@@ -53,14 +69,33 @@ bool vms_wait_more(const struct vms *v, struct vms_wait *wait, const struct expl
 
 /* ---- firmware.c: these do nothing outside a cloud ---- */
 
-/* Shows the values of attested VMs that the policy lacks, and gets the owner's consent. POLICY */
-RESULT firmware_confirm(const struct vms *v, struct explain *why);
+/* Shows the values and versions of attested VMs, and gets the owner's consent to those that the
+ * policy refuses. POLICY */
+RESULT firmware_confirm(struct vms *v, struct explain *why);
 /* Adds the values of the attested VMs to the policy, or with `prunes` keeps only these. The result
  * goes to the CAS, or if that is NULL only into the folder. Call firmware_confirm first. */
 RESULT firmware_admit(const struct vms *v, const struct cas_link *cas, bool prunes,
                       struct explain *why);
-/* Prints " --accept-firmware LIST" with all values of the policy, for `avocado verify`. */
+/* Prints the options for `avocado verify`: " --accept-firmware LIST" with all values of the policy,
+ * and " --allow-emergency" during one. */
 void firmware_print_option(const struct owner_home *g);
+
+/* ---- old_firmware.c: processors whose security versions are below the policy ---- */
+
+/* Whether the refused evidence in g->proof would pass if the owner accepted its versions. If it
+ * fails for another reason too, *why names that one. */
+bool old_firmware_is_acceptable(struct owner_home *g, json_t *machine, struct explain *why);
+/* Returns the items of --accept-firmware that this VM needs, as the keys of an object. */
+json_t *old_firmware_items(const struct vms *v, uint32_t i);
+/* Returns {"versions", "lacks"} with a text for each. */
+json_t *old_firmware_describe(const json_t *machine);
+/* Prints the versions of all attested VMs, and the fixes that they lack. */
+void old_firmware_print_versions(const struct vms *v);
+/* Says how the policy would change. `items` are those of all VMs. */
+void old_firmware_print_effect(const struct vms *v, const json_t *items);
+bool old_firmware_is_refused(const struct vms *v);
+/* Changes the policy in memory, so that it admits the versions of the attested VMs. USAGE */
+RESULT old_firmware_admit(const struct vms *v, struct explain *why);
 
 /* ---- vms_recover.c: the steps before and after the recovery of the CAS ---- */
 

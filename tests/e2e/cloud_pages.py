@@ -99,11 +99,12 @@ class Endorser:
 
 
 class Cloud:
-    """A VM boots with the attributes `firmware`, `id_key` and `amd_versions` of that moment."""
+    """A VM boots with the firmware and the processor that the attributes describe at that moment."""
 
     def __init__(self, case, folder, name, evidence):
         self.case, self.dir, self.name, self.evidence = case, folder, name, evidence
         self.firmware, self.id_key, self.amd_versions = b"first", MICROSOFT_KEY, (222, 27)
+        self.amd_product, self.has_alias_check, self.intel_svn = "Milan", True, 5
         self.vms, self.boots, self.broken_release, self.also_destroys = {}, [], None, []
         self.planned = self.uploaded = None
         case.enterContext(own_network())
@@ -217,9 +218,11 @@ class Cloud:
         firmware, roles = hashlib.sha384(self.firmware).digest(), ("replica", "cas", "gateway", "backup")
         if self.evidence.startswith("tdx"):
             machine = IntelMachine(self.vendors, "tdx", "90c06f000000")
+            machine.update(self.intel_svn)
         else:
-            machine = AmdMachine(self.vendors, "Milan", "vlek" if self.name == "aws" else "vcek")
+            machine = AmdMachine(self.vendors, self.amd_product, "vlek" if self.name == "aws" else "vcek")
             machine.update(*self.amd_versions)
+            machine.has_alias_check = self.has_alias_check
         machine.registers = firmware + bytes(32) + bytes.fromhex(self.id_key) * (self.evidence == "snp+azure")
         if self.name == "azure":
             tpm, metadata = self.boot_tpm(vm, folder, release), Metadata()

@@ -32,13 +32,24 @@ if HAS_TOOLS:
 LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "takes long; set AVOCADO_LONG=1")
 DATA = ROOT / "tests/attest/data"
 OF_THE_IMAGE = {"pcr4", "pcr9", "pcr11", "pcr12", "pcr15"}
-OF_AMD = {"snp_min", "microcode_min", "launch_snp_min", "launch_microcode_min"}
 ADMITS_MORE = 7
 NEEDS_TOOLS = unittest.skipUnless(HAS_TOOLS, "needs swtpm, tpm2-tools, iproute2 and python3-cryptography")
 
 
 def mrtd(firmware):
     return hashlib.sha384(firmware).hexdigest()
+
+
+def missed_rules(case, kind, evidence, *collateral, at=None):
+    """The rules of the case's policy that a recording fails, with what each has found."""
+    folder = tempfile.mkdtemp(dir=case.dir)
+    for sample in collateral:
+        shutil.copytree(DATA / sample, folder, ignore=shutil.ignore_patterns("pck_chain.pem"), dirs_exist_ok=True)
+    at = at or json.loads((DATA / collateral[0] / "expected.json").read_text())["verify_at"]["iso"]
+    said = json.loads(run("avocado", "policy", "explain", case.dir / "avocado-data/policy.yaml", "--json", "--at", at,
+                          "--kind", kind, "--evidence", DATA / evidence, "--collateral", folder).stdout)
+    case.assertTrue(said["verifies"], said)
+    return {row["key"]: row["found"] for row in said["rules"] if not row["met"]}
 
 
 @NEEDS_TOOLS
@@ -152,7 +163,7 @@ class Bootstrap(PageCase):
         self.refuses("--accept-firmware any", "admits any guest")
         c.id_key, c.amd_versions = MICROSOFT_KEY, (115, 8)
         c.boot(2)
-        self.refuses("--accept-firmware any", "rule minimum: snp is 8")
+        self.refuses("--accept-firmware any", "Not accepted: Milan:snp=8 of VM 2")
         c.firmware, c.amd_versions = b"second", (222, 27)
         c.boot(2)
         self.assertNotIn("[y/N]", self.bootstrap("avocado owner bootstrap --accept-firmware endorsed"))
@@ -297,6 +308,12 @@ class Folder(FolderCase):
         self.expect(self.init("azure"), USAGE, "--software")
         self.assertCountEqual(os.listdir(self.dir), ["release", "emulated"])
 
+    def test_an_emergency_before_the_bootstrap_names_that_command(self):
+        self.init("google", "--machines", "127.0.0.1,127.0.0.2,127.0.0.3", "--balancer", "127.0.0.4")
+        done = self.owner("emergency", "--offline", "--for", "1d", "--reason", "late")
+        self.expect(done, OK, "'avocado owner bootstrap' puts it in force")
+        self.assertNotIn(b"recover", done.stdout)
+
     def test_memory_follows_the_machine_type(self):
         self.expect(self.init("azure", "--machine-type", "Standard_EC8as_v5"), OK)
         for line in ("host_memory: 40GiB", "enclave_memory: 10GiB", "shards: 1", "durable: yes", "role: backup"):
@@ -332,21 +349,14 @@ class Folder(FolderCase):
 
 
 class Recordings(FolderCase):
-    """They are of other images, and those of SEV-SNP are older than AMD's bulletins. Nothing else may be refused."""
+    """They are of other images, and nothing else may be refused. test_cloud_firmware.py has those of SEV-SNP."""
 
     def follow(self, cloud, kind):
         self.kind = kind
         self.assertEqual(self.init(cloud, "--tee", kind).returncode, OK)
 
-    def missed(self, evidence, *collateral, at=None):
-        folder = tempfile.mkdtemp(dir=self.dir)
-        for sample in collateral:
-            shutil.copytree(DATA / sample, folder, ignore=shutil.ignore_patterns("pck_chain.pem"), dirs_exist_ok=True)
-        at = at or json.loads((DATA / collateral[0] / "expected.json").read_text())["verify_at"]["iso"]
-        said = json.loads(run("avocado", "policy", "explain", self.dir / "avocado-data/policy.yaml", "--json", "--at", at,
-                              "--kind", self.kind, "--evidence", DATA / evidence, "--collateral", folder).stdout)
-        self.assertTrue(said["verifies"], said)
-        return {row["key"]: row["found"] for row in said["rules"] if not row["met"]}
+    def missed(self, *sample, at=None):
+        return missed_rules(self, self.kind, *sample, at=at)
 
     def test_azure_tdx_with_drivers_in_pcr_2(self):
         def missed():
@@ -359,15 +369,6 @@ class Recordings(FolderCase):
         self.assertEqual(set(missed()), OF_THE_IMAGE)
         self.assertNotIn("pcr2", self.missed("azure/tdx/evidence.bin", "tdx/azure-v4-outofdate"))
 
-    def test_azure_snp_with_three_paravisors(self):
-        self.follow("azure", "snp")
-        self.accept("id_key_digest", MICROSOFT_KEY)
-        for name in ("milan", "milan-user-data", "genoa"):
-            missed = self.missed(f"azure/snp-{name}/evidence.bin", f"snp/microsoft-{name[:5]}-v3", f"azure/snp-{name}",
-                                 at="2026-09-01T00:00:00Z")
-            self.assertEqual(set(missed) - OF_THE_IMAGE, OF_AMD)
-            self.assertIn("pcr4", missed)
-
     def test_google_tdx(self):
         self.follow("google", "tdx")
         samples = [(f"tdx/{name}/quote.bin", f"tdx/{name}") for name in ("flashbots-gcp", "google-v5")]
@@ -376,8 +377,3 @@ class Recordings(FolderCase):
                 if key in ("mrtd", "rtmr0"):
                     self.accept(key, found.split()[-1])
         self.assertEqual([set(self.missed(*sample)) for sample in samples], [{"rtmr1"}] * 2)
-
-    def test_aws_whose_recording_has_no_tpm(self):
-        self.follow("aws", "snp")
-        missed = self.missed("snp/trustee-vlek-milan-v3/report.bin", "snp/trustee-vlek-milan-v3")
-        self.assertEqual({key for key in missed if not key.startswith(("pcr", "vtpm"))}, OF_AMD)

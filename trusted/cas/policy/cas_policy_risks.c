@@ -2,6 +2,7 @@
 /* Finds rules that are valid but unsafe, so that status and the tools can warn of them (ATT-69). */
 #include "trusted/cas/policy/cas_policy.h"
 
+#include "trusted/cas/policy/cas_amd_fixes.h"
 #include "trusted/config/explain.h"
 
 #include <stdio.h>
@@ -77,6 +78,18 @@ static bool has_microcode(const struct fix *fix, enum attest_product product, ui
         }
     }
     return minimum >= fix->on[product].microcode;
+}
+
+void cas_amd_missing_fixes(const struct cas_amd_machine *machine, struct explain *to)
+{
+    to->text[0] = '\0';
+    for (const struct fix *f = fixes; f < fixes_end; f++) {
+        if (machine->firmware < f->on[machine->product].firmware ||
+            !has_microcode(f, machine->product, machine->microcode) ||
+            (f->needs_alias_check && !machine->has_alias_check)) {
+            append(to, ", ", f->bulletin);
+        }
+    }
 }
 
 static bool requires_alias_check(const struct attest_tcb_rules *rules)
