@@ -104,7 +104,7 @@ static const struct cli_command cli_commands[] = {
      cmd_gateway},
     {CLI_CLUSTER, "owner",
      "init --accept FILE [OPTION...] | bootstrap | upgrade FILE | replace [VM...] | "
-     "accept FILE... | firmware | emergency --for TIME --reason TEXT | settings",
+     "accept FILE... | firmware | emergency --for TIME --reason TEXT | diagnose | settings",
      "Creates and manages a cluster on machines that you do not trust. Run it on your own "
      "computer, which keeps the owner's key. The cluster runs in SGX enclaves, in confidential "
      "VMs or on Kubernetes.\n"
@@ -115,7 +115,8 @@ static const struct cli_command cli_commands[] = {
      "upgrade\tUpgrades the machines to a new release, one at a time.\n"
      "replace\tRecreates the VMs, one at a time.\n"
      "accept\tReplaces the list of programs that may join.\n"
-     "firmware\tShows and accepts a cloud's new firmware.\n"
+     "firmware\tShows and accepts a cloud's new or outdated firmware.\n"
+     "diagnose\tSays why a cloud's VMs fail, and packs a bug report.\n"
      "emergency\tLets machines with outdated firmware join for a limited time.",
      cmd_owner},
     {CLI_CLUSTER, "host", "CAS_LIST --owner HEX --bundle DIR [OPTION...]",

@@ -4,8 +4,8 @@
  * owner, 1 a stranger, 2 shows no key), a digit for the path, and the body. The first "$" in a body
  * stands for the recovery's code.
  *
- * To hold: only the owner learns the code or founds a cluster, nothing follows a founding, and what
- * was founded can serve. QRM-32
+ * To hold: only the owner learns the code or the event logs, or founds a cluster, nothing follows a
+ * founding, and what was founded can serve. QRM-32
  */
 #include "common/check.h"
 #include "common/hex.h"
@@ -22,10 +22,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int refuse_connection(int fd, const struct sockaddr *to, socklen_t n) __asm__("__wrap_connect");
 
 enum { ASKERS = 3, REQUESTS_MAX = 16, NOW_S = 1790000000 };
-enum path { FOUND, CODE, RECOVER, WITNESS, OTHER, PATHS };
+enum path { FOUND, CODE, RECOVER, WITNESS, OTHER, LOGS, PATHS };
 
-static const char *const paths[PATHS] = {"/v1/found", "/v1/recover-code", "/v1/recover",
-                                         "/v1/witness", "/v1/join"};
+static const char *const paths[PATHS] = {"/v1/found",   "/v1/recover-code", "/v1/recover",
+                                         "/v1/witness", "/v1/join",         "/v1/event-logs"};
 static const char address[] = "192.0.2.1:7000";
 
 static X509 *askers[ASKERS];
@@ -79,7 +79,7 @@ static void ask(struct cas_home *home, struct bytes line)
     }
     cas_guest_handle(home->guest, &request, &response);
     CHECK(response.status != 200 || !was_done);
-    CHECK(response.status != 200 || who == 0 || (path != FOUND && path != CODE));
+    CHECK(response.status != 200 || who == 0 || (path != FOUND && path != CODE && path != LOGS));
     CHECK(cas_guest_is_done(home->guest) ==
           (was_done || (path == FOUND && response.status == 200)));
     json_decref(response.body);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/attest/measure_image.h"
 
+#include "cli/attest/event_diff.h"
 #include "common/hex.h"
 
 #include <stdio.h>
@@ -66,6 +67,19 @@ void measure_image_print(const char *path, const struct boot *b, bool is_secure_
     }
 }
 
+/* These lines are comments, which every release skips. event_diff.c reads them. */
+static void list_events(FILE *f, const struct boot_registers *all, size_t index, size_t value)
+{
+    char hex[2 * BOOT_DIGEST_MAX + 1];
+
+    for (const struct boot_step *s = all->steps; s < all->steps + all->steps_n; s++) {
+        if (s->index == index && (s->values >> value & 1) != 0) {
+            (void)fprintf(f, EVENT_DIFF_PREFIX "%s  %s\n",
+                          hex_encode(s->digest.b, all->digest_len, hex), s->what);
+        }
+    }
+}
+
 static void list_registers(FILE *f, const struct boot_registers *all,
                            const struct cloud_platform *p)
 {
@@ -75,6 +89,7 @@ static void list_registers(FILE *f, const struct boot_registers *all,
         for (size_t i = 0; i < r->values_n; i++) {
             (void)fprintf(f, "%s%s  %s/%s\n", p->kind == ATTEST_SOFTWARE ? "software:" : "",
                           hex_encode(r->values[i].b, all->digest_len, hex), p->cloud, r->name);
+            list_events(f, all, (size_t)(r - all->at), i);
         }
     }
 }

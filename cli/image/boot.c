@@ -3,6 +3,7 @@
 
 #include "cli/image/fat.h"
 #include "cli/image/gpt.h"
+#include "common/check.h"
 
 #include <openssl/evp.h>
 #include <stdio.h>
@@ -44,93 +45,112 @@ static struct boot_digest hash(struct hasher *h, const void *p, size_t n)
     return hash_spans(h, &(struct bytes){p, n}, 1);
 }
 
-static void extend(struct hasher *h, struct boot_digest *value, struct boot_digest event)
-{
-    const struct bytes both[] = {{value->b, h->len}, {event.b, h->len}};
+enum { ALL_VALUES = (1 << BOOT_VALUES_MAX) - 1, SECOND_VALUE = 2 };
 
-    *value = hash_spans(h, both, 2);
+/* A further register, which begins as zero. The functions below extend the last one. */
+static void add_register(struct boot_registers *to, const char *name, size_t values_n)
+{
+    to->at[to->n++] = (struct boot_register){.name = name, .values_n = values_n};
 }
 
-static void extend_action(struct hasher *h, struct boot_digest *value, const char *action)
+static void extend_values(struct hasher *h, struct boot_registers *to, struct boot_step step)
 {
-    extend(h, value, hash(h, action, strlen(action)));
+    struct boot_register *r = &to->at[to->n - 1];
+
+    CHECK(to->steps_n < BOOT_STEPS_MAX);
+    step.index = (uint8_t)(to->n - 1);
+    to->steps[to->steps_n++] = step;
+    for (size_t i = 0; i < r->values_n; i++) {
+        const struct bytes both[] = {{r->values[i].b, h->len}, {step.digest.b, h->len}};
+
+        if ((step.values >> i & 1) != 0) {
+            r->values[i] = hash_spans(h, both, 2);
+        }
+    }
 }
 
-static void extend_separator(struct hasher *h, struct boot_digest *value)
+static void extend(struct hasher *h, struct boot_registers *to, const char *what,
+                   struct boot_digest event)
 {
-    extend(h, value, hash(h, "\0\0\0", 4));
+    extend_values(h, to, (struct boot_step){.what = what, .values = ALL_VALUES, .digest = event});
 }
 
-/* A further register, with its first value, which is zero. */
-static struct boot_digest *add_register(struct boot_registers *to, const char *name)
+static void extend_action(struct hasher *h, struct boot_registers *to, const char *action)
 {
-    to->at[to->n] = (struct boot_register){.name = name, .values_n = 1};
-    return &to->at[to->n++].values[0];
+    extend(h, to, action, hash(h, action, strlen(action)));
+}
+
+static void extend_separator(struct hasher *h, struct boot_registers *to)
+{
+    extend(h, to, "the separator", hash(h, "\0\0\0", 4));
 }
 
 /* The firmware's events for one boot attempt. A TPM has the partition table in PCR 5 instead. */
-static void extend_loaders(struct hasher *h, struct boot_digest *value, const struct boot_events *e,
+static void extend_loaders(struct hasher *h, struct boot_registers *to, const struct boot_events *e,
                            bool with_gpt, bool is_secure_boot)
 {
-    extend_action(h, value, "Calling EFI Application from Boot Option");
-    extend_separator(h, value);
+    extend_action(h, to, "Calling EFI Application from Boot Option");
+    extend_separator(h, to);
     if (with_gpt) {
-        extend(h, value, e->gpt);
+        extend(h, to, "the partition table", e->gpt);
     }
-    extend(h, value, e->image);
+    extend(h, to, "the unified kernel image", e->image);
     /* Under Secure Boot the stub bypasses the firmware's check of the kernel, which measures it. */
     if (!is_secure_boot) {
-        extend(h, value, e->kernel);
+        extend(h, to, "the kernel", e->kernel);
     }
 }
 
-static void extend_linux(struct hasher *h, struct boot_digest *value, const struct boot_events *e)
+static void extend_linux(struct hasher *h, struct boot_registers *to, const struct boot_events *e)
 {
-    extend(h, value, e->cmdline);
-    extend(h, value, e->initrd);
+    extend(h, to, "the kernel's command line", e->cmdline);
+    extend(h, to, "the initrd", e->initrd);
 }
 
 static void replay_tpm(struct hasher *h, const struct boot_events *e, bool is_secure_boot,
                        struct boot_registers *to)
 {
-    struct boot_digest *sections;
-
     /* A driver or option ROM of the host shows only here, and could extend the others itself. */
-    extend_separator(h, add_register(to, "pcr2"));
-    extend_loaders(h, add_register(to, "pcr4"), e, false, is_secure_boot);
-    extend_linux(h, add_register(to, "pcr9"), e);
-    sections = add_register(to, "pcr11");
+    add_register(to, "pcr2", 1);
+    extend_separator(h, to);
+    add_register(to, "pcr4", 1);
+    extend_loaders(h, to, e, false, is_secure_boot);
+    add_register(to, "pcr9", 1);
+    extend_linux(h, to, e);
+    add_register(to, "pcr11", 1);
     for (size_t i = 0; i < UKI_PARTS_N; i++) {
         if (e->has_part[i]) {
-            extend(h, sections, hash(h, uki_part_names[i], strlen(uki_part_names[i]) + 1));
-            extend(h, sections, e->parts[i]);
+            extend(h, to, "the name of a section",
+                   hash(h, uki_part_names[i], strlen(uki_part_names[i]) + 1));
+            extend(h, to, uki_part_names[i], e->parts[i]);
         }
     }
     /* The stub extends these with a command line or files that are not part of the image. */
-    (void)add_register(to, "pcr12");
-    (void)add_register(to, "pcr13");
+    add_register(to, "pcr12", 1);
+    add_register(to, "pcr13", 1);
 }
 
 static void replay_tdx(struct hasher *h, const struct boot_events *e, bool is_secure_boot,
                        struct boot_registers *to)
 {
-    if (e->has_gpt) {
-        struct boot_digest *values = add_register(to, "rtmr1");
+    static const char failure[] = "Exit Boot Services Returned with Failure";
 
-        extend_loaders(h, &values[0], e, true, is_secure_boot);
+    if (e->has_gpt) {
+        add_register(to, "rtmr1", BOOT_VALUES_MAX);
+        extend_loaders(h, to, e, true, is_secure_boot);
         /* Linux calls ExitBootServices a second time if the memory map has just changed. */
-        values[1] = values[0];
-        extend_action(h, &values[1], "Exit Boot Services Returned with Failure");
-        for (size_t i = 0; i < BOOT_VALUES_MAX; i++) {
-            extend_action(h, &values[i], "Exit Boot Services Invocation");
-            extend_action(h, &values[i], "Exit Boot Services Returned with Success");
-        }
-        to->at[0].values_n = BOOT_VALUES_MAX;
+        extend_values(h, to,
+                      (struct boot_step){.what = failure,
+                                         .values = SECOND_VALUE,
+                                         .digest = hash(h, failure, strlen(failure))});
+        extend_action(h, to, "Exit Boot Services Invocation");
+        extend_action(h, to, "Exit Boot Services Returned with Success");
     }
     /* Under Secure Boot RTMR1 covers the command line, and RTMR2 would only tell whether the guest
      * has a TPM, which Linux prefers. The stub does not know RTMRs. */
     if (!is_secure_boot) {
-        extend_linux(h, add_register(to, "rtmr2"), e);
+        add_register(to, "rtmr2", 1);
+        extend_linux(h, to, e);
     }
 }
 
@@ -140,7 +160,7 @@ enum err boot_replay(enum boot_bank bank, const struct boot_events *e, bool is_s
     struct hasher h = hasher_of(bank);
 
     ret->digest_len = h.len;
-    ret->n = 0;
+    ret->n = ret->steps_n = 0;
     if (bank == BOOT_TPM) {
         replay_tpm(&h, e, is_secure_boot, ret);
     } else {
@@ -157,9 +177,10 @@ enum err boot_replay_roles(struct boot_registers ret[static BOOT_ROLES_N])
 
     for (size_t i = 0; i < BOOT_ROLES_N; i++) {
         ret[i].digest_len = h.len;
-        ret[i].n = 0;
+        ret[i].n = ret[i].steps_n = 0;
         (void)snprintf(action, sizeof(action), "avocado-role=%s", boot_roles[i]);
-        extend_action(&h, add_register(&ret[i], "pcr15"), action);
+        add_register(&ret[i], "pcr15", 1);
+        extend(&h, &ret[i], "the role", hash(&h, action, strlen(action)));
     }
     return h.failed ? ERR_IO : OK;
 }

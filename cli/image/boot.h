@@ -9,6 +9,7 @@
 
 enum boot_bank { BOOT_TPM, BOOT_TDX, BOOT_BANKS_N }; /* SHA-256 and SHA-384 */
 enum { BOOT_DIGEST_MAX = 48, BOOT_REGISTERS_MAX = 6, BOOT_VALUES_MAX = 2, BOOT_ROLES_N = 4 };
+enum { BOOT_STEPS_MAX = 8 + 2 * UKI_PARTS_N };
 
 extern const char *const boot_roles[BOOT_ROLES_N];
 
@@ -30,9 +31,18 @@ struct boot_register {
     size_t values_n; /* a correct boot ends with one of them */
 };
 
+/* One extension of a register. */
+struct boot_step {
+    const char *what;
+    uint8_t index;  /* of the register */
+    uint8_t values; /* a bit for each of its values that this event is part of */
+    struct boot_digest digest;
+};
+
 struct boot_registers {
-    size_t digest_len, n;
+    size_t digest_len, n, steps_n;
     struct boot_register at[BOOT_REGISTERS_MAX];
+    struct boot_step steps[BOOT_STEPS_MAX]; /* in the order of the boot */
 };
 
 struct boot {

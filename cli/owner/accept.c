@@ -8,6 +8,7 @@
 #include "admin/role_rules.h"
 #include "admin/roster_report.h"
 #include "cli/image/boot.h"
+#include "cli/owner/diagnosis.h"
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -342,6 +343,9 @@ int owner_accept(const struct cli *c, const struct owner_command *k, const char 
     }
     if (err == OK) {
         err = accept_rules(c, k, &rules, &g, &o, &why);
+    }
+    if (err == OK && g.cloud != NULL) {
+        diagnosis_keep_lists(k->dir, paths, n);
     }
     json_decref(o.answer);
     json_decref(o.health);

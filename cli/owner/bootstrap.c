@@ -5,6 +5,7 @@
 #include "admin/redis_ca.h"
 #include "admin/verify_files.h"
 #include "cli/owner/cloud.h"
+#include "cli/owner/diagnosis.h"
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -258,19 +259,21 @@ static void report(const struct cli *c, const struct founding *f)
 static enum err accept_firmware(struct vms *v, struct explain *why)
 {
     const uint64_t timeout_ms = v->cli->timeout_ms;
-    const enum err err = vms_attest_all(v, timeout_ms == 0 ? TIMEOUT_MS : timeout_ms, why);
+    enum err err = vms_attest_all(v, timeout_ms == 0 ? TIMEOUT_MS : timeout_ms, why);
 
+    if (err == OK) {
+        err = firmware_confirm(v, why);
+    }
+    if (err == OK) {
+        return firmware_admit(v, NULL, false, why);
+    }
+    (void)diagnosis_run(v);
     if (err == ERR_UNAVAILABLE) {
         const struct explain cause = *why;
 
-        explain(why,
-                "%s; check its console and that this machine reaches the VMs' network, and "
-                "repeat this command",
-                cause.text);
+        explain(why, "%s. Repeat this command when the VM answers", cause.text);
     }
-    TRY(err);
-    TRY(firmware_confirm(v, why));
-    return firmware_admit(v, NULL, false, why);
+    return err;
 }
 
 static enum err run(struct cli *c, struct founding *f, struct explain *why)

@@ -15,6 +15,7 @@
  *   old_firmware.c  does the same for the processors' security versions
  *   replace.c       replaces one VM at a time
  *   replace_tool.c  runs OpenTofu, Terraform or the user's command for that
+ *   diagnosis.h     explains refused VMs, and packs a bug report
  *   vms.h           evidence, health and recovery of the VMs
  */
 

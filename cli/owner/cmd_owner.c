@@ -22,7 +22,8 @@ static enum err check_options(const struct owner_command *k, const char *word, s
         explain(why, "only 'owner firmware' takes --prune");
     } else if ((k->replace_with != NULL || k->tofu_dir != NULL) && !replaces) {
         explain(why, "only 'owner upgrade' and 'owner replace' take --replace-with and --tofu-dir");
-    } else if (k->accept_firmware != NULL && (is_accept || strcmp(word, "settings") == 0)) {
+    } else if (k->accept_firmware != NULL &&
+               (is_accept || strcmp(word, "settings") == 0 || strcmp(word, "diagnose") == 0)) {
         explain(why, "'owner %s' takes no --accept-firmware; see 'owner firmware'", word);
     } else {
         return firmware_option_check(k->accept_firmware, why);
@@ -63,13 +64,16 @@ static int dispatch(struct cli *c, const struct owner_command *k, const char *co
     if (strcmp(words[0], "firmware") == 0) {
         return owner_firmware(c, k);
     }
+    if (strcmp(words[0], "diagnose") == 0) {
+        return owner_diagnose(c, k);
+    }
     if (strcmp(words[0], "settings") == 0 && k->via == NULL) {
         return owner_print_settings(c, k->dir);
     }
     return cli_fail(
         c, CLI_USAGE, "USAGE",
-        "the first word must be init, %s, upgrade, replace, accept, firmware, emergency "
-        "or settings, and settings takes no --via; see avocado %s --help",
+        "the first word must be init, %s, upgrade, replace, accept, firmware, emergency, "
+        "diagnose or settings, and settings takes no --via; see avocado %s --help",
         bootstrap, name);
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado owner init: the owner's keys and the first policy. It asks nobody. */
 #include "cli/owner/cloud.h"
+#include "cli/owner/diagnosis.h"
 
 #include "admin/gateways.h"
 #include "admin/owner_key.h"
@@ -407,6 +408,7 @@ static enum err write_cloud_files(const struct init *o, struct explain *why)
                             cloud_init_write(&o->cloud, o->dir, owner, &cause) == OK;
 
     X509_free(cert);
+    diagnosis_keep_lists(o->dir, &o->accept, 1);
     explain(why, "%s; correct that, delete the new folder %s, and repeat this command", cause.text,
             o->dir);
     return is_written ? OK : ERR_IO;

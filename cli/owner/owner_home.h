@@ -144,6 +144,7 @@ int owner_upgrade(struct cli *c, const struct owner_command *k, const char *list
 int owner_replace(struct cli *c, const struct owner_command *k, const char *list,
                   const char *const *numbers);
 int owner_firmware(const struct cli *c, const struct owner_command *k);
+int owner_diagnose(const struct cli *c, const struct owner_command *k);
 int owner_bootstrap(struct cli *c, const struct owner_command *k);
 int owner_accept(const struct cli *c, const struct owner_command *k, const char *const *paths,
                  size_t n);

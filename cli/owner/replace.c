@@ -2,12 +2,13 @@
 /*
  * avocado owner replace, and owner upgrade in a cloud: replaces one VM at a time, each only while
  * all others are healthy. An upgrade reads from each VM's evidence which image it runs, so it can
- * be repeated after an interruption, or be given the old list to go back.
+ * be repeated after an interruption, or be given the old list to go back. Before the bootstrap
+ * there is no cluster to wait for.
  */
 #include "admin/upgrade/upgrade.h"
 #include "cli/image/boot.h"
 #include "cli/owner/cloud.h"
-#include "cli/owner/vms.h"
+#include "cli/owner/diagnosis.h"
 #include "common/decimal.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -27,6 +28,7 @@ struct replacement {
     unsigned pending; /* the set of VMs that are not done yet */
 
     /* Of an upgrade; otherwise `image` is NULL. */
+    const char *list_file;
     struct cloud_list list;
     struct cloud_release release;
     json_t *image;
@@ -168,7 +170,8 @@ static enum err await_boot(struct replacement *p, struct explain *why)
         vms_attest(&p->vms, p->index);
         err = vm->err;
         *why = vm->why;
-        if (err == OK && memcmp(vm->key_hash, p->former_key, sizeof(p->former_key)) == 0) {
+        if (vm->evidence != NULL &&
+            memcmp(vm->key_hash, p->former_key, sizeof(p->former_key)) == 0) {
             explain(why, "the former VM %u still runs", p->index + 1);
             err = ERR_UNAVAILABLE;
         }
@@ -197,7 +200,12 @@ static bool is_firmware_admitted(struct roll *r, void *replacement, struct expla
 
 /* ---- the steps ---- */
 
-static bool replace_vm(struct replacement *p)
+static bool plan_vm(struct replacement *p)
+{
+    return !uses_tofu(p) || check(p, replace_tool_plan(&p->tool, p->index, &p->why));
+}
+
+static bool recreate_vm(struct replacement *p)
 {
     struct roll *r = &p->upgrade.roll;
     const json_t *zone = json_array_get(json_object_get(p->home.settings, "zones"), p->index);
@@ -206,22 +214,26 @@ static bool replace_vm(struct replacement *p)
                                           json_is_string(zone) ? json_string_value(zone) : "",
                                           p->release.image};
 
-    if ((uses_tofu(p) && !check(p, replace_tool_plan(&p->tool, p->index, &p->why))) ||
-        !roll_wait(r, may_replace, p)) {
-        return false;
-    }
     memcpy(p->former_key, p->vms.at[p->index].key_hash, sizeof(p->former_key));
-    if (field_flag(current_node(p), "joined")) { /* Otherwise the new VM gets this incarnation. */
-        p->former_incarnation = field_number(current_node(p), "incarnation");
-    }
-    (void)snprintf(p->former_supervisor, sizeof(p->former_supervisor), "%s",
-                   field_text(current_supervisor(p), "run"));
     roll_tell(r, "replacing VM %u of %u, at %s\n", p->index + 1, vms_count(&p->vms), host);
     r->restarted++;
     return check(p, uses_tofu(p)
                         ? replace_tool_apply(&p->tool, &p->why)
                         : replace_tool_run_command(p->command->replace_with, &target, &p->why)) &&
            check(p, await_boot(p, &p->why));
+}
+
+static bool replace_vm(struct replacement *p)
+{
+    if (!plan_vm(p) || !roll_wait(&p->upgrade.roll, may_replace, p)) {
+        return false;
+    }
+    if (field_flag(current_node(p), "joined")) { /* Otherwise the new VM gets this incarnation. */
+        p->former_incarnation = field_number(current_node(p), "incarnation");
+    }
+    (void)snprintf(p->former_supervisor, sizeof(p->former_supervisor), "%s",
+                   field_text(current_supervisor(p), "run"));
+    return recreate_vm(p);
 }
 
 /* A broken VM comes first, because no other may be replaced before it is back. */
@@ -303,6 +315,7 @@ static int run_upgrade(struct replacement *p)
     if (!check(p, accept_both_images(p, &p->why))) {
         return roll_report(r);
     }
+    diagnosis_keep_lists(r->dir, &p->list_file, 1);
     if (!upgrade_set_hold(u, true) || !check(p, update_configuration(p, &p->why)) ||
         !replace_pending(p) || (!holds_level && !upgrade_release_level(u))) {
         return vms_fail(&p->vms, r->trouble.code, r->trouble.name,
@@ -336,10 +349,73 @@ static int run_replace(struct replacement *p)
                     numbers);
 }
 
+/* ---- before the bootstrap ---- */
+
+/* This folder may be an old copy, and then replacing VMs unchecked could stop a cluster. */
+static enum err check_no_cluster(struct replacement *p, struct explain *why)
+{
+    (void)vms_attest_all(&p->vms, 0, why);
+    for (uint32_t i = 0; i < vms_count(&p->vms); i++) {
+        if (p->vms.at[i].claims_state) {
+            explain(why,
+                    "VM %u belongs to a cluster, but %s has no CA; finish 'avocado owner "
+                    "bootstrap', or use the folder that has run it",
+                    i + 1, p->home.dir);
+            return ERR_POLICY;
+        }
+    }
+    return OK;
+}
+
+static enum err accept_new_image(struct replacement *p, struct explain *why)
+{
+    TRY(cloud_policy_set_image(&p->home, &p->list, false, why));
+    diagnosis_keep_lists(p->home.dir, &p->list_file, 1);
+    return owner_policy_store(&p->home, why);
+}
+
+static bool replace_before_bootstrap(struct replacement *p)
+{
+    if (!check(p, check_no_cluster(p, &p->why)) ||
+        (p->image != NULL && !check(p, accept_new_image(p, &p->why))) ||
+        !check(p, update_configuration(p, &p->why))) {
+        return false;
+    }
+    for (; p->pending != 0; p->pending &= p->pending - 1) {
+        p->index = (uint32_t)__builtin_ctz(p->pending);
+        if (p->image != NULL) { /* The former policy may have refused the new image. */
+            vms_attest(&p->vms, p->index);
+        }
+        if (!runs_new_image(p, p->index) &&
+            (!plan_vm(p) || !check(p, check_no_cluster(p, &p->why)) || !recreate_vm(p))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int run_before_bootstrap(struct replacement *p)
+{
+    struct roll *r = &p->upgrade.roll;
+
+    if (!replace_before_bootstrap(p)) {
+        return roll_report(r);
+    }
+    if (p->image != NULL) {
+        return CLI_OK; /* owner_accept reports. */
+    }
+    roll_tell(r, "the new VMs have booted; run 'avocado owner bootstrap'\n");
+    if (r->cli->json) {
+        cli_json_print(json_pack("{s:s,s:i}", "status", "OK", "replaced", r->restarted));
+    }
+    return CLI_OK;
+}
+
 /* ---- the command ---- */
 
 static enum err read_list(struct replacement *p, const char *path, struct explain *why)
 {
+    p->list_file = path;
     TRY(owner_read_cloud_lists(&path, 1, &p->list, why));
     TRY(cloud_list_image(&p->list, p->home.cloud, &p->image, why));
     if (json_array_size(json_object_get(p->image, "pcr4")) > 1 ||
@@ -395,8 +471,12 @@ static enum err prepare(struct replacement *p, const char *list, const char *con
 static int run(struct replacement *p)
 {
     struct roll *r = &p->upgrade.roll;
-    const int code = roll_open_remote(r, &(struct owner){.dir = r->dir});
+    int code;
 
+    if (!owner_home_is_bootstrapped(r->dir)) {
+        return run_before_bootstrap(p);
+    }
+    code = roll_open_remote(r, &(struct owner){.dir = r->dir});
     if (code != CLI_OK) {
         return code;
     }

@@ -43,6 +43,11 @@ const char *vms_host(const struct vms *v, uint32_t i, char to[static HTTPS_HOST_
     return to;
 }
 
+const char *vms_address(const struct vms *v, uint32_t i)
+{
+    return i == 0 ? v->home->address : v->home->policy->guest[i];
+}
+
 static void forget_vm(struct vm *vm)
 {
     json_decref(vm->registers);
@@ -136,7 +141,9 @@ static void explain_refusal(struct vms *v, uint32_t i, const struct explain *cau
     const char *finding = "";
 
     if (attest_has_failed(verdict, ATTEST_RULE_MEASUREMENT)) {
-        finding = " has not booted an accepted image, so replace it";
+        finding = v->home->cloud == NULL
+                      ? " has not booted an accepted image, so replace it"
+                      : " has not booted an accepted image (see 'avocado owner diagnose')";
     } else if (verdict->tcb_status == ATTEST_TCB_NOT_SUPPORTED ||
                verdict->tcb_status == ATTEST_TCB_REVOKED) {
         finding = " is on a host that no policy can admit, so replace it";
@@ -146,12 +153,13 @@ static void explain_refusal(struct vms *v, uint32_t i, const struct explain *cau
 
 void vms_attest(struct vms *v, uint32_t i)
 {
+    const uint64_t began_ms = clock_now_ms();
     struct owner_home *g = v->home;
     struct vm *vm = &v->at[i];
     struct explain cause = {{0}};
 
     forget_vm(vm);
-    vm->err = owner_home_inspect(g, i == 0 ? g->address : g->policy->guest[i], &cause);
+    vm->err = owner_home_inspect(g, vms_address(v, i), &cause);
     if (g->proof != NULL && g->proof->ca_pem != NULL) {
         keep_evidence(vm, g->proof);
     }
@@ -169,7 +177,7 @@ void vms_attest(struct vms *v, uint32_t i)
     } else if (vm->err == ERR_AUTH) {
         explain_refusal(v, i, &cause);
     } else {
-        explain(&vm->why, "VM %u: %s", i + 1, cause.text);
+        vms_explain_silence(v, i, &cause, clock_now_ms() - began_ms);
     }
 }
 

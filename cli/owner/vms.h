@@ -13,8 +13,9 @@ struct vm {
      * accept in a cloud: the provider's firmware, and old firmware of the processor. */
     enum err err;
     struct explain why;
-    json_t *registers; /* {NAME: HEX}; NULL unless it is OK */
-    bool has_state;    /* It is OK, and has joined a CAS. */
+    json_t *registers;   /* {NAME: HEX}; NULL unless it is OK */
+    bool has_state;      /* It is OK, and has joined a CAS. */
+    bool is_unreachable; /* It has neither accepted nor refused the connection. */
 
     /* These are set for a refused VM too, if it has sent evidence. */
     json_t *evidence;                     /* as in /v1/evidence */
@@ -40,6 +41,8 @@ uint32_t vms_count(const struct vms *v);
 unsigned vms_all(const struct vms *v);
 unsigned vms_attested(const struct vms *v);
 const char *vms_host(const struct vms *v, uint32_t i, char to[static HTTPS_HOST_MAX + 1]);
+/* HOST:PORT, at which this machine reaches the VM's member of the CAS. */
+const char *vms_address(const struct vms *v, uint32_t i);
 /* Asks one VM for evidence. */
 void vms_attest(struct vms *v, uint32_t i);
 /* Asks all, and waits for those that do not answer yet. Returns the error of one that has failed:
@@ -66,6 +69,12 @@ struct vms_wait {
 };
 /* Pauses before the next attempt. Returns false if the time is up. */
 bool vms_wait_more(const struct vms *v, struct vms_wait *wait, const struct explain *why);
+
+/* ---- vms_silent.c ---- */
+
+/* Sets `why` and `is_unreachable` of a VM that has failed without being refused. */
+void vms_explain_silence(struct vms *v, uint32_t i, const struct explain *cause,
+                         uint64_t elapsed_ms);
 
 /* ---- firmware.c: these do nothing outside a cloud ---- */
 

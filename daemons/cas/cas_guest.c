@@ -5,13 +5,17 @@
 #include "daemons/cas/cas_founding.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/slurp.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/entropy.h"
+#include "trusted/evidence/evidence.h"
 
+#include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -22,6 +26,7 @@ enum {
     /* A refusal costs both sides evidence, and lasts until the owner acts. */
     PAUSES_AFTER_REFUSAL = 40,
     NOTHING_DONE = 502,
+    EVENT_LOG_MAX = 512 << 10,
 };
 
 struct cas_guest {
@@ -171,6 +176,27 @@ static void on_found(struct cas_guest *g, struct bytes body, struct cas_response
     *ret = (struct cas_response){200, json_object(), "the owner founds a cluster"};
 }
 
+/* A guest's boot script leaves the firmware's logs there. Only the owner's command parses them. */
+static json_t *read_event_logs(void)
+{
+    static const char *const files[][2] = {{"tpm", "/run/event-logs/tpm"},
+                                           {"tdx", "/run/event-logs/tdx"}};
+    json_t *logs = json_object();
+
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        struct mbytes log = {0};
+
+        if (slurp_at(AT_FDCWD, files[i][1], EVENT_LOG_MAX, &log.p, &log.n) == SLURP_OK) {
+            char *text = evidence_base64((struct bytes){log.p, log.n});
+
+            (void)json_object_set_new(logs, files[i][0], json_string(text));
+            free(text);
+            free(log.p);
+        }
+    }
+    return logs;
+}
+
 void cas_guest_handle(struct cas_guest *g, const struct cas_request *r, struct cas_response *ret)
 {
     const bool is_over = g->founding != NULL || g->has_seat;
@@ -184,6 +210,12 @@ void cas_guest_handle(struct cas_guest *g, const struct cas_request *r, struct c
     if (!is_over && strcmp(r->path, "/v1/recover-code") == 0) {
         if (is_owner(g, r->peer, ret)) {
             *ret = (struct cas_response){200, json_pack("{s:s}", "code", g->home->code.hex), ""};
+        }
+        return;
+    }
+    if (!is_over && strcmp(r->path, "/v1/event-logs") == 0) {
+        if (is_owner(g, r->peer, ret)) {
+            *ret = (struct cas_response){200, read_event_logs(), ""};
         }
         return;
     }

@@ -48,7 +48,8 @@ static const struct role roles[] = {
      .shares = {{AGENTS, AGENTS "/cas"},
                 {MEMBER "/ca", NULL},
                 {MEMBER "/cas", NULL},
-                {MEMBER "/collateral", NULL}}},
+                {MEMBER "/collateral", NULL},
+                {"/run/event-logs", NULL}}}, /* Root owns these, so the CAS can only read them. */
     {.program = "avocado-gateway",
      .uid = 103,
      .working_dir = NODE,

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The rules for the RTMRs, against event logs of real TDX guests. The programs that these guests
  * booted are not public, so their digests come from the log; all else is computed. */
+#include "cli/attest/event_diff.h"
 #include "cli/image/boot.h"
 #include "cli/image/gpt.h"
 #include "common/codec.h"
 #include "common/hex.h"
+#include "os/json_field.h"
 #include "os/slurp.h"
 
 #include <fcntl.h>
@@ -118,11 +120,69 @@ static void test_rtmr2_of_a_guest_without_a_tpm(void **state)
     free(log.p);
 }
 
+/* Google's recorded guest, against a list that expects a separator as the first event. */
+static json_t *diff_google(struct bytes log)
+{
+    static const char quoted[] = "204d49f78d29918fe7b2f694e76653861a0c2a018987d2c3"
+                                 "a54266eff737232524cf0af68c4d180e2f8c2c0937f21967";
+    json_t *accepted = json_pack("{s:[s]}", "rtmr1", "ab");
+    json_t *result = event_diff(&(struct event_diff){
+        "rtmr1", quoted, log, "ab  google/rtmr1\n#   event 39  the separator\n", "google",
+        accepted});
+
+    json_decref(accepted);
+    return result;
+}
+
+static void test_a_real_log_is_replayed_with_and_without_padding(void **state)
+{
+    static uint8_t padded[1 << 16];
+    struct mbytes log = load("google-tdx.bin");
+
+    (void)state;
+    for (int padding = 0; padding <= 0xff; padding += 0xff) {
+        json_t *result;
+
+        memset(padded, padding, sizeof(padded));
+        memcpy(padded, log.p, log.n);
+        result = diff_google((struct bytes){padded, sizeof(padded)});
+        assert_non_null(strstr(field_text(result, "finding"), "event 1 is the first"));
+        assert_non_null(
+            strstr(field_text(result, "logged"), "EV_EFI_ACTION Calling EFI Application"));
+        assert_string_equal(field_text(result, "expected"), "39  the separator");
+        assert_int_equal(json_array_size(json_object_get(result, "events")), 7);
+        json_decref(result);
+    }
+    free(log.p);
+}
+
+static void test_a_log_that_is_cut_or_changed_names_no_event(void **state)
+{
+    struct mbytes log = load("google-tdx.bin");
+    struct boot_digest digest;
+    json_t *result;
+
+    (void)state;
+    for (size_t n = 0; n < log.n; n += 97) {
+        result = diff_google((struct bytes){log.p, n});
+        assert_null(json_object_get(result, "events"));
+        json_decref(result);
+    }
+    log.p[event(log, EV_EFI_GPT_EVENT, 0, &digest).p - log.p - 5] ^= 1;
+    result = diff_google((struct bytes){log.p, log.n});
+    assert_non_null(strstr(field_text(result, "finding"), "does not reproduce"));
+    assert_null(json_object_get(result, "logged"));
+    json_decref(result);
+    free(log.p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rtmr1_of_a_unified_kernel_image_on_google),
         cmocka_unit_test(test_rtmr2_of_a_guest_without_a_tpm),
+        cmocka_unit_test(test_a_real_log_is_replayed_with_and_without_padding),
+        cmocka_unit_test(test_a_log_that_is_cut_or_changed_names_no_event),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,6 +5,7 @@ tofu and aws are stubs that ask this module. A VM is `avocado host --guest` and 
 
 import contextlib
 import datetime
+import functools
 import hashlib
 import json
 import os
@@ -13,6 +14,7 @@ import re
 import shutil
 import signal
 import socketserver
+import struct
 import subprocess
 import threading
 from pathlib import Path
@@ -60,6 +62,14 @@ def authenticode(program):
     return program[:152] + program[156:232] + program[240:]
 
 
+def event_log(algorithm, events):
+    """A log in the TCG's format, of (index, digest, data). Like that of a real TPM, it also has SHA-1."""
+    header = b"Spec ID Event03\0" + struct.pack("<8xI4Hx", 2, 4, 20, algorithm, len(events[0][1]))
+    return struct.pack("<II20xI", 0, 3, len(header)) + header + b"".join(
+        struct.pack("<IIIH20xH", index, 0x80000007, 2, 4, algorithm) + digest + struct.pack("<I", len(data)) + data
+        for index, digest, data in events)
+
+
 def mock_vendors(case, folder):
     """The vendors, their server, and an environment. The programs `*-of-mock-vendors` trust them below `folder`."""
     vendors = Vendors()
@@ -105,6 +115,7 @@ class Cloud:
         self.case, self.dir, self.name, self.evidence = case, folder, name, evidence
         self.firmware, self.id_key, self.amd_versions = b"first", MICROSOFT_KEY, (222, 27)
         self.amd_product, self.has_alias_check, self.intel_svn = "Milan", True, 5
+        self.extra_event, self.change_log = None, lambda log: log
         self.vms, self.boots, self.broken_release, self.also_destroys = {}, [], None, []
         self.planned = self.uploaded = None
         case.enterContext(own_network())
@@ -210,8 +221,20 @@ class Cloud:
                   9: [(parts["cmdline"].decode() + "\0").encode("utf-16-le"), parts["initrd"]],
                   11: [e for part in ("linux", "osrel", "cmdline", "initrd") for e in (f".{part}\0".encode(), parts[part])],
                   15: [b"avocado-role=host"]}
+        events[4][2:2] = [self.extra_event] * bool(self.extra_event)
+        logged = [(i, hashlib.sha256(e).digest(), e[:80]) for i in events for e in events[i] if i != 15]
+        (folder / "event-logs/tpm").write_bytes(self.change_log(event_log(0xb, logged)))
         tpm.tool("pcrextend", *(f"{i}:sha256={hashlib.sha256(e).hexdigest()}" for i in events for e in events[i]))
         return tpm
+
+    def boot_td(self, folder, release):
+        """Returns RTMR1 after the events that the release's list has for its first value."""
+        listed = re.search(r"google/rtmr1\n((?:#.*\n)+)", (self.dir / release / "avocado-1-guest.txt").read_text())[1]
+        events = [(2, bytes.fromhex(digest), what.encode()) for digest, what in re.findall(r"event (\w+)  (.*)", listed)]
+        if self.extra_event:
+            events.insert(2, (2, hashlib.sha384(self.extra_event).digest(), self.extra_event))
+        (folder / "event-logs/tdx").write_bytes(self.change_log(event_log(0xc, events)))
+        return functools.reduce(lambda value, event: hashlib.sha384(value + event[1]).digest(), events, bytes(48))
 
     def hardware(self, vm, folder, release):
         """Returns the source of evidence for each role, with the paths and addresses of its mocks."""
@@ -232,16 +255,14 @@ class Cloud:
         for role in roles:
             serve_tsm(folder / f"tsm-{role}", machine)
         if self.name == "google":
-            measured = run("avocado", "measure", "--json", "--secure-boot", self.dir / release / "avocado-1-guest-aws.raw")
-            rtmr1 = json.loads(measured.stdout)["files"][0]["rtmrs"]["rtmr1"][0]
-            machine.registers = firmware + bytes(144) + firmware[::-1] + bytes.fromhex(rtmr1)
+            machine.registers = firmware + bytes(144) + firmware[::-1] + self.boot_td(folder, release)
             return {role: f"tdx:{folder}/tsm-{role}" for role in roles}
         tpm = self.boot_tpm(vm, folder, release)
         for role in roles:
             (folder / f"tsm-{role}/auxblob").write_bytes(machine.table())
         return {role: f"snp+host:{folder}/tsm-{role},tpm={tpm.path}" for role in roles}
 
-    def start(self, stack, log_name, *words):
+    def start(self, stack, log_name, *words, event_logs=None):
         """In a namespace of its own, whose processes all end with the first one. unshare waits for that."""
         def kill():
             for stat in (Path("/proc", pid, "stat") for pid in os.listdir("/proc") if pid.isdigit()):
@@ -250,8 +271,9 @@ class Cloud:
                         os.kill(int(stat.parent.name), signal.SIGKILL)
             return process.poll() is not None
 
+        prepare = ["sh", "-ec", 'mount -t tmpfs none /run; cp -r "$0" /run; exec "$@"', event_logs] if event_logs else []
         with open(self.dir / f"{log_name}.log", "a") as log:
-            process = subprocess.Popen(["unshare", "--pid", "--kill-child", "--mount-proc", self.dir / "bin/avocado", *words],
+            process = subprocess.Popen(["unshare", "--pid", "--kill-child", "--mount-proc", *prepare, self.dir / "bin/avocado", *words],
                                        cwd=self.dir, stdout=log, stderr=log, env=self.env | {"AVOCADO_LOG_TO": "stderr"},
                                        start_new_session=True)
         stack.callback(self.case.eventually, f"{log_name} ends", kill)
@@ -267,7 +289,7 @@ class Cloud:
 
     def start_host(self, n, release, cas, owner):
         vm, folder, data = self.vms[n], self.dir / f"hw{len(self.boots)}", self.dir / f"disk{n}"
-        folder.mkdir()
+        (folder / "event-logs").mkdir(parents=True)
         data.mkdir(exist_ok=True)
         for role, source in self.hardware(vm, folder, release).items():
             self.start(vm, f"vm{n}", "attest", "serve", source, "--role", role, "--socket", folder / role)
@@ -276,7 +298,8 @@ class Cloud:
         if self.evidence.startswith("tdx"):
             vendor = ["--pcs", self.server.url, "--pcs-root-crl", f"{self.server.url}/root.der"]
         self.start(vm, f"vm{n}", "host", cas, "--owner", owner, "--foreground", "--guest", data, "--evidence", f"agent:{folder}",
-                   "--dir", self.dir / f"run{len(self.boots)}", "--address", self.address(n), "--listen", self.address(n), *vendor)
+                   "--dir", self.dir / f"run{len(self.boots)}", "--address", self.address(n), "--listen", self.address(n), *vendor,
+                   event_logs=folder / "event-logs")
 
     def power_off(self, *numbers):
         for n in numbers:

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import tempfile
 import unittest
+from unittest import mock
 
 from cluster import BUILD, HANG_S
 
@@ -62,6 +63,11 @@ class Launcher(unittest.TestCase):
             self.assertEqual(seen, ["/dev/null", f"/run/evidence/{role}", *(f"/run/host/{name}" for name in files[role])])
             users.add(user)
         self.assertEqual(len(users - {"0", "100"}), 4)
+
+    def test_the_cas_reads_the_event_logs(self):
+        program = "cat /run/event-logs/tpm || echo hidden; touch /run/event-logs/tpm || echo unchanged"
+        self.enterContext(mock.patch(f"{__name__}.GUEST", GUEST.replace("pivot_root", "mkdir run/event-logs; echo log >run/event-logs/tpm; pivot_root")))
+        self.assertEqual([self.output(COMMANDS[role], program) for role in ("cas", "gateway")], [["log", "unchanged"], ["hidden", "unchanged"]])
 
     def test_a_role_has_no_privilege_and_sees_no_other_process(self):
         program = r"""grep -E '^(CapPrm|CapAmb|NoNewPrivs|Seccomp):' /proc/self/status | cut -f2 | tr -s 0
