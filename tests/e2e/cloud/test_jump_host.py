@@ -208,13 +208,26 @@ class Laptop(Case):
         c.type("avocado recover")
         self.assertEqual(self.redis("GET greeting"), "hello")
 
+    @LONG
+    def test_long_outages(self):
+        c = self.cloud
         with c.on_laptop():
             c.start(self.enterContext(contextlib.ExitStack()), "exporter", "exporter", "--listen", "9469")
-        for address in ADDRESSES:
-            c.start_sshd(address)
-            self.eventually(f"the exporter uses {address}", lambda: "avocado-exporter-works" in c.type(
-                f"ss -Htn state established dst {address}:22 | grep -q . && curl -s localhost:9469/metrics | grep -q 'node=\"3\"' && "
-                "echo avocado-exporter-works", code=None), 120)
+
+        def sees_nodes():
+            return 'avocado_up{node="3"} 1' in c.type("curl -s localhost:9469/metrics", code=None)
+
+        self.eventually("the exporter sees the nodes", sees_nodes, 120)
+        c.sshd.close()
+        self.eventually("the exporter has lost the nodes", lambda: not sees_nodes(), 120)
+        c.start_sshd(ADDRESSES[0])
+        self.eventually("the exporter has logged in again", sees_nodes, 120)
+
+        c.power_off(1)
+        self.assertIn("refuses the connection", c.type("avocado owner firmware --timeout 1", code=None))
+        subprocess.run(["nft", "add table off; add chain off in { type filter hook input priority 0; };"
+                               "add rule off in ip daddr 10.77.0.11 drop"], check=True)
+        self.assertIn("cannot be reached", c.type("avocado owner firmware --timeout 1", code=None))
 
 
 @NEEDS_SSH
