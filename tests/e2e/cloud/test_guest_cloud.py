@@ -119,6 +119,14 @@ class Azure(CloudCase):
         listed = {int(number): value for value, number in re.findall(r"(\w+) +azure/pcr(\d+)", self.list.read_text())}
         self.assertLessEqual({4, 9}, listed.keys())
         self.assertLessEqual(listed.items(), guest.pcrs().items())
+        self.says(guest, "Azure took the report")
+
+        # With a policy that wants another value, the diagnosis must replay the log that real firmware has written.
+        policy = self.dir / "owner/policy.yaml"
+        policy.write_text(policy.read_text().replace(listed[4], "f" * 64))
+        said = self.succeeds(self.owner, "owner", "diagnose", "--timeout", 20).decode()
+        self.assertIn(f"pcr4 is {listed[4]}", said)
+        self.assertIn("The event log reproduces this value", said)
         guest.press_power_button()
         self.says(guest, "the host stopped in order")
 
