@@ -410,7 +410,8 @@ json_t *view_not_shown(const struct view *v)
         (void)json_array_append_new(
             list,
             json_sprintf(
-                "%s: only a client can query these; 'avocado login %s --invite FILE' makes one",
+                "%s: only a client can query these; 'avocado login %s --invite FILE' makes one. "
+                "If this folder has logged in under a former CA, any data command renews it",
                 what, s->cas));
     }
     if (v->reports_n == 0 && s->health != NULL && !s->is_local) {

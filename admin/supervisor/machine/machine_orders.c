@@ -243,10 +243,11 @@ int machine_down(struct machine *m, const void *at_once)
         return done(m, "this node is stopped, and its data is on its disk; the cluster may not "
                        "serve until 'avocado join' brings it back");
     }
-    return done(m, m->is_cas
-                       ? "the CAS is stopped: nodes keep serving, but none can start until you run "
-                         "'avocado init' again"
-                       : "this node is stopped; 'avocado join' brings it back");
+    return done(m,
+                m->is_cas
+                    ? "the CAS is stopped: nodes keep serving, but none can start until you run "
+                      "'avocado init' again"
+                    : "this node is stopped; 'avocado join' brings it back, unless it was removed");
 }
 
 static bool is_managed(const struct machine *m)
