@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -19,8 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { CONNECT_S = 10, RETRY_MS = 3000, PROBE_MS = 3000, POLL_US = 5000 };
-enum { SOCKET_PATH_MAX = 64, NOT_EXECUTED = 127 };
+enum { CONNECT_S = 10, RETRY_MS = 3000, POLL_US = 5000, SOCKET_PATH_MAX = 64, NOT_EXECUTED = 127 };
 
 int system_connect(int fd, const struct sockaddr *to, socklen_t len) __asm__("__real_connect");
 int tunnel_connect(int fd, const struct sockaddr *to, socklen_t len) __asm__("__wrap_connect");
@@ -344,29 +342,4 @@ __attribute__((used)) int tunnel_connect(int fd, const struct sockaddr *to, sock
         return -1;
     }
     return chosen == ROUTE_CONNECTED ? 0 : system_connect(fd, to, len);
-}
-
-int tunnel_probe(const char *address)
-{
-    char ip[ADDRESS_IP_TEXT];
-    struct address a;
-    uint16_t port;
-    bool is_connected;
-    int fd, error = 0;
-
-    if (!tunnel.is_chosen || !address_split(address, ip, sizeof(ip), &port) ||
-        !address_parse(ip, port, &a) || a.any.sa_family != AF_INET ||
-        (fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) < 0) {
-        return 0;
-    }
-    (void)pthread_mutex_lock(&lock);
-    is_connected = connect_to_ssh(fd, find_target(&a.v4));
-    (void)pthread_mutex_unlock(&lock);
-    if (is_connected) {
-        const bool has_ended = poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, PROBE_MS) == 1;
-
-        error = has_ended ? ECONNREFUSED : ETIMEDOUT;
-    }
-    (void)close(fd);
-    return error;
 }

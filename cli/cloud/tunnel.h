@@ -21,8 +21,5 @@ bool tunnel_is_chosen(void);
 /* Logs in now, so that the time for that does not count against a request's timeout. A failure is
  * reported only when a connection needs the tunnel. */
 void tunnel_open(void);
-/* Tells why a server at HOST:PORT behind the tunnel has not answered: ECONNREFUSED if the jump host
- * ends a new connection, or else ETIMEDOUT. Returns 0 if it cannot try. */
-int tunnel_probe(const char *address);
 
 #endif

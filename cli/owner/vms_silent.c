@@ -2,7 +2,6 @@
 /* Explains why a VM does not answer, and tells the command that shows its console. */
 #include "cli/owner/vms.h"
 
-#include "cli/cloud/tunnel.h"
 #include "os/json_field.h"
 
 #include <errno.h>
@@ -77,7 +76,7 @@ void vms_explain_silence(struct vms *v, uint32_t i, const struct explain *cause,
 {
     const int error = connection_error(cause, elapsed_ms);
     struct vm *vm = &v->at[i];
-    struct explain finding, console, probed;
+    struct explain finding, console;
 
     explain(&vm->why, "VM %u: %s", i + 1, cause->text);
     if (v->home->cloud == NULL || vm->err != ERR_UNAVAILABLE) {
@@ -86,12 +85,6 @@ void vms_explain_silence(struct vms *v, uint32_t i, const struct explain *cause,
     /* A VM that has sent an answer is reachable, whatever errors that answer mentions. */
     if (error == 0 || v->home->proof->refusal != NULL) {
         finding = vm->why;
-        /* Through a jump host, connecting always succeeds, and then the handshake fails. */
-        if (tunnel_is_chosen() && strstr(cause->text, "TLS handshake") != NULL) {
-            explain(&probed, "%s: %s", vms_address(v, i),
-                    strerror(tunnel_probe(vms_address(v, i))));
-            cause = &probed;
-        }
     } else if (error == ECONNREFUSED) {
         explain(&finding,
                 "VM %u at %s refuses the connection, so the route works, but the VM has not "
