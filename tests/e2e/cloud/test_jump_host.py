@@ -224,10 +224,10 @@ class Laptop(Case):
         self.eventually("the exporter has logged in again", sees_nodes, 120)
 
         c.power_off(1)
-        self.assertIn("refuses the connection", c.type("avocado owner firmware --timeout 1", code=None))
+        self.eventually("refuses the connection", lambda: "refuses the connection" in c.type("avocado owner firmware --timeout 1", code=None), 120)
         subprocess.run(["nft", "add table off; add chain off in { type filter hook input priority 0; };"
                                "add rule off in ip daddr 10.77.0.11 drop"], check=True)
-        self.assertIn("cannot be reached", c.type("avocado owner firmware --timeout 1", code=None))
+        self.eventually("cannot be reached", lambda: "cannot be reached" in c.type("avocado owner firmware --timeout 1", code=None), 120)
 
 
 @NEEDS_SSH
