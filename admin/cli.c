@@ -3,7 +3,7 @@
 
 #include "admin/cluster_dir.h"
 #include "admin/nearest.h"
-#include "admin/tcp_only.h"
+#include "admin/owner_files.h"
 #include "common/hex.h"
 #include "os/slurp.h"
 
@@ -137,7 +137,7 @@ struct avo_client *cli_open(const struct cli *c, const struct avo_options *more,
     enum avo_status status;
     char why[512] = "";
 
-    if (tcp_only_applies(cli_cluster_path(c))) {
+    if (owner_is_tunnelled(cli_cluster_path(c))) {
         *ret_exit = cli_fail(
             c, CLI_USAGE, "USAGE",
             "this command needs UDP to the nodes, which the cluster's jump host cannot carry; use "

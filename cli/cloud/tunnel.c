@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/cloud/tunnel.h"
 
-#include "admin/tcp_only.h"
+#include "admin/owner_files.h"
 #include "cli/cloud/jump_host.h"
 #include "os/clock.h"
 #include "os/spawn.h"
@@ -209,7 +209,7 @@ void tunnel_choose(const struct cli *c, const char *dir)
         jump_host_find(dir, &tunnel.host)) {
         tunnel.is_chosen = true;
         tunnel.cli = *c;
-        tcp_only_set(tunnel.host.dir);
+        owner_set_tunnelled(tunnel.host.dir);
     }
 }
 

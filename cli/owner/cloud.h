@@ -58,7 +58,7 @@ struct cloud_init {
     TEXT_OPTION("peer-network", "ID", &(o)->peer_network, "cloud: peer the new network with it"), \
     FLAG_OPTION("peer-vpn", &(o)->has_peer_vpn, "cloud: use the VPN of the peered network"), \
     TEXT_OPTION("jump-host", "KEY.pub", &(o)->jump_host, "cloud: create one for this SSH key"), \
-    TEXT_OPTION("jump-host-from", "RANGES", &(o)->jump_host_from, "cloud: admit SSH only from these"), \
+    TEXT_OPTION("jump-host-from", "RANGES", &(o)->jump_host_from, "cloud: limit SSH to these"), \
     TEXT_OPTION("bucket", "NAME", &(o)->bucket, "cloud: for backups (default: a random name)"), \
     TEXT_OPTION("tofu-dir", "D", &(o)->tofu_dir, "cloud: for main.tf (default ./avocado-tofu)")
 /* clang-format on */

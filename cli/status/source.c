@@ -10,7 +10,6 @@
 #include "admin/policy_witness.h"
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/machine/machine.h"
-#include "admin/tcp_only.h"
 #include "cli/status/status_udp.h"
 #include "common/level.h"
 #include "os/clock.h"
@@ -368,7 +367,7 @@ static void ask_udp(const struct source *s, const struct source_options *o, stru
 
         places |= (uint32_t)(n != NULL && (n->report.is_up || n->report.is_refused)) << i;
     }
-    if (places != 0 && !tcp_only_applies(s->yaml)) {
+    if (places != 0 && !owner_is_tunnelled(s->yaml)) {
         (void)status_udp_try(s->yaml, places, o->timeout_ms < ASK_MS ? o->timeout_ms : ASK_MS,
                              v->udp);
     }
