@@ -183,7 +183,7 @@ static void add_storage(json_t *list, const struct survey *s)
     }
     if (field_number(health, "unflushed_generation") != 0) {
         alarm_add(list, "UNFLUSHED WRITES", ALARM_WARNING, NULL,
-                  "a power cut or crash may have lost the puts and deletes of the last flush "
+                  "a power cut or crash may have lost plain writes, such as SET, of the last flush "
                   "interval; generation %lld of the cluster's data began after that. Run "
                   "'avocado journal dismiss' to clear this alarm.",
                   (long long)field_number(health, "unflushed_generation"));
