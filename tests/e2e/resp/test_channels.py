@@ -242,17 +242,30 @@ class Faults(TwoGateways, Case):
         self.assertIsInstance(hasty("PUBLISH", "n", "during"), int)
         self.assertEqual(listener.reply()[2], b"during")
 
-    def test_a_listener_is_closed_if_a_publisher_dies_with_the_broker(self):
-        listener = self.listen(self.two, "SUBSCRIBE", "n")
+    def survives_the_death_of_the_publisher_and(self, node):
+        """A listener must either get all messages, or be closed."""
+        listener, pid = self.listen(self.two, "SUBSCRIBE", f"n{node}"), self.cluster.pid(node)
         self.two.process.send_signal(signal.SIGSTOP)
         try:
-            self.assertEqual(self.here.pipeline("PUBLISH n 1", "PUBLISH n 2"), [1, 1])
+            self.assertEqual(self.connect(self.one).pipeline(f"PUBLISH n{node} 1", f"PUBLISH n{node} 2"), [1, 1])
             self.one.kill()
-            self.cluster.kill(1)
+            self.cluster.kill(node)
         finally:
             self.two.process.send_signal(signal.SIGCONT)
-        listener.rest()
         self.one.start()
+        self.eventually("it is replaced", lambda: self.cluster.whole() and self.cluster.pid(node) != pid, 60)
+        self.connect(self.one)("PUBLISH", f"n{node}", 3)
+        try:
+            if all(listener.reply()[2] == message for message in (b"1", b"2", b"3")):
+                return True
+        except ConnectionError:
+            return False
+        listener.rest()
+        return False
+
+    def test_a_listener_is_closed_if_a_publisher_dies_with_the_broker(self):
+        """Node 1 is the broker, unless it once answered late."""
+        self.assertFalse(all(map(self.survives_the_death_of_the_publisher_and, (1, 2, 3))))
 
     def test_listeners_of_the_only_publishing_gateway_and_caches_go_on(self):
         listener, cache = self.listen(self.one, "SUBSCRIBE", "n"), self.track(self.one)
