@@ -3,7 +3,6 @@
 
 #include "admin/cluster_dir.h"
 #include "admin/nearest.h"
-#include "admin/owner_files.h"
 #include "common/hex.h"
 #include "os/slurp.h"
 
@@ -137,14 +136,6 @@ struct avo_client *cli_open(const struct cli *c, const struct avo_options *more,
     enum avo_status status;
     char why[512] = "";
 
-    if (owner_is_tunnelled(cli_cluster_path(c))) {
-        *ret_exit = cli_fail(
-            c, CLI_USAGE, "USAGE",
-            "this command needs UDP to the nodes, which the cluster's jump host cannot carry; use "
-            "a Redis client through a tunnel, or run it with AVOCADO_JUMP_HOST=no on a machine "
-            "that has a route to the VMs (docs/operate/clouds/README.md)");
-        return NULL;
-    }
     /* The library bounds a single operation more tightly than a command may be; 0 is its default.
      */
     options.timeout_ms = c->timeout_ms > 60000 ? 60000 : (uint32_t)c->timeout_ms;

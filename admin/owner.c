@@ -70,18 +70,6 @@ bool owner_is_client_of(const char *yaml, const char *ca)
     return is_same;
 }
 
-static char tunnelled_ca[PATH_MAX + 16];
-
-void owner_set_tunnelled(const char *dir)
-{
-    (void)snprintf(tunnelled_ca, sizeof(tunnelled_ca), "%s/ca/ca.crt", dir);
-}
-
-bool owner_is_tunnelled(const char *yaml)
-{
-    return tunnelled_ca[0] != '\0' && owner_is_client_of(yaml, tunnelled_ca);
-}
-
 const char *owner_client_in(const struct cli *c, const char *dir, char to[static PATH_MAX])
 {
     char ca[PATH_MAX];

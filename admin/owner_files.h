@@ -18,10 +18,6 @@ bool owner_files_in(const char *dir, struct owner_files *ret);
 bool owner_find_files(const struct cli *c, const struct owner *o, struct owner_files *ret);
 /* Whether that client.yaml trusts the CA in this file. */
 bool owner_is_client_of(const char *yaml, const char *ca);
-/* Remembers that this process reaches the cluster of that folder through a jump host. */
-void owner_set_tunnelled(const char *dir);
-/* Whether that client.yaml is of such a cluster. A jump host carries no UDP. */
-bool owner_is_tunnelled(const char *yaml);
 /* The client.yaml for the cluster in `dir`: that of --cluster, else the one in `dir`, else the
  * default one if it belongs to that cluster. If there is none, returns its path in `dir`. */
 const char *owner_client_in(const struct cli *c, const char *dir, char to[static PATH_MAX]);

@@ -219,12 +219,15 @@ static bool expects_connection(const struct cli_command *command, const struct o
                                const char *operand)
 {
     for (const struct option_spec *s = specs; s->name != NULL; s++) {
-        if (strcmp(s->name, "offline") == 0 && *(const bool *)s->to) {
+        const bool needs_no_cluster =
+            strcmp(s->name, "offline") == 0 || strcmp(s->name, "verify") == 0;
+
+        if (needs_no_cluster && *(const bool *)s->to) {
             return false;
         }
     }
-    return command->group != CLI_DATA && strcmp(command->name, "attest") != 0 &&
-           strcmp(command->name, "measure") != 0 && strcmp(operand, "settings") != 0;
+    return strcmp(command->name, "attest") != 0 && strcmp(command->name, "measure") != 0 &&
+           strcmp(operand, "settings") != 0;
 }
 
 static void use_jump_host(const struct cli *c, const struct cli_command *command,

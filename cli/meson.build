@@ -72,6 +72,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'cloud/jump_host.c',
     'cloud/tofu.c',
     'cloud/tunnel.c',
+    'cloud/tunnel_udp.c',
     'data/cells.c',
     'data/check_cluster.c',
     'data/cmd_access_log.c',
@@ -162,8 +163,8 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/watch.c',
     'status/watch_view.c',
 ), c_args: [libdir_arg, cold_args], dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
-# cloud/tunnel.h says why connect is wrapped.
-cli_dep = declare_dependency(link_with: cli_lib, link_args: '-Wl,--wrap=connect',
+# cloud/tunnel.h says why these calls are wrapped.
+cli_dep = declare_dependency(link_with: cli_lib, link_args: '-Wl,--wrap=connect,--wrap=sendmmsg,--wrap=recvmmsg',
     dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
 
 programs += {

@@ -15,6 +15,8 @@ import tree
 
 
 def is_python(path: Path) -> bool:
+    if path.is_symlink():  # Its target is checked.
+        return False
     if path.suffix:
         return path.suffix == ".py"
     with open(path, "rb") as f:

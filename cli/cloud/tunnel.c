@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/cloud/tunnel.h"
 
-#include "admin/owner_files.h"
 #include "cli/cloud/jump_host.h"
 #include "os/clock.h"
 #include "os/spawn.h"
@@ -209,7 +208,6 @@ void tunnel_choose(const struct cli *c, const char *dir)
         jump_host_find(dir, &tunnel.host)) {
         tunnel.is_chosen = true;
         tunnel.cli = *c;
-        owner_set_tunnelled(tunnel.host.dir);
     }
 }
 
@@ -256,23 +254,34 @@ static bool take_over(int fd, int local)
     return fcntl(local, F_SETFL, fcntl(fd, F_GETFL)) == 0 && dup3(local, fd, O_CLOEXEC) == fd;
 }
 
-static bool connect_to_ssh(int fd, int target)
+/* Returns a socket that does not block, or -1. */
+static int open_forward(int target)
 {
     char path[SOCKET_PATH_MAX];
     struct address a;
-    bool is_connected;
     int local;
 
     if (target < 0 || (size_t)target >= tunnel.sockets_n) {
-        return false;
+        return -1;
     }
     (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", tunnel.sockets[target]);
     local = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (local >= 0 && (!address_of_path(path, &a) || system_connect(local, &a.any, a.len) != 0)) {
+        (void)close(local);
+        return -1;
+    }
+    return local;
+}
+
+static bool connect_to_ssh(int fd, int target)
+{
+    const int local = open_forward(target);
+    bool is_connected;
+
     if (local < 0) {
         return false;
     }
-    is_connected = address_of_path(path, &a) && system_connect(local, &a.any, a.len) == 0 &&
-                   take_over(fd, local);
+    is_connected = take_over(fd, local);
     (void)close(local);
     return is_connected;
 }
@@ -342,4 +351,38 @@ __attribute__((used)) int tunnel_connect(int fd, const struct sockaddr *to, sock
         return -1;
     }
     return chosen == ROUTE_CONNECTED ? 0 : system_connect(fd, to, len);
+}
+
+/* ---- for tunnel_udp.c ---- */
+
+bool tunnel_leads_to(struct in_addr ip)
+{
+    bool is_found = false;
+
+    (void)pthread_mutex_lock(&lock);
+    for (size_t i = 0; i < tunnel.host.targets_n; i++) {
+        const struct address *target = &tunnel.host.targets[i];
+
+        is_found |= target->v4.sin_addr.s_addr == ip.s_addr && !address_is_loopback(target);
+    }
+    (void)pthread_mutex_unlock(&lock);
+    return is_found;
+}
+
+/* The relay is the target on the jump host's own loopback. */
+int tunnel_connect_to_relay(void)
+{
+    int fd = -1;
+
+    (void)pthread_mutex_lock(&lock);
+    for (size_t i = 0; fd < 0 && i < tunnel.host.targets_n; i++) {
+        if (address_is_loopback(&tunnel.host.targets[i])) {
+            fd = open_forward((int)i);
+        }
+    }
+    (void)pthread_mutex_unlock(&lock);
+    if (fd >= 0) {
+        (void)fcntl(fd, F_SETFL, 0);
+    }
+    return fd;
 }

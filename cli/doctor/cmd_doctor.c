@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado doctor: what this machine offers, and what is missing for what. */
-#include "admin/owner_files.h"
 #include "cli/commands.h"
 #include "cli/doctor/doctor.h"
 #include "cli/status/status_udp.h"
@@ -114,9 +113,7 @@ static void examine_udp(const char *path, struct doctor_sheet *to)
     }
     c = doctor_add(to, "udp-to-nodes", 0);
     findings = json_array();
-    if (owner_is_tunnelled(path)) {
-        doctor_text(c->found, sizeof(c->found), "not tried: the jump host carries only TCP");
-    } else if (!status_udp_examine(path, TIMEOUT_MS, findings)) {
+    if (!status_udp_examine(path, TIMEOUT_MS, findings)) {
         doctor_text(c->found, sizeof(c->found), "not tried: no node connects by TCP");
         doctor_advise(c, DOCTOR_WORSE, "'avocado status' says why");
     } else if (json_array_size(findings) == 0) {

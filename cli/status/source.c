@@ -367,7 +367,7 @@ static void ask_udp(const struct source *s, const struct source_options *o, stru
 
         places |= (uint32_t)(n != NULL && (n->report.is_up || n->report.is_refused)) << i;
     }
-    if (places != 0 && !owner_is_tunnelled(s->yaml)) {
+    if (places != 0) {
         (void)status_udp_try(s->yaml, places, o->timeout_ms < ASK_MS ? o->timeout_ms : ASK_MS,
                              v->udp);
     }

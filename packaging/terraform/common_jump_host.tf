@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The optional jump host, through which the owner reaches the VMs by SSH. It is an ordinary VM without an identity, and is
-# not trusted: it only forwards TLS connections. Each module has a link to this file, and defines the local jump_host_address.
+# not trusted: it only forwards encrypted traffic. Each module has links to this file and to udp_relay.py, and defines
+# the local jump_host_address.
 
 variable "jump_host_user_key" {
   description = "The public SSH key that may use the jump host. The default is no jump host."
@@ -48,11 +49,12 @@ locals {
   jump_host_name = "${var.name}-jump"
   jump_host_user = "nobody"
 
-  # Redis, the CAS and a node's control port. Both the firewall and sshd admit nothing else.
-  jump_host_ports = ["6379", "7000", "7101"]
+  # Redis, the CAS and a node's ports. The firewall, sshd and the relay for UDP admit nothing else.
+  jump_host_ports = { tcp = ["6379", "7000", "7101"], udp = local.cluster_udp_ports }
+  udp_relay       = "127.0.0.1:7100"
   jump_host_targets = concat(
-    [for pair in setproduct(var.addresses, local.jump_host_ports) : join(":", pair)],
-    ["${var.load_balancer_address}:${local.redis_port}"],
+    [for pair in setproduct(var.addresses, local.jump_host_ports.tcp) : join(":", pair)],
+    ["${var.load_balancer_address}:${local.redis_port}", local.udp_relay],
   )
 
   # MaxSessions 0 forbids shells and commands, but not forwarding.
@@ -71,14 +73,31 @@ locals {
     PermitOpen ${join(" ", local.jump_host_targets)}
   END
 
+  # SSH carries only streams, but the commands that read or write keys speak UDP.
+  udp_relay_unit = <<-END
+    [Service]
+    ExecStart=/usr/bin/python3 -I /etc/ssh/udp_relay.py ${local.udp_relay} ${one(local.jump_host_ports.udp)} ${join(" ", var.addresses)}
+    DynamicUser=yes
+    Restart=always
+    RestartSec=1
+
+    [Install]
+    WantedBy=multi-user.target
+  END
+
   # For cloud-init. The firewall keeps the host from Ubuntu's servers, so it gets updates only by a replacement.
   jump_host_user_data = !local.has_jump_host ? null : sensitive("#cloud-config\n${jsonencode({
     write_files = [
       { path = "/etc/ssh/jump_host_key", permissions = "0600", content = file(var.jump_host_key_file) },
       { path = "/etc/ssh/jump_user_key", permissions = "0644", content = "${trimspace(var.jump_host_user_key)}\n" },
       { path = "/etc/ssh/sshd_config", permissions = "0644", content = local.sshd_config },
+      { path = "/etc/ssh/udp_relay.py", permissions = "0644", content = file("${path.module}/udp_relay.py") },
+      { path = "/etc/systemd/system/avocado-udp-relay.service", permissions = "0644", content = local.udp_relay_unit },
     ]
-    runcmd = [["systemctl", "try-restart", "ssh.service"]]
+    runcmd = [
+      ["systemctl", "enable", "--now", "--no-block", "avocado-udp-relay.service"],
+      ["systemctl", "try-restart", "ssh.service"],
+    ]
   })}\n")
 }
 

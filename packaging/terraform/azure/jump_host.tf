@@ -4,13 +4,14 @@
 locals {
   jump_host_address = one(azurerm_public_ip.jump[*].ip_address)
 
-  # Azure's default rules admit the whole virtual network, and all outbound traffic.
+  # Azure's default rules admit the whole virtual network, and all outbound traffic. A rule without ports denies.
   jump_host_rules = [
-    { name = "ssh", direction = "Inbound", access = "Allow", sources = var.jump_host_cidrs, destinations = null, ports = ["22"] },
-    { name = "vms", direction = "Outbound", access = "Allow", sources = null, destinations = var.addresses, ports = local.jump_host_ports },
-    { name = "balancer", direction = "Outbound", access = "Allow", sources = null, destinations = [var.load_balancer_address], ports = [local.redis_port] },
-    { name = "others-in", direction = "Inbound", access = "Deny", sources = null, destinations = null, ports = null },
-    { name = "others-out", direction = "Outbound", access = "Deny", sources = null, destinations = null, ports = null },
+    { name = "ssh", direction = "Inbound", protocol = "Tcp", sources = var.jump_host_cidrs, destinations = null, ports = ["22"] },
+    { name = "vms-tcp", direction = "Outbound", protocol = "Tcp", sources = null, destinations = var.addresses, ports = local.jump_host_ports.tcp },
+    { name = "vms-udp", direction = "Outbound", protocol = "Udp", sources = null, destinations = var.addresses, ports = local.jump_host_ports.udp },
+    { name = "balancer", direction = "Outbound", protocol = "Tcp", sources = null, destinations = [var.load_balancer_address], ports = [local.redis_port] },
+    { name = "others-in", direction = "Inbound", protocol = "*", sources = null, destinations = null, ports = null },
+    { name = "others-out", direction = "Outbound", protocol = "*", sources = null, destinations = null, ports = null },
   ]
 }
 
@@ -38,8 +39,8 @@ resource "azurerm_network_security_group" "jump" {
       name                         = rule.value.name
       priority                     = 100 + rule.key
       direction                    = rule.value.direction
-      access                       = rule.value.access
-      protocol                     = rule.value.ports == null ? "*" : "Tcp"
+      access                       = rule.value.ports == null ? "Deny" : "Allow"
+      protocol                     = rule.value.protocol
       source_address_prefix        = rule.value.sources == null ? "*" : null
       source_address_prefixes      = rule.value.sources
       source_port_range            = "*"

@@ -13,7 +13,9 @@ locals {
     { name = "admins-udp", protocol = "Udp", ports = local.cluster_udp_ports, sources = var.admin_cidrs },
     { name = "clients", protocol = "Tcp", ports = [local.redis_port], sources = var.client_cidrs },
     ], [
-    for nic in azurerm_network_interface.jump : { name = "jump-host", protocol = "Tcp", ports = local.jump_host_ports, sources = [nic.private_ip_address] }
+    for protocol, ports in local.jump_host_ports :
+    { name = "jump-host-${protocol}", protocol = title(protocol), ports = ports, sources = azurerm_network_interface.jump[*].private_ip_address }
+    if local.has_jump_host
   ])
 
   peering_from_peer = var.peer_network_id == null ? null : {

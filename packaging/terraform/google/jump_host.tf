@@ -6,11 +6,11 @@ locals {
 
   # A rule without ports denies. An existing network may have wider rules, whose default priority is 1000.
   jump_host_rules = {
-    ssh        = { direction = "INGRESS", ranges = var.jump_host_cidrs, ports = ["22"] }
+    ssh        = { direction = "INGRESS", ranges = var.jump_host_cidrs, ports = { tcp = ["22"] } }
     vms        = { direction = "EGRESS", ranges = formatlist("%s/32", var.addresses), ports = local.jump_host_ports }
-    balancer   = { direction = "EGRESS", ranges = ["${var.load_balancer_address}/32"], ports = [local.redis_port] }
-    others-in  = { direction = "INGRESS", ranges = ["0.0.0.0/0"], ports = [] }
-    others-out = { direction = "EGRESS", ranges = ["0.0.0.0/0"], ports = [] }
+    balancer   = { direction = "EGRESS", ranges = ["${var.load_balancer_address}/32"], ports = { tcp = [local.redis_port] } }
+    others-in  = { direction = "INGRESS", ranges = ["0.0.0.0/0"], ports = {} }
+    others-out = { direction = "EGRESS", ranges = ["0.0.0.0/0"], ports = {} }
   }
 }
 
@@ -32,9 +32,9 @@ resource "google_compute_firewall" "jump" {
   target_tags        = [local.jump_host_name]
 
   dynamic "allow" {
-    for_each = length(each.value.ports) > 0 ? [each.value.ports] : []
+    for_each = each.value.ports
     content {
-      protocol = "tcp"
+      protocol = allow.key
       ports    = allow.value
     }
   }

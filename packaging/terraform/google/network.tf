@@ -15,7 +15,7 @@ locals {
     clients       = { ports = { tcp = [local.redis_port] }, sources = var.client_cidrs }
     health-checks = { ports = { tcp = [local.health_port] }, sources = ["35.191.0.0/16", "130.211.0.0/22"] }
     }, {
-    for host in google_compute_instance.jump : "jump-host" => { ports = { tcp = local.jump_host_ports }, sources = ["${host.network_interface[0].network_ip}/32"] }
+    for host in google_compute_instance.jump : "jump-host" => { ports = local.jump_host_ports, sources = ["${host.network_interface[0].network_ip}/32"] }
   })
 }
 

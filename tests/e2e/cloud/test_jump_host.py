@@ -1,23 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """Follows docs/operate/clouds/README.md on a laptop: a network namespace that reaches only the jump host.
 
-The jump host is the real sshd with the files of the module's user data. The VMs and OpenTofu's apply are mocks."""
+The jump host is the real sshd and the relay for UDP, with the files of the module's user data. The VMs and OpenTofu's apply are mocks."""
 
 import contextlib
 import ctypes
 import json
 import os
+import random
 import re
 import shutil
 import socket
 import ssl
+import struct
 import subprocess
+import sys
 import tempfile
 import unittest
 from pathlib import Path
 
 import tofu
-from cluster import OK, REFUSED, UNAVAILABLE, USAGE, Case
+from cluster import HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Case
 from gateway import Connection
 from guests import CLONE_NEWNET, ip, own_network
 from test_cloud_pages import HAS_TOOLS, LONG, NEEDS_TOOLS, FolderCase
@@ -30,6 +33,7 @@ else:
 SSHD = "/usr/sbin/sshd"
 NEEDS_SSH = unittest.skipUnless(all(map(shutil.which, (SSHD, "ssh", "redis-cli", "nft"))), "needs OpenSSH, redis-cli and nftables")
 ADDRESSES = ["203.0.113.7", "203.0.113.8"]
+RELAY = ("127.0.0.1", 7100)
 
 
 def make_key(path):
@@ -45,7 +49,8 @@ def enter(network):
 class CloudWithJumpHost(Cloud):
     def __init__(self, case, folder):
         super().__init__(case, folder, "google", "tdx")
-        self.jump_host, self.update, self.sshd = None, None, case.enterContext(contextlib.ExitStack())
+        self.jump_host = self.update = None
+        self.sshd, self.relay = (case.enterContext(contextlib.ExitStack()) for _ in range(2))
         tofu.pack_modules(folder / "release/avocado-1-terraform.tar.gz")
         (folder / ".ssh").mkdir()
         make_key(folder / ".ssh/id_ed25519")
@@ -94,32 +99,40 @@ class CloudWithJumpHost(Cloud):
         assert header == "#cloud-config"
         (self.dir / "etc-ssh").mkdir()
         for file in json.loads(text)["write_files"]:
-            path = self.dir / "etc-ssh" / Path(file["path"]).relative_to("/etc/ssh")
+            path = self.dir / "etc-ssh" / Path(file["path"]).name
             path.write_text(file["content"])
             path.chmod(int(file["permissions"], 8))
         self.jump_host = planned["output_changes"]["avocado"]["after"]["jump_host"]
         self.start_sshd(ADDRESSES[0])
+        self.start_relay()
 
     def plan(self):
         with tempfile.TemporaryDirectory() as work:
             root = shutil.copytree(self.dir / "avocado-tofu", Path(work) / "root", ignore=shutil.ignore_patterns(".*"))
             self.planned_by_module = json.loads(tofu.plan(root, "google").text)
 
-    def start_sshd(self, address):
+    def start_service(self, stack, name, command, address):
         def listens():
             with socket.socket() as probe:
-                return probe.connect_ex((address, 22)) == 0
+                return probe.connect_ex(address) == 0
 
-        self.sshd.close()
-        self.jump_host["address"] = address
-        with open(self.dir / "sshd.log", "a") as log:
+        stack.close()
+        with open(self.dir / f"{name}.log", "a") as log:
             process = subprocess.Popen(["unshare", "--mount", "--pid", "--kill-child", "sh", "-ec",
-                                        f"mount --bind etc-ssh /etc/ssh; mount -t tmpfs run /run; mkdir /run/sshd; exec {SSHD} -De -oListenAddress={address}"],
+                                        f"mount --bind etc-ssh /etc/ssh; mount -t tmpfs run /run; mkdir /run/sshd; exec {command}"],
                                        cwd=self.dir, stdout=log, stderr=log)
-        self.sshd.callback(self.case.eventually, "sshd has ended", lambda: not listens())
-        self.sshd.callback(process.wait)
-        self.sshd.callback(process.kill)
-        self.case.eventually("sshd listens", listens)
+        stack.callback(self.case.eventually, f"{name} has ended", lambda: not listens())
+        stack.callback(process.wait)
+        stack.callback(process.kill)
+        self.case.eventually(f"{name} listens", listens)
+
+    def start_sshd(self, address):
+        self.jump_host["address"] = address
+        self.start_service(self.sshd, "sshd", f"{SSHD} -De -oListenAddress={address}", (address, 22))
+
+    def start_relay(self):
+        command = re.search("ExecStart=(.*)", (self.dir / "etc-ssh/avocado-udp-relay.service").read_text())[1]
+        self.start_service(self.relay, "relay", command, RELAY)
 
 
 @NEEDS_TOOLS
@@ -162,8 +175,7 @@ class Laptop(Case):
         self.assertIn('node="3"', c.type("avocado status --metrics --timeout 60"))
         self.assertIn("\nPROTECTED", c.type(re.search("avocado verify .*", self.said)[0].replace("MEASUREMENTS", "release/*.txt")))
         c.type("avocado owner firmware", "avocado client add web --prefix web/", "mkdir elsewhere", "cd elsewhere", "avocado member list --dir ../avocado-data")
-        for command in ("get greeting", "backup file"):
-            self.assertIn("needs UDP to the nodes", c.type(f"avocado {command}", code=USAGE))
+        self.check_commands_with_udp()
 
         for kind, name, attribute in (("google_compute_instance", "vm", "labels"), ("azurerm_managed_disk", "data", "storage_account_type")):
             c.update = {"address": f"{kind}.{name}[2]", "type": kind, "name": name, "index": 2,
@@ -183,6 +195,19 @@ class Laptop(Case):
         self.assertRegex(c.type("avocado quorum --timeout 1", code=UNAVAILABLE), "jump host 203.0.113.7 does not answer .*Connection refused")
         c.start_sshd(ADDRESSES[1])
         c.type("avocado quorum")
+
+    def check_commands_with_udp(self):
+        c = self.cloud
+        (self.dir / "large").write_bytes(random.Random(1).randbytes(900_000))
+        for command in ("put large - <large", "backup file", "del large", "restore file --existing keep", "get large >back", "audit"):
+            c.type(f"avocado {command} --timeout 60")
+        c.type("cmp back large")
+        self.assertEqual(self.redis("STRLEN large"), "900000")
+        c.relay.close()
+        self.eventually("the relay is blamed",
+                        lambda: "relay for UDP does not answer" in c.type("avocado get greeting --timeout 2", code=UNAVAILABLE))
+        c.start_relay()
+        self.assertEqual(c.type("avocado get greeting --timeout 60").strip(), "hello")
 
     @contextlib.contextmanager
     def changed(self, name, source):
@@ -213,21 +238,69 @@ class Laptop(Case):
         c = self.cloud
         with c.on_laptop():
             c.start(self.enterContext(contextlib.ExitStack()), "exporter", "exporter", "--listen", "9469")
+            c.start(self.enterContext(contextlib.ExitStack()), "watcher", "watch", "greeting")
 
         def sees_nodes():
             return 'avocado_up{node="3"} 1' in c.type("curl -s localhost:9469/metrics", code=None)
 
+        def watcher_sees(value):
+            c.type(f"avocado put greeting {value} --timeout 60")
+            self.eventually(f"the watcher sees {value}", lambda: value in (self.dir / "watcher.log").read_text(), 120)
+
         self.eventually("the exporter sees the nodes", sees_nodes, 120)
+        watcher_sees("first")
         c.sshd.close()
         self.eventually("the exporter has lost the nodes", lambda: not sees_nodes(), 120)
         c.start_sshd(ADDRESSES[0])
         self.eventually("the exporter has logged in again", sees_nodes, 120)
+        watcher_sees("second")
+        c.start_relay()
+        watcher_sees("third")
 
         c.power_off(1)
         self.eventually("refuses the connection", lambda: "refuses the connection" in c.type("avocado owner firmware --timeout 1", code=None), 120)
         subprocess.run(["nft", "add table off; add chain off in { type filter hook input priority 0; };"
                                "add rule off in ip daddr 10.77.0.11 drop"], check=True)
         self.eventually("cannot be reached", lambda: "cannot be reached" in c.type("avocado owner firmware --timeout 1", code=None), 120)
+
+
+@unittest.skipUnless(os.geteuid() == 0 and shutil.which("ip"), "a network namespace takes root")
+class Relay(Case):
+    HEADER = struct.Struct("!I4sHH")
+
+    def udp(self, *address):
+        udp = self.enterContext(socket.socket(type=socket.SOCK_DGRAM))
+        udp.bind(address)
+        udp.settimeout(HANG_S)
+        return udp
+
+    def frame(self, channel, udp, datagram):
+        address, port = udp.getsockname()
+        return self.HEADER.pack(channel, socket.inet_aton(address), port, len(datagram)) + datagram
+
+    def test_it_talks_only_to_the_nodes_and_keeps_channels_apart(self):
+        def connect():
+            with contextlib.suppress(ConnectionError):
+                return socket.create_connection(RELAY, HANG_S)
+
+        self.enterContext(own_network())
+        ip("link set lo up")
+        relay = self.enterContext(subprocess.Popen([sys.executable, tofu.PACKAGING / "terraform/udp_relay.py", "%s:%d" % RELAY,
+                                                    "7101-7102", "127.0.0.2"]))
+        self.addCleanup(relay.kill)
+        node, strangers = self.udp("127.0.0.2", 7102), [self.udp("127.0.0.2", 7103), self.udp("127.0.0.3", 7101)]
+        stream = self.enterContext(self.eventually("the relay listens", connect, HANG_S))
+        stream.sendall(b"".join(self.frame(channel, to, b"%d" % channel) for channel in (4, 5) for to in (*strangers, node)))
+        sources = dict(node.recvfrom(100) for _ in range(2))
+        for stranger in strangers:
+            stranger.setblocking(False)
+            self.assertRaises(BlockingIOError, stranger.recv, 100)
+            stranger.sendto(b"unasked", sources[b"5"])
+        with stream.makefile("rb") as answers:
+            for channel in 5, 4:
+                node.sendto(b"answer", sources[b"%d" % channel])
+                expected = self.frame(channel, node, b"answer")
+                self.assertEqual(answers.read(len(expected)), expected)
 
 
 @NEEDS_SSH

@@ -1,0 +1,1 @@
+../udp_relay.py
