@@ -229,7 +229,7 @@ class Cloud:
 
     def boot_td(self, folder, release):
         """Returns RTMR1 after the events that the release's list has for its first value."""
-        listed = re.search(r"google/rtmr1\n((?:#.*\n)+)", (self.dir / release / "avocado-1-guest.txt").read_text())[1]
+        listed = re.search(r"google/rtmr1\n((?:#.*\n)+)", next((self.dir / release).glob("*-guest.txt")).read_text())[1]
         events = [(2, bytes.fromhex(digest), what.encode()) for digest, what in re.findall(r"event (\w+)  (.*)", listed)]
         if self.extra_event:
             events.insert(2, (2, hashlib.sha384(self.extra_event).digest(), self.extra_event))

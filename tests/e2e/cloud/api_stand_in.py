@@ -259,8 +259,10 @@ class Azure:
             if "/roleassignments/" in low:
                 properties["scope"] = path[:low.index("/providers/microsoft.authorization")]
                 return 201, thing
+            self.serial += 1
+            if "/disks/" in low:
+                properties.setdefault("uniqueId", str(self.serial))
             if re.search("/virtualmachines/[^/]+$", low):
-                self.serial += 1
                 properties.setdefault("vmId", str(self.serial))
             return 200, thing, later
         if method == "DELETE":

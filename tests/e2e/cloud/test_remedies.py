@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The remedies of docs/operate/clouds/modules.md, with OpenTofu and the real providers against a stand-in for the clouds' APIs.
 
-This shows which requests the providers send, and in which order. It cannot show that a cloud would accept them. No VM runs."""
+This shows which requests the providers send, and in which order. It cannot show that a cloud would accept them. VMs run only in
+the test of `owner upgrade`, on the mock hardware of cloud_pages.py."""
 
 import base64
 import json
 import os
 import re
+import shlex
 import subprocess
 import tempfile
 import unittest
@@ -16,11 +18,10 @@ import api_stand_in
 import tofu
 from api_stand_in import DYNAMIC_ADDRESS, PUBLIC_ADDRESS, UUID
 from cluster import BUILD, OK, REFUSED, ROOT, UNAVAILABLE, Case
-from guests import ip, own_network
 from test_cloud_pages import HAS_TOOLS, LONG, NEEDS_TOOLS
 
 if HAS_TOOLS:
-    from cloud_pages import make_release
+    from cloud_pages import Cloud, make_release
 
 RELEASE_0_6 = "904386db"
 LIFT = "-replace=module.avocado.terraform_data.layout"
@@ -33,8 +34,7 @@ class Remedies:
     def setUp(self):
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="avocado-test-")))
         home = tofu.installation()
-        self.enterContext(own_network())
-        ip("link set lo up")
+        self.cloud = Cloud(self, self.dir, self.CLOUD, self.EVIDENCE)  # This enters a network namespace.
         self.api = self.API()
         self.env = api_stand_in.serve(self, self.api, self.dir)
         self.env |= {"PATH": f"{home / 'bin'}:{os.environ['PATH']}", "GOGC": "400", "TF_CLI_ARGS": "-no-color",
@@ -124,6 +124,41 @@ class Remedies:
         self.assertEqual((self.vm_ids(), self.api.stops, list(self.disk_sizes().values())), (vms, [], [256] * 3))
         self.destroy()
 
+    def run_vms_of_the_api(self):
+        """Makes the owner's tofu the real one. After each apply, the VMs that the API has created boot on mock hardware."""
+        c, known = self.cloud, {}
+
+        def boot_new_vms(_line):
+            now = self.vm_ids()
+            c.boot(*(n for n, name in enumerate(NAMES, 1) if now[name] != known.get(name)))
+            known.update(now)
+            return ""
+
+        c.tofu = boot_new_vms
+        (self.dir / "stub").mkdir()
+        stub = (self.dir / "bin/tofu").rename(self.dir / "stub/tofu")
+        real = shlex.join(["env", "-i", *(f"{name}={value}" for name, value in self.env.items()), "tofu"])
+        (self.dir / "bin/tofu").write_text(f'#!/bin/sh -e\n{real} "$@"\n[ "$2" != apply ] || {stub} "$@"\n')
+        (self.dir / "bin/tofu").chmod(0o755)
+
+    def test_owner_upgrade_of_a_running_cluster(self):
+        c = self.cloud
+        self.run_vms_of_the_api()
+        c.publish()
+        old, new = self.release("0.7.0"), self.release("0.8.0")
+        c.type(f"avocado owner init --cloud {self.CLOUD} --region {self.REGION} --accept {old}",
+               "tofu -chdir=avocado-tofu init", "tofu -chdir=avocado-tofu apply -auto-approve")
+        c.type("avocado owner bootstrap", "avocado put greeting hello --timeout 60", answers="y")
+        images, disks = self.images(), self.disks()
+
+        c.type(f"avocado owner upgrade {new}")
+        self.assertEqual(c.boots[3:], [(n, "0.8.0") for n in (1, 2, 3)])
+        self.assertEqual(len(set(self.images()) - set(images)), 1)
+        self.assertFalse(set(self.images()) & set(images))
+        self.assertEqual(self.disks(), disks)
+        self.assertEqual(c.type("avocado get greeting --timeout 60").strip(), "hello")
+        self.assertIn("No changes.", self.tofu("plan"))
+
     def test_upgrade_from_0_6(self):
         old = self.release("0.6.0")
         source = subprocess.run(["git", "-C", ROOT, "archive", f"{RELEASE_0_6}:packaging/terraform"], capture_output=True)
@@ -154,6 +189,7 @@ class Remedies:
 @unittest.skipUnless(os.geteuid() == 0, "a network namespace takes root")
 class Google(Remedies, Case):
     API, CLOUD, REGION, LARGER = api_stand_in.Google, "google", "us-central1", "c3-standard-8"
+    EVIDENCE = "tdx"
     FULL_ZONE, NO_CAPACITY = "us-central1-c", "ZONE_RESOURCE_POOL_EXHAUSTED"
     ZONES = ["us-central1-a", "us-central1-b", "us-central1-f"]
     PEER = "projects/hub-project/global/networks/hub"
@@ -166,6 +202,9 @@ class Google(Remedies, Case):
 
     def zones(self):
         return [self.vms()[name]["zone"].split("/")[-1] for name in NAMES]
+
+    def disks(self):
+        return {path: disk["id"] for path, disk in self.api.all("disks").items() if path.endswith("-data")}
 
     def disk_sizes(self):
         return {path: int(disk["sizeGb"]) for path, disk in self.api.all("disks").items() if path.endswith("-data")}
@@ -183,6 +222,8 @@ class Google(Remedies, Case):
         rules = {rule["name"]: rule for rule in self.api.all("firewalls").values()}
         self.assertEqual(rules["avocado-jump-ssh"]["sourceRanges"], ["198.51.100.0/24"])
         self.assertEqual(rules["avocado-jump-host"]["sourceRanges"], [f"{DYNAMIC_ADDRESS}/32"])
+        for name in "avocado-jump-host", "avocado-jump-vms":
+            self.assertIn({"IPProtocol": "udp", "ports": ["7101-7164"]}, rules[name]["allowed"])
         self.assertEqual((rules["avocado-jump-others-out"]["direction"], rules["avocado-jump-others-out"]["denied"][0]["IPProtocol"]), ("EGRESS", "all"))
         self.assertFalse(self.vms()["avocado-jump"].get("serviceAccounts"))
 
@@ -211,6 +252,7 @@ class Google(Remedies, Case):
 @unittest.skipUnless(os.geteuid() == 0, "a network namespace takes root")
 class Azure(Remedies, Case):
     API, CLOUD, REGION, LARGER = api_stand_in.Azure, "azure", "westeurope", "Standard_DC8as_v5"
+    EVIDENCE = "snp+azure"
     FULL_ZONE, NO_CAPACITY, ZONES = "3", "SkuNotAvailable", ["1", "2", "4"]
     PEER = f"/subscriptions/{UUID[:-1]}2/resourceGroups/hub/providers/Microsoft.Network/virtualNetworks/hub"
 
@@ -222,6 +264,9 @@ class Azure(Remedies, Case):
 
     def zones(self):
         return [self.vms()[name]["zones"][0] for name in NAMES]
+
+    def disks(self):
+        return {name: disk["properties"]["uniqueId"] for name, disk in self.api.all("disks").items()}
 
     def disk_sizes(self):
         return {name: disk["properties"]["diskSizeGB"] for name, disk in self.api.all("disks").items()}
@@ -239,7 +284,9 @@ class Azure(Remedies, Case):
         rules = {(name, rule["name"]): rule["properties"] for name, group in self.api.all("networkSecurityGroups").items()
                  for rule in group["properties"]["securityRules"]}
         self.assertEqual(rules["avocado-jump", "ssh"]["sourceAddressPrefixes"], ["198.51.100.0/24"])
-        self.assertEqual(rules["avocado-vms", "jump-host"]["sourceAddressPrefixes"], [DYNAMIC_ADDRESS])
+        self.assertEqual(rules["avocado-vms", "jump-host-tcp"]["sourceAddressPrefixes"], [DYNAMIC_ADDRESS])
+        for name in ("avocado-vms", "jump-host-udp"), ("avocado-jump", "vms-udp"):
+            self.assertEqual([rules[name][key] for key in ("access", "protocol", "destinationPortRanges")], ["Allow", "Udp", ["7101-7164"]])
         self.assertEqual([rules["avocado-jump", "others-out"][key] for key in ("direction", "access", "protocol")], ["Outbound", "Deny", "*"])
 
     def check_no_shrinking(self):
