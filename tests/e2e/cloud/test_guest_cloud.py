@@ -160,7 +160,7 @@ class Google(CloudCase):
     def is_whole(self):
         self.eventually("all gateways are ready", lambda: all(health_check(address_of(number)) == 200 for number in VMS))
         self.has_three_voters()
-        self.eventually("all replicas vote", lambda: self.owner("status").returncode == OK)
+        self.eventually("all replicas vote", lambda: self.owner("status", "--timeout", 50).returncode == OK)
         self.keeps_writing()
         keys = list(self.writer.acknowledged)
         values = subprocess.run(["redis-cli", "-u", self.url, "--cacert", self.ca_file, "mget", *keys], capture_output=True, text=True)
@@ -193,8 +193,9 @@ class Google(CloudCase):
         self.is_whole()
         self.assertEqual(health_check(BALANCER, "/metrics"), 404)
         self.succeeds(self.verify, self.list)
-        self.succeeds(self.owner, "client", "add", "monitor", "status:", "--client-only", "--out", self.dir / "monitor/client.yaml",
-                      "--timeout", 50)
+        # Each attempt takes a new name, since one whose answer came too late has used up its own.
+        self.succeeds(lambda: self.owner("client", "add", f"monitor{time.monotonic_ns()}", "status:", "--client-only",
+                                         "--out", self.dir / "monitor/client.yaml", "--timeout", 50))
 
     def reset_one(self):
         self.cut_power(1)
