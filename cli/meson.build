@@ -163,8 +163,13 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/watch.c',
     'status/watch_view.c',
 ), c_args: [libdir_arg, cold_args], dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
-# cloud/tunnel.h says why these calls are wrapped.
-cli_dep = declare_dependency(link_with: cli_lib, link_args: '-Wl,--wrap=connect,--wrap=sendmmsg,--wrap=recvmmsg',
+# cloud/tunnel.h says why these calls are wrapped. The sanitizers define them weakly, and lld then takes a wrapper
+# from the archive only if --undefined names it.
+tunnel_link_args = []
+foreach call : ['connect', 'sendmmsg', 'recvmmsg']
+    tunnel_link_args += '-Wl,--wrap=@0@,--undefined=__wrap_@0@'.format(call)
+endforeach
+cli_dep = declare_dependency(link_with: cli_lib, link_args: tunnel_link_args,
     dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])
 
 programs += {
