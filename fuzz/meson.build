@@ -53,7 +53,13 @@ fuzz_targets = {
     'vtpm': attest_dep,
     'watch': [client_core_dep, replica_dep],
 }
-guest_targets = {'event_log': cli_dep, 'lease': lease_dep, 'place': admin_dep}
+guest_targets = {
+    'event_log': cli_dep,
+    'jump_host': declare_dependency(sources: '../cli/cloud/tunnel_udp.c', link_args: '-Wl,--wrap=sendmmsg,--wrap=recvmmsg',
+        dependencies: [os_dep, jansson, threads]),
+    'lease': lease_dep,
+    'place': admin_dep,
+}
 if libext2fs.found()
     guest_targets += {'ext4': convert_dep}
 endif
