@@ -15,6 +15,8 @@ from pathlib import Path
 FAKE = """#!/usr/bin/env python3
 import json, sys
 a = sys.argv
+if a[1:] == ["--aim", "help"]:
+    sys.exit(print("one         the first aim\\ntwo         the second\\nthree       the third (level replica)"))
 first, n = int(a[a.index("--seed") + 1]), int(a[a.index("--seeds") + 1])
 out = {"held": True, "seeds": n, "twice": 0, "operations": n, "unknown": 0, "refused": 0, "events": n,
        "commits": 0, "undecided": 0}
@@ -42,6 +44,20 @@ def campaign(script, sim, *more):
         return done.returncode, json.loads(results.read_text()), done.stdout
 
 
+def check_every_aim(script, fake):
+    code, r, out = campaign(script, fake, "--every-aim", "--seeds", "30", "--jobs", "2", "--first", "100")
+    assert code == 1 and sorted(f["seed"] for f in r["failures"]) == [105, 112, 117], (code, r, out)
+    assert sorted(r["aims"]) == ["one", "three", "two"] and min(r["aims"].values()) > 0, r
+    assert sum(r["aims"].values()) == 30, r
+    listed = out.splitlines()[-4:-1]
+    assert all(any(line.endswith(f["replay"]) for line in listed) for f in r["failures"]), out
+
+    runs = [campaign(script, fake, "--every-aim", "--seeds", "3") for _ in range(2)]
+    assert [code for code, _, _ in runs] == [0, 0] and runs[0][1]["first"] != runs[1][1]["first"], runs
+    code, r, out = campaign(script, fake, "--every-aim", "--seeds", "2")
+    assert code == 1 and "too short for these aims" in out, (code, out)
+
+
 def main():
     script, sim = sys.argv[1:]
     code, r, out = campaign(script, sim, "--seeds", "12", "--jobs", "2", "--first", "500", "--ops", "40")
@@ -53,6 +69,7 @@ def main():
         fake.write_text(FAKE)
         os.chmod(fake, 0o755)
         code, r, out = campaign(script, str(fake), "--seeds", "30", "--jobs", "2", "--first", "100")
+        check_every_aim(script, str(fake))
     failed = sorted(f["seed"] for f in r["failures"])
     assert code == 1 and failed == [105, 112, 117], (code, r, out)
     assert r["seeds"] >= 28, r
