@@ -194,6 +194,25 @@ static void a_turn_ends_when_the_rival_has_committed(void **state)
     assert_true(begins_at_once(w));
 }
 
+/* The rival's turn lasts for 1.6 s, as it would if two rivals kept each other active. */
+static void a_write_yields_only_a_part_of_its_time(void **state)
+{
+    const struct client_request append = {.op = CLIENT_RMW,
+                                          .rmw = CLIENT_RMW_APPEND,
+                                          .timeout_ms = 1000,
+                                          .key = {(const uint8_t *)"k", 1},
+                                          .value = {(const uint8_t *)"+", 1}};
+    uint32_t user;
+    struct world *w = prepare_at_stalled_node(&user);
+
+    (void)state;
+    (void)world_request(w, 0, &append);
+    assert_true(world_call(w, 0, 1) == NULL && world_call(w, 0, 2) == NULL);
+    world_tick(w, 0, append.timeout_ms / 4 * MS);
+    assert_true(world_call(w, 0, 1) != NULL || world_call(w, 0, 2) != NULL);
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -202,6 +221,7 @@ int main(void)
         cmocka_unit_test(only_the_get_of_a_transaction_flushes),
         cmocka_unit_test(a_turn_does_not_outlast_the_stall_of_a_disk),
         cmocka_unit_test(a_turn_ends_when_the_rival_has_committed),
+        cmocka_unit_test(a_write_yields_only_a_part_of_its_time),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

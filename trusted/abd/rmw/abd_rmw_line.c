@@ -237,6 +237,13 @@ static bool holds_intent(struct abd *a, const struct abd_op *op)
     return store_head(a->store, abd_key(op), &tag, &head) == OK && head.is_intent;
 }
 
+/* Two rivals can keep each other active for ever, and beside slow disks YIELDS_MAX pauses outlast a
+ * usual timeout. So a write keeps about three quarters of its time for its own rounds. */
+static uint64_t yield_budget_ns(const struct abd *a, const struct abd_op *op)
+{
+    return (op->expires_at_ns - lesser(a->now_ns, op->expires_at_ns)) / 4;
+}
+
 /* A busy coordinator begins each instance before the others have heard of its base, so they would
  * never win one. A new write therefore waits while a rival is active. A write that has lost
  * itself waits only for a rival that has a promise, so that the two do not outbid each other. */
@@ -245,6 +252,7 @@ bool abd_rmw_yields(struct abd *a, struct abd_op *op)
     struct abd_rmw *rmw = op->rmw;
     const struct abd_rival *r = &a->rmw.rivals[rmw->hash % ABD_RIVALS];
     bool is_new_write, is_outbidding;
+    uint64_t pause_ns;
 
     if (r->hash != rmw->hash || !is_active(a, r)) {
         return false;
@@ -256,8 +264,12 @@ bool abd_rmw_yields(struct abd *a, struct abd_op *op)
         abd_has_plant(a, ABD_PLANT_NEVER_YIELDS)) {
         return false;
     }
+    pause_ns = lesser(trip_ns(a) / 2, yield_budget_ns(a, op));
+    if (rmw->yields * pause_ns >= yield_budget_ns(a, op)) {
+        return false;
+    }
     rmw->yields++;
-    abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, trip_ns(a) / 2);
+    abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, pause_ns);
     return true;
 }
 
