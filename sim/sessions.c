@@ -235,6 +235,13 @@ static void meet(struct run *r, uint8_t p, uint8_t q)
     open_both(r, p, q, place_of_a, place_of_b);
 }
 
+/* A healed network leads clients only to the process that a host runs now. A former one would take
+ * their sessions, and the model would never reconnect them. A scenario directs its clients itself. */
+static bool is_out_of_reach(const struct run *r, const struct end *process)
+{
+    return process->is_ghost && r->healed && r->story == NULL;
+}
+
 void sessions_open(struct run *r, uint8_t a, uint8_t b)
 {
     struct replicas *c = replicas_of(r);
@@ -246,7 +253,7 @@ void sessions_open(struct run *r, uint8_t a, uint8_t b)
     }
     if (is_process(a) && is_process(b)) {
         meet(r, a, b);
-    } else if (process->asleep_until_ns > r->world.now_ns) {
+    } else if (process->asleep_until_ns > r->world.now_ns || is_out_of_reach(r, process)) {
         return;
     } else if (!process->is_ghost && until > r->world.now_ns) {
         world_push(&r->world, until, EVENT_OPEN, a, b, NULL);

@@ -592,6 +592,10 @@ bool aim_draw(struct swarm *s, const struct run_spec *spec)
     }
     if (can_draw(aim, spec->level)) {
         aim->draw(s, &prng, spec->level);
+        if (s->durable) { /* The lock on a folder keeps a second process away from its journal. */
+            s->clone = s->sleep = 0;
+            s->evicts = false;
+        }
         s->loses_minority = ends_without_minority(aim) && !s->redis.is_calm && !s->txn.contends &&
                             s->bad_disks == 0;
         /* RMW-26: in some runs the first successors of each put carry. */
