@@ -32,6 +32,8 @@ enum socket_record {
     SOCKET_DATAGRAM, /* from or to `addr`; the first one opens the port */
     /* To the host, which ignores it before release 0.6. */
     SOCKET_KEEPALIVE, /* payload: the seconds of tcp-keepalive (u32) */
+    /* To the host, which ignores it before release 0.8. */
+    SOCKET_PROBE_PEER, /* as tcp_peer_probe; a silent peer causes SOCKET_BROKEN */
 };
 
 /* The credit with which a connection begins (RING-14). */

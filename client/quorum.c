@@ -40,11 +40,6 @@ struct quorum_view client_quorum_view(const struct avo_client *c)
     return view;
 }
 
-uint64_t client_longest_wait_ms(const struct avo_client *c)
-{
-    return c->core == NULL ? 0 : core_longest_wait_ns(c->core, clock_now_ns()) / 1000000;
-}
-
 void client_probe_groups(struct avo_client *c, uint64_t groups)
 {
     if (c->core != NULL) {

@@ -18,8 +18,6 @@ struct quorum_view {
 };
 
 struct quorum_view client_quorum_view(const struct avo_client *c);
-/* The longest time for which an operation has had neither an answer nor progress. */
-uint64_t client_longest_wait_ms(const struct avo_client *c);
 /* Finds out whether these unreached groups are silent. A later view has the answers. */
 void client_probe_groups(struct avo_client *c, uint64_t groups);
 /* Ends the operations of these groups as if their deadlines had come. */

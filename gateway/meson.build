@@ -51,6 +51,7 @@ gateway_server = files(
     'server/main.c',
     'server/passwords.c',
     'server/peer_uid.c',
+    'server/presence.c',
     'server/report.c',
     'server/stream.c',
     'server/usage.c',

@@ -96,7 +96,8 @@ static uint64_t later(uint64_t a_ns, uint64_t b_ns)
     return a_ns > b_ns ? a_ns : b_ns;
 }
 
-uint64_t core_own_progress_ns(const struct core *c, const struct op *o)
+/* When a call of the operation last made progress (RPC-30). 0: none has made any. */
+static uint64_t core_own_progress_ns(const struct core *c, const struct op *o)
 {
     uint64_t at_ns = 0;
 

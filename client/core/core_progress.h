@@ -16,7 +16,5 @@ uint64_t core_progress_alarm(const struct core *c, struct op *o);
 void core_progress_follow(struct op *o);
 /* TXN-22: the transaction for which the operation waits has made progress. */
 void core_progress_heartbeat(const struct core *c, struct op *o);
-/* When a call of the operation last made progress (RPC-30). 0: none has made any. */
-uint64_t core_own_progress_ns(const struct core *c, const struct op *o);
 
 #endif

@@ -2,8 +2,6 @@
 #include "client/core/core_reach.h"
 
 #include "client/core/core_internal.h"
-#include "client/core/core_progress.h"
-#include "common/arithmetic.h"
 
 bool core_greet(struct core *c)
 {
@@ -54,31 +52,6 @@ void core_probe_groups(struct core *c, uint64_t now_ns, uint64_t groups)
 bool core_has_seen_disks(const struct core *c)
 {
     return c->is_durable || c->has_probed_disk;
-}
-
-/* When the operation began, or last showed that the replicas are at work on it. */
-static uint64_t waits_since_ns(const struct core *c, const struct op *o)
-{
-    const uint64_t began_ns =
-        o->began_ns != 0 ? o->began_ns : o->deadline_at_ns - o->share_ns * CORE_CALLS_MAX;
-    const uint64_t heard_ns = o->met_ticket != 0 ? o->met_last_ns : 0;
-
-    return greater(greater(began_ns, heard_ns), core_own_progress_ns(c, o));
-}
-
-/* An operation that waits for a slot is left out, because those that have the slots are counted. */
-uint64_t core_longest_wait_ns(const struct core *c, uint64_t now_ns)
-{
-    uint64_t earliest_ns = now_ns;
-
-    for (uint32_t i = 0; i < c->ops_n; i++) {
-        const struct op *o = core_op_at(c, i);
-
-        if (op_is_under_way(o) && o->state != OP_WAITING && !core_op_has_place(o->op)) {
-            earliest_ns = lesser(earliest_ns, waits_since_ns(c, o));
-        }
-    }
-    return now_ns - earliest_ns;
 }
 
 /* A quorum read ends within milliseconds by itself, and one that is near needs no majority. */

@@ -18,7 +18,6 @@ bool core_has_serving_voter(const struct core *c, uint32_t group, uint32_t place
 /* Asks the voters of these groups about that. A node answers for one group at a time. */
 void core_probe_groups(struct core *c, uint64_t now_ns, uint64_t groups);
 bool core_has_seen_disks(const struct core *c);
-uint64_t core_longest_wait_ns(const struct core *c, uint64_t now_ns);
 void core_expire_groups(struct core *c, uint64_t now_ns, uint64_t groups);
 
 #endif

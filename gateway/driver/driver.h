@@ -37,8 +37,7 @@ struct window {
 
 /* The groups that lack a majority (quorum.c). */
 struct silent_groups {
-    uint64_t silent;     /* Each group has a bit. */
-    bool is_unreachable; /* All groups have been silent for a while. */
+    uint64_t silent; /* Each group has a bit. */
     uint64_t check_ms;
     uint64_t silent_since_ms[GROUPS_MAX];
 };

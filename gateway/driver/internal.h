@@ -33,7 +33,7 @@ void driver_take_events(struct driver_user *d);
 void quorum_check(struct driver_user *d);
 
 /* abandoned.c */
-/* Abandons the sessions whose clients have given up. Returns false if this process has just not run
+/* Cancels the writes whose clients have given up. Returns false if this process has just not run
  * for a while, and nothing may be sent in this turn (engine_is_resuming). */
 bool driver_begin_turn(struct engine *e);
 /* For a user that `has_withdrawn_asks`, before its client sends anything more. */

@@ -125,7 +125,6 @@ void quorum_check(struct driver_user *d)
         window_note_answer(d, AVO_OK);
     }
     d->user.quorum = state_of(d, &view, &outage);
-    d->quorum.is_unreachable = outage.away == view.groups && has_connected(d);
     choose_timeout(d);
     if (d->engine->now_ms >= d->quorum.check_ms) {
         d->quorum.check_ms = d->engine->now_ms + CHECK_MS;

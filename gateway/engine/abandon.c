@@ -1,41 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/abandon.h"
 
+#include "common/arithmetic.h"
+#include "gateway/engine/admission.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
 
 /* ---- connections ---- */
 
-void session_note_input_end(struct session *s)
-{
-    if (s->has_input_ended) {
-        return;
-    }
-    s->has_input_ended = true;
-    s->ended_ms = s->engine->now_ms;
-    if (!s->is_internal && !s->is_remote && !session_is_quiet(s)) {
-        s->is_in_closed_list = true;
-        LIST_INSERT_HEAD(&s->engine->closed, s, closed_link);
-    }
-}
+enum {
+    /* A client that does not want to wait closes its connection within this time. */
+    PROMPT_MS = 20,
+    /* A busy machine can delay such a close, so the commands get this time in any case. */
+    TIMEOUT_MS = 75,
+    STALL_MS = 1000,
+    CHECK_MS = 5,
+};
 
-void abandon_forget(struct session *s)
+uint64_t abandon_wait_ms(const struct session *s)
 {
-    if (s->is_in_closed_list) {
-        s->is_in_closed_list = false;
-        LIST_REMOVE(s, closed_link);
-    }
-}
-
-bool abandon_reads_on(const struct session *s)
-{
-    enum { STALLED_US = 1000000, READ_AHEAD_MAX = 64 << 20 };
-    const struct engine *e = s->engine;
     const struct call *first = STAILQ_FIRST(&s->calls);
 
-    return first != NULL && e->now_us - first->began_us > STALLED_US &&
-           e->now_ms - s->replied_ms > STALLED_US / 1000 && s->read_ahead.length < READ_AHEAD_MAX &&
-           engine_free_memory(e) > e->memory_max / 4 * 3;
+    /* A client that has replies left to read is not waiting for the gateway. */
+    if (first == NULL || s->backlog.length > 0 || session_awaits_reader(s)) {
+        return 0;
+    }
+    return s->engine->now_ms - greater(first->began_us / 1000, s->replied_ms);
 }
 
 /* The requests of a step without a batch are withdrawn because its session is abandoned. */
@@ -48,7 +38,7 @@ static void withdraw_step(struct call *c)
     }
 }
 
-void session_abandon(struct session *s)
+static void session_abandon(struct session *s)
 {
     struct call *c;
 
@@ -63,12 +53,84 @@ void session_abandon(struct session *s)
         s->user->has_withdrawn_asks = true;
     }
     STAILQ_FOREACH (c, &s->calls, link) {
-        if (c->writes && !call_is_answered(c)) {
+        if (c->writes && !call_is_answered(c) && c->state != CALL_PARKED) {
             s->engine->counters.commands_abandoned++;
             withdraw_step(c);
         }
     }
     session_wake(s);
+}
+
+static void abandon_if_late(struct session *s, uint32_t wait_max_ms)
+{
+    s->wait_max_ms = wait_max_ms;
+    s->is_in_closed_list = true;
+    LIST_INSERT_HEAD(&s->engine->closed, s, closed_link);
+}
+
+void session_note_close(struct session *s, struct close_time close)
+{
+    const struct call *first = STAILQ_FIRST(&s->calls);
+
+    s->has_input_ended = true;
+    if (s->is_abandoned || s->is_in_closed_list || session_is_quiet(s)) {
+        return;
+    }
+    if (close.after_silence_ms >= TIMEOUT_MS ||
+        planted(s->engine->plants, GATEWAY_PLANT_ABANDONS_PROMPT_CLOSE)) {
+        session_abandon(s);
+    } else if (close.after_silence_ms >= PROMPT_MS) {
+        abandon_if_late(s, TIMEOUT_MS);
+    } else if (first != NULL && close.at_ms >= first->arrived_us / 1000 + PROMPT_MS) {
+        abandon_if_late(s, STALL_MS); /* It was still sending, and may be a bulk load. */
+    }
+}
+
+void abandon_forget(struct session *s)
+{
+    if (s->is_in_closed_list) {
+        s->is_in_closed_list = false;
+        LIST_REMOVE(s, closed_link);
+    }
+}
+
+void abandon_check_closed(struct engine *e)
+{
+    for (struct session *s = LIST_FIRST(&e->closed), *next; s != NULL; s = next) {
+        next = LIST_NEXT(s, closed_link);
+        if (abandon_wait_ms(s) >= s->wait_max_ms) {
+            session_abandon(s);
+        } else if (session_is_quiet(s)) {
+            abandon_forget(s);
+        }
+    }
+    if (!LIST_EMPTY(&e->closed)) {
+        engine_wake_at(e, e->now_ms + CHECK_MS);
+    }
+}
+
+bool abandon_reads_on(const struct session *s)
+{
+    enum { READ_AHEAD_MAX = 64 << 20 };
+    const struct engine *e = s->engine;
+
+    /* The end of the connection may be all that follows a large request. */
+    if (buffer_length(&s->input) + s->read_ahead.length == 0 && !memory_is_short(e)) {
+        return true;
+    }
+    return abandon_wait_ms(s) >= STALL_MS && s->read_ahead.length < READ_AHEAD_MAX &&
+           engine_free_memory(e) > e->memory_max / 4 * 3;
+}
+
+/* A client that has closed only its sending side still reads this. */
+void abandon_refuse(struct call *c)
+{
+    struct session *s = c->session;
+
+    s->doomed_up_to = s->received;
+    s->engine->counters.commands_unavailable++;
+    reply_error(&c->reply, "UNAVAILABLE The connection was closed while this command waited for "
+                           "the replicas; nothing was done");
 }
 
 /* ---- batches ---- */

@@ -3,22 +3,36 @@
 #define GATEWAY_ENGINE_ABANDON_H
 
 /*
- * GW-58: what happens to the commands of a client that has gone during a stall. Those that have
- * not started are dropped, and the writes of the others are withdrawn. The driver decides which
- * connections are abandoned (driver/abandoned.c), and cancels their requests at the store.
+ * GW-58: what happens to the commands of a client that has waited for them, and then gone. Those
+ * that have not started are dropped, and the writes of the others are withdrawn. The driver cancels
+ * their requests at the store (driver/abandoned.c).
+ *
+ * A client may also send its commands and close at once, or close only its sending side. Those
+ * commands must run. On the wire, only the time of the close tells these cases from a timeout.
  */
 
 #include "gateway/engine/call.h"
 
-/* Sets `has_input_ended`. If commands are left, the session joins the engine's `closed` list. */
-void session_note_input_end(struct session *s);
-/* Takes it off that list, if it is there. */
+struct close_time {
+    uint64_t at_ms;            /* The connection has ended no later than this. */
+    uint64_t after_silence_ms; /* Until then, the client had sent nothing for at least so long. */
+};
+
+/* Ends the session's input, because its connection has ended. If the client has waited for a reply
+ * before that, the session is abandoned. If that is in doubt, it joins the engine's `closed`
+ * list. */
+void session_note_close(struct session *s, struct close_time close);
+/* Abandons the sessions on that list whose replies are late. */
+void abandon_check_closed(struct engine *e);
+/* Takes the session off that list, if it is there. */
 void abandon_forget(struct session *s);
-/* Whether the session's input is read beyond its usual limits, because its commands have stalled.
- * Otherwise the end of the connection would stay hidden behind the rest of a long pipeline. */
+/* For how long the client has been waiting for its next reply; 0 if it is not waiting. */
+uint64_t abandon_wait_ms(const struct session *s);
+/* Whether the session's input is read beyond its usual limits. Otherwise the end of the connection
+ * would stay hidden behind a large request, or behind the rest of a pipeline that has stalled. */
 bool abandon_reads_on(const struct session *s);
-/* None of its commands may change data from now on. */
-void session_abandon(struct session *s);
+/* Answers a command that is not run because its session is abandoned. */
+void abandon_refuse(struct call *c);
 
 /* Withdraws the writes of the batch's present attempt, unless it has not begun to evaluate. If they
  * turn out not to have happened, the batch makes another attempt. */

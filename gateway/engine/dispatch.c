@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a command must pass before its handler runs. All of it follows from its row in the table. */
+#include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
@@ -214,24 +215,13 @@ bool call_has_good_keys(struct call *c)
            make_stored_keys(c);
 }
 
-/* GW-58. A client that has closed only its sending side still reads this. */
-static NOINLINE void drop_step(struct call *c)
-{
-    struct session *s = c->session;
-
-    s->doomed_up_to = s->received;
-    s->engine->counters.commands_unavailable++;
-    reply_error(&c->reply, "UNAVAILABLE The connection was closed while this command waited for "
-                           "the replicas; nothing was done");
-}
-
 bool step_is_still_allowed(struct call *c)
 {
     const struct session *s = c->session;
 
     buffer_clear(&c->reply.buffer);
     if (s->is_abandoned) {
-        drop_step(c);
+        abandon_refuse(c);
         return false;
     }
     /* A client without rules may do everything. */

@@ -104,7 +104,9 @@ enum gateway_plant {
     GATEWAY_PLANT_NO_WINDOW,             /* GW-54 */
     GATEWAY_PLANT_KEEPS_SLOW_READERS,    /* PUB-15 */
     GATEWAY_PLANT_STARTS_WITHOUT_QUORUM, /* GW-57 */
-    GATEWAY_PLANT_RUNS_ABANDONED,        /* GW-58, like the next three */
+    GATEWAY_PLANT_RUNS_ABANDONED,        /* GW-58, like the next five */
+    GATEWAY_PLANT_ABANDONS_PROMPT_CLOSE,
+    GATEWAY_PLANT_RETURNED_FINDS_NOTHING,
     GATEWAY_PLANT_PURSUES_BATCHES,
     GATEWAY_PLANT_WITHDRAWAL_UNLOCKED,
     GATEWAY_PLANT_RESUMES_AT_ONCE,
@@ -398,7 +400,7 @@ struct engine {
     uint64_t began_ms, users_made, keys_drawn;
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
-    LIST_HEAD(, session) closed; /* Their input has ended, and they have commands left (GW-58). */
+    LIST_HEAD(, session) closed; /* Their clients may have given up (GW-58). */
     uint64_t served_ms, resume_turn_ms, resume_left_ms; /* of the driver, for engine_is_resuming */
     LIST_HEAD(, key_watch) refused_watches;
     TAILQ_HEAD(, session) woken, woken_internal, awaiting_pieces;

@@ -66,7 +66,8 @@ struct blocker {
                           const struct attempt_result *a);
     /* A session whose barrier has a waiter, or is forwarded, is advanced. */
     void (*session_woken)(struct session *s);
-    /* The executor has returned a blocking command. True: it waits no longer, and has replied. */
+    /* The executor has returned a blocking command. True: it waits no longer, and makes its last
+     * attempt at this gateway. */
     bool (*returned)(struct call *c);
     /* A call that has a waiter is freed. */
     void (*released)(struct call *c);

@@ -315,7 +315,7 @@ static void parse_input(struct session *s)
         if (event.kind == RESP_MALFORMED) {
             s->engine->counters.protocol_errors++;
             s->complaint = event.complaint;
-            session_note_input_end(s);
+            s->has_input_ended = true;
             blocks_clear(&s->read_ahead);
             event.length = buffer_length(&s->input);
         }
@@ -539,7 +539,7 @@ void session_fini_remote(struct session *s)
 
 void session_end_input(struct session *s)
 {
-    session_note_input_end(s);
+    s->has_input_ended = true;
     session_wake(s);
 }
 
@@ -578,7 +578,7 @@ void session_stop(struct session *s)
     s->calls_n = s->started_n;
     s->waiting = NULL;
     s->is_stopped = true;
-    session_note_input_end(s);
+    s->has_input_ended = true;
     admission_end_request(s);
     buffer_clear(&s->input);
     blocks_clear(&s->read_ahead);

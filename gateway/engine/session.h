@@ -93,8 +93,8 @@ struct session {
     LIST_ENTRY(session) link;
     TAILQ_ENTRY(session) woken_link;
     LIST_ENTRY(session) closed_link;
+    uint32_t wait_max_ms; /* On that list, it is abandoned when a reply is so late. */
     uint64_t id, began_ms, heard_ms, replied_ms;
-    uint64_t ended_ms; /* when its input ended */
 
     struct user *user;      /* NULL: not logged in */
     struct user *peer_user; /* whom the certificate or the kernel vouched for */
@@ -114,7 +114,7 @@ struct session {
     struct admission_wait request_wait, step_wait;
     bool is_request_refused; /* The request that is arriving is answered OVERLOADED. */
     bool has_turn;           /* Its next step is being started from a queue. */
-    bool is_abandoned;       /* Its client has gone during a stall (GW-58). */
+    bool is_abandoned;       /* Its client has waited, and then gone (GW-58). */
     bool is_in_closed_list;
     bool has_input_ended, is_stopped, is_woken, is_pipelining;
     uint64_t received;      /* bytes, ever */

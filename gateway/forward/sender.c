@@ -335,8 +335,12 @@ void sender_take_back(struct forwarded *q, enum step_route route)
             continue;
         }
         if (call_may_block(c) && blocker_of(c)->returned(c)) {
-            sender_finish_step(q, i); /* A blocking command is the only step of its sequence. */
-            return;
+            route = ROUTE_LOCAL; /* A blocking command is the only step of its sequence. */
+            if (planted(s->engine->plants, GATEWAY_PLANT_RETURNED_FINDS_NOTHING)) {
+                reply_null_array(&c->reply);
+                sender_finish_step(q, i);
+                return;
+            }
         }
         /* A step that finds no executor for so long stays here. */
         c->route = (route != ROUTE_ANY && c->route == route) ||

@@ -71,6 +71,8 @@ void ring_socket_activate(struct ring_socket *s);
 struct address ring_socket_address(const struct ring_socket *s);
 void ring_socket_cork(struct ring_socket *s, bool on);
 void ring_socket_keep_alive(struct ring_socket *s, uint32_t seconds);
+void ring_socket_probe_peer(struct ring_socket *s);
+bool ring_socket_has_peer_left(const struct ring_socket *s);
 void ring_socket_shutdown(struct ring_socket *s);
 void ring_socket_close(struct ring_socket *s);
 

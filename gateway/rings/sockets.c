@@ -250,6 +250,16 @@ void ring_socket_keep_alive(struct ring_socket *s, uint32_t seconds)
     tell_host(s, SOCKET_KEEPALIVE, &seconds, sizeof(seconds));
 }
 
+void ring_socket_probe_peer(struct ring_socket *s)
+{
+    tell_host(s, SOCKET_PROBE_PEER, NULL, 0);
+}
+
+bool ring_socket_has_peer_left(const struct ring_socket *s)
+{
+    return s->has_input_ended || s->is_broken;
+}
+
 void ring_socket_shutdown(struct ring_socket *s)
 {
     tell_host(s, SOCKET_END, NULL, 0);

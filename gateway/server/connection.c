@@ -7,6 +7,7 @@
 #include "gateway/engine/admission.h"
 #include "gateway/resp/word.h"
 #include "gateway/server/directory.h"
+#include "gateway/server/presence.h"
 #include "os/address.h"
 #include "os/log.h"
 #include "trusted/crypto/key_exchange.h"
@@ -46,6 +47,7 @@ struct connection {
     struct session session; /* first, so that the session leads back to the connection */
     struct gateway *gateway;
     struct io_socket socket;
+    struct presence presence;
     enum state state;
     LIST_ENTRY(connection) holding_link;
     bool is_holding, is_reading, awaits_users, is_last_reply_corked;
@@ -56,7 +58,6 @@ struct connection {
     uint64_t held_ms;               /* since when it is holding */
     uint64_t moved_ms;              /* when bytes last came or left, or there was no output */
     uint64_t written_ms;            /* when bytes last left */
-    uint32_t keepalive_s;           /* of its socket */
     uint64_t leaving_ms;            /* since when it is to end at its next pause; 0: it stays */
     const struct user *judged_user; /* by judge_surplus */
     X509 *certificate;
@@ -84,15 +85,20 @@ static void drop_output(struct connection *c)
     }
 }
 
-/* The commands that have arrived still run, for a client may write and close without reading. */
+static void note_end(struct connection *c, enum connection_end end)
+{
+    presence_note_end(&c->presence, c->gateway, &c->session, &c->socket.stream, end);
+}
+
 static void lose(struct connection *c)
 {
     if (c->state != DEAD) {
+        note_end(c, END_DROPPED);
         c->state = DEAD;
         hold(c, false);
         io_close(&c->socket);
         drop_output(c);
-        session_end_input(&c->session);
+        session_wake(&c->session);
     }
 }
 
@@ -221,6 +227,9 @@ void connection_report(struct io_socket *socket, const struct io_report *r)
     if (c->state == SERVING && r->input.n + r->written > 0) {
         c->moved_ms = s->engine->now_ms;
     }
+    if (r->has_input_ended || r->is_broken) {
+        note_end(c, r->has_input_ended ? END_CLOSED : END_BROKEN);
+    }
     c->is_reading &= !has_read;
     c->is_drained |= r->is_drained;
     c->has_peer_ended |= r->has_input_ended;
@@ -276,8 +285,8 @@ void connection_open(struct gateway *g, struct stream stream, const char *peer,
     if (kind == CONNECTION_LOCAL || kind == CONNECTION_OPEN) {
         accounts_vouch_by_uid(g, &c->session, stream.fd, kind == CONNECTION_OPEN);
     }
-    c->keepalive_s = g->engine.tcp_keepalive_s;
-    stream_keep_alive(&stream, c->keepalive_s);
+    c->presence = (struct presence){.keepalive_s = g->engine.tcp_keepalive_s, .has_tls = is_tls};
+    stream_keep_alive(&stream, c->presence.keepalive_s);
     io_open(g->io, &c->socket, stream);
     session_wake(&c->session);
 }
@@ -314,6 +323,7 @@ static void receive(struct connection *c)
 
         c->is_reading = room > 0;
         if (c->is_reading) {
+            c->presence.read_began_ms = c->gateway->engine.now_ms;
             io_read(&c->socket, room);
         }
     }
@@ -409,8 +419,6 @@ static void serve(struct connection *c)
 
     if (c->is_broken || (c->has_peer_ended && c->state == LINGERING)) {
         lose(c);
-    } else if (c->has_peer_ended) {
-        session_note_input_end(s);
     }
     if (c->is_surplus && c->state == SERVING) {
         judge_surplus(c);
@@ -556,10 +564,6 @@ static void check(struct connection *c, uint64_t now_ms)
     if (c->state == DEAD) {
         return;
     }
-    if (c->keepalive_s != s->engine->tcp_keepalive_s) {
-        c->keepalive_s = s->engine->tcp_keepalive_s;
-        stream_keep_alive(&c->socket.stream, c->keepalive_s);
-    }
     if (session_unsent(s) == 0) {
         c->moved_ms = now_ms;
     } else {
@@ -573,6 +577,8 @@ static void check(struct connection *c, uint64_t now_ms)
     }
     if (c->state == HANDSHAKING && c->leaving_ms != 0) {
         lose(c);
+    } else if (!presence_check(&c->presence, s, &c->socket.stream)) {
+        drop(c, "its machine stopped answering while its commands waited");
     } else if (c->is_classical && c->gateway->requires_post_quantum) {
         drop(c, KEY_EXCHANGE_REQUIRED);
     } else if (s->user == NULL && s->started_n == 0 &&

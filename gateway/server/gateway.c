@@ -339,6 +339,7 @@ static void serve(struct gateway *g, struct event *soon, struct event *due)
             log_writer_serve(g->log_writer);
         }
         io_flush(g->io);
+        g->last_turn_ms = clock_now_ms() - g->engine.now_ms;
     }
     driver_serve(&g->engine); /* The last batches free their transactions. */
 }

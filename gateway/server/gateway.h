@@ -42,6 +42,7 @@ struct gateway {
     bool requires_post_quantum; /* of Redis clients that use TLS (CTL-20) */
     bool has_news;              /* an event has come in this turn */
     bool is_ending;
+    uint64_t last_turn_ms; /* for how long the last turn has kept the loop from the sockets */
     uint64_t next_complaint_ms;
 };
 

@@ -2,6 +2,7 @@
 #include "gateway/server/stream.h"
 
 #include "os/net/tcp_keepalive.h"
+#include "os/net/tcp_peer.h"
 #include "trusted/pki/pki_cert.h"
 
 #include <openssl/err.h>
@@ -9,6 +10,7 @@
 
 #include <errno.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -219,6 +221,15 @@ void stream_keep_alive(const struct stream *s, uint32_t seconds)
     }
 }
 
+bool stream_probe_peer(const struct stream *s)
+{
+    if (s->ring == NULL) {
+        return tcp_peer_probe(s->fd);
+    }
+    ring_socket_probe_peer(s->ring);
+    return true;
+}
+
 /* ---- reading and writing ---- */
 
 /* SSL_want, unlike SSL_get_error, does not need the error queue cleared before each call. */
@@ -257,6 +268,19 @@ static void clear_handshake_keys(SSL *ssl)
     ERR_clear_error();
 }
 
+/* GW-55: the key exchange would be wasted on a client that has given up while it was queued. One
+ * that has got our Finished message may have sent commands before it closed, so it is served. */
+static bool has_left_handshake(const struct stream *s)
+{
+    struct pollfd p = {.fd = s->fd, .events = POLLRDHUP};
+    uint8_t unused;
+
+    if (SSL_get_finished(s->ssl, &unused, 0) > 0) {
+        return false;
+    }
+    return s->ring != NULL ? ring_socket_has_peer_left(s->ring) : poll(&p, 1, 0) == 1;
+}
+
 enum stream_result stream_handshake(struct stream *s, const char **ret_why)
 {
     static const char hint[] =
@@ -269,6 +293,10 @@ enum stream_result stream_handshake(struct stream *s, const char **ret_why)
         (void)raw_send(s, (struct bytes){(const uint8_t *)hint, strlen(hint)});
         *ret_why = "it does not use TLS";
         return STREAM_BROKEN;
+    }
+    if (has_left_handshake(s)) {
+        *ret_why = NULL;
+        return STREAM_ENDED;
     }
     ERR_clear_error();
     returned = SSL_accept(s->ssl);

@@ -3,6 +3,7 @@
 #include "host/hostd/proxy.h"
 #include "host/net/addr.h"
 #include "os/net/tcp_keepalive.h"
+#include "os/net/tcp_peer.h"
 
 #include <errno.h>
 #include <event2/buffer.h>
@@ -184,6 +185,8 @@ static void take_for_connection(struct proxy *p, struct proxy_socket *s, uint32_
     } else if (kind == SOCKET_KEEPALIVE && payload.n == sizeof(seconds)) {
         memcpy(&seconds, payload.p, sizeof(seconds));
         tcp_keepalive_set(s->source.fd, seconds);
+    } else if (kind == SOCKET_PROBE_PEER && !s->is_broken && !tcp_peer_probe(s->source.fd)) {
+        break_off(p, s);
     } else if (kind == SOCKET_END) {
         s->has_output_ended = true;
     } else if (kind == SOCKET_CLOSE) { /* The kernel gives up on a peer that does not read. */

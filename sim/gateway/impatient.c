@@ -2,9 +2,11 @@
 #include "sim/gateway/impatient.h"
 
 #include "client/txn/txn.h"
+#include "common/arithmetic.h"
 #include "gateway/resp/word.h"
 #include "sim/faults/faults.h"
 #include "sim/grow.h"
+#include "sim/pick.h"
 #include "sim/redis/resp.h"
 #include "sim/replicas.h"
 #include "sim/zones/trips.h"
@@ -22,8 +24,10 @@ enum {
     SESSIONS_N = 300, /* of each gateway; an impatient client takes a new one for each command */
     REQUESTS_MAX = 4000,
     LONG_VALUE_BYTES = 20000,
-    /* GW-58: a gateway knows that a client has given up when the command has waited this long. */
-    NOTICE_MS = 200,
+    /* GW-58: a client that closes after the first time has given up, if its command lasts longer
+     * than the second. */
+    PROMPT_MS = 20,
+    NOTICE_MS = 75,
     SLACK_MS = 60,
     STALL_BEGINS_MS = 150,
     AUDIT_AFTER_MS = 3000,
@@ -68,7 +72,8 @@ struct request {
     uint32_t client, gateway, session;
     uint32_t replies_n; /* that have yet to come */
     uint64_t sent_ns;
-    uint64_t silent_ns; /* Its marker must not be sent from then on. 0: its client is waiting. */
+    bool has_unread_close; /* Its client has closed the connection to a paused gateway. */
+    uint64_t silent_ns;    /* Its marker must not be sent from then on. 0: its client is waiting. */
     char reply[RESP_LINE_MAX]; /* the last one */
 };
 
@@ -222,11 +227,14 @@ static void give_up(struct impatient *s, struct client *c)
 {
     struct request *q = c->request;
 
-    proxy_hang_up(s->gateways[q->gateway], q->session);
+    q->has_unread_close = proxy_paused_until(s->gateways[q->gateway]) >= s->heal_ns;
+    if (!q->has_unread_close) {
+        proxy_hang_up(s->gateways[q->gateway], q->session);
+    }
     /* An executor places intents before it knows whether it may commit. Those of an attempt that
      * has failed are still sent, but nothing can commit them. */
     if (!q->form->counts || s->run->swarm.intent_clients == INTENTS_NO_CLIENT) {
-        q->silent_ns = now_ns(s) + SLACK_MS * MS;
+        q->silent_ns = greater(now_ns(s), q->sent_ns + NOTICE_MS * MS) + SLACK_MS * MS;
     }
     s->result.given_up_n++;
     c->request = NULL;
@@ -322,7 +330,7 @@ static void plan_impatient(struct impatient *s, uint32_t number)
     c->plan[1] = repeats ? form : c->last;
     c->plan[2] = repeats ? c->last : NULL;
     c->moves = prng_chance(&s->prng, 1, 2);
-    c->timeout_ns = (NOTICE_MS + SLACK_MS + prng_below(&s->prng, 2800)) * MS;
+    c->timeout_ns = (PROMPT_MS + 1 + prng_below(&s->prng, PICK(&s->prng, 200, 3000))) * MS;
     /* Some commands are caught halfway, and others begin within the stall. */
     c->due_ns = s->stall_ns - 3 * MS;
     c->due_ns += prng_below(&s->prng, (prng_chance(&s->prng, 2, 3) ? 4 : 1500) * MS);
@@ -376,6 +384,17 @@ static void begin_stall(struct impatient *s)
     case IMPATIENT_STALLS_N:
         proxy_pause(s->gateways[0], s->heal_ns);
         break;
+    }
+}
+
+/* After a pause, a gateway reads the commands first, and the ends of their connections later. */
+static void read_closes(struct impatient *s)
+{
+    run_until(s, s->heal_ns + 10 * MS);
+    for (const struct request *q = s->requests; q < s->requests + s->requests_n; q++) {
+        if (q->has_unread_close) {
+            proxy_hang_up(s->gateways[q->gateway], q->session);
+        }
     }
 }
 
@@ -488,6 +507,7 @@ struct impatient_result impatient_run(const struct impatient_setup *setup)
     set_flushes(s, 0); /* Those that have begun take their time. */
     run_until(s, s->heal_ns);
     part_nodes(s, false);
+    read_closes(s);
     while (serve_clients(s) && now_ns(s) < END_MS * MS) {
         trips_step(s->trips);
     }

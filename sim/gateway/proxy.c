@@ -584,10 +584,18 @@ uint64_t proxy_client_id(const struct proxy *p, size_t session)
     return p->sessions[session].id;
 }
 
+bool proxy_is_abandoned(const struct proxy *p, size_t session)
+{
+    return p->sessions[session].is_abandoned;
+}
+
 void proxy_hang_up(struct proxy *p, size_t session)
 {
+    struct session *s = &p->sessions[session];
+
     read_clock(p, p->run->world.now_ns);
-    session_end_input(&p->sessions[session]);
+    session_note_close(s, (struct close_time){s->engine->now_ms, s->engine->now_ms - s->heard_ms});
+    session_wake(s);
     wake_at(p, 0);
 }
 

@@ -107,6 +107,8 @@ bool proxy_has_closed(const struct proxy *p, size_t session);
 uint64_t proxy_client_id(const struct proxy *p, size_t session);
 /* The client closes its sending side, and can still read replies. */
 void proxy_hang_up(struct proxy *p, size_t session);
+/* GW-58: whether the gateway has concluded that the client has given up. */
+bool proxy_is_abandoned(const struct proxy *p, size_t session);
 /* Replaces the session with a new one if it is over, and returns whether it was. */
 bool proxy_reconnect(struct proxy *p, size_t session);
 

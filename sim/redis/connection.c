@@ -133,17 +133,14 @@ static void conclude(struct redis_load *l, struct redis_connection *c, struct by
     char line[RESP_LINE_MAX];
 
     q->ret_ns = l->run->world.now_ns;
-    /* A blocking command answers null also when its client has gone. */
-    if (c->has_hung_up && q->style == STYLE_LONE && (request_flags(q) & FORM_BLOCKS) != 0 &&
-        resp_first(reply).kind == '_') {
-        q->outcome = OUTCOME_DECLINED;
-    }
     fault = fault != NULL ? fault : redis_history_check_rights(&l->history, q);
     if (fault != NULL) {
         run_fault(l->run, VERDICT_WRONG, "R%zu %s: %.*s", c->next, fault, REPORTED_REPLY_MAX,
                   resp_describe(reply, SIZE_MAX, line));
     }
+    /* GW-58: the commands of a client that has given up are meant to fail. */
     if (l->swarm->is_calm && q->sent_ns >= l->cut_until_ns[c->gateway] &&
+        !proxy_is_abandoned(l->gateways[c->gateway], c->session) &&
         !disks_excuse_failure(l->run, q->sent_ns) &&
         (q->outcome == OUTCOME_FAILED || q->outcome == OUTCOME_UNKNOWN)) {
         run_fault(l->run, VERDICT_NOT_LIVE, "R%zu failed on a healthy machine: %.*s", c->next,

@@ -8,6 +8,8 @@ import select
 import shlex
 import shutil
 import signal
+import socket
+import struct
 import sys
 import time
 import unittest
@@ -137,6 +139,29 @@ class HAProxy(BalancerCase, WorkersCase):
         self.await_more_jobs()
         self.expect_all_jobs_done()
         self.assertEqual([redis.ask("GET", "n") for redis in connections.values()], [b"4"] * 3)
+
+
+@HOSTS
+class LostClose(BalancerCase):
+    def test_a_gateway_that_was_cut_off_sends_no_write_of_a_client_that_has_moved_on(self):
+        """GW-58. The client's close is lost together with the machine's network."""
+        self.start_cluster()
+        host, other = self.servers[0], self.connect(self.servers[1])
+        leaving = self.connect(host)
+        self.cut_off(host)
+        leaving.socket.sendall(Resp.encode(("SET", "session", "logged in")))
+        self.assertEqual(select.select([leaving.socket], [], [], 0.3)[0], [])
+        self.lab.loss(100, host, self.owner)
+        leaving.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        leaving.__exit__()
+        other.ask("SET", "session", "logged in")
+        self.assertEqual(other.ask("DEL", "session"), 1)
+        with Resp(host, host.ip, 6379, self.ca) as local:
+            local.ask("AUTH", "default", urlsplit(self.url).password)
+            self.eventually("the write is withdrawn", lambda: b"avocado_abandoned:1" in local.ask("INFO"), MOVE_S)
+        self.lab.clear()
+        self.eventually("the gateway is back", lambda: self.is_ready(host))
+        self.assertEqual(self.connect(host).ask("APPEND", "session", "new"), 3)  # It waits for the earlier write.
 
 
 @HOSTS

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-57, GW-58, CLI-46: with the default timeout a stall costs time, but no command and no job. */
 #include "client/core/core.h"
+#include "gateway/resp/word.h"
 #include "sim/redis/resp.h"
 #include "sim/replicas.h"
 #include "sim/shared/shared.h"
@@ -203,6 +204,54 @@ static void a_command_whose_client_has_gone_is_dropped(void **state)
     assert_int_equal(abandon_command(GATEWAY_PLANT_STARTS_WITHOUT_QUORUM), FATE_WITHDRAWN);
 }
 
+/* Sends a command and closes the sending side at once. Returns whether the reply begins so. */
+static bool half_closed_client_gets(const char *reply, const char *command, bool kills_executor,
+                                    unsigned plants)
+{
+    const size_t session = CLIENTS / GATEWAYS;
+    struct shared *s =
+        open_busy((struct shared_setup){.workload = WORKLOAD_LIMITER, .plants = plants});
+    const struct shared_result warm = run_without_errors(s, 300);
+    const uint32_t executor = shared_executor(s);
+    struct proxy *gateway = shared_gateway(s, (executor + 1) % GATEWAYS);
+    struct bytes got;
+    bool has_reply;
+
+    assert_true(warm.forwarded > 0);
+    if (kills_executor) {
+        shared_kill_gateway(s, executor);
+    } else {
+        begin_stall(s, STALL_MAJORITY, 0, 4000);
+    }
+    (void)proxy_offer(gateway, session, word_of(command));
+    (void)shared_run(s, 1);
+    proxy_hang_up(gateway, session);
+    (void)shared_run(s, kills_executor ? 1000 : 4000 + RECOVERY_MS_MAX);
+    got = buffer_bytes(proxy_replies(gateway, session));
+    has_reply = got.n >= strlen(reply) && memcmp(got.p, reply, strlen(reply)) == 0;
+    close_and_audit(s);
+    return has_reply;
+}
+
+static void a_client_that_half_closes_at_once_waits_out_a_stall(void **state)
+{
+    static const char set[] = "SET patient 1\r\n";
+
+    (void)state;
+    assert_true(half_closed_client_gets("+OK", set, false, 0));
+    assert_false(half_closed_client_gets("+OK", set, false, GATEWAY_PLANT_ABANDONS_PROMPT_CLOSE));
+}
+
+/* BLK-1. The shared counter is no list, so a null shows that nobody has looked at the key. */
+static void a_blocking_command_that_returns_from_its_executor_still_runs(void **state)
+{
+    static const char pop[] = "BLPOP " WORKLOAD_COUNTER_KEY " 0\r\n";
+
+    (void)state;
+    assert_true(half_closed_client_gets("-WRONGTYPE", pop, true, 0));
+    assert_true(half_closed_client_gets("*-1", pop, true, GATEWAY_PLANT_RETURNED_FINDS_NOTHING));
+}
+
 static uint32_t wait_beside_one_stalled_disk_ms(unsigned plants)
 {
     struct shared *s = open_busy(
@@ -277,6 +326,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_longer_outage_is_refused_at_once_until_it_ends),
         cmocka_unit_test(one_node_that_reaches_the_others_is_enough),
         cmocka_unit_test(a_command_whose_client_has_gone_is_dropped),
+        cmocka_unit_test(a_client_that_half_closes_at_once_waits_out_a_stall),
+        cmocka_unit_test(a_blocking_command_that_returns_from_its_executor_still_runs),
         cmocka_unit_test(one_stalled_disk_costs_only_a_moment),
         cmocka_unit_test(slow_disks_fail_no_command),
         cmocka_unit_test(writes_do_not_move_in_circles_among_slow_disks),

@@ -2,6 +2,7 @@
 /* A blocking command from the attempt that finds nothing to its reply. */
 #include "gateway/engine/blocking/waiter.h"
 
+#include "gateway/engine/abandon.h"
 enum { RETRY_MS = 100, WAKES_MAX = 512 };
 enum { REMOTE_WAIT_MS = 1000 }; /* FWD-11 */
 
@@ -158,6 +159,8 @@ static void reply_with_nothing(struct call *c)
     buffer_clear(&c->reply.buffer);
     if (s->wait_end == WAIT_INTERRUPTED) {
         reply_error(&c->reply, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
+    } else if (s->is_abandoned || (s->has_input_ended && !c->waiter->has_waited)) {
+        abandon_refuse(c); /* BLK-1: null would say that its keys are empty. */
     } else if (s->last_words == NULL || call_may_take_effect(c)) {
         reply_null_array(&c->reply);
     }
@@ -175,12 +178,10 @@ static void give_up(struct waiter *w)
     call_finish(c);
 }
 
+/* The executor may not have looked at its keys, so only a further attempt can answer null. */
 static bool blocking_end_returned(struct call *c)
 {
     c->began_us = c->session->engine->now_us;
-    if (session_ends_wait(c->session)) {
-        reply_with_nothing(c);
-    }
     return session_ends_wait(c->session);
 }
 

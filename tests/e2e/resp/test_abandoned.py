@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A command whose client has given up during a stall changes nothing later. GW-58, CLI-51"""
+"""A command whose client has given up changes nothing later. GW-58, CLI-51"""
 
 import asyncio
 import contextlib
@@ -9,11 +9,10 @@ import signal
 import socket
 import sys
 import threading
-import time
 
 from cluster import BUILD, HANG_S, ROOT, ClusterCase
-from gateway import DEFAULT_TIMEOUT, Gateway, request
-from test_stalls import paused
+from gateway import DEFAULT_TIMEOUT, Gateway, RingGateway, request, requests, tls_context
+from test_stalls import has_reply, paused
 
 
 class Abandoned(ClusterCase):
@@ -32,9 +31,10 @@ class Abandoned(ClusterCase):
             self.assertEqual(client("PING"), "PONG")
         gateway.process.send_signal(signal.SIGSTOP)
         try:
-            time.sleep(1.2)  # A shorter pause is no stall.
             for client, command in zip(clients, commands):
                 client.send(request(*command))
+            self.assertFalse(has_reply(clients[0], 1.2))
+            for client in clients:
                 client.socket.shutdown(socket.SHUT_WR)
             self.assertEqual(other("SET", "kept", "new"), "OK")
         finally:
@@ -43,9 +43,64 @@ class Abandoned(ClusterCase):
             self.assertIn("nothing was done", client.reply())
         self.assertEqual(r("MGET", "session", "n", "kept"), [None, None, b"new"])
 
+    def give_up(self, client, r, command, seconds=0.2):
+        """Waits for a moment, and closes the sending side. So the test can still read what became of the command."""
+        before = r.info("avocado_abandoned")
+        client.send(request(*command))
+        self.assertFalse(has_reply(client, seconds))
+        client.socket.shutdown(socket.SHUT_WR)
+        self.eventually("the write is withdrawn", lambda: r.info("avocado_abandoned") > before)
+
+    def test_a_slow_script_is_stopped_although_nothing_stalls(self):
+        script = "local n = 0 for i = 1, 3e8 do n = n + i % 7 end return redis.call('SET', KEYS[1], 'old')"
+        gateway, r = self.start()
+        client = self.enterContext(gateway.connect())
+        self.give_up(client, r, ("EVAL", script, 1, "report"))
+        self.assertEqual(r("SET", "report", "new"), "OK")
+        self.assertIn("nothing was done", client.reply())
+        self.assertEqual(r("GET", "report"), b"new")
+
+    def test_a_flush_spares_what_is_written_after_its_client_has_gone(self):
+        (gateway, r), (_, other) = self.start(), self.start()
+        for i in range(200):
+            self.assertEqual(r("MSET", *(word for j in range(1000) for word in (f"cache:{i}:{j}", 1))), "OK")
+        client = self.enterContext(gateway.connect())
+        self.give_up(client, r, ("FLUSHDB",), 0.05)
+        self.assertEqual(other("SET", "user", "new"), "OK")
+        self.assertIn(client.reply().code, ("INDETERMINATE", "UNAVAILABLE"))
+        self.assertEqual(r("GET", "user"), b"new")
+
+    def test_the_close_behind_a_large_value_is_noticed(self):
+        gateway, r = self.start()
+        client = self.enterContext(gateway.connect())
+        with paused(self.cluster, 1, 2):
+            self.give_up(client, r, ("SET", "large", b"x" * (8 << 20)))
+        self.assertIn("nothing was done", client.reply())
+        self.assertEqual(r("EXISTS", "large"), 0)
+
+    def test_each_kind_of_connection_tells_a_timeout_from_a_half_close(self):
+        for kind, uses_tls in (Gateway, False), (Gateway, True), (RingGateway, False):
+            with self.subTest(kind=kind.__name__, tls=uses_tls), \
+                    kind(self.cluster, tls=True, timeout_ms=DEFAULT_TIMEOUT) as gateway, gateway.connect() as r:
+                tls = tls_context(gateway.cert, self.cluster.yaml) if uses_tls else None
+                leaving, patient = (self.enterContext(gateway.connect(tls)) for _ in range(2))
+                self.assertEqual([leaving("SET", "a", 0), patient("SET", "b", 0)], ["OK", "OK"])
+                with paused(self.cluster, 1, 2):
+                    # The corked data and the close leave in one packet, however busy this machine is.
+                    patient.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+                    patient.send(requests("INCR b", "GET b"))
+                    socket.socket.shutdown(patient.socket, socket.SHUT_WR)
+                    self.assertFalse(has_reply(patient, 1.5))
+                    leaving.send(request("INCR", "a"))
+                    self.assertFalse(has_reply(leaving, 0.2))
+                    leaving.socket.shutdown(socket.SHUT_RDWR)
+                    self.eventually("the write is withdrawn", lambda: r.info("avocado_abandoned") == 1)
+                self.assertEqual([patient.reply(), patient.reply(), r("GET", "a")], [1, b"1", b"0"])
+
     def test_a_pipeline_that_is_longer_than_the_gateway_usually_reads_ahead(self):
         def send():
             client.send(request("INCR", "n") * commands_n)
+            has_reply(client, 0.2)
             client.socket.shutdown(socket.SHUT_WR)
 
         gateway, r = self.start()

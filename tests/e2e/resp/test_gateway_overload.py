@@ -128,3 +128,21 @@ class Shares(Case):
         waited = processor_time(r.reply()) - before
         self.assertTrue(all(s.recv(1) for s in storm))
         self.assertLess(waited, (processor_time(r("INFO", "cpu")) - before) / 2)
+
+    def test_no_key_exchange_is_made_for_clients_that_have_left(self):
+        g, hello = self.start(tls=True), ssl.MemoryBIO()
+        context = tls_context(g.cert, self.cluster.yaml)
+        with self.assertRaises(ssl.SSLWantReadError):
+            context.wrap_bio(ssl.MemoryBIO(), hello, server_hostname="127.0.0.1").do_handshake()
+        hello = hello.read()
+        g.process.send_signal(signal.SIGSTOP)
+        try:
+            stays, *gone = (self.enterContext(socket.create_connection(("127.0.0.1", g.tls_port), HANG_S)) for _ in range(20))
+            for s in gone:
+                s.sendall(hello)
+                s.shutdown(socket.SHUT_WR)
+            stays.sendall(hello)
+        finally:
+            g.process.send_signal(signal.SIGCONT)
+        self.assertEqual(stays.recv(1), b"\x16")  # A record of the handshake.
+        self.assertEqual([s.recv(1) for s in gone], [b""] * len(gone))

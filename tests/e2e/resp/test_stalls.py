@@ -64,6 +64,7 @@ class Stalls(Case):
             self.eventually("the gateway notices", lambda: "cannot use the cluster" in gateway.log.read_text())
             publisher.send(request("PUBLISH", "news", "late"))
             leaving.send(request("INCRBY", "n", 100))
+            self.assertFalse(has_reply(leaving, 0.5))
             leaving.socket.shutdown(socket.SHUT_WR)
             self.assertIn("was closed while this command waited", leaving.reply())
         self.assertEqual([r.reply(), publisher.reply(), r("GET", "n")], [1, 1, b"1"])
