@@ -140,6 +140,12 @@ def above_limits(build: Build, name: str, program: dict) -> Iterator[str]:
             yield f"{name} has {n:,} {what}, above its '{key}' of {program[key]:,}; --size and --lines say where they are"
 
 
+def folders_above_limits(root: Path, limits: dict[str, int]) -> Iterator[str]:
+    for folder, limit in limits.items():
+        if (n := sum(map(code_lines, (root / folder).rglob("*.[ch]")))) > limit:
+            yield f"{folder}/ has {n:,} lines of code, above its limit of {limit:,} in scripts/trust.toml"
+
+
 def size_table(title: str, columns: dict[str, Counter[str]], show: Callable[[int], str]) -> str:
     rows = [["", *(f"`{name}`" for name in columns)], [f"**{title}**", *(f"**{show(c.total())}**" for c in columns.values())]]
     rows += [[part, *(show(c[part]) for c in columns.values())] for part, _ in next(iter(columns.values())).most_common()]
@@ -252,6 +258,7 @@ def main() -> int:
         page.write_text(SIZES.sub(sizes_table(build), text) if is_release_system() and build.has_ipsec_mb() else text)
     errors = [error for name in programs for error in wrongly_named(build, trust, name)]
     errors += [*wrongly_documented(root, programs), *stale_lines(build), *stale_sizes(build)]
+    errors += folders_above_limits(root, trust["folder_lines_max"])
     return tree.finish(f"what {len(programs)} programs link", errors)
 
 
