@@ -15,7 +15,7 @@ from pathlib import Path
 from cluster import HANG_S, ROOT, Cluster, run, wait_for
 from gateway import Connection
 
-RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5", "0.6")
+RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7")
 
 # These tables say what each release has added.
 PROGRAMS = {"0.1": "avocado | avocado-bench | avocadod | avocado-cas | avocado-las | avocado-hostd",
@@ -56,7 +56,9 @@ client add old --all --out ADDED --old-library --dir D | renew --cluster ADDED -
 verify CAS --ca CA --ca-out REDIS_CA""", "0.6": """\
 client add cache --prefix cache: --password --timeout-ms 200 --dir D | client show cache --dir D
 client grant cache --timeout-ms default --dir D | grow --dir D --groups 16 --hash-tags --dry-run
-gateway --dir D --ca-kind redis --ca-out REDIS_CA | get K2 --dir D"""}
+gateway --dir D --ca-kind redis --ca-out REDIS_CA | get K2 --dir D""", "0.7": """\
+client add siem audit: --dir D | audit --cluster CLIENT --since 1h | grow --dir D --host-memory 2G --dry-run
+member remove 3 --dir D --dry-run | member accept-loss --dir D --dry-run | member lost 1 --dir D"""}
 
 # These are there or not by the machine and the moment, and not by the release.
 VARYING = re.compile(r"json: .*(copy_waits_for|\.checks\[\]\.(remedy|hint))")

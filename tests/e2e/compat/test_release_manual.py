@@ -84,7 +84,7 @@ class Commands(ReleaseCase):
         self.python(OLD_SOURCE, OLD, PYTHON_PUT, client_yaml)
 
     def test_added_and_rotated_clients_suit_its_library(self):
-        for words in documented(r"client add (?!monitor ).* --out"):  # That client may write no key.
+        for words in documented(r"client add (?!monitor |siem ).* --out"):  # Those clients may write no key.
             name, out = words[2], words[words.index("--out") + 1]
             for step in (words, ["renew", "--cluster", out], ["client", "rotate", name, "--out", out]):
                 self.succeed(*step)
@@ -101,6 +101,13 @@ class Commands(ReleaseCase):
         for programs in OLD, NEW:
             metrics = self.succeed("status", "--metrics", "--cluster", "monitor/client.yaml", programs=programs)
             self.assertIn("# TYPE avocado_", metrics)
+
+    @since("0.7")
+    def test_a_client_for_the_access_log(self):
+        for words in documented(r"client add siem "):
+            self.succeed(*words)
+        for programs in OLD, NEW:
+            self.succeed("--cluster", "siem/client.yaml", "audit", "--since", "1h", "--outcome", "denied", programs=programs)
 
     @since("0.6")
     def test_a_split_can_be_planned(self):
