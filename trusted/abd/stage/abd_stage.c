@@ -3,9 +3,7 @@
 #include "trusted/abd/stage/abd_stage.h"
 
 enum {
-    /* STG-7: recent commits lengthen the wait for the other replica, up to this. */
-    LONGEST_NS_MAX = 150000000,
-    /* It then looks at its note after an eighth of its age, within these bounds. */
+    /* STG-7: a stage that is being settled looks at its note after an eighth of its age, within these bounds. */
     POLL_NS_MIN = 500000,
     POLL_NS_MAX = 100000000,
 };
@@ -57,7 +55,6 @@ static void apply(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_stage *s = op->stage;
     struct bytes rest = abd_stage_unapplied(op);
-    uint64_t *longest_ns = abd_stage_longest_ns(a, s);
 
     CHECK(s->state == STAGE_APPLYING);
     rest.n = abd_stage_apply(a, rest, s->tag, abd_timer_since(a, s->staged_ns, s->skipped_ms), out);
@@ -65,8 +62,7 @@ static void apply(struct abd *a, struct abd_op *op, struct abd_out *out)
     if (abd_stage_unapplied(op).n == 0) {
         abd_stage_log_finished(a, s, rest);
         abd_stage_release(a, s);
-        *longest_ns -= *longest_ns / 8;
-        raise_to(longest_ns, lesser(a->now_ns - s->staged_ns, LONGEST_NS_MAX));
+        abd_stage_note_duration(a, s);
         abd_stage_enter(s, STAGE_APPLIED);
         op->vote.holders |= a->self_bit;
     } else {
@@ -568,6 +564,9 @@ void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
     if (op->round.alarm == ABD_ALARM_STUCK && abd_stage_is_late_for_disks(a, op)) {
         abd_stage_await_other_replica(a, op);
         return;
+    }
+    if (op->round.alarm == ABD_ALARM_STUCK) {
+        op->stage->timed_out_ns = a->now_ns;
     }
     if (op->round.alarm == ABD_ALARM_STUCK && op->stage->role == STAGE_HOME) {
         abd_pace_late(a, &op->round, 0);

@@ -95,11 +95,12 @@ struct abd_stage {
     struct abd_op *op;
     uint64_t number; /* the owner of its holds */
     uint64_t staged_ns, epoch;
-    uint64_t skipped_ms;  /* of the timers when it was staged (EXP-12) */
-    struct tag tag;       /* Zero until the partner is known to have accepted the commit. */
-    struct bytes request; /* Only the home has it. It lies behind the holds. */
-    size_t bytes;         /* of this block */
-    size_t applied_len;   /* of the results */
+    uint64_t timed_out_ns; /* when it stopped waiting for the other replica, or 0 */
+    uint64_t skipped_ms;   /* of the timers when it was staged (EXP-12) */
+    struct tag tag;        /* Zero until the partner is known to have accepted the commit. */
+    struct bytes request;  /* Only the home has it. It lies behind the holds. */
+    size_t bytes;          /* of this block */
+    size_t applied_len;    /* of the results */
     uint32_t holds_n;
     uint8_t partner; /* a set; it has the results, and needs only the name */
     uint8_t other;   /* the place of the partner at the home, and of the home at the partner */
@@ -179,8 +180,8 @@ struct abd_stage *abd_stage_find(const struct abd *a, const struct write_name *n
 
 /* ---- abd_stage_patience.c ---- */
 
-/* The estimate for stages with this role and this other replica. */
-uint64_t *abd_stage_longest_ns(struct abd *a, const struct abd_stage *s);
+/* The stage has been applied. Later ones with the same replica wait longer if it took long. */
+void abd_stage_note_duration(struct abd *a, const struct abd_stage *s);
 void abd_stage_await_other_replica(struct abd *a, struct abd_op *op);
 /* Whether disks as slow as this replica's explain why the stage is still undecided. */
 bool abd_stage_is_late_for_disks(const struct abd *a, const struct abd_op *op);

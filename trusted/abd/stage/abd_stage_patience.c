@@ -6,6 +6,7 @@
 
 enum {
     PATIENCE_NS_PER_BYTE = 100,
+    LONGEST_NS_MAX = 150000000,
     /* SPC-11: the partner's flush and the home's may each wait for one that is running. */
     FLUSHES = 4,
     FLUSH_MS_MAX = 2000,
@@ -14,16 +15,38 @@ enum {
 /* The commits that a lost replica was part of take long, and so do those that wait for their keys.
  * A single estimate would carry that over to the next stages, which then hold their keys several
  * times as long before they are settled. */
-uint64_t *abd_stage_longest_ns(struct abd *a, const struct abd_stage *s)
+static uint64_t *longest_ns_of(struct abd *a, const struct abd_stage *s)
 {
     CHECK((unsigned)s->role < STAGE_ROLES_N && s->other < NODES_MAX);
     return &a->once.stages.longest_ns[s->role][s->other];
 }
 
+/* SPC-12: a stall of either disk says nothing about the next commit, whose keys would be held for
+ * twice as long at the next stall. If all replicas are slow, the settlement shows that too. */
+static uint64_t duration_without_stalls(const struct abd *a, const struct abd_stage *s)
+{
+    const struct abd_disk_speed speed = a->disk->speed(a->disk_ctx);
+    const uint64_t took_ns = a->now_ns - greater(s->staged_ns, s->timed_out_ns);
+
+    return took_ns - lesser(took_ns, speed.latest_ns - lesser(speed.latest_ns, speed.usual_ns));
+}
+
+void abd_stage_note_duration(struct abd *a, const struct abd_stage *s)
+{
+    uint64_t *longest_ns = longest_ns_of(a, s);
+    uint64_t took_ns = a->now_ns - s->staged_ns;
+
+    if (a->disk != NULL) {
+        took_ns = duration_without_stalls(a, s);
+    }
+    *longest_ns -= *longest_ns / 8;
+    raise_to(longest_ns, lesser(took_ns, LONGEST_NS_MAX));
+}
+
 void abd_stage_await_other_replica(struct abd *a, struct abd_op *op)
 {
     abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK,
-                        abd_stuck_ns(a) + 2 * *abd_stage_longest_ns(a, op->stage) +
+                        abd_stuck_ns(a) + 2 * *longest_ns_of(a, op->stage) +
                             (uint64_t)PATIENCE_NS_PER_BYTE * op->vote.value_len);
 }
 
