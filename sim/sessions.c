@@ -236,7 +236,7 @@ static void meet(struct run *r, uint8_t p, uint8_t q)
 }
 
 /* A healed network leads clients only to the process that a host runs now. A former one would take
- * their sessions, and the model would never reconnect them. A scenario directs its clients itself. */
+ * their sessions, and the model would never reconnect them. A scenario directs its own. */
 static bool is_out_of_reach(const struct run *r, const struct end *process)
 {
     return process->is_ghost && r->healed && r->story == NULL;

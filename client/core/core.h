@@ -260,7 +260,8 @@ enum core_plant {
     CORE_PLANT_SENDS_LATE,
     CORE_PLANT_TIMERS_FIRST,
     CORE_PLANT_WAITS_FOR_DISK,
-    CORE_PLANT_NO_PACE, /* CLI-46, like the next */
+    CORE_PLANT_READ_KEEPS_PAIR, /* ATR-5 */
+    CORE_PLANT_NO_PACE,         /* CLI-46, like the next */
     CORE_PLANT_FIXED_PACE,
     CORE_PLANT_NO_INQUIRY, /* CLI-51, like the next */
     CORE_PLANT_WITHDRAWAL_ASSUMES,

@@ -293,6 +293,7 @@ void core_ended(struct core *c, const struct rpc_event *e)
             core_stall_note_write(c, o, call);
         }
         if (o->op == CLIENT_READ) {
+            core_read_note_answer(c, o, call);
             on_read_answer(c, o, &m);
         } else if (o->naming == OP_UNNAMED || !core_name_takes(c, o, &m)) {
             on_answer(c, o, &m);

@@ -29,59 +29,7 @@ static uint32_t live_places(const struct op *o)
     return live;
 }
 
-/*
- * CLI-6: which coordinator is asked next: one that stands and is not in `avoid`, from the preferred
- * one on. With no preference of the user's, far and ejected ones come last, and one with a free
- * slot goes before one without. False: there is none.
- */
-static NOINLINE bool choose(struct core *c, const struct op *o, uint32_t shard, uint32_t avoid,
-                            uint32_t *ret_place)
-{
-    uint32_t found = UINT32_MAX, last = UINT32_MAX;
-    uint32_t below = bit(o->start) - 1, left = c->map.at[o->group] & ~avoid;
-
-    if (core_op_has_place(o->op) || (o->inner != NULL && o->inner->only_at != 0)) {
-        left &= bit(o->start);
-    }
-    if (c->spill) {
-        const uint32_t able = core_places_able(c, shard, o->group) & left;
-        const uint32_t best = core_speed_prefer(c, able, 1);
-        const bool is_full = o->op != CLIENT_RMW && best != 0 &&
-                             !core_has_room(core_session(c, (uint32_t)__builtin_ctz(best), shard));
-
-        left &= ~able | best |
-                (is_full || core_meets_rivals(c, o)
-                     ? c->speed.near[o->group].majority & ~c->speed.outliers.ejected
-                     : 0);
-    }
-    while (left != 0) { /* from the preferred place on, then from the first */
-        uint32_t set = (left & ~below) != 0 ? left & ~below : left;
-        uint32_t place = (uint32_t)__builtin_ctz(set);
-        const struct session *s = core_session(c, place, shard);
-
-        left &= ~bit(place);
-        if (!s->up) {
-            continue;
-        }
-        if (s->leaving) {
-            last = place;
-            continue;
-        }
-        if (core_has_room(s) || !c->spill || o->op == CLIENT_RMW) {
-            *ret_place = place;
-            return true;
-        }
-        found = found == UINT32_MAX ? place : found;
-    }
-    found = found == UINT32_MAX ? last : found;
-    if (found == UINT32_MAX) {
-        return false;
-    }
-    *ret_place = found;
-    return true;
-}
-
-/* Whether `choose` would find one. */
+/* Whether core_choose would find one. */
 static bool has_choice(const struct core *c, const struct op *o, uint32_t avoid)
 {
     uint32_t left = c->map.at[o->group] & ~avoid;
@@ -153,6 +101,9 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     q.key = m.key;
     q.value = m.value;
     q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
+    if (o->op == CLIENT_READ) {
+        core_read_put_flags(c, o, place, &q);
+    }
     q.cookie = cookie_of(o, i - 1);
     TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &call->call));
     call->place = (uint8_t)place;
@@ -166,7 +117,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     s->in_rpc++;
     s->limit += is_extra;
     s->called_at = c->speed.called_at = c->sent + 1;
-    if (c->is_durable) {
+    if (c->is_durable || c->has_probed_disk) {
         core_stall_watch(c);
     }
     return OK;
@@ -324,16 +275,20 @@ static uint64_t overdue_at(const struct core *c, const struct op *o)
     return at_ns - c->now_ns > UINT64_C(32) * COARSE_NS ? at_ns - at_ns % COARSE_NS : at_ns;
 }
 
+/* CLI-9: after so long a read is also sent elsewhere. */
+static uint64_t hedge_ns(const struct core *c, const struct op *o)
+{
+    const uint64_t share_ns = core_share_ns(c, o);
+
+    return o->op == CLIENT_READ ? lesser(core_read_hedge_ns(c, o), share_ns) : share_ns;
+}
+
 /* What start_call said, other than FULL. */
 static void started(struct core *c, struct op *o, struct session *s, enum err err)
 {
-    if (err == OK && o->op == CLIENT_READ) {
-        set_alarm(c, o, c->now_ns + lesser(core_read_hedge_ns(c, o), core_share_ns(c, o)));
-        return;
-    }
     if (err == OK) {
         set_alarm(c, o,
-                  op_is_read(o) || o->naming == OP_ASKS_CLOCK ? c->now_ns + core_share_ns(c, o)
+                  op_is_read(o) || o->naming == OP_ASKS_CLOCK ? c->now_ns + hedge_ns(c, o)
                                                               : overdue_at(c, o));
         return;
     }
@@ -416,9 +371,10 @@ static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
         (c->speed.near[o->group].majority & ~(o->tried | c->speed.outliers.ejected)) == 0) {
         o->tried = 0;
     }
-    if (!choose(c, o, o->shard, o->tried | silent, &place)) {
+    if (!core_choose(c, o, o->shard, o->tried | silent, &place)) {
         o->tried = 0; /* everybody was asked: a new round */
-        if (!choose(c, o, o->shard, silent, &place) && !choose(c, o, o->shard, 0, &place)) {
+        if (!core_choose(c, o, o->shard, silent, &place) &&
+            !core_choose(c, o, o->shard, 0, &place)) {
             wait_in(c, o, &c->parked, OP_PARKED);
             return;
         }
@@ -472,12 +428,44 @@ static void move_write(struct core *c, struct op *o)
     core_pump(c, s);
 }
 
+/* ATR-5. With all calls in use, the first one gives way, because its partner is not known. */
+static void hedge_atomic_read(struct core *c, struct op *o)
+{
+    struct op_call *first = &o->calls[0];
+    struct session *freed = NULL;
+    uint32_t home;
+
+    c->looks.hedge.late = true;
+    if (!core_read_next_home(c, o, &home) || planted(c->plants, CORE_PLANT_READ_KEEPS_PAIR)) {
+        set_alarm(c, o, c->now_ns + core_share_ns(c, o));
+        return;
+    }
+    set_alarm(c, o, c->now_ns + hedge_ns(c, o));
+    if (o->calls_n == CORE_CALLS_MAX) {
+        freed = core_session(c, first->place, o->shard);
+        rpc_cancel(c->rpc, &first->call);
+        core_drop_call(c, o, first);
+    }
+    o->paired |= bit(home);
+    if (start_call(c, o, home, core_session(c, home, o->shard)) == OK) {
+        c->counters.hedges++;
+    }
+    if (freed != NULL) {
+        core_pump(c, freed);
+    }
+}
+
 void core_hedge(struct core *c, struct op *o)
 {
     uint32_t shard = o->shard;
     uint32_t place;
 
     CHECK(o->state == OP_CALLED);
+    core_stall_suspect(c, o->shard, o->group);
+    if (o->op == CLIENT_READ) {
+        hedge_atomic_read(c, o);
+        return;
+    }
     for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
         if (o->calls[i].live) {
             core_speed_note_call(c, o, &o->calls[i], 0);
@@ -487,10 +475,9 @@ void core_hedge(struct core *c, struct op *o)
         move_write(c, o);
         return;
     }
-    c->looks.hedge.late |= o->op == CLIENT_READ;
     set_alarm(c, o, c->now_ns + core_share_ns(c, o));
-    if (!choose(c, o, shard, o->tried | live_places(o), &place) &&
-        !choose(c, o, shard, live_places(o), &place)) {
+    if (!core_choose(c, o, shard, o->tried | live_places(o), &place) &&
+        !core_choose(c, o, shard, live_places(o), &place)) {
         return;
     }
     if (core_has_room(core_session(c, place, shard)) &&

@@ -417,10 +417,25 @@ static void note_meeting(struct core *c, struct op *o, const struct txn_notice *
 }
 
 /* CLI-46: a gateway's next attempt goes to the executor or holds the key, and so gets its turn. */
+static bool is_starving(const struct core *c, const struct op *o)
+{
+    return core_is_paced(c, o) && o->met_ticket != 0 && o->met_other_ns != 0 &&
+           c->now_ns - o->blocked_at_ns >= CORE_PACE_NS / 3;
+}
+
 static bool is_starving_read(const struct core *c, const struct op *o)
 {
-    return o->op == CLIENT_GET && core_is_paced(c, o) && o->met_ticket != 0 &&
-           o->met_other_ns != 0 && c->now_ns - o->blocked_at_ns >= CORE_PACE_NS / 3;
+    return o->op == CLIENT_GET && is_starving(c, o);
+}
+
+/* A repetition takes several round trips, and may never fit between the intents of a busy key. The
+ * version that it expects is gone by now, so it is withdrawn, and ends as a conflict. */
+static void give_up_if_starving(const struct core *c, struct op *o)
+{
+    if (o->naming == OP_REPEATS && o->terms.when == CLIENT_IF_VERSION && !o->is_withdrawn &&
+        is_starving(c, o) && core_can_inquire(c, o)) {
+        o->is_withdrawn = o->has_starved = true;
+    }
 }
 
 void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
@@ -457,6 +472,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
         note_rival(c, &n, key);
     }
     note_meeting(c, o, &n, key);
+    give_up_if_starving(c, o);
     if (pass_later_intents(c, o, key, met_before) ||
         (met_before != 0 && met_before != n.ticket && shift_phase(c, o))) {
         return;

@@ -120,6 +120,9 @@ struct core {
         uint64_t write_ns;                         /* the mean time of recent writes */
         uint64_t tolerated_ns, tolerated_until_ns; /* No operation moves sooner, until then. */
         uint64_t due_ns;
+        bool is_probing; /* the disks of this part, since began_ns by core_speed_clock */
+        uint32_t shard, group;
+        uint64_t began_ns;
     } stall;
     struct {
         uint64_t ns, until_ns; /* Slow writes have raised it to this, until then (CLI-46). */
@@ -230,6 +233,9 @@ static inline uint32_t core_majority(const struct core *c, uint32_t group)
 
 /* Finds the part of the operation's key, and the place to ask first. */
 void core_route(struct core *c, struct op *o);
+/* Finds the next coordinator to ask outside of `avoid`. Returns false if there is none. */
+bool core_choose(struct core *c, const struct op *o, uint32_t shard, uint32_t avoid,
+                 uint32_t *ret_place);
 /* As many as make a majority of the group, from the preferred one on; those that are ejected
  * come last. Returns how many, 0: there are not enough. */
 uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
@@ -276,6 +282,8 @@ void core_move_operations(struct core *c, struct session *s);
 /* A call has begun. */
 void core_stall_watch(struct core *c);
 void core_stall_note_write(struct core *c, const struct op *o, const struct op_call *call);
+/* A request to this part is late, so the disks of its voters are probed. */
+void core_stall_suspect(struct core *c, uint32_t shard, uint32_t group);
 /* Call at stall.due_ns. Returns the session whose operations are to move, or NULL. */
 struct session *core_stall_check(struct core *c);
 
@@ -397,7 +405,15 @@ enum err core_look_status(const struct look *l, struct op *o);
 
 /* core_read.c */
 
-/* After so long an atomic read is sent to a second replica. */
+/* While a disk is known to stall, makes the read begin at a pair without it. */
+void core_read_route(const struct core *c, struct op *o);
+/* Moves the flags from the body of the request to its head, and adds the choice of the partner. */
+void core_read_put_flags(const struct core *c, struct op *o, uint32_t home, struct rpc_question *q);
+/* Finds the home of a pair that the late read has not asked. Returns false if there is none. */
+bool core_read_next_home(const struct core *c, const struct op *o, uint32_t *ret_home);
+/* Call when `call` has succeeded, while the other calls are still live. */
+void core_read_note_answer(struct core *c, const struct op *o, const struct op_call *call);
+/* After so long an atomic read is sent to a further pair of replicas. */
 uint64_t core_read_hedge_ns(const struct core *c, const struct op *o);
 
 /* core_take.c */
@@ -440,6 +456,7 @@ enum err core_name_end(struct core *c, struct op *o, enum err status);
 
 /* Turns the repetition of a write into a request that can only learn or refuse it. */
 void core_make_inquiry(struct client_request *m);
+bool core_can_inquire(const struct core *c, const struct op *o);
 
 /* ONCE-22: any coordinator may be at work on a withdrawn write. So the inquiry waits only for so
  * long at each, until all have been asked. */

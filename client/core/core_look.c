@@ -533,6 +533,7 @@ static void note_late(struct core *c, const struct look *l)
             core_speed_note_look(c, l, l->calls[i].place);
         }
     }
+    core_stall_suspect(c, l->shard, l->group);
     c->looks.hedge.late = true;
     hedge_window(&c->looks.hedge, c->now_ns);
 }

@@ -379,7 +379,7 @@ static NOINLINE bool takes_repeated(struct core *c, struct op *o, const struct c
         end_item(c, o, is_prevented ? ERR_UNAVAILABLE : m->status);
     } else if (is_final(m) && is_prevented) {
         o->naming = OP_FIRST;
-        core_finish(c, o, ERR_UNAVAILABLE, ERR_TIMEOUT);
+        core_finish(c, o, o->has_starved ? ERR_CONFLICT : ERR_UNAVAILABLE, ERR_TIMEOUT);
     } else if (is_final(m) || (is_denied && !o->is_unknown)) {
         o->naming = OP_FIRST; /* The outcome is known. */
         return false;

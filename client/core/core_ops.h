@@ -100,6 +100,7 @@ struct op {
     bool has_proof : 1;    /* Its delta is a proof (TXN-28), or a word of TXN-29. */
     bool is_settling : 1;  /* It is the SETTLE of such a commit. */
     bool is_withdrawn : 1; /* It only inquires about its outcome (CLI-51). */
+    bool has_starved : 1;  /* The core has withdrawn it, and not its caller (CLI-46). */
 
     enum err status, cause;
     enum client_rmw rmw;
@@ -126,6 +127,7 @@ struct op {
     int64_t delta;
     struct client_terms terms;
     struct write_name name;
+    uint32_t paired;                /* homes of an atomic read with their other partner (bits) */
     uint32_t no_room;               /* places that have answered FULL for its lane (bits) */
     uint32_t item_at;               /* MPUT that repeats: where the item stands in its body, */
     uint16_t item;                  /* and its number */

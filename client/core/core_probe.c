@@ -38,6 +38,19 @@ static uint32_t find_slow_disks(const struct core *c, uint32_t group)
     return slow;
 }
 
+static uint64_t majority_flush_ns(const struct core *c, uint32_t group)
+{
+    uint64_t flush_ns[CLUSTER_MAX];
+
+    for (uint32_t place = 0; place < CLUSTER_MAX; place++) {
+        flush_ns[place] = UINT64_C(1000) * c->speed.probes[place].flush_us[0];
+    }
+    if (c->map.at[group] == 0) {
+        return 0;
+    }
+    return outliers_nth(flush_ns, c->map.at[group], core_majority(c, group));
+}
+
 void core_find_near(struct core *c)
 {
     for (uint32_t group = 0; group < c->map.groups_n; group++) {
@@ -48,7 +61,8 @@ void core_find_near(struct core *c)
             .one = nearest,
             .majority = outliers_near(c->speed.peers, voters, need),
             .slow_disks = c->has_probed_disk && c->spill ? find_slow_disks(c, group) : 0,
-            .majority_ns = outliers_round_trip(c->speed.peers, voters, need)};
+            .majority_ns = outliers_round_trip(c->speed.peers, voters, need),
+            .flush_ns = majority_flush_ns(c, group)};
     }
     core_choose_first(c);
 }

@@ -1,28 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Encodes atomic reads, and completes their results from the cache of roots (PCH-4). */
+/* Encodes atomic reads, completes their results from the cache of roots (PCH-4), and chooses the
+ * replicas that serve them. */
 #include "client/core/core_read.h"
 
 #include "client/core/core_internal.h"
 #include "common/arithmetic.h"
 
+#include <limits.h>
+
 bool core_reads_atomically(const struct core *c)
 {
     return c->level >= LEVEL_0_7 && core_stages_commits(c);
-}
-
-/* ATR-4: an ejected replica is passed over as a home. But a home's partner is the next voter that
- * is up (ABD-24), and the home may not know that this one is slow. */
-static bool has_slow_partner(const struct core *c, const struct core_request *q)
-{
-    const uint32_t ejected = c->speed.outliers.ejected;
-    uint32_t able, home;
-
-    if (ejected == 0) {
-        return false;
-    }
-    able = core_places_able(c, q->shard, q->group);
-    home = core_next_place(able & ~ejected, c->speed.near[q->group].first);
-    return able != 0 && (ejected >> core_next_place(able, home + 1) & 1) != 0;
 }
 
 size_t core_read_body_max(const struct core_read *read)
@@ -67,9 +55,6 @@ uint64_t core_read_prepare(struct core *c, const struct core_read *read, struct 
         len = w.len;
     }
     (void)core_part(c, core_part_of(c, read->keys[0]), &q->shard, &q->group);
-    if (has_slow_partner(c, q)) {
-        flags |= READ_FLAG_OTHER_PARTNER;
-    }
     put_u8(&head, (uint8_t)flags);
     put_u16(&head, (uint16_t)read->n);
     CHECK(!head.failed && !w.failed);
@@ -100,6 +85,103 @@ bool core_read_next(struct core *c, const struct core_read *read, uint64_t began
     }
     ret->item.value = (struct bytes){cached->bytes, cached->n - sizeof(*cached)};
     return true;
+}
+
+/*
+ * ---- choosing the two replicas (ATR-5) ----
+ *
+ * A read needs both its home and that replica's partner, and a late one does not tell which of them
+ * is slow. The usual partner is the next voter, unless the home avoids that one. The other partner
+ * is always the previous voter, so three requests for it cover all pairs.
+ */
+
+static uint32_t bit(uint32_t place)
+{
+    return UINT32_C(1) << place;
+}
+
+static uint32_t other_partner(uint32_t able, uint32_t home)
+{
+    return core_next_place(able, core_next_place(able, home + 1) + 1U);
+}
+
+/* Higher is worse. An ejection may be long out of date, whereas a stall is the latest news. */
+static unsigned suspicion(const struct core *c, const struct op *o, uint32_t places)
+{
+    const uint32_t slow = c->speed.outliers.ejected | c->speed.near[o->group].slow_disks;
+
+    if ((places & (core_stalled(c) | c->silence.avoided)) != 0) {
+        return 2;
+    }
+    return (places & slow) != 0;
+}
+
+/* Any other home might choose the stalled replica as its usual partner. */
+void core_read_route(const struct core *c, struct op *o)
+{
+    const uint32_t able = core_places_able(c, o->shard, o->group);
+    const uint32_t stalled = core_stalled(c) & able;
+
+    if (stalled != 0 && __builtin_popcount(able) == 3) {
+        o->start = (uint8_t)other_partner(able, (uint32_t)__builtin_ctz(stalled));
+    }
+}
+
+void core_read_put_flags(const struct core *c, struct op *o, uint32_t home, struct rpc_question *q)
+{
+    const uint32_t able = core_places_able(c, o->shard, o->group);
+    uint8_t flags = o->block[0];
+
+    CHECK(q->value.p == o->block && q->head_len < sizeof(q->head));
+    if ((o->paired & bit(home)) != 0 || suspicion(c, o, bit(core_next_place(able, home + 1))) >
+                                            suspicion(c, o, bit(other_partner(able, home)))) {
+        flags |= READ_FLAG_OTHER_PARTNER;
+        o->paired |= bit(home);
+    }
+    q->head[q->head_len++] = flags;
+    q->value = (struct bytes){q->value.p + 1, q->value.n - 1};
+}
+
+bool core_read_next_home(const struct core *c, const struct op *o, uint32_t *ret_home)
+{
+    const uint32_t able = core_places_able(c, o->shard, o->group);
+    uint32_t home = o->calls[0].place;
+    unsigned least = UINT_MAX;
+
+    /* The home behind the first one comes last, because its pair has probably been asked. */
+    for (int i = __builtin_popcount(able); i > 0; i--) {
+        home = core_next_place(able, home + 1);
+        if ((o->paired & bit(home)) == 0 && core_has_room(core_session(c, home, o->shard))) {
+            const bool is_repetition = i == __builtin_popcount(able) && o->calls[0].live &&
+                                       (o->paired & bit(o->calls[0].place)) == 0;
+            const unsigned cost =
+                2 * suspicion(c, o, bit(home) | bit(other_partner(able, home))) + is_repetition;
+
+            if (cost < least) {
+                least = cost;
+                *ret_home = home;
+            }
+        }
+    }
+    return least != UINT_MAX;
+}
+
+/* If a later request has overtaken the first one, the replica that it has left out is to blame. */
+void core_read_note_answer(struct core *c, const struct op *o, const struct op_call *call)
+{
+    const uint32_t able = core_places_able(c, o->shard, o->group);
+    const uint32_t left_out = able & ~(bit(call->place) | bit(other_partner(able, call->place)));
+    uint64_t first_ns = call->began_ns;
+
+    for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
+        first_ns = o->calls[i].live ? lesser(first_ns, o->calls[i].began_ns) : first_ns;
+    }
+    if (first_ns < call->began_ns && __builtin_popcount(able) == 3) {
+        const uint32_t place = (uint32_t)__builtin_ctz(left_out);
+
+        core_speed_note(c, (struct timed){SPEED_READ, place, o->shard, o->group},
+                        core_speed_clock(c) - first_ns);
+    }
 }
 
 /* The read has two round trips in a row, and each key adds some work at both replicas. */

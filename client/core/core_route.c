@@ -96,12 +96,67 @@ void core_route(struct core *c, struct op *o)
     if (client_op_is_batch(o->op)) {                                 /* It has named its part. */
         o->start = core_op_has_place(o->op) ? (uint8_t)o->expect_len /* core_request.place */
                                             : first_place(c, o->group);
+        if (o->op == CLIENT_READ) {
+            core_read_route(c, o);
+        }
     } else if (c->config.shards_n > 1 || c->map.groups_n > 1 || (o->op == CLIENT_RMW && c->spill)) {
         route_by_slot(c, o);
     } else { /* With a single part no key needs hashing. */
         o->shard = o->group = 0;
         o->start = first_place(c, 0);
     }
+}
+
+/*
+ * CLI-6: which coordinator is asked next: one that stands and is not in `avoid`, from the preferred
+ * one on. With no preference of the user's, far and ejected ones come last, and one with a free
+ * slot goes before one without. False: there is none.
+ */
+NOINLINE bool core_choose(struct core *c, const struct op *o, uint32_t shard, uint32_t avoid,
+                          uint32_t *ret_place)
+{
+    uint32_t found = UINT32_MAX, last = UINT32_MAX;
+    uint32_t below = (UINT32_C(1) << o->start) - 1, left = c->map.at[o->group] & ~avoid;
+
+    if (core_op_has_place(o->op) || (o->inner != NULL && o->inner->only_at != 0)) {
+        left &= UINT32_C(1) << o->start;
+    }
+    if (c->spill) {
+        const uint32_t able = core_places_able(c, shard, o->group) & left;
+        const uint32_t best = core_speed_prefer(c, able, 1);
+        const bool is_full = o->op != CLIENT_RMW && best != 0 &&
+                             !core_has_room(core_session(c, (uint32_t)__builtin_ctz(best), shard));
+
+        left &= ~able | best |
+                (is_full || core_meets_rivals(c, o)
+                     ? c->speed.near[o->group].majority & ~c->speed.outliers.ejected
+                     : 0);
+    }
+    while (left != 0) { /* from the preferred place on, then from the first */
+        uint32_t set = (left & ~below) != 0 ? left & ~below : left;
+        uint32_t place = (uint32_t)__builtin_ctz(set);
+        const struct session *s = core_session(c, place, shard);
+
+        left &= ~(UINT32_C(1) << place);
+        if (!s->up) {
+            continue;
+        }
+        if (s->leaving) {
+            last = place;
+            continue;
+        }
+        if (core_has_room(s) || !c->spill || o->op == CLIENT_RMW) {
+            *ret_place = place;
+            return true;
+        }
+        found = found == UINT32_MAX ? place : found;
+    }
+    found = found == UINT32_MAX ? last : found;
+    if (found == UINT32_MAX) {
+        return false;
+    }
+    *ret_place = found;
+    return true;
 }
 
 static bool can_be_asked(const struct core *c, uint32_t place, uint32_t shard)

@@ -32,6 +32,7 @@ struct near {
     uint32_t one, majority;
     uint32_t slow_disks;  /* Contended keys and quorum reads avoid these. */
     uint64_t majority_ns; /* the round trip to that majority; 0: unknown */
+    uint64_t flush_ns;    /* as a majority of the voters have last reported it */
     uint8_t first;        /* the place that this client asks first */
 };
 

@@ -48,7 +48,7 @@ static bool may_have_left(const struct core *c, const struct op *o)
 /* An application may send a write with its own id again later, so that id must not be refused. The
  * steps of a transaction are never repeated (TXN-20), and the kinds of release 0.1 take no
  * condition. */
-static bool can_inquire(const struct core *c, const struct op *o)
+bool core_can_inquire(const struct core *c, const struct op *o)
 {
     const bool has_own_name = o->lane != NULL || o->reservation != OP_NOT_RESERVED;
     const bool takes_condition = o->op != CLIENT_RMW || o->rmw == CLIENT_RMW_COMMIT ||
@@ -60,6 +60,7 @@ static bool can_inquire(const struct core *c, const struct op *o)
 
 static void withdraw(struct core *c, struct op *o)
 {
+    o->has_starved = false;
     if (o->is_withdrawn) {
         return;
     }
@@ -68,7 +69,7 @@ static void withdraw(struct core *c, struct op *o)
         core_finish(c, o, ERR_UNAVAILABLE, ERR_TIMEOUT);
         return;
     }
-    if (!can_inquire(c, o)) {
+    if (!core_can_inquire(c, o)) {
         core_finish(c, o, ERR_INDETERMINATE, ERR_TIMEOUT);
         return;
     }

@@ -15,6 +15,8 @@ test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 600)
 test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
+test('stalled-reads', executable('test_stalled_reads', 'test_stalled_reads.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('dates', executable('test_dates', 'test_dates.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test_abandoned = executable('test_abandoned', 'test_abandoned.c', include_directories: root,

@@ -268,8 +268,30 @@ static uint32_t wait_beside_one_stalled_disk_ms(unsigned plants)
 static void one_stalled_disk_costs_only_a_moment(void **state)
 {
     (void)state;
-    assert_in_range(wait_beside_one_stalled_disk_ms(0), 0, 700);
-    assert_true(wait_beside_one_stalled_disk_ms(CORE_PLANT_NO_PACE) > 700);
+    assert_in_range(wait_beside_one_stalled_disk_ms(0), 0, 200);
+    assert_true(wait_beside_one_stalled_disk_ms(CORE_PLANT_WAITS_FOR_DISK) > 200);
+}
+
+/* Node 0 still hears the gateway of its zone, but no other node. */
+static uint32_t wait_beside_isolated_node_ms(unsigned plants)
+{
+    struct shared *s =
+        open_busy((struct shared_setup){.workload = WORKLOAD_UNSHARED, .plants = plants});
+    struct run *r = shared_cluster(s);
+    uint32_t ms;
+
+    r->blocked[0][1] = r->blocked[0][2] = true;
+    ms = (uint32_t)run_without_errors(s, 6000).longest;
+    r->blocked[0][1] = r->blocked[0][2] = false;
+    close_and_audit(s);
+    return ms;
+}
+
+static void an_isolated_node_is_left_long_before_the_timeout(void **state)
+{
+    (void)state;
+    assert_in_range(wait_beside_isolated_node_ms(0), 0, 4000);
+    assert_true(wait_beside_isolated_node_ms(CORE_PLANT_NO_PACE) > 4000);
 }
 
 static struct shared_result run_on_slow_disks(struct shared_setup setup, uint32_t flush_ms)
@@ -329,6 +351,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_client_that_half_closes_at_once_waits_out_a_stall),
         cmocka_unit_test(a_blocking_command_that_returns_from_its_executor_still_runs),
         cmocka_unit_test(one_stalled_disk_costs_only_a_moment),
+        cmocka_unit_test(an_isolated_node_is_left_long_before_the_timeout),
         cmocka_unit_test(slow_disks_fail_no_command),
         cmocka_unit_test(writes_do_not_move_in_circles_among_slow_disks),
     };

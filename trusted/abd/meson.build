@@ -53,6 +53,7 @@ abd_sources = files(
     'gc/abd_gc.c',
     'once/abd_clock.c',
     'once/abd_repeat.c',
+    'once/abd_repeat_answer.c',
     'once/abd_repeat_memory.c',
     'once/abd_request.c',
     'once/abd_withdraw.c',

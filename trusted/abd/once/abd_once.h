@@ -40,6 +40,8 @@ struct abd_repeat {
     uint8_t value[];
 };
 
+/* abd_repeat_answer.c. The value is borrowed from `r` or `a`. */
+struct client_response abd_repeat_first_answer(struct abd *a, const struct abd_repeat *r);
 /* abd_repeat_memory.c. No call may borrow the former one. */
 RESULT abd_repeat_set_best(struct abd *a, struct abd_op *op, const struct write_note *m,
                            struct abd_out *out);

@@ -3,7 +3,7 @@
 #include "trusted/abd/stage/abd_stage.h"
 
 enum {
-    /* STG-7: a stage that is being settled looks at its note after an eighth of its age, within these bounds. */
+    /* STG-7: a stage in doubt looks at its note after an eighth of its age, within these bounds. */
     POLL_NS_MIN = 500000,
     POLL_NS_MAX = 100000000,
 };
