@@ -21,7 +21,8 @@ enum {
     STALL_MS = 100,
     LISTEN_MS = 20,
     LISTEN_TRIPS = 4,
-    LISTEN_REPEATS = 3,
+    LISTEN_REPEATS = 6,
+    UNHEARD_REPEATS = 3, /* The last ones are only for a process that has read nothing. */
 };
 
 void core_avoid_silent_replicas(struct core *c)
@@ -125,6 +126,15 @@ static uint64_t end_of_listening_ns(const struct core *c)
     return c->now_ns + LISTEN_MS * MS + LISTEN_TRIPS * core_rtt_ns(c);
 }
 
+/* A process whose turns are long overruns every wait, although it reads in each. It must not use
+ * up the repetitions that a further stall would need. */
+static bool may_listen_again(const struct core *c)
+{
+    const bool has_just_heard = c->now_ns < c->silence.heard_ns + LISTEN_MS * MS;
+
+    return c->silence.listens_left > (has_just_heard ? UNHEARD_REPEATS : 0);
+}
+
 /* Answers may be waiting to be read. If the process has not run during that wait either, as when
  * its gateway reads the connections first (GW-58), the wait is repeated a few times. */
 bool core_listens_after_stall(struct core *c)
@@ -138,7 +148,7 @@ bool core_listens_after_stall(struct core *c)
             *until_ns = end_of_listening_ns(c);
             c->silence.listens_left = LISTEN_REPEATS;
         }
-    } else if (c->silence.listens_left > 0 && c->now_ns >= *until_ns + LISTEN_MS * MS) {
+    } else if (may_listen_again(c) && c->now_ns >= *until_ns + LISTEN_MS * MS) {
         *until_ns = end_of_listening_ns(c);
         c->silence.listens_left--;
     } else if (c->now_ns >= *until_ns) {

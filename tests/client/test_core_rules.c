@@ -534,10 +534,36 @@ static void test_each_key_has_the_gc_epoch_of_its_group(void **state)
     }
 }
 
+/* CLI-44: after a stall, three long turns read other datagrams, and then the process stalls again.
+ * The answer to its write has been waiting all the time. */
+static void test_long_turns_leave_a_wait_for_the_next_stall(void **state)
+{
+    struct world *w = world_open(&(struct world_setup){.seed = 1, .prefer = 1});
+    struct core_completion done;
+
+    (void)state;
+    core_avoid_silent_replicas(w->core);
+    world_put(w, "k", "v", 900);
+    while (writes(w) == 0) {
+        assert_false(world_run(w, w->now_ns + w->delay_ns / 2, &done));
+    }
+    core_tick(w->core, w->now_ns += 1500 * MS_NS);
+    for (int turn = 0; turn < 3; turn++) {
+        w->now_ns += 160 * MS_NS;
+        core_receive(w->core, w->now_ns, (struct bytes){(const uint8_t *)"?", 1},
+                     (struct abi_addr){.family = 4});
+        core_tick(w->core, w->now_ns);
+    }
+    core_tick(w->core, w->now_ns += 3000 * MS_NS);
+    assert_int_equal(world_one(w, 100).status, OK);
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_each_key_has_the_gc_epoch_of_its_group),
+        cmocka_unit_test(test_long_turns_leave_a_wait_for_the_next_stall),
         cmocka_unit_test(test_get_moves_after_a_third),
         cmocka_unit_test(test_get_finds_the_only_one_that_answers),
         cmocka_unit_test(test_get_moves_at_once_when_the_node_leaves),
