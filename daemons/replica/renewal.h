@@ -30,6 +30,9 @@ struct renewal_standing {
     uint64_t compared_keys, finished_keys;
     uint32_t groups_n; /* MEM-40: the bytes of values in those groups whose size it knows */
     uint64_t groups_sized, group_bytes[GROUPS_MAX];
+    struct {
+        uint64_t host_bytes, enclave_bytes, disk_garbage_bytes, group_bytes[GROUPS_MAX];
+    } pinned; /* the sum of the shards' struct replica_pinned */
     uint64_t commits_in_one_tag, commits_across_tags, old_clients; /* for planning a split */
     enum err copy_err;
     bool is_eviction_blocked;
@@ -86,7 +89,7 @@ void renewal_report(struct renewal *k, const struct renewal_standing *now,
 enum renewal_leave renewal_leave(struct renewal *k);
 /* From the first call on, the CAS is asked more often. */
 struct renewal_others renewal_await_others(struct renewal *k);
-/* Waits for a request under way: two seconds at most. NULL is allowed. */
+/* Waits for a request under way: two seconds, or up to ten if the CAS is slow. NULL is allowed. */
 void renewal_stop(struct renewal *k);
 
 #endif

@@ -15,16 +15,26 @@ static json_t *group_list(uint64_t groups)
     return list;
 }
 
-static json_t *group_bytes_json(const struct renewal_standing *s)
+static json_t *group_bytes_json(const struct renewal_standing *s, const uint64_t *bytes)
 {
     json_t *list = json_array();
 
     for (uint32_t g = 0; g < s->groups_n; g++) {
         (void)json_array_append_new(list, (s->groups_sized >> g & 1) != 0
-                                              ? json_integer((json_int_t)s->group_bytes[g])
+                                              ? json_integer((json_int_t)bytes[g])
                                               : json_null());
     }
     return list;
+}
+
+static json_t *pinned_json(const struct renewal_standing *s)
+{
+    json_t *o = json_pack("{s:o}", "group_bytes", group_bytes_json(s, s->pinned.group_bytes));
+
+    field_set_unsigned(o, "host", s->pinned.host_bytes);
+    field_set_unsigned(o, "enclave", s->pinned.enclave_bytes);
+    field_set_unsigned(o, "disk_garbage", s->pinned.disk_garbage_bytes);
+    return o;
 }
 
 static json_t *store_json(const struct renewal_standing *s)
@@ -47,7 +57,8 @@ static json_t *store_json(const struct renewal_standing *s)
     field_set_unsigned(o, "commits_in_one_tag", s->commits_in_one_tag);
     field_set_unsigned(o, "commits_across_tags", s->commits_across_tags);
     field_set_unsigned(o, "old_clients", s->old_clients);
-    (void)json_object_set_new(o, "group_bytes", group_bytes_json(s));
+    (void)json_object_set_new(o, "group_bytes", group_bytes_json(s, s->group_bytes));
+    (void)json_object_set_new(o, "pinned", pinned_json(s));
     return o;
 }
 

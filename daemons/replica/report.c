@@ -300,6 +300,7 @@ static void add_certificate(json_t *o, const struct node *n, const struct contro
     if (identity_dates_of(identity_certificate(control_identity(control)), &d)) {
         ADD_FIELDS(o, {"certificate_issued", d.issued_s}, {"certificate_until", d.until_s});
     }
+    field_set_unsigned(o, "client_certificate_until", control_first_client_expiry(control));
     (void)json_object_set_new(o, "cas", json_string(n->options.cas));
 }
 

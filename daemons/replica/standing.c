@@ -37,7 +37,11 @@ static void add_group_sizes(const struct node *n, struct renewal_standing *to)
         unsized |= r->groups_voting & ~r->groups_sized;
         for (uint32_t g = 0; g < to->groups_n; g++) {
             to->group_bytes[g] += r->group_bytes[g];
+            to->pinned.group_bytes[g] += r->pinned.group_bytes[g];
         }
+        to->pinned.host_bytes += r->pinned.host_bytes;
+        to->pinned.enclave_bytes += r->pinned.enclave_bytes;
+        to->pinned.disk_garbage_bytes += r->pinned.disk_garbage_bytes;
     }
     to->groups_sized &= ~unsized;
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/cas_troubles.h"
 
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "common/decimal.h"
 #include "os/json_field.h"
@@ -168,25 +169,48 @@ static const char *one_of(const json_t *report, const char *name, const char *co
     return *words;
 }
 
-/* Releases before 0.7 report neither their disks' space nor the sizes of groups. */
-static void hear_capacity(struct cas *c, struct cas_trouble *t, const json_t *report)
+/* Returns the groups whose size is in the list. */
+static uint64_t read_group_bytes(const struct cas *c, const json_t *parent,
+                                 uint64_t ret[static GROUPS_MAX])
 {
-    const json_t *sizes = json_object_get(json_object_get(report, "store"), "group_bytes");
-    const struct cas_usage *u = &t->usage;
+    const json_t *sizes = json_object_get(parent, "group_bytes");
+    uint64_t sized = 0;
 
-    t->reported_s = c->clock.steady_s;
-    t->capacity = (struct capacity_report){
-        .used = {u->host_used, u->enclave_used, field_unsigned(report, "disk_needed")},
-        .limit = {u->host_limit, u->enclave_limit, field_unsigned(report, "disk_limit")}};
     /* The groups of a report from before a split have other numbers. */
     for (uint32_t g = 0; json_array_size(sizes) == c->cluster.groups_n && g < c->cluster.groups_n;
          g++) {
         const json_t *size = json_array_get(sizes, g);
 
         if (json_is_integer(size) && json_integer_value(size) >= 0) {
-            t->capacity.group_bytes[g] = (uint64_t)json_integer_value(size);
-            t->capacity.groups_sized |= UINT64_C(1) << g;
+            ret[g] = (uint64_t)json_integer_value(size);
+            sized |= UINT64_C(1) << g;
         }
+    }
+    return sized;
+}
+
+/* Releases before 0.7 report neither their disks' space nor the sizes of groups. Those before 0.8
+ * do not say what is pinned, and then a cache gets the benefit of the doubt. */
+static void hear_capacity(struct cas *c, struct cas_trouble *t, const json_t *report)
+{
+    const json_t *store = json_object_get(report, "store");
+    const json_t *pinned = json_object_get(store, "pinned");
+    const uint64_t disk = field_unsigned(report, "disk_needed");
+    const struct cas_usage *u = &t->usage;
+    struct capacity_report *r = &t->capacity;
+
+    t->reported_s = c->clock.steady_s;
+    *r = (struct capacity_report){
+        .all.used = {u->host_used, u->enclave_used, disk},
+        .limit = {u->host_limit, u->enclave_limit, field_unsigned(report, "disk_limit")},
+        .disk_garbage = lesser(field_unsigned(pinned, "disk_garbage"), disk)};
+    r->all.groups_sized = read_group_bytes(c, store, r->all.group_bytes);
+    if (pinned != NULL) {
+        r->pinned.used.host = field_unsigned(pinned, "host");
+        r->pinned.used.enclave = field_unsigned(pinned, "enclave");
+        r->pinned.groups_sized = read_group_bytes(c, pinned, r->pinned.group_bytes);
+    } else if (c->cluster.eviction.mode == EVICTION_NONE) {
+        r->pinned = r->all;
     }
 }
 

@@ -155,6 +155,8 @@ uint8_t control_self(const struct control *c);
 
 /* GROW-16: the connected clients that know no hash tags. */
 uint32_t control_old_clients(const struct control *c);
+/* The Unix time at which the first certificate of a connected client expires; 0 without clients. */
+uint64_t control_first_client_expiry(const struct control *c);
 /* CTL-20: names the peer of each connection with sessions whose key exchange was classical. */
 void control_each_classical(const struct control *c, void (*on)(void *arg, const char *peer),
                             void *arg);

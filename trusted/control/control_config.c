@@ -124,6 +124,21 @@ uint32_t control_old_clients(const struct control *c)
     return n;
 }
 
+uint64_t control_first_client_expiry(const struct control *c)
+{
+    uint64_t first_s = 0;
+
+    for (uint32_t i = 0; i < c->streams_end; i++) {
+        const struct stream *s = c->streams[i];
+
+        if (s != NULL && s->phase == STREAM_LIVE && s->has_sessions && s->role == ROLE_CLIENT &&
+            (first_s == 0 || tls_peer_until(s->tls) < first_s)) {
+            first_s = tls_peer_until(s->tls);
+        }
+    }
+    return first_s;
+}
+
 void control_each_classical(const struct control *c, void (*on)(void *arg, const char *peer),
                             void *arg)
 {

@@ -8,11 +8,15 @@
 
 enum { INDEX_PERCENT = 85 /* Beyond this share of enclave memory, the index goes to the host. */ };
 
+struct group_sizes {
+    struct capacity_use group[GROUPS_MAX];
+    uint64_t enclave_used_max; /* of any node */
+};
+
 struct model {
     const struct cluster *cluster; /* the configuration that the reports are about */
     const struct capacity_report *reports;
-    struct capacity_use group[GROUPS_MAX];
-    uint64_t enclave_used_max;
+    struct group_sizes all, pinned;
 };
 
 /* Reports come from the network, so a figure may be absurd. */
@@ -42,7 +46,7 @@ static uint64_t groups_where(const struct cluster *c, uint32_t place, bool as_vo
 
 /* Divides what one node uses among the groups in which it votes. Hash tags can make one group much
  * larger than the others. Groups whose size the node does not know share the rest evenly. */
-static void divide_use(const struct capacity_report *r, uint64_t groups,
+static void divide_use(const struct capacity_data *r, uint64_t groups,
                        struct capacity_use ret[static GROUPS_MAX])
 {
     const double n = __builtin_popcountll(groups);
@@ -84,7 +88,7 @@ static void insert_sorted(struct capacity_use *list, uint32_t *n, struct capacit
 
 /* A voter's figure is too high while it copies or drops other groups, and too low if it is from
  * before its own copy ended. So the median counts. Returns the groups that have a figure. */
-static uint64_t measure_groups(struct model *m)
+static uint64_t measure_groups(const struct model *m, bool only_pinned, struct group_sizes *ret)
 {
     struct capacity_use figures[GROUPS_MAX][NODES_MAX], share[GROUPS_MAX];
     uint32_t figures_n[GROUPS_MAX] = {0};
@@ -93,19 +97,22 @@ static uint64_t measure_groups(struct model *m)
     for (uint32_t place = 0; place < m->cluster->members_n; place++) {
         const struct capacity_report *r = &m->reports[place];
         const uint64_t groups = groups_where(m->cluster, place, true);
+        struct capacity_data data;
 
         if (r->limit.host == 0 || groups == 0) {
             continue;
         }
-        divide_use(r, groups, share);
+        data = only_pinned ? r->pinned : r->all;
+        data.used.disk -= lesser(data.used.disk, r->disk_garbage);
+        divide_use(&data, groups, share);
         for (uint32_t g = 0; g < m->cluster->groups_n; g++) {
             if ((groups >> g & 1) != 0) {
                 insert_sorted(figures[g], &figures_n[g], share[g]);
-                m->group[g] = figures[g][figures_n[g] / 2];
+                ret->group[g] = figures[g][figures_n[g] / 2];
             }
         }
         known |= groups;
-        m->enclave_used_max = greater(m->enclave_used_max, r->used.enclave);
+        ret->enclave_used_max = greater(ret->enclave_used_max, data.used.enclave);
     }
     return known;
 }
@@ -126,6 +133,27 @@ static bool will_hold(const struct config_register *r, uint32_t wish, uint32_t g
     return r->current.groups_n == 1 || (r->groups[group].target >> wish & 1) != 0;
 }
 
+/* Returns what one wish of `r` will use, with the overflow of its index in host memory. */
+static struct capacity_use add_groups(const struct group_sizes *sizes,
+                                      const struct config_register *r, uint32_t wish,
+                                      uint32_t parts, uint64_t enclave_limit)
+{
+    const uint64_t in_enclave =
+        greater(enclave_limit / 100 * INDEX_PERCENT, sizes->enclave_used_max);
+    struct capacity_use sum = {0};
+    uint64_t enclave = 0;
+
+    for (uint32_t g = 0; g < r->current.groups_n; g++) {
+        if (will_hold(r, wish, g)) {
+            sum.host += sizes->group[g / parts].host / parts;
+            sum.disk += sizes->group[g / parts].disk / parts;
+            enclave += sizes->group[g / parts].enclave / parts;
+        }
+    }
+    sum.host += enclave > in_enclave ? enclave - in_enclave : 0;
+    return sum;
+}
+
 /* Fills *ret for one wish of `r`. Returns its share of all slots. */
 static double predict(const struct model *m, const struct config_register *r, uint32_t wish,
                       struct capacity_node *ret)
@@ -133,7 +161,7 @@ static double predict(const struct model *m, const struct config_register *r, ui
     const uint32_t parts = r->current.groups_n / m->cluster->groups_n; /* of a group that splits */
     const uint32_t place = place_of_node(m->cluster, r->wishes[wish].node);
     const struct cluster *wanted = register_latest(r);
-    uint64_t held = 0, enclave = 0, in_enclave;
+    uint64_t held = 0, kept;
     double share = 0;
 
     CHECK(parts >= 1);
@@ -146,18 +174,20 @@ static double predict(const struct model *m, const struct config_register *r, ui
         held |= m->cluster->groups_n == 1 ? groups_where(m->cluster, place, false) : 0;
     }
     for (uint32_t g = 0; g < r->current.groups_n; g++) {
-        const struct capacity_use *whole = &m->group[g / parts];
+        const struct capacity_use *whole = &m->all.group[g / parts];
 
         if (will_hold(r, wish, g)) {
-            ret->used.host += whole->host / parts;
-            ret->used.disk += whole->disk / parts;
-            enclave += whole->enclave / parts;
             ret->copied_bytes += (held >> (g / parts) & 1) == 0 ? whole->host / parts : 0;
             share += 1.0 / r->current.groups_n;
         }
     }
-    in_enclave = greater(ret->limit.enclave / 100 * INDEX_PERCENT, m->enclave_used_max);
-    ret->used.host += enclave > in_enclave ? enclave - in_enclave : 0;
+    ret->used = add_groups(&m->all, r, wish, parts, ret->limit.enclave);
+    ret->pinned_host = add_groups(&m->pinned, r, wish, parts, ret->limit.enclave).host;
+    /* A full disk evicts nothing, but what does not stay in memory does not stay on disk. */
+    kept = greater(ret->limit.host, ret->pinned_host);
+    if (wanted->eviction.mode != EVICTION_NONE && ret->used.host > kept) {
+        ret->used.disk = to_bytes((double)ret->used.disk * (double)kept / (double)ret->used.host);
+    }
     return share;
 }
 
@@ -174,10 +204,11 @@ void capacity_estimate(const struct config_register *now, const struct config_re
 {
     struct model m = {.cluster = register_latest(now), .reports = reports};
     struct config_register before, after;
-    const uint64_t known = measure_groups(&m);
+    const uint64_t known = measure_groups(&m, false, &m.all);
     uint32_t fullest = 0;
     double largest = 0;
 
+    (void)measure_groups(&m, true, &m.pinned);
     before = *now;
     after = *next;
     register_preview_split(&before);
@@ -192,7 +223,7 @@ void capacity_estimate(const struct config_register *now, const struct config_re
         const double share = predict(&m, &before, i, &was);
 
         largest = share > largest ? share : largest;
-        fullest = (uint32_t)greater(fullest, capacity_percent(was.used.host, was.limit.host));
+        fullest = (uint32_t)greater(fullest, capacity_percent(was.pinned_host, was.limit.host));
     }
     for (; ret->nodes_n < after.wishes_n; ret->nodes_n++) {
         struct capacity_node *n = &ret->node[ret->nodes_n], was = {0};
@@ -202,8 +233,8 @@ void capacity_estimate(const struct config_register *now, const struct config_re
         const double share_before = is_new ? largest : predict(&m, &before, wish, &was);
 
         n->lacks_memory =
-            is_too_full(n->used.host, n->limit.host,
-                        is_new ? fullest : capacity_percent(was.used.host, was.limit.host));
+            is_too_full(n->pinned_host, n->limit.host,
+                        is_new ? fullest : capacity_percent(was.pinned_host, was.limit.host));
         n->lacks_disk = is_too_full(n->used.disk, n->limit.disk,
                                     capacity_percent(was.used.disk, was.limit.disk));
         ret->adds_load |= share > share_before + 0.5 / GROUPS_MAX;

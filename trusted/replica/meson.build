@@ -27,6 +27,7 @@ replica_sources = files(
     'replica_look.c',
     'replica_members.c',
     'replica_peer.c',
+    'replica_pinned.c',
     'replica_report.c',
     'replica_room.c',
     'replica_tunnels.c',

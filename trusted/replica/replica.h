@@ -101,6 +101,13 @@ struct replica_space_report {
     bool is_full;
 };
 
+/* What can be neither evicted nor freed (replica_pinned.h). */
+struct replica_pinned {
+    uint64_t host_bytes, enclave_bytes;
+    uint64_t group_bytes[GROUPS_MAX]; /* of values */
+    uint64_t disk_garbage_bytes;      /* the part of `needed_bytes` that collection would free */
+};
+
 struct replica_report {
     struct replica_space_report space;
     struct rpc_counters rpc;
@@ -135,6 +142,7 @@ struct replica_report {
     /* The bytes of values in `groups_sized`. Slices share their counts, and are left out. */
     uint64_t groups_sized, group_bytes[GROUPS_MAX];
     uint64_t shedding; /* keys of groups that were left, still to be forgotten */
+    struct replica_pinned pinned;
 };
 
 RESULT replica_init(const struct replica_config *c, struct replica **ret); /* ENCLAVE_MEMORY */

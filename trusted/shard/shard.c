@@ -8,6 +8,7 @@
 #include "trusted/replica/replica_access.h"
 #include "trusted/replica/replica_cache.h"
 #include "trusted/replica/replica_clocks.h"
+#include "trusted/replica/replica_pinned.h"
 #include "trusted/wire/rpc_wire.h"
 
 #include <stdatomic.h>
@@ -64,6 +65,7 @@ struct shard {
     uint64_t charged, others; /* what we have added to the pool's sum, and the other shards */
     uint64_t charge_step;
     struct rpc_heard unopened, report_unopened;
+    struct pinned_walk pinned_walk;
 
     /* One packet each way in enclave memory: the host cannot change what we look at. */
     _Alignas(64) uint8_t rx_private[DATAGRAM_MAX];
@@ -112,7 +114,7 @@ static void run_command(struct shard *s, struct shard_command *c)
         replica_leave(s->replica);
         break;
     case SHARD_REPORT:
-        replica_report(s->replica, &s->report);
+        replica_report_with_pinned(s->replica, s->now_ns, &s->pinned_walk, &s->report);
         hot_keys_take(replica_hot_keys(s->replica), s->now_ns, c->hot);
         s->report_host = s->host;
         s->report_unopened = s->unopened;

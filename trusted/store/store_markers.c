@@ -27,6 +27,13 @@ uint64_t store_walk_page_bytes(struct store *s, struct store_walk *w)
     return page_bytes_of(value_body(true, value));
 }
 
+bool store_walk_may_expire(struct store *s)
+{
+    const uint32_t value = store_record_load(store_index_here(s->index)).value;
+
+    return (value & STORE_HEADED) != 0 && (value & (STORE_EXPIRES | STORE_INTENT)) != 0;
+}
+
 static void compare_roots(struct bytes old_value, const struct store_write *w,
                           struct store_orphans *ret)
 {

@@ -15,5 +15,8 @@
 void store_enable_markers(struct store *s, const struct partitioning *p);
 /* The bytes of the pages of the key at which the walk stands, as its root states them. */
 uint64_t store_walk_page_bytes(struct store *s, struct store_walk *w);
+/* Whether the key at which the last walk stands has a time to live, or is an intent that may give
+ * it one. This opens no value. */
+bool store_walk_may_expire(struct store *s);
 
 #endif

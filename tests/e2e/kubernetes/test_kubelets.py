@@ -108,14 +108,14 @@ class Kubelets(Lab):
 
     def test_a_full_store_is_not_squeezed(self):
         self.install({"nodes": 5, "groups": 16, "nodePods.resources.limits.memory": "700Mi"})
-        self.assertEqual(self.redis("".join(f"setrange big:{i} 99999 x\n" for i in range(575))).split(), ["100000"] * 575)
+        self.assertEqual(self.redis("".join(f"setrange big:{i} 99999 x\n" for i in range(680))).split(), ["100000"] * 680)
         self.helm("upgrade", {"nodes": 3})
         self.await_status("^stopped: .*does not fit on 3 nodes")
         self.check("too few nodes")
         self.change("five larger nodes", {"nodes": 5, "memory": "1Gi", "nodePods.resources.limits.memory": "2Gi"})
         self.change("four nodes", {"nodes": 4})
         self.assertEqual([m["host_memory"] for m in self.cluster()["members"]], [1 << 30] * 4)
-        self.assertEqual(self.redis("exists " + " ".join(f"big:{i}" for i in range(575))), "575")
+        self.assertEqual(self.redis("exists " + " ".join(f"big:{i}" for i in range(680))), "680")
         # The deletion of the namespace must also end the pods that wait here.
         self.kubectl("scale", "statefulset/avocado", "--replicas=2")
         self.await_status("^stopped: 2 nodes cannot hold")

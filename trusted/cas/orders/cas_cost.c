@@ -29,29 +29,25 @@ static void estimate(struct cas *c, const struct config_register *next, struct c
     capacity_estimate(&c->reg, next, ret->reports, &ret->estimate);
 }
 
-/* Under any other policy we do not know how much could be evicted. */
-static bool evicts_any_key(const struct cas *c)
-{
-    return c->cluster.eviction.mode == EVICTION_ALLKEYS_LRU && c->cluster.eviction.prefixes_n == 0;
-}
-
 static RESULT check_space(const struct cas *c, const struct capacity_estimate *e,
                           struct explain *why)
 {
+    const bool is_cache = c->cluster.eviction.mode != EVICTION_NONE;
     uint32_t worst = 0;
 
     for (const struct capacity_node *n = e->node; n < e->node + e->nodes_n; n++) {
-        const uint32_t memory = capacity_percent(n->used.host, n->limit.host);
+        const uint32_t memory = capacity_percent(n->pinned_host, n->limit.host);
         const uint32_t disk = capacity_percent(n->used.disk, n->limit.disk);
 
-        if (n->lacks_memory && !evicts_any_key(c) && memory > worst) {
+        if (n->lacks_memory && memory > worst) {
             worst = memory;
-            explain(why,
-                    "the data does not fit on %u nodes: node %u would use %u %% of its memory, and "
-                    "writes would fail; first add a node, delete keys, or raise the memory to at "
-                    "least %llu MiB with 'avocado grow --host-memory'",
-                    e->nodes_n, n->node, memory,
-                    (unsigned long long)(n->limit.host >> 20) * (memory + 1) / 80 + 1);
+            explain(
+                why,
+                "the data does not fit on %u nodes: node %u would use %u %% of its memory%s, and "
+                "writes would fail; first add a node, delete keys, or raise the memory to at "
+                "least %llu MiB with 'avocado grow --host-memory'",
+                e->nodes_n, n->node, memory, is_cache ? " for keys that cannot be evicted" : "",
+                (unsigned long long)(n->limit.host >> 20) * (memory + 1) / 80 + 1);
         }
         if (n->lacks_disk && disk > worst) {
             worst = disk;
@@ -154,13 +150,14 @@ static json_t *node_json(const struct cas *c, const struct cost *cost,
 
     field_set_unsigned(o, "node", n->node);
     field_set_unsigned(o, "host_after", n->used.host);
+    field_set_unsigned(o, "host_pinned", n->pinned_host);
     field_set_unsigned(o, "host_limit", greater(n->limit.host, host_memory));
     field_set_unsigned(o, "copied_bytes", n->copied_bytes);
     if (now != NULL && now->limit.host != 0) {
-        field_set_unsigned(o, "host_used", now->used.host);
+        field_set_unsigned(o, "host_used", now->all.used.host);
     }
     if (now != NULL && n->limit.disk != 0) {
-        field_set_unsigned(o, "disk_used", now->used.disk);
+        field_set_unsigned(o, "disk_used", now->all.used.disk);
         field_set_unsigned(o, "disk_after", n->used.disk);
         field_set_unsigned(o, "disk_limit", n->limit.disk);
     }
@@ -177,7 +174,8 @@ json_t *cas_cost_json(struct cas *c, const struct config_register *next, uint64_
     estimate(c, next, &cost);
     for (uint32_t i = 0; cas_vacancies(c) == 0 && i < e->nodes_n; i++) {
         (void)json_array_append_new(nodes, node_json(c, &cost, &e->node[i], host_memory));
-        evicts |= e->node[i].lacks_memory && evicts_any_key(c);
+        evicts |= c->cluster.eviction.mode != EVICTION_NONE && e->adds_load &&
+                  e->node[i].used.host > greater(e->node[i].limit.host, host_memory);
     }
     (void)json_object_update_new(o,
                                  json_pack("{s:o,s:b,s:b,s:b}", "nodes", nodes, "evicts", evicts,
