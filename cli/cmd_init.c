@@ -134,7 +134,11 @@ static enum err describe_cluster(const struct init *o, struct cluster *ret, stru
     w.is_vacant = true;
     w.nodes = w.nodes == 0 ? w.factor : w.nodes;
     w.workers = w.workers == 0 ? room_workers(w.enclave_memory, w.host_memory) : w.workers;
-    return found_describe(&w, NULL, ret, &unused, why);
+    TRY(found_describe(&w, NULL, ret, &unused, why));
+    if (o->in_enclave.bundle == NULL) { /* The enclaves of a bundle have a fixed size. */
+        found_raise_defaults(&w, ret);
+    }
+    return OK;
 }
 
 static enum err write_foundation(struct machine *m, const struct init *o, struct explain *why)
@@ -287,7 +291,8 @@ static const char *default_dir(void)
     {"value-max", "BYTES", "largest value (default 1M)", OPTION_BYTES, &(w)->value_max, 1, \
      VALUE_MAX, NULL}, \
     {"enclave-memory", "BYTES", \
-     "each node's protected memory, for keys and index (default 94M)", OPTION_BYTES, \
+     "each node's protected memory, for keys and index (default 94M, or what the other " \
+     "sizes need)", OPTION_BYTES, \
      &(w)->enclave_memory, 8 * (mib), (mib) << 20, NULL}, \
     {"host-memory", "BYTES", "each node's memory for encrypted values (default 1G)", \
      OPTION_BYTES, &(w)->host_memory, 8 * (mib), (mib) << 24, NULL}

@@ -5,6 +5,7 @@
 #include "admin/policy_edit.h"
 #include "admin/role_rules.h"
 #include "admin/supervisor/enclave.h"
+#include "common/arithmetic.h"
 #include "common/hex.h"
 #include "os/net/ports.h"
 #include "trusted/attest/attest.h"
@@ -190,12 +191,50 @@ RESULT found_describe(const struct found_wishes *w, const struct cluster *previo
     return OK;
 }
 
-RESULT found_check_sizes(const struct cluster *c, struct explain *why)
+static uint64_t recommended_enclave_memory(const struct cluster *c)
+{
+    return greater(sizes_enclave_for_groups(c->groups_n, c->shards),
+                   sizes_enclave_for_values(c->value_max, c->shards));
+}
+
+void found_raise_defaults(const struct found_wishes *w, struct cluster *c)
+{
+    if (w->enclave_memory == 0) {
+        c->enclave_memory = greater(c->enclave_memory, recommended_enclave_memory(c));
+    }
+    if (w->host_memory == 0) {
+        c->host_memory = greater(c->host_memory, sizes_host_for_values(c->value_max, c->shards));
+    }
+}
+
+static RESULT check_recommended(const struct cluster *c, struct explain *why)
 {
     /* One group and the default value_max are allowed with any memory. */
     const struct cluster least = {.groups_n = 1, .value_max = VALUE_MAX_DEFAULT};
 
-    return sizes_check(&least, c, why) == OK ? OK : ERR_USAGE;
+    return sizes_check(&least, c, why);
+}
+
+/* The rules of `avocado grow` have a margin: they count each value twice, and let one node hold
+ * every group. The default memory is never refused, because a bundle or a chart may fix it. */
+RESULT found_check_sizes(const struct cluster *c, struct explain *why)
+{
+    struct cluster bare = *c;
+    struct explain unused;
+
+    bare.value_max = c->value_max / 2 + 1;
+    bare.groups_n = c->groups_n * c->replication_factor / c->members_n / 2;
+    if (c->enclave_memory >= ENCLAVE_MEMORY_DEFAULT) {
+        bare.value_max = bare.groups_n = 1;
+    }
+    if (check_recommended(c, why) == OK) {
+        return OK;
+    }
+    if (check_recommended(&bare, &unused) != OK) {
+        return ERR_USAGE;
+    }
+    cli_error("warning: the nodes may run short of memory: %s", why->text);
+    return OK;
 }
 
 void found_warn_of_division(const char *cause)

@@ -46,7 +46,9 @@ RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct
 RESULT found_describe(const struct found_wishes *w, const struct cluster *previous,
                       struct cluster *ret, uint16_t *ret_cas_port, struct explain *why);
 
-/* USAGE if `avocado grow` would refuse to reach these sizes. */
+/* Raises each memory of a new cluster that `w` leaves open to what its other sizes call for. */
+void found_raise_defaults(const struct found_wishes *w, struct cluster *c);
+/* USAGE if these sizes cannot work together. Warns if `avocado grow` would ask for more memory. */
 RESULT found_check_sizes(const struct cluster *c, struct explain *why);
 /* Warns on standard error if the cluster that is about to be created forfeits hash tags. */
 void found_warn_of_choices(const struct cluster *c);

@@ -5,11 +5,13 @@ import json
 import os
 import shutil
 import signal
+import socket
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import BUILD, OK, REFUSED, USAGE, Case, Cluster, Machines, free_ports, kill_all, run
+from cluster import BUILD, HANG_S, OK, REFUSED, USAGE, Case, Cluster, Machines, free_ports, kill_all, run
+from gateway import Connection
 
 MIB = 1 << 20
 SHARED = ("--groups", 8, "--hash-tags", "--host-memory", "8M", "--enclave-memory", "32M")
@@ -67,6 +69,52 @@ class Costs(Case):
             self.expect(c.avocado("put", "new", "v"), OK)
             self.expect(c.avocado("del", *(f"k{i}" for i in range(400))), OK)
             self.eventually("it is replaced once they fit", lambda: c.members()["absent"] == [4])
+
+    def test_a_full_cache_replaces_a_silent_node(self):
+        with Cluster(*SHARED, "--durable", "--eviction", "allkeys-lru page:", nodes=4, restart=True) as c:
+            self.expect(c.avocado("import", "-", stdin=records(b"order:", 1)), OK)
+            self.expect(c.avocado("import", "-", stdin=records(b"page:", 12)), OK)
+            self.expect(c.member("remove", 4, "--dry-run"), OK, "will be evicted")
+            self.expect(c.member("replace-after", 8), OK)
+            c.pause(4)
+            self.eventually("it is replaced", lambda: (m := c.members())["absent"] == [4] and m["state"] == "whole")
+            self.expect(c.avocado("put", "new", "v"), OK)
+            self.assertEqual(self.expect(c.avocado("scan", "--prefix", "order:"), OK).stdout.count(b"order:"), 128)
+
+    def test_tombstones_do_not_keep_a_silent_node(self):
+        """Its silence keeps them from being collected, and their index is too large for the others."""
+        with Cluster(*SHARED[:-1], "12M", nodes=4, restart=True) as c:
+            keys = b"".join(b"%d-%s\t1\n" % (i, b"k" * 900) for i in range(17000))
+            self.expect(c.member("replace-after", 0), OK)
+            self.expect(c.avocado("import", "-", stdin=keys), OK)
+            self.expect(c.member("remove", 4, "--dry-run"), REFUSED, "does not fit")
+            c.pause(4)
+            self.expect(c.avocado("del", "--prefix", "", "--yes"), OK)
+            self.expect(c.member("replace-after", 8), OK)
+            self.eventually("it is replaced", lambda: (m := c.members())["absent"] == [4] and m["state"] == "whole")
+            self.eventually("they are collected", lambda: sum(s["store"]["tombstones"] for s in c.shards(1, 2, 3)) == 0)
+
+    def test_only_what_the_policy_spares_must_fit(self):
+        """Each half of the data fits on one node, and both do not. One half is a collection in pages."""
+        port = free_ports(1)[0]
+        with Cluster(*SHARED, "--rf", 1, "--workers", 2, "--redis", port, nodes=2) as c, \
+                Connection(socket.create_connection(("127.0.0.1", port), HANG_S)) as redis:
+            def fits_under(*policy):
+                self.expect(run("avocado", "eviction", *policy, "--dir", c.dir), OK)
+                return c.member("remove", 2, "--dry-run").returncode == OK
+
+            for i in range(560):
+                self.assertEqual(redis("SET", f"page:{i}", "v" * 8000, "EX", 3600), "OK")
+                self.assertEqual(redis("HSET", f"cart:{i % 16}", i, "v" * 8000), 1)
+            self.assertFalse(fits_under("noeviction"))
+            for policy in ["allkeys-lru"], ["allkeys-lru", "cart:"], ["volatile-lru"]:
+                self.eventually(policy, lambda: fits_under(*policy))
+            self.eventually("nothing has the prefix and a time to live", lambda: not fits_under("volatile-ttl", "cart:"))
+            self.expect(c.member("remove", 2), REFUSED, "for keys that cannot be evicted")
+            for i in range(16):
+                self.assertEqual(redis("EXPIRE", f"cart:{i}", 3600), 1)
+            self.eventually("the collections may be evicted", lambda: fits_under("volatile-ttl", "cart:"))
+            self.eventually("no key has the prefix", lambda: not fits_under("allkeys-lru", "other:"))
 
     def test_a_machine_whose_removal_was_cancelled_still_restarts_its_node(self):
         with Machines("--rf", 1, "--nodes", 2, "--groups", 2, "--hash-tags") as m:
@@ -168,6 +216,17 @@ class Choices(Case):
         for name, options in ("plain", []), ("tags", ["--hash-tags"]):
             done = self.expect(run("avocado", *owner, "--workers", 2, *options, "--dir", self.folder / name), OK)
             self.assertEqual(b"can never be turned on" in done.stderr, not options)
+
+    def test_init_raises_a_default_that_is_too_small_and_warns_of_a_choice(self):
+        for options, memory, warns in ((["--value-max", "16M", "--workers", 2], 128, False),
+                                       (["--value-max", "16M", "--workers", 8], 512, False),
+                                       (["--nodes", 16, "--workers", 16], 96, False),
+                                       (["--value-max", "16M", "--workers", 4, "--enclave-memory", "94M"], 94, True),
+                                       (["--nodes", 16, "--groups", 64, "--enclave-memory", "32M"], 32, True)):
+            with self.subTest(options), Machines("--hash-tags", *options) as m:
+                self.assertEqual(b"may run short of memory" in self.expect(m.start_cas(), OK).stderr, warns)
+                if memory != 94:  # The policy leaves the default out.
+                    self.expect(m.owner("policy", "show"), OK, f"enclave_memory: {memory}MiB")
 
     def test_a_division_without_hash_tags_gets_a_warning(self):
         with Machines("--groups", 4) as m:
