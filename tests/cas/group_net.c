@@ -165,21 +165,41 @@ static void deliver(struct net *n, struct post *p)
     free(body);
 }
 
+static bool is_stopped(const struct member *m)
+{
+    return m != NULL && m->period_ms != 0 &&
+           (m->net->ms + m->phase_ms) % m->period_ms >= CAS_TICK_MS;
+}
+
+static bool waits_for_stopped(const struct net *n, const struct post *p)
+{
+    if (p->state == POST_BACK) {
+        return is_stopped(p->from);
+    }
+    for (const struct member *m = n->member; m < n->member + NET_MEMBERS; m++) {
+        if (is_stopped(m) && strcmp(m->self.address, p->address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void step(struct net *n)
 {
     struct explain why;
 
     n->ms += STEP_MS;
     for (struct post *p = n->post; p < n->post + NET_POSTS; p++) {
-        if (p->body != NULL && p->due_ms <= n->ms) {
+        if (p->body != NULL && p->due_ms <= n->ms && !waits_for_stopped(n, p)) {
             deliver(n, p);
-        } else if (p->from != NULL && p->timeout_ms <= n->ms) {
+        } else if (p->from != NULL && p->timeout_ms <= n->ms && !is_stopped(p->from)) {
+            n->timeouts++;
             tell_sender(n, p, "");
         }
     }
     for (struct member *m = n->member; n->ms % CAS_TICK_MS == 0 && m < n->member + NET_MEMBERS;
          m++) {
-        if (m->group != NULL) {
+        if (m->group != NULL && !is_stopped(m)) {
             cas_group_tick(m->group, now(n));
         }
         if (m->group != NULL && cas_group_fate(m->group, &why) != OK) {

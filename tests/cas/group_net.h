@@ -21,7 +21,8 @@ struct member {
     enum err fate;
     struct secret root; /* of a blank state; otherwise that is the seal key */
     bool has_root;
-    unsigned side; /* members reach those on their own side */
+    unsigned side;                /* members reach those on their own side */
+    unsigned period_ms, phase_ms; /* It runs for only one tick of each period; 0: all the time. */
 };
 
 /* A message, and later its answer. */
@@ -41,7 +42,8 @@ struct net {
     struct member member[NET_MEMBERS];
     struct post post[NET_POSTS];
     unsigned asked;
-    unsigned mischief;             /* of 100 messages so many are lost, late or repeated */
+    unsigned timeouts; /* of messages so far; each would cost a real member a handshake */
+    unsigned mischief; /* of 100 messages so many are lost, late or repeated */
     void (*meddle)(struct net *n); /* called between any two steps; may be NULL */
     struct cas_response *awaited;
     char invite[64];

@@ -2,6 +2,7 @@
 /* The CAS as a group, QRM-1 to QRM-13. `test_cas_group FIRST N` runs other seeds. */
 #include "tests/cas/group_net.h"
 #include "tests/cas/host_disk.h"
+#include "trusted/cas/cas_internal.h"
 #include "trusted/cas/group/cas_box.h"
 
 #include <setjmp.h>
@@ -300,6 +301,61 @@ static void test_five_go_on_without_two_and_a_standby_takes_over(void **state)
     expect_group(6, 5, 4);
 }
 
+/* Members `first` to 2 then run for one tick of each period, each at another moment. */
+static void starve(unsigned first, unsigned period_ms)
+{
+    for (unsigned i = first; i < 3; i++) {
+        net.member[i].period_ms = period_ms;
+        net.member[i].phase_ms = i * period_ms / 3;
+    }
+}
+
+/* QRM-38 */
+static void test_slow_members_keep_their_leader(void **state)
+{
+    const unsigned periods_ms[] = {900, 1800, 3000};
+    unsigned client = 0;
+    uint64_t term, died_ms;
+
+    (void)state;
+    net_grow(&net, 3);
+    term = cas_term(net.member[0].cas);
+    for (unsigned first = 0; first < 2; first++) { /* with the leader, and without it */
+        for (size_t i = 0; i < sizeof(periods_ms) / sizeof(periods_ms[0]); i++) {
+            starve(first, periods_ms[i]);
+            net_run(&net, 60000);
+            net.timeouts = 0;
+            for (net.asked = 0; net.asked < 3; net.asked++) {
+                assert_true(revoke_client(++client));
+            }
+            net_run(&net, 60000);
+            assert_int_equal(net.timeouts, 0);
+            assert_ptr_equal(net_leader(&net), &net.member[0]);
+            assert_int_equal(cas_term(net.member[0].cas), term);
+        }
+        starve(0, 0);
+        net_run(&net, 30000);
+    }
+
+    /* Afterwards a dead leader is replaced as quickly as ever. */
+    net_kill(&net.member[0]);
+    died_ms = net.ms;
+    net.asked = 1;
+    assert_true(revoke_client(++client));
+    assert_true(net.ms < died_ms + 2000);
+}
+
+static void test_slow_members_elect_a_leader(void **state)
+{
+    (void)state;
+    net_grow(&net, 3);
+    net_kill(&net.member[0]);
+    starve(1, 3000);
+    net_run(&net, 180000);
+    net.asked = 1;
+    assert_true(revoke_client(1));
+}
+
 static void test_members_that_are_gone_use_up_no_seats(void **state)
 {
     static struct member eighth = {.self = {.address = "eighth:7000"}};
@@ -420,6 +476,8 @@ int main(int argc, char **argv)
     const char *more = getenv("AVOCADO_CAS_SEEDS");
     const struct CMUnitTest tests[] = {
         CASE(test_five_go_on_without_two_and_a_standby_takes_over),
+        CASE(test_slow_members_keep_their_leader),
+        CASE(test_slow_members_elect_a_leader),
         CASE(test_members_that_are_gone_use_up_no_seats),
         CASE(test_after_a_power_cut_it_takes_all),
         CASE(test_a_new_disk_takes_the_seat_at_its_address_and_gets_a_long_state),

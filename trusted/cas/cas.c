@@ -158,6 +158,7 @@ static void release(struct cas *c)
     pki_pair_free(&c->ca);
     pki_pair_free(&c->ca_other);
     free(c->ca_bundle);
+    X509_STORE_free(c->ca_anchors);
     cas_secret_free(c->policy_text);
     json_decref(c->annex);
     json_decref(c->keys);

@@ -3,9 +3,9 @@
 #include "common/decimal.h"
 #include "trusted/cas/cas_internal.h"
 #include "trusted/pki/pki_link.h"
+#include "trusted/pki/pki_pem.h"
 
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
 #include <stdio.h>
@@ -16,6 +16,30 @@ enum { CA_DAYS = 3650 };
 RESULT cas_ca_make(uint64_t now_s, struct pki_pair *ret, struct explain *why)
 {
     return pki_make_ca("avocado cluster CA", now_s, CA_DAYS, ret, why);
+}
+
+/* Every request needs these certificates, and parsing one costs more than the rest of a report. */
+static bool parse_anchors(struct cas *c)
+{
+    X509_STORE *store = X509_STORE_new();
+    X509 *ca = pki_cert_read(c->ca.cert_pem), *other = pki_cert_read(c->ca_other.cert_pem);
+    struct identity_dates dates = {0};
+    const bool good =
+        store != NULL && ca != NULL && identity_dates_of(ca, &dates) &&
+        X509_STORE_add_cert(store, ca) == 1 &&
+        (c->ca_other.cert_pem == NULL || (other != NULL && X509_STORE_add_cert(store, other) == 1));
+
+    X509_free(ca);
+    X509_free(other);
+    ERR_clear_error();
+    if (!good) {
+        X509_STORE_free(store);
+        return false;
+    }
+    X509_STORE_free(c->ca_anchors);
+    c->ca_anchors = store;
+    c->ca_until_s = dates.until_s;
+    return true;
 }
 
 bool cas_ca_set_bundle(struct cas *c)
@@ -37,27 +61,14 @@ bool cas_ca_set_bundle(struct cas *c)
     }
     free(c->ca_bundle);
     c->ca_bundle = text;
-    return true;
-}
-
-static bool add_anchor(X509_STORE *store, const char *pem)
-{
-    BIO *bio = BIO_new_mem_buf(pem, -1);
-    X509 *ca = bio == NULL ? NULL : PEM_read_bio_X509(bio, NULL, NULL, NULL);
-    bool good = ca != NULL && X509_STORE_add_cert(store, ca) == 1;
-
-    X509_free(ca);
-    BIO_free(bio);
-    return good;
+    return parse_anchors(c);
 }
 
 bool cas_ca_issued(const struct cas *c, X509 *cert)
 {
-    X509_STORE *store = X509_STORE_new();
     X509_STORE_CTX *ctx = X509_STORE_CTX_new();
-    bool good = store != NULL && ctx != NULL && add_anchor(store, c->ca.cert_pem) &&
-                (c->ca_other.cert_pem == NULL || add_anchor(store, c->ca_other.cert_pem)) &&
-                X509_STORE_CTX_init(ctx, store, cert, NULL) == 1 &&
+    bool good = c->ca_anchors != NULL && ctx != NULL &&
+                X509_STORE_CTX_init(ctx, c->ca_anchors, cert, NULL) == 1 &&
                 X509_STORE_CTX_set_purpose(ctx, X509_PURPOSE_SSL_CLIENT) == 1;
 
     if (good) {
@@ -65,7 +76,6 @@ bool cas_ca_issued(const struct cas *c, X509 *cert)
         good = X509_verify_cert(ctx) == 1;
     }
     X509_STORE_CTX_free(ctx);
-    X509_STORE_free(store);
     ERR_clear_error();
     return good;
 }
@@ -250,27 +260,13 @@ void cas_ca_heard(struct cas_turn *t)
     }
 }
 
-static uint64_t end_of(const char *pem)
-{
-    BIO *bio = BIO_new_mem_buf(pem, -1);
-    X509 *ca = bio == NULL ? NULL : PEM_read_bio_X509(bio, NULL, NULL, NULL);
-    struct identity_dates d = {0};
-
-    if (ca != NULL) {
-        (void)identity_dates_of(ca, &d);
-    }
-    X509_free(ca);
-    BIO_free(bio);
-    return d.until_s;
-}
-
 void cas_ca_describe(struct cas *c, json_t *to)
 {
     const enum step due = step_due(c);
 
     field_set_unsigned(to, "ca_step", c->ca_step.n);
     field_set_unsigned(to, "ca_step_at", c->ca_step.at_s);
-    field_set_unsigned(to, "ca_until", end_of(c->ca.cert_pem));
+    field_set_unsigned(to, "ca_until", c->ca_until_s);
     field_set_unsigned(to, "ca_waits_for_node", node_behind(c));
     if (due != STEP_ADD) {
         const char *pace = is_hurried(c) ? "now" : is_automatic(c) ? "gradual" : "manual";

@@ -110,7 +110,9 @@ struct cas {
     struct pki_pair ca;       /* issues */
     struct pki_pair ca_other; /* is trusted, too: the next one, or without a key the former one */
     struct cas_ca_step ca_step;
+    uint64_t ca_until_s;        /* when the certificate of `ca` expires */
     char *ca_bundle;            /* certificates of both, and the links from former ones */
+    X509_STORE *ca_anchors;     /* both certificates, parsed */
     json_t *keys, *issued;      /* cas_keys.h; may be NULL */
     json_t *gateways;           /* cas_gateway_list.c; may be NULL */
     struct cas_reports reports; /* not stored */

@@ -1,6 +1,6 @@
 cas_store_sources = files('store/cas_anchor.c', 'store/cas_history.c', 'store/cas_store.c', 'store/cas_store_copy.c', 'store/cas_store_notes.c', 'store/cas_store_read.c', 'store/cas_store_rekey.c', 'store/cas_store_rewrite.c', 'store/cas_store_rows.c')
 cas_group_sources = files('group/cas_group.c', 'group/cas_group_desk.c', 'group/cas_group_disks.c', 'group/cas_group_lead.c',
-    'group/cas_group_moves.c', 'group/cas_seats.c', 'group/cas_seats_zones.c')
+    'group/cas_group_moves.c', 'group/cas_group_pace.c', 'group/cas_seats.c', 'group/cas_seats_zones.c')
 cas_lib = static_library('cas', files(
     'cas.c',
     'cas_admin.c',

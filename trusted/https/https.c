@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/https/https_internal.h"
 
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "os/address.h"
 #include "os/clock.h"
@@ -33,6 +34,7 @@ struct call {
     const struct https_ask *ask;
     struct explain *why;
     uint64_t until_ms;
+    uint64_t expected_ms; /* for an answer on this connection, by its handshake and past answers */
     int fd;
     SSL_CTX *ctx;
     SSL *ssl;
@@ -50,6 +52,13 @@ struct https_line {
 
 /* The other end closes a line 30 s after its last good answer, CAS-3. */
 enum { LINE_IDLE_MS = 25000, LINE_LIFE_MS = 600000 };
+
+enum {
+    ANSWER_PER_HANDSHAKE = 4, /* A forwarded request takes about so many round trips. */
+    EXPECTED_MARGIN = 3,
+    EXPECTED_DECAY_SHARE = 8,
+    EXTENSION_MAX = 4, /* times the caller's timeout */
+};
 
 /* Waits until the socket can do this; false when time is over. */
 static bool wait_for(const struct call *c, short what)
@@ -377,10 +386,21 @@ static enum err take_answer(const struct call *c, struct bytes from, struct http
     return OK;
 }
 
+/* QRM-13: a CAS that has shown itself alive but slow gets more time than the caller has allowed. To
+ * give up would waste its work, and the next attempt would cost it a handshake on top. */
+static uint64_t answer_deadline(const struct call *c)
+{
+    const uint64_t most_ms = EXTENSION_MAX * (uint64_t)c->try->timeout_ms;
+
+    return greater(c->try->until_ms,
+                   clock_now_ms() + lesser(EXPECTED_MARGIN * c->expected_ms, most_ms));
+}
+
 static enum err converse(struct call *c, struct https_answer *ret)
 {
     struct https_answer answer = {0};
     char *text = NULL;
+    uint64_t began_ms;
     size_t n = 0;
     enum err err;
 
@@ -389,14 +409,19 @@ static enum err converse(struct call *c, struct https_answer *ret)
     if (c->ssl == NULL) {
         TRY(connect_any(c));
         TRY(make_tls(c));
+        began_ms = clock_now_ms();
         TRY(handshake(c));
         c->try->connected_ms = clock_now_ms();
+        c->expected_ms = ANSWER_PER_HANDSHAKE * (c->try->connected_ms - began_ms);
         TRY(judge_peer(c, &answer));
     }
     c->try->was_sent = true;
-    c->until_ms = c->try->until_ms;
+    c->until_ms = answer_deadline(c);
+    began_ms = clock_now_ms();
     TRY(send_ask(c));
     TRY(receive(c, &text, &n));
+    c->expected_ms =
+        greater(clock_now_ms() - began_ms, c->expected_ms - c->expected_ms / EXPECTED_DECAY_SHARE);
     err = take_answer(c, (struct bytes){(const uint8_t *)text, n}, &answer);
     OPENSSL_cleanse(text, n);
     free(text);

@@ -49,7 +49,7 @@ struct https_ask {
     struct bytes body;         /* JSON; n == 0: none */
     X509 *cert;                /* NULL: no client certificate */
     EVP_PKEY *key;
-    uint32_t timeout_ms;
+    uint32_t timeout_ms; /* https_call gives a slow CAS up to four times as much for its answer. */
 };
 
 struct https_answer {

@@ -6,6 +6,7 @@
 
 struct https_try {
     uint64_t greeted_ms, until_ms; /* deadlines of the handshake and of the answer */
+    uint32_t timeout_ms;           /* of the whole call, which limits an extension; 0: none */
     uint64_t connected_ms;         /* when the last handshake was complete; 0: none was */
     bool was_sent;                 /* the other end may have got the request */
 };

@@ -66,18 +66,22 @@ static bool ask_over_line(const struct https_peer *peer, const struct https_ask 
                           struct https_answer *ret)
 {
     struct https_peer one = *peer;
-    struct https_ask brief = *ask;
+    uint32_t brief_ms = ask->timeout_ms;
     struct https_answer answer;
     struct explain why;
 
     if (n > 1) {
-        brief.timeout_ms = (is_patient ? 3 : 1) * (brief.timeout_ms / 4);
+        brief_ms = (is_patient ? 3 : 1) * (brief_ms / 4);
     }
     for (const struct address *a = all; a < all + n; a++) {
+        const uint64_t until_ms = clock_now_ms() + brief_ms;
+        struct https_try try = {
+            .greeted_ms = until_ms, .until_ms = until_ms, .timeout_ms = ask->timeout_ms};
+
         memcpy(one.host, a->host, sizeof(one.host));
         one.port = a->port;
         if (https_line_fits(*peer->line, &one, ask) &&
-            https_line_call(&one, &brief, &answer, &why) == OK) {
+            https_line_try(&one, ask, &try, &answer, &why) == OK) {
             if (answer.status != NOTHING_DONE) {
                 *ret = answer;
                 return true;
@@ -120,7 +124,8 @@ RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
                   struct https_answer *ret, struct explain *why)
 {
     const bool is_patient = clock_now_ms() < patient_until_ms;
-    struct https_try try = {.until_ms = clock_now_ms() + ask->timeout_ms};
+    struct https_try try = {.until_ms = clock_now_ms() + ask->timeout_ms,
+                            .timeout_ms = ask->timeout_ms};
     const size_t first = is_patient ? patient_first : 0;
     struct https_answer answer, refusal = {0};
     struct address all[ADDRESSES_MAX];

@@ -128,7 +128,8 @@ bool group_send(struct cas_group *g, unsigned lane, json_t *message, uint32_t ti
     if (lane < CAS_SEATS_MAX) {
         g->move[lane].is_tried = true;
     }
-    g->io.send(g->io.ctx, lane, group_address(g, (int)(lane % CAS_SEATS_MAX)), body, timeout_ms);
+    g->io.send(g->io.ctx, lane, group_address(g, (int)(lane % CAS_SEATS_MAX)), body,
+               pace_note_sent(g, lane, timeout_ms));
     return true;
 }
 
@@ -316,6 +317,7 @@ static void on_push(struct cas_group *g, const json_t *message, json_t *answer)
     g->leader = cas_id_read(message, "from");
     g->led_ms = g->now.ms;
     g->majority_ms = 0;
+    pace_follow(g, message);
     take_copy(g, message);
     group_note_acknowledged(g, json_object_get(message, "acknowledged"));
     (void)json_object_set_new(answer, "have", json_integer((json_int_t)g->arriving.n));
@@ -397,7 +399,7 @@ static bool on_message(struct cas_group *g, const json_t *message, void *request
 
 void cas_group_tick(struct cas_group *g, struct cas_now now)
 {
-    g->now = now;
+    pace_advance(g, now);
     if (!has_ended(g) && g->role != GROUP_LEADS && group_place(g) != CAS_NO_SEAT) {
         campaign(g);
     }
@@ -411,7 +413,7 @@ void cas_group_tick(struct cas_group *g, struct cas_now now)
 void cas_group_request(struct cas_group *g, const struct cas_request *r, void *request,
                        struct cas_now now)
 {
-    g->now = now;
+    pace_advance(g, now);
     if (strcmp(r->path, CAS_PEER_PATH) == 0) {
         json_t *message = unseal(g, "message", r->body);
 
@@ -447,7 +449,8 @@ void cas_group_hear(struct cas_group *g, unsigned lane, struct bytes body, struc
     const struct cas_id nonce = cas_id_read(opened, "nonce");
     const json_t *answer = cas_id_is(&nonce, &g->nonce[lane]) ? opened : NULL;
 
-    g->now = now;
+    pace_advance(g, now);
+    pace_note_answer(g, lane, answer != NULL);
     g->nonce[lane] = (struct cas_id){{0}};
     (void)cas_marks_take(g->c, answer);
     if (lane >= CAS_SEATS_MAX) {
@@ -517,6 +520,7 @@ struct cas_group *cas_group_open(struct cas *c, const struct cas_group_io *io, u
     g->io = *io;
     g->random = (struct prng){seed};
     g->now = now;
+    g->pace.real_ms = now.ms;
     g->led_ms = g->role_ms = g->campaign_ms = now.ms;
     c->self.process = cas_id_new();
     group_load_acknowledged(g);

@@ -175,7 +175,7 @@ static void execute(struct cas_group *g, struct group_job *j)
                                   .body = {body, n},
                                   .peer = j->peer,
                                   .now_s = g->now.unix_s,
-                                  .up_s = g->now.ms / 1000 + 1,
+                                  .up_s = g->pace.real_ms / 1000 + 1,
                                   .is_hybrid = field_flag(j->asked, "hybrid")};
 
     cas_handle(g->c, &r, &j->answer);

@@ -8,12 +8,14 @@
  *   cas_group_desk.c    requests: handing them on, and holding answers back
  *   cas_group_disks.c   durable mode: quorums of disks, and disks that were set back
  *   cas_group_moves.c   members at new addresses
+ *   cas_group_pace.c    the clock of all timeouts, which slows down with the members
  */
 
 #include "common/prng.h"
 #include "trusted/cas/cas_internal.h"
 #include "trusted/cas/group/cas_group.h"
 
+/* These count by the group's own clock (QRM-38). */
 enum {
     GROUP_BEAT_MS = 200,
     GROUP_SILENT_MS = 700, /* after this a member no longer counts as heard */
@@ -49,12 +51,24 @@ struct group_move {
     bool is_tried, has_answered;
 };
 
+/* How slow the members are at present. Times are real. */
+struct group_pace {
+    uint64_t real_ms;                 /* of the last event */
+    uint64_t fraction;                /* of a millisecond, which the group's clock is still owed */
+    uint32_t delay_ms[CAS_SEATS_MAX]; /* the smoothed round trip to each place */
+    struct {
+        uint64_t sent_ms;
+        uint32_t timeout_ms, timeouts_n; /* of the last message, and how many ran out in a row */
+    } lane[CAS_LANES];
+};
+
 struct group_job;
 
 struct cas_group {
     struct cas *c;
     struct cas_group_io io;
-    struct cas_now now;
+    struct cas_now now; /* `ms` is the group's own clock */
+    struct group_pace pace;
     struct prng random;
     enum group_role role;
     uint64_t role_ms;     /* since when */
@@ -110,6 +124,16 @@ void group_load_acknowledged(struct cas_group *g);
 void group_note_acknowledged(struct cas_group *g, json_t *state);
 /* The member has an acknowledged state that we lack, and nobody has been told yet. */
 bool group_has_missed(struct cas_group *g, const struct group_peer *p, const json_t *answer);
+
+/* cas_group_pace.c */
+/* Advances g->now. Every event begins with it. */
+void pace_advance(struct cas_group *g, struct cas_now now);
+/* A message leaves. Returns its timeout in real time. */
+uint32_t pace_note_sent(struct cas_group *g, unsigned lane, uint32_t timeout_ms);
+void pace_note_answer(struct cas_group *g, unsigned lane, bool is_answered);
+/* Only the leader measures round trips all the time, so its pushes tell the others. */
+void pace_tell(const struct cas_group *g, json_t *push);
+void pace_follow(struct cas_group *g, const json_t *push);
 
 /* cas_group_moves.c */
 /* Where messages for the seat go; and where it is known to be. */

@@ -146,6 +146,7 @@ static void push(struct cas_group *g, unsigned place)
                               (json_int_t)p->copied, "total", (json_int_t)p->copy.n, "part",
                               cas_json_bytes((struct bytes){p->copy.p + p->copied, part_len(p)}));
     (void)json_object_set(message, "acknowledged", g->acknowledged);
+    pace_tell(g, message);
     p->beat_ms = g->now.ms + GROUP_BEAT_MS;
     p->was_asked =
         group_send(g, place, message, p->copy.n > PART_MAX ? LONG_COPY_MS : GROUP_ANSWER_MS);
