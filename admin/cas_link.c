@@ -4,14 +4,17 @@
 #include "admin/owner_key.h"
 #include "admin/policy_edit.h"
 #include "admin/policy_witness.h"
+#include "common/arithmetic.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-enum { PEM_MAX = 1 << 16 };
+enum { PEM_MAX = 1 << 16, RETRY_PAUSE_US = 500000, RETRY_ANSWER_MAX_MS = 40000 };
 
 static const char policy_route[] = "/v1/policy";
 
@@ -207,6 +210,53 @@ RESULT cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, j
         return call(l, ask, ret, why);
     }
     err = call_as_witness(l, ask, ret, why);
+    json_decref(ask->body);
+    return err;
+}
+
+/* The CAS refuses a policy whose number it has already, also if an earlier attempt of ours has set
+ * it. Returns OK, with the policy in *ret, in that case. */
+static enum err confirm_policy(const struct cas_link *l, const struct cas_link_ask *ask,
+                               json_t **ret, struct explain *why)
+{
+    const struct cas_link_ask get = {"GET", policy_route, NULL, ask->timeout_ms};
+    struct explain failure;
+    json_t *in_force = NULL;
+    const enum err err = cas_link_call(l, &get, &in_force, &failure);
+
+    if (err != OK) {
+        *why = failure;
+        return err;
+    }
+    if (!field_is(in_force, "text", field_text(ask->body, "policy"))) {
+        json_decref(in_force);
+        return ERR_POLICY;
+    }
+    *ret = in_force;
+    return OK;
+}
+
+RESULT cas_link_call_retrying(const struct cas_link *l, const struct cas_link_ask *ask,
+                              json_t **ret, struct explain *why)
+{
+    const uint64_t until_ms = clock_now_ms() + l->retry_ms;
+    const bool sets_policy = strcmp(ask->path, policy_route) == 0 && ask->body != NULL;
+    struct cas_link_ask attempt = *ask;
+    enum err err;
+
+    for (bool is_repeated = false;; is_repeated = true) {
+        (void)json_incref(attempt.body);
+        err = cas_link_call(l, &attempt, ret, why);
+        if (err == ERR_POLICY && sets_policy && is_repeated) {
+            err = confirm_policy(l, &attempt, ret, why);
+        }
+        if (err != ERR_UNAVAILABLE || clock_now_ms() >= until_ms) {
+            break;
+        }
+        (void)usleep(RETRY_PAUSE_US);
+        attempt.timeout_ms = (uint32_t)greater(
+            ask->timeout_ms, lesser(2 * (uint64_t)attempt.timeout_ms, RETRY_ANSWER_MAX_MS));
+    }
     json_decref(ask->body);
     return err;
 }

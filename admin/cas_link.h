@@ -19,6 +19,7 @@ struct cas_link {
     EVP_PKEY *key;
     X509 *cert;                       /* shows the key */
     struct cas_link_witness *witness; /* NULL unless cas_link_refuse_rollbacks was called */
+    uint64_t retry_ms;                /* for cas_link_call_retrying; 0: it tries once */
 };
 
 /* UNAVAILABLE: the CAS has not left its CA yet; IO, MALFORMED. */
@@ -48,6 +49,10 @@ struct cas_link_ask {
 /* cas_call with the owner's key. */
 RESULT cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,
                      struct explain *why);
+/* The same, but repeated for up to l->retry_ms while the CAS is slow or has no leader. Only for a
+ * new policy, and for requests that may arrive twice. */
+RESULT cas_link_call_retrying(const struct cas_link *l, const struct cas_link_ask *ask,
+                              json_t **ret, struct explain *why);
 
 /* Only the address, for those who have no more; "" if there is none. */
 void cas_link_address(int dir, char to[static CAS_ADDRESS_MAX]);

@@ -20,8 +20,13 @@
 #include <unistd.h>
 
 enum { STILL_MS = 300000, MENTION_MS = 4000, ASK_MS = 2000, LOCAL_MS = 50, REMOTE_MS = 400 };
-enum { REMOTE_MAX_MS = 3000 };
+enum { REMOTE_MAX_MS = 3000, FIRST_ANSWER_MS = 20000 };
 enum { FORMER_FILL_PERCENT = 90 };
+
+uint64_t roll_timeout_ms(const struct cli *c)
+{
+    return c->timeout_ms == 0 ? STILL_MS : c->timeout_ms;
+}
 
 void roll_close(struct roll *r)
 {
@@ -175,11 +180,27 @@ static bool check_settings(struct roll *r)
     return check_lasting(r, STOP_FEW_REPLICAS | STOP_FIRMWARE);
 }
 
+/* A remote CAS may be slow or electing a leader. It may also be down, or the address wrong, so the
+ * wait for its first answer is short by default. */
+static bool poll_first(struct roll *r, struct explain *why)
+{
+    const uint64_t until_ms =
+        clock_now_ms() + (r->cli->timeout_ms == 0 ? FIRST_ANSWER_MS : r->cli->timeout_ms);
+
+    while (r->poll(r, true, why)) {
+        if (r->status != NULL || r->is_local || clock_now_ms() >= until_ms) {
+            return true;
+        }
+        (void)usleep(REMOTE_MS * 1000);
+    }
+    return false;
+}
+
 bool roll_check(struct roll *r)
 {
     struct explain why = {{0}};
 
-    if (!r->poll(r, true, &why)) {
+    if (!poll_first(r, &why)) {
         return false;
     }
     if (r->status == NULL) {
@@ -257,7 +278,7 @@ static void pause_after_poll(const struct roll *r, uint64_t took_ms)
 
 bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
 {
-    const uint64_t patience_ms = r->cli->timeout_ms == 0 ? STILL_MS : r->cli->timeout_ms;
+    const uint64_t patience_ms = roll_timeout_ms(r->cli);
     uint64_t moved_ms = clock_now_ms(), told_ms = moved_ms, asked_ms = moved_ms, copying_ms = 0;
     struct explain why = {{0}}, told = {{0}};
     int64_t copied = 0;

@@ -37,6 +37,7 @@ struct roll {
     pid_t pids[3 + CLUSTER_MAX]; /* local: the processes when the wait began */
     char run[128];               /* remote: the supervisor that is ordered to restart */
     char check[24];              /* remote: names the check of bundles that is under way */
+    uint32_t answer_ms;          /* remote: how long a poll waits for the CAS */
     json_t *heard;               /* remote: the answer of /v1/restart; NULL from release 0.1 */
     struct {
         int code;         /* to exit with */
@@ -48,6 +49,8 @@ struct roll {
 /* These return CLI_OK, or the exit code after a report. roll_close in any case. */
 int roll_open_local(struct roll *r, const char *command);
 int roll_open_remote(struct roll *r, const struct owner *o);
+/* How long a roll waits for a cluster that makes no progress. */
+uint64_t roll_timeout_ms(const struct cli *c);
 void roll_close(struct roll *r);
 
 /* Shows progress, unless the output is JSON. */

@@ -5,6 +5,7 @@
 #include "admin/refusal.h"
 #include "admin/supervisor/comeback.h"
 #include "admin/upgrade/roll.h"
+#include "common/arithmetic.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
@@ -12,17 +13,19 @@
 #include <fcntl.h>
 #include <inttypes.h>
 
-enum { ANSWER_MS = 5000, UNHEARD_MS = 20000, NAME_SIZE = CAS_ADDRESS_MAX + 32 };
+enum { ANSWER_MS = 5000, ANSWER_MAX_MS = 20000 };
+enum { UNHEARD_MS = 20000, NAME_SIZE = CAS_ADDRESS_MAX + 32 };
 
 /* Repeats the order, if there is one: it lapses otherwise. Release 0.1 refuses that request. */
 static bool poll_cas(struct roll *r, bool is_first, struct explain *why)
 {
-    const struct cas_link_ask members = {"GET", "/v1/members", NULL, ANSWER_MS};
+    const struct cas_link_ask members = {"GET", "/v1/members", NULL, r->answer_ms};
     const struct cas_link_ask order = {"POST", "/v1/restart",
                                        json_pack("{s:s,s:s,s:s,s:s}", "check", r->check, "run",
                                                  r->run, "folder", r->target.folder, "release",
                                                  r->target.id),
-                                       ANSWER_MS};
+                                       r->answer_ms};
+    const uint64_t began_ms = clock_now_ms();
     enum err err;
 
     (void)is_first;
@@ -33,6 +36,9 @@ static bool poll_cas(struct roll *r, bool is_first, struct explain *why)
     if (err == OK || err == ERR_POLICY) {
         err = cas_link_call(&r->cas, &members, &r->status, why);
     }
+    /* A CAS whose every answer is late would otherwise never be heard. */
+    r->answer_ms =
+        (uint32_t)lesser(greater(ANSWER_MS, 2 * (clock_now_ms() - began_ms)), ANSWER_MAX_MS);
     return err == OK || err == ERR_UNAVAILABLE ||
            roll_fail(r, err == ERR_POLICY ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err), "%s",
                      why->text);
@@ -40,11 +46,16 @@ static bool poll_cas(struct roll *r, bool is_first, struct explain *why)
 
 int roll_open_remote(struct roll *r, const struct owner *o)
 {
+    int code;
+
     r->poll = poll_cas;
+    r->answer_ms = ANSWER_MS;
     if (r->dir != NULL) { /* it has a copy of the policy */
         r->folder.fd = open(r->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     }
-    return owner_open(r->cli, o, &r->cas);
+    code = owner_open(r->cli, o, &r->cas);
+    r->cas.retry_ms = roll_timeout_ms(r->cli);
+    return code;
 }
 
 /* A machine is a node, or with node 0 the CAS at its address. NULL: none has reported. */

@@ -17,7 +17,7 @@ json_t *upgrade_ask(struct upgrade *u, const char *path, json_t *body)
     const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, ANSWER_MS};
     struct explain why = {{0}};
     json_t *answer = NULL;
-    enum err err = cas_link_call(&u->roll.cas, &q, &answer, &why);
+    enum err err = cas_link_call_retrying(&u->roll.cas, &q, &answer, &why);
 
     if (err != OK) {
         (void)roll_fail(&u->roll, err == ERR_POLICY ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err),

@@ -278,7 +278,7 @@ static void print_outcome(const struct outcome *o)
     roster_print(o->health, ROSTER_KEYS_EXPOSED, ROSTER_KEYS_EXPOSED);
 }
 
-static enum err send_rules(const struct cli *c, struct owner_home *g,
+static enum err send_rules(const struct cli *c, const struct owner_command *k, struct owner_home *g,
                            const struct owner_rules *rules, struct outcome *o, struct explain *why)
 {
     struct cas_link cas;
@@ -286,6 +286,7 @@ static enum err send_rules(const struct cli *c, struct owner_home *g,
     enum err err;
 
     TRY(owner_home_link(g, &cas, why));
+    cas.retry_ms = k->retry_ms;
     err = update_cas(c, g, &cas, rules, &o->answer, &flaw);
     if (err == OK) {
         await_expulsions(c, &cas, o);
@@ -306,7 +307,7 @@ static enum err accept_rules(const struct cli *c, const struct owner_command *k,
 
     TRY(owner_home_set_address(g, k->via, why));
     if (sends) {
-        TRY(send_rules(c, g, rules, o, why));
+        TRY(send_rules(c, k, g, rules, o, why));
     } else {
         TRY(edit_policy(g, rules, why));
         TRY(owner_policy_store(g, why));

@@ -232,7 +232,7 @@ RESULT owner_policy_fetch(const struct cli *c, struct owner_home *g, const struc
     json_t *answer = NULL;
     char *text;
 
-    TRY(cas_link_call(cas, &ask, &answer, why));
+    TRY(cas_link_call_retrying(cas, &ask, &answer, why));
     text = strdup(field_text(answer, "text"));
     json_decref(answer);
     explain(why, "out of memory");
@@ -247,7 +247,7 @@ RESULT owner_policy_send(const struct cli *c, struct owner_home *g, const struct
     explain(why, "cannot raise the policy's version; use 'avocado policy edit'");
     TRY(take_policy(g, policy_edit_next(g->policy_text), why));
     ask.body = json_pack("{s:s}", "policy", g->policy_text);
-    TRY(cas_link_call(cas, &ask, ret, why));
+    TRY(cas_link_call_retrying(cas, &ask, ret, why));
     return owner_policy_store(g, why);
 }
 

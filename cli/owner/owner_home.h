@@ -133,7 +133,8 @@ void first_user_describe(const struct first_user *u, const struct owner_home *g,
 struct owner_command {
     const char *dir, *via, *accept_firmware, *replace_with, *tofu_dir;
     bool is_offline, holds_level, prunes;
-    bool is_guests; /* It was called as `avocado guests`. */
+    bool is_guests;    /* It was called as `avocado guests`. */
+    uint64_t retry_ms; /* for the link to the CAS; an upgrade sets it for its last step */
 };
 
 /* These return an exit code. */
@@ -148,6 +149,8 @@ int owner_diagnose(const struct cli *c, const struct owner_command *k);
 int owner_bootstrap(struct cli *c, const struct owner_command *k);
 int owner_accept(const struct cli *c, const struct owner_command *k, const char *const *paths,
                  size_t n);
+/* The last step of an upgrade: owner_accept for its list, with the upgrade's timeout. */
+int owner_accept_upgrade(const struct cli *c, const struct owner_command *k, const char *list);
 int owner_emergency(struct cli *c, int argc, char **argv);
 
 #endif

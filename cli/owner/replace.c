@@ -507,5 +507,5 @@ int owner_replace(struct cli *c, const struct owner_command *k, const char *list
     cloud_list_free(&p.list);
     vms_free(&p.vms);
     owner_home_close(&p.home);
-    return code == CLI_OK && list != NULL ? owner_accept(c, k, &list, 1) : code;
+    return code == CLI_OK && list != NULL ? owner_accept_upgrade(c, k, list) : code;
 }

@@ -180,6 +180,14 @@ static int roll_out(struct upgrade *u, const struct target *t, bool holds_level)
     return CLI_OK;
 }
 
+int owner_accept_upgrade(const struct cli *c, const struct owner_command *k, const char *list)
+{
+    struct owner_command last_step = *k;
+
+    last_step.retry_ms = roll_timeout_ms(c);
+    return owner_accept(c, &last_step, &list, 1);
+}
+
 int owner_upgrade(struct cli *c, const struct owner_command *k, const char *list)
 {
     struct upgrade u = {.roll = {.cli = c, .dir = k->dir, .folder = {.fd = -1}},
@@ -215,5 +223,5 @@ int owner_upgrade(struct cli *c, const struct owner_command *k, const char *list
         code = roll_out(&u, &t, k->holds_level);
     }
     roll_close(&u.roll);
-    return code == CLI_OK ? owner_accept(c, k, &list, 1) : code;
+    return code == CLI_OK ? owner_accept_upgrade(c, k, list) : code;
 }

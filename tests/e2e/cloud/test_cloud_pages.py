@@ -11,9 +11,11 @@ import json
 import os
 import re
 import shutil
+import signal
 import socket
 import ssl
 import tempfile
+import threading
 import unittest
 import urllib.request
 from pathlib import Path
@@ -259,6 +261,21 @@ class Upgrade(GoogleCase):
         self.assertEqual(c.boots[3:], [(1, "new"), (1, "release")])
         self.serves()
         self.assertTrue(self.verify()["protected"])
+
+    def test_a_slow_answer_does_not_end_it(self):
+        def send(number):
+            for pid in members:
+                os.kill(pid, number)
+
+        def is_our_cas(process):
+            with contextlib.suppress(OSError):
+                return (process / "comm").read_text() == "avocado-cas\n" and (process / "exe").readlink().is_relative_to(self.dir)
+
+        members = [int(process.name) for process in Path("/proc").glob("[0-9]*") if is_our_cas(process)]
+        self.assertEqual(len(members), 3)
+        send(signal.SIGSTOP)
+        threading.Timer(7, send, [signal.SIGCONT]).start()
+        self.assertIn("all VMs run that image", self.cloud.type(UPGRADE.replace("new/", "release/")))
 
     @LONG
     def test_it_continues_after_an_interruption(self):
