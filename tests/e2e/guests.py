@@ -11,7 +11,6 @@ import shutil
 import socket
 import struct
 import subprocess
-import time
 from pathlib import Path
 
 from clouds import Dhcp, Instance, Metadata
@@ -64,22 +63,6 @@ def own_network():
 
 def ip(*commands):
     subprocess.run(["ip", "-batch", "-"], input="\n".join(commands).encode(), check=True)
-
-
-class SlowClock:
-    """A clock for guests that runs at a fraction of the real speed. To the guests, the emulated processor is so much faster."""
-
-    def __init__(self, rate):
-        self.rate, self.began = rate, time.time()
-
-    def now(self):
-        return self.began + (time.time() - self.began) * self.rate
-
-    def environment(self):
-        """Makes a QEMU that starts now follow this clock."""
-        library, = Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")
-        return os.environ | {"LD_PRELOAD": str(library), "FAKETIME": f"{self.now() - time.time():+.0f} x{self.rate}",
-                             "FAKETIME_DONT_FAKE_MONOTONIC": "0", "FAKETIME_FORCE_MONOTONIC_FIX": "0"}
 
 
 class Site(contextlib.ExitStack):
@@ -143,9 +126,9 @@ class Site(contextlib.ExitStack):
         return ["-drive", f"if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/{code}",
                 "-drive", f"if=pflash,format=raw,file={name}.vars", *self.tpm(f"{name}.tpm")]
 
-    def boot(self, number, *disks, cloud=None, user_data=None, uefi=True, secure_boot=None, clock=None, more=()):
+    def boot(self, number, *disks, cloud=None, user_data=None, uefi=True, secure_boot=None, more=()):
         """The firmware boots the first disk. Only disks whose names begin with "data" can be written.
-        `secure_boot` has the firmware's variables, and `clock` is a SlowClock."""
+        `secure_boot` has the firmware's variables."""
         self.boots += 1
         name, mac, tap = f"guest{number}-{self.boots}", f"52:54:00:00:00:{number:02x}", f"tap{self.boots}"
         self.leases[mac] = self.lease(number, cloud)
@@ -162,8 +145,8 @@ class Site(contextlib.ExitStack):
             device = CONTROLLERS.get(cloud, "virtio-blk-pci").format(id=i) + (",bootindex=1" if i == 0 else "")
             words += ["-drive", f"file={disk},id=d{i},if=none,format=raw{access}", "-device", f"{device},drive=d{i}"]
         (self.dir / f"{name}.log").touch()
-        qemu = self.start(*words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, bufsize=0, env=clock and clock.environment())
-        return Guest(qemu, self.dir / f"{name}.log")
+        return Guest(self.start(*words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, bufsize=0),
+                     self.dir / f"{name}.log")
 
 
 class Guest:

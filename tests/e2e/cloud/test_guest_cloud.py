@@ -21,7 +21,7 @@ from cluster import BUILD, OK, run
 from data_disks import mounted
 from gateway import Connection, tls_context
 from guest_roles import found_in, open_capsule, scalar_of
-from guests import METADATA, ROUTER, SlowClock, address_of, ip, tool
+from guests import METADATA, ROUTER, address_of, ip, tool
 from lossy_disk import LossyDisk
 from secure_boot import variables_with
 from security.test_guest import BOOT_S, KERNEL, GuestCase
@@ -29,10 +29,7 @@ from time_server import time_server
 
 VMS, BALANCER, BUCKET = (1, 2, 3), "10.78.0.100", "avocadotest"
 KEY, VALUE = "a key for nobody else", "a value for nobody else"
-WATCH_S = 60  # by the guests' clock
-# Emulation makes the programs some 25 times slower. By a real clock, the heartbeats and polls of three guests that run all roles
-# then need two whole cores, and after the first burst of work their CAS never regains a majority.
-CLOCK_RATE = 0.5
+WATCH_S = 60
 
 
 def health_check(address, path="/ready"):
@@ -141,7 +138,7 @@ class Google(CloudCase):
         if not archive.with_name("disk.raw").exists():
             subprocess.run(["tar", "-xf", archive], cwd=archive.parent, check=True)
         self.guests[number] = self.site.boot(number, archive.with_name("disk.raw"), self.disks[number].path, cloud="google",
-                                             user_data=self.planned.user_data[number - 1], clock=self.clock,
+                                             user_data=self.planned.user_data[number - 1],
                                              secure_boot=variables_with(certificate.read_bytes()))
 
     def new_disk(self, name):
@@ -179,8 +176,7 @@ class Google(CloudCase):
 
     def create(self):
         self.plan("google", "--region", "us-central1", "--project", "project", "--backup-every", "5m")
-        self.clock = SlowClock(CLOCK_RATE)
-        self.enterContext(time_server(METADATA, self.clock.now))
+        self.enterContext(time_server(METADATA))
         self.guests, self.disks = {}, {number: self.new_disk(number) for number in VMS}
         for number in VMS:
             self.boot(number)
@@ -197,9 +193,8 @@ class Google(CloudCase):
         self.is_whole()
         self.assertEqual(health_check(BALANCER, "/metrics"), 404)
         self.succeeds(self.verify, self.list)
-        # Each attempt takes a new name, since one whose answer came too late has used up its own.
-        self.succeeds(lambda: self.owner("client", "add", f"monitor{time.monotonic_ns()}", "status:", "--client-only",
-                                         "--out", self.dir / "monitor/client.yaml", "--timeout", 50))
+        self.succeeds(self.owner, "client", "add", "monitor", "status:", "--client-only", "--out", self.dir / "monitor/client.yaml",
+                      "--timeout", 50)
 
     def reset_one(self):
         self.cut_power(1)
@@ -208,35 +203,26 @@ class Google(CloudCase):
         self.says(self.guests[1], "ready: node 1")
         self.is_whole()
 
-    def replace(self, number):
-        """The second VM also loses its disk."""
-        self.guests[number].press_power_button()
-        self.says(self.guests[number], "the host stopped in order")
-        self.guests[number].qemu.wait(BOOT_S)
-        if number == 2:
-            self.disks[number] = self.new_disk("2-new")
-        self.boot(number)
-
     def upgrade(self):
+        """The second VM also loses its disk."""
         old, self.list = self.list, self.publish(self.build_other_image(), "next-release")
-        request, replaced = self.dir / "request", []
-
-        def attempt():
-            command = self.site.start(BUILD / "avocado", "owner", "upgrade", self.list, "--dir", "owner", "--timeout", "10m", "--replace-with",
-                                      "echo $AVOCADO_VM >next; mv next request; while [ -e request ]; do sleep 1; done")
-            while True:
-                self.eventually("a VM is to be replaced", lambda: request.exists() or command.poll() is not None)
-                if not request.exists():
-                    return subprocess.CompletedProcess(command.args, command.returncode, b"", b"see above\n")
-                replaced.append(int(request.read_text()))
-                self.replace(replaced[-1])
-                request.unlink()
-
-        self.succeeds(attempt)
-        self.assertCountEqual(replaced, VMS)
+        request = self.dir / "request"
+        command = self.site.start(BUILD / "avocado", "owner", "upgrade", self.list, "--dir", "owner", "--timeout", "10m", "--replace-with",
+                                  "echo $AVOCADO_VM >next; mv next request; while [ -e request ]; do sleep 1; done")
+        for _ in VMS:
+            self.eventually("a VM is to be replaced", lambda: request.exists() or command.poll() is not None)
+            number = int(request.read_text())
+            self.guests[number].press_power_button()
+            self.says(self.guests[number], "the host stopped in order")
+            self.guests[number].qemu.wait(BOOT_S)
+            if number == 2:
+                self.disks[number] = self.new_disk("2-new")
+            self.boot(number)
+            request.unlink()
+        self.assertEqual(command.wait(BOOT_S), OK)
         self.is_whole()
         self.succeeds(self.verify, self.list)
-        self.eventually("the old list is refused", lambda: b"pcr4" in self.verify(old).stderr)
+        self.assertIn(b"pcr4", self.verify(old).stderr)
 
     def grow(self):
         self.succeeds(self.owner, "grow", "--host-memory", "64M", "--enclave-memory", "48M", "--timeout", "10m")
@@ -259,13 +245,13 @@ class Google(CloudCase):
             self.says(guest, "waiting to join")
         self.eventually("status asks for a recovery", lambda: "avocado recover" in str(self.owner("status")))
         self.eventually("the alert has data", lambda: self.metric("avocado_recovery_needed") == [1])
-        self.succeeds(self.owner, "recover", "--timeout", "10m")
+        self.expect(self.owner("recover", "--timeout", "10m"), OK)
         self.is_whole()
 
     def watch(self):
         """No supervisor restarts anything after the recovery."""
         starts = {number: len(guest.console()) for number, guest in self.guests.items()}
-        until = time.monotonic() + WATCH_S / CLOCK_RATE
+        until = time.monotonic() + WATCH_S
         while time.monotonic() < until:
             self.keeps_writing()
         for number, guest in self.guests.items():

@@ -12,7 +12,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from cluster import BUILD, INDETERMINATE, OK, UNAVAILABLE, Case, run
+from cluster import BUILD, OK, Case, run
 from gateway import Connection, tls_context
 from guest_roles import PROGRAMS, measurements
 from guests import ROUTER, Site, address_of, tool
@@ -60,11 +60,7 @@ class GuestCase(Case):
         return run("avocado", *words, "--dir", self.dir / "owner", timeout=BOOT_S)
 
     def succeeds(self, command, *words):
-        """Emulated guests can miss any time limit of a command, and a user would then repeat it."""
-        deadline = time.monotonic() + BOOT_S
-        while (done := command(*words)).returncode in (UNAVAILABLE, INDETERMINATE) and time.monotonic() < deadline:
-            print("again after:", done.returncode, done.stderr.decode(), end="", flush=True)
-            time.sleep(PAUSE_S)
+        done = command(*words)
         if done.returncode != OK:
             self.fail(done)
         return done.stdout
@@ -131,13 +127,10 @@ class GuestCase(Case):
         return self.site.boot(node, self.disk, f"data{node}", cloud=CLOUDS[node], user_data=text.read_bytes())
 
     def add_client(self):
-        """Each attempt takes a new name, since one whose answer came too late has used up its own."""
-        def attempt():
-            self.user = f"web{time.monotonic_ns()}"
-            return self.owner("client", "add", self.user, "--all", "--password-file", self.dir / "password",
-                              "--out", self.dir / self.user / "client.yaml", "--timeout", 50)
+        self.user = "web"
         (self.dir / "password").write_text(PASSWORD)
-        self.succeeds(attempt)
+        self.succeeds(self.owner, "client", "add", self.user, "--all", "--password-file", self.dir / "password",
+                      "--out", self.dir / self.user / "client.yaml", "--timeout", 50)
 
     def redis(self, *words):
         """None while the gateway does not serve."""
