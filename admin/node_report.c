@@ -87,6 +87,7 @@ bool node_report_parse(const char *json_text, struct node_report *ret)
     r.evicts = field_unsigned(o, "evicts") != 0;
     r.uptime_s = field_unsigned(o, "uptime_s");
     r.certificate_issued = field_unsigned(o, "certificate_issued");
+    r.client_certificate_until = field_unsigned(o, "client_certificate_until");
     r.certificate_until = field_unsigned(o, "certificate_until");
     json_array_foreach(json_object_get(o, "shards"), i, shard)
     {

@@ -28,6 +28,7 @@ struct node_report {
         host_limit, ops;
     uint64_t tombstones;                            /* deleted keys that it still knows */
     uint64_t certificate_issued, certificate_until; /* Unix time */
+    uint64_t client_certificate_until;              /* the first of its clients'; 0: not known */
     uint64_t keys_lost;        /* that it held in pages which its host destroyed (STORE-18) */
     uint64_t evicted, overdue; /* keys that it has had evicted; that have expired and wait */
     uint64_t oldest_stage_ms;

@@ -74,6 +74,10 @@ static enum avo_status open_files(struct avo_client *c, const char *path, struct
 
     if (err == OK) {
         err = client_load_identity(c, why);
+        if (err != OK && (c->env.tenant == NULL || !c->env.tenant->borrows_files)) {
+            renewer_catch_up(&c->profile);
+            err = client_load_identity(c, why);
+        }
     }
     if (err == OK) {
         err = client_read_ca(c, why);

@@ -7,8 +7,52 @@
 #include "cli/status/alarm_list.h"
 #include "common/slots.h"
 #include "os/json_field.h"
+#include "trusted/attest/attest.h"
+#include "trusted/config/explain.h"
 
 #include <stdio.h>
+
+struct expiry {
+    uint64_t at_s; /* 0: none is known */
+    const char *holder;
+};
+
+static void keep_earlier(struct expiry *first, uint64_t at_s, const char *holder)
+{
+    if (at_s != 0 && (first->at_s == 0 || at_s < first->at_s)) {
+        *first = (struct expiry){at_s, holder};
+    }
+}
+
+/* Nothing is renewed without the CAS, so the first expiry is the operator's deadline. */
+static void add_missing_cas(json_t *list, const struct view *v)
+{
+    const struct survey *s = v->survey;
+    struct explain deadline = {""};
+    struct expiry first = {0};
+    char date[32];
+
+    keep_earlier(&first, s->certificate.until_s, "yours");
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        const struct node_report *r = v->nodes[i].report;
+
+        keep_earlier(&first, r->certificate_until, "a node's");
+        keep_earlier(&first, r->client_certificate_until, "a gateway's or client's");
+    }
+    if (first.at_s > s->now_s) {
+        explain(&deadline, "%s the first certificate (%s) expires at %s",
+                v->reports_n > 0 ? "; reads and writes continue until" : ";", first.holder,
+                attest_time_format(first.at_s, date));
+    } else if (first.at_s != 0) {
+        explain(&deadline, "; the first certificate (%s) expired at %s, so requests may fail",
+                first.holder, attest_time_format(first.at_s, date));
+    }
+    alarm_add(
+        list, "NO CAS", ALARM_WARNING, NULL,
+        "the configuration and attestation service does not answer. Until it is back, no node "
+        "can start or be replaced, and no certificate is renewed%s.",
+        deadline.text);
+}
 
 static void add_cas(json_t *list, const struct view *v)
 {
@@ -26,10 +70,7 @@ static void add_cas(json_t *list, const struct view *v)
             "most members of the CAS have lost their state; the owner must run 'avocado recover'.");
     }
     if (s->cas[0] != '\0' && s->health == NULL && (!s->is_local || s->cas_process != NODE_NONE)) {
-        alarm_add(list, "NO CAS", ALARM_WARNING, NULL,
-                  "the configuration and attestation service does not answer. Until it is back, "
-                  "no node can start or be replaced, and no certificate is renewed%s.",
-                  v->reports_n > 0 ? "; reads and writes continue" : "");
+        add_missing_cas(list, v);
     }
     json_array_foreach(json_object_get(s->health, "cas_members"), i, member)
     {

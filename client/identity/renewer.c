@@ -2,6 +2,7 @@
 #include "client/identity/renewer.h"
 
 #include "client/identity/renew.h"
+#include "common/arithmetic.h"
 #include "os/thread.h"
 #include "trusted/https/renewal_schedule.h"
 
@@ -16,6 +17,7 @@ enum {
     TIMEOUT_MS = 2000,
     TRIES = 8,         /* in the second half of a certificate's life, at least */
     PAUSE_MAX_S = 600, /* the clock may be set, and the machine may sleep */
+    LATE_PAUSE_S = 2,  /* once the certificate has expired, and the client waits for the CAS */
     CHECK_TRIES = 30,  /* a second apart, while the CAS or the files' lock cannot be had */
     CHECK_PAUSE_MS = 1000,
     BUSY_PAUSE_MS = 20,
@@ -59,6 +61,19 @@ static void follow_ca(struct renewer *r)
     r->dates = renew_dates_of(&r->profile);
 }
 
+/* `err` is the result of the last renewal. Only a CAS that is away is asked often. */
+static uint64_t next_pause_s(const struct renew_dates *d, enum err err)
+{
+    const uint64_t now_s = (uint64_t)time(NULL);
+    const uint64_t regular_s = d->until_s > d->due_s ? (d->until_s - d->due_s) / TRIES + 1 : 1;
+    const uint64_t pause_s = lesser(regular_s, PAUSE_MAX_S);
+
+    if (err == ERR_UNAVAILABLE || err == ERR_BUSY) {
+        return lesser(pause_s, d->until_s - lesser(d->until_s, now_s) + LATE_PAUSE_S);
+    }
+    return pause_s;
+}
+
 /* Until a renewal is due the thread stays out of OpenSSL, whose locks a fork would inherit. */
 static void *run(void *arg)
 {
@@ -68,20 +83,34 @@ static void *run(void *arg)
 
     do {
         struct explain why;
+        enum err err = OK;
 
         if (r->is_asked) {
             follow_ca(r);
         }
         if (renewal_is_due(&(struct renewal_schedule){UINT64_MAX, r->dates.due_s}, 0,
                            (uint64_t)time(NULL))) {
-            (void)!renew_files(&r->profile, &order, &why); /* `avocado renew` says why not */
+            err = renew_files(&r->profile, &order, &why); /* `avocado renew` says why not */
             r->dates = renew_dates_of(&r->profile);
         }
-        pause_s =
-            r->dates.until_s > r->dates.due_s ? (r->dates.until_s - r->dates.due_s) / TRIES : 0;
-        pause_s = pause_s < PAUSE_MAX_S ? pause_s + 1 : PAUSE_MAX_S;
+        pause_s = next_pause_s(&r->dates, err);
     } while (!rest(r, (int)pause_s * 1000));
     return NULL;
+}
+
+void renewer_catch_up(const struct profile *p)
+{
+    const struct renew_order order = {.timeout_ms = TIMEOUT_MS, .only_if_due = true};
+    const uint64_t until_s = p->cas[0] == '\0' ? 0 : renew_dates_of(p).until_s;
+    struct explain why;
+
+    if (until_s == 0 || (uint64_t)time(NULL) <= until_s) {
+        return;
+    }
+    for (int left_ms = TIMEOUT_MS; left_ms > 0 && renew_files(p, &order, &why) == ERR_BUSY;
+         left_ms -= BUSY_PAUSE_MS) {
+        (void)poll(NULL, 0, BUSY_PAUSE_MS);
+    }
 }
 
 struct renewer *renewer_start(const struct profile *p, size_t stack_bytes)

@@ -21,5 +21,8 @@ void renewer_stop(struct renewer *r, bool is_forked);
 void renewer_check_ca(struct renewer *r);
 /* The answer to that is still to come. */
 bool renewer_is_checking(const struct renewer *r);
+/* Renews a certificate that has expired, in the caller's thread. The CAS allows that if it was away
+ * meanwhile (CAS-28). Does nothing if the certificate is valid, or the profile names no CAS. */
+void renewer_catch_up(const struct profile *p);
 
 #endif

@@ -165,6 +165,28 @@ static void test_a_step_keeps_nobody_out(void **state)
     world_end(&w);
 }
 
+/* Nobody can renew while the CAS is out of reach, so that time ends no certificate at once. */
+static void test_an_outage_counts_as_a_step(void **state)
+{
+    struct cas_clock clock = {0};
+    const uint64_t outage_s = 3 * DAY;
+    uint64_t up_s = 1;
+
+    (void)state;
+    for (; up_s < outage_s + 3 * DAY; up_s += 60) {
+        cas_clock_read(&clock, WORLD_NOW_S + up_s, up_s, DAY);
+        if (up_s < DAY || up_s >= DAY + outage_s) {
+            cas_clock_note_reached(&clock);
+        }
+        if (up_s < DAY) {
+            assert_int_equal(clock.time_s, WORLD_NOW_S + up_s);
+        } else if (up_s < DAY + outage_s + DAY / 4) {
+            assert_true(clock.time_s < WORLD_NOW_S + DAY + DAY / 2);
+        }
+    }
+    assert_int_equal(clock.time_s, clock.wall_s);
+}
+
 /* The host's clock was fifty years ahead, for so long that it was believed. Once it is right again
  * the vendor's next statements are good, and a client renews as before. */
 static void test_far_ahead_once(void **state)
@@ -254,6 +276,7 @@ int main(void)
         cmocka_unit_test(test_what_has_ended_stays_ended),
         cmocka_unit_test(test_evaluation_only_rises),
         cmocka_unit_test(test_a_step_keeps_nobody_out),
+        cmocka_unit_test(test_an_outage_counts_as_a_step),
         cmocka_unit_test(test_far_ahead_once),
         cmocka_unit_test(test_state_without_a_clock),
     };

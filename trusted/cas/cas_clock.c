@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/cas_clock.h"
 
+#include "common/arithmetic.h"
+
 enum {
     DAY_S = 86400,
     KEEP_S = 60, /* commits that follow sooner do without it */
     SMALL_PART =
         24, /* of a certificate's life: who renews at half of it is not hurt by such a step */
     SMALL_MIN_S = 2,          /* readings are whole seconds */
+    OUTAGE_PART = 8,          /* of a certificate's life: a longer silence is an outage */
+    OUTAGE_MIN_S = 6,         /* several polls of the members */
     STATEMENT_S = 30 * DAY_S, /* for so long a vendor's statement about a TCB holds */
 };
 
@@ -41,6 +45,17 @@ static void follow(struct cas_clock *c, uint64_t passed_s, uint64_t life_s)
     }
 }
 
+static bool is_out_of_reach(const struct cas_clock *c, uint64_t life_s)
+{
+    return c->reached_s != 0 && c->up_s != 0 &&
+           c->steady_s > c->reached_s + greater(life_s / OUTAGE_PART, OUTAGE_MIN_S);
+}
+
+void cas_clock_note_reached(struct cas_clock *c)
+{
+    c->reached_s = c->steady_s;
+}
+
 void cas_clock_read(struct cas_clock *c, uint64_t wall_s, uint64_t up_s, uint64_t life_s)
 {
     uint64_t passed_s;
@@ -54,6 +69,11 @@ void cas_clock_read(struct cas_clock *c, uint64_t wall_s, uint64_t up_s, uint64_
     c->is_running = true;
     c->wall_s = wall_s;
     c->up_s = up_s;
+    /* Nobody can renew during an outage. Afterwards its length counts as a step of the clock. */
+    if (is_out_of_reach(c, life_s)) {
+        c->lead_s = 0;
+        return;
+    }
     c->time_s += c->time_s == 0 ? 0 : passed_s;
     follow(c, passed_s, life_s);
 }

@@ -9,7 +9,8 @@
  * steady_s counts what has gone by, and nothing else: ages of nonces, silence of members.
  *
  * time_s is the time by which certificates are judged. It never goes back, not even over a restart,
- * and follows the clock ahead only when nobody who renews in time can be hurt by that.
+ * and follows the clock ahead only when nobody who renews in time can be hurt by that. For the same
+ * reason it stands still while the CAS is out of reach.
  *
  * The later of time_s and the clock dates certificates, and judges what vendors have signed.
  *
@@ -28,6 +29,7 @@ struct cas_clock {
     bool is_running;            /* there was a reading in this process */
     uint64_t wall_s, up_s;      /* the last one */
     uint64_t first_s, steady_s; /* at the first reading, and now */
+    uint64_t reached_s;         /* `steady_s` at the last cas_clock_note_reached; 0: none */
     uint64_t time_s;            /* 0: never had one */
     uint64_t lead_s;  /* the clock has been ahead of `time_s` by at least this; 0: it is not */
     uint64_t ahead_s; /* and for so long */
@@ -41,6 +43,8 @@ struct cas_clock {
  * there is none, and the clock is believed whenever it goes ahead). Certificates live for life_s.
  */
 void cas_clock_read(struct cas_clock *c, uint64_t wall_s, uint64_t up_s, uint64_t life_s);
+/* A majority of the members reaches the CAS, so clients can be expected to renew. */
+void cas_clock_note_reached(struct cas_clock *c);
 /* A member was told this time by us, perhaps before a restart. */
 void cas_clock_witness(struct cas_clock *c, uint64_t told_s);
 /* Unix time for what is issued now. */

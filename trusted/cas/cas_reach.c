@@ -115,6 +115,9 @@ void cas_watch(struct cas *c)
     const struct healing_reports reports = gather(c, r.live);
     struct cas_watch next[CLUSTER_MAX] = {{0}};
 
+    if (serves) {
+        cas_clock_note_reached(&c->clock);
+    }
     c->to_replace = healing_choose(&c->healing, &c->reg, &reports, c->clock.steady_s);
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         next[i] = (struct cas_watch){c->cluster.members[i].incarnation, c->clock.steady_s};
