@@ -117,6 +117,17 @@ struct mbytes cells_at(const struct cells *c, size_t index)
     return (struct mbytes){c->text + begin, c->ends[index] - begin};
 }
 
+RESULT cells_copy(const struct cells *from, struct cells *to, struct explain *why)
+{
+    TRY(reserve(to, from->n + 1, why));
+    memcpy(to->text, from->text, from->n);
+    memcpy(to->ends, from->ends, sizeof(to->ends));
+    to->n = from->n;
+    to->count = from->count;
+    to->filled = from->filled;
+    return OK;
+}
+
 void cells_free(struct cells *c)
 {
     free(c->text);

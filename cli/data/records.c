@@ -15,12 +15,17 @@ bool records_options_name_table(const struct records_options *o)
 
 /* ---- the format ---- */
 
+static bool names_separator(struct bytes line)
+{
+    return line.n == 5 && memcmp(line.p, "sep=", 4) == 0;
+}
+
 /* NOT_FOUND: the line is Excel's "sep=;", and no row. */
 static enum err begin_table(struct records *r, struct bytes first, struct explain *why)
 {
     const struct records_options *o = &r->options;
     const unsigned found = cells_separators(first);
-    const bool is_named = first.n == 5 && memcmp(first.p, "sep=", 4) == 0;
+    const bool is_named = names_separator(first);
     /* A file that is called TSV, but has no tab between key and value, may have commas. */
     const bool is_tsv =
         o->format == RECORDS_TSV &&
@@ -53,9 +58,7 @@ static enum records_format guess_format(struct bytes first)
     if (first.p[i] == '{' || first.p[i] == '[') {
         return RECORDS_JSON;
     }
-    return cells_separators(first) != 0 || (first.n == 5 && memcmp(first.p, "sep=", 4) == 0)
-               ? RECORDS_CSV
-               : RECORDS_PLAIN;
+    return cells_separators(first) != 0 || names_separator(first) ? RECORDS_CSV : RECORDS_PLAIN;
 }
 
 /* `l` is not empty, and has its CR. */
@@ -136,8 +139,15 @@ static enum err take_plain(const struct records *r, struct line *l, struct recor
 static enum err take_row(struct records *r, const struct line *l, struct record *ret,
                          struct explain *why)
 {
-    const enum err err = cells_add_line(&r->cells, (struct bytes){l->p, l->n}, why);
+    const struct bytes line = {l->p, l->n - (l->n > 0 && l->p[l->n - 1] == '\r')};
+    enum err err;
 
+    /* Files that were joined may each begin with Excel's line. */
+    if (r->format == RECORDS_CSV && r->cells.state != CELL_QUOTED && names_separator(line) &&
+        line.p[4] == r->cells.separator) {
+        return ERR_NOT_FOUND;
+    }
+    err = cells_add_line(&r->cells, (struct bytes){l->p, l->n}, why);
     if (err == ERR_BUSY || (err == OK && r->cells.filled == 0)) {
         return ERR_NOT_FOUND;
     }
@@ -294,6 +304,7 @@ RESULT records_open(const char *path, const struct records_options *o, struct re
         return err;
     }
     cells_free(&ret->cells);
+    cells_free(&ret->header);
     ret->format = RECORDS_AUTO;
     ret->is_judged = true;
     ret->drops_cr = survey.cr_line != 0;
@@ -307,7 +318,17 @@ void records_close(struct records *r)
 {
     records_forget_json(r);
     cells_free(&r->cells);
+    cells_free(&r->header);
     lines_close(&r->lines);
+}
+
+bool records_may_be_joined(const struct record *r)
+{
+    const uint8_t *value = r->value;
+    const uint8_t *cr = r->value_len == 0 ? NULL : memchr(value, '\r', r->value_len);
+
+    return memchr(r->key, '\r', r->key_len) != NULL ||
+           (cr != NULL && memchr(cr, '\t', r->value_len - (size_t)(cr - value)) != NULL);
 }
 
 bool records_is_plain(const struct record *r)
@@ -315,7 +336,7 @@ bool records_is_plain(const struct record *r)
     const uint8_t *key = r->key, *value = r->value;
 
     return memchr(key, '\t', r->key_len) == NULL && memchr(key, '\n', r->key_len) == NULL &&
-           utf_mark_of(key, r->key_len) == UTF_NO_MARK &&
+           utf_mark_of(key, r->key_len) == UTF_NO_MARK && !records_may_be_joined(r) &&
            (r->value_len == 0 ||
             (memchr(value, '\n', r->value_len) == NULL && value[r->value_len - 1] != '\r'));
 }

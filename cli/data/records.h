@@ -75,8 +75,12 @@ struct records {
     uint64_t header_line;  /* of a first row that was taken for a header */
     uint64_t caption_line; /* of a row that --header has skipped, although it has only one cell */
     uint64_t titles_line;  /* of one that was not, but may be one */
-    bool is_open;          /* an export whose last line has not come */
-    uint64_t saved_line;   /* the first line of an export that a spreadsheet has saved */
+    struct cells header;   /* that row; `count` is 0 if there is none */
+    uint64_t repeat_line;  /* of the first row that was skipped because it repeats the header */
+    uint64_t ttl_line;     /* where a time to live is named that is ignored, or may be misread */
+    char ttl_note[256];
+    bool is_open;        /* an export whose last line has not come */
+    uint64_t saved_line; /* the first line of an export that a spreadsheet has saved */
     uint8_t stored_key[KEY_MAX];
 
     /* JSON */
@@ -84,7 +88,7 @@ struct records {
     void *owned[2];
 };
 
-enum { RECORDS_NOTES = 6 };
+enum { RECORDS_NOTES = 9 };
 
 /* What the first reading found. */
 struct records_judgement {

@@ -27,6 +27,9 @@ RESULT records_end_export(const struct records *r, struct explain *why);
 /* Whether the cell is "ttl_ms=N". */
 bool records_export_ttl(struct bytes cell, uint64_t *ret);
 
+/* Whether a plain record has a CR that may have ended a line, with another record behind it. */
+bool records_may_be_joined(const struct record *r);
+
 /* Whether the line is an object that `avocado scan --json` could have printed. */
 bool records_is_json(struct bytes line);
 void records_forget_json(struct records *r);
@@ -37,9 +40,13 @@ bool records_is_comment(struct bytes line);
 
 /* What can only be said of all records together. An all-zero struct is empty. */
 struct survey {
-    uint64_t cr_line, lf_line; /* the first one that ends so, else 0; likewise below */
-    uint64_t foreign_line;     /* is no UTF-8 */
-    bool has_controls;         /* so it is no text */
+    uint64_t cr_line, lf_line;            /* the first one that ends so, else 0; likewise below */
+    uint64_t foreign_line;                /* is no UTF-8 */
+    bool has_controls;                    /* so it is no text */
+    bool has_other_controls;              /* than CR */
+    uint64_t inner_cr_line;               /* has a CR before its end */
+    uint64_t joined_line;                 /* The same, and what follows that CR may be a record. */
+    uint64_t records_n, late_titles_line; /* A record after the first looks like a header. */
 
     /* Signs that plain lines are something else, and that they are not. */
     struct cells cells;
@@ -59,6 +66,8 @@ RESULT survey_judge(const struct survey *s, const struct records *r, struct reco
 
 /* records_table.c: whether a cell could name a column. */
 bool records_may_be_title(struct bytes cell);
+/* Whether a column or a member of this name seems to say when a key expires. */
+bool records_names_ttl(struct bytes name);
 /* Ignores case, and spaces and quotes at both ends. */
 bool records_is_title(struct bytes cell, const char *title);
 

@@ -92,30 +92,69 @@ static enum err take_end(struct records *r, struct explain *why)
     return ERR_NOT_FOUND;
 }
 
+/* Whether the value of a member that is named like a time to live says that there is none. */
+static bool means_no_end(const json_t *member)
+{
+    static const char *const texts[] = {"", "0", "-1", "never", "none", "null"};
+
+    for (size_t i = 0; json_is_string(member) && i < sizeof(texts) / sizeof(texts[0]); i++) {
+        if (strcasecmp(json_string_value(member), texts[i]) == 0) {
+            return true;
+        }
+    }
+    return json_is_null(member) || json_is_false(member) ||
+           (json_is_number(member) && json_number_value(member) <= 0);
+}
+
+/* Returns the name of a member that says when the key expires, in whatever form, or NULL. */
+static const char *find_ttl(json_t *object)
+{
+    const char *name;
+    json_t *member;
+
+    json_object_foreach(object, name, member)
+    {
+        if (records_names_ttl((struct bytes){(const uint8_t *)name, strlen(name)}) &&
+            !means_no_end(member)) {
+            return name;
+        }
+    }
+    return NULL;
+}
+
 /* Other members are ignored, but a key that was meant to expire must not stay for ever. */
-static enum err take_ttl(const struct records *r, uint64_t *ret, struct explain *why)
+static enum err take_ttl(struct records *r, uint64_t *ret, struct explain *why)
 {
     const json_t *ttl = json_object_get(r->object, "ttl_ms");
-    const char *name;
+    const char *name, *ignored;
     json_t *member;
 
     if (ttl != NULL && (!json_is_integer(ttl) || json_integer_value(ttl) < 0)) {
         return records_fault(why, "ttl_ms must be a whole number of milliseconds, or 0 for no end");
     }
     *ret = (uint64_t)json_integer_value(ttl);
-    if (ttl != NULL || r->options.format == RECORDS_JSON) {
+    if (*ret != 0) {
         return OK;
     }
+    ignored = find_ttl(r->object);
     json_object_foreach(r->object, name, member)
     {
-        if ((strncasecmp(name, "ttl", 3) == 0 || strncasecmp(name, "expir", 5) == 0) &&
-            json_number_value(member) > 0) {
-            explain(why,
-                    "'%.40s' would be ignored, and the key would never expire; write ttl_ms, in "
-                    "milliseconds, or give --format json to ignore it",
-                    name);
-            return ERR_MALFORMED;
+        if (ignored == NULL && json_is_object(member)) { /* as in "meta": {"ttl": 60} */
+            ignored = find_ttl(member);
         }
+    }
+    if (ignored != NULL && r->options.format != RECORDS_JSON) {
+        explain(why,
+                "'%.40s' would be ignored, and the key would never expire; write ttl_ms, as a "
+                "number of milliseconds, or give --format json to ignore it",
+                ignored);
+        return ERR_MALFORMED;
+    }
+    if (ignored != NULL && r->ttl_line == 0) {
+        (void)snprintf(r->ttl_note, sizeof(r->ttl_note),
+                       "'%.40s' is ignored, so the key never expires (ttl_ms would be read)",
+                       ignored);
+        r->ttl_line = r->row_line;
     }
     return OK;
 }

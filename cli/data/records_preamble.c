@@ -8,6 +8,9 @@ enum { PREAMBLE_LINES_MAX = 32 };
 
 bool records_is_comment(struct bytes line)
 {
+    if (line.n > 1 && memchr(line.p, '\r', line.n - 1) != NULL) { /* Records may follow that CR. */
+        return false;
+    }
     return (line.n >= 1 && line.p[0] == '#') || (line.n >= 2 && memcmp(line.p, "//", 2) == 0);
 }
 

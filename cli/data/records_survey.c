@@ -90,7 +90,10 @@ static void add_text(struct survey *s, const uint8_t *p, size_t n, uint64_t line
     uint8_t high = 0;
 
     for (size_t i = 0; i < n; i++) {
-        s->has_controls = s->has_controls || (p[i] < ' ' && p[i] != '\t') || p[i] == 0x7f;
+        const bool is_control = (p[i] < ' ' && p[i] != '\t') || p[i] == 0x7f;
+
+        s->has_controls |= is_control;
+        s->has_other_controls |= is_control && p[i] != '\r';
         high |= p[i];
     }
     note_first(&s->foreign_line, high >= 0x80 && utf8_bad_line(p, n) != 0, line);
@@ -139,13 +142,19 @@ void survey_add(struct survey *s, const struct records *r, const struct record *
     if (!s->is_past_captions && !r->options.no_header && r->header_line == 0) {
         look_for_late_header(s, r, record);
     }
+    note_first(&s->late_titles_line,
+               s->records_n++ > 0 && is_common_title(record->key, record->key_len) &&
+                   is_common_title(record->value, record->value_len),
+               record->line);
     add_text(s, record->key, record->key_len, record->line);
     add_text(s, record->value, record->value_len, record->line);
     if (r->format == RECORDS_PLAIN) {
         if (s->cr_line + s->lf_line == 0) {
             add_first(s, record, l);
         }
-        note_first(has_cr ? &s->cr_line : &s->lf_line, l->is_ended, l->number);
+        note_first(has_cr ? &s->cr_line : &s->lf_line, l->is_ended || has_cr, l->number);
+        note_first(&s->inner_cr_line, memchr(l->p, '\r', l->n) != NULL, l->number);
+        note_first(&s->joined_line, records_may_be_joined(record), l->number);
         add_plain(s, record, l);
     }
 }
@@ -165,6 +174,11 @@ static bool may_be_other_than_plain(const struct survey *s, const struct records
 
 static struct doubt doubt_of(const struct survey *s, const struct records *r, uint64_t records_n)
 {
+    if (s->joined_line != 0 && !s->has_other_controls && r->options.format == RECORDS_AUTO) {
+        return (struct doubt){s->joined_line,
+                              "a CR seems to end a record, as on old Macs, in a file that also has "
+                              "LF; make the line ends alike, or give --raw if the CR is data"};
+    }
     if (s->late_header_line != 0 && (r->format != RECORDS_PLAIN || may_be_other_than_plain(s, r))) {
         return (struct doubt){s->late_header_line,
                               "it looks like a header below a title; delete the lines above it, or "
@@ -243,6 +257,14 @@ RESULT survey_judge(const struct survey *s, const struct records *r, struct reco
     if (may_be_other_than_plain(s, r)) {
         add_notes_of_plain(s, r, to);
     }
+    add_note(to, r, s->has_other_controls ? s->joined_line : s->inner_cr_line,
+             "a CR within the line is kept as data, and ends no record (--raw omits this warning)");
+    if (!r->options.no_header && r->options.format != RECORDS_PLAIN) {
+        add_note(to, r, s->late_titles_line,
+                 "it looks like the header of another file, but is taken as a record");
+    }
+    add_note(to, r, r->repeat_line, "skipped, like every row that repeats the header");
+    add_note(to, r, r->ttl_line, r->ttl_note);
     add_note(to, r, r->preamble_lines, "skipped as a title or comment, like all lines above it");
     add_note(to, r, r->header_line,
              r->cells.skips_spaces ? "skipped as the header, and so are the spaces after separators"

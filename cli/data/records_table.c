@@ -3,10 +3,14 @@
 #include "cli/data/records_internal.h"
 #include "common/decimal.h"
 
+#include <ctype.h>
+#include <fnmatch.h>
 #include <strings.h>
 
+enum { NAME_LETTERS_MAX = 64, TITLE_SHOWN_MAX = 40 };
+
 /* A quote after a space has not opened a cell, so it is still part of the text. */
-bool records_is_title(struct bytes cell, const char *title)
+static struct bytes trim(struct bytes cell)
 {
     while (cell.n > 0 && (cell.p[0] == ' ' || cell.p[0] == '"')) {
         cell = (struct bytes){cell.p + 1, cell.n - 1};
@@ -14,7 +18,55 @@ bool records_is_title(struct bytes cell, const char *title)
     while (cell.n > 0 && (cell.p[cell.n - 1] == ' ' || cell.p[cell.n - 1] == '"')) {
         cell.n--;
     }
-    return cell.n == strlen(title) && strncasecmp((const char *)cell.p, title, cell.n) == 0;
+    return cell;
+}
+
+static bool is_same_title(struct bytes a, struct bytes b)
+{
+    return a.n == b.n && (a.n == 0 || strncasecmp((const char *)a.p, (const char *)b.p, a.n) == 0);
+}
+
+bool records_is_title(struct bytes cell, const char *title)
+{
+    return is_same_title(trim(cell), (struct bytes){(const uint8_t *)title, strlen(title)});
+}
+
+static struct bytes title_at(const struct cells *c, size_t index)
+{
+    const struct mbytes cell = cells_at(c, index);
+
+    return trim((struct bytes){cell.p, cell.n});
+}
+
+/* The letters of a name in lower case, so that "expiresAt" and "Expires at" read alike. */
+static size_t letters_of(struct bytes name, char to[static NAME_LETTERS_MAX])
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < name.n && n + 1 < NAME_LETTERS_MAX; i++) {
+        if (isalpha(name.p[i])) {
+            to[n++] = (char)tolower(name.p[i]);
+        }
+    }
+    to[n] = '\0';
+    return n;
+}
+
+bool records_names_ttl(struct bytes name)
+{
+    static const char *const patterns[] = {
+        "ttl*",         "*ttl",    "*ttlms",  "*ttls",       "*ttlsec*",     "*expir*",
+        "*timetolive*", "ex",      "px",      "exp",         "exat",         "pxat",
+        "lifetime*",    "maxage*", "validto", "validuntil*", "deleteafter*", "deleteat"};
+    char letters[NAME_LETTERS_MAX];
+
+    (void)letters_of(name, letters);
+    for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++) {
+        if (fnmatch(patterns[i], letters, 0) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* The first column with this title, from 1; else 0. */
@@ -95,6 +147,68 @@ static enum err check_columns(const struct records *r, struct explain *why)
     return OK;
 }
 
+/* --columns can ignore a time to live, or take one that is in seconds or a date. */
+static void note_ttl_columns(struct records *r)
+{
+    for (uint32_t i = 1; i <= r->header.filled && i <= CELLS_MAX && r->ttl_line == 0; i++) {
+        const struct bytes title = title_at(&r->header, i - 1);
+        const int shown = title.n < TITLE_SHOWN_MAX ? (int)title.n : TITLE_SHOWN_MAX;
+        char letters[NAME_LETTERS_MAX];
+        const size_t n = letters_of(title, letters);
+        const bool names_ms = (n >= 2 && strcmp(letters + n - 2, "ms") == 0) ||
+                              strstr(letters, "milli") != NULL || strcmp(letters, "pttl") == 0;
+
+        if (i == r->columns[COLUMN_TTL] && !names_ms) {
+            (void)snprintf(r->ttl_note, sizeof(r->ttl_note),
+                           "column %u, '%.*s', is read as milliseconds from now, and not as "
+                           "seconds or a date",
+                           i, shown, (const char *)title.p);
+            r->ttl_line = r->row_line;
+        } else if (r->columns[COLUMN_TTL] == 0 && r->options.columns[COLUMN_KEY] != 0 &&
+                   i != r->columns[COLUMN_KEY] && i != r->columns[COLUMN_VALUE] &&
+                   records_names_ttl(title)) {
+            (void)snprintf(r->ttl_note, sizeof(r->ttl_note),
+                           "column %u, '%.*s', is ignored, so the keys never expire (a third "
+                           "number in --columns reads milliseconds)",
+                           i, shown, (const char *)title.p);
+            r->ttl_line = r->row_line;
+        }
+    }
+}
+
+/* Returns the column of the header that has this title, from 1, or 0. */
+static size_t header_column_of(const struct records *r, struct bytes title)
+{
+    for (size_t i = 0; title.n > 0 && i < r->header.filled && i < CELLS_MAX; i++) {
+        if (is_same_title(title, title_at(&r->header, i))) {
+            return i + 1;
+        }
+    }
+    return 0;
+}
+
+/* Files that were joined have a header each. Returns NOT_FOUND for one that is like the first. */
+static enum err skip_repeated_header(struct records *r, struct explain *why)
+{
+    const struct cells *c = &r->cells;
+    const size_t key = header_column_of(r, title_at(c, r->columns[COLUMN_KEY] - 1));
+    const size_t value = header_column_of(r, title_at(c, r->columns[COLUMN_VALUE] - 1));
+    bool is_same = c->filled == r->header.filled;
+
+    for (size_t i = 0; is_same && i < c->filled && i < CELLS_MAX; i++) {
+        is_same = is_same_title(title_at(c, i), title_at(&r->header, i));
+    }
+    if (is_same) {
+        r->repeat_line = r->repeat_line == 0 ? r->row_line : r->repeat_line;
+        return ERR_NOT_FOUND;
+    }
+    if (key != 0 && value != 0 && key != value) {
+        return records_fault(why, "it looks like a second header, with other columns than the "
+                                  "first; import the parts of this file one by one");
+    }
+    return OK;
+}
+
 RESULT records_take_table(struct records *r, struct record *ret, struct explain *why)
 {
     const struct cells *c = &r->cells;
@@ -106,8 +220,11 @@ RESULT records_take_table(struct records *r, struct record *ret, struct explain 
 
         r->cells.skips_spaces = second.n > 0 && second.p[0] == ' ';
         r->header_line = r->cells.skips_spaces ? r->row_line : r->header_line;
+        TRY(cells_copy(c, &r->header, why));
+        note_ttl_columns(r);
         return ERR_NOT_FOUND;
     }
+    TRY(skip_repeated_header(r, why));
     TRY(check_columns(r, why));
     key = cells_at(c, r->columns[COLUMN_KEY] - 1);
     value = cells_at(c, r->columns[COLUMN_VALUE] - 1);

@@ -332,6 +332,84 @@ static void test_json(void **state)
         READ_WITH("{\"key\":\"a\",\"value\":\"x\",\"ttl\":60}\n", .format = RECORDS_JSON), "a=x;");
 }
 
+static void test_mixed_line_ends_are_named(void **state)
+{
+    (void)state;
+    refused(READ("a\t1\rb\t2\rc\t3\n"), ", line 1: ", "old Macs");
+    refused(READ("a\t1\nb\t2\rc\t3\r\n"), ", line 2: ", "LF alone");
+    refused(READ("a\t1\r\nb\t2\rc\t3\r\n"), ", line 2: ", "old Macs");
+    refused(READ("a\t1\n\rb\t2\n"), ", line 2: ", "old Macs");
+    refused(READ("a\t1\nb\t2\r"), ", line 2: ", "LF alone");
+    refused(READ("{\"key\":\"a\",\"value\":\"1\"}\n# more\r{\"key\":\"b\",\"value\":\"2\"}\n"),
+            ", line 2: ", "JSON");
+    noted(READ("a\t1\r\r\n"), "a=1\\r;", "kept as data");
+    noted(READ_WITH("a\t1\rb\t2\n", .format = RECORDS_PLAIN), "a=1\\rb\\t2;", "kept as data");
+    noted(READ("a\t\x01\r\t\x02\n"), "a=\\x01\\r\\t\\x02;", "kept as data");
+    assert_string_equal(READ_WITH("a\t1\rb\t2\n", .raw = true), "a=1\\rb\\t2;");
+    assert_string_equal(judged.notes[0], "");
+    assert_string_equal(READ("a\t1\r\nb\t2\r"), "a=1;b=2;");
+    assert_string_equal(judged.notes[0], "");
+}
+
+static void test_a_time_to_live_is_read_or_named(void **state)
+{
+    static const char *const members[] = {
+        "\"ttl\":\"60\"",
+        "\"TTL\":\"1h\"",
+        "\"expiresAt\":\"2030-01-01T00:00:00Z\"",
+        "\"valid_until\":\"2030-01-01\"",
+        "\"time_to_live\":60",
+        "\"pttl\":60000",
+        "\"expiry\":{\"$date\":1}",
+        "\"meta\":{\"ttl\":60}",
+        "\"ttl_ms\":0,\"ex\":60",
+    };
+    char line[128];
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {
+        const size_t n = (size_t)snprintf(line, sizeof(line),
+                                          "[{\"key\":\"a\",\"value\":\"x\",%s}]", members[i]);
+
+        refused(read_as(line, n, (struct records_options){0}), ", line 1: ", "write ttl_ms");
+        noted(read_as(line, n, (struct records_options){.format = RECORDS_JSON}), "a=x;",
+              "never expires");
+    }
+    refused(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl_ms\":\"60\"}"),
+            ", line 1: ", "whole number");
+    assert_string_equal(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl\":\"\",\"settled\":\"yes\"}"),
+                        "a=x;");
+    assert_string_equal(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl_ms\":5,\"ttl\":\"5ms\"}"),
+                        "a=x@5;");
+    assert_string_equal(judged.notes[0], "");
+    noted(READ_WITH("key,value,expires\na,1,2030-01-01\n", .columns = {1, 2}), "a=1;",
+          "never expire");
+    noted(READ_WITH("key,value,ttl\na,1,60\n", .columns = {1, 2, 3}), "a=1@60;", "not as seconds");
+    refused(READ_WITH("a,1,2030-01-01\n", .columns = {1, 2, 3}), ", line 1: ", "milliseconds");
+}
+
+static void test_a_header_that_repeats(void **state)
+{
+    (void)state;
+    assert_string_equal(READ("key,value,ttl_ms\na,1,5\nKey,\"Value\",ttl_ms\r\nb,2,\n"),
+                        "a=1@5;b=2;");
+    refused(judged.notes[0], ", line 3: ", "repeats the header");
+    assert_string_equal(READ_WITH("City\tLand\nBern\tCH\nCity\tLand\nRom\tI\n", .header = true),
+                        "Bern=CH;Rom=I;");
+    assert_string_equal(READ("sep=;\nkey;value\na;1\n\xef\xbb\xbfsep=;\nkey;value\nb;2\n"),
+                        "a=1;b=2;");
+    refused(READ("key,value\na,1\nvalue,key\n2,b\n"), ", line 3: ", "second header");
+    assert_string_equal(READ("a:1,1\nkey,value\nb,2\n"), "a:1=1;key=value;b=2;");
+    refused(judged.notes[0], ", line 2: ", "header of another file");
+    assert_string_equal(READ("a\t1\nkey\tvalue\n"), "a=1;key=value;");
+    refused(judged.notes[0], ", line 2: ", "header of another file");
+    assert_string_equal(READ("key,value\nkey,1\nb,value\nvalue,value\n"),
+                        "key=1;b=value;value=value;");
+    assert_string_equal(READ_WITH("key,value\nkey,value\n", .no_header = true),
+                        "key=value;key=value;");
+    assert_string_equal(judged.notes[0], "");
+}
+
 /* Any bytes come back from an export; from plain lines, if records_is_plain says so. */
 static void test_every_byte_comes_back(void **state)
 {
@@ -411,6 +489,9 @@ int main(void)
         cmocka_unit_test(test_no_cell_is_a_formula),
         cmocka_unit_test(test_exports),
         cmocka_unit_test(test_json),
+        cmocka_unit_test(test_mixed_line_ends_are_named),
+        cmocka_unit_test(test_a_time_to_live_is_read_or_named),
+        cmocka_unit_test(test_a_header_that_repeats),
         cmocka_unit_test(test_every_byte_comes_back),
         cmocka_unit_test(test_nothing_for_a_terminal_to_obey),
     };
