@@ -14,6 +14,7 @@
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/options.h"
+#include "os/output_file.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -507,17 +508,12 @@ static size_t other_options(struct app *a, struct option_spec *to)
          NULL},
         {"seed", "N", "of all random choices (default 1)", OPTION_NUMBER, &b->seed, 0, UINT64_MAX,
          NULL},
-        TEXT_OPTION("json", "FILE", &a->json_path,
-                    "write the results as JSON; '-' prints only that"),
         {"interval", "TIME", "of --csv and of the plot over time (default 1)", OPTION_MS,
          &a->interval_ms, 10, 60000, NULL},
-        TEXT_OPTION("csv", "FILE", &a->csv_path, "write throughput and latency of every interval"),
         TEXT_OPTION("report", "DIR", &a->report_path,
                     "write a page with plots, and its figures, into DIR"),
         FLAG_OPTION("merge", &a->merge,
                     "add up results of --json, of runs at the same time: --merge FILE..."),
-        TEXT_OPTION("history", "FILE", &a->history_path,
-                    "record every operation for a checker; few keys, unique values"),
         FLAG_OPTION("quiet", &a->quiet, "no progress"),
         FLAG_OPTION("version", &a->version, "print the version"),
         FLAG_OPTION("help", &a->help, "show this"),
@@ -529,10 +525,18 @@ static size_t other_options(struct app *a, struct option_spec *to)
 
 static int parse(struct app *a, int argc, char **argv, int *ret_rest, bool *ret_done)
 {
+    const struct option_spec outputs[] = {
+        OUTPUT_OPTION("json", &a->json_path, "write the results as JSON; '-' prints only that"),
+        OUTPUT_OPTION("csv", &a->csv_path, "write throughput and latency of every interval"),
+        OUTPUT_OPTION("history", &a->history_path,
+                      "record every operation for a checker; few keys, unique values"),
+    };
     struct option_spec specs[OPTIONS_MAX] = {{0}};
     size_t n = load_options(a, specs);
     struct option_error why;
 
+    memcpy(specs + n, outputs, sizeof(outputs));
+    n += sizeof(outputs) / sizeof(outputs[0]);
     (void)other_options(a, specs + n);
     if (!options_parse(argc, argv, specs, false, ret_rest, &why)) {
         (void)fprintf(stderr, "avocado-bench: %s; see avocado-bench --help\n", why.text);

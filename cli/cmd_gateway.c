@@ -8,6 +8,7 @@
 #include "cli/gateway_ca.h"
 #include "os/clock.h"
 #include "os/json_field.h"
+#include "os/output_file.h"
 #include "os/replace.h"
 #include "trusted/config/explain.h"
 
@@ -317,8 +318,8 @@ int cmd_gateway(struct cli *c, int argc, char **argv)
 {
     struct command k = {.cli = c, .dir = -1};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] = TEXT_OPTION(
-            "ca-out", "FILE", &k.ca.out,
+        [OWNER_OPTIONS] = OUTPUT_OPTION(
+            "ca-out", &k.ca.out,
             "write the CA certificate to FILE; if you name it redis-ca.crt, you get the CA that "
             "certifies only gateways"),
         CHOICE_OPTION("ca-kind", GATEWAY_CA_CHOICES, &k.ca.choice,

@@ -7,6 +7,7 @@
 #include "cli/attest/cas_trust.h"
 #include "cli/commands.h"
 #include "client/login/login.h"
+#include "os/output_file.h"
 #include "os/replace.h"
 
 #include <stdlib.h>
@@ -71,8 +72,8 @@ int cmd_login(struct cli *c, int argc, char **argv)
                     "into which client.yaml is written"),
         TEXT_OPTION("invite", "FILE|TEXT", &word,
                     "the invite that 'avocado init' or 'avocado invite' printed"),
-        TEXT_OPTION("out", "FILE", &l.path,
-                    "where to write (default client.yaml); CA, key and certificate go beside it"),
+        OUTPUT_OPTION("out", &l.path,
+                      "where to write (default client.yaml); CA, key and certificate go beside it"),
         TEXT_OPTION("client", "NAME", &l.client,
                     "the client's name in policy, logs and revocation (default: a random one)"),
         TEXT_OPTION("measurement", "HEX", &trust.measurement,

@@ -14,6 +14,7 @@ os_lib = static_library('os', files(
     'notify.c',
     'options.c',
     'options_command.c',
+    'output_file.c',
     'quota.c',
     'slurp.c',
     'slurp_into.c',

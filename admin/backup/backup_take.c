@@ -6,6 +6,7 @@
 #include "client/profile.h"
 #include "os/clock.h"
 #include "os/json_field.h"
+#include "os/output_file.h"
 #include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
@@ -236,6 +237,10 @@ RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace, 
     if (exists && !is_stream && (!S_ISREG(st.st_mode) || is_base(j, &st))) {
         explain(why, "%s is %s; choose another name", path,
                 S_ISREG(st.st_mode) ? "a backup that the new one would add to" : "no file");
+        return ERR_USAGE;
+    }
+    if (output_file_holds_key(path)) {
+        explain(why, "%s: " OUTPUT_FILE_REFUSAL, path);
         return ERR_USAGE;
     }
     if (exists && !is_stream && st.st_size > 0 && !may_replace) {

@@ -4,6 +4,7 @@
 #include "cli/access/client.h"
 #include "cli/commands.h"
 #include "common/decimal.h"
+#include "os/output_file.h"
 #include "trusted/config/gateway_habits.h"
 #include "trusted/control/identity.h"
 
@@ -223,9 +224,9 @@ int cmd_client(struct cli *c, int argc, char **argv)
         {"overlap", "TIME", "rotate only the password, and accept the old one for TIME", OPTION_MS,
          &k.overlap_ms, 1000, UINT64_C(366) * 86400000, NULL},
         FLAG_OPTION("end-overlap", &k.ends_overlap, "stop accepting the former password now"),
-        TEXT_OPTION("out", "FILE", &k.out,
-                    "write the client's client.yaml to FILE, with key and certificate beside it, "
-                    "instead of printing an invite"),
+        OUTPUT_OPTION("out", &k.out,
+                      "write the client's client.yaml to FILE, with key and certificate beside it, "
+                      "instead of printing an invite"),
         FLAG_OPTION("client-only", &k.client_only,
                     "with --out: issue a certificate that cannot be used as a server's; libraries "
                     "before 0.5 refuse it"),

@@ -8,7 +8,12 @@
 #include "cli/commands.h"
 #include "os/clock.h"
 #include "os/json_field.h"
+#include "os/output_file.h"
+#include "os/slurp_into.h"
 #include "trusted/config/explain.h"
+
+#include <fcntl.h>
+#include <string.h>
 
 enum { WAIT_MS = 120000 };
 enum { OWNER = 1, RECOVERY = 2, CA = 4, JOURNALS = 8, ALL = OWNER | RECOVERY | CA | JOURNALS };
@@ -27,6 +32,28 @@ static unsigned keys_named(const char *word)
         }
     }
     return 0;
+}
+
+/* The new owner's key takes the place of the one that it replaces, but of no other. */
+static bool has_other_owner_key(const char *folder, const char *given)
+{
+    enum { KEY_TEXT_MAX = 16 << 10 };
+    char path[PATH_MAX + 16], there[KEY_TEXT_MAX], own[KEY_TEXT_MAX];
+    bool is_given;
+
+    (void)snprintf(path, sizeof(path), "%s/owner.key", folder);
+    if (given == NULL || !output_file_holds_key(path)) {
+        return false;
+    }
+    (void)slurp_into(AT_FDCWD, path, there, sizeof(there));
+    if (token_is_uri(given)) {
+        is_given = strstr(there, given) != NULL;
+    } else {
+        is_given = slurp_into(AT_FDCWD, given, own, sizeof(own)) > 0 && strcmp(own, there) == 0;
+    }
+    explicit_bzero(there, sizeof(there));
+    explicit_bzero(own, sizeof(own));
+    return !is_given;
 }
 
 static const char *fault_of(const struct rotate *r, unsigned keys, const struct owner *o,
@@ -50,6 +77,10 @@ static const char *fault_of(const struct rotate *r, unsigned keys, const struct 
     }
     if (out == NULL && writes_key_file && o->files.key != NULL && token_is_uri(o->files.key)) {
         return "with a URI as --owner-key, --out must name a folder for the new key's file";
+    }
+    if (out != NULL && (keys & OWNER) != 0 && has_other_owner_key(out, o->files.key)) {
+        return "the folder of --out has another owner.key than --owner-key, which is never "
+               "replaced; choose another folder";
     }
     if (out != NULL && (!writes_key_file || owner_folder(o) != NULL)) {
         return "--out is for new private keys, and goes with --owner-key: a cluster's folder needs "

@@ -3,6 +3,7 @@
 #include "cli/attest/cmd_attest.h"
 
 #include "common/hex.h"
+#include "os/output_file.h"
 #include "os/replace.h"
 #include "trusted/evidence/evidence_internal.h"
 
@@ -28,6 +29,9 @@ static bool write_collateral(const char *dir, struct evidence *e)
 
 static int record(const struct cli *c, const struct attest_options *o, struct evidence *e)
 {
+    if (output_file_holds_key(o->evidence)) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "--evidence %s: " OUTPUT_FILE_REFUSAL, o->evidence);
+    }
     if (!replace_file(AT_FDCWD, o->evidence, 0644, e->p, e->n)) {
         return cli_fail(c, CLI_USAGE, "IO", "%s: %s", o->evidence, strerror(errno));
     }

@@ -13,6 +13,7 @@
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
+#include "os/output_file.h"
 #include "os/replace.h"
 #include "trusted/attest/attest.h"
 #include "trusted/attest/attest_quote.h"
@@ -477,7 +478,7 @@ int cmd_verify(struct cli *c, int argc, char **argv)
                     "the cluster's fingerprint, from its owner"),
         FLAG_OPTION("allow-emergency", &v->allows_emergency,
                     "accept outdated firmware while the owner has declared an emergency"),
-        TEXT_OPTION("ca-out", "FILE", &v->ca_out, "write the CA file for Redis clients there"),
+        OUTPUT_OPTION("ca-out", &v->ca_out, "write the CA file for Redis clients there"),
         TEXT_OPTION("measurement", "HEX", &v->trust.measurement,
                     "check only that the CAS has this measurement (see 'avocado measure')"),
         TEXT_OPTION("policy", "FILE", &v->trust.policy,
@@ -490,8 +491,8 @@ int cmd_verify(struct cli *c, int argc, char **argv)
                     "evidence"),
         TEXT_OPTION("collateral", "DIR", &v->collateral,
                     "folder with the vendor's certificates, if the CAS sends none"),
-        TEXT_OPTION("out", "FILE", &v->files.out,
-                    "write a client.yaml there, and CA, key and certificate beside it"),
+        OUTPUT_OPTION("out", &v->files.out,
+                      "write a client.yaml there, and CA, key and certificate beside it"),
         TEXT_OPTION("client", "NAME", &v->files.client, "the client's name (default client)"),
         TEXT_OPTION("owner-key", "FILE", &v->files.owner_key,
                     "the owner's key, to get the certificate immediately; without it, a request "

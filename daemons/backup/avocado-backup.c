@@ -14,6 +14,7 @@
 #include "os/log.h"
 #include "os/log_queue.h"
 #include "os/options.h"
+#include "os/output_file.h"
 #include "trusted/config/file.h"
 #include "trusted/pki/pki_cert.h"
 
@@ -188,9 +189,9 @@ int main(int argc, char **argv)
         TEXT_OPTION("cas-ca", "FILE", &j.cas_ca,
                     "certificate of the cluster's CA, to authenticate the CAS"),
         TEXT_OPTION("evidence", "KIND[:DIR]", &j.evidence, "sgx, snp, tdx, software:DIR"),
-        TEXT_OPTION("out", "FILE", &j.out, "where to write the sealed backup"),
-        TEXT_OPTION("report", "FILE", &j.report,
-                    "write the numbers of records and broken objects there, as JSON"),
+        OUTPUT_OPTION("out", &j.out, "where to write the sealed backup"),
+        OUTPUT_OPTION("report", &j.report,
+                      "write the numbers of records and broken objects there, as JSON"),
         {"rate", "N", "read at most N records a second (default 250000; 0: no limit)",
          OPTION_NUMBER, &j.rate, 0, UINT32_MAX, NULL},
         {0},

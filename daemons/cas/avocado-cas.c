@@ -13,6 +13,7 @@
 #include "os/log.h"
 #include "os/log_queue.h"
 #include "os/options.h"
+#include "os/output_file.h"
 #include "os/replace.h"
 #include "trusted/cas/recovery/cas_pack.h"
 #include "trusted/collateral/collateral_keeper.h"
@@ -137,9 +138,9 @@ static int parse_options(int argc, char **argv, struct options *o)
         TEXT_OPTION("seal-key", "FILE", &o->seal_key,
                     "key under which it is sealed: a file that only this TEE can read (made by "
                     "--found when it is not there); an enclave chooses its own"),
-        TEXT_OPTION("anchor", "FILE", &o->anchor,
-                    "keeps the highest version that was acknowledged, so that an older state is "
-                    "refused (default: FILE of --state, and .anchor; better another disk)"),
+        OUTPUT_OPTION("anchor", &o->anchor,
+                      "keeps the highest version that was acknowledged, so that an older state is "
+                      "refused (default: FILE of --state, and .anchor; better another disk)"),
         TEXT_OPTION("evidence", "KIND[:DIR]", &o->evidence,
                     "the CAS's own evidence: sgx, snp, tdx, software:DIR"),
         TEXT_OPTION("collateral", "DIR", &o->collateral.dir,
@@ -160,7 +161,7 @@ static int parse_options(int argc, char **argv, struct options *o)
         TEXT_OPTION("recovery-keys", "FILE", &o->holders,
                     "public keys (PEM) of those who can recover it"),
         TEXT_OPTION("recovery-need", "M", &o->need, "how many a recovery needs (default 1)"),
-        TEXT_OPTION("ca-out", "FILE", &o->ca_out, "writes the cluster's CA certificate there"),
+        OUTPUT_OPTION("ca-out", &o->ca_out, "writes the cluster's CA certificate there"),
         FLAG_OPTION("guest", &o->is_guest,
                     "keep no seal key beyond this process (docs/operate/guests.md)"),
         TEXT_OPTION("operator-out", "FILE", &o->operator_out,

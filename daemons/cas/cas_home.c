@@ -6,6 +6,7 @@
 #include "os/clock.h"
 #include "os/file_identity.h"
 #include "os/log.h"
+#include "os/output_file.h"
 #include "os/replace.h"
 #include "trusted/cas/cas_programs.h"
 #include "trusted/cas/group/cas_box.h"
@@ -59,21 +60,33 @@ static enum err write_json(const struct cas_home *h, const char *suffix, json_t 
     return good ? OK : ERR_IO;
 }
 
-static void write_operator_key(const struct cas_home *h)
+/* The operator's key changes with the root key, so its file is replaced. But a key that this CAS
+ * has not written is not, unless it has the name under which supervisors keep that file. */
+static bool may_replace_operator_key(const struct cas_home *h, const char *pem)
+{
+    const char *slash = strrchr(h->operator_file, '/');
+
+    return h->owns_operator_file || !output_file_holds_key(h->operator_file) ||
+           strcmp(slash == NULL ? h->operator_file : slash + 1, "operator.key") == 0 ||
+           (pem != NULL && file_holds(h->operator_file, pem));
+}
+
+static void write_operator_key(struct cas_home *h)
 {
     EVP_PKEY *key = cas_operator_key(h->cas);
     char *pem = key == NULL ? NULL : pki_key_text(key);
 
     EVP_PKEY_free(key);
-    if (pem == NULL) {
+    h->owns_operator_file = may_replace_operator_key(h, pem);
+    if (!h->owns_operator_file) {
+        node_log("warning", "--operator-out %s: " OUTPUT_FILE_REFUSAL, h->operator_file);
+    } else if (pem == NULL) {
         (void)unlink(h->operator_file);
-        return;
-    }
-    if (!file_holds(h->operator_file, pem) &&
-        !replace_file(AT_FDCWD, h->operator_file, 0600, pem, strlen(pem))) {
+    } else if (!file_holds(h->operator_file, pem) &&
+               !replace_file(AT_FDCWD, h->operator_file, 0600, pem, strlen(pem))) {
         node_log("warning", "cannot write %s: %s", h->operator_file, strerror(errno));
     }
-    OPENSSL_clear_free(pem, strlen(pem));
+    OPENSSL_clear_free(pem, pem == NULL ? 0 : strlen(pem));
 }
 
 void cas_home_publish(struct cas_home *h)

@@ -22,6 +22,7 @@ struct cas_home {
     const char *state, *anchor;
     const char *ca_file;                    /* may be NULL */
     const char *operator_file;              /* likewise */
+    bool owns_operator_file;                /* It has no other key than the operator's. */
     const struct evidence_source *evidence; /* may be NULL */
     struct collateral_keeper *collateral;
     struct cas_self self;

@@ -21,6 +21,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -346,6 +347,7 @@ static enum err listen_at(struct las_serve *s, struct explain *why)
     const struct las_address *a = &s->at;
     const char *where = s->o.socket;
     int one = 1;
+    struct stat former;
 
     TRY(las_address_parse(where, s->o.kind == ATTEST_SGX || enclave_runs_us(), &s->at, why));
     s->fd = las_address_socket(a, SOCK_NONBLOCK);
@@ -356,7 +358,9 @@ static enum err listen_at(struct las_serve *s, struct explain *why)
             s->fd = -1;
             return ERR_UNAVAILABLE;
         }
-        (void)unlink(where);
+        if (lstat(where, &former) == 0 && S_ISSOCK(former.st_mode)) { /* No other file is ours. */
+            (void)unlink(where);
+        }
     }
     /* SO_PASSCRED before anybody connects: every packet then carries its sender. */
     if (s->fd < 0 ||
@@ -364,6 +368,10 @@ static enum err listen_at(struct las_serve *s, struct explain *why)
             0 ||
         bind(s->fd, &a->name.any, a->name.len) != 0 || listen(s->fd, BACKLOG) != 0) {
         explain(why, "cannot listen at %s: %s", where, strerror(errno));
+        if (s->fd >= 0) { /* Otherwise the end of this process would delete what is there. */
+            (void)close(s->fd);
+            s->fd = -1;
+        }
         return ERR_UNAVAILABLE;
     }
     return OK;

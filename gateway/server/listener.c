@@ -5,6 +5,7 @@
 #include "gateway/server/connection.h"
 #include "os/address.h"
 #include "os/log.h"
+#include "os/output_file.h"
 #include "os/replace.h"
 
 #include <errno.h>
@@ -267,6 +268,10 @@ RESULT listeners_announce(struct gateway *g, struct explain *why)
             node_log("warning", "whoever reaches %s needs no password", room);
         }
         (void)snprintf(lines + n, sizeof(lines) - n, "%s%s\n", scheme, room);
+    }
+    if (path != NULL && output_file_holds_key(path)) {
+        explain(why, "--address-file %s: " OUTPUT_FILE_REFUSAL, path);
+        return ERR_USAGE;
     }
     if (path != NULL &&
         !replace_file(AT_FDCWD, path, 0644 | REPLACE_EXACT_MODE | REPLACE_CONCURRENT, lines,
