@@ -10,6 +10,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 RESULT durable_add_to_policy(const struct durable_wishes *w, char **policy, struct explain *why)
 {
@@ -43,6 +44,20 @@ bool durable_has_disks(int dir)
     has = glob(pattern, GLOB_NOSORT, NULL, &found) == 0;
     globfree(&found);
     return has;
+}
+
+bool durable_has_journal(int dir, uint32_t node)
+{
+    uint64_t bytes = 0;
+
+    for (const char *half = "ab"; *half != '\0'; half++) {
+        char path[64];
+        struct stat st;
+
+        (void)snprintf(path, sizeof(path), "disk/node-%" PRIu32 "/shard-0.%c", node, *half);
+        bytes += fstatat(dir, path, &st, 0) == 0 ? (uint64_t)st.st_size : 0;
+    }
+    return bytes > 0;
 }
 
 void durable_print_losses(const json_t *health)

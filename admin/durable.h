@@ -31,6 +31,10 @@ RESULT durable_check_policy(const struct durable_wishes *w, int dir, struct expl
 
 /* Whether replicas have left disks in this folder. */
 bool durable_has_disks(int dir);
+/* Whether the journal of this node is there, and is not empty. */
+bool durable_has_journal(int dir, uint32_t node);
+/* Whether the folder has a valid policy.yaml that does not ask for durability. */
+bool durable_is_off_in_policy(int dir);
 /* The lines about writes that a return may have lost. */
 void durable_print_losses(const json_t *health);
 

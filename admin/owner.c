@@ -70,6 +70,25 @@ bool owner_is_client_of(const char *yaml, const char *ca)
     return is_same;
 }
 
+bool owner_is_outdated_client(const char *yaml, const char *dir)
+{
+    struct profile client, own;
+    struct owner_files files;
+    struct explain unused;
+    char path[PATH_MAX];
+
+    if (profile_load(yaml, &client, &unused) != OK) {
+        return false;
+    }
+    (void)snprintf(path, sizeof(path), "%s/client.yaml", dir);
+    if (profile_load(path, &own, &unused) == OK) {
+        return memcmp(client.cluster, own.cluster, CLUSTER_ID_LEN) == 0;
+    }
+    /* The folder of `avocado init` or `join` may have no file with the cluster's id. */
+    return client.cas[0] != '\0' && owner_files_in(dir, &files) &&
+           (strcmp(client.cas, files.address) == 0 || strcmp(client.cas, files.published) == 0);
+}
+
 const char *owner_client_in(const struct cli *c, const char *dir, char to[static PATH_MAX])
 {
     char ca[PATH_MAX];
@@ -90,7 +109,8 @@ int owner_check_cluster(const struct cli *c, const char *dir)
     char path[PATH_MAX];
 
     (void)snprintf(path, sizeof(path), "%s/ca/ca.crt", dir);
-    return c->cluster == NULL || access(path, R_OK) != 0 || owner_is_client_of(c->cluster, path)
+    return c->cluster == NULL || access(path, R_OK) != 0 || owner_is_client_of(c->cluster, path) ||
+                   owner_is_outdated_client(c->cluster, dir)
                ? CLI_OK
                : cli_fail(c, CLI_USAGE, "USAGE",
                           "--cluster %s is not of the cluster in %s, which this command would act "

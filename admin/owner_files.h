@@ -18,6 +18,9 @@ bool owner_files_in(const char *dir, struct owner_files *ret);
 bool owner_find_files(const struct cli *c, const struct owner *o, struct owner_files *ret);
 /* Whether that client.yaml trusts the CA in this file. */
 bool owner_is_client_of(const char *yaml, const char *ca);
+/* For a client.yaml that does not: whether it names the cluster in `dir` all the same, as it does
+ * after `avocado rotate ca --now`. */
+bool owner_is_outdated_client(const char *yaml, const char *dir);
 /* The client.yaml for the cluster in `dir`: that of --cluster, else the one in `dir`, else the
  * default one if it belongs to that cluster. If there is none, returns its path in `dir`. */
 const char *owner_client_in(const struct cli *c, const char *dir, char to[static PATH_MAX]);

@@ -1,142 +1,122 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado down: stops the processes of a cluster on this machine, and only those. */
-#include "admin/cas_link.h"
 #include "admin/cluster_dir.h"
 #include "admin/durable.h"
 #include "admin/nearest.h"
-#include "admin/node_report.h"
+#include "admin/supervisor/comeback_data.h"
+#include "admin/supervisor/enclave.h"
+#include "admin/supervisor/folder_copy.h"
+#include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/node_process.h"
 #include "cli/commands.h"
-#include "os/clock.h"
-#include "os/json_field.h"
+#include "os/slurp.h"
 
+#include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
-enum { GRACE_MS = 10000, ASK_MS = 2000, ASK_PAUSE_US = 200000 };
+enum { GRACE_MS = 10000, MEASURED_MAX = 4096, OPEN_TRIES = 10, OPEN_PAUSE_US = 200000 };
 
-/* Returns NULL if the CAS does not answer. */
-static json_t *ask_cas(const struct cluster_dir *d)
+/* `avocado up` adds programs that were built or installed since the last start to the policy. */
+static bool has_new_programs(int dir)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, ASK_MS};
-    struct cas_link cas = {0};
+    char former[MEASURED_MAX], *text = NULL;
+    struct found_measured now;
     struct explain unused;
-    json_t *health = NULL;
+    bool has;
 
-    if (node_process_peek(d->fd, NODE_CAS).state == NODE_ALIVE &&
-        cas_link_open_files(d->fd, &(struct cas_link_files){NULL, "ca/ca.crt", NULL}, &cas,
-                            &unused) == OK &&
-        cas_link_call(&cas, &ask, &health, &unused) != OK) {
-        json_decref(health);
-        health = NULL;
+    if (slurp_into(dir, "measured", former, sizeof(former)) > 0 &&
+        found_measure(enclave_is_chosen(dir), &now, &unused) == OK) {
+        text = found_measured_format(&now);
     }
-    cas_link_close(&cas);
-    return health;
+    has = text != NULL && strcmp(text, former) != 0;
+    free(text);
+    return has;
 }
 
-/* A node looks at its files when it is asked. Returns 0 if none reports a loss. */
-static uint64_t node_without_journal(struct avo_client *client)
+static enum err check_data(const struct cli *c, const struct cluster_dir *d, struct explain *why)
 {
-    uint64_t node = 0;
-
-    for (size_t i = 0; i < avo_nodes(client) && node == 0; i++) {
-        struct node_report r = {0};
-
-        node_report_ask(client, i, ASK_MS, &r);
-        node = field_flag(json_object_get(r.json, "disk"), "journal_lost") ? r.node : 0;
-        node_report_free(&r);
-    }
-    return node;
-}
-
-/* DUR-35: a node that has lost its journal gets some time to write it again. */
-static uint64_t await_journals(const struct cluster_dir *d, uint64_t wait_ms)
-{
-    const struct avo_options options = {.connect_ms = ASK_MS, .reports_only = 1};
-    const uint64_t until_ms = clock_now_ms() + wait_ms;
-    struct avo_client *client = NULL;
-    char yaml[PATH_MAX + 16];
-    struct explain unused;
-    uint64_t node = 0;
+    char yaml[PATH_MAX + 16], own[PATH_MAX];
+    const bool knows_programs =
+        durable_has_disks(d->fd) && release_own_folder(own) && !has_new_programs(d->fd);
+    const struct comeback start = {.dir = d->fd,
+                                   .programs = knows_programs ? own : NULL,
+                                   .node = d->cluster.members[0].node,
+                                   .nodes_n = d->cluster.members_n,
+                                   .in_enclave = enclave_is_chosen(d->fd),
+                                   .shows_software = true};
+    const struct comeback_data data = {
+        .dir = d->fd, .client_yaml = yaml, .start = &start, .wait_ms = c->timeout_ms};
 
     (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", d->path);
-    if (avo_open(yaml, &options, &client, unused.text, sizeof(unused.text)) == AVO_OK) {
-        while ((node = node_without_journal(client)) != 0 && clock_now_ms() < until_ms) {
-            (void)usleep(ASK_PAUSE_US);
-        }
-    }
-    avo_close(client);
-    return node;
-}
-
-static bool has_running_node(const struct cluster_dir *d)
-{
-    for (uint32_t i = 0; i < d->cluster.members_n; i++) {
-        if (node_process_peek(d->fd, d->cluster.members[i].node).state == NODE_ALIVE) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Refuses to end processes that have the last copy of what should be on a disk. POLICY */
-static enum err check_disks(const struct cli *c, const struct cluster_dir *d, struct explain *why)
-{
-    json_t *health = ask_cas(d);
-    const bool is_durable =
-        durable_has_disks(d->fd) ||
-        durable_check_policy(&(struct durable_wishes){.is_on = true}, d->fd, why) == OK;
-    const bool has_lost_state = !field_is(health, "cas_state_lost", "");
-    uint64_t node = 0;
-
-    json_decref(health);
-    if (has_lost_state) {
-        explain(why,
-                "the files of the CAS were deleted, replaced or hidden, and it cannot write them "
-                "again; log/cas.log says why");
-        return ERR_POLICY;
-    }
-    if (is_durable && has_running_node(d)) {
-        node = await_journals(d, c->timeout_ms == 0 ? GRACE_MS : c->timeout_ms);
-    }
-    if (node != 0) {
-        explain(
-            why,
-            "the journal of node %llu was deleted, replaced or hidden, and is not written again "
-            "yet; see log/node-%llu.log",
-            (unsigned long long)node, (unsigned long long)node);
-        return ERR_POLICY;
-    }
-    return OK;
+    return comeback_check_data(&data, why);
 }
 
 static int stop(const struct cli *c, struct cluster_dir *d)
 {
-    const struct node_stopped s =
-        node_process_stop_all(d->fd, c->timeout_ms == 0 ? GRACE_MS : c->timeout_ms);
-    const unsigned alive = s.alive, dead = s.dead, killed = s.killed;
+    struct explain why = {{0}};
+    struct node_stopped s;
 
+    node_process_stop(d->fd, NODE_SUPERVISOR, GRACE_MS);
+    if (supervision_await_end(d->fd, d->path, &why) != OK) {
+        return cli_fail_err(c, ERR_BUSY, why.text);
+    }
+    s = node_process_stop_all(d->fd, c->timeout_ms == 0 ? GRACE_MS : c->timeout_ms);
     (void)unlinkat(d->fd, "run/supervisor.sock", 0);
     (void)unlinkat(d->fd, "run/las.sock", 0);
     (void)unlinkat(d->fd, "run/gateway.lock", 0);
     if (c->json) {
-        cli_json_print(json_pack("{s:s,s:i,s:i,s:i}", "status", "OK", "stopped", (int)alive,
-                                 "killed", (int)killed, "lost_before", (int)dead));
-    } else if (alive + dead == 0) {
+        cli_json_print(json_pack("{s:s,s:i,s:i,s:i}", "status", "OK", "stopped", (int)s.alive,
+                                 "killed", (int)s.killed, "lost_before", (int)s.dead));
+    } else if (s.alive + s.dead == 0) {
         (void)printf("the cluster in %s is not running\n", d->path);
     } else {
-        (void)printf("stopped %u nodes", alive);
-        if (killed > 0) {
-            (void)printf(" (%u had to be killed)", killed);
+        (void)printf("stopped %u nodes", s.alive);
+        if (s.killed > 0) {
+            (void)printf(" (%u had to be killed)", s.killed);
         }
-        if (dead > 0) {
-            (void)printf("; %u had ended before", dead);
+        if (s.dead > 0) {
+            (void)printf("; %u had ended before", s.dead);
         }
         (void)puts(durable_has_disks(d->fd) ? "; 'avocado up' brings the data back from their disks"
                                             : "; the data was in their memory and is gone");
     }
     return CLI_OK;
+}
+
+/* Nothing runs in a copy, so it is already as `down` would leave it. */
+static int report_copy(const struct cli *c, const char *dir)
+{
+    if (c->json) {
+        cli_json_print(json_pack("{s:s,s:i,s:i,s:i,s:s}", "status", "OK", "stopped", 0, "killed", 0,
+                                 "lost_before", 0, "what", "this folder is a copy"));
+    } else {
+        (void)printf("the cluster in %s is not running: this folder is a copy, and its original "
+                     "was left running\n",
+                     dir);
+    }
+    return CLI_OK;
+}
+
+/* Processes are stopped without the configuration, so a damaged one need not prevent that. */
+static enum err open_folder(const char *dir, bool at_once, struct cluster_dir *ret,
+                            struct explain *why)
+{
+    enum err err = cluster_dir_open(dir, ret, why);
+
+    /* A supervisor writes deleted files again in its next turn. */
+    for (int i = 0; i < OPEN_TRIES && err != OK && err != ERR_BUSY && folder_is_in_use(dir); i++) {
+        (void)usleep(OPEN_PAUSE_US);
+        err = cluster_dir_open(dir, ret, why);
+    }
+    if (err == OK || err == ERR_BUSY || !at_once) {
+        return err;
+    }
+    *ret = (struct cluster_dir){.fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+    (void)snprintf(ret->path, sizeof(ret->path), "%s", dir);
+    return ret->fd >= 0 ? OK : err;
 }
 
 int cmd_down(struct cli *c, int argc, char **argv)
@@ -159,24 +139,25 @@ int cmd_down(struct cli *c, int argc, char **argv)
     if (c->cluster != NULL) {
         return cli_fail(c, CLI_USAGE, "USAGE", "down takes --dir, not --cluster");
     }
+    if (folder_is_copy(dir)) {
+        return report_copy(c, dir);
+    }
     if (machine_is_folder(dir)) {
         return machine_command(c, dir, machine_down, &at_once);
     }
-    if (cluster_dir_probe(dir) != CLUSTER_DIR_PRESENT) {
+    if (cluster_dir_probe(dir) != CLUSTER_DIR_PRESENT && !folder_is_in_use(dir)) {
         return cli_no_cluster(c, dir, "give its folder with --dir");
     }
-    err = cluster_dir_open(dir, &d, &why);
+    err = open_folder(dir, at_once, &d, &why);
     if (err != OK) {
-        return cli_fail(c, err == ERR_AUTH ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err), "%s",
-                        why.text);
+        return cli_fail(c, err == ERR_AUTH ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err), "%s%s",
+                        why.text, err == ERR_BUSY ? "" : ". --accept-data-loss stops it anyway");
     }
-    if (at_once || check_disks(c, &d, &why) == OK) {
+    if (at_once || check_data(c, &d, &why) == OK) {
         code = stop(c, &d);
     } else {
-        code = cli_fail(c, CLI_REFUSED, "POLICY",
-                        "the cluster keeps running, because stopping it could lose data: %s. "
-                        "--accept-data-loss stops it anyway",
-                        why.text);
+        code =
+            cli_fail(c, CLI_REFUSED, "POLICY", "%s. --accept-data-loss stops it anyway", why.text);
     }
     cluster_dir_close(&d);
     return code;

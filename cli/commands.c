@@ -3,9 +3,11 @@
 
 #include "admin/nearest.h"
 #include "admin/owner_files.h"
+#include "admin/supervisor/folder_copy.h"
 #include "cli/cloud/tunnel.h"
 #include "common/check.h"
 
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -144,6 +146,12 @@ static int choose_client(struct cli *c, const char *command)
     }
     (void)snprintf(ca, sizeof(ca), "%s/ca/ca.crt", c->dir);
     if (c->cluster != NULL && !owner_is_client_of(c->cluster, ca)) {
+        if (owner_is_outdated_client(c->cluster, c->dir)) {
+            return cli_fail(c, CLI_USAGE, "USAGE",
+                            "--cluster %s does not trust the present CA of the cluster in %s; get "
+                            "a new client with 'avocado login'",
+                            c->cluster, c->dir);
+        }
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "--cluster %s is not a client of the cluster in --dir %s; give one of them",
                         c->cluster, c->dir);
@@ -163,41 +171,96 @@ static const char *value_of(const struct option_spec *specs, const char *name)
     return NULL;
 }
 
-/* Whether the command, with this first operand or NULL, can destroy data or cannot be undone. */
-static bool is_final(const char *command, const char *operand)
+static enum cli_effect effect_of(const struct cli_command *command, const char *subcommand)
 {
-    static const char *const always[] = {"down", "grow", "rotate"};
-    static const char *const unless_listing[] = {"member", "quorum", "eviction", "journal"};
+    char word[32];
 
-    for (size_t i = 0; i < sizeof(always) / sizeof(always[0]); i++) {
-        if (strcmp(command, always[i]) == 0) {
-            return true;
-        }
+    (void)snprintf(word, sizeof(word), "|%s|", subcommand);
+    if (command->guard.reading != NULL && strchr(subcommand, '|') == NULL &&
+        strstr(command->guard.reading, word) != NULL) {
+        return CLI_READS;
     }
-    for (size_t i = 0; i < sizeof(unless_listing) / sizeof(unless_listing[0]); i++) {
-        if (strcmp(command, unless_listing[i]) == 0) {
-            return operand != NULL && strcmp(operand, "list") != 0;
-        }
-    }
-    return false;
+    return command->guard.effect;
 }
 
 /* `status` and `get` follow AVOCADO_CLUSTER, but these commands act on the nearest folder. So the
  * user may have been looking at another cluster than the one that they would change. */
-static int check_environment(const struct cli *c, const char *command)
+static int check_environment(const struct cli *c, const char *command, const char *dir)
 {
-    const char *yaml = getenv("AVOCADO_CLUSTER"), *dir = cli_nearest_dir();
+    const char *yaml = getenv("AVOCADO_CLUSTER");
     char ca[PATH_MAX];
 
     (void)snprintf(ca, sizeof(ca), "%s/ca/ca.crt", dir);
     if (yaml == NULL || access(yaml, R_OK) != 0 || access(ca, R_OK) != 0 ||
-        owner_is_client_of(yaml, ca)) {
+        owner_is_client_of(yaml, ca) || owner_is_outdated_client(yaml, dir)) {
         return CLI_OK;
     }
     return cli_fail(c, CLI_USAGE, "USAGE",
                     "'%s' would act on the cluster in %s, but AVOCADO_CLUSTER names another one "
                     "(%s); say with --dir which one you mean",
                     command, dir, yaml);
+}
+
+static int check_copy(const struct cli *c, const char *command, const char *dir, bool changes)
+{
+    if (!folder_is_copy(dir)) {
+        return CLI_OK;
+    }
+    if (!changes) {
+        cli_error("warning: %s is a copy; what follows is about its original, which runs on this "
+                  "machine",
+                  dir);
+        return CLI_OK;
+    }
+    return cli_fail(c, CLI_REFUSED, "CLONE",
+                    "%s is a copy of a folder whose cluster runs on this machine, and '%s' would "
+                    "act on that cluster. If you mean it, give the original folder with --dir. To "
+                    "use the copy, stop the original first",
+                    dir, command);
+}
+
+/* Keeps a command from acting on another cluster than the user has in mind. `names_dir` says that
+ * the command line has a --dir. Returns an exit code. */
+static int guard(const struct cli *c, const char *command, enum cli_effect effect,
+                 const struct option_spec *specs, bool names_dir)
+{
+    const char *yaml = getenv("AVOCADO_CLUSTER"), *key = value_of(specs, "owner-key");
+    const bool names_client = c->cluster != NULL || (yaml != NULL && yaml[0] != '\0');
+    const char *dir = cli_nearest_dir();
+    char folder[PATH_MAX];
+    int code = CLI_OK;
+
+    if (names_dir) {
+        dir = c->dir != NULL ? c->dir : value_of(specs, "dir");
+    } else if (key != NULL) {
+        /* The CAS refuses the key of another cluster, so only a copy is a danger. */
+        if (names_client || value_of(specs, "cas") != NULL) {
+            return CLI_OK;
+        }
+        (void)snprintf(folder, sizeof(folder), "%s", key);
+        dir = dirname(folder);
+    }
+    switch (effect) {
+    case CLI_CHANGES_CLUSTER:
+    case CLI_CHANGES_MACHINE:
+        if (!names_dir && key == NULL) {
+            code = c->cluster != NULL ? owner_check_cluster(c, dir)
+                                      : check_environment(c, command, dir);
+        }
+        if (code == CLI_OK && effect == CLI_CHANGES_CLUSTER) {
+            code = check_copy(c, command, dir, true);
+        }
+        break;
+    case CLI_CHANGES_KEYS:
+    case CLI_READS:
+        if (names_dir || !names_client) {
+            code = check_copy(c, command, dir, effect == CLI_CHANGES_KEYS);
+        }
+        break;
+    case CLI_STANDS_ALONE:
+        break;
+    }
+    return code;
 }
 
 /* The folder of a named client or key, if that is an owner's. Otherwise the nearest one. */
@@ -249,8 +312,8 @@ bool cli_parse(struct cli *c, const struct cli_line *line, int argc, char **argv
     const struct cli_command *command = cli_command_named(c, line->command);
     struct option_spec specs[OPTIONS_MAX + 1] = {0};
     struct option_error why;
-    bool names_cluster = c->dir != NULL;
-    const char *default_dir;
+    bool names_dir = c->dir != NULL;
+    const char *default_dir, *subcommand = argv[0];
     int rest;
 
     merge_options(c, line->specs, specs);
@@ -270,13 +333,14 @@ bool cli_parse(struct cli *c, const struct cli_line *line, int argc, char **argv
                              command->synopsis);
         return false;
     }
-    names_cluster |= value_of(specs, "dir") != default_dir || c->cluster != NULL ||
-                     value_of(specs, "owner-key") != NULL;
-    if (!names_cluster && is_final(line->command, rest < argc ? argv[rest] : NULL)) {
-        *ret_exit = check_environment(c, line->command);
-        if (*ret_exit != CLI_OK) {
-            return false;
-        }
+    /* A subcommand with options of its own takes the place of the command in `argv`. */
+    if (strcmp(subcommand, line->command) == 0) {
+        subcommand = rest < argc ? argv[rest] : "";
+    }
+    names_dir |= value_of(specs, "dir") != default_dir;
+    *ret_exit = guard(c, line->command, effect_of(command, subcommand), specs, names_dir);
+    if (*ret_exit != CLI_OK) {
+        return false;
     }
     if (c->dir != NULL) {
         *ret_exit = choose_client(c, line->command);

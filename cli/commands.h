@@ -17,12 +17,35 @@ enum cli_group {
     CLI_GROUPS
 };
 
+/* What a command acts on, which decides how it is guarded against acting on the wrong cluster. */
+enum cli_effect {
+    /* Changes the cluster of --dir or of the nearest folder. It is refused if AVOCADO_CLUSTER names
+     * another cluster, or if that folder is a copy. */
+    CLI_CHANGES_CLUSTER = 0,
+    /* The same, but it knows by itself what to do in a copy. */
+    CLI_CHANGES_MACHINE,
+    /* Changes keys through the client.yaml that AVOCADO_CLUSTER names. It is refused if it takes
+     * that file from a folder that is a copy. */
+    CLI_CHANGES_KEYS,
+    /* Changes nothing, but warns if the folder is a copy. */
+    CLI_READS,
+    /* Uses no cluster, or only one that its operands or its pod name. */
+    CLI_STANDS_ALONE,
+};
+
+struct cli_guard {
+    enum cli_effect effect;
+    /* The subcommands that only read, each between bars: "|list|show|". "||" is for none given. */
+    const char *reading;
+};
+
 struct cli_command {
     enum cli_group group;
     const char *name;
     const char *synopsis; /* operands and options of the first line of its help */
     const char *summary;  /* its first sentence is its line in `avocado --help` */
     int (*run)(struct cli *c, int argc, char **argv);
+    struct cli_guard guard;
 };
 
 /* NULL: there is none. */

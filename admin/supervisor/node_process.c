@@ -3,19 +3,19 @@
 
 #include "admin/cli.h"
 #include "admin/supervisor/enclave.h"
+#include "admin/supervisor/process_record.h"
+#include "admin/supervisor/supervision.h"
 #include "common/decimal.h"
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/detach.h"
-#include "os/replace.h"
+#include "os/file_identity.h"
 #include "os/slurp.h"
 #include "os/spawn.h"
 #include "trusted/config/explain.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <fnmatch.h>
-#include <inttypes.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -25,10 +25,6 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-/* In split mode a replica's process starts as this, and becomes the daemon at once. */
-static const char host_name[] = "avocado-hostd";
-static const char starter_name[] = "avocado"; /* what a child is until it executes the daemon */
 
 /* Who is no node. */
 static const struct special {
@@ -76,18 +72,10 @@ const char *node_process_title(uint32_t node, char to[static 24])
 }
 
 enum {
-    SMALL_FILE_MAX = 4096,
     LINE_MAX_READ = 2048,
     VMSTAT_MAX = 64 << 10,
     KILL_WAIT_MS = 5000,
     SERVICE_GRACE_MS = 5000,
-    RECORDS_MAX = 1024,
-};
-
-struct record {
-    uint64_t pid, start;
-    char boot[40];
-    bool is_launcher, hears_only_term;
 };
 
 /* run/NAME.pid, log/NAME.log */
@@ -112,124 +100,106 @@ static void log_path(uint32_t node, char to[static 32])
     path_of(node, "log", "log", to);
 }
 
-/* A small file of /proc/PID; "" if there is none. */
-static const char *read_proc(pid_t pid, const char *name, char to[static SMALL_FILE_MAX])
+static bool record_read(int dir, uint32_t node, struct process_record *ret)
 {
-    char path[64];
-
-    (void)snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, name);
-    (void)slurp_into(AT_FDCWD, path, to, SMALL_FILE_MAX);
-    return to;
-}
-
-enum stat_field { STAT_PARENT = 4, STAT_START = 22 /* in clock ticks since boot */ };
-
-/* A field of /proc/PID/stat, counted behind the name, which may hold spaces and parentheses; 0 when
- * there is no such process. */
-static uint64_t stat_of(pid_t pid, enum stat_field which)
-{
-    char text[SMALL_FILE_MAX];
-    const char *p = strrchr(read_proc(pid, "stat", text), ')');
-
-    for (int field = 2; p != NULL && field < (int)which; field++) {
-        p = strchr(p + 1, ' ');
-    }
-    return decimal_after(p, "");
-}
-
-static void boot_now(char to[static 40])
-{
-    (void)slurp_into(AT_FDCWD, "/proc/sys/kernel/random/boot_id", to, 40);
-    to[strcspn(to, "\n")] = '\0';
-}
-
-/* True if there is a record; one that does not read as such has pid 0. */
-static bool record_read(int dir, uint32_t node, struct record *ret)
-{
-    struct record r = {0};
-    const char *rest;
     char path[32];
-    uint8_t *text;
-    size_t n;
 
     record_path(node, path);
-    if (slurp_at(dir, path, SMALL_FILE_MAX, &text, &n) != SLURP_OK) {
-        return false;
-    }
-    rest = decimal_prefix((const char *)text, INT32_MAX, &r.pid);
-    rest = rest == NULL || *rest != ' ' ? NULL : decimal_prefix(rest + 1, UINT64_MAX, &r.start);
-    if (rest != NULL && *rest++ == ' ') {
-        (void)snprintf(r.boot, sizeof(r.boot), "%.*s", (int)strcspn(rest, "\n"), rest);
-        r.is_launcher = strstr(rest, "launcher") != NULL;
-        r.hears_only_term = strstr(rest, "term") != NULL;
-    }
-    free(text);
-    *ret = r;
-    return true;
+    return process_record_read(dir, path, ret);
 }
 
-/* A process that keeps others from looking into it still shows its name. */
-static bool is_named_daemon(pid_t pid, const char *name)
+static bool record_write(int dir, const struct process_record *r)
 {
-    char text[SMALL_FILE_MAX];
+    char path[32];
 
-    text[strcspn(read_proc(pid, "comm", text), "\n")] = '\0';
-    return strncmp(text, name, strlen(name)) == 0 || strcmp(text, host_name) == 0 ||
-           strcmp(text, starter_name) == 0;
+    record_path(r->node, path);
+    return process_record_write(dir, path, r);
 }
 
-/* The program of a process has this name, even if the file has been replaced since. */
-static bool is_daemon(pid_t pid, const char *name)
+/* Returns a handle on the process of this record, or -1 if it has ended. */
+static int open_process(const struct process_record *r, uint32_t node)
 {
-    static const char replaced[] = " (deleted)";
-    char path[64], target[SMALL_FILE_MAX];
-    const char *base;
-    ssize_t n;
+    /* The handle first: what is then found to be ours stays what the handle means. A process that
+     * has ended but was not yet reaped still has its start time and its name, which is all that
+     * an ordinary user sees of it, so the handle is asked. */
+    const int pidfd = r->pid == 0 ? -1 : pidfd_open(r->pid, 0);
 
-    (void)snprintf(path, sizeof(path), "/proc/%d/exe", (int)pid);
-    n = readlink(path, target, sizeof(target) - 1);
-    if (n < 0 && errno == EACCES) {
-        return is_named_daemon(pid, name);
+    if (pidfd < 0 || (poll(&(struct pollfd){.fd = pidfd, .events = POLLIN}, 1, 0) != 1 &&
+                      proc_stat(r->pid, PROC_START) == r->start &&
+                      (r->is_launcher || proc_runs_daemon(r->pid, node_process_program(node))))) {
+        return pidfd;
     }
-    if (n <= 0) {
+    (void)close(pidfd);
+    return -1;
+}
+
+/* Whether the running process of a pid file is known to belong to another folder. One without locks
+ * is judged by its working directory. Only root can see that of a daemon, so for other users the
+ * supervisor decides: if it runs, it has locked run/ of its own folder. */
+static bool is_elsewhere(int dir, const struct process_record *r, uint32_t node)
+{
+    struct process_record supervisor;
+    struct stat folder, cwd;
+
+    if (process_record_is_locked(dir, r) || fstat(dir, &folder) != 0) {
         return false;
     }
-    target[n] = '\0';
-    if ((size_t)n > strlen(replaced) && strcmp(target + n - strlen(replaced), replaced) == 0) {
-        target[(size_t)n - strlen(replaced)] = '\0';
+    if (proc_working_directory(r->pid, &cwd)) {
+        return !file_is_same(&cwd, &folder) &&
+               (r->has_locks || node != NODE_SUPERVISOR || !supervision_runs(dir));
     }
-    base = strrchr(target, '/');
-    return base != NULL && (strcmp(base + 1, name) == 0 || strcmp(base + 1, host_name) == 0 ||
-                            strcmp(base + 1, starter_name) == 0);
+    if (errno != EACCES) { /* It is just ending. */
+        return false;
+    }
+    return r->has_locks ||
+           (record_read(dir, NODE_SUPERVISOR, &supervisor) && supervisor.pid != 0 &&
+            proc_working_directory(supervisor.pid, &cwd) && !file_is_same(&cwd, &folder) &&
+            proc_stat(supervisor.pid, PROC_START) == supervisor.start && !supervision_runs(dir));
+}
+
+/* A gateway that has become the old one keeps the locks with which it was started. */
+static bool discover(int dir, uint32_t node, struct process_record *ret)
+{
+    struct process_record old = {0};
+
+    if (node == NODE_GATEWAY) {
+        (void)record_read(dir, NODE_OLD_GATEWAY, &old);
+    }
+    return process_record_discover(dir, &(struct process_search){node, node, old.pid}, ret);
 }
 
 struct node_process node_process_find(int dir, uint32_t node)
 {
-    struct node_process p = {.state = NODE_DEAD, .pidfd = -1};
-    struct record r = {0};
-    char boot[40];
+    struct process_record r;
+    struct node_process p = {.state = record_read(dir, node, &r) ? NODE_DEAD : NODE_NONE};
 
-    if (!record_read(dir, node, &r)) {
-        return (struct node_process){.state = NODE_NONE, .pidfd = -1};
+    p.pidfd = open_process(&r, node);
+    if (p.pidfd >= 0 && is_elsewhere(dir, &r, node)) {
+        node_process_close(&p);
+        p.state = NODE_NONE;
+        p.is_elsewhere = true;
+        r.pid = 0;
     }
-    boot_now(boot);
-    p.pid = (pid_t)r.pid;
-    p.hears_only_term = r.hears_only_term;
-    if (p.pid == 0 || strcmp(boot, r.boot) != 0) {
-        return p;
+    if (p.pidfd < 0 && discover(dir, node, &r)) {
+        p.pidfd = open_process(&r, node);
     }
-    /* The handle first: what is then found to be ours stays what the handle means. A process that
-     * has ended but was not yet reaped still has its start time and its name, which is all that
-     * an ordinary user sees of it, so the handle is asked. */
-    p.pidfd = pidfd_open(p.pid, 0);
-    if (p.pidfd >= 0 && poll(&(struct pollfd){.fd = p.pidfd, .events = POLLIN}, 1, 0) != 1 &&
-        stat_of(p.pid, STAT_START) == r.start &&
-        (r.is_launcher || is_daemon(p.pid, node_process_program(node)))) {
+    if (p.pidfd >= 0) {
         p.state = NODE_ALIVE;
-        return p;
+        p.is_elsewhere = false;
     }
-    node_process_close(&p);
+    p.pid = r.pid;
+    p.hears_only_term = r.hears_only_term;
     return p;
+}
+
+void node_process_restore_record(int dir, uint32_t node)
+{
+    struct process_record recorded, found;
+
+    if (!(record_read(dir, node, &recorded) && process_record_is_locked(dir, &recorded)) &&
+        discover(dir, node, &found)) {
+        (void)record_write(dir, &found);
+    }
 }
 
 struct node_process node_process_peek(int dir, uint32_t node)
@@ -265,7 +235,7 @@ bool node_process_has_failed(int dir, uint32_t node, struct explain *why)
 
 pid_t node_process_parent(const struct node_process *p)
 {
-    return p->state == NODE_ALIVE ? (pid_t)stat_of(p->pid, STAT_PARENT) : 0;
+    return p->state == NODE_ALIVE ? (pid_t)proc_stat(p->pid, PROC_PARENT) : 0;
 }
 
 void node_process_close(struct node_process *p)
@@ -276,22 +246,12 @@ void node_process_close(struct node_process *p)
     }
 }
 
-static bool record_write(const struct node_start *s)
-{
-    char path[32], text[128], boot[40];
-    int n;
-
-    record_path(s->node, path);
-    boot_now(boot);
-    n = snprintf(text, sizeof(text), "%d %" PRIu64 " %s\n%s%s", (int)getpid(),
-                 stat_of(getpid(), STAT_START), boot, s->is_launcher ? " launcher\n" : "",
-                 s->hears_only_term ? " term\n" : "");
-    return replace_file(s->dir, path, 0600, text, (size_t)n);
-}
-
 bool node_process_record(int dir, uint32_t node)
 {
-    return record_write(&(struct node_start){.dir = dir, .node = node});
+    struct process_record r = {.node = node};
+
+    (void)process_record_lock(dir, &r); /* The descriptor stays open as long as this program. */
+    return record_write(dir, &r);
 }
 
 struct daemon_child {
@@ -299,11 +259,25 @@ struct daemon_child {
     int recorded[2]; /* a pipe */
 };
 
+/* Closes all descriptors but the standard ones and `locks`, which the daemon inherits. */
+static void keep_only(int locks)
+{
+    enum { LOCKS_FD = STDERR_FILENO + 1 };
+    const bool is_kept =
+        locks >= 0 && dup2(locks, LOCKS_FD) == LOCKS_FD && fcntl(LOCKS_FD, F_SETFD, 0) == 0;
+
+    (void)close_range(is_kept ? LOCKS_FD + 1 : LOCKS_FD, ~0U, 0);
+}
+
 /* The new process writes its own record before it becomes the daemon, so that no daemon ever runs
  * unrecorded. It then says so on the pipe. */
 static bool prepare_daemon(const void *arg)
 {
     const struct daemon_child *child = arg;
+    const struct node_start *s = child->start;
+    struct process_record r = {
+        .node = s->node, .is_launcher = s->is_launcher, .hears_only_term = s->hears_only_term};
+    const int locks = process_record_lock(s->dir, &r);
     sigset_t none;
 
     (void)close(child->recorded[0]);
@@ -311,12 +285,16 @@ static bool prepare_daemon(const void *arg)
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
     detach_from_terminal();
     (void)signal(SIGINT, SIG_DFL); /* shells have background jobs ignore it */
-    if (!record_write(child->start)) {
+    if (!record_write(s->dir, &r)) {
         (void)dprintf(STDERR_FILENO, "cannot write run/: %s\n", strerror(errno));
         _exit(126);
     }
     /* If the starter was killed meanwhile, `avocado down` may have missed the record. */
-    return write(child->recorded[1], "", 1) == 1;
+    if (write(child->recorded[1], "", 1) != 1) {
+        return false;
+    }
+    keep_only(locks);
+    return true;
 }
 
 /* Returns when the child has its record, or has ended. */
@@ -338,7 +316,6 @@ static pid_t fork_daemon(const struct node_start *s, int log)
         .dir = s->dir,
         .input = SPAWN_NULL,
         .output = log,
-        .closes_others = true,
         .prepare = prepare_daemon,
         .arg = &child});
     (void)close(recorded[1]);
@@ -424,9 +401,9 @@ static bool has_first(const char *status, const char *set)
 
 void node_process_rotate(const struct node_process *p)
 {
-    char status[SMALL_FILE_MAX];
+    char status[PROC_FILE_MAX];
 
-    if (p->state == NODE_ALIVE && (has_first(read_proc(p->pid, "status", status), "\nSigCgt:\t") ||
+    if (p->state == NODE_ALIVE && (has_first(proc_read(p->pid, "status", status), "\nSigCgt:\t") ||
                                    has_first(status, "\nSigIgn:\t"))) {
         (void)pidfd_send_signal(p->pidfd, SIGHUP, NULL, 0);
     }
@@ -505,7 +482,8 @@ static unsigned stop_together(int dir, struct node_process *processes, const uin
         char path[32];
 
         record_path(nodes[i], path);
-        if (processes[i].state != NODE_ALIVE) {
+        /* The records of a copy stay, because they show that it is one. */
+        if (processes[i].state != NODE_ALIVE && !processes[i].is_elsewhere) {
             (void)unlinkat(dir, path, 0);
             processes[i].state = NODE_NONE;
         }
@@ -526,28 +504,20 @@ void node_process_stop(int dir, uint32_t node, uint64_t grace_ms)
     (void)node_process_end(dir, node, &p, grace_ms);
 }
 
-/* Goes by the records, because former members may still run. */
 struct node_stopped node_process_stop_all(int dir, uint64_t grace_ms)
 {
-    struct node_process replicas[RECORDS_MAX];
-    uint32_t nodes[RECORDS_MAX];
+    struct node_process replicas[NODE_REPLICAS_MAX];
+    uint32_t nodes[NODE_REPLICAS_MAX];
     struct node_stopped ret = {0};
-    struct dirent **names = NULL;
-    unsigned n = 0;
+    unsigned n;
 
     node_process_stop(dir, NODE_SUPERVISOR, SERVICE_GRACE_MS);
-    for (int i = scandirat(dir, "run", &names, NULL, NULL); i-- > 0; free(names[i])) {
-        const char *name = names[i]->d_name;
-        uint32_t node = (uint32_t)decimal_after(name, "node-");
-
-        if (node != 0 && fnmatch("node-*.pid", name, 0) == 0 && n < RECORDS_MAX) {
-            replicas[n] = node_process_find(dir, node);
-            ret.alive += replicas[n].state == NODE_ALIVE;
-            ret.dead += replicas[n].state == NODE_DEAD;
-            nodes[n++] = node;
-        }
+    n = node_process_list_replicas(dir, nodes);
+    for (unsigned i = 0; i < n; i++) {
+        replicas[i] = node_process_find(dir, nodes[i]);
+        ret.alive += replicas[i].state == NODE_ALIVE;
+        ret.dead += replicas[i].state == NODE_DEAD;
     }
-    free(names);
     ret.killed = stop_together(dir, replicas, nodes, n, grace_ms);
     /* Row 0 is the supervisor, and later rows depend on earlier ones. */
     for (size_t i = sizeof(specials) / sizeof(specials[0]) - 1; i > 0; i--) {

@@ -6,7 +6,8 @@
  * The processes of a cluster on this machine. Each leaves run/node-N.pid in the cluster's
  * folder, "PID START BOOT": its start time in clock ticks and the boot it belongs to, so that a
  * number that the kernel has given to somebody else is never taken for ours. Further lines begin
- * with a blank, so that `cut -d' ' -f1` gives the number alone.
+ * with a blank, so that `cut -d' ' -f1` gives the number alone. Locks on the folder show which
+ * processes really belong to it, also in a copy or without those files (process_record.h).
  */
 
 #include "trusted/config/cluster.h"
@@ -32,6 +33,7 @@ struct node_process {
     pid_t pid;
     int pidfd;            /* ALIVE: a handle on this very process; -1 otherwise */
     bool hears_only_term; /* as in struct node_start */
+    bool is_elsewhere;    /* NONE: the record was copied from a folder whose process runs */
 };
 
 /* How a process ended, in one line: the signal that killed it, or its last words. */
@@ -46,6 +48,15 @@ void node_process_choose_log(void);
 struct node_process node_process_peek(int dir, uint32_t node);
 /* How many of the members' processes are in this state. */
 uint32_t node_process_count(int dir, const struct cluster *c, enum node_state state);
+enum { NODE_REPLICAS_MAX = 1024 };
+/* The nodes that have a record or a running process in this folder. Returns how many. */
+unsigned node_process_list_replicas(int dir, uint32_t ret[static NODE_REPLICAS_MAX]);
+/* Counts the running processes of all kinds that belong to this folder, and those that its records
+ * name although they belong to another. */
+struct node_census {
+    unsigned here, elsewhere;
+};
+struct node_census node_process_census(int dir);
 /* True if it has ended unexpectedly; *why then has the last line of its log. */
 bool node_process_has_failed(int dir, uint32_t node, struct explain *why);
 /* 0 unless it runs. */
@@ -70,6 +81,8 @@ RESULT node_process_start(const struct node_start *s, struct node_process *ret,
 
 /* Records the calling process under this number. */
 bool node_process_record(int dir, uint32_t node);
+/* Writes the record of a running process again, if it was deleted or replaced. */
+void node_process_restore_record(int dir, uint32_t node);
 
 bool node_process_is_replica(uint32_t node);
 /* "avocadod", "avocado-cas". */

@@ -3,6 +3,7 @@
 
 #include "admin/folder_space.h"
 #include "common/check.h"
+#include "os/file_identity.h"
 #include "os/log.h"
 #include "os/log_queue.h"
 #include "trusted/config/explain.h"
@@ -18,6 +19,7 @@
 #include <unistd.h>
 
 enum { TURN_MS = 500, STOP_MS = 10000, LOCK_TRIES = 20, LOCK_PAUSE_US = 50000 };
+enum { RELEASE_MS = 5000, RELEASE_POLL_MS = 20 };
 
 /* The lock is on a folder, so a full disk cannot refuse it. */
 static int open_lock(int dir)
@@ -34,6 +36,21 @@ bool supervision_runs(int dir)
         (void)close(fd);
     }
     return is_held;
+}
+
+/* A supervisor that has just been killed is no longer found, but holds its lock until the kernel
+ * has closed its files. So does a child of it that has not started its program yet. */
+RESULT supervision_await_end(int dir, const char *path, struct explain *why)
+{
+    for (unsigned ms = 0; supervision_runs(dir); ms += RELEASE_POLL_MS) {
+        if (ms >= RELEASE_MS) {
+            explain(why, "the supervisor of %s does not end; if it runs in a container, stop that",
+                    path);
+            return ERR_BUSY;
+        }
+        (void)poll(NULL, 0, RELEASE_POLL_MS);
+    }
+    return OK;
 }
 
 /* Tries for a moment, because supervision_runs holds the lock while it looks. */
@@ -236,15 +253,66 @@ static int wait_for_turn(struct supervision *v)
     return hear_signals(v);
 }
 
-static void keep_files(struct supervision *v)
+/* A cleanup may have taken run/ itself, and our lock with it. */
+static void restore_lock(struct supervision *v)
 {
-    bool has_cas = false, has_replica = false;
+    struct stat locked, there;
+    int fd;
 
-    for (const struct service *s = v->services; s < v->services + SUPERVISION_SERVICES_MAX; s++) {
-        has_cas |= service_runs(s) && s->number == NODE_CAS;
-        has_replica |= service_runs(s) && node_process_is_replica(s->number);
+    if (fstat(v->lock, &locked) != 0 ||
+        (fstatat(v->dir, "run", &there, 0) == 0 && file_is_same(&locked, &there))) {
+        return;
     }
-    kept_files_tend(&v->kept, v->dir, has_cas, has_replica);
+    (void)mkdirat(v->dir, "run", 0700);
+    fd = open_lock(v->dir);
+    if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0) {
+        (void)close(v->lock);
+        v->lock = fd;
+    } else if (fd >= 0) {
+        (void)close(fd);
+    }
+}
+
+/* No replica can start without the socket of the LAS, and only a new LAS creates it again. */
+static void restore_las_socket(struct supervision *v, struct service *las)
+{
+    const bool has_socket = faccessat(v->dir, "run/las.sock", F_OK, 0) == 0;
+
+    if (has_socket) {
+        v->las_with_socket = las->process.pid;
+    } else if (v->las_with_socket == las->process.pid) {
+        node_log("warning", "run/las.sock was deleted, so the LAS is restarted");
+        v->las_with_socket = 0;
+        las->is_leaving = true;
+        service_signal(las, SIGTERM);
+    }
+}
+
+static void restore_files(struct supervision *v)
+{
+    unsigned running = 0;
+
+    restore_lock(v);
+    if (faccessat(v->dir, "log", F_OK, 0) != 0) { /* No process starts without its log. */
+        (void)mkdirat(v->dir, "log", 0700);
+    }
+    node_process_restore_record(v->dir, NODE_SUPERVISOR);
+    for (struct service *s = v->services; s < v->services + SUPERVISION_SERVICES_MAX; s++) {
+        if (!service_runs(s)) {
+            continue;
+        }
+        node_process_restore_record(v->dir, s->number);
+        if (s->number == NODE_CAS) {
+            running |= KEPT_FOR_CAS;
+        } else if (s->number == NODE_GATEWAY) {
+            running |= KEPT_FOR_GATEWAY;
+        } else if (s->number == NODE_LAS) {
+            restore_las_socket(v, s);
+        } else if (node_process_is_replica(s->number)) {
+            running |= KEPT_FOR_REPLICA;
+        }
+    }
+    kept_files_restore(&v->kept, v->dir, running);
 }
 
 int supervision_run(struct supervision *v)
@@ -253,7 +321,7 @@ int supervision_run(struct supervision *v)
 
     while (heard == 0 && !v->is_over) {
         folder_space_tend(v->dir);
-        keep_files(v);
+        restore_files(v);
         for (size_t i = 0; i < v->duties_n; i++) {
             struct explain why = {{0}};
 
@@ -263,10 +331,11 @@ int supervision_run(struct supervision *v)
                 v->duties[i].said = why;
             }
         }
+        kept_files_remember(&v->kept, v->dir);
         heard = v->is_over ? 0 : wait_for_turn(v);
     }
     if (heard != 0) {
-        keep_files(v);
+        restore_files(v);
         node_log("info", "received %s", heard == SIGTERM ? "SIGTERM" : "SIGINT");
     }
     return heard;

@@ -32,6 +32,7 @@ struct supervision {
     bool is_over; /* a duty sets this to end the loop */
     int lock, signals;
     struct kept_files kept;
+    pid_t las_with_socket;                             /* the last LAS whose socket was seen */
     struct service services[SUPERVISION_SERVICES_MAX]; /* number 0 marks a free one */
     struct {
         supervision_duty step;
@@ -47,6 +48,8 @@ struct supervision {
 
 /* Whether a supervisor works in this folder, in whichever PID namespace. */
 bool supervision_runs(int dir);
+/* After a supervisor was stopped: waits briefly until none works in this folder. BUSY */
+RESULT supervision_await_end(int dir, const char *path, struct explain *why);
 
 /* Locks the folder, and takes SIGTERM, SIGINT and SIGHUP. BUSY, IO */
 RESULT supervision_open(int dir, struct supervision **ret, struct explain *why);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/supervisor_call.h"
 
+#include "admin/supervisor/supervision.h"
 #include "os/address.h"
 #include "os/slurp.h"
 
@@ -42,7 +43,8 @@ int supervisor_listen(int dir)
 json_t *supervisor_call(int dir, json_t *q)
 {
     char *text = json_dumps(q, JSON_COMPACT);
-    int fd = open_socket(dir, false);
+    /* In a copy that was made of hard links, the socket leads to the original. */
+    int fd = supervision_runs(dir) ? open_socket(dir, false) : -1;
     uint8_t *answer = NULL;
     json_t *a = NULL;
     size_t n = 0;

@@ -403,6 +403,9 @@ static int check_out(const struct verify *v)
     for (size_t i = 0; i < sizeof(beside) / sizeof(beside[0]); i++) {
         is_bad = is_bad || strcmp(name, beside[i]) == 0;
     }
+    if (!is_bad && output_file_holds_key(f->out)) {
+        return cli_fail(v->cli, CLI_USAGE, "USAGE", "--out %s: " OUTPUT_FILE_REFUSAL, f->out);
+    }
     return !is_bad ? CLI_OK
                    : cli_fail(v->cli, CLI_USAGE, "USAGE",
                               "--out %s: this is where client.yaml goes, and it would overwrite "
@@ -491,8 +494,8 @@ int cmd_verify(struct cli *c, int argc, char **argv)
                     "evidence"),
         TEXT_OPTION("collateral", "DIR", &v->collateral,
                     "folder with the vendor's certificates, if the CAS sends none"),
-        OUTPUT_OPTION("out", &v->files.out,
-                      "write a client.yaml there, and CA, key and certificate beside it"),
+        TEXT_OPTION("out", "FILE", &v->files.out,
+                    "write a client.yaml there, and CA, key and certificate beside it"),
         TEXT_OPTION("client", "NAME", &v->files.client, "the client's name (default client)"),
         TEXT_OPTION("owner-key", "FILE", &v->files.owner_key,
                     "the owner's key, to get the certificate immediately; without it, a request "

@@ -9,6 +9,8 @@
 #include "admin/owner_key.h"
 #include "admin/policy_witness.h"
 #include "admin/supervisor/enclave.h"
+#include "admin/supervisor/folder_copy.h"
+#include "admin/supervisor/kept_files.h"
 #include "admin/supervisor/machine/machine.h"
 #include "cli/status/status_udp.h"
 #include "common/level.h"
@@ -123,7 +125,8 @@ static int find_by_client(const struct cli *c, const char *yaml, struct source *
         (void)snprintf(dir, sizeof(dir), "%.*s", (int)(slash - yaml + 1), yaml);
     }
     if (strcmp(slash == NULL ? yaml : slash + 1, "client.yaml") == 0 &&
-        cluster_dir_probe(dir) == CLUSTER_DIR_PRESENT && !machine_is_folder(dir)) {
+        (cluster_dir_probe(dir) == CLUSTER_DIR_PRESENT || folder_is_in_use(dir)) &&
+        !machine_is_folder(dir)) {
         return take_local(c, dir, s);
     }
     return take_client(c, yaml, s);
@@ -181,7 +184,7 @@ int source_find(const struct cli *c, const struct owner *o, struct source *ret)
         owner_become_user_of(dir);
         return machine_command(&copy, dir, take_machine, &ret);
     }
-    if (cluster_dir_probe(dir) == CLUSTER_DIR_PRESENT) {
+    if (cluster_dir_probe(dir) == CLUSTER_DIR_PRESENT || folder_is_in_use(dir)) {
         return take_local(c, dir, ret);
     }
     (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", dir);
@@ -260,6 +263,7 @@ static void ask_folder(struct source *s, struct survey *v)
         return;
     }
     v->is_folder_full = folder_space_is_full(dir);
+    v->missing_file = folder_is_in_use(s->folder) ? kept_files_find_missing(dir) : NULL;
     v->is_local = s->is_local;
     if (s->is_local && cluster_dir_look(s->folder, &d, &unused) == OK) {
         for (uint32_t i = 0; i < d.cluster.members_n; i++) {

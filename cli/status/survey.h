@@ -39,7 +39,8 @@ struct survey {
     /* From a folder on this machine. */
     const char *folder; /* NULL: there is none */
     bool is_folder_full;
-    bool is_local; /* It is that of `avocado up`, and knows all processes. */
+    const char *missing_file; /* that its next start needs; NULL: none, or nothing runs there */
+    bool is_local;            /* It is that of `avocado up`, and knows all processes. */
     bool has_disks, has_las;
     enum node_state cas_process, las_process, gateway_process;
 };

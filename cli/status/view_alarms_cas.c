@@ -246,6 +246,12 @@ static void add_storage(json_t *list, const struct survey *s)
                   "restore, run 'avocado client resume'.");
     }
     add_backups(list, health);
+    if (s->missing_file != NULL) {
+        alarm_add(list, "FILE MISSING", ALARM_CRITICAL, NULL,
+                  "%s is missing or empty in %s, and the next start needs it. Keep the processes "
+                  "running, and put it back from a copy.",
+                  s->missing_file, s->folder);
+    }
     if (s->is_folder_full) {
         alarm_add(list, "DISK FULL", ALARM_CRITICAL, NULL,
                   "the disk of %s is full. Until you free some space, no process can start, the "

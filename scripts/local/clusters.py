@@ -133,8 +133,8 @@ class Cluster(Deployment):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)
         self.health.close()
-        if self.dir.exists():
-            self.down()
+        if self.dir.exists() and self.down().returncode != 0:
+            run("avocado", "down", "--dir", self.dir, "--accept-data-loss", user=self.user, programs=self.tools)
         self.reservations.close()
 
     @property

@@ -257,6 +257,21 @@ static bool is_quiet(const struct supervisor *s)
            (!s->has_las || service_runs(s->las_service));
 }
 
+static void restore_socket(struct supervisor *s)
+{
+    int fd;
+
+    if (faccessat(s->folder.fd, "run/supervisor.sock", F_OK, 0) == 0) {
+        return;
+    }
+    fd = supervisor_listen(s->folder.fd);
+    if (fd >= 0) {
+        node_log("warning", "run/supervisor.sock was deleted, and is created again");
+        (void)close(s->socket);
+        s->socket = fd;
+    }
+}
+
 static enum err step(struct supervision *v, void *supervisor, struct explain *why)
 {
     struct supervisor *s = supervisor;
@@ -264,6 +279,7 @@ static enum err step(struct supervision *v, void *supervisor, struct explain *wh
     enum err err;
 
     s->now_ms = clock_now_ms();
+    restore_socket(s);
     note_ends(s);
     for (uint32_t i = 0; i < s->n; i++) {
         supervisor_link_step(s, &s->members[i], supervision_woke_on(v, s->members[i].link.fd),

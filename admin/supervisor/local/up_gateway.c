@@ -258,7 +258,9 @@ static enum err keep_running(struct supervision *v, struct explain *why)
 
 enum err gateway_duty(struct supervision *v, void *unused, struct explain *why)
 {
-    int turn = faccessat(v->dir, address_file, F_OK, 0) == 0 ? lock(v->dir, LOCK_EX | LOCK_NB) : -1;
+    const bool has_listened = faccessat(v->dir, address_file, F_OK, 0) == 0 ||
+                              faccessat(v->dir, listen_file, F_OK, 0) == 0;
+    int turn = has_listened ? lock(v->dir, LOCK_EX | LOCK_NB) : -1;
     enum err err = OK;
 
     (void)unused;

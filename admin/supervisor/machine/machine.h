@@ -182,6 +182,8 @@ RESULT machine_programs_switch(const struct machine *m, struct explain *why);
 RESULT machine_check_spare(const struct machine *m, struct explain *why);
 /* GROW-12: whether its node could be started again with these programs (NULL: ours). POLICY */
 RESULT machine_check_return(const struct machine *m, const char *programs, struct explain *why);
+/* Keeps what that check needs of an answer of the CAS, for the time when the CAS is stopped. */
+void machine_save_admission(const struct machine *m, const json_t *health);
 /* If the machine does its part, tells the user. UNAVAILABLE: not yet; LOST: not without the
  * owner. */
 RESULT machine_cas_announce(const struct machine *m, struct explain *why);

@@ -275,6 +275,7 @@ static void follow_cas(struct machine *m, struct service *replica)
         enum incarnation_state state =
             incarnation_observe(&m->incarnation, node, machine_is_listed(m));
 
+        machine_save_admission(m, health);
         if (state != INCARNATION_UNKNOWN) {
             service_retire(replica, state == INCARNATION_FORMER ? NULL : node);
         }
@@ -398,6 +399,7 @@ RESULT machine_node_announce(const struct machine *m, struct explain *why)
         print_node(m, health, "is registered, and will start automatically");
     } else if (runs && field_flag(node, "live") && !field_flag(node, "copying") &&
                field_flag(node, "ready") == field_is(node, "role", "voter")) {
+        machine_save_admission(m, health);
         print_node(m, health, field_flag(node, "ready") ? "votes" : "stands by");
     } else if (field_is(health, "state", "lost")) {
         explain(why, "%s", field_text(health, "advice"));

@@ -3,27 +3,21 @@
 
 #include "admin/durable.h"
 #include "admin/stop_rule.h"
-#include "admin/supervisor/comeback.h"
+#include "admin/supervisor/comeback_data.h"
 #include "admin/supervisor/io_kind.h"
 #include "os/json_field.h"
+#include "os/slurp.h"
 #include "trusted/config/explain.h"
 
 #include <poll.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <sys/pidfd.h>
 
 enum { STOP_MS = 10000, LEAVE_MS = 90000 /* above avocadod's --leave */ };
-enum { RELEASE_MS = 5000, RELEASE_POLL_MS = 20, PROGRESS_MS = 5000 };
+enum { PROGRESS_MS = 5000, ADMISSION_MAX = 64 << 10 };
 
-/* Such a process holds nothing, whatever role the CAS keeps for its node. */
-static bool waits_to_join(const struct machine *m)
-{
-    static const char waiting[] = " warning waiting to join: ";
-    char last[128];
-
-    node_process_last_words(m->fd, machine_number(m), last, sizeof(last));
-    return strncmp(last + strcspn(last, " "), waiting, strlen(waiting)) == 0;
-}
+static const char admission_file[] = "run/admission.json";
 
 RESULT machine_check_spare(const struct machine *m, struct explain *why)
 {
@@ -37,7 +31,8 @@ RESULT machine_check_spare(const struct machine *m, struct explain *why)
     }
     (void)!machine_health(m, &health, &reason);
     own = machine_in_health(m, health);
-    may_stop = (own != NULL && !field_flag(own, "live") && waits_to_join(m)) ||
+    may_stop = (own != NULL && !field_flag(own, "live") &&
+                comeback_waits_to_join(m->fd, machine_number(m))) ||
                stop_rule(health, machine_number(m), STOP_ALL_OBSTACLES, &reason) == STOP_ALLOWED;
     json_decref(health);
     if (may_stop) {
@@ -48,6 +43,35 @@ RESULT machine_check_spare(const struct machine *m, struct explain *why)
             "status', and 'avocado down --help'",
             machine_number(m), reason.text);
     return ERR_POLICY;
+}
+
+void machine_save_admission(const struct machine *m, const json_t *health)
+{
+    json_t *rules = json_pack("{s:O*,s:O*,s:O*}", "software_admitted",
+                              json_object_get(health, "software_admitted"), "level",
+                              json_object_get(health, "level"), "enclave_memory",
+                              json_object_get(health, "enclave_memory"));
+    char *text = json_dumps(rules, JSON_SORT_KEYS);
+    struct explain unused; /* The next answer of the CAS brings another attempt. */
+
+    if (text != NULL) {
+        (void)!machine_write(m, admission_file, text, strlen(text), &unused);
+    }
+    free(text);
+    json_decref(rules);
+}
+
+static json_t *load_admission(const struct machine *m)
+{
+    uint8_t *text = NULL;
+    json_t *rules = NULL;
+    size_t n = 0;
+
+    if (slurp_at(m->fd, admission_file, ADMISSION_MAX, &text, &n) == SLURP_OK) {
+        rules = json_loadb((const char *)text, n, 0, NULL);
+    }
+    free(text);
+    return rules;
 }
 
 RESULT machine_check_return(const struct machine *m, const char *programs, struct explain *why)
@@ -75,20 +99,18 @@ RESULT machine_check_return(const struct machine *m, const char *programs, struc
     if (machine_check_replica(m->settings, why) != OK) {
         return comeback_refuse(c.node, why);
     }
-    (void)!machine_health(m, &health, why);
+    if (machine_health(m, &health, why) != OK) {
+        json_decref(health);
+        health = load_admission(m);
+    }
+    if (health == NULL && c.shows_software && !comeback_waits_to_join(m->fd, c.node)) {
+        explain(why, "the CAS does not answer, so it is unknown whether the policy admits this "
+                     "machine; start the CAS first");
+        return comeback_refuse(c.node, why);
+    }
     err = comeback_check(&c, health, why);
     json_decref(health);
     return err;
-}
-
-/* A supervisor that has just been killed is no longer found, but holds its lock until the kernel
- * has closed its files. So does a child of it that has not started its program yet. */
-static bool stays_supervised(const struct machine *m)
-{
-    for (unsigned ms = 0; ms < RELEASE_MS && machine_is_supervised(m); ms += RELEASE_POLL_MS) {
-        (void)poll(NULL, 0, RELEASE_POLL_MS);
-    }
-    return machine_is_supervised(m);
 }
 
 static enum err stop(const struct machine *m, bool at_once, struct explain *why)
@@ -105,11 +127,7 @@ static enum err stop(const struct machine *m, bool at_once, struct explain *why)
         }
         node_process_close(&p);
     }
-    if (stays_supervised(m)) {
-        explain(why, "the supervisor of %s does not end; if it runs in a container, stop that",
-                m->path);
-        return ERR_BUSY;
-    }
+    TRY(supervision_await_end(m->fd, m->path, why));
     /* A supervisor that was killed has left its children running. */
     (void)node_process_stop_all(m->fd, STOP_MS);
     return OK;
@@ -142,26 +160,14 @@ static bool is_running_cas(const struct machine *m)
     return m->is_cas && node_process_peek(m->fd, NODE_CAS).state == NODE_ALIVE;
 }
 
-/* DUR-35, CAS-92. What the CAS last heard is a few seconds old, but a process that loses its files
- * within that time writes them again as it stops. */
-static enum err check_files(const struct machine *m, struct explain *why)
+static enum err check_data(const struct machine *m, struct explain *why)
 {
-    struct explain unused;
-    json_t *health = NULL;
-    bool is_lost;
+    const struct comeback_data c = {.dir = m->fd,
+                                    .cas = machine_text(m, "cas"),
+                                    .own_cas = m->is_cas ? machine_cas_address(m) : NULL,
+                                    .wait_ms = m->cli->timeout_ms};
 
-    (void)!machine_health(m, &health, &unused);
-    is_lost = m->is_cas ? field_is(health, "cas_state_lost", machine_cas_address(m))
-                        : field_is(machine_in_health(m, health), "journal", "lost");
-    json_decref(health);
-    if (!is_lost) {
-        return OK;
-    }
-    explain(why,
-            "the %s keeps running, because its files were deleted, replaced or hidden, and it may "
-            "have the last copy in its memory; see 'avocado status' and its log",
-            m->is_cas ? "CAS" : "node");
-    return ERR_POLICY;
+    return comeback_check_data(&c, why);
 }
 
 /* NULL if the CAS does not answer, or is of a release before 0.7. */
@@ -224,7 +230,7 @@ int machine_down(struct machine *m, const void *at_once)
     bool is_needed = err != OK;
 
     if (!*(const bool *)at_once && (!is_needed || is_durable) &&
-        (((is_needed || is_running_cas(m)) && check_files(m, &why) != OK) ||
+        (((is_needed || is_running_cas(m)) && check_data(m, &why) != OK) ||
          machine_check_return(m, NULL, &why) != OK)) {
         return cli_fail(m->cli, CLI_REFUSED, "POLICY", "%s. --accept-data-loss stops it anyway",
                         why.text);
@@ -264,7 +270,7 @@ static int restart_with(struct machine *m, const char *programs)
                           "--owner-key with the owner.key of 'avocado init' in place of --dir"};
     enum err err = is_managed(m) ? ERR_USAGE : machine_check_spare(m, &why);
 
-    err = err == OK && is_running_cas(m) ? check_files(m, &why) : err;
+    err = err == OK && is_running_cas(m) ? check_data(m, &why) : err;
     err = err == OK ? machine_check_return(m, programs, &why) : err;
     err = err == OK ? take_turn(m, &why) : err;
     err = err == OK ? stop(m, false, &why) : err;

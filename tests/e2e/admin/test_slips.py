@@ -3,13 +3,14 @@
 
 Whatever a command answers, the data must be there afterwards. test_orders.py has the details of the refusals."""
 
+import os
 import re
 import shutil
 import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import BUILD, HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, Machines, kill_all, run
+from cluster import BUILD, HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, Machines, kill_all, processes, run
 
 MOMENTS = ("degraded", "returning", "copying", "upgrading", "full")
 # The exit codes at each moment: 0 is done, 2 a usage error, 3 unavailable, and 5 refused. "-" is not tried, because it
@@ -42,6 +43,11 @@ ELSEWHERE = {"down": "below", "up": "test_lifecycle.py", "init": "below", "join"
 # These only read, or change just the keys that they name.
 HARMLESS = set("put get scan watch stat expire incr cas putnx append getset delif mget mput txn status top console exporter "
                "ready login renew backup export doctor verify measure attest audit".split())
+# One line for each command that changes the cluster of its folder.
+ORDERS = ("member accept-loss", "member remove 1", "grow --groups 2", "eviction allkeys-lru", "rotate all", "journal discard 1",
+          "quorum remove 127.0.0.1:1", "client revoke owner", "client rotate owner", "client pause", "client add web --all",
+          "policy set policy.yaml", "policy edit", "policy revoke owner", "invite", "invite revoke 1", "gateway off", "restart",
+          "upgrade --finish", "recover", "up --accept-data-loss")
 CLIENT_COMMANDS = ("check", "restore", "import", "del")
 ROWS = [(words[:-len(MOMENTS)], words[-len(MOMENTS):]) for words in map(str.split, TABLE.strip().splitlines())]
 
@@ -170,8 +176,7 @@ class Slips(Case):
     def test_on_the_wrong_cluster(self):
         with Cluster(nodes=1) as here, Cluster(nodes=1) as meant:
             self.expect(here.avocado("put", "k", "precious"), OK)
-            for line in "down", "member accept-loss", "member remove 1", "grow --groups 2", "eviction allkeys-lru", "rotate all", \
-                    "journal discard 1", "quorum remove 127.0.0.1:1":
+            for line in "down", *ORDERS:
                 with self.subTest(line):
                     self.expect(within(here.dir, *line.split(), AVOCADO_CLUSTER=meant.yaml), USAGE, "AVOCADO_CLUSTER", "--dir")
                     self.expect(within(here.dir, *line.split(), "--cluster", meant.yaml), USAGE)
@@ -179,9 +184,74 @@ class Slips(Case):
             self.expect(run("avocado", "member", "remove", 1, "--owner-key", meant.dir / "owner.key", "--cas", address,
                             "--ca", here.dir / "ca/ca.crt"), REFUSED)
             self.expect(run("avocado", "policy", "set", meant.dir / "policy.yaml", "--dir", here.dir), REFUSED)
-            self.expect(within(here.dir, "member", "list", AVOCADO_CLUSTER=meant.yaml), OK)
+            for line in "member list", "client list", "policy show", "invite list", "eviction", "put k other":
+                self.expect(within(here.dir, *line.split(), AVOCADO_CLUSTER=meant.yaml), OK)
+            # As after `rotate ca --now`, this client has another CA than its own cluster.
+            outdated = here.base / "web/client.yaml"
+            self.expect(within(here.dir, "client", "add", "web", "--all", "--out", outdated), OK)
+            shutil.copy(meant.dir / "ca/ca.crt", outdated.with_name("ca.crt"))
+            self.expect(within(here.dir, "eviction", "noeviction", AVOCADO_CLUSTER=outdated), OK)
             self.expect(within(here.dir, "down", "--dir", meant.dir, AVOCADO_CLUSTER=meant.yaml), OK)
             self.assertEqual(self.expect(here.avocado("get", "k"), OK).stdout, b"precious")
+
+    def test_in_a_copy_of_the_folder(self):
+        for user in {None, "nobody" if os.geteuid() == 0 else None}:  # Only root can look into the daemons.
+            with Cluster("--durable", nodes=1, user=user) as c:
+                def avocado(folder, line):
+                    return run("avocado", *line.split(), "--dir", folder, user=c.user, programs=c.tools)
+
+                self.expect(c.avocado("put", "k", "precious"), OK)
+                pids, copy, linked, bare = processes(c.dir), c.base / "copy", c.base / "linked", c.base / "bare"
+                for folder, flags in (copy, "-a"), (linked, "-al"), (bare, "-a"):
+                    subprocess.run(["cp", flags, c.dir, folder], check=False)  # Temporary files may vanish meanwhile.
+                shutil.rmtree(bare / "run")
+                for folder in copy, linked, bare:
+                    with self.subTest(user=user, folder=folder.name):
+                        for line in "down", "down --accept-data-loss":
+                            self.expect(avocado(folder, line), OK, "is a copy")
+                        for line in *ORDERS, "put k other", "del --prefix k --yes":
+                            self.expect(avocado(folder, line), REFUSED, "is a copy")
+                        self.expect(avocado(folder, "status"), OK, "is a copy")
+                self.assertEqual(processes(c.dir), pids)
+                self.assertEqual(self.expect(c.avocado("get", "k"), OK).stdout, b"precious")
+
+                self.expect(c.down(), OK)
+                moved = c.dir.rename(c.base / "moved")
+                try:
+                    self.expect(avocado(moved, "up"), OK)
+                finally:
+                    moved.rename(c.dir)  # Its processes stay with a folder that is renamed.
+                self.expect(c.down(), OK, "stopped 1 nodes")
+
+    def test_no_output_replaces_a_key(self):
+        with Cluster(nodes=1) as c:
+            other, hidden, cas = c.base / "other", c.base / "secret.pem", (c.dir / "cas/address").read_text().strip()
+            other.mkdir()
+            for copy in other / "owner.key", hidden:
+                shutil.copy(c.dir / "recovery.key", copy)
+            (c.base / "link").symlink_to(c.dir / "cas/seal.key")
+            for key in c.dir / "owner.key", c.dir / "recovery.pub", c.base / "link", hidden:
+                before = key.read_bytes()
+                for line in (f"avocado gateway --dir {c.dir} --ca-out", f"avocado verify {cas} --ca ca/ca.crt --ca-out",
+                             f"avocado verify {cas} --ca ca/ca.crt --out", f"avocado login {cas} --out",
+                             f"avocado client add web --all --dir {c.dir} --out", f"avocado backup --dir {c.dir} --force",
+                             f"avocado attest make software:{c.dir}/sw/platform --collateral {c.base}/made --evidence",
+                             f"avocado-gateway --cluster {c.yaml} --listen 127.0.0.1:0 --address-file",
+                             "avocado-bench --json", "avocado-bench --csv", "avocado-bench --history", "avocado-backup --out",
+                             "avocado-backup --report", "avocado-cas --ca-out", "avocado-cas --anchor"):
+                    with self.subTest(line, key=key.name):
+                        done = run(*line.split(), key)
+                        self.assertNotEqual(done.returncode, OK)
+                        self.assertIn(b"holds a key", done.stdout + done.stderr)
+                        self.assertEqual(key.read_bytes(), before)
+            las = run("avocado-las", "--socket", hidden, "--cas", cas, "--cas-ca", c.dir / "ca/ca.crt", "--name", "other",
+                      "--evidence", f"software:{c.dir}/sw/platform")
+            self.assertIn(b"cannot listen", las.stderr)
+            self.expect(run("avocado", "rotate", "owner", "--owner-key", c.dir / "owner.key", "--out", other), USAGE, "another")
+            for key in other / "owner.key", hidden:
+                self.assertEqual(key.read_bytes(), (c.dir / "recovery.key").read_bytes())
+            for _ in range(2):  # Other files are replaced.
+                self.expect(run("avocado", "backup", c.base / "saved", "--force", "--dir", c.dir), OK)
 
     def test_the_table_has_every_command(self):
         commands = set(re.findall(r"(?m)^  ([a-z]+)  ", run("avocado", "--help").stdout.decode()))

@@ -6,7 +6,7 @@ import os
 import shutil
 import unittest
 
-from cluster import OK, REFUSED, Case, Cluster, run
+from cluster import OK, REFUSED, Case, Cluster, processes, run
 from test_backup import content
 from test_durable import cut_power
 
@@ -78,6 +78,74 @@ class LostFiles(Case):
             self.expect(c.down(), OK, "brings the data back")
             self.expect(c.up(), OK)
             self.assertEqual(content(c), {b"precious": b"1"})
+
+    def test_all_that_a_start_needs_is_written_again(self):
+        with Cluster("--durable", restart=True) as c:
+            self.expect(c.avocado("put", "precious", "1"), OK)
+            self.assertNotIn("FILE MISSING", self.alarms(c))
+            self.eventually("the supervisor has seen the files", c.members)
+            names = ("cluster.yaml", "client.yaml", "sw/platform/pck_key.pem", "run/node-1.pid", "run/supervisor.pid",
+                     "run/supervisor.sock", "run/las.sock")
+            for path in list(c.dir.iterdir()):
+                if path.is_dir():
+                    shutil.rmtree(path, ignore_errors=True)
+                elif path.name not in ("owner.key", "recovery.key"):
+                    path.unlink(missing_ok=True)
+            self.eventually("the files are back", lambda: all((c.dir / name).exists() for name in names))
+            self.expect(run("avocado", "restart", "--dir", c.dir), OK)
+            self.expect(c.down(), OK, "brings the data back")
+            self.expect(c.up(), OK)
+            self.assertEqual(content(c), {b"precious": b"1"})
+
+    def test_down_refuses_what_it_cannot_check(self):
+        def refuses(*words):
+            self.expect(run("avocado", "down", "--dir", c.dir, "--timeout", 1), REFUSED, "keeps running", *words)
+
+        with Cluster("--durable", nodes=1) as c:
+            self.expect(c.avocado("put", "precious", "1"), OK)
+            key = (c.dir / "owner.key").rename(c.base / "owner.key")
+            self.assertIn("FILE MISSING", self.alarms(c))
+            refuses("owner.key")
+            key.rename(c.dir / "owner.key")
+
+            c.kill_pid(c.supervisor_pid())
+            key = (c.dir / "sw/platform/pck_key.pem").rename(c.base / "pck_key.pem")
+            refuses("pck_key.pem")
+            key.rename(c.dir / "sw/platform/pck_key.pem")
+            c.kill_pid(c.service_pid("cas"))
+            refuses("the CAS does not answer")
+            self.expect(c.up(), OK)
+            self.expect(c.down(), OK)
+
+    def test_down_refuses_until_durability_is_in_force(self):
+        with Cluster(restart=True) as c:
+            self.expect(c.avocado("put", "precious", "1"), OK)
+            policy = (c.dir / "policy.yaml").read_text().replace("policy: 1\n", "policy: 2\n")
+            (c.base / "durable.yaml").write_text(policy + "durable: yes\nexpire_while_off: yes\n")
+            self.expect(run("avocado", "policy", "set", c.base / "durable.yaml", "--dir", c.dir), OK)
+            self.expect(c.down(), REFUSED, "avocado restart")
+            self.expect(run("avocado", "restart", "--dir", c.dir), OK)
+            self.expect(c.down(), OK, "brings the data back")
+            self.expect(c.up(), OK)
+            self.assertEqual(content(c), {b"precious": b"1"})
+
+    def test_processes_are_found_without_pid_files_and_supervisor(self):
+        self.stops_without_files("--io", "ring")
+
+    @unittest.skipUnless(os.geteuid() == 0, "running as another user takes root")
+    def test_an_ordinary_user_finds_them_too(self):
+        self.stops_without_files(user="nobody")
+
+    def stops_without_files(self, *options, **how):
+        with Cluster(*options, **how) as c:
+            c.kill_pid(c.supervisor_pid())
+            handles = [os.pidfd_open(pid) for pid in processes(c.dir)]
+            for handle in handles:
+                self.addCleanup(os.close, handle)
+            shutil.rmtree(c.dir / "run")
+            self.expect(c.down(), OK, "stopped 3 nodes")
+            for handle in handles:
+                self.ends(handle)
 
     def test_in_split_mode_down_refuses_until_the_nodes_are_restarted(self):
         with Cluster("--durable", "--io", "ring", restart=True) as c:
