@@ -244,6 +244,15 @@ static uint64_t yield_budget_ns(const struct abd *a, const struct abd_op *op)
     return (op->expires_at_ns - lesser(a->now_ns, op->expires_at_ns)) / 4;
 }
 
+/* Whether this write, or one in line behind it, is a repetition. That has lost much time already. */
+static bool delays_repetition(const struct abd *a, const struct abd_op *op)
+{
+    while (op != NULL && op->repeat == NULL) {
+        op = op->rmw->line == ABD_NONE ? NULL : abd_rmw_next(a, op);
+    }
+    return op != NULL;
+}
+
 /* A busy coordinator begins each instance before the others have heard of its base, so they would
  * never win one. A new write therefore waits while a rival is active. A write that has lost
  * itself waits only for a rival that has a promise, so that the two do not outbid each other. */
@@ -258,7 +267,7 @@ bool abd_rmw_yields(struct abd *a, struct abd_op *op)
         return false;
     }
     is_new_write = rmw->own.op.number == 0 && rmw->request.op == CLIENT_RMW &&
-                   rmw->ride.state == ABD_RIDE_NONE;
+                   rmw->ride.state == ABD_RIDE_NONE && !delays_repetition(a, op);
     is_outbidding = rmw->ballot != 0 && is_within(a, r->promised_ns, PROMISE_TRIPS);
     if (!(is_new_write || is_outbidding) || rmw->yields == YIELDS_MAX || holds_intent(a, op) ||
         abd_has_plant(a, ABD_PLANT_NEVER_YIELDS)) {
