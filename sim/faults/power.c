@@ -150,9 +150,7 @@ bool power_attach(struct run *r, uint8_t process)
     if (!r->swarm.durable) {
         return true;
     }
-    for (uint8_t other = 0; other < processes_n; other++) { /* A folder has a lock. */
-        CHECK(other == process || !is_alive(c, other) || c->ends[other].host != e->host);
-    }
+    CHECK(!e->is_clone); /* It would take the journal from its original. */
     returns_join(r, process, &config);
     memcpy(config.journal.salt, &e->boot, sizeof(e->boot));
     config.growth_bytes = PICK(&r->faults, 4, 40, 1024) * SECTOR;
