@@ -405,8 +405,10 @@ static void move_write(struct core *c, struct op *o)
     struct op_call *call = &o->calls[0];
     struct session *s = core_session(c, call->place, o->shard);
 
-    /* A coordinator that had no room for a new lane may well take a repetition (ONCE-17). */
-    if ((o->naming == OP_REPEATS || o->cause == ERR_FULL || core_is_paced(c, o)) &&
+    /* A coordinator that had no room for a new lane may well take a repetition (ONCE-17), and one
+     * that was still starting may tell the time by now. */
+    if ((o->naming == OP_REPEATS || o->naming == OP_ASKS_CLOCK || o->cause == ERR_FULL ||
+         core_is_paced(c, o)) &&
         !core_spreads_withdrawal(c, o)) {
         o->tried = bit(call->place);
     }
