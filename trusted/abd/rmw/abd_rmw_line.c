@@ -244,7 +244,7 @@ static uint64_t yield_budget_ns(const struct abd *a, const struct abd_op *op)
     return (op->expires_at_ns - lesser(a->now_ns, op->expires_at_ns)) / 4;
 }
 
-/* Whether this write, or one in line behind it, is a repetition. That has lost much time already. */
+/* Whether this write or one in line behind it is a repetition, which has lost much time. */
 static bool delays_repetition(const struct abd *a, const struct abd_op *op)
 {
     while (op != NULL && op->repeat == NULL) {
