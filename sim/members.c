@@ -380,6 +380,25 @@ static bool copy_awaits_operator(struct run *r)
     return is_destroyed;
 }
 
+/* STORE-18: a node whose host has destroyed a page of its index cannot complete a copy. Its
+ * supervisor would restart it, but the simulator has none. */
+static bool copy_awaits_restart(struct run *r)
+{
+    const struct replicas *c = replicas_of(r);
+
+    for (uint8_t host = 0; r->swarm.tampered_n != 0 && host < r->swarm.hosts_n; host++) {
+        struct replica_report report;
+
+        if (c->runs[host] != NOBODY) {
+            shards_report(&c->ends[c->runs[host]], &report);
+            if (report.copy_err == ERR_LOST && report.store.pages_lost != 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* A split makes a full store larger, because more groups push more of the index into host memory.
  * The CAS would then refuse to put all groups on one node (MEM-40), but the simulator's keeper
  * estimates nothing. Only live bytes count here, so fragmentation is no excuse. */
@@ -410,7 +429,8 @@ const char *members_want(struct run *r)
     const struct replicas *c = replicas_of(r);
     const struct config_register *k = &c->keeper.reg;
 
-    if (!r->swarm.dynamic || copy_awaits_operator(r) || data_does_not_fit(r)) {
+    if (!r->swarm.dynamic || copy_awaits_operator(r) || copy_awaits_restart(r) ||
+        data_does_not_fit(r)) {
         return NULL;
     }
     if (c->keeper.is_away || register_health(k) != REGISTER_HEALTH_WHOLE) {
