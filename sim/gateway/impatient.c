@@ -449,9 +449,13 @@ static void open_clients(struct impatient *s)
 }
 
 /* In these stalls the write reaches replicas that cannot complete it yet. When they can, it races
- * with the client's next command. Only the gateway that has withdrawn it keeps the two in order. */
+ * with the client's next command. Only the gateway that has withdrawn it keeps the two in order.
+ * With a very short timeout, the next command comes before the withdrawal. */
 static bool may_be_overtaken(const struct impatient *s, const struct client *c)
 {
+    if (c->timeout_ns < NOTICE_MS * MS) {
+        return true;
+    }
     return c->moves &&
            (s->setup.stall == IMPATIENT_NODES_PARTED || s->setup.stall == IMPATIENT_NODES_PAUSED ||
             s->setup.stall == IMPATIENT_DISKS_STALLED);

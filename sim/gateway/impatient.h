@@ -15,8 +15,8 @@
  *
  *   - No gateway sends the value of a command once it can know that the client has gone.
  *   - In the end, the keys of each client are as its last acknowledged command has left them. The
- *     exception is that of the manual: a write that has reached stalled replicas, and a client that
- *     has moved to another gateway.
+ *     exceptions are those of the manual: a timeout below 75 ms, and a write that has reached
+ *     stalled replicas while its client has moved to another gateway.
  *   - Patient clients get no error, and the counter matches all replies.
  */
 

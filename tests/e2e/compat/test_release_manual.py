@@ -119,7 +119,8 @@ class Commands(ReleaseCase):
                   "owner.key": self.m.cas / "owner.key"}
         for words in documented(r"login .* --out|verify .* --owner-key .* --out"):
             out = Path(tempfile.mkdtemp(dir=self.m.base), "client.yaml")
-            places |= {"avocado1-...": self.invite(), "client.yaml": out}
+            places |= {"avocado1-...": self.invite(), "client.yaml": out, "owner/client.yaml": out,
+                       "$(avocado invite --client owner)": self.invite("--client", "owner")}
             self.succeed(*(places.get(word, word) for word in words))
             self.expect_old_library_works(out)
         for name, source in ("old-module", OLD_SOURCE), ("new-module", ROOT):
