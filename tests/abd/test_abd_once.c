@@ -3,6 +3,7 @@
 #include "common/prng.h"
 #include "sim/faults/replica_plants.h"
 #include "tests/abd/once_world.h"
+#include "trusted/wire/withdrawal.h"
 
 /* ONCE-3, ONCE-4, ONCE-7 */
 static void a_repetition_gives_the_first_answer_and_writes_nothing(void **state)
@@ -146,6 +147,48 @@ static void only_a_verdict_of_a_majority_is_answered_from_the_note(void **state)
     (void)state;
     assert_false(repetitions_disagree(0));
     assert_true(repetitions_disagree(ABD_PLANT_ACCEPTED_IS_DECIDED));
+}
+
+/* ONCE-7, ONCE-22. The write lies in the socket of replica 1, which is paused. The withdrawal at
+ * replica 2 finds its plan at replica 0, and waits for replica 1 in vain. */
+static bool refused_write_happens(uint64_t plant)
+{
+    struct client_request first = named(CLIENT_RMW_SET, 0), withdrawal = named(CLIENT_RMW_SET, 1);
+    struct world *w = open_with((struct world_options){.n = 3, .level = LEVEL_NEWEST}, plant);
+    struct world_call delayed;
+    struct peer_answer unread;
+    uint32_t user;
+    bool is_wrong;
+
+    withdrawal.timeout_ms = END_MS - 1000;
+    withdrawal.terms.when = CLIENT_IF_VERSION;
+    withdrawal.value = (struct bytes){withdrawal_version, sizeof(withdrawal_version)};
+    withdrawal.expect_len = sizeof(withdrawal_version);
+    plant_all(w, "k", older, "5");
+    (void)world_request(w, 0, &first);
+    delayed = *world_call(w, 0, 1);
+    assert_int_equal(delayed.call.ask.kind, PEER_DIRECT);
+    delayed.call.ask.key = first.key;
+    delayed.call.ask.value = first.value;
+    user = world_request(w, 2, &withdrawal);
+    for (int i = 0; i < 500 && !w->replies[user].have; i++) { /* Replica 0 only answers. */
+        world_tick(w, 2, 10000000);
+        while (world_exchange(w, 2, 0)) {
+            world_tick(w, 2, 1);
+        }
+    }
+    world_ask(w, &delayed, &unread);
+    assert_true(w->replies[user].have);
+    is_wrong = w->replies[user].status == ERR_MISMATCH && world_holds(w, 1, "k", "77");
+    world_close(w);
+    return is_wrong;
+}
+
+static void a_write_that_a_withdrawal_has_refused_never_happens(void **state)
+{
+    (void)state;
+    assert_false(refused_write_happens(0));
+    assert_true(refused_write_happens(ABD_PLANT_CLAIM_KEEPS_PROMISES));
 }
 
 /* ONCE-2, ONCE-8, ONCE-9, ONCE-10, ONCE-11 */
@@ -388,6 +431,7 @@ int main(void)
         cmocka_unit_test(new_members_know_what_was_done),
         cmocka_unit_test(a_repetition_does_not_bring_a_collected_key_back),
         cmocka_unit_test(versions_rise_across_the_lives_of_a_key),
+        cmocka_unit_test(a_write_that_a_withdrawal_has_refused_never_happens),
         cmocka_unit_test(a_lane_has_one_note_and_lanes_are_bounded),
         cmocka_unit_test(a_repetition_that_times_out_wakes_the_next_on_its_key),
     };

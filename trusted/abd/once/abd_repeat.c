@@ -238,6 +238,7 @@ static RESULT take_promise(struct abd *a, struct abd_op *op, uint8_t bit,
     if (plan_compare(&m->plan, best) >= (m->plan.has_data && !best->has_data ? 0 : 1)) {
         TRY(abd_repeat_set_best(a, op, m, out));
     }
+    CHECK(op->vote.voted == r->promised || abd_has_plant(a, ABD_PLANT_CLAIM_KEEPS_PROMISES));
     r->held[__builtin_ctz(bit)] = held;
     r->passed[__builtin_ctz(bit)] = m->passed;
     r->collected |= m->is_collected ? bit : 0;
@@ -333,6 +334,10 @@ static RESULT claim(struct abd *a, struct abd_op *op, struct abd_out *out)
     r->yields_until_ns = 0;
     r->best.plan = (struct write_plan){0};
     r->promised = r->collected = r->without_plan = 0;
+    /* A promise counts only for its own claim. A withdrawal that has waited still has some. */
+    if (!abd_has_plant(a, ABD_PLANT_CLAIM_KEEPS_PROMISES)) {
+        op->vote.voted = 0;
+    }
     abd_op_enter(a, op, ABD_PHASE_CLAIM, out);
     TRY(abd_promise(a, &op->name, abd_key(op), &note, &held));
     abd_round_choose(a, &op->round, a->quorum);
