@@ -170,6 +170,7 @@ static bool refused_write_happens(uint64_t plant)
     assert_int_equal(delayed.call.ask.kind, PEER_DIRECT);
     delayed.call.ask.key = first.key;
     delayed.call.ask.value = first.value;
+    world_up(w, 2, 1, false);
     user = world_request(w, 2, &withdrawal);
     for (int i = 0; i < 500 && !w->replies[user].have; i++) { /* Replica 0 only answers. */
         world_tick(w, 2, 10000000);
@@ -179,7 +180,7 @@ static bool refused_write_happens(uint64_t plant)
     }
     world_ask(w, &delayed, &unread);
     assert_true(w->replies[user].have);
-    is_wrong = w->replies[user].status == ERR_MISMATCH && world_holds(w, 1, "k", "77");
+    is_wrong = world_is(w, user, OK, NULL) != world_holds(w, 1, "k", "77");
     world_close(w);
     return is_wrong;
 }
