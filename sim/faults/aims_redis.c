@@ -314,8 +314,13 @@ void aim_full_disk(struct swarm *s, struct prng *p, enum level level)
 /* Clients increment one counter without a pause, through different coordinators. */
 void aim_busy_disks(struct swarm *s, struct prng *p, enum level level)
 {
+    /* The pauses between rounds of Paxos are random, so no bound holds for every run. Each 100 ms
+     * make a wait about ten times rarer, and about one increment in a million needs 900 ms. */
+    enum { TIMEOUT_MS = 1500 };
+
     (void)level;
     draw_disks(s, p, DISKS_RENTED);
+    s->timeout_ms_min = s->timeout_ms_max = TIMEOUT_MS;
     s->redis = (struct redis_swarm){0};
     s->clients_n = 8;
     s->keys_n = 1;
