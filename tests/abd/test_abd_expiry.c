@@ -180,6 +180,28 @@ static void assert_scan(struct world *w, bool values, bool ttls, const char *exp
     assert_string_equal(shown, expected);
 }
 
+/* TXN-9: a validation that did not see the tombstone would conclude that the key never existed. */
+static void test_a_scan_of_versions_lists_a_key_that_it_has_expired(void **state)
+{
+    const struct scan_ask ask = {.versions = true, .keys_max = 9, .bytes_max = 999};
+    struct world *w = OPEN(.n = 3);
+    const struct world_reply *r;
+    uint8_t b[SCAN_ASK_MAX];
+    struct scan_page page;
+    struct batch_item m;
+
+    (void)state;
+    put(w, "k", "v", 500);
+    pass(w, 6, 500);
+    r = RUN(w, 0, .op = CLIENT_SCAN,
+            .value = {b, scan_ask_encode(&ask, false, (struct mbytes){b, sizeof(b)})});
+    assert_int_equal(scan_page_decode((struct bytes){r->value, r->value_len}, false, &page), OK);
+    assert_true(batch_list_next(&page.list, &m));
+    assert_int_equal(m.state, BATCH_TOMBSTONE);
+    assert_int_equal(tag_compare(m.tag, GET(w, 0)->tag), 0);
+    world_close(w);
+}
+
 /* EXP-4: the coordinator's own clock stands still. */
 static void test_a_stopped_clock_keeps_nothing(void **state)
 {
@@ -438,6 +460,7 @@ int main(void)
         cmocka_unit_test(test_nothing_new_below_the_level),
         cmocka_unit_test(test_gone_at_its_time),
         cmocka_unit_test(test_a_fast_clock_ends_nothing),
+        cmocka_unit_test(test_a_scan_of_versions_lists_a_key_that_it_has_expired),
         cmocka_unit_test(test_a_stopped_clock_keeps_nothing),
         cmocka_unit_test(test_a_silent_third_is_not_waited_for),
         cmocka_unit_test(test_two_readers_of_an_expired_key),

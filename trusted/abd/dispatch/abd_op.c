@@ -92,6 +92,9 @@ static void end_check(struct abd *a, struct abd_op *op, enum err status, struct 
 {
     struct client_response answer = {.status = status};
 
+    if (status == ERR_NOT_FOUND) { /* TXN-9: a scan lists the tombstone that this check has made. */
+        answer.tag = op->vote.tag;
+    }
     abd_rmw_reply(a, op, &answer);
     abd_rmw_leave(a, op);
     if (op->rmw->expiry.asker == ABD_FOR_REAPER) {
