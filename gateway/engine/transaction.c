@@ -355,6 +355,15 @@ bool transaction_is_allowed(struct call *exec)
     return true;
 }
 
+/* Rights can be revoked while an earlier command of the transaction waits for the store. A command
+ * that checks them again when it runs, as COPY does, is then refused alone. */
+static bool has_lost_rights(struct call *c)
+{
+    const struct bytes reply = buffer_bytes(&c->reply.buffer), code = word_of("-NOPERM ");
+
+    return reply.n >= code.n && memcmp(reply.p, code.p, code.n) == 0 && !call_has_good_keys(c);
+}
+
 /* Only commands with keys run here. The others, such as PUBLISH, must happen once and only after
  * the write, so they run when they are back in the pipeline. */
 size_t transaction_evaluate(struct call *exec, struct batch *b)
@@ -379,6 +388,9 @@ size_t transaction_evaluate(struct call *exec, struct batch *b)
     TAILQ_FOREACH (c, &m->queued, step_link) {
         if (call_is_step(c) && reply_bytes <= STEP_BYTES_MAX && !batch_has_failed(b)) {
             reply_bytes += call_evaluate(c, b);
+            if (has_lost_rights(c)) {
+                batch_interrupt(b); /* The next attempt refuses the whole transaction. */
+            }
         }
     }
     m->has_evaluated = true;

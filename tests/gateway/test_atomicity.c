@@ -223,6 +223,28 @@ TEST(queued_commands_need_their_rights_at_exec)
     }
 }
 
+/* The first COPY waits for its target, and the second checks its rights again when it runs. */
+TEST(a_transaction_that_loses_a_right_halfway_is_not_torn)
+{
+    enum { ANSWERS_MAX = 8 };
+
+    for (int answers_n = 0; answers_n < ANSWERS_MAX; answers_n++) {
+        bool is_refused;
+
+        TALK(me, "flushall;set web:a 1", "+OK +OK");
+        TALK(me, "multi;copy web:a web:b db 1;copy web:a pay:a;set web:c 1",
+             "+OK +QUEUED +QUEUED +QUEUED");
+        say(me, "exec");
+        for (int i = 0; i < answers_n && rig_asks(rig) > 0; i++) {
+            rig_answer(rig, AVO_OK);
+        }
+        keep_only("read,write:web:");
+        is_refused = strcmp(heard(me), "-NOPERM") == 0;
+        permit_everything();
+        TALK(me, "exists pay:a web:c", is_refused ? ":0" : ":2");
+    }
+}
+
 TEST(a_command_behind_a_slow_one_needs_its_rights_when_it_starts)
 {
     rig->user.habits.pipeline = PIPELINE_SERIAL;
@@ -389,6 +411,7 @@ int main(void)
         CASE(errors_that_redis_has_too_fail_only_their_command),
         CASE(a_limit_fails_no_other_step_of_the_batch),
         CASE(queued_commands_need_their_rights_at_exec),
+        CASE(a_transaction_that_loses_a_right_halfway_is_not_torn),
         CASE(a_command_behind_a_slow_one_needs_its_rights_when_it_starts),
         CASE(a_waiter_without_rights_takes_nothing),
         CASE(a_waiter_needs_its_rights_to_all_of_its_keys),
