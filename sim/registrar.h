@@ -17,7 +17,7 @@
 struct run;
 struct event;
 
-enum { INCARNATIONS_MAX = 1024, KNOWN_MAX = 64, EPOCHS_MAX = 4096 };
+enum { INCARNATIONS_MAX = 1024, KNOWN_MAX = 64, EPOCHS_MAX = 1 << 16 };
 
 struct registrar {
     bool restarts, is_away;

@@ -227,7 +227,9 @@ TEST(queued_commands_need_their_rights_at_exec)
 TEST(a_transaction_that_loses_a_right_halfway_is_not_torn)
 {
     enum { ANSWERS_MAX = 8 };
+    static struct access narrow;
 
+    assert_int_equal(access_add_typed(&narrow, "read,write:web:"), OK);
     for (int answers_n = 0; answers_n < ANSWERS_MAX; answers_n++) {
         bool is_refused;
 
@@ -238,9 +240,9 @@ TEST(a_transaction_that_loses_a_right_halfway_is_not_torn)
         for (int i = 0; i < answers_n && rig_asks(rig) > 0; i++) {
             rig_answer(rig, AVO_OK);
         }
-        keep_only("read,write:web:");
+        me->peer_access = narrow;
         is_refused = strcmp(heard(me), "-NOPERM") == 0;
-        permit_everything();
+        memset(&me->peer_access, 0, sizeof(me->peer_access));
         TALK(me, "exists pay:a web:c", is_refused ? ":0" : ":2");
     }
 }
