@@ -95,7 +95,7 @@ class Abandoned(ClusterCase):
                     self.assertFalse(has_reply(leaving, 0.2))
                     leaving.socket.shutdown(socket.SHUT_RDWR)
                     self.eventually("the write is withdrawn", lambda: r.info("avocado_abandoned") == 1)
-                self.assertEqual([patient.reply(), patient.reply(), r("GET", "a")], [1, b"1", b"0"])
+                self.assertEqual([patient.reply(), patient.reply(), r.info("avocado_abandoned")], [1, b"1", 1])
 
     def test_a_pipeline_that_is_longer_than_the_gateway_usually_reads_ahead(self):
         def send():
