@@ -88,10 +88,17 @@ class Costs(Case):
             self.expect(c.member("replace-after", 0), OK)
             self.expect(c.avocado("import", "-", stdin=keys), OK)
             self.expect(c.member("remove", 4, "--dry-run"), REFUSED, "does not fit")
+            silent = c.pid(4)
             c.pause(4)
             self.expect(c.avocado("del", "--prefix", "", "--yes"), OK)
             self.expect(c.member("replace-after", 8), OK)
-            self.eventually("it is replaced", lambda: (m := c.members())["absent"] == [4] and m["state"] == "whole")
+
+            def is_replaced():
+                """Either the others take over, or its supervisor starts it anew first (MEM-36)."""
+                m = c.members()
+                return m["state"] == "whole" and (m["absent"] == [4] or c.pid(4) != silent)
+
+            self.eventually("it is replaced", is_replaced)
             self.eventually("they are collected", lambda: sum(s["store"]["tombstones"] for s in c.shards(1, 2, 3)) == 0)
 
     def test_only_what_the_policy_spares_must_fit(self):
