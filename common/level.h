@@ -19,9 +19,10 @@ enum {
     LEVEL_0_5 = 4,
     LEVEL_0_6 = 5,
     LEVEL_0_7 = 6,
+    LEVEL_0_8 = 7,
 
     LEVEL_OLDEST = LEVEL_0_1, /* the levels at which this build can work */
-    LEVEL_NEWEST = LEVEL_0_7,
+    LEVEL_NEWEST = LEVEL_0_8,
 
     LEVEL_LIMIT = 255, /* no release will have a higher one */
 };
