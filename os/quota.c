@@ -6,6 +6,7 @@
 
 #include <fcntl.h>
 #include <limits.h>
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -194,4 +195,20 @@ bool quota_can_throttle(void)
     }
     /* Other processes of the group may run on any processor, so this one's affinity is ignored. */
     return q.cpu_milli != 0 && q.cpu_milli / 1000 < sysconf(_SC_NPROCESSORS_ONLN);
+}
+
+uint32_t quota_usable_cores(void)
+{
+    uint32_t cores = 1;
+    cpu_set_t allowed;
+    struct quota q;
+
+    if (sched_getaffinity(0, sizeof(allowed), &allowed) == 0) {
+        cores = (uint32_t)CPU_COUNT(&allowed);
+    }
+    quota_of_process(&q);
+    if (q.cpu_milli != 0 && q.cpu_milli / 1000 < cores) {
+        cores = q.cpu_milli / 1000;
+    }
+    return cores == 0 ? 1 : cores;
 }
