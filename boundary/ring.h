@@ -104,6 +104,7 @@ struct ring_page {
     uint32_t interrupted; /* non-zero: SIGTERM stands for SIGINT (RING-12) */
     uint64_t kernel_dropped[SHARDS_MAX]; /* the host's, by shard: for statistics */
     uint64_t unused[SHARDS_MAX];         /* Replicas up to release 0.4 write here. */
+    uint32_t shares_port;                /* non-zero: all shards are behind one UDP port (RPC-34) */
 };
 
 struct ring {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/net.h"
 
+#include "common/index_shard.h"
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -212,6 +213,7 @@ void net_queue(struct net *n, const struct abi_addr *to, size_t len)
     }
     n->has_used_udp = true;
     d->len = (uint32_t)len;
+    d->receiver = index_receiver(index_of_datagram((struct bytes){d->p, len}));
     d->name_len = to_socket(n, to, &d->name);
     n->sender.n++;
 }

@@ -225,7 +225,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     input = data;
     input_end = data + size;
-    CHECK(w.inviter != NULL && w.guest != NULL && shm_listen(w.inviter));
+    CHECK(w.inviter != NULL && w.guest != NULL && shm_listen(w.inviter, 0));
     w.name = ~w.inviter->name;
     w.listener = open_socket(w.name, true);
     for (int i = 0; i < STEPS_MAX && input < input_end; i++) {

@@ -94,7 +94,7 @@ static int read_options(int argc, char **argv, struct options *o)
                     "bind this address, such as 0.0.0.0, instead of the one at which the others "
                     "reach this node (NAT, containers); with --io udp or shm"),
         U32_OPTION("listen-port", "P", &o->listen_port, 1, UINT16_MAX,
-                   "likewise bind TCP port P, and UDP ports from P on"),
+                   "likewise bind TCP and UDP port P"),
         CHOICE_OPTION("io", "udp|shm|ring|dpdk", &o->io,
                       "udp: through the kernel (default); shm: as udp, but through shared memory "
                       "with clients and members on this machine; ring: through avocado-hostd, "

@@ -46,7 +46,8 @@ void node_dpdk_close(struct dpdk *d)
 {
 }
 
-RESULT pktio_shm_wrap(const char *address, const struct abi_regions *regions, struct pktio **io)
+RESULT pktio_shm_wrap(const char *address, uint32_t index_bits, const struct abi_regions *regions,
+                      struct pktio **io)
 {
     errno = ENOSYS;
     return ERR_IO;
@@ -60,6 +61,11 @@ bool dpdk_is_linked(void)
 
 /* Gramine takes no socket filter. */
 RESULT index_gate_attach(int sock, uint32_t key)
+{
+    return ERR_IO;
+}
+
+RESULT index_gate_steer(int sock, uint32_t workers)
 {
     return ERR_IO;
 }

@@ -187,7 +187,8 @@ static enum err hold_ports(const struct join_options *o, const struct prove_opti
         const struct probe ports = {o->listen != NULL ? o->listen : address,
                                     o->listen_port != 0 ? o->listen_port : (uint16_t)tcp,
                                     o->listen_port != 0 ? o->listen_port : (uint16_t)udp,
-                                    (uint32_t)shards};
+                                    field_number(place, "level") >= LEVEL_0_8 ? 1
+                                                                              : (uint32_t)shards};
 
         err = probe_hold(&ports, why->text, sizeof(why->text)) ? OK : ERR_IO;
     }

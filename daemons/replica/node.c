@@ -3,7 +3,6 @@
 
 #include "daemons/enroll/las_enclave.h"
 #include "daemons/replica/shard_memory.h"
-#include "host/net/index_gate.h"
 #include "host/run/clock_watch.h"
 #include "os/clock.h"
 #include "os/quota.h"
@@ -161,8 +160,6 @@ static RESULT open_arena(struct node *n, uint32_t i, uint64_t *ret_most, struct 
 
 static RESULT open_io(struct node *n, uint32_t i, struct explain *why)
 {
-    const struct cluster_member *m = &n->cluster.members[n->self];
-    uint16_t port = (uint16_t)(node_listen_port(n, m->data_port) + i);
     struct node_shard *s = &n->shards[i];
 
     s->regions = s->arena.regions;
@@ -179,23 +176,30 @@ static RESULT open_io(struct node *n, uint32_t i, struct explain *why)
     if (n->dpdk != NULL) {
         return node_dpdk_open_shard(n->dpdk, i, &s->regions, &s->io, why);
     }
-    if (pktio_udp_open(node_listen_address(n), port, &s->regions, &s->io) != OK) {
-        explain(why, "cannot open UDP port %s:%u: %s; free the port or configure another",
-                node_listen_address(n), port, strerror(errno));
-        return ERR_IO;
+    return worker_ports_open(&n->ports, i, &s->regions, &s->io, why->text, sizeof(why->text));
+}
+
+/* In split mode the host has chosen already. DPDK tells its shards apart by their ports. */
+static void choose_ports(struct node *n)
+{
+    const struct cluster *c = &n->cluster;
+    struct worker_ports *p = &n->ports;
+
+    *p = (struct worker_ports){.address = node_listen_address(n),
+                               .port = node_listen_port(n, c->members[n->self].data_port),
+                               .workers = c->shards,
+                               .is_shared = c->shards == 1,
+                               .has_shm = n->options.has_shm};
+    if (n->rings != NULL) {
+        const volatile struct ring_page *page = (const void *)n->rings->memory;
+
+        p->index_key = page->index_key;
+        p->is_shared |= page->shares_port != 0;
+    } else if (n->dpdk == NULL) {
+        entropy_fill(&p->index_key, sizeof(p->index_key));
+        p->index_key |= 1;
+        p->is_shared |= c->level >= LEVEL_0_8; /* Members of release 0.7 would refuse it. */
     }
-    if (index_gate_attach(s->io->ops->fd(s->io), n->index_key) != OK) {
-        node_log("warning",
-                 "the kernel takes no filter for UDP port %u: forged datagrams will "
-                 "cost more",
-                 port);
-    }
-    if (n->options.has_shm && pktio_shm_wrap(node_listen_address(n), &s->regions, &s->io) != OK) {
-        explain(why, "--io shm cannot listen on a Unix socket: %s; permit that, or use --io udp",
-                strerror(errno));
-        return ERR_IO;
-    }
-    return OK;
 }
 
 /* The configuration in force, as a shard needs it. */
@@ -390,13 +394,7 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
     if (err == OK && o->dpdk != NULL) {
         err = node_dpdk_open(o->dpdk, &n->cluster, n->self, &n->dpdk, why);
     }
-    if (n->rings != NULL) {
-        n->index_key =
-            ((const volatile struct ring_page *)(const void *)n->rings->memory)->index_key;
-    } else if (n->dpdk == NULL) {
-        entropy_fill(&n->index_key, sizeof(n->index_key));
-        n->index_key |= 1;
-    }
+    choose_ports(n);
     entropy_fill(n->absence_key, sizeof(n->absence_key));
     for (uint32_t i = 0; i < o->cluster->shards && err == OK; i++) {
         n->shards_n++;
@@ -432,6 +430,7 @@ void node_stop(struct node *n)
     for (uint32_t i = 0; i < n->shards_n; i++) {
         close_shard(&n->shards[i]);
     }
+    worker_ports_close(&n->ports);
     node_dpdk_close(n->dpdk);
     if (n->notify_fd >= 0) {
         (void)close(n->notify_fd);

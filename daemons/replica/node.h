@@ -12,6 +12,7 @@
 #include "daemons/replica/node_dpdk.h"
 #include "daemons/replica/renewal.h"
 #include "host/net/handover.h"
+#include "host/net/worker_ports.h"
 #include "host/run/arena.h"
 #include "host/run/shard_loop.h"
 #include "os/cpus.h"
@@ -74,7 +75,7 @@ struct node {
     int notify_fd;
     const struct handover *rings;         /* split mode; else NULL */
     struct dpdk *dpdk;                    /* NULL: not used */
-    uint32_t index_key;                   /* the host's, CTL-7; 0: none */
+    struct worker_ports ports;            /* In split mode they describe the host's. */
     uint8_t absence_key[SIPHASH_KEY_LEN]; /* TXN-19; only while the shards are opened */
     struct shard_pool pool;
     uint64_t log_size; /* of the access log, by the last access list */

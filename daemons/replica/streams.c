@@ -560,7 +560,8 @@ RESULT node_serve(struct node *n, struct explain *why)
                                     .identity = n->options.identity,
                                     .handshake_timeout_ns = HANDSHAKE_TIMEOUT_NS,
                                     .redial_ns = REDIAL_NS,
-                                    .index_key = n->index_key};
+                                    .index_key = n->ports.index_key,
+                                    .shares_port = n->ports.is_shared};
     enum err err = open_events(&s, why);
 
     entropy_fill(config.boot, sizeof(config.boot));
@@ -575,9 +576,8 @@ RESULT node_serve(struct node *n, struct explain *why)
 
         node_metrics_open(&s.metrics, s.base, n, s.control);
         node_log("info", "ready: node %u listens on %s, TCP %u and UDP %u-%u", m->node,
-                 node_listen_address(n), node_listen_port(n, m->control_port),
-                 node_listen_port(n, m->data_port),
-                 node_listen_port(n, m->data_port) + n->shards_n - 1);
+                 node_listen_address(n), node_listen_port(n, m->control_port), n->ports.port,
+                 n->ports.port + (n->ports.is_shared ? 0 : n->shards_n - 1));
         control_tick(s.control, clock_now_ns());
         drive(&s);
         (void)event_base_dispatch(s.base);

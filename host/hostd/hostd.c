@@ -4,8 +4,8 @@
 #include "host/dpdk/dpdk.h"
 #include "host/dpdk/dpdk_flags.h"
 #include "host/hostd/proxy.h"
-#include "host/net/index_gate.h"
 #include "host/net/offer.h"
+#include "host/net/worker_ports.h"
 #include "host/run/relay_loop.h"
 #include "os/begin.h"
 #include "os/log.h"
@@ -63,7 +63,7 @@ struct options {
     enum shard_loop_polling polling;
     enum io io;
     struct dpdk_options dpdk;
-    bool is_for_gateway;
+    bool is_for_gateway, shares_port;
     char **command;
 };
 
@@ -78,7 +78,7 @@ struct hostd {
     struct relay_loop relays[SHARDS_MAX];
     uint32_t relays_n, running_n; /* with open ports; with threads */
     uint64_t packets;             /* that had come by the last tick */
-    uint32_t index_key;           /* CTL-7; 0: none */
+    struct worker_ports ports;
 };
 
 static int fail(enum exit_code code, const char *what)
@@ -93,6 +93,9 @@ static int parse_options(int argc, char **argv, struct options *o)
         U32_OPTION("data-port", "P", &o->data_port, 1, UINT16_MAX, "UDP port of the first shard"),
         U32_OPTION("control-port", "C", &o->control_port, 1, UINT16_MAX, "TCP port"),
         U32_OPTION("shards", "N", &o->shards, 1, SHARDS_MAX, "as in the configuration (default 1)"),
+        FLAG_OPTION("shared-port", &o->shares_port,
+                    "all shards use the data port, instead of one port each from there on; this "
+                    "needs a cluster of release 0.8 or later"),
         CHOICE_OPTION("poll", "adaptive|busy", &o->polling, "how to wait (default adaptive)"),
         CHOICE_OPTION("io", "udp|shm|dpdk", &o->io,
                       "udp: through the kernel (default); shm: as udp, but through shared memory "
@@ -134,6 +137,9 @@ static int parse_options(int argc, char **argv, struct options *o)
     }
     if (o->io == IO_DPDK ? !has_ports : has_ports || o->dpdk.eal != NULL) {
         return fail(EXIT_USAGE, "--io dpdk needs --dpdk-port, which goes with nothing else");
+    }
+    if (o->io == IO_DPDK && o->shares_port) {
+        return fail(EXIT_USAGE, "--io dpdk needs a port for each shard; leave out --shared-port");
     }
     return OPTIONS_RUN;
 }
@@ -226,24 +232,15 @@ static RESULT start_dpdk(struct hostd *d)
 static RESULT open_io(struct hostd *d, uint32_t shard)
 {
     struct relay_loop *l = &d->relays[shard];
-    uint16_t port = (uint16_t)(d->o.data_port + shard);
     char why[DPDK_WHY];
 
     if (d->dpdk != NULL) {
         return pktio_dpdk_open(d->dpdk, shard, &l->regions, &l->io, why) == OK ? OK
                                                                                : refuse_dpdk(why);
     }
-    if (pktio_udp_open(d->o.address, port, &l->regions, &l->io) != OK) {
-        return refuse_port(d, "cannot open UDP port", port);
-    }
-    if (d->index_key != 0 && index_gate_attach(l->io->ops->fd(l->io), d->index_key) != OK) {
-        node_log("warning",
-                 "avocado-hostd: the kernel takes no filter for UDP port %u: forged datagrams "
-                 "will cost more",
-                 port);
-    }
-    if (d->o.io == IO_SHM && pktio_shm_wrap(d->o.address, &l->regions, &l->io) != OK) {
-        return refuse("--io shm cannot listen on a Unix socket", "; permit that, or use --io udp");
+    if (worker_ports_open(&d->ports, shard, &l->regions, &l->io, why, sizeof(why)) != OK) {
+        (void)fail(EXIT_UNAVAILABLE, why);
+        return ERR_IO;
     }
     return OK;
 }
@@ -280,6 +277,24 @@ static RESULT make_rings(struct hostd *d)
                   "; --arena-dir must be a writable folder with room for them and for host memory");
 }
 
+/* The replica makes its connection indexes to suit the sockets, so it is told about them. */
+static void choose_ports(struct hostd *d)
+{
+    struct ring_page *page = (struct ring_page *)(void *)d->offer.h.memory;
+    struct worker_ports *p = &d->ports;
+
+    *p = (struct worker_ports){.address = d->o.address,
+                               .port = (uint16_t)d->o.data_port,
+                               .workers = d->o.shards,
+                               .is_shared = d->o.shares_port,
+                               .has_shm = d->o.io == IO_SHM};
+    if (d->dpdk == NULL && getrandom(&p->index_key, sizeof(p->index_key), 0) > 0) {
+        p->index_key |= 1;
+    }
+    page->index_key = p->index_key;
+    page->shares_port = p->is_shared;
+}
+
 /* CAS-66: all that can fail is done before the replica starts, and takes an incarnation. */
 static RESULT prepare(struct hostd *d)
 {
@@ -289,10 +304,7 @@ static RESULT prepare(struct hostd *d)
     }
     TRY(make_rings(d));
     TRY(start_dpdk(d));
-    if (d->dpdk == NULL && getrandom(&d->index_key, sizeof(d->index_key), 0) > 0) {
-        d->index_key |= 1;
-        ((struct ring_page *)(void *)d->offer.h.memory)->index_key = d->index_key;
-    }
+    choose_ports(d);
     TRY(open_relays(d));
     if (hostd_streams_open(d->base, &d->offer.h, d->o.address, (uint16_t)d->o.control_port,
                            &d->streams) != OK) {
@@ -350,6 +362,7 @@ static void stop(struct hostd *d)
         full += d->relays[i].ring_full;
         d->relays[i].io->ops->close(d->relays[i].io);
     }
+    worker_ports_close(&d->ports);
     dpdk_close(d->dpdk);
     if (full > 0) {
         node_log("warning", "avocado-hostd: %" PRIu64 " packets found the ring full", full);

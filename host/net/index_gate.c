@@ -2,6 +2,8 @@
 #include "host/net/index_gate.h"
 
 #include "common/index_check.h"
+#include "common/index_shard.h"
+#include "host/shm/shm.h"
 
 #include <linux/filter.h>
 #include <linux/sock_diag.h>
@@ -50,6 +52,33 @@ RESULT index_gate_attach(int sock, uint32_t key)
     const struct sock_fprog all = {.len = sizeof(program) / sizeof(program[0]), .filter = program};
 
     return setsockopt(sock, SOL_SOCKET, SO_ATTACH_FILTER, &all, sizeof(all)) == 0 ? OK : ERR_IO;
+}
+
+/* This program counts from the payload, and returns the number of a socket. An invitation to a link
+ * has the index 0, and is for the shard at the position of the inviting one (SHM-8). */
+RESULT index_gate_steer(int sock, uint32_t workers)
+{
+    struct sock_filter program[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, INDEX_OFFSET),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, 0, 2),
+        LOAD8(SHM_INVITATION_NAME_AT),
+        BPF_STMT(BPF_JMP | BPF_JA, 6),
+        LOAD8(INDEX_OFFSET + 2),
+        SHIFT_TO_X,
+        LOAD8(INDEX_OFFSET + 1),
+        OR_X,
+        BPF_STMT(BPF_ALU | BPF_RSH | BPF_K, INDEX_POSITION_SHIFT - 8),
+        BPF_STMT(BPF_ALU | BPF_AND | BPF_K, INDEX_POSITIONS - 1),
+        BPF_STMT(BPF_ALU | BPF_MUL | BPF_K, workers),
+        BPF_STMT(BPF_ALU | BPF_DIV | BPF_K, INDEX_POSITIONS),
+        BPF_STMT(BPF_RET | BPF_A, 0),
+    };
+    const struct sock_fprog all = {.len = sizeof(program) / sizeof(program[0]), .filter = program};
+
+    if (setsockopt(sock, SOL_SOCKET, SO_ATTACH_REUSEPORT_CBPF, &all, sizeof(all)) != 0) {
+        return ERR_IO;
+    }
+    return OK;
 }
 
 uint64_t index_gate_dropped(int sock)

@@ -60,7 +60,8 @@ struct pktio_ops {
 
 struct pktio {
     const struct pktio_ops *ops;
-    bool is_polled; /* packets are likely that wake nobody: look longer before a sleep */
+    bool is_polled;      /* packets are likely that wake nobody: look longer before a sleep */
+    struct inbox *inbox; /* NULL unless other workers share the port (inbox.h) */
     struct pktio_counters counters;
 };
 
@@ -70,8 +71,10 @@ RESULT pktio_udp_open(const char *address, uint16_t port, const struct abi_regio
                       struct pktio **ret);
 
 /* Adds links in shared memory (host/shm) to *io, which pktio_udp_open made with the same arguments.
- * The rx region must have SHM_BURST_BYTES more. On failure IO, errno tells why, and *io stays. */
-RESULT pktio_shm_wrap(const char *address, const struct abi_regions *regions, struct pktio **io);
+ * The rx region must have SHM_BURST_BYTES more. `index_bits` are those of the worker's shard. On
+ * failure IO, errno tells why, and *io stays. */
+RESULT pktio_shm_wrap(const char *address, uint32_t index_bits, const struct abi_regions *regions,
+                      struct pktio **io);
 
 /* Split mode, the replica's end of one shard's rings: no system call but to wait when there is
  * nothing to do, and to wake the host before that. Sets regions->rx to the ring; regions->tx stays

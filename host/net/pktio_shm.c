@@ -163,7 +163,8 @@ static void close_shm(struct pktio *base)
 static const struct pktio_ops shm_ops = {
     .rx = rx, .tx = tx, .fd = fd, .nap = nap, .dropped = dropped, .close = close_shm};
 
-RESULT pktio_shm_wrap(const char *address, const struct abi_regions *regions, struct pktio **io)
+RESULT pktio_shm_wrap(const char *address, uint32_t index_bits, const struct abi_regions *regions,
+                      struct pktio **io)
 {
     struct abi_addr own;
     struct pktio_shm *p;
@@ -177,7 +178,7 @@ RESULT pktio_shm_wrap(const char *address, const struct abi_regions *regions, st
         return ERR_IO;
     }
     p->shm = shm_open_beside((*io)->ops->fd(*io));
-    if (p->shm == NULL || !shm_listen(p->shm)) {
+    if (p->shm == NULL || !shm_listen(p->shm, index_bits)) {
         shm_close(p->shm);
         free(p);
         return ERR_IO;

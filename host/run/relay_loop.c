@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/run/relay_loop.h"
 
+#include "common/arithmetic.h"
 #include "host/net/bell.h"
+#include "host/net/inbox.h"
 #include "host/run/clock_watch.h"
 #include "host/shm/shm.h"
 #include "os/clock.h"
@@ -59,7 +61,7 @@ RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t 
 static bool bring(struct relay_loop *l)
 {
     struct abi_packet in[BURST_MAX];
-    uint32_t n = l->io->ops->rx(l->io, in);
+    uint32_t n = pktio_receive(l->io, in);
 
     for (uint32_t i = 0; i < n; i++) {
         struct ring_record r = {.kind = RING_PACKET, .len = in[i].len, .addr = in[i].addr};
@@ -146,11 +148,7 @@ static void rest(struct relay_loop *l)
     if (!ring_doze(&l->to_host)) {
         return;
     }
-    if (l->io->ops->nap != NULL) {
-        uint64_t nap = l->io->ops->nap(l->io);
-
-        longest = nap < longest ? nap : longest;
-    }
+    longest = lesser(longest, pktio_nap(l->io));
     n = patience_wait_noting(&l->is_coarse, l->epoll_fd, events, 2, longest);
     for (int i = 0; i < n; i++) {
         if (events[i].data.fd == l->bell && !bell_clear(l->bell)) {
@@ -210,6 +208,9 @@ RESULT relay_loop_start(struct relay_loop *l, int bell)
     TRY(watch(l, l->bell));
     if (l->io->ops->fd != NULL) {
         TRY(watch(l, l->io->ops->fd(l->io)));
+    }
+    if (l->io->inbox != NULL) {
+        TRY(watch(l, inbox_fd(l->io->inbox)));
     }
     errno = pthread_create(&l->thread, NULL, run, l);
     return errno == 0 ? OK : ERR_IO;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/run/shard_loop.h"
 
+#include "host/net/inbox.h"
 #include "host/run/arena.h"
 #include "os/clock.h"
 #include "os/patience.h"
@@ -36,7 +37,7 @@ static uint64_t now_ns(struct shard_loop *l)
 
 static void receive(struct shard_loop *l)
 {
-    l->block.rx_n = l->io->ops->rx(l->io, l->block.rx);
+    l->block.rx_n = pktio_receive(l->io, l->block.rx);
 }
 
 /* Sleeps until a packet, a wake, or `wake_at_ns`. */
@@ -44,7 +45,7 @@ static void sleep_until(struct shard_loop *l, uint64_t wake_at_ns)
 {
     struct epoll_event events[2];
     uint64_t now = now_ns(l);
-    uint64_t nap = UINT64_MAX;
+    uint64_t nap;
     int n;
 
     if (wake_at_ns <= now) {
@@ -55,9 +56,7 @@ static void sleep_until(struct shard_loop *l, uint64_t wake_at_ns)
         l->io->ops->wait(l->io, wake_at_ns - now);
         return;
     }
-    if (l->io->ops->nap != NULL) {
-        nap = l->io->ops->nap(l->io);
-    }
+    nap = pktio_nap(l->io);
     if (nap < wake_at_ns - now) {
         wake_at_ns = now + nap;
     }
@@ -227,6 +226,9 @@ RESULT shard_loop_start(struct shard_loop *l)
         }
         TRY(watch(l, l->wake_fd));
         TRY(watch(l, l->io->ops->fd(l->io)));
+    }
+    if (l->io->inbox != NULL) {
+        TRY(watch(l, inbox_fd(l->io->inbox)));
     }
     errno = start_thread(l);
     return errno == 0 ? OK : ERR_IO;

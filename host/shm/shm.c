@@ -74,11 +74,12 @@ static void sweep(struct shm *s, uint64_t now_ns)
 
 /* ---- datagrams ---- */
 
-static struct shm_link *link_to(struct shm *s, uint64_t now_ns, const struct abi_addr *to)
+static struct shm_link *link_to(struct shm *s, uint64_t now_ns, const struct abi_addr *to,
+                                uint8_t receiver)
 {
     for (struct shm_link *l = s->links; l < s->links + s->links_n; l++) {
-        if (shm_same_addr(&l->addr, to) && l->state < SHM_HUNG_UP &&
-            now_ns < l->began_ns + SHM_LIFE_NS) {
+        if (shm_same_addr(&l->addr, to) && (l->receiver == 0 || l->receiver == receiver) &&
+            l->state < SHM_HUNG_UP && now_ns < l->began_ns + SHM_LIFE_NS) {
             return l;
         }
     }
@@ -88,11 +89,12 @@ static struct shm_link *link_to(struct shm *s, uint64_t now_ns, const struct abi
 bool shm_send(struct shm *s, uint64_t now_ns, const struct abi_addr *to, struct bytes datagram)
 {
     const struct ring_record record = {.kind = RING_PACKET, .len = (uint32_t)datagram.n};
-    struct shm_link *l = link_to(s, now_ns, to);
+    const uint8_t receiver = index_receiver(index_of_datagram(datagram));
+    struct shm_link *l = link_to(s, now_ns, to, receiver);
     uint8_t *room;
 
     if (l == NULL) {
-        shm_follow(s, now_ns, to);
+        shm_follow(s, now_ns, to, receiver);
         return false;
     }
     room = l->state == SHM_OPEN ? ring_reserve(&l->out, record.len) : NULL;

@@ -18,6 +18,7 @@
 enum {
     SHM_LINKS_MAX = 128,
     SHM_INVITATION_BYTES = 24,
+    SHM_INVITATION_NAME_AT = 8,
     SHM_BURST_BYTES = BURST_MAX * ABI_PACKET_STRIDE,
 };
 
@@ -29,8 +30,9 @@ struct shm_counters {
 
 /* `udp` stays the caller's. NULL: errno says why. */
 struct shm *shm_open_beside(int udp);
-/* Makes this end one that invites others. False: errno says why. */
-bool shm_listen(struct shm *s);
+/* Makes this end one that invites others, for the shard whose indexes have these bits
+ * (index_shard.h). False: errno says why. */
+bool shm_listen(struct shm *s, uint32_t index_bits);
 /* Tells nobody, so that the child of a fork may call it. NULL is allowed. */
 void shm_close(struct shm *s);
 const struct shm_counters *shm_counters(const struct shm *s);

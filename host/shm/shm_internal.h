@@ -5,6 +5,7 @@
 /* shm_meet.c makes the links that shm.c uses and ends. */
 
 #include "boundary/ring.h"
+#include "common/index_shard.h"
 #include "host/shm/shm.h"
 
 enum {
@@ -28,6 +29,7 @@ enum shm_state {
 
 struct shm_link {
     struct abi_addr addr; /* of the other end's UDP socket */
+    uint8_t receiver;     /* which shard behind that address, as index_receiver says; 0: any */
     enum shm_state state;
     int socket;
     uint64_t began_ns;
@@ -61,8 +63,8 @@ static inline bool shm_same_addr(const struct abi_addr *a, const struct abi_addr
 }
 
 bool shm_watch(const struct shm *s, int fd);
-/* Connects to `to` if it has invited us. */
-void shm_follow(struct shm *s, uint64_t now_ns, const struct abi_addr *to);
+/* Connects to this receiver at `to` if it has invited us. */
+void shm_follow(struct shm *s, uint64_t now_ns, const struct abi_addr *to, uint8_t receiver);
 void shm_accept(struct shm *s, uint64_t now_ns);
 /* Goes on with a link that has no memory yet, and whose socket is readable. False: it failed. */
 bool shm_greet(struct shm *s, uint64_t now_ns, struct shm_link *l);

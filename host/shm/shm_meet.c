@@ -16,7 +16,10 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-enum { KIND_DATA = 0x11, AT_NAME = 8, AT_TOKEN = 16 };
+enum { KIND_DATA = 0x11, AT_NAME = SHM_INVITATION_NAME_AT, AT_TOKEN = 16 };
+
+/* SHM-8: the name of a shard on a shared port has these bits set, and ends with its position. */
+static const uint64_t NAME_OF_SHARED_PORT = UINT64_C(0xffff) << 48;
 
 union control {
     struct cmsghdr head;
@@ -41,9 +44,17 @@ static socklen_t address_of(uint64_t name, struct sockaddr_un *ret)
     return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)n);
 }
 
-static struct shm_invitation *place_of(struct shm_invitation *table, const struct abi_addr *a)
+static uint8_t receiver_of(uint64_t name)
 {
-    return &table[(a->port + 31U * (a->ip[3] ^ a->ip[15])) % SHM_INVITATIONS];
+    return name >= NAME_OF_SHARED_PORT ? (uint8_t)(1 + name % INDEX_POSITIONS) : 0;
+}
+
+static struct shm_invitation *place_of(struct shm_invitation *table, const struct abi_addr *a,
+                                       uint8_t receiver)
+{
+    const uint32_t hash = a->port + 31U * (a->ip[3] ^ a->ip[15]) + 3U * receiver + receiver / 8U;
+
+    return &table[hash % SHM_INVITATIONS];
 }
 
 bool shm_watch(const struct shm *s, int fd)
@@ -82,12 +93,15 @@ static bool map_rings(struct shm *s, struct shm_link *l, int fd)
 
 /* ---- the inviter ---- */
 
-bool shm_listen(struct shm *s)
+bool shm_listen(struct shm *s, uint32_t index_bits)
 {
     struct sockaddr_un at;
     socklen_t n;
 
     s->name = random_word();
+    if (s->name != 0 && index_receiver(index_bits) != 0) {
+        s->name = (NAME_OF_SHARED_PORT | s->name * INDEX_POSITIONS) + index_position(index_bits);
+    }
     n = address_of(s->name, &at);
     s->listener = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     return s->name != 0 && s->listener >= 0 &&
@@ -99,7 +113,7 @@ bool shm_listen(struct shm *s)
 bool shm_invite(struct shm *s, uint64_t now_ns, const struct abi_addr *to,
                 uint8_t ret[static SHM_INVITATION_BYTES])
 {
-    struct shm_invitation *i = place_of(s->given, to);
+    struct shm_invitation *i = place_of(s->given, to, 0);
 
     if (now_ns >= i->until_ns) {
         *i = (struct shm_invitation){.addr = *to, .until_ns = now_ns + SHM_PATIENCE_NS};
@@ -187,18 +201,33 @@ void shm_invited(struct shm *s, uint64_t now_ns, const struct abi_addr *from, st
     memcpy(&i.name, datagram.p + AT_NAME, sizeof(i.name));
     memcpy(&i.token, datagram.p + AT_TOKEN, sizeof(i.token));
     if (i.name > s->name) { /* Two shards invite each other, and need only one link. */
-        *place_of(s->taken, from) = i;
+        *place_of(s->taken, from, receiver_of(i.name)) = i;
     }
 }
 
-void shm_follow(struct shm *s, uint64_t now_ns, const struct abi_addr *to)
+static struct shm_invitation *find_invitation(struct shm *s, uint64_t now_ns,
+                                              const struct abi_addr *from, uint8_t receiver)
 {
-    struct shm_invitation *i = place_of(s->taken, to);
+    struct shm_invitation *i = place_of(s->taken, from, receiver);
+
+    if (now_ns >= i->until_ns || !shm_same_addr(&i->addr, from) ||
+        receiver_of(i->name) != receiver) {
+        return NULL;
+    }
+    return i;
+}
+
+void shm_follow(struct shm *s, uint64_t now_ns, const struct abi_addr *to, uint8_t receiver)
+{
+    struct shm_invitation *i = find_invitation(s, now_ns, to, receiver);
     struct sockaddr_un at;
     socklen_t n;
     int fd;
 
-    if (now_ns >= i->until_ns || !shm_same_addr(&i->addr, to)) {
+    if (i == NULL) { /* A single worker invites for all shards. */
+        i = find_invitation(s, now_ns, to, 0);
+    }
+    if (i == NULL) {
         return;
     }
     i->until_ns = 0;
@@ -212,8 +241,11 @@ void shm_follow(struct shm *s, uint64_t now_ns, const struct abi_addr *to)
         (void)close(fd);
         return;
     }
-    add_link(s, &(struct shm_link){
-                    .addr = *to, .state = SHM_AWAITS_MEMORY, .socket = fd, .began_ns = now_ns});
+    add_link(s, &(struct shm_link){.addr = *to,
+                                   .receiver = receiver_of(i->name),
+                                   .state = SHM_AWAITS_MEMORY,
+                                   .socket = fd,
+                                   .began_ns = now_ns});
 }
 
 /* -1: none came. There is room for exactly one, so the kernel closes any others. */

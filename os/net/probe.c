@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "os/net/probe.h"
 
+#include "common/check.h"
 #include "common/limits.h"
 #include "os/address.h"
 #include "os/net/tcp_mss.h"
@@ -12,7 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { BACKLOG = 128, HELD_MAX = SHARDS_MAX + 1 };
+enum { BACKLOG = 128, HELD_MAX = 2 * SHARDS_MAX };
 
 struct held_port {
     int fd, type;
@@ -25,7 +26,7 @@ static struct {
     size_t n;
 } held;
 
-static int open_bound(const char *address, uint16_t port, int type)
+static int open_bound(const char *address, uint16_t port, int type, bool is_shared)
 {
     const int on = 1;
     struct address_list list;
@@ -42,6 +43,9 @@ static int open_bound(const char *address, uint16_t port, int type)
         (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
         (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
         tcp_limit_mss(fd);
+    }
+    if (fd >= 0 && is_shared) {
+        (void)setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
     }
     if (fd < 0 || bind(fd, &a->any, a->len) != 0 ||
         (type == SOCK_STREAM && listen(fd, BACKLOG) != 0)) {
@@ -75,7 +79,7 @@ bool probe_hold(const struct probe *p, char *why, size_t why_size)
         struct held_port h = {.type = is_tcp ? SOCK_STREAM : SOCK_DGRAM,
                               .port = is_tcp ? p->tcp : (uint16_t)(p->udp + i)};
 
-        h.fd = open_bound(p->address, h.port, h.type);
+        h.fd = open_bound(p->address, h.port, h.type, false);
         if (h.fd < 0) {
             (void)snprintf(why, why_size, "cannot %s %s:%u: %s; %s",
                            is_tcp ? "listen on TCP" : "open UDP port", p->address, h.port,
@@ -96,10 +100,36 @@ int probe_socket(const char *address, uint16_t port, int type)
         const struct held_port h = held.ports[i];
 
         if (h.port == port && h.type == type && strcmp(held.address, address) == 0) {
-            held.ports[i] = held.ports[--held.n];
+            held.n--;
+            memmove(&held.ports[i], &held.ports[i + 1], (held.n - i) * sizeof(h));
             return h.fd;
         }
     }
     probe_release(); /* the node was moved while it joined */
-    return open_bound(address, port, type);
+    return open_bound(address, port, type, false);
+}
+
+/* The first socket is bound without SO_REUSEPORT, so a port that another process has is refused.
+ * Linux accepts the option afterwards, and numbers the sockets in the order of their binding. */
+bool probe_share(const char *address, uint16_t port, uint32_t n)
+{
+    const int on = 1, first = probe_socket(address, port, SOCK_DGRAM);
+    int fd = first;
+
+    if (first >= 0) {
+        (void)setsockopt(first, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
+        (void)snprintf(held.address, sizeof(held.address), "%s", address);
+    }
+    for (uint32_t i = 1; fd >= 0; i++) {
+        CHECK(held.n < HELD_MAX);
+        held.ports[held.n++] = (struct held_port){.fd = fd, .type = SOCK_DGRAM, .port = port};
+        if (i == n) {
+            return true;
+        }
+        fd = open_bound(address, port, SOCK_DGRAM, true);
+        if (fd < 0) { /* Without SO_REUSEPORT, as in Gramine, all workers read the first socket. */
+            fd = dup(first);
+        }
+    }
+    return false;
 }

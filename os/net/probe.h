@@ -27,5 +27,8 @@ bool probe_ports(const struct probe *p, char *why, size_t why_size);
 /* A bound, non-blocking socket for the caller, listening if `type` is SOCK_STREAM: the one that is
  * held for this port, else a new one. -1: errno says why. */
 int probe_socket(const char *address, uint16_t port, int type);
+/* Holds n sockets on one UDP port, which probe_socket then gives out in the order in which the
+ * kernel numbers them. Returns false on failure, and errno says why. */
+bool probe_share(const char *address, uint16_t port, uint32_t n);
 
 #endif

@@ -79,6 +79,7 @@ static inline bool udp_pending(const struct udp_receiver *r)
 struct udp_departing {
     uint8_t *p;
     uint32_t len;
+    uint8_t receiver;   /* tells apart the sockets that share a port; a train goes to one of them */
     socklen_t name_len; /* 0: nowhere; dropped */
     union udp_name name;
 };

@@ -98,6 +98,9 @@ void udp_train_gather(struct udp_sender *s, uint32_t first, bool *taken)
     for (uint32_t k = first + 1; k < s->n; k++) {
         const struct udp_departing *p = &s->packets[k];
 
+        if (p->receiver != leader->receiver) {
+            continue;
+        }
         if (!taken[k] && joins(m, bytes, p)) {
             taken[k] = true;
             bytes += p->len;

@@ -155,7 +155,7 @@ locals {
   redis_port        = 6379
   health_port       = 7080
   cluster_tcp_ports = ["6379", "7000", "7080", "7101"]
-  cluster_udp_ports = ["7101-7164"] # One for each worker.
+  cluster_udp_ports = ["7101-7164"] # Images before release 0.8 need one for each worker.
 
   subnet_cidr = cidrsubnet(coalesce(local.existing_subnet_cidr, var.subnet_cidr, "${var.addresses[0]}/24"), 0, 0)
   unusable_addresses = [

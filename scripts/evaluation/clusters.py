@@ -85,7 +85,7 @@ class Replicas(Clusters):
 
 class Shards(Clusters):
     name, title = "shards", "Shards of a node"
-    text = "Each shard is a thread and a UDP port. More shards than cores bring nothing."
+    text = "Each shard is a thread. More shards than cores bring nothing."
 
     def ways(self, c):
         return [(f"{n} shards", {"init": ("--workers", n)}, {}) for n in (1, 2, 4)]

@@ -229,7 +229,7 @@ class Cluster(Deployment):
         os.kill(self.pid(node), signal.SIGCONT)
 
     def address(self, node: int) -> tuple[str, int]:
-        """(host, UDP port of its first shard)."""
+        """(host, UDP port)."""
         for row in self.status()[1]["nodes"]:
             if row["node"] == node:
                 host, port = row["address"].rsplit(":", 1)

@@ -29,7 +29,7 @@ static int open_ends(void **state)
     (void)state;
     shard = shm_open_beside(udp);
     client = shm_open_beside(udp);
-    return shm_listen(shard) ? 0 : -1;
+    return shm_listen(shard, 0) ? 0 : -1;
 }
 
 static int close_ends(void **state)

@@ -192,8 +192,9 @@ static void answer_machine(struct cas_turn *t, const struct register_wish *w)
         m != NULL && is_same_place(&now, w) && !register_is_lost(&t->c->reg, m->incarnation);
 
     cas_answer(t, 200,
-               json_pack("{s:I,s:b,s:s,s:O*}", "node", (json_int_t)w->node, "may_start", may_start,
-                         "ca", t->c->ca_bundle, "platform", platform_for_machines(t->c)));
+               json_pack("{s:I,s:b,s:s,s:O*,s:i,s:i}", "node", (json_int_t)w->node, "may_start",
+                         may_start, "ca", t->c->ca_bundle, "platform", platform_for_machines(t->c),
+                         "shards", (int)t->c->cluster.shards, "level", (int)t->c->cluster.level));
 }
 
 static bool is_loopback(const char *address)
@@ -426,5 +427,6 @@ void cas_on_place(struct cas_turn *t)
     (void)json_object_set_new(answer, "absent", json_boolean(m == NULL));
     (void)json_object_set_new(answer, "memory", memory_json(&t->c->cluster));
     (void)json_object_set_new(answer, "shards", json_integer(t->c->cluster.shards));
+    (void)json_object_set_new(answer, "level", json_integer(t->c->cluster.level));
     cas_answer(t, 200, answer);
 }

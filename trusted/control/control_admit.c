@@ -3,6 +3,7 @@
 #include "trusted/control/control_internal.h"
 
 #include "common/check.h"
+#include "common/index_shard.h"
 #include "trusted/crypto/key_exchange.h"
 
 #include <openssl/crypto.h>
@@ -255,6 +256,12 @@ static void go_live(struct control *c, struct stream *s)
     }
 }
 
+/* RPC-34: the index that a member has chosen for a shard says whether that has its own port. */
+static uint16_t port_of(const struct cluster_member *m, uint32_t shard, uint32_t index)
+{
+    return (uint16_t)(m->data_port + ((index & INDEX_SHARED_PORT) != 0 ? 0 : shard));
+}
+
 /* CTL-6, CTL-7: the acceptor's end of every session of a stream. False: refused. */
 static bool open_sessions(struct control *c, struct stream *s, const struct control_message *hello)
 {
@@ -283,7 +290,7 @@ static bool open_sessions(struct control *c, struct stream *s, const struct cont
         p[i].replay_bits = is_replica ? REPLAY_BITS_PEER : REPLAY_BITS_CLIENT;
         if (is_replica) {
             p[i].addr = c->addr[s->member];
-            p[i].addr.port = (uint16_t)(c->c.cluster->members[s->member].data_port + i);
+            p[i].addr.port = port_of(&c->c.cluster->members[s->member], i, hello->index[i]);
         }
         err = tls_export(s->tls, &b, &p[i].recv, &p[i].send);
     }
@@ -315,7 +322,7 @@ static void welcome(struct control *c, struct stream *s)
     memcpy(m.boot, c->c.boot, sizeof(m.boot));
     for (uint32_t i = 0; i < m.shards_n; i++) {
         m.index[i] = s->index[i];
-        m.port[i] = (uint16_t)(self->data_port + i * cluster->shards / m.shards_n);
+        m.port[i] = port_of(self, i * cluster->shards / m.shards_n, m.index[i]);
     }
     if (frames_send(s->tls, &m) != OK) {
         control_end(c, s);
@@ -396,10 +403,12 @@ void control_admit_dialed(struct control *c, struct stream *s)
         return;
     }
     for (uint32_t i = 0; i < c->c.cluster->shards && err == OK; i++) {
-        if (m->port[i] != peer->data_port + i) {
+        const unsigned port = port_of(peer, i, m->index[i]);
+
+        if (m->port[i] != port) {
             control_refuse(c, s, ERR_POLICY,
                            "node %u says data port %u for shard %u, the configuration says %u",
-                           peer->node, (unsigned)m->port[i], i, peer->data_port + i);
+                           peer->node, (unsigned)m->port[i], i, port);
             err = ERR_POLICY;
             break;
         }

@@ -43,7 +43,8 @@ _Static_assert(CONTROL_STREAMS_MAX == 1 << STREAM_SLOT_BITS, "a stream id is gen
 struct index_pool {
     uint32_t slots_n, free_n;
     uint32_t key;
-    uint32_t *free; /* heap: ring of slots, free_n from `first` */
+    uint32_t shard_bits; /* of every index (index_shard.h); the owner of the pool sets them */
+    uint32_t *free;      /* heap: ring of slots, free_n from `first` */
     uint32_t first;
     uint16_t *generation; /* heap */
 };

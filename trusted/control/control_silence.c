@@ -6,11 +6,9 @@
  * long as that takes.
  */
 #include "common/check.h"
+#include "common/index_shard.h"
 #include "trusted/control/control_internal.h"
 #include "trusted/wire/client_wire.h"
-#include "trusted/wire/rpc_wire.h"
-
-enum { PLACE_MASK = (1U << RPC_INDEX_SLOT_BITS) - 1 };
 
 static const uint64_t KEYS_NS = UINT64_C(3600000000000);
 /* Longer than any operation may take: nothing is under way. */
@@ -62,7 +60,7 @@ void control_heard(struct control *c, uint64_t now_ns, uint32_t shard, const uin
 
         for (uint32_t k = 0;
              s != NULL && s->has_sessions && s->role == ROLE_CLIENT && k < s->index_n; k++) {
-            uint32_t place = s->index[k] & PLACE_MASK;
+            uint32_t place = s->index[k] & INDEX_SLOT_MASK;
 
             if (control_shard_of(c, s, k) == shard && (places[place / 64] >> place % 64 & 1) != 0) {
                 s->heard_ns = c->now_ns;
@@ -77,7 +75,7 @@ void control_unopened(struct control *c, uint64_t now_ns, uint32_t shard, const 
     control_set_time(c, now_ns);
     for (uint32_t i = 0; i < c->streams_end; i++) {
         struct stream *s = c->streams[i];
-        uint32_t place = s == NULL ? 0 : s->index[shard] & PLACE_MASK;
+        uint32_t place = s == NULL ? 0 : s->index[shard] & INDEX_SLOT_MASK;
 
         if (s != NULL && s->has_sessions && (places[place / 64] >> place % 64 & 1) != 0) {
             control_refuse(c, s, ERR_FULL,

@@ -2,6 +2,7 @@
 #include "trusted/control/control_internal.h"
 
 #include "common/check.h"
+#include "common/index_shard.h"
 #include "trusted/config/explain.h"
 #include "trusted/control/identity_internal.h"
 
@@ -91,6 +92,7 @@ RESULT control_init(const struct control_config *k, struct control **ret, struct
     }
     for (uint32_t i = 0; i < k->cluster->shards; i++) {
         CHECK(index_pool_init(&c->pools[i], c->c.sessions_max, c->c.index_key));
+        c->pools[i].shard_bits = index_bits_of_shard(i, k->cluster->shards, k->shares_port);
     }
     *ret = c;
     return OK;

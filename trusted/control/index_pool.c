@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "common/index_check.h"
+#include "common/index_shard.h"
 
 #include <stdlib.h>
 
@@ -45,13 +46,13 @@ uint32_t index_pool_take(struct index_pool *p)
     p->first = (p->first + 1) % p->slots_n;
     p->free_n--;
     p->generation[slot] = p->generation[slot] % generations + 1;
-    index = (uint32_t)p->generation[slot] << SLOT_BITS | slot;
+    index = (uint32_t)p->generation[slot] << SLOT_BITS | p->shard_bits | slot;
     return p->key == 0 ? index : index_check(p->key, index) << INDEX_CHECK_SHIFT | index;
 }
 
 void index_pool_give(struct index_pool *p, uint32_t index)
 {
-    uint32_t slot = index & ((1u << SLOT_BITS) - 1);
+    uint32_t slot = index & INDEX_SLOT_MASK;
 
     CHECK(slot < p->slots_n && p->free_n < p->slots_n);
     p->free[(p->first + p->free_n) % p->slots_n] = slot;

@@ -10,7 +10,7 @@
 
 _Static_assert((int)ACCESS_RIGHTS == (int)CLIENT_RIGHTS, "rights travel as they are");
 
-enum { SLOT_MASK = (1 << 20) - 1 };
+enum { SLOT_MASK = RPC_SESSIONS_MAX - 1 }; /* of a connection index */
 
 RESULT replica_access_keep(struct replica *r, uint32_t session, const struct access *a)
 {

@@ -286,7 +286,7 @@ static inline bool seq_newer(uint32_t a, uint32_t b)
 
 static inline uint32_t index_slot(uint32_t index)
 {
-    return index & ((1U << RPC_INDEX_SLOT_BITS) - 1);
+    return index % RPC_SESSIONS_MAX; /* The bits above name the shard (RPC-34). */
 }
 
 /* RPC-3: generation and place must agree. */

@@ -293,6 +293,9 @@ void machine_warn_of_zone(const struct machine *m);
 
 /* The port that the replica binds, which behind NAT need not be the published one. */
 uint16_t machine_listen_port(const struct machine *m);
+/* Takes the cluster's workers and level from an answer of the CAS, because avocado-hostd needs them
+ * before its replica joins. Returns true if the settings have changed. */
+bool machine_learn_workers(struct machine *m, const json_t *answer);
 RESULT machine_start_replica(const struct machine *m, struct service *replica, struct explain *why);
 
 RESULT machine_check_gateway(const json_t *settings, struct explain *why); /* USAGE */

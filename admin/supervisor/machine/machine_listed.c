@@ -219,6 +219,9 @@ RESULT machine_find_place(struct machine *m, struct explain *why)
         if (!field_flag(m->settings, "enrolled")) {
             err = find_own_node(m, health, why);
         }
+        if (err == OK && machine_learn_workers(m, health)) {
+            err = machine_save(m, why);
+        }
         incarnation_note_predecessor(&m->incarnation, machine_in_health(m, health));
         note_ended_replica(m, machine_in_health(m, health));
     }

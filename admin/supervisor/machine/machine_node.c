@@ -154,6 +154,7 @@ static enum err take_answer(struct machine *m, json_t *answer, struct explain *w
     }
     (void)json_object_set(m->settings, "node", json_object_get(answer, "node"));
     (void)json_object_set_new(m->settings, "enrolled", json_true());
+    (void)machine_learn_workers(m, answer);
     return machine_save(m, why);
 }
 
@@ -170,7 +171,7 @@ static enum err check_ports(const struct machine *m, const char *address, struct
     }
     if (!m->replica_runs) {
         p.tcp = p.udp = machine_listen_port(m);
-        p.udp_n = (uint32_t)field_number(m->settings, "shards");
+        p.udp_n = 1; /* A replica that needs more ports holds them before it joins. */
     }
     return probe_ports(&p, why->text, sizeof(why->text)) ? OK : ERR_IO;
 }

@@ -174,6 +174,22 @@ RESULT machine_check_replica(const json_t *settings, struct explain *why)
 
 /* ---- the command line ---- */
 
+bool machine_learn_workers(struct machine *m, const json_t *answer)
+{
+    static const char *const keys[] = {"shards", "level"};
+    bool has_changed = false;
+
+    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+        const uint64_t value = field_unsigned(answer, keys[i]);
+
+        if (value != 0 && value != field_unsigned(m->settings, keys[i])) {
+            field_set_unsigned(m->settings, keys[i], value);
+            has_changed = true;
+        }
+    }
+    return has_changed;
+}
+
 uint16_t machine_listen_port(const struct machine *m)
 {
     int64_t port = field_number(m->settings, "listen-port");
@@ -243,6 +259,7 @@ RESULT machine_start_replica(const struct machine *m, struct service *replica, s
                                  .arena_dir = machine_text(m, "arena-dir"),
                                  .memory = machine_text(m, "memory"),
                                  .shards = (uint32_t)field_number(m->settings, "shards"),
+                                 .level = (uint32_t)field_number(m->settings, "level"),
                                  .evidence = machine_text(m, "evidence"),
                                  .enclave = machine_text(m, "enclave")};
     struct cluster_member bound = {.node = machine_number(m),

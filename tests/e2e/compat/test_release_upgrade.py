@@ -82,6 +82,19 @@ class Roll(UnderLoad):
             for programs in (OLD, NEW):
                 self.expect(c.avocado("check", table, programs=programs), OK)
 
+    def test_workers_come_to_share_a_port(self):
+        """RPC-34: members with a port for each worker serve beside those with one port."""
+        def peer_ports():
+            return {link["address"].rsplit(":", 1)[1] for shard in c.shards(1) for link in shard["connections"] if link.get("node") == 2}
+
+        with OldCluster("--workers", 2) as c, self.recorded(c, OLD, "mix"):
+            self.expect(c.upgrade("--to", NEW), OK)
+            self.eventually("node 2 has two ports", lambda: len(peer_ports()) == 2)
+            epoch = c.members()["epoch"]
+            c.kill(2)
+            self.eventually("node 2 is back with one port", lambda: c.members()["epoch"] > epoch and c.whole() and len(peer_ports()) == 1)
+            self.await_load(c)
+
     def expect_gateway(self, c, programs):
         if RELEASE != "0.1":
             with c.redis() as redis:

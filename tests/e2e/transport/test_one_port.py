@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: Apache-2.0
+"""RPC-34: all workers of a node share one UDP port."""
+
+import socket
+
+from cluster import OK, Case, Cluster, total
+
+
+class OnePort(Case):
+    def check(self, *options):
+        with Cluster("--workers", 4, *options, restart=True) as c:
+            for node in (1, 2, 3):
+                host, port = c.address(node)
+                for other in range(port + 1, port + 4):
+                    self.enterContext(socket.socket(socket.AF_INET, socket.SOCK_DGRAM)).bind((host, other))
+            lines = b"".join(b"key%d\tvalue\n" % i for i in range(2000))
+            self.expect(c.avocado("import", "-", stdin=lines), OK)
+            epoch = c.members()["epoch"]
+            c.kill(2)
+            self.eventually("the node is back", lambda: c.members()["epoch"] > epoch and c.whole())
+            self.assertEqual(len(self.expect(c.avocado("scan"), OK).stdout.splitlines()), 2000)
+            self.assertEqual(total(c.shards(1, 2, 3), "rx_handed"), 0, "the kernel steers all that this release sends")
+
+    def test_through_the_kernel(self):
+        self.check()
+
+    def test_through_shared_memory(self):
+        self.check("--io", "shm")
+
+    def test_in_split_mode(self):
+        self.check("--io", "ring")
