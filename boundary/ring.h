@@ -105,6 +105,7 @@ struct ring_page {
     uint64_t kernel_dropped[SHARDS_MAX]; /* the host's, by shard: for statistics */
     uint64_t unused[SHARDS_MAX];         /* Replicas up to release 0.4 write here. */
     uint32_t shares_port;                /* non-zero: all shards are behind one UDP port (RPC-34) */
+    uint32_t has_cpu_limit;              /* non-zero: polling would use up a CPU limit (RING-6) */
 };
 
 struct ring {

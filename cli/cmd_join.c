@@ -367,7 +367,8 @@ static struct option_spec enclave_option(int argc, char **argv, struct join *o)
     TEXT_OPTION("dpdk-eal", "WORDS", &(o)->dpdk_eal, \
                 "arguments for DPDK's EAL, separated by spaces"), \
     TEXT_OPTION("poll", "KIND", &(o)->poll, \
-                "how workers wait for packets: adaptive (default) or busy"), \
+                "how workers wait for packets: adaptive (default), busy, or never, with " \
+                "which the gateway does not poll either"), \
     TEXT_OPTION("cpus", "LIST", &(o)->cpus, "pin the workers to these processors, such as 0-3,8"), \
     TEXT_OPTION("arena-dir", "DIR", &(o)->arena_dir, \
                 "keep the encrypted values in a file in DIR, for example on hugetlbfs"), \

@@ -556,8 +556,8 @@ static int go(struct up *u)
         "owns the sockets; shm, through shared memory; ring+shm, both of these; or dpdk, " \
         "with DPDK over shared memory"), \
     TEXT_OPTION("poll", "KIND", &(u)->poll, \
-                "how workers wait for packets: adaptive (default), or busy, which never " \
-                "sleeps"), \
+                "how workers wait for packets: adaptive (default); busy, which never " \
+                "sleeps; or never, with which the gateway does not poll either"), \
     TEXT_OPTION( \
         "cpus", "LIST", &(u)->cpus, \
         "pin the workers to these processors, such as 0-3,8; or auto (default); or any, " \

@@ -120,6 +120,7 @@ static enum avo_status open_system(struct avo_client *c, struct explain *why)
     c->watch = calloc(1, sizeof(*c->watch));
     c->aead = aead_open_impl(aead_best());
     c->courtesy.gap_ns = COURTESY_GAP_MAX_NS;
+    courtesy_follow_environment();
     c->epoll = epoll_create1(EPOLL_CLOEXEC);
     c->env.epoll = c->epoll;
     if (c->watch == NULL || c->aead == NULL) {

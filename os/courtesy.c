@@ -3,7 +3,19 @@
 
 #include "os/quota.h"
 
-#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+atomic_bool courtesy_is_turned_off;
+
+void courtesy_follow_environment(void)
+{
+    const char *value = secure_getenv("AVOCADO_POLL");
+
+    if (value != NULL && strcmp(value, "never") == 0) {
+        courtesy_turn_off();
+    }
+}
 
 bool courtesy_has_cpu_limit(uint64_t now_ns)
 {

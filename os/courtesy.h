@@ -18,6 +18,7 @@
 #include "os/clock.h"
 
 #include <sched.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <sys/epoll.h>
 
@@ -53,9 +54,25 @@ struct courtesy {
     bool ignores_cpu_limit;         /* A thread behind rings must not open files to read it. */
 };
 
+extern atomic_bool courtesy_is_turned_off;
+
+/* From now on, no thread of this process polls. */
+static inline void courtesy_turn_off(void)
+{
+    atomic_store_explicit(&courtesy_is_turned_off, true, memory_order_relaxed);
+}
+
+/* Turns polling off if the environment has AVOCADO_POLL=never. */
+void courtesy_follow_environment(void);
+
+static inline bool courtesy_is_on(void)
+{
+    return !atomic_load_explicit(&courtesy_is_turned_off, memory_order_relaxed);
+}
+
 static inline bool courtesy_pays(const struct courtesy *c, uint64_t now_ns)
 {
-    return now_ns >= c->resume_ns;
+    return now_ns >= c->resume_ns && courtesy_is_on();
 }
 
 /* A wait has ended; say COURTESY_GAP_MAX_NS at the start. */

@@ -107,7 +107,7 @@ static int read_options(int argc, char **argv, struct options *o)
                    "with --io ring: the rings of avocado-hostd, which gives both options"),
         TEXT_OPTION("ring-file", "NAME", &o->ring_file,
                     "the same in an enclave: their file in --arena-dir"),
-        CHOICE_OPTION("poll", "adaptive|busy", &o->polling,
+        CHOICE_OPTION("poll", "adaptive|busy|never", &o->polling,
                       "how to wait for packets (default adaptive)"),
         CALL_OPTION("cpus", "LIST", take_cpus, &o->cpus,
                     "bind shards to processors, such as 0-3,8: those of node 1 to its first "
@@ -193,6 +193,9 @@ static int parse_options(int argc, char **argv, struct options *o)
     if (o->wants_levels) {
         (void)printf("%d %d\n", LEVEL_OLDEST, LEVEL_NEWEST);
         return 0;
+    }
+    if (o->polling == SHARD_LOOP_NEVER) {
+        courtesy_turn_off();
     }
     o->join.listen_port = (uint16_t)o->listen_port;
     o->join.binds = o->io == IO_UDP || o->io == IO_SHM;

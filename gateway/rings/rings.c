@@ -2,6 +2,7 @@
 #include "gateway/rings/internal.h"
 #include "host/net/bell.h"
 #include "os/clock.h"
+#include "os/courtesy.h"
 
 #include <stdatomic.h>
 
@@ -129,6 +130,13 @@ static void sleep_for(struct rings *r, uint64_t ns)
     }
 }
 
+static bool may_spin(const struct rings *r)
+{
+    const volatile struct ring_page *page = (const void *)r->handover.memory;
+
+    return courtesy_is_on() && page->has_cpu_limit == 0;
+}
+
 void rings_wait(struct rings *r, const bool *has_news, uint64_t until_ns)
 {
     for (;; r->spins--) {
@@ -141,7 +149,7 @@ void rings_wait(struct rings *r, const bool *has_news, uint64_t until_ns)
         if (*has_news || now_ns >= until_ns || r->ready_n > 0 || ring_is_ready(&r->in)) {
             break;
         }
-        if (r->spins == 0) {
+        if (r->spins == 0 || !may_spin(r)) {
             sleep_for(r, until_ns - now_ns);
             break;
         }

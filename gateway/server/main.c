@@ -12,6 +12,7 @@
 #include "gateway/server/sources.h"
 #include "os/address.h"
 #include "os/begin.h"
+#include "os/courtesy.h"
 #include "os/enclave.h"
 #include "os/log.h"
 #include "os/log_queue.h"
@@ -188,6 +189,9 @@ static int read_options(int argc, char **argv, struct gateway_options *o)
     }
     if (wants_hash || deny != NULL) {
         return run_tool(argc, deny);
+    }
+    if (o->is_polling_off) {
+        courtesy_turn_off();
     }
     o->memory_max = (size_t)o->memory_mib << 20;
     wrong = misfit(o);

@@ -96,7 +96,7 @@ static int parse_options(int argc, char **argv, struct options *o)
         FLAG_OPTION("shared-port", &o->shares_port,
                     "all shards use the data port, instead of one port each from there on; this "
                     "needs a cluster of release 0.8 or later"),
-        CHOICE_OPTION("poll", "adaptive|busy", &o->polling, "how to wait (default adaptive)"),
+        CHOICE_OPTION("poll", "adaptive|busy|never", &o->polling, "how to wait (default adaptive)"),
         CHOICE_OPTION("io", "udp|shm|dpdk", &o->io,
                       "udp: through the kernel (default); shm: as udp, but through shared memory "
                       "with others on this machine; dpdk: past the kernel"),
@@ -123,6 +123,9 @@ static int parse_options(int argc, char **argv, struct options *o)
         return code;
     }
     o->command = argv + command;
+    if (o->polling == SHARD_LOOP_NEVER) {
+        courtesy_turn_off();
+    }
     if (o->is_for_gateway) {
         return o->arena_dir != NULL && command < argc && o->address == NULL &&
                        o->data_port + o->control_port == 0 && o->shards == 1 && o->io == IO_UDP &&
@@ -178,6 +181,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     say_dropped(d);
+    hostd_tell_cpu_limit(&d->offer.h);
     if (d->offer.h.is_enclave) {
         hostd_signals_relay(&d->offer.h, d->replica);
     }

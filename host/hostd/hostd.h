@@ -22,6 +22,8 @@ RESULT hostd_streams_open(struct event_base *base, const struct handover *h, con
 RESULT hostd_streams_start(struct hostd_streams *s, int bell);
 void hostd_streams_close(struct hostd_streams *s);
 
+/* From time to time: says whether there is a CPU limit, which the other half cannot read. */
+void hostd_tell_cpu_limit(const struct handover *h);
 /* The scheduler's time slice for this thread, and for those that it starts. */
 void hostd_ask_for_slice(uint64_t ns);
 /* In the process that is about to become an enclave: ignores SIGHUP and blocks SIGINT. */

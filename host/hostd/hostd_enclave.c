@@ -3,6 +3,7 @@
  * get most signals. */
 #include "common/hex.h"
 #include "host/hostd/hostd.h"
+#include "os/courtesy.h"
 #include "os/slurp.h"
 
 #include <fcntl.h>
@@ -21,6 +22,14 @@ struct scheduling {
     uint32_t priority;
     uint64_t runtime, deadline, period;
 };
+
+/* RING-6 */
+void hostd_tell_cpu_limit(const struct handover *h)
+{
+    volatile struct ring_page *page = (void *)h->memory;
+
+    page->has_cpu_limit = courtesy_has_cpu_limit(clock_now_ns());
+}
 
 /* RING-10. Linux before 6.12 ignores the request. */
 void hostd_ask_for_slice(uint64_t ns)

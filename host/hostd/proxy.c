@@ -160,6 +160,7 @@ bool proxy_run(const struct handover *h, pid_t gateway)
     while (take_turn(&p, h)) {
         if (clock_now_ms() >= tick_ms) {
             tick_ms = clock_now_ms() + TICK_MS;
+            hostd_tell_cpu_limit(h);
             hostd_signals_relay(h, gateway);
             proxy_tcp_resume(&p);
         }

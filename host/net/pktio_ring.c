@@ -6,6 +6,7 @@
 #include "host/net/handover.h"
 #include "host/net/pktio.h"
 #include "os/clock.h"
+#include "os/courtesy.h"
 
 #include <poll.h>
 #include <stdatomic.h>
@@ -94,6 +95,7 @@ static uint32_t rx(struct pktio *base, struct abi_packet *to)
         }
     }
     if (n == 0) {
+        base->has_cpu_limit = ((const volatile struct ring_page *)p->page)->has_cpu_limit != 0;
         remind_host(p);
     }
     pktio_count(&base->counters.rx_calls, 1);
@@ -146,6 +148,9 @@ static bool spin(struct pktio *base, uint64_t until_ns)
 {
     struct pktio_ring *p = (struct pktio_ring *)base;
 
+    if (base->has_cpu_limit || !courtesy_is_on()) {
+        return false;
+    }
     for (; p->spins > 0; p->spins--) {
         if (ring_is_ready(&p->in) || now(base) >= until_ns ||
             (atomic_load(&p->is_due) && atomic_exchange(&p->is_due, false))) {

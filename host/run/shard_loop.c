@@ -77,6 +77,9 @@ static uint64_t patience_of(const struct shard_loop *l, bool *ret_yields)
     const uint64_t now = clock_now_ns();
 
     *ret_yields = courtesy_pays(&l->courtesy, now);
+    if (!courtesy_is_on() || l->io->has_cpu_limit) {
+        return 0;
+    }
     if (*ret_yields) {
         return l->io->is_polled ? COURTESY_POLL_NS
                                 : courtesy_server_patience(&l->courtesy, now, SHARED_POLL_NS);

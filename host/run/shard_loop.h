@@ -20,6 +20,7 @@
 enum shard_loop_polling {
     SHARD_LOOP_ADAPTIVE, /* spin while spinning pays, then sleep in epoll */
     SHARD_LOOP_BUSY,     /* never sleep: one core per shard and nothing else on it */
+    SHARD_LOOP_NEVER,    /* sleep at once; the program calls courtesy_turn_off */
 };
 
 struct shard_loop {

@@ -6,6 +6,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -89,12 +90,27 @@ static void nothing_polls_under_a_cpu_limit(void **state)
     assert_int_equal(courtesy_patience(&c, later_ns), COURTESY_POLL_NS);
 }
 
+static void the_environment_can_turn_polling_off(void **state)
+{
+    const struct courtesy c = {0};
+
+    (void)state;
+    assert_int_equal(setenv("AVOCADO_POLL", "adaptive", 1), 0);
+    courtesy_follow_environment();
+    assert_int_equal(courtesy_patience(&c, SECOND), COURTESY_POLL_NS);
+    assert_int_equal(setenv("AVOCADO_POLL", "never", 1), 0);
+    courtesy_follow_environment();
+    assert_int_equal(courtesy_patience(&c, SECOND), 0);
+    assert_int_equal(courtesy_server_patience(&c, SECOND, 50 * US), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_polls_under_a_cpu_limit),
         cmocka_unit_test(the_rounds_of_an_idle_group_start_no_polling_but_load_does),
         cmocka_unit_test(a_server_polls_only_for_short_waits_while_it_shares_its_core),
+        cmocka_unit_test(the_environment_can_turn_polling_off), /* for the rest of the process */
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -25,6 +25,8 @@ static const char port_file[] = "gateway.port";
 static const char address_file[] = "run/gateway.address";
 static const char listen_file[] = "run/gateway.listen"; /* its --listen, for restarts */
 
+static const char never_polls_file[] = "run/gateway.never-polls";
+
 static const char options_file[] = "gateway.options";
 
 /* 0: it is none. */
@@ -88,6 +90,15 @@ static const char *recall_options(int dir, char to[static NODE_OPTIONS_TEXT])
     return to;
 }
 
+void up_gateway_remember_poll(int dir, const char *poll)
+{
+    if (poll != NULL && strcmp(poll, "never") == 0) {
+        (void)replace_file(dir, never_polls_file, 0600, "", 0);
+    } else {
+        (void)unlinkat(dir, never_polls_file, 0);
+    }
+}
+
 /* The result points into `options`, which is cut into words. */
 static struct node_words words(int dir, const char *program, const char *listen_at, char *options)
 {
@@ -98,6 +109,7 @@ static struct node_words words(int dir, const char *program, const char *listen_
                   .argv = {"avocado-gateway", "--users", UP_GATEWAY_USERS, "--listen", listen_at,
                            "--address-file", address_file}}};
 
+    node_words_add(&w, "--poll", faccessat(dir, never_polls_file, F_OK, 0) == 0 ? "never" : NULL);
     node_words_add_options(&w, options);
     return w;
 }

@@ -38,6 +38,9 @@ RESULT up_gateway_check(struct up_gateway *g, const char *path, struct explain *
  * a gateway that nobody asked for must not fail the scripts that were written before it. */
 bool up_gateway_arrange(struct up_gateway *g, int dir);
 
+/* Notes the --poll with which the cluster starts, for each start of its gateway. */
+void up_gateway_remember_poll(int dir, const char *poll);
+
 /* True also if the cluster has no gateway. */
 bool up_gateway_is_ready(int dir);
 

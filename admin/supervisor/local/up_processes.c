@@ -64,6 +64,7 @@ RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why)
     node_words_add(&w, "--restart", u->restart);
     node_words_add(&w, "--io", u->io == NULL && u->in_enclave ? "ring" : u->io);
     node_words_add(&w, "--poll", u->poll);
+    up_gateway_remember_poll(u->folder.fd, u->poll);
     node_words_add(&w, "--cpus", up_has_cpus(u) ? u->cpus : NULL);
     node_words_add(&w, "--arena-dir", u->arena_dir);
     node_words_add(&w, "--memory", u->memory);

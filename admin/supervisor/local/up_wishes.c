@@ -107,8 +107,10 @@ int up_check_wishes(struct up *u)
         return cli_fail(u->cli, CLI_USAGE, "USAGE",
                         "--io %s: must be udp, shm, ring, ring+shm or dpdk", u->io);
     }
-    if (u->poll != NULL && strcmp(u->poll, "adaptive") != 0 && strcmp(u->poll, "busy") != 0) {
-        return cli_fail(u->cli, CLI_USAGE, "USAGE", "--poll %s: must be adaptive or busy", u->poll);
+    if (u->poll != NULL && strcmp(u->poll, "adaptive") != 0 && strcmp(u->poll, "busy") != 0 &&
+        strcmp(u->poll, "never") != 0) {
+        return cli_fail(u->cli, CLI_USAGE, "USAGE", "--poll %s: must be adaptive, busy or never",
+                        u->poll);
     }
     if (u->memory != NULL && strcmp(u->memory, "auto") != 0 && strcmp(u->memory, "secret") != 0 &&
         strcmp(u->memory, "huge") != 0) {

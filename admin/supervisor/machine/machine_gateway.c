@@ -110,6 +110,7 @@ static void launch(const struct machine *m, struct service *gateway, const char 
                    : evidence != NULL ? node_words_evidence(&w, evidence, "gateway")
                                       : "software:sw/platform");
     node_words_add(&w, "--collateral", machine_text(m, "collateral"));
+    node_words_add(&w, "--poll", field_is(m->settings, "poll", "never") ? "never" : NULL);
     /* Announced gateways pose as a primary and its replicas, which only these clients expect. */
     if (strstr(options, "--announce") == NULL && (strstr(options, "--redis-cluster") != NULL ||
                                                   strstr(options, "--sentinel-name") != NULL)) {

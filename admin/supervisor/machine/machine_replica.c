@@ -147,7 +147,8 @@ RESULT machine_check_replica(const json_t *settings, struct explain *why)
     struct address ip;
     struct cpus cpus;
 
-    TRY(check_choice(settings, "poll", (const char *const[]){"adaptive", "busy", NULL}, why));
+    TRY(check_choice(settings, "poll", (const char *const[]){"adaptive", "busy", "never", NULL},
+                     why));
     TRY(check_choice(settings, "memory", (const char *const[]){"auto", "secret", "huge", NULL},
                      why));
     TRY(check_choice(settings, "io",

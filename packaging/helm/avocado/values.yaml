@@ -19,6 +19,7 @@ memory: 1Gi           # For the values of each node.
 enclaveMemory: 94Mi   # For the index and the sessions of each node.
 valueMax: 1Mi
 workers: 1            # Threads of each node. Fixed at the installation.
+poll: adaptive        # With never, idle nodes and gateways sleep at once, as under a CPU limit.
 eviction: noeviction  # Or allkeys-lru, volatile-lru or volatile-ttl, each with optional prefixes.
 
 durable: true

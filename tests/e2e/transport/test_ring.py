@@ -130,6 +130,20 @@ class Life(Case):
             self.assertLessEqual(counts.pop("write", 0), 2)
             self.assertEqual(counts, {})
 
+    @unittest.skipUnless(shutil.which("strace") and may_look_into_others(), "needs strace and root")
+    def test_nothing_yields_with_poll_never(self):
+        with Cluster("--io", "ring", "--poll", "never", "--redis", "any", nodes=1) as c:
+            self.assertIn(b"--poll\0never\0", Path(f"/proc/{c.service_pid('gateway')}/cmdline").read_bytes())
+            lines = "".join(f"never/{i}\tvalue {i}\n" for i in range(2000)).encode()
+            self.expect(c.avocado("import", "-", stdin=lines), OK)
+            reader = c.start("check", "-", stdin=lines * 300)
+            threads = [int(t.name) for t in Path(f"/proc/{hosts_of(c.pid(1))[0]}/task").iterdir()]
+            counts = system_calls(threads + shard_threads(c.pid(1)), 1)
+            reader.terminate()
+            reader.communicate(timeout=60)
+            self.assertIn("sendmmsg", counts)
+            self.assertNotIn("sched_yield", counts)
+
     def test_usage(self):
         self.expect(run("avocado-hostd", "--address", "127.0.0.1"), USAGE, "--data-port")
         self.expect(run("avocadod", "--cas", "127.0.0.1:1", "--cas-ca", "x", "--node", "1", "--las", "x",

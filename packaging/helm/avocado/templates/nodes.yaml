@@ -85,6 +85,9 @@ spec:
             - --zone=$(ZONE)
             - --allow-empty-zone
             - --foreground
+            {{- if ne (.Values.poll | default "adaptive") "adaptive" }}
+            - --poll={{ .Values.poll }}
+            {{- end }}
             {{- $memory := div (include "avocado.bytes" .Values.gateway.memory) 1048576 }}
             - {{ printf "--gateway-options=--memory=%d %s" $memory (join " " .Values.gateway.extraArgs) | trim | quote }}
             {{- with $platform }}
