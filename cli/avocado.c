@@ -177,9 +177,9 @@ static const struct cli_command cli_commands[] = {
      "discard\tDestroys the key that decrypts a journal.\n"
      "dismiss\tClears the alarms about lost writes.",
      cmd_journal, {CLI_CHANGES_CLUSTER, "||list|export|"}},
-    {CLI_CLUSTER, "grow", "[--host-memory N] [--enclave-memory N] [--value-max N] [--groups G]",
-     "Raises memory limits, or spreads the keys over more nodes. The cluster stays available "
-     "meanwhile.",
+    {CLI_CLUSTER, "grow", "[--workers W] [--groups G] [--host-memory N] [OPTION...]",
+     "Gives the nodes more workers or memory, or spreads the keys over more nodes. The cluster "
+     "stays available meanwhile.",
      cmd_grow, {CLI_CHANGES_CLUSTER, NULL}},
     {CLI_CLUSTER, "restart", "[--dir D]",
      "Restarts the nodes one at a time, without downtime or data loss.",

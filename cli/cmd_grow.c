@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * avocado grow: raises memory, value_max and the number of groups while the cluster serves. What is
- * done already is read from the CAS, so the command may be killed and given again.
+ * avocado grow: raises memory, value_max and the numbers of groups and workers while the cluster
+ * serves. What is done already is read from the CAS, so the command may be killed and given again.
  */
 #include "admin/order_estimate.h"
 #include "admin/policy_edit.h"
@@ -11,9 +11,11 @@
 #include "admin/upgrade/roll.h"
 #include "admin/upgrade/split_forecast.h"
 #include "cli/commands.h"
+#include "common/arithmetic.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "trusted/config/explain.h"
+#include "trusted/membership/sizes.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -22,13 +24,15 @@
 enum { ANSWER_MS = 10000 };
 
 struct limits {
-    uint64_t host_memory, enclave_memory, value_max, groups;
+    uint64_t host_memory, enclave_memory, value_max, groups, workers;
 };
 
 struct growth {
     struct roll roll; /* first: is_due finds the rest by it */
     struct limits now, wanted;
-    uint32_t shards, nodes, factor;
+    uint32_t shards; /* as the configuration has them at present */
+    uint32_t nodes, factor;
+    uint64_t least_enclave_memory; /* that a node runs with */
     int64_t level;
     struct split_forecast forecast;
     bool has_due_nodes, has_hash_tags, wants_hash_tags, is_dry_run, is_forced;
@@ -60,11 +64,16 @@ static bool tell(struct roll *r, const char *path, json_t *body)
     return answer != NULL;
 }
 
-/* A member that has not reported its memory may be about to. */
+/* A member that has not reported its memory may be about to. A CAS before release 0.8 does not
+ * name a member's workers. */
 static bool is_due(const struct roll *r, const json_t *member)
 {
     const struct limits *wanted = &((const struct growth *)r)->wanted;
+    const uint64_t workers = field_unsigned(member, "workers");
 
+    if (workers != 0 && workers < ((const struct growth *)r)->shards) {
+        return true;
+    }
     return field_number(member, "host_memory") != 0 &&
            (field_unsigned(member, "host_memory") < wanted->host_memory ||
             field_unsigned(member, "enclave_memory") < wanted->enclave_memory);
@@ -73,6 +82,53 @@ static bool is_due(const struct roll *r, const json_t *member)
 static uint64_t or_else(uint64_t wish, uint64_t now)
 {
     return wish != 0 ? wish : now;
+}
+
+static bool adds_workers(const struct growth *g)
+{
+    return g->wanted.workers > g->now.workers;
+}
+
+/* Each worker takes a fixed part of the enclave memory. That is added unless every node would stay
+ * half empty. The sum starts from what the nodes run with, so a repeated command adds it once. */
+static uint64_t enclave_memory_for_workers(const struct growth *g, const json_t *members)
+{
+    const uint32_t groups = (uint32_t)g->wanted.groups, workers = (uint32_t)g->wanted.workers;
+    const uint64_t fixed = sizes_enclave_for_groups(groups, workers);
+    const uint64_t added = fixed - sizes_enclave_for_groups(groups, (uint32_t)g->now.workers);
+    uint64_t need =
+        greater(fixed, sizes_enclave_for_values((uint32_t)g->wanted.value_max, workers));
+    const json_t *member;
+    size_t i;
+
+    json_array_foreach(members, i, member)
+    {
+        const uint64_t running = field_unsigned(member, "enclave_memory");
+
+        if (field_unsigned(member, "enclave_in_use") + added > running / 2) {
+            need = greater(need, running + added);
+        }
+    }
+    return greater(need, g->now.enclave_memory);
+}
+
+static void read_limits(struct growth *g, const json_t *cluster)
+{
+    const struct limits *now = &g->now;
+    struct limits *w = &g->wanted;
+    const bool names_enclave_memory = w->enclave_memory != 0;
+
+    g->now = (struct limits){field_unsigned(cluster, "host_memory"),
+                             field_unsigned(cluster, "enclave_memory"),
+                             field_unsigned(cluster, "value_max"),
+                             field_unsigned(cluster, "groups"), field_unsigned(cluster, "shards")};
+    *w = (struct limits){or_else(w->host_memory, now->host_memory),
+                         or_else(w->enclave_memory, now->enclave_memory),
+                         or_else(w->value_max, now->value_max), or_else(w->groups, now->groups),
+                         or_else(w->workers, now->workers)};
+    if (adds_workers(g) && !names_enclave_memory) {
+        w->enclave_memory = enclave_memory_for_workers(g, json_object_get(cluster, "members"));
+    }
 }
 
 static bool read_cluster(struct growth *g)
@@ -86,22 +142,21 @@ static bool read_cluster(struct growth *g)
     if (cluster == NULL) {
         return false;
     }
-    g->now = (struct limits){
-        field_unsigned(cluster, "host_memory"), field_unsigned(cluster, "enclave_memory"),
-        field_unsigned(cluster, "value_max"), field_unsigned(cluster, "groups")};
-    *w =
-        (struct limits){or_else(w->host_memory, g->now.host_memory),
-                        or_else(w->enclave_memory, g->now.enclave_memory),
-                        or_else(w->value_max, g->now.value_max), or_else(w->groups, g->now.groups)};
-    g->shards = (uint32_t)field_number(cluster, "shards");
+    read_limits(g, cluster);
+    g->shards = (uint32_t)g->now.workers;
+    g->least_enclave_memory = g->now.enclave_memory;
     g->factor = (uint32_t)field_number(cluster, "replication_factor");
     g->has_hash_tags = field_flag(cluster, "hash_tags");
     g->level = level;
     g->forecast = split_forecast_make(cluster, w->groups, g->wants_hash_tags);
     g->nodes = (uint32_t)json_array_size(members);
     for (size_t i = 0; i < g->nodes; i++) {
-        g->has_due_nodes |= is_due(&g->roll, json_array_get(members, i));
-        all_report &= field_number(json_array_get(members, i), "host_memory") != 0;
+        const json_t *member = json_array_get(members, i);
+
+        g->has_due_nodes |= is_due(&g->roll, member) || adds_workers(g);
+        all_report &= field_number(member, "host_memory") != 0;
+        g->least_enclave_memory = lesser(
+            g->least_enclave_memory, or_else(field_unsigned(member, "enclave_memory"), UINT64_MAX));
     }
     json_decref(cluster);
     if (g->nodes == 0) {
@@ -185,6 +240,37 @@ static bool check_shared_machine(struct growth *g)
                      g->nodes, room_size(g->wanted.enclave_memory, each), room_size(q.memory, all));
 }
 
+static bool restart_due_nodes(struct growth *g)
+{
+    struct roll *r = &g->roll;
+
+    for (size_t i = 0; i < g->nodes; i++) {
+        if (is_due(r, json_array_get(json_object_get(r->status, "members"), i))) {
+            return r->is_local ? roll_prepare_local(r) && roll_each(r, NULL, roll_signal, NULL)
+                               : roll_machines(r);
+        }
+    }
+    return true;
+}
+
+/* One restart brings both memory and workers, unless some step needs the memory before it. */
+static bool can_restart_later(const struct growth *g)
+{
+    const struct limits *w = &g->wanted;
+    const json_t *member;
+    size_t i;
+
+    json_array_foreach(json_object_get(g->roll.status, "members"), i, member)
+    {
+        if (field_unsigned(member, "workers") < g->shards) {
+            return false;
+        }
+    }
+    return adds_workers(g) && w->groups == g->now.groups && w->value_max == g->now.value_max &&
+           g->least_enclave_memory >=
+               sizes_enclave_for_groups((uint32_t)w->groups, (uint32_t)w->workers);
+}
+
 static bool raise_memory(struct growth *g)
 {
     struct roll *r = &g->roll;
@@ -197,16 +283,31 @@ static bool raise_memory(struct growth *g)
         !set_limits(g, g->now.value_max)) {
         return false;
     }
+    return wait_whole(r) && (can_restart_later(g) || restart_due_nodes(g));
+}
+
+/* GROW-19, GROW-21 */
+static bool add_workers(struct growth *g)
+{
+    struct roll *r = &g->roll;
+    json_t *cluster = ask(r, "/v1/members", NULL);
+    /* An interrupted command may have announced the split that has just ended. */
+    const bool is_split = field_unsigned(cluster, "shards") == g->wanted.workers;
+
+    json_decref(cluster);
+    if (!is_split &&
+        !tell(r, "/v1/member",
+              json_pack("{s:s,s:I,s:b}", "do", "workers", "workers", (json_int_t)g->wanted.workers,
+                        "hash_tags", g->wants_hash_tags))) {
+        return false;
+    }
     if (!wait_whole(r)) {
         return false;
     }
-    for (size_t i = 0; i < g->nodes; i++) {
-        if (is_due(r, json_array_get(json_object_get(r->status, "members"), i))) {
-            return r->is_local ? roll_prepare_local(r) && roll_each(r, NULL, roll_signal, NULL)
-                               : roll_machines(r);
-        }
-    }
-    return true;
+    g->shards = (uint32_t)g->wanted.workers;
+    roll_tell(r, "the keys are divided among %u workers, which each node gets when it restarts\n",
+              g->shards);
+    return restart_due_nodes(g);
 }
 
 static bool split(struct growth *g)
@@ -233,9 +334,18 @@ static bool check_hash_tags(struct growth *g)
             &g->roll, CLI_REFUSED, "POLICY",
             "--hash-tags needs release 0.6 or later on every node; finish 'avocado upgrade' first");
     }
-    return g->wanted.groups != g->now.groups ||
+    return g->wanted.groups != g->now.groups || adds_workers(g) ||
            roll_fail(&g->roll, CLI_USAGE, "USAGE",
-                     "--hash-tags takes effect with a split; add --groups");
+                     "--hash-tags takes effect with a split; add --groups or --workers");
+}
+
+/* An older CAS would ignore the wish in its estimate. */
+static bool check_workers(struct growth *g)
+{
+    return g->wanted.workers == g->now.workers || g->level >= LEVEL_0_8 ||
+           roll_fail(&g->roll, CLI_REFUSED, "POLICY",
+                     "--workers needs release 0.8 or later on every node; finish 'avocado upgrade' "
+                     "first");
 }
 
 static bool will_split(const struct growth *g)
@@ -257,6 +367,27 @@ static json_t *send_order(const void *roll, json_t *request)
     return answer;
 }
 
+static void print_workers(const struct growth *g)
+{
+    const struct limits *w = &g->wanted;
+    char size[ROOM_SIZE];
+
+    cli_print("Each node gets %" PRIu64 " workers instead of %" PRIu64
+              ". Their number cannot be lowered again.\n",
+              w->workers, g->now.workers);
+    if (w->enclave_memory != g->now.enclave_memory) {
+        cli_print("Its enclave memory rises to %s.\n", room_size(w->enclave_memory, size));
+    }
+    if (g->forecast.uses_hash_tags) {
+        cli_print(
+            "The keys of one {hash tag} or collection must fit into one worker, which can use "
+            "about %s.\n",
+            room_size(w->host_memory / w->workers * 2, size));
+    } else if (!g->forecast.is_divided && !will_split(g)) {
+        cli_print("Hash tags can be turned on only with this first split: see --hash-tags.\n");
+    }
+}
+
 /* Prints what growing will cost, and returns the answer of the CAS. */
 static json_t *preview(const struct growth *g)
 {
@@ -269,6 +400,7 @@ static json_t *preview(const struct growth *g)
     field_set_unsigned(order, "enclave_memory", w->enclave_memory);
     field_set_unsigned(order, "value_max", w->value_max);
     field_set_unsigned(order, "groups", w->groups);
+    field_set_unsigned(order, "workers", w->workers);
     answer = order_estimate(g->roll.cli, order, send_order, &g->roll);
     json_decref(order);
     if (g->roll.cli->json) {
@@ -276,6 +408,9 @@ static json_t *preview(const struct growth *g)
     }
     if (will_split(g)) {
         split_forecast_print(&g->forecast);
+    }
+    if (field_is(answer, "status", "OK") && adds_workers(g)) {
+        print_workers(g);
     }
     if (field_is(answer, "status", "OK") && g->has_due_nodes) {
         cli_print("The nodes restart one at a time, and each copies its data back. Memory cannot "
@@ -288,6 +423,15 @@ static json_t *preview(const struct growth *g)
         order_estimate_print(json_object_get(answer, "estimate"));
     }
     return answer;
+}
+
+static int report_refusal(struct cli *c, const json_t *answer)
+{
+    const char *status = field_text(answer, "status");
+    const int code = strcmp(status, "POLICY") == 0 ? CLI_REFUSED : CLI_UNAVAILABLE;
+
+    return cli_fail(c, strcmp(status, "USAGE") == 0 ? CLI_USAGE : code, status, "%s",
+                    field_text(answer, "why"));
 }
 
 /* A CAS before release 0.7 gives no estimate, but the forecast of a split needs none. */
@@ -305,10 +449,7 @@ static int report_dry_run(struct growth *g, const json_t *answer)
             g->now.groups);
     }
     if (strcmp(status, "OK") != 0 && !order_estimate_is_unknown(answer)) {
-        const int code = strcmp(status, "POLICY") == 0 ? CLI_REFUSED : CLI_UNAVAILABLE;
-
-        return cli_fail(r->cli, strcmp(status, "USAGE") == 0 ? CLI_USAGE : code, status, "%s",
-                        field_text(answer, "why"));
+        return report_refusal(r->cli, answer);
     }
     if (!check_shared_machine(g) || (g->has_due_nodes && !roll_check(r))) {
         return roll_report(r);
@@ -334,14 +475,17 @@ static bool grow(struct growth *g)
         !(set_limits(g, wanted->value_max) && wait_whole(r))) {
         return false;
     }
-    if (wanted->groups == now->groups) {
-        return true;
+    if (wanted->groups != now->groups) {
+        if (!split(g)) {
+            return false;
+        }
+        roll_tell(r, "the keys are in %" PRIu64 " groups, which move to their nodes\n",
+                  wanted->groups);
+        if (!wait_whole(r)) {
+            return false;
+        }
     }
-    if (!split(g)) {
-        return false;
-    }
-    roll_tell(r, "the keys are in %" PRIu64 " groups, which move to their nodes\n", wanted->groups);
-    return wait_whole(r);
+    return !adds_workers(g) || add_workers(g);
 }
 
 static int report(const struct growth *g)
@@ -351,11 +495,12 @@ static int report(const struct growth *g)
     char host[ROOM_SIZE], enclave[ROOM_SIZE];
 
     if (r->cli->json) {
-        cli_json_print(
-            json_pack("{s:s,s:I,s:I,s:I,s:I,s:i,s:b}", "status", "OK", "host_memory",
-                      (json_int_t)w->host_memory, "enclave_memory", (json_int_t)w->enclave_memory,
-                      "value_max", (json_int_t)w->value_max, "groups", (json_int_t)w->groups,
-                      "restarted", r->restarted, "hash_tags", g->forecast.uses_hash_tags));
+        cli_json_print(json_pack("{s:s,s:I,s:I,s:I,s:I,s:I,s:i,s:b}", "status", "OK", "host_memory",
+                                 (json_int_t)w->host_memory, "enclave_memory",
+                                 (json_int_t)w->enclave_memory, "value_max",
+                                 (json_int_t)w->value_max, "groups", (json_int_t)w->groups,
+                                 "workers", (json_int_t)w->workers, "restarted", r->restarted,
+                                 "hash_tags", g->forecast.uses_hash_tags));
         return CLI_OK;
     }
     if (r->restarted == 0 && memcmp(w, &g->now, sizeof(*w)) == 0) {
@@ -365,6 +510,9 @@ static int report(const struct growth *g)
               "a value may have %" PRIu64 " bytes, and the keys are in %" PRIu64 " group%s\n",
               g->nodes, room_size(w->host_memory, host), room_size(w->enclave_memory, enclave),
               w->value_max, w->groups, w->groups == 1 ? "" : "s");
+    if (w->workers > 1) {
+        cli_print("each node runs %" PRIu64 " workers\n", w->workers);
+    }
     if (w->host_memory > room_host_max(g->shards, w->enclave_memory)) {
         cli_print(
             "a node's workers can use only %s of that for values: see docs/operate/sizing.md\n",
@@ -382,12 +530,14 @@ static int run(struct growth *g)
     struct roll *r = &g->roll;
     json_t *answer;
 
-    if (!read_cluster(g) || !check_hash_tags(g)) {
+    if (!read_cluster(g) || !check_workers(g) || !check_hash_tags(g)) {
         return roll_report(r);
     }
     answer = preview(g);
-    if (g->is_dry_run) {
-        const int code = report_dry_run(g, answer);
+    /* Nothing is raised for the sake of workers that the cluster cannot get. */
+    if (g->is_dry_run ||
+        (g->wanted.workers != g->now.workers && !field_is(answer, "status", "OK"))) {
+        const int code = g->is_dry_run ? report_dry_run(g, answer) : report_refusal(r->cli, answer);
 
         json_decref(answer);
         return code;
@@ -413,7 +563,7 @@ int cmd_grow(struct cli *c, int argc, char **argv)
     const uint64_t mib = UINT64_C(1) << 20;
     struct growth g = {.roll = {.cli = c, .folder = {.fd = -1}, .is_due = is_due}};
     struct limits *w = &g.wanted;
-    struct option_spec specs[OWNER_OPTIONS + 8] = {
+    struct option_spec specs[OWNER_OPTIONS + 9] = {
         [OWNER_OPTIONS] = {"host-memory", "BYTES", "each node's memory for values, e.g. 8G",
                            OPTION_BYTES, &w->host_memory, 8 * mib, mib << 24, NULL},
         {"enclave-memory", "BYTES", "each node's memory for its index and clients", OPTION_BYTES,
@@ -421,6 +571,8 @@ int cmd_grow(struct cli *c, int argc, char **argv)
         {"value-max", "BYTES", "largest value", OPTION_BYTES, &w->value_max, 1, VALUE_MAX, NULL},
         {"groups", "G", "split the keys into G groups, which all nodes share, e.g. 16",
          OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
+        {"workers", "W", "worker threads of each node, a multiple of the present number",
+         OPTION_NUMBER, &w->workers, 1, SHARDS_MAX, NULL},
         HASH_TAGS_OPTION(&g.wants_hash_tags),
         FLAG_OPTION("dry-run", &g.is_dry_run,
                     "only print the cost of the change, and which operations it would make "

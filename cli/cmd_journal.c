@@ -12,6 +12,8 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
+#include <unistd.h>
 
 enum { ANSWER_MS = 10000 };
 
@@ -60,6 +62,25 @@ static enum err list(const struct cli *c, const struct cas_link *cas, struct exp
     return OK;
 }
 
+/* GROW-21: a disk has a journal for each thread of its process. If the cluster has got more
+ * workers, that can be any number of shards that it has had. An older CAS names no `first`. */
+static uint32_t count_journals(const char *folder, uint32_t first, uint32_t shards)
+{
+    uint32_t n = first == 0 ? shards : first;
+
+    for (uint32_t i = n * JOURNAL_FILES; i < shards * JOURNAL_FILES; i++) {
+        char path[PATH_MAX + 32];
+
+        (void)snprintf(path, sizeof(path), "%s/shard-%u.%c", folder, i / JOURNAL_FILES,
+                       'a' + (int)(i % JOURNAL_FILES));
+        n = access(path, F_OK) == 0 ? i / JOURNAL_FILES + 1 : n;
+    }
+    while (n != 0 && shards % n != 0) {
+        n++;
+    }
+    return n;
+}
+
 static enum err export_journal(const struct cas_link *cas, uint64_t id, const char *folder,
                                struct explain *why)
 {
@@ -70,7 +91,8 @@ static enum err export_journal(const struct cas_link *cas, uint64_t id, const ch
     enum err err = ERR_MALFORMED;
 
     TRY(order(cas, "key", id, &answer, why));
-    from.shards = (uint32_t)field_unsigned(answer, "shards");
+    from.shards = count_journals(folder, (uint32_t)field_unsigned(answer, "first_shards"),
+                                 (uint32_t)field_unsigned(answer, "shards"));
     from.value_max = (uint32_t)field_unsigned(answer, "value_max");
     key = field_text(answer, "cluster"); /* A CAS that does not name it knows no splits. */
     (void)!hex_decode(key, strlen(key), HEX_LOWER, from.cluster_id, sizeof(from.cluster_id));

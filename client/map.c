@@ -119,7 +119,9 @@ void client_set_nodes(struct avo_client *c, const struct cluster *k, uint64_t no
 static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns)
 {
     enum { ENCLAVE_BYTES_PER_SLOT = 64 << 10 }; /* CLI-6: this leaves room for other clients. */
-    struct core_map map = {.groups_n = k->groups_n, .uses_hash_tags = k->uses_hash_tags};
+    struct core_map map = {.groups_n = k->groups_n,
+                           .uses_hash_tags = k->uses_hash_tags,
+                           .shares_threads = cluster_sharing_members(k) != 0};
     uint32_t places[CLUSTER_MAX];
 
     client_set_nodes(c, k, now_ns);

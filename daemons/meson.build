@@ -40,6 +40,7 @@ avocadod_lib = static_library('avocadod', files(
     'replica/standing.c',
     'replica/streams.c',
     'replica/witness.c',
+    'replica/worker_load.c',
 ), dependencies: avocadod_deps)
 avocadod_dep = declare_dependency(link_with: avocadod_lib, dependencies: avocadod_deps)
 

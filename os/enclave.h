@@ -30,4 +30,13 @@ static inline uint64_t enclave_size(void)
     return text != NULL && decimal_parse(text, UINT32_MAX, &mib) ? mib << 20 : 0;
 }
 
+/* How many workers a replica's enclave has threads for; 0: unknown, or no enclave. */
+static inline uint32_t enclave_workers(void)
+{
+    const char *text = getenv("AVOCADO_ENCLAVE_WORKERS");
+    uint64_t n = 0;
+
+    return text != NULL && decimal_parse(text, UINT32_MAX, &n) ? (uint32_t)n : 0;
+}
+
 #endif

@@ -52,8 +52,12 @@ void replicas_take_map(struct run *r, uint8_t client, uint64_t epoch)
     k = registrar_config(r, epoch);
     map.groups_n = k->groups_n;
     map.uses_hash_tags = k->uses_hash_tags;
-    if (e->epoch != 0 && k->groups_n != core_groups(e->core)) {
+    map.shares_threads = cluster_sharing_members(k) != 0;
+    if (e->epoch != 0 && !splits_are_known(k, e->core)) {
         splits_end_sessions(r, client);
+    }
+    if (k->shards != core_shards(e->core)) {
+        core_set_shards(e->core, k->shards);
     }
     for (uint32_t g = 0; g < map.groups_n; g++) {
         for (uint32_t i = 0; i < k->members_n; i++) {
@@ -95,7 +99,7 @@ void replicas_open_client(struct run *r, struct replicas *c, uint8_t end)
     struct core_config config = {
         .aead = c->aead,
         .nodes_n = c->hosts_n,
-        .shards_n = run_shards(r),
+        .shards_n = run_first_shards(r),
         .datagram_bytes = r->swarm.datagram_bytes,
         .value_max = r->swarm.value_limit,
         .extends_timeouts = r->swarm.paths.extends_timeouts,

@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/replica_plants.h"
+#include "sim/faults/splits.h"
 #include "sim/replicas.h"
 
 #include <stdlib.h>
@@ -126,7 +127,7 @@ void members_leave(struct run *r, uint8_t host)
     }
     trace_event(&r->trace, r->world.now_ns, "leave", process, host, 0);
     e->is_leaving = true;
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < e->threads; s++) {
         replica_leave(shards_at(e, s));
     }
     world_push(&r->world, r->world.now_ns + prng_below(&r->faults, 600 * ms), EVENT_LEFT, process,
@@ -437,8 +438,8 @@ const char *members_want(struct run *r)
         return register_health(k) == REGISTER_HEALTH_MAJORITY_LOST ? "a majority is lost"
                                                                    : "not every wished node votes";
     }
-    if (k->current.groups_n != run_groups(r)) {
-        return "the groups are not split";
+    if (!splits_are_over(r, &k->current)) {
+        return "the groups or shards are not split";
     }
     for (uint32_t i = 0; i < k->current.members_n; i++) {
         uint8_t p = process_find(c, k->current.members[i].incarnation);
@@ -465,5 +466,6 @@ bool members_serve(struct run *r, uint8_t host, uint32_t group)
         return false; /* a keeper that came back does not know who was about to leave */
     }
     shards_report(&c->ends[c->runs[host]], &report);
+    group = r->swarm.keeps_groups ? 0 : group;
     return (latest->groups[group].voters >> place & report.groups_voting >> group & 1) != 0;
 }

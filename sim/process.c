@@ -55,7 +55,10 @@ static struct replica_members members_of(const struct run *r, uint64_t epoch, ui
         .groups_n = c->groups_n,
         .groups_first = c->groups_first,
         .uses_hash_tags = c->uses_hash_tags,
-        .is_split_due = c->split_into != 0,
+        .is_split_due = cluster_is_split_due(c),
+        .shards_n = c->shards,
+        .has_split_shards = c->shards_first != 0,
+        .shares_threads = cluster_sharing_members(c) != 0,
         .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};
 
     for (uint32_t i = 0; i < c->members_n; i++) {
@@ -78,7 +81,8 @@ static struct replica_config config_of(const struct run *r, const struct birth *
                                     .value_max = s->value_limit,
                                     .limits = &s->limits,
                                     .answers_kept = s->answers_kept,
-                                    .sessions_max = SLOT_SETS * SLOTS_PER_SET,
+                                    .sessions_max = SLOT_SETS * SLOTS_PER_SET * run_shards(r) /
+                                                    run_first_shards(r),
                                     .key_packets = s->key_packets,
                                     .hedge_ns = s->hedge_ns,
                                     .sync_ns = s->sync_ns,
@@ -126,7 +130,13 @@ uint8_t process_start(struct run *r, const struct birth *b)
                       .is_ghost = b->is_clone,
                       .incarnation = b->incarnation,
                       .boot = boot,
+                      .threads = cluster_threads(registrar_config(r, b->epoch), members.self),
+                      .shards_n = members.shards_n,
                       .epoch = b->epoch};
+    if (r->plants == SIM_PLANT_HEIR_GAINS_THREADS &&
+        (members.returning.heirs >> e->self & 1) != 0) {
+        e->threads = e->shards_n;
+    }
     c->host_of[process] = b->host;
     replicas_open_heap(e, r->swarm.heap_bytes);
     tamper_arena_open(&e->arena, r->swarm.arena_bytes);
@@ -201,7 +211,8 @@ void process_configure(struct run *r, uint8_t process, uint64_t epoch)
         return;
     }
     releases_check(r, process);
-    if (cluster->groups_n != registrar_config(r, e->epoch)->groups_n) {
+    if (cluster->groups_n != registrar_config(r, e->epoch)->groups_n ||
+        cluster->shards != e->shards_n) {
         splits_end_sessions(r, process);
     }
     m = members_of(r, epoch, e->incarnation);
@@ -209,7 +220,8 @@ void process_configure(struct run *r, uint8_t process, uint64_t epoch)
                 (uint8_t)m.groups[0].voters);
     e->epoch = epoch;
     e->self = m.self;
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    e->shards_n = m.shards_n;
+    for (uint32_t s = 0; s < e->threads; s++) {
         replica_reconfigure(shards_at(e, s), replicas_clock(r, process), &m);
     }
     replicas_pump(r, process);

@@ -262,6 +262,9 @@ static void speak(struct run *r, struct registrar *k)
         report_at = r->world.now_ns + prng_below(&r->faults, 5 * ms);
         config_at = r->world.now_ns + prng_below(&r->faults, (r->healed ? 5 : 60) * ms);
         shards_report(&c->ends[p], &report);
+        if ((report.groups_copied & report.groups_copying) != 0) { /* GROW-20 */
+            run_fault(r, VERDICT_WRONG, "a group is reported as copied while a part of it is not");
+        }
         power_flush(r, p); /* DUR-6 */
         world_push(&r->world, report_at, EVENT_REPORT, k->known[i].incarnation,
                    (uint32_t)(report.epoch << SIM_GROUPS_MAX | report.groups_copied),
@@ -330,7 +333,7 @@ void registrar_open(struct run *r, uint8_t nodes_n)
                             .groups_n = r->swarm.groups_first != 0 ? r->swarm.groups_first
                                                                    : r->swarm.groups_n,
                             .level = releases_open(r),
-                            .shards = run_shards(r),
+                            .shards = run_first_shards(r),
                             .datagram_bytes = r->swarm.datagram_bytes,
                             .value_max = VALUE_MAX_DEFAULT,
                             .enclave_memory = ENCLAVE_MEMORY_DEFAULT,

@@ -388,10 +388,9 @@ static struct store *store_of(struct run *r, uint8_t host, uint32_t group)
     const struct replicas *c = r->cluster;
     const struct end *e = member_at(c, host) == NULL ? NULL : &c->ends[c->runs[host]];
 
-    return e == NULL ? NULL
-                     : replica_group_store(
-                           shards_of_group(r, e, group),
-                           splits_group(r, group, registrar_config(r, e->epoch)->groups_n));
+    return e == NULL
+               ? NULL
+               : replica_group_store(shards_of_group(r, e, group), shards_local_group(r, e, group));
 }
 
 static struct heap *heap_of(struct run *r, uint8_t host)

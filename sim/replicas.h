@@ -92,7 +92,8 @@ struct end {
     bool given_up; /* the keeper takes it for dead */
     bool is_leaving;
     uint32_t incarnation, boot;
-    uint64_t epoch; /* of a client: of its map */
+    uint32_t threads, shards_n; /* Each thread is a replica, which may serve several (GROW-20). */
+    uint64_t epoch;             /* of a client: of its map */
     uint64_t asleep_until_ns;
     uint64_t flushed_at_ns;          /* All that it had recorded by then is on its disk. */
     uint32_t pins[INCARNATIONS_MAX]; /* boot id by incarnation; 0: never met */

@@ -29,12 +29,14 @@ static bool *half_of(struct replicas *c, uint8_t end, uint8_t peer)
 static uint32_t index_of(struct replicas *c, uint8_t end, uint8_t peer, uint32_t shard)
 {
     const struct bond *bond = bond_of(c, end, peer);
+    uint32_t position;
 
     if (!is_process(end)) {
         return core_index(c->ends[peer].host, shard, bond->generation);
     }
+    position = shard % (c->ends[end].shards_n / c->ends[end].threads);
     return (bond->generation & 0xfff) << RPC_INDEX_SLOT_BITS |
-           (bond->opened_n % SLOT_SETS * SLOTS_PER_SET + peer);
+           ((position * SLOT_SETS + bond->opened_n % SLOT_SETS) * SLOTS_PER_SET + peer);
 }
 
 struct secret sessions_secret(const struct run *r, uint8_t from, uint8_t to, uint32_t generation)
@@ -49,6 +51,11 @@ struct secret sessions_secret(const struct run *r, uint8_t from, uint8_t to, uin
 
 /* ---- one end of a session ---- */
 
+static struct replica *replica_of_shard(const struct end *e, uint32_t shard)
+{
+    return shards_at(e, shard * e->threads / e->shards_n);
+}
+
 static void close_end(struct run *r, uint8_t end, uint8_t peer)
 {
     struct replicas *c = replicas_of(r);
@@ -60,8 +67,8 @@ static void close_end(struct run *r, uint8_t end, uint8_t peer)
     }
     *half = false;
     if (is_process(end)) {
-        for (uint32_t s = 0; s < run_shards(r); s++) {
-            replica_session_close(shards_at(&c->ends[end], s), replicas_clock(r, end),
+        for (uint32_t s = 0; s < c->ends[end].shards_n; s++) {
+            replica_session_close(replica_of_shard(&c->ends[end], s), replicas_clock(r, end),
                                   index_of(c, end, peer, s));
         }
     } else {
@@ -108,17 +115,17 @@ static bool open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
     *half_of(c, end, peer) = true;
     if (is_process(end)) {
         const struct access rules = replicas_rights(r, peer);
-        const struct replica_peer who = {members ? REPLICA_PEER_MEMBER : REPLICA_PEER_CLIENT,
-                                         members ? place : peer, &rules};
         enum err err = OK;
 
-        for (uint32_t s = 0; s < run_shards(r) && err == OK; s++) {
+        for (uint32_t s = 0; s < c->ends[end].shards_n && err == OK; s++) {
+            const struct replica_peer who = {members ? REPLICA_PEER_MEMBER : REPLICA_PEER_CLIENT,
+                                             members ? place : peer, &rules, (uint8_t)s};
             const struct rpc_session_params p = params_of(r, end, peer, s);
 
-            err =
-                replica_session_open(shards_at(&c->ends[end], s), replicas_clock(r, end), &who, &p);
+            err = replica_session_open(replica_of_shard(&c->ends[end], s), replicas_clock(r, end),
+                                       &who, &p);
             if (!members && r->swarm.has_access_log) {
-                replica_session_set_log_access(shards_at(&c->ends[end], s), p.index,
+                replica_session_set_log_access(replica_of_shard(&c->ends[end], s), p.index,
                                                LOG_ACCESS_WRITE);
             }
         }
@@ -133,7 +140,7 @@ static bool open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
             *half_of(c, end, other) = false;
         }
     }
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < c->ends[peer].shards_n; s++) {
         const struct rpc_session_params p = params_of(r, end, peer, s);
 
         allocations_pause(true);

@@ -5,6 +5,7 @@
 #include "sim/faults/allocations.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/shortage.h"
+#include "sim/faults/splits.h"
 #include "sim/replicas.h"
 
 struct replica *shards_at(const struct end *e, uint32_t shard)
@@ -14,14 +15,22 @@ struct replica *shards_at(const struct end *e, uint32_t shard)
 
 struct replica *shards_of_group(const struct run *r, const struct end *e, uint32_t group)
 {
-    return shards_at(e, run_shard_of_group(r, group));
+    return shards_at(e, group * e->threads / run_groups(r));
+}
+
+uint32_t shards_local_group(const struct run *r, const struct end *e, uint32_t group)
+{
+    const uint32_t groups_n = registrar_config(r, e->epoch)->groups_n;
+
+    return splits_group(
+        r, group, e->threads == e->shards_n ? groups_n : (uint32_t)greater(groups_n, e->shards_n));
 }
 
 void shards_init(const struct run *r, struct end *e, const struct replica_config *config)
 {
     struct replica_config c = *config;
 
-    c.shards_n = run_shards(r);
+    c.shards_n = e->threads;
     c.arena_bytes /= c.shards_n;
     for (c.shard = 0; c.shard < c.shards_n; c.shard++) {
         if (c.shard != 0) {

@@ -19,6 +19,11 @@ static inline uint32_t run_shards(const struct run *r)
     return r->swarm.two_shards && r->swarm.groups_n != 0 && r->swarm.groups_n % 2 == 0 ? 2 : 1;
 }
 
+static inline uint32_t run_first_shards(const struct run *r)
+{
+    return r->swarm.splits_shards ? 1 : run_shards(r);
+}
+
 static inline uint32_t run_shard_of_group(const struct run *r, uint32_t group)
 {
     return group * run_shards(r) / run_groups(r);
@@ -27,12 +32,14 @@ static inline uint32_t run_shard_of_group(const struct run *r, uint32_t group)
 /* As slot_part. */
 static inline uint32_t run_part_of_group(const struct run *r, uint32_t group)
 {
-    return group + run_shard_of_group(r, group);
+    return (r->swarm.keeps_groups ? 0 : group) + run_shard_of_group(r, group);
 }
 
 /* NULL: the process has no such shard, or the endpoint is a client. */
 struct replica *shards_at(const struct end *e, uint32_t shard);
 struct replica *shards_of_group(const struct run *r, const struct end *e, uint32_t group);
+/* The number that the group has there (replica_shards.h). */
+uint32_t shards_local_group(const struct run *r, const struct end *e, uint32_t group);
 
 /* `config` describes the whole process. */
 void shards_init(const struct run *r, struct end *e, const struct replica_config *config);

@@ -220,6 +220,13 @@ static RESULT compare_limits(const struct controller *c, struct explain *why)
                                                                                 : "");
         return ERR_POLICY;
     }
+    if (wanted(c, "shards") != present(c, "shards")) {
+        explain(why,
+                "`workers` is more than the cluster has; the owner runs 'avocado grow "
+                "--workers=%" PRIu64 "%s'",
+                wanted(c, "shards"), field_flag(c->settings, "hash_tags") ? " --hash-tags" : "");
+        return ERR_POLICY;
+    }
     return OK;
 }
 

@@ -335,6 +335,8 @@ static bool is_outdated(const struct rollout *r, int set, const json_t *pod)
     const json_t *member = member_of(r, pod);
 
     return has_former_template(r, set, pod) ||
+           (field_number(member, "workers") != 0 &&
+            field_number(member, "workers") < field_number(r->health, "shards")) ||
            (field_number(member, "host_memory") != 0 &&
             (field_number(member, "host_memory") < field_number(r->health, "host_memory") ||
              field_number(member, "enclave_memory") < field_number(r->health, "enclave_memory")));

@@ -32,7 +32,7 @@ bool rollout_serves(const struct rollout *r);
 /* OK if no backups are scheduled, or if the last one has reached all its destinations. */
 RESULT rollout_check_backups(const struct rollout *r, struct explain *why);
 
-/* The next pod with a former template or too little memory, or NULL. */
+/* The next pod with a former template, too little memory or too few workers, or NULL. */
 const json_t *rollout_next_outdated(const struct rollout *r);
 /* An outdated pod that does not work, so that replacing it can only help, or NULL. */
 const json_t *rollout_next_broken(const struct rollout *r);

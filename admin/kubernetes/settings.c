@@ -189,11 +189,9 @@ RESULT settings_check_workers(const struct controller *c, struct explain *why)
                      "false, or restore a backup into a new installation");
         return ERR_POLICY;
     }
-    if (wanted(c, "shards") != present(c, "shards")) {
-        explain(
-            why,
-            "the number of workers is fixed for the life of a cluster; set `workers` back to %llu",
-            (unsigned long long)present(c, "shards"));
+    if (wanted(c, "shards") < present(c, "shards")) {
+        explain(why, "the number of workers cannot be lowered; set `workers` back to %llu",
+                (unsigned long long)present(c, "shards"));
         return ERR_POLICY;
     }
     return OK;
@@ -241,6 +239,15 @@ RESULT settings_after_rollout(struct controller *c, struct explain *why)
                                       field_flag(c->settings, "hash_tags")),
                             NULL, why));
         explain(why, "splitting the groups");
+        return ERR_UNAVAILABLE;
+    }
+    if (wanted(c, "shards") > present(c, "shards")) { /* The pods are outdated afterwards. */
+        TRY(controller_call(c, "/v1/member",
+                            json_pack("{s:s,s:I,s:b}", "do", "workers", "workers",
+                                      (json_int_t)wanted(c, "shards"), "hash_tags",
+                                      field_flag(c->settings, "hash_tags")),
+                            NULL, why));
+        explain(why, "dividing the keys among more workers");
         return ERR_UNAVAILABLE;
     }
     return OK;

@@ -108,7 +108,7 @@ const char *view_placement(const struct view *v)
     for (size_t i = 0; i < v->nodes_n; i++) {
         if (v->nodes[i].report->is_up) {
             facts = v->nodes[i].report->json;
-            workers = json_array_size(json_object_get(facts, "shards"));
+            workers = greater(workers, json_array_size(json_object_get(facts, "shards")));
         }
     }
     if (workers <= 1 && field_unsigned(facts, "groups") <= 1) {

@@ -6,6 +6,7 @@
 #include "client/core/core_progress.h"
 #include "client/core/core_tunnels.h"
 #include "client/watch/watch.h"
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "common/slots.h"
 #include "trusted/wire/tunnel_wire.h"
@@ -398,14 +399,22 @@ uint32_t core_take_lost(struct core *c)
 
 void core_set_shards(struct core *c, uint32_t shards_n)
 {
+    const uint32_t before = c->config.shards_n;
+
     CHECK(shards_n > 0 && shards_n <= SHARDS_MAX);
     for (uint32_t i = 0; i < c->config.nodes_n * SHARDS_MAX; i++) {
         CHECK(!c->sessions[i].open);
     }
     c->config.shards_n = shards_n;
     for (uint32_t i = 0; i < c->ops_n; i++) {
-        if (core_op_at(c, i)->block != NULL) {
-            core_route(c, core_op_at(c, i));
+        struct op *o = core_op_at(c, i);
+
+        if (o->block != NULL) { /* GROW-22: a batch goes to a child of its part, as in split(). */
+            const uint64_t slot =
+                greater(slot_first(o->shard, before), slot_first(o->group, c->map.groups_n));
+
+            o->shard = slot_run((uint32_t)slot, shards_n);
+            core_route(c, o);
         }
     }
     core_look_scatter(c);

@@ -104,7 +104,7 @@ static bool list_sources(struct snapshot_reader *s)
     bool are_all_up = true;
 
     s->parts_n = s->sources_n = 0;
-    s->groups_n = core_groups(core);
+    s->listed_parts = core_parts(core);
     for (uint32_t i = 0; i < core_parts(core); i++) {
         struct snapshot_part *p = &s->parts[s->parts_n];
 
@@ -197,7 +197,7 @@ uint64_t snapshot_cut_tick(struct snapshot_reader *s, uint64_t now_ns)
     if (s->phase == SNAPSHOT_WAITING && s->due_ns <= now_ns) {
         begin_attempt(s, now_ns);
     }
-    if (s->phase == SNAPSHOT_OPENING && s->groups_n != core_groups(s->config.core)) {
+    if (s->phase == SNAPSHOT_OPENING && s->listed_parts != core_parts(s->config.core)) {
         retry(s, now_ns, OK); /* GROW-9: its views may be of a fraction of the keys. */
     }
     if (s->phase == SNAPSHOT_OPENING) {

@@ -59,7 +59,7 @@ struct snapshot_reader {
     uint64_t began_ns, opened_ns;
     uint64_t due_ns; /* WAITING: the next attempt; else the end of the wait for stragglers */
     uint32_t parts_n, sources_n;
-    uint32_t groups_n; /* when the parts were listed */
+    uint32_t listed_parts; /* core_parts, when the parts were listed */
     struct snapshot_part parts[PARTS_MAX];
     struct source *sources;
 

@@ -274,7 +274,8 @@ static void log_memory(void)
 static enum err map_memory(const struct node_options *o, struct explain *why)
 {
     TRY(node_check_quota(o, why));
-    return shard_memory_map(o->memory, o->cluster->enclave_memory, o->cluster->shards, why);
+    return shard_memory_map(o->memory, o->cluster->enclave_memory,
+                            cluster_threads(o->cluster, o->self), why);
 }
 
 static int run(const struct node_options *o)
@@ -295,11 +296,24 @@ static int run(const struct node_options *o)
         "avocadod %s: cluster %s, epoch %llu, node %u, incarnation %u, %u shards, AES-256-GCM by "
         "%s",
         AVOCADO_VERSION, c->name, (unsigned long long)c->epoch, c->members[o->self].node,
-        c->members[o->self].incarnation, c->shards, shard_aead_name(node->shards[0].shard));
+        c->members[o->self].incarnation, node->threads, shard_aead_name(node->shards[0].shard));
     log_memory();
     err = node_serve(node, &why);
     node_stop(node);
     return err == OK ? 0 : fail(err == ERR_POLICY ? EXIT_REFUSED : EXIT_UNAVAILABLE, why.text);
+}
+
+/* GROW-21: an heir may have fewer threads than the host has rings. It then uses those that its
+ * datagrams are steered to, which takes a single port. */
+static RESULT check_rings(const struct handover *rings, const struct cluster *c, uint8_t self,
+                          struct explain *why)
+{
+    const volatile struct ring_page *page = (const void *)rings->memory;
+    const uint32_t threads = cluster_threads(c, self);
+    const bool may_have_more =
+        rings->shards == c->shards && (threads == 1 || page->shares_port != 0);
+
+    return join_check_rings(rings, may_have_more ? c->shards : threads, why);
 }
 
 /* What the options say, once there are memory, configuration and identity. */
@@ -330,7 +344,7 @@ static int run_as(const struct options *o, const struct cluster *cluster,
     if (!find_self(cluster, identity, o->join.node, &n.self, &why)) {
         return fail(EXIT_REFUSED, why.text);
     }
-    if (n.rings != NULL && join_check_rings(n.rings, cluster->shards, &why) != OK) {
+    if (n.rings != NULL && check_rings(n.rings, cluster, n.self, &why) != OK) {
         return fail(EXIT_UNAVAILABLE, why.text);
     }
     n.dpdk = o->io == IO_DPDK ? &o->dpdk : NULL;

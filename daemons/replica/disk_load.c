@@ -119,6 +119,7 @@ uint64_t disk_load_bytes(const char *folder, uint32_t n)
 struct former_disk {
     const char *folder;
     const struct journal_keys *keys;
+    uint32_t children; /* shards that each of its journals has become (GROW-21) */
     _Atomic uint64_t *read_bytes;
     _Atomic uint64_t values;
 };
@@ -126,6 +127,7 @@ struct former_disk {
 struct former_files {
     struct former_disk *disk;
     int fd[JOURNAL_FILES];
+    bool is_counted; /* The progress counts one reader of each journal. */
 };
 
 /* Unlike in a return, an error may pass for the end of the file. */
@@ -142,18 +144,20 @@ static bool read_at(void *files, unsigned file, uint64_t at, struct mbytes to)
         }
         done += (size_t)n;
     }
-    *f->disk->read_bytes += to.n;
+    *f->disk->read_bytes += f->is_counted ? to.n : 0;
     return true;
 }
 
 static enum err load_cache(void *disk, const struct disk_user *user, struct mbytes room)
 {
-    struct former_files f = {.disk = disk};
+    const uint32_t children = ((const struct former_disk *)disk)->children;
+    const uint32_t journal = user->number / children;
+    struct former_files f = {.disk = disk, .is_counted = user->number % children == 0};
     struct replica_disk_config c = {
-        .journal = {.disk = {.ctx = &f, .read = read_at}, .shard = user->number}, .room = room};
+        .journal = {.disk = {.ctx = &f, .read = read_at}, .shard = journal}, .room = room};
 
     for (unsigned i = 0; i < JOURNAL_FILES; i++) {
-        f.fd[i] = open(name_of(f.disk->folder, user->number, i).path, O_RDONLY | O_CLOEXEC);
+        f.fd[i] = open(name_of(f.disk->folder, journal, i).path, O_RDONLY | O_CLOEXEC);
     }
     c.journal.keys = *f.disk->keys;
     f.disk->values += shard_cache_load(user->shard, &c);
@@ -166,10 +170,23 @@ static enum err load_cache(void *disk, const struct disk_user *user, struct mbyt
     return OK;
 }
 
+/* A predecessor from before a split of the shards has left fewer than n journals. */
+static uint32_t count_journals(const char *folder, uint32_t n)
+{
+    const uint64_t all = disk_load_bytes(folder, n);
+    uint32_t count = 1;
+
+    while (count < n && (n % count != 0 || disk_load_bytes(folder, count) < all)) {
+        count++;
+    }
+    return count;
+}
+
 void disk_load_caches(const char *folder, const struct journal_keys *keys,
                       const struct disk_user *users, uint32_t n, _Atomic uint64_t *read_bytes)
 {
-    struct former_disk disk = {.folder = folder, .keys = keys};
+    struct former_disk disk = {
+        .folder = folder, .keys = keys, .children = n / count_journals(folder, n)};
     const uint64_t began_ms = clock_now_ms();
 
     disk.read_bytes = read_bytes;

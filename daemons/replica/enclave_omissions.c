@@ -21,6 +21,7 @@
 
 #include <errno.h>
 #include <sys/mman.h>
+#include <sys/sysinfo.h>
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
 /* NOLINTBEGIN(misc-unused-parameters,readability-non-const-parameter) */
@@ -144,6 +145,11 @@ RESULT node_check_quota(const struct node_options *o, struct explain *why)
 void quota_of_process(struct quota *ret)
 {
     *ret = (struct quota){.memory = enclave_size()};
+}
+
+uint32_t quota_usable_cores(void)
+{
+    return (uint32_t)get_nprocs();
 }
 
 bool quota_can_throttle(void)

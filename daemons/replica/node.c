@@ -5,6 +5,7 @@
 #include "daemons/replica/shard_memory.h"
 #include "host/run/clock_watch.h"
 #include "os/clock.h"
+#include "os/enclave.h"
 #include "os/quota.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/entropy.h"
@@ -15,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/sysinfo.h>
 #include <unistd.h>
 
 enum {
@@ -71,6 +73,24 @@ uint64_t node_pending(const struct node *n)
     return pending;
 }
 
+void node_note_load(struct node *n)
+{
+    struct load_sample now = {.at_ns = clock_now_ns(), .epoch = n->cluster.epoch};
+    struct sysinfo machine;
+
+    if (!worker_load_is_due(&n->load, now.at_ns)) {
+        return;
+    }
+    for (uint32_t i = 0; i < n->shards_n; i++) {
+        now.busy_ns += n->shards[i].loop.busy_ns / n->shards_n;
+    }
+    /* This is the load of the last minute. It stays 0 in an enclave or a sandbox. */
+    if (sysinfo(&machine) == 0) {
+        now.running = (uint32_t)((machine.loads[0] + (1 << SI_LOAD_SHIFT) / 2) >> SI_LOAD_SHIFT);
+    }
+    worker_load_add(&n->load, &now);
+}
+
 /* The clocks are read after the packets, so the first request after a sleep finds it counted. An
  * enclave makes no system call for that (RING-7). */
 static void poll_shard(void *shard, struct abi_poll *io)
@@ -115,12 +135,12 @@ static RESULT open_stack(struct node_shard *s, struct explain *why)
 static uint64_t arena_extra(const struct node *n, uint64_t share, uint64_t *ret_spare)
 {
     const struct cluster *c = &n->cluster;
-    const uint64_t tables_allow = c->enclave_memory / c->shards * ARENA_PER_ENCLAVE_BYTE;
+    const uint64_t tables_allow = c->enclave_memory / n->threads * ARENA_PER_ENCLAVE_BYTE;
     const uint64_t replay = disk_is_inherited(n->options.disk) ? share / 2 : 0;
     const uint64_t most = tables_allow > replay ? tables_allow : replay;
     const uint64_t spare = lesser(share / 2 + SPARE_MIN + 4 * (uint64_t)c->value_max, most);
     const uint64_t borrowed =
-        lesser(lesser(share + 16 * (uint64_t)c->value_max, (c->shards - 1) * share), most - spare);
+        lesser(lesser(share + 16 * (uint64_t)c->value_max, (n->threads - 1) * share), most - spare);
 
     *ret_spare = (spare / SPARE_STEP + 1) * SPARE_STEP;
     return *ret_spare + (borrowed + SPARE_STEP - 1) / SPARE_STEP * SPARE_STEP;
@@ -132,25 +152,30 @@ static bool is_arena_the_hosts(const struct node *n)
     return n->rings != NULL && n->rings->is_enclave;
 }
 
+/* The host makes rings for all shards, also if an heir has fewer threads (GROW-21). */
+static uint32_t ring_of(const struct node *n, uint32_t thread)
+{
+    return thread * n->rings->shards / n->threads;
+}
+
 static RESULT open_arena(struct node *n, uint32_t i, uint64_t *ret_most, struct explain *why)
 {
     const struct node_options *o = &n->options;
-    uint64_t bytes = (o->cluster->host_memory / o->cluster->shards) & ~(uint64_t)4095;
+    uint64_t bytes = (o->cluster->host_memory / n->threads) & ~(uint64_t)4095;
     struct arena *a = &n->shards[i].arena;
     uint64_t spare;
     enum err err;
 
-    n->pool.bytes = bytes * o->cluster->shards;
+    n->pool.bytes = bytes * n->threads;
     bytes += arena_extra(n, bytes, &spare);
     *ret_most = lesser(bytes - spare, n->pool.bytes);
-    err = is_arena_the_hosts(n) ? arena_map_file(n->rings->arena[i], bytes, a)
+    err = is_arena_the_hosts(n) ? arena_map_file(n->rings->arena[ring_of(n, i)], bytes, a)
                                 : arena_map(o->arena_dir, i, bytes, a);
     if (err != OK) {
         (void)snprintf(why->text, sizeof(why->text),
                        "cannot map %llu bytes of host memory (with the reserve for deletes, %llu "
                        "of address space)%s%s: %s; lower `host_memory`%s",
-                       (unsigned long long)n->pool.bytes,
-                       (unsigned long long)bytes * o->cluster->shards,
+                       (unsigned long long)n->pool.bytes, (unsigned long long)bytes * n->threads,
                        o->arena_dir == NULL ? "" : " in ", o->arena_dir == NULL ? "" : o->arena_dir,
                        strerror(errno), o->arena_dir == NULL ? "" : " or choose another folder");
         return ERR_HOST_MEMORY;
@@ -165,9 +190,9 @@ static RESULT open_io(struct node *n, uint32_t i, struct explain *why)
     s->regions = s->arena.regions;
     if (n->rings != NULL) {
         explain(why, "no memory or descriptor for the rings");
-        TRY(pktio_ring_open(n->rings, i, &s->regions, &s->io));
+        TRY(pktio_ring_open(n->rings, ring_of(n, i), &s->regions, &s->io));
         if (is_arena_the_hosts(n)) {
-            s->ring_host = ring_host_of(n->rings->memory, i);
+            s->ring_host = ring_host_of(n->rings->memory, ring_of(n, i));
             s->arena.backing =
                 (struct arena_backing){s->io, pktio_ring_reserve, pktio_ring_release};
         }
@@ -187,8 +212,8 @@ static void choose_ports(struct node *n)
 
     *p = (struct worker_ports){.address = node_listen_address(n),
                                .port = node_listen_port(n, c->members[n->self].data_port),
-                               .workers = c->shards,
-                               .is_shared = c->shards == 1,
+                               .workers = n->threads,
+                               .is_shared = n->threads == 1,
                                .has_shm = n->options.has_shm};
     if (n->rings != NULL) {
         const volatile struct ring_page *page = (const void *)n->rings->memory;
@@ -216,7 +241,10 @@ static struct replica_members members_of(const struct node *n)
         .groups_n = c->groups_n,
         .groups_first = c->groups_first,
         .uses_hash_tags = c->uses_hash_tags,
-        .is_split_due = c->split_into != 0,
+        .is_split_due = cluster_is_split_due(c),
+        .shards_n = c->shards,
+        .has_split_shards = c->shards_first != 0,
+        .shares_threads = cluster_sharing_members(c) != 0,
         .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};
 
     for (uint32_t i = 0; i < c->members_n; i++) {
@@ -277,7 +305,7 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
         .shard = i,
         .incarnation = c->members[n->self].incarnation,
         .members = &members,
-        .shards_n = c->shards,
+        .shards_n = n->threads,
         .datagram_bytes = c->datagram_bytes,
         .value_max = c->value_max,
         .sessions_max = RPC_SESSIONS_MAX,
@@ -322,7 +350,7 @@ static RESULT start_shard(struct node *n, uint32_t i, struct explain *why)
         .polling = n->options.polling,
         .is_pinned = has_place,
         .cpu =
-            has_place ? cpus_of_shard(n->options.cpus, c->members[n->self].node, c->shards, i) : 0,
+            has_place ? cpus_of_shard(n->options.cpus, c->members[n->self].node, n->threads, i) : 0,
         .notify_fd = n->notify_fd,
         .stack = s->stack,
         .stack_bytes = STACK_BYTES};
@@ -367,6 +395,10 @@ static struct node_memory measure_memory(const struct node_options *o)
     quota_of_process(&q);
     m.enclave_max = las_in_gramine() && q.memory > ENCLAVE_OWN ? q.memory - ENCLAVE_OWN : q.memory;
     m.enclave_max = m.enclave_max != 0 && m.enclave_max < m.enclave ? m.enclave : m.enclave_max;
+    m.workers_max = enclave_workers();
+    if (o->dpdk != NULL && o->dpdk->mesh_dir != NULL) { /* Its links are made for each worker. */
+        m.workers_max = o->cluster->shards;
+    }
     m.sum_max = las_in_gramine() || o->arena_dir != NULL ? 0 : q.memory;
     return m;
 }
@@ -383,6 +415,9 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
     n->options = *o;
     n->cluster = *o->cluster;
     n->self = o->self;
+    n->threads = cluster_threads(o->cluster, o->self);
+    n->load.cores = quota_usable_cores();
+    n->load.machine_cores = (uint32_t)get_nprocs();
     n->rings = o->rings;
     n->started_ns = clock_now_ns();
     n->memory = measure_memory(o);
@@ -396,7 +431,7 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
     }
     choose_ports(n);
     entropy_fill(n->absence_key, sizeof(n->absence_key));
-    for (uint32_t i = 0; i < o->cluster->shards && err == OK; i++) {
+    for (uint32_t i = 0; i < n->threads && err == OK; i++) {
         n->shards_n++;
         err = open_shard(n, i, why);
     }

@@ -11,6 +11,7 @@
 #include "daemons/replica/cas_bridge.h"
 #include "daemons/replica/node_dpdk.h"
 #include "daemons/replica/renewal.h"
+#include "daemons/replica/worker_load.h"
 #include "host/net/handover.h"
 #include "host/net/worker_ports.h"
 #include "host/run/arena.h"
@@ -79,7 +80,9 @@ struct node {
     uint8_t absence_key[SIPHASH_KEY_LEN]; /* TXN-19; only while the shards are opened */
     struct shard_pool pool;
     uint64_t log_size; /* of the access log, by the last access list */
-    uint32_t shards_n;
+    uint32_t threads;  /* The cluster may have more shards than this (GROW-21). */
+    uint32_t shards_n; /* threads that were opened */
+    struct worker_load load;
     struct node_shard shards[SHARDS_MAX];
 };
 
@@ -100,6 +103,9 @@ void node_post(struct node *n, uint32_t shard, const struct shard_command *c);
 void node_post_all(struct node *n, const struct shard_command *c);
 /* Operations of clients without an answer, as of the last reports. */
 uint64_t node_pending(const struct node *n);
+
+/* After a round of reports: brings n->load up to date. */
+void node_note_load(struct node *n);
 
 /* n->cluster and n->self have changed: so will the shards. */
 void node_reconfigure(struct node *n);

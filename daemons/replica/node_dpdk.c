@@ -18,7 +18,7 @@ RESULT node_dpdk_open(const struct node_dpdk_options *o, const struct cluster *c
     static struct mesh mesh;
     const struct dpdk_node node = {.address = c->members[self].address,
                                    .port = c->members[self].data_port,
-                                   .shards = c->shards};
+                                   .shards = cluster_threads(c, self)};
     char what[DPDK_WHY];
     enum err err;
 

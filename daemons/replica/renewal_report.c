@@ -56,6 +56,7 @@ static json_t *store_json(const struct renewal_standing *s)
     field_set_unsigned(o, "groups_lacking", s->groups_lacking);
     field_set_unsigned(o, "commits_in_one_tag", s->commits_in_one_tag);
     field_set_unsigned(o, "commits_across_tags", s->commits_across_tags);
+    field_set_unsigned(o, "clients", s->clients);
     field_set_unsigned(o, "old_clients", s->old_clients);
     field_set_unsigned(o, "classical_sessions", s->classical_sessions);
     (void)json_object_set_new(o, "group_bytes", group_bytes_json(s, s->group_bytes));
@@ -65,9 +66,9 @@ static json_t *store_json(const struct renewal_standing *s)
 
 static json_t *memory_json(const struct node_memory *m)
 {
-    return json_pack("{s:I,s:I,s:I,s:I}", "enclave", (json_int_t)m->enclave, "host",
+    return json_pack("{s:I,s:I,s:I,s:I,s:i}", "enclave", (json_int_t)m->enclave, "host",
                      (json_int_t)m->host, "enclave_max", (json_int_t)m->enclave_max, "sum_max",
-                     (json_int_t)m->sum_max);
+                     (json_int_t)m->sum_max, "workers_max", (int)m->workers_max);
 }
 
 static json_t *floor_json(struct acl_floor f)

@@ -377,6 +377,9 @@ json_t *node_report(const struct node *n, const struct control *control)
         (void)json_object_set_new(o, "disk", disk_health_json(disk_health_of(n->options.disk)));
     }
     field_set_unsigned(o, "gateway_clock_error_ms", control_worst_clock_ms(control));
+    ADD_FIELDS(o, {"cores", n->load.cores},
+               {"spare_cores", worker_load_spare_cores(&n->load, n->threads)},
+               {"workers_busy_percent", worker_load_busy_percent(&n->load)});
     (void)json_object_set_new(o, "shards", shards);
     (void)json_object_set_new(o, "control", control_json(control_counters(control)));
     return o;

@@ -85,10 +85,11 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
     sample(s, n, up);
     for (uint32_t g = 0; g < c->groups_n; g++) {
         const struct cluster_group *k = &c->groups[g];
-        uint32_t who = k->learners | (k->settle || c->split_into != 0 ? k->voters : 0);
+        uint32_t who = k->learners | (k->settle || cluster_is_split_due(c) ? k->voters : 0);
 
         copies |= (uint64_t)(who >> n->self & 1) << g;
     }
+    now.clients = s->clients;
     now.old_clients = s->old_clients;
     now.classical_sessions = s->classical_sessions;
     now.misses = s->misses;

@@ -244,6 +244,7 @@ static void finish_reports(struct server *s)
     if (control_gateways(s->control, &s->standing.gateways)) {
         (void)event_add(s->soon, &POLL_GATEWAYS);
     }
+    s->standing.clients = control_clients(s->control);
     s->standing.old_clients = control_old_clients(s->control);
     s->standing.classical_sessions = 0;
     control_each_classical(s->control, count_peer, &s->standing.classical_sessions);
@@ -251,6 +252,7 @@ static void finish_reports(struct server *s)
         (void)event_add(s->soon, &POLL_SOON);
     }
     alarms_check(&s->alarms, s->node);
+    node_note_load(s->node);
     report_queue_answer(&s->askers, s->node, s->control);
 }
 
@@ -299,6 +301,7 @@ static void open_session(struct server *s, struct control_action *a)
                               .peer = a->role == ROLE_REPLICA ? REPLICA_PEER_MEMBER
                                                               : REPLICA_PEER_CLIENT,
                               .member = a->member,
+                              .shard = a->cluster_shard,
                               .access = a->access,
                               .log_access = a->log_access,
                               .params = a->params};

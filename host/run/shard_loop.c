@@ -151,6 +151,16 @@ static void drop_idle(struct shard_loop *l)
     atomic_fetch_add_explicit(&l->dropped, n, memory_order_relaxed);
 }
 
+/* Only this thread writes the sum, which saves a locked instruction. */
+static void count_busy(struct shard_loop *l)
+{
+    const uint64_t now = now_ns(l), sum = atomic_load_explicit(&l->busy_ns, memory_order_relaxed);
+
+    if (now > l->block.now_ns) {
+        atomic_store_explicit(&l->busy_ns, sum + (now - l->block.now_ns), memory_order_relaxed);
+    }
+}
+
 static void *run(void *self)
 {
     struct shard_loop *l = self;
@@ -175,6 +185,9 @@ static void *run(void *self)
             uint64_t one = 1;
 
             (void)!write(l->notify_fd, &one, sizeof(one));
+        }
+        if (b->rx_n > 0) {
+            count_busy(l);
         }
         if (b->more != 0 || b->rx_n == BURST_MAX) {
             receive(l);

@@ -44,6 +44,7 @@ struct shard_loop {
     atomic_bool is_coarse; /* patience.h */
     struct courtesy courtesy;
     _Atomic uint64_t sleeps, spin_hits;
+    _Atomic uint64_t busy_ns; /* in turns that had packets, so polling does not count */
     _Atomic uint64_t dropped; /* bytes of the arena given back to the kernel */
     uint64_t faults;          /* of the arena, known so far */
     uint64_t no_growth_until_ns;

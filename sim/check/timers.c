@@ -11,7 +11,8 @@ enum { ROUNDING_MS = 5, DATE_ROUNDING_MS = 12 };
 
 void timers_read(struct run *r, uint8_t process, struct timers *ret)
 {
-    const struct replica *first = replicas_of(r)->ends[process].replica;
+    const struct end *e = &replicas_of(r)->ends[process];
+    const struct replica *first = e->replica;
 
     *ret = (struct timers){0};
     if (first->clocks.has_origin && first->members.level >= LEVEL_0_6) {
@@ -20,8 +21,8 @@ void timers_read(struct run *r, uint8_t process, struct timers *ret)
     for (uint32_t i = 0; r->swarm.ttl_ms_max != 0 && i < r->swarm.keys_n; i++) {
         const struct sim_key name = sim_key(i);
         const struct bytes key = {name.b, SIM_KEY_LEN};
-        uint32_t group = run_key_group(r, i);
-        struct replica *shard = shards_of_group(r, &replicas_of(r)->ends[process], group);
+        struct replica *shard = shards_of_group(r, e, run_key_group(r, i));
+        const uint32_t group = shards_local_group(r, e, run_key_group(r, i));
         struct store *store = replica_group_store(shard, group);
         struct value_head head;
         struct tag tag;

@@ -3,6 +3,7 @@
 
 #include "sim/faults/aims_internal.h"
 #include "sim/faults/cache.h"
+#include "sim/faults/evictions.h"
 #include "sim/faults/releases.h"
 #include "sim/faults/splits.h"
 #include "sim/pick.h"
@@ -182,21 +183,6 @@ static void aim_leaving(struct swarm *s, struct prng *p, enum level level)
     if (prng_chance(p, 1, 4)) {
         aims_short_lives(s, p);
     }
-}
-
-static void aim_evictions(struct swarm *s, struct prng *p, enum level level)
-{
-    (void)level;
-    aims_crowd(s, p);
-    s->evicts = s->dynamic = s->scattered = true;
-    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 4, 5, 5);
-    s->groups_n = (uint8_t)PICK(p, 1, 1, 2);
-    s->keys_n = 2;
-    s->rmw_chance = (uint32_t)PICK(p, 0, 500);
-    s->restart = (uint32_t)PICK(p, 0, 0, 1);
-    s->keeper = (uint32_t)PICK(p, 0, 0, 1);
-    s->think_ns = PICK(p, 80 * ms, 300 * ms);
-    s->fault_ns = PICK(p, 100 * ms, 500 * ms);
 }
 
 /* The load and the network stay as the seed drew them, and so do groups, sleepers and clones. */
@@ -486,6 +472,7 @@ const struct aim aims[] = {
     {"outages", "whole zones are lost while members change", true, aim_outages},
     {"paths", "long values cross bottlenecks, and paths whose MTU changes", true, aim_paths},
     {"splits", "groups are split beside the faults of other aims", true, aim_splits},
+    {"workers", "the shards are split, and the nodes restart with more threads", true, aim_workers},
     {"caches", "keys expire and are evicted in stores that are full and paged", false, aim_caches},
     {"gateways", "pipelines of Redis commands meet each other, transactions and faults", true,
      aim_gateways},

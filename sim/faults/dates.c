@@ -33,7 +33,7 @@ static void tell(struct run *r, uint8_t process, int64_t error_ms)
     const int64_t slept_ms = date_of(r, process)->slept_ms;
     const struct clock_offsets offsets = {slept_ms, FIRST_DATE_MS + slept_ms + error_ms};
 
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < replicas_of(r)->ends[process].threads; s++) {
         replica_set_clocks(shards_at(&replicas_of(r)->ends[process], s), replicas_clock(r, process),
                            offsets);
     }

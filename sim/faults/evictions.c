@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/faults/evictions.h"
 
+#include "sim/faults/aims_internal.h"
 #include "sim/faults/plants.h"
+#include "sim/pick.h"
 #include "sim/replicas.h"
 
+static const uint64_t ms = UINT64_C(1000000);
 static const uint64_t SILENCE_MAX_NS = UINT64_C(1500000000);
 
 bool evictions_is_silent(const struct run *r, uint8_t host)
@@ -86,4 +89,19 @@ void evictions_turn(struct run *r)
                 r->world.now_ns + prng_below(&r->faults, SILENCE_MAX_NS);
         }
     }
+}
+
+void aim_evictions(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->evicts = s->dynamic = s->scattered = true;
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 4, 5, 5);
+    s->groups_n = (uint8_t)PICK(p, 1, 1, 2);
+    s->keys_n = 2;
+    s->rmw_chance = (uint32_t)PICK(p, 0, 500);
+    s->restart = (uint32_t)PICK(p, 0, 0, 1);
+    s->keeper = (uint32_t)PICK(p, 0, 0, 1);
+    s->think_ns = PICK(p, 80 * ms, 300 * ms);
+    s->fault_ns = PICK(p, 100 * ms, 500 * ms);
 }

@@ -19,4 +19,6 @@ bool evictions_is_silent(const struct run *r, uint8_t host);
 /* In a turn of the keeper: hosts fall silent, are evicted, and come back. */
 void evictions_turn(struct run *r);
 
+void aim_evictions(struct swarm *s, struct prng *p, enum level level);
+
 #endif

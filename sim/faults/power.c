@@ -157,7 +157,7 @@ bool power_attach(struct run *r, uint8_t process)
     config.journal.has_short_blocks = r->plants == SIM_PLANT_SHORT_BLOCKS;
     config.room.p = malloc(config.room.n);
     CHECK(config.room.p != NULL);
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < e->threads; s++) {
         config.journal.disk = power_calls(&d->journal[s]);
         config.journal.shard = s;
         allocations_pause(false); /* A process also starts if it has no memory for this. */
@@ -212,7 +212,7 @@ void power_poll(struct run *r, uint8_t process)
 {
     const struct end *e = &replicas_of(r)->ends[process];
 
-    for (uint32_t s = 0; r->swarm.durable && s < run_shards(r); s++) {
+    for (uint32_t s = 0; r->swarm.durable && s < e->threads; s++) {
         struct power_journal *j = &replicas_of(r)->disks[e->host].journal[s];
 
         for (;;) {
@@ -239,7 +239,7 @@ uint64_t power_deadline(const struct run *r, uint8_t process)
     const struct replicas *c = replicas_of(r);
     uint64_t at_ns = UINT64_MAX;
 
-    for (uint32_t s = 0; r->swarm.durable && s < run_shards(r); s++) {
+    for (uint32_t s = 0; r->swarm.durable && s < c->ends[process].threads; s++) {
         const struct power_journal *j = &c->disks[c->ends[process].host].journal[s];
 
         at_ns = j->complete_at_ns == 0 ? at_ns : lesser(at_ns, j->complete_at_ns);
@@ -267,7 +267,7 @@ void power_flush(struct run *r, uint8_t process)
         return;
     }
     timers_read(r, process, &replicas_of(r)->timers_at_flush[e->host]);
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < e->threads; s++) {
         struct power_journal *j = &replicas_of(r)->disks[e->host].journal[s];
         const bool was_idle = j->begun.flushes == j->completed.flushes;
 
@@ -321,7 +321,7 @@ void power_cut(struct run *r, uint8_t host)
         if (c->runs[h] == NOBODY || (spares_one && h == host)) {
             continue;
         }
-        for (uint32_t s = 0; s < run_shards(r); s++) {
+        for (uint32_t s = 0; s < c->ends[c->runs[h]].threads; s++) {
             struct replica *shard = shards_at(&c->ends[c->runs[h]], s);
 
             replica_disk_flush(shard); /* a write under way */

@@ -12,9 +12,9 @@ struct journal_keys rekeys_for_journal(const struct ledger_keys *keys)
     return to;
 }
 
-bool rekeys_has_one_key(const struct run *r, const struct end *e)
+bool rekeys_has_one_key(const struct end *e)
 {
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < e->threads; s++) {
         if (!replica_disk_has_one_key(shards_at(e, s))) {
             return false;
         }
@@ -52,11 +52,11 @@ void rekeys_hand_out(struct run *r, const struct ledger_disk *d, struct returns_
     const struct journal_keys keys = rekeys_for_journal(&d->keys);
     const struct end *e = process == NOBODY ? NULL : &replicas_of(r)->ends[process];
 
-    if (e == NULL || h->key_number == d->keys.present.number || !rekeys_has_one_key(r, e) ||
+    if (e == NULL || h->key_number == d->keys.present.number || !rekeys_has_one_key(e) ||
         prng_chance(&r->faults, 1, 2)) {
         return;
     }
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < e->threads; s++) {
         replica_disk_change_key(shards_at(e, s), &keys.present);
     }
     h->key_number = d->keys.present.number;

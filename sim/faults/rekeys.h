@@ -11,7 +11,7 @@ struct end;
 
 struct journal_keys rekeys_for_journal(const struct ledger_keys *keys);
 /* Whether the present key opens the journals of all shards of this process. */
-bool rekeys_has_one_key(const struct run *r, const struct end *e);
+bool rekeys_has_one_key(const struct end *e);
 /* The keeper hears what a member has reported of its key. */
 void rekeys_hear(struct run *r, struct ledger_disk *d, bool has_one_key, uint64_t key_number);
 /* Its answer. Some are lost, so the power also fails before a process has its next key. */

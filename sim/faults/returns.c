@@ -222,7 +222,7 @@ static bool is_closed(const struct run *r, const struct end *e)
 
 static void write_mark(struct run *r, const struct end *e, uint64_t mark)
 {
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < e->threads; s++) {
         replica_disk_mark(shards_at(e, s), mark);
     }
     power_flush(r, (uint8_t)(e - replicas_of(r)->ends));
@@ -260,7 +260,7 @@ void *returns_report(struct run *r, uint8_t process)
     if (!r->swarm.durable) {
         return NULL;
     }
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < e->threads; s++) {
         has_news |= replica_disk_has_news(shards_at(e, s));
     }
     if (has_news && !is_closed(r, e)) {
@@ -274,7 +274,7 @@ void *returns_report(struct run *r, uint8_t process)
     }
     m = malloc(sizeof(*m));
     CHECK(m != NULL);
-    *m = (struct report){h->has_marked ? h->mark : 0, h->ended, h->seen, rekeys_has_one_key(r, e),
+    *m = (struct report){h->has_marked ? h->mark : 0, h->ended, h->seen, rekeys_has_one_key(e),
                          h->key_number};
     return m;
 }
@@ -336,7 +336,11 @@ void returns_load_cache(struct run *r, uint8_t process, const struct replica_dis
     if ((r->seed + e->incarnation) % 2 == 0) {
         disk = has_old_disk(r) ? &t->copy : &all->disks[(e->host + 1) % all->hosts_n];
     }
-    journal = disk->journal[c->journal.shard]; /* Its own process may have calls under way. */
+    if (r->swarm.splits_shards && disk->journal[c->journal.shard].file[0].n == 0 &&
+        disk->journal[c->journal.shard].file[1].n == 0) {
+        former.journal.shard = 0; /* GROW-21: the disk is from before the split. */
+    }
+    journal = disk->journal[former.journal.shard]; /* Its own process may have calls under way. */
     former.journal.disk = power_calls(&journal);
     (void)replica_cache_load(shards_at(e, c->journal.shard), &former);
 }
@@ -355,7 +359,7 @@ bool returns_loaded(struct run *r, uint8_t process, enum err err)
         return false;
     }
     h->ended = UINT64_MAX;
-    for (uint32_t s = 0; s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < e->threads; s++) {
         uint64_t mark = replica_disk_last_mark(shards_at(e, s));
 
         h->ended = mark < h->ended ? mark : h->ended;

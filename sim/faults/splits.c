@@ -19,6 +19,40 @@ uint64_t splits_widen(const struct run *r, uint64_t groups, uint32_t groups_n)
     return all;
 }
 
+static bool has_all_groups(const struct run *r, uint32_t groups_n)
+{
+    return r->swarm.keeps_groups || groups_n == run_groups(r);
+}
+
+bool splits_are_over(const struct run *r, const struct cluster *c)
+{
+    return has_all_groups(r, c->groups_n) && c->shards == run_shards(r);
+}
+
+bool splits_are_known(const struct cluster *c, const struct core *core)
+{
+    return c->groups_n == core_groups(core) && c->shards == core_shards(core);
+}
+
+/* As `avocado grow` does, but slowly, so that faults meet every mixture of members. A further split
+ * needs all of them restarted. */
+static void restart_sharing_member(struct run *r)
+{
+    struct replicas *c = replicas_of(r);
+    const struct cluster *now = &c->keeper.reg.current;
+    const uint32_t sharing = cluster_sharing_members(now);
+    uint8_t process;
+
+    if (sharing == 0 || register_health(&c->keeper.reg) != REGISTER_HEALTH_WHOLE ||
+        (r->healed ? splits_are_over(r, now) : !prng_chance(&r->faults, 1, 1 + r->seed % 8))) {
+        return;
+    }
+    process = process_find(c, now->members[__builtin_ctz(sharing)].incarnation);
+    if (process != NOBODY && members_may_lose(r, c->ends[process].incarnation)) {
+        members_end(r, process, true);
+    }
+}
+
 void splits_turn(struct run *r)
 {
     struct config_register *reg = &replicas_of(r)->keeper.reg;
@@ -29,7 +63,13 @@ void splits_turn(struct run *r)
                             : r->started_n >= r->swarm.ops_n * (r->seed % 4) / 4;
     struct explain why;
 
-    if (now < run_groups(r) && (r->healed || (is_due && prng_chance(&r->faults, 1, 2))) &&
+    restart_sharing_member(r);
+    if (reg->current.shards < run_shards(r) && (r->healed || is_due) &&
+        prng_chance(&r->faults, 1, 2) &&
+        register_split_shards(reg, run_shards(r), r->swarm.uses_hash_tags, &why) == OK) {
+        trace_event(&r->trace, r->world.now_ns, "split shards", run_shards(r), 0, 0);
+    }
+    if (!has_all_groups(r, now) && (r->healed || (is_due && prng_chance(&r->faults, 1, 2))) &&
         register_split(reg, prng_chance(&r->faults, 1, 2) ? 2 * now : run_groups(r),
                        r->swarm.uses_hash_tags, &why) == OK) {
         trace_event(&r->trace, r->world.now_ns, "split", now, reg->current.groups_n, 0);
@@ -62,7 +102,7 @@ bool splits_admit(struct run *r, uint8_t client, uint8_t process)
         return false; /* Clients have left the copies and sleepers for good. */
     }
     replicas_take_map(r, client, epoch);
-    if (registrar_config(r, epoch)->groups_n == core_groups(c->ends[client].core)) {
+    if (splits_are_known(registrar_config(r, epoch), c->ends[client].core)) {
         return true;
     }
     world_push(&r->world, r->world.now_ns + 20 * ms, EVENT_OPEN, process, client, NULL);
@@ -71,11 +111,16 @@ bool splits_admit(struct run *r, uint8_t client, uint8_t process)
 
 bool splits_address(const struct run *r, const struct core *core, struct core_request *q)
 {
-    if (r->swarm.groups_first == 0 || core_groups(core) == run_groups(r)) {
+    if (r->swarm.groups_first == 0) {
         return true;
     }
+    q->shard = splits_group(r, q->group, core_shards(core));
     q->group = splits_group(r, q->group, core_groups(core));
-    return q->op != CLIENT_SCAN;
+    if (r->swarm.keeps_groups && !r->healed && q->user % 4 == 0 &&
+        (q->op == CLIENT_MGET || q->op == CLIENT_MPUT)) {
+        q->shard = 0; /* GROW-22: a client of release 0.7 chose it before the split. */
+    }
+    return q->op != CLIENT_SCAN || greater(core_groups(core), core_shards(core)) == run_groups(r);
 }
 
 /* Splits are added to what one of these aims does. */
@@ -105,4 +150,23 @@ void aim_splits(struct swarm *s, struct prng *p, enum level level)
     }
     s->leave = 0; /* Two that are leaving could both get a vote in a group that moves (MEM-14). */
     s->upgrades = s->holds_level_1 = false;
+}
+
+/* The same for a split of the shards, alone or with splits of the groups before or after it. */
+void aim_workers(struct swarm *s, struct prng *p, enum level level)
+{
+    const struct swarm before = *s;
+
+    do { /* The memory of these aims is filled for one store. */
+        *s = before;
+        (prng_chance(p, 1, 5) ? aim_commit_splits : aim_splits)(s, p, level);
+    } while (s->ballast || s->paged || s->nodes_n < 3);
+    s->two_shards = s->splits_shards = true;
+    s->keeps_groups = prng_chance(p, 1, 2);
+    if (s->keeps_groups) {
+        s->groups_first = 1;
+        s->groups_n = 2;
+    } else if (prng_chance(p, 1, 2)) {
+        s->groups_first = s->groups_n;
+    }
 }

@@ -3,6 +3,8 @@
 #include "tests/membership/fixture.h"
 #include "trusted/membership/growth.h"
 
+#include <stdlib.h>
+
 static struct config_register splitting(uint32_t level, uint32_t groups_n, uint32_t shards)
 {
     struct config_register r = founded_groups(3, 3, groups_n);
@@ -136,6 +138,76 @@ static void test_only_the_first_split_turns_hash_tags_on(void **state)
     }
 }
 
+/* A cluster of two shards that has just been split into eight. */
+static struct config_register sharing(void)
+{
+    struct config_register r = founded(3);
+    struct explain why = {0};
+
+    r.current.level = LEVEL_0_7;
+    r.current.shards = 2;
+    assert_int_equal(register_split_shards(&r, 8, false, &why), ERR_POLICY);
+    r.current.level = LEVEL_0_8;
+    assert_int_equal(register_split_shards(&r, 3, false, &why), ERR_USAGE);
+    assert_int_equal(register_split_shards(&r, 8, false, &why), OK);
+    install(&r);
+    for (uint32_t place = 0; place < 3; place++) {
+        assert_false(register_advance(&r));
+        has_no_stage(&r, place);
+    }
+    assert_true(register_advance(&r));
+    install(&r);
+    settle_down(&r);
+    return r;
+}
+
+/* GROW-19, GROW-21 */
+static void test_a_member_keeps_its_threads_until_it_is_replaced(void **state)
+{
+    struct config_register r = sharing();
+    struct explain why = {0};
+
+    (void)state;
+    assert_int_equal(r.current.shards, 8);
+    for (uint32_t left = 3; left > 0; left--) {
+        const uint32_t members = cluster_sharing_members(&r.current);
+        const uint32_t place = (uint32_t)__builtin_ctz(members);
+
+        assert_int_equal(__builtin_popcount(members), left);
+        assert_int_equal(cluster_threads(&r.current, place), 2);
+        assert_int_equal(register_split_shards(&r, 16, false, &why), ERR_POLICY);
+        assert_int_equal(register_split(&r, 4, false, &why), ERR_POLICY);
+        register_on_lost(&r, r.current.members[place].incarnation);
+        settle_down(&r);
+    }
+    assert_int_equal(register_split_shards(&r, 16, false, &why), OK);
+}
+
+/* GROW-19: an older client reads the lines of level 7 as comments. */
+static void test_older_clients_read_the_first_shards(void **state)
+{
+    struct config_register r = sharing();
+    struct explain why = {0};
+    struct cluster read;
+    char *text;
+
+    (void)state;
+    for (uint32_t i = 0; i < r.current.members_n; i++) {
+        r.current.members[i].data_port = (uint16_t)(8000 + 2 * i); /* Two ports are enough. */
+    }
+    text = cluster_format(&r.current);
+    assert_int_equal(cluster_parse(text, strlen(text), &read, &why), OK);
+    assert_true(read.shards == 8 && read.shards_first == 2 && cluster_threads(&read, 2) == 2);
+    assert_int_equal(read.enclave_memory, r.current.enclave_memory);
+    for (char *at = strstr(text, "#@7 s"); at != NULL; at = strstr(at, "#@7 s")) {
+        at[1] = ' ';
+    }
+    assert_int_equal(cluster_parse(text, strlen(text), &read, &why), OK);
+    assert_int_equal(read.shards, 2);
+    assert_int_equal(read.enclave_memory, r.current.enclave_memory / 4);
+    free(text);
+}
+
 /* GROW-18 */
 static void test_the_loss_of_a_member_makes_moves_urgent(void **state)
 {
@@ -161,6 +233,8 @@ int main(void)
         cmocka_unit_test(test_other_clusters_split_at_once),
         cmocka_unit_test(test_from_level_5_on_a_split_waits_for_every_group),
         cmocka_unit_test(test_only_the_first_split_turns_hash_tags_on),
+        cmocka_unit_test(test_a_member_keeps_its_threads_until_it_is_replaced),
+        cmocka_unit_test(test_older_clients_read_the_first_shards),
         cmocka_unit_test(test_the_loss_of_a_member_makes_moves_urgent),
     };
 

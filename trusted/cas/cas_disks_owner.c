@@ -169,8 +169,9 @@ static void give_key(struct cas_turn *t, const struct ledger_kept *k)
                     k->node);
     if (cas_commit(t, &b)) {
         json_t *answer =
-            json_pack("{s:s,s:I,s:i,s:I}", "cluster", id, "node", (json_int_t)k->node, "shards",
-                      (int)t->c->cluster.shards, "value_max", (json_int_t)t->c->cluster.value_max);
+            json_pack("{s:s,s:I,s:i,s:I,s:i}", "cluster", id, "node", (json_int_t)k->node, "shards",
+                      (int)t->c->cluster.shards, "value_max", (json_int_t)t->c->cluster.value_max,
+                      "first_shards", (int)cluster_first_shards(&t->c->cluster));
 
         if (cas_disks_add_keys(answer, "", &k->keys) != 0) {
             json_decref(answer);

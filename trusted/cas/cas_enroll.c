@@ -327,7 +327,7 @@ static void enroll(struct cas_turn *t)
     enum err err = ERR_FULL;
     char who[96];
 
-    if (!t->has_key || !cas_place_read(t->body, t->c->cluster.shards, &m.place)) {
+    if (!t->has_key || !cas_place_read(t->body, cluster_first_shards(&t->c->cluster), &m.place)) {
         cas_refuse(t, 400, "USAGE",
                    "a machine shows its key in TLS, and names an address and ports at which "
                    "others reach it");

@@ -122,6 +122,7 @@ void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, j
     (void)json_object_set_new(
         to, "zone", json_string(register_zone_of(&c->reg, c->cluster.members[place].node)));
     (void)json_object_set_new(to, "incarnation", json_integer(incarnation));
+    field_set_unsigned(to, "workers", cluster_threads(&c->cluster, place));
     (void)json_object_set_new(to, "returning",
                               json_boolean((c->cluster.returning.heirs >> place & 1) != 0));
     (void)json_object_set_new(to, "leaving",

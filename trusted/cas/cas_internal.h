@@ -48,7 +48,8 @@ struct cas_claim {
     struct acl_gateways gateways;
     uint64_t shown_version; /* of the state of ours whose mark it showed last */
     struct node_memory memory;
-    uint64_t commits_in_one_tag, commits_across_tags, old_clients;
+    uint64_t enclave_used;
+    uint64_t commits_in_one_tag, commits_across_tags, clients, old_clients;
     enum cas_exchange sessions; /* classical if any is */
     bool is_hybrid;             /* Its last request came with a post-quantum key exchange. */
     bool outlives_losses;       /* it has reported since a member was lost */
@@ -404,8 +405,10 @@ bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
 /* Whether `avocado grow` could put these limits in force. POLICY */
 RESULT cas_limits_check_growth(struct cas *c, const struct cluster *wanted, struct explain *why);
 /* Whether all members have the memory for so many groups. POLICY */
-RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, bool uses_hash_tags,
-                              struct explain *why);
+RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, uint32_t workers,
+                              bool uses_hash_tags, struct explain *why);
+/* Whether every node has the threads and the sessions for so many workers. POLICY */
+RESULT cas_limits_check_workers(struct cas *c, uint32_t workers, struct explain *why);
 /* GROW-4. POLICY: *why names the key. */
 RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
                              struct explain *why);

@@ -23,6 +23,8 @@ void cas_limits_hear(struct cas_claim *claim, const json_t *report)
 
     claim->commits_in_one_tag = field_unsigned(store, "commits_in_one_tag");
     claim->commits_across_tags = field_unsigned(store, "commits_across_tags");
+    claim->enclave_used = field_unsigned(store, "enclave_used");
+    claim->clients = field_unsigned(store, "clients");
     claim->old_clients = field_unsigned(store, "old_clients");
     if (json_object_get(store, "classical_sessions") != NULL) {
         claim->sessions = field_unsigned(store, "classical_sessions") == 0 ? CAS_EXCHANGE_HYBRID
@@ -31,7 +33,8 @@ void cas_limits_hear(struct cas_claim *claim, const json_t *report)
     claim->memory = (struct node_memory){.enclave = field_unsigned(memory, "enclave"),
                                          .host = field_unsigned(memory, "host"),
                                          .enclave_max = field_unsigned(memory, "enclave_max"),
-                                         .sum_max = field_unsigned(memory, "sum_max")};
+                                         .sum_max = field_unsigned(memory, "sum_max"),
+                                         .workers_max = cas_number(memory, "workers_max")};
 }
 
 /* The programs that may take this role in software mode; NULL: the policy has wider rules. */
@@ -98,6 +101,7 @@ void cas_limits_describe_member(const struct cas_claim *claim, json_t *to)
     if (claim != NULL && claim->memory.enclave != 0) {
         field_set_unsigned(to, "host_memory", claim->memory.host);
         field_set_unsigned(to, "enclave_memory", claim->memory.enclave);
+        field_set_unsigned(to, "enclave_in_use", claim->enclave_used);
         field_set_unsigned(to, "commits_in_one_tag", claim->commits_in_one_tag);
         field_set_unsigned(to, "commits_across_tags", claim->commits_across_tags);
         field_set_unsigned(to, "old_clients", claim->old_clients);
@@ -202,6 +206,7 @@ RESULT cas_limits_check_growth(struct cas *c, const struct cluster *wanted, stru
     struct cluster first;
 
     first = *wanted;
+    first.shards = c->cluster.shards; /* The memory is raised before the workers. */
     if (wanted->value_max > c->cluster.value_max && c->cluster.level >= LEVEL_0_3) {
         first.value_max = c->cluster.value_max;
     }
@@ -209,10 +214,47 @@ RESULT cas_limits_check_growth(struct cas *c, const struct cluster *wanted, stru
     return sizes_check(&c->cluster, wanted, why);
 }
 
-RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, bool uses_hash_tags,
-                              struct explain *why)
+/* GROW-20: until it restarts, a node has the sessions of all new workers on its present threads. */
+static RESULT check_node_workers(const struct cas *c, uint32_t node, const struct cas_claim *claim,
+                                 uint32_t workers, struct explain *why)
 {
-    const uint64_t need = sizes_enclave_for_groups(groups_n, c->cluster.shards);
+    const uint64_t clients_max = sizes_clients_while_sharing(&c->cluster, workers);
+
+    if (claim->memory.workers_max != 0 && workers > claim->memory.workers_max) {
+        explain(why,
+                "node %u can run only %u workers; if it runs in an enclave, first upgrade to a "
+                "bundle that was built with --workers %u",
+                node, claim->memory.workers_max, workers);
+        return ERR_POLICY;
+    }
+    if (claim->clients > clients_max) {
+        explain(why,
+                "node %u has %llu clients, and could serve only %llu until it has restarted with "
+                "%u workers; add workers in smaller steps, or close some clients",
+                node, (unsigned long long)claim->clients, (unsigned long long)clients_max, workers);
+        return ERR_POLICY;
+    }
+    return OK;
+}
+
+RESULT cas_limits_check_workers(struct cas *c, uint32_t workers, struct explain *why)
+{
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        const struct cluster_member *m = &c->cluster.members[i];
+        const struct cas_claim *claim = cas_find_claim(c, m->incarnation);
+
+        if (claim != NULL) {
+            TRY(check_node_workers(c, m->node, claim, workers, why));
+        }
+    }
+    return OK;
+}
+
+RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, uint32_t workers,
+                              bool uses_hash_tags, struct explain *why)
+{
+    const uint64_t need = sizes_enclave_for_groups(groups_n, workers);
+    const bool adds_workers = workers > c->cluster.shards;
 
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);
@@ -232,9 +274,10 @@ RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, bool uses_hash_t
         }
         if (has < need) {
             explain(why,
-                    "%u groups need %llu MiB of enclave_memory, and node %u runs with %llu; choose "
+                    "%u %s need %llu MiB of enclave_memory, and node %u runs with %llu; choose "
                     "fewer, or add --enclave-memory",
-                    groups_n, mib(need), c->cluster.members[i].node, mib(has));
+                    adds_workers ? workers : groups_n, adds_workers ? "workers" : "groups",
+                    mib(need), c->cluster.members[i].node, mib(has));
             return ERR_POLICY;
         }
     }

@@ -280,6 +280,7 @@ static bool read_beginning(struct cas_turn *t, struct cluster *ret)
         return false;
     }
     if (ret->groups_n == t->c->cluster.groups_n && ret->shards == t->c->cluster.shards) {
+        ret->shards_first = t->c->cluster.shards_first;
         ret->groups_first = t->c->cluster.groups_first; /* Older clients may still be running. */
     }
     return true;

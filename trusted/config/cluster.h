@@ -33,6 +33,7 @@ struct cluster_member {
     char address[HOST_MAX_LEN + 1];
     uint16_t control_port; /* TCP */
     uint16_t data_port;    /* UDP port of shard 0; shard s is data_port + s */
+    uint32_t threads;      /* GROW-21: if they are fewer than the shards; else 0 */
 };
 
 /* Who holds the keys of a group of slots (common/slots.h): sets of places among the members. */
@@ -58,6 +59,8 @@ struct cluster {
     uint32_t replication_factor; /* voters of a group that are wanted; while members come and go,
                                     not yet had */
     uint32_t shards;
+    uint32_t shards_first; /* GROW-19: before the first split of shards; 0: there was none */
+    uint32_t shards_into;  /* GROW-13: their number after a split that is due; else 0 */
     uint32_t datagram_bytes;
     uint32_t value_max;
     uint64_t enclave_memory; /* per node */
@@ -78,6 +81,7 @@ struct cluster {
 struct node_memory {
     uint64_t enclave, host;
     uint64_t enclave_max, sum_max;
+    uint32_t workers_max; /* that it could run; 0: any number */
 };
 
 /* One line that says what, where, why and what to do. */
@@ -121,6 +125,43 @@ static inline bool cluster_split_fits(uint32_t first, uint32_t groups_n, uint32_
 {
     return groups_n > first && groups_n <= GROUPS_MAX && groups_n % first == 0 &&
            (groups_n % shards == 0 || shards % groups_n == 0);
+}
+
+_Static_assert((int)SHARDS_MAX == (int)GROUPS_MAX, "one rule serves for both");
+
+/* GROW-19: whether these shards can be split into `shards_n`, given the groups. */
+static inline bool cluster_shards_fit(uint32_t first, uint32_t shards_n, uint32_t groups_n)
+{
+    return cluster_split_fits(first, shards_n, groups_n);
+}
+
+/* The shards as clients before release 0.8 read them in the configuration. A member needs no more
+ * ports than that. */
+static inline uint32_t cluster_first_shards(const struct cluster *c)
+{
+    return c->shards_first != 0 ? c->shards_first : c->shards;
+}
+
+static inline bool cluster_is_split_due(const struct cluster *c)
+{
+    return c->split_into != 0 || c->shards_into != 0;
+}
+
+/* The worker threads of the member at this place. */
+static inline uint32_t cluster_threads(const struct cluster *c, uint32_t place)
+{
+    return c->members[place].threads != 0 ? c->members[place].threads : c->shards;
+}
+
+/* The places of the members that run several shards on one thread (bit = place). */
+static inline uint32_t cluster_sharing_members(const struct cluster *c)
+{
+    uint32_t set = 0;
+
+    for (uint32_t i = 0; i < c->members_n; i++) {
+        set |= (uint32_t)(c->members[i].threads != 0) << i;
+    }
+    return set;
 }
 
 /* Whether the slot of a key decides where it is stored. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Writes the text that cluster_parse.c reads. Clients and gateways do not link it. */
+#include "common/arithmetic.h"
 #include "common/hex.h"
 #include "trusted/config/cluster.h"
 #include "trusted/config/eviction_text.h"
@@ -68,6 +69,37 @@ static bool format_groups(FILE *f, const struct cluster *c)
     return !failed && fprintf(f, "\"\n") >= 0;
 }
 
+/* GROW-19: older clients divide this by the first number of shards, to limit their requests. */
+static uint64_t first_enclave_memory(const struct cluster *c)
+{
+    const uint64_t least = UINT64_C(8) << 20;
+
+    if (c->shards_first == 0) {
+        return c->enclave_memory;
+    }
+    return greater(least, c->enclave_memory / c->shards * c->shards_first);
+}
+
+static bool format_split_shards(FILE *f, const struct cluster *c)
+{
+    const uint32_t sharing = cluster_sharing_members(c);
+    char enclave[32];
+    bool failed = false;
+
+    if (c->shards_first != 0) {
+        failed |= fprintf(f, "#@%d split_shards: %u\n#@%d split_enclave_memory: %s\n", LEVEL_0_8,
+                          c->shards, LEVEL_0_8, format_size(c->enclave_memory, enclave)) < 0;
+    }
+    if (c->shards_into != 0) {
+        failed |= fprintf(f, "#@%d split_shards_into: %u\n", LEVEL_0_8, c->shards_into) < 0;
+    }
+    if (sharing != 0) {
+        failed |= fprintf(f, "#@%d sharing_members: %u\n#@%d sharing_threads: %u\n", LEVEL_0_8,
+                          sharing, LEVEL_0_8, c->members[__builtin_ctz(sharing)].threads) < 0;
+    }
+    return !failed;
+}
+
 char *cluster_format(const struct cluster *c)
 {
     char hex[2 * CLUSTER_ID_LEN + 1];
@@ -86,9 +118,10 @@ char *cluster_format(const struct cluster *c)
                 "version: 1\ncluster: \"%s\"\nname: \"%s\"\nepoch: %llu\n"
                 "replication_factor: %u\nshards: %u\ndatagram_bytes: %u\nvalue_max: %s\n"
                 "enclave_memory: %s\nhost_memory: %s\nmembers:\n",
-                hex, c->name, (unsigned long long)c->epoch, c->replication_factor, c->shards,
-                c->datagram_bytes, format_size(c->value_max, value_max),
-                format_size(c->enclave_memory, enclave), format_size(c->host_memory, host)) < 0;
+                hex, c->name, (unsigned long long)c->epoch, c->replication_factor,
+                cluster_first_shards(c), c->datagram_bytes, format_size(c->value_max, value_max),
+                format_size(first_enclave_memory(c), enclave),
+                format_size(c->host_memory, host)) < 0;
     for (uint32_t i = 0; i < c->members_n && i < CLUSTER_MAX; i++) {
         const struct cluster_member *m = &c->members[i];
 
@@ -118,6 +151,7 @@ char *cluster_format(const struct cluster *c)
         failed |= fprintf(f, "#@%d split_into: %u\n", cluster_is_divided(c) ? LEVEL_0_6 : LEVEL_0_5,
                           c->split_into) < 0;
     }
+    failed |= !format_split_shards(f, c);
     if (c->uses_hash_tags) {
         failed |= fprintf(f, "#@%d hash_tags: yes\n", LEVEL_0_6) < 0;
     }

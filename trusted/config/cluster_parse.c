@@ -24,6 +24,8 @@ struct raw {
     char *datagram_bytes, *value_max, *enclave_memory, *host_memory, *level, *data_since;
     char *return_successors, *return_sources, *return_groups, *split_groups, *split_into;
     char *eviction, *hash_tags, *require_post_quantum;
+    char *split_shards, *split_enclave_memory, *split_shards_into, *sharing_members,
+        *sharing_threads;
     struct raw_member *members;
     struct raw_group *groups;
     uint32_t members_count, groups_count;
@@ -71,6 +73,11 @@ static const cyaml_schema_field_t cluster_fields[] = {
     TEXT(return_groups, CYAML_FLAG_OPTIONAL, raw),
     TEXT(split_groups, CYAML_FLAG_OPTIONAL, raw),
     TEXT(split_into, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(split_shards, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(split_enclave_memory, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(split_shards_into, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(sharing_members, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(sharing_threads, CYAML_FLAG_OPTIONAL, raw),
     TEXT(hash_tags, CYAML_FLAG_OPTIONAL, raw),
     TEXT(require_post_quantum, CYAML_FLAG_OPTIONAL, raw),
     TEXT(eviction, CYAML_FLAG_OPTIONAL, raw),
@@ -333,6 +340,61 @@ static enum err get_due_split(const struct schema *s, const char *text, struct c
     return OK;
 }
 
+/* GROW-19: these take the place of `shards` and `enclave_memory`. */
+static enum err get_split_shards(const struct schema *s, const struct raw *r, struct cluster *c)
+{
+    if (r->split_shards == NULL) {
+        return OK;
+    }
+    c->shards_first = c->shards;
+    TRY(schema_get_u32(
+        s, &(struct schema_number){"split_shards", r->split_shards, 2, SHARDS_MAX, false},
+        &c->shards));
+    if (c->level < LEVEL_0_8 || !cluster_shards_fit(c->shards_first, c->shards, c->groups_n)) {
+        return schema_refuse(s, "split_shards", r->split_shards, "only what the CAS has written");
+    }
+    return schema_get_number(s,
+                             &(struct schema_number){"split_enclave_memory",
+                                                     r->split_enclave_memory, c->enclave_memory,
+                                                     c->shards * ENCLAVE_MEMORY_SHARD_MAX, true},
+                             &c->enclave_memory);
+}
+
+/* GROW-13 */
+static enum err get_due_shards(const struct schema *s, const char *text, struct cluster *c)
+{
+    TRY(schema_get_u32(s, &(struct schema_number){"split_shards_into", text, 2, SHARDS_MAX, false},
+                       &c->shards_into));
+    if (c->shards_into != 0 && (c->level < LEVEL_0_8 || c->split_into != 0 ||
+                                !cluster_shards_fit(c->shards, c->shards_into, c->groups_n))) {
+        return schema_refuse(s, "split_shards_into", text, "only what the CAS has written");
+    }
+    return OK;
+}
+
+/* GROW-21 */
+static enum err get_sharing(const struct schema *s, const struct raw *r, struct cluster *c)
+{
+    const uint64_t places = (UINT64_C(1) << c->members_n) - 1;
+    uint32_t sharing = 0, threads = 0;
+
+    TRY(schema_get_u32(
+        s, &(struct schema_number){"sharing_members", r->sharing_members, 1, places, false},
+        &sharing));
+    TRY(schema_get_u32(
+        s, &(struct schema_number){"sharing_threads", r->sharing_threads, 1, SHARDS_MAX, false},
+        &threads));
+    if (sharing != 0 && (c->shards_first == 0 || threads == 0 ||
+                         !cluster_shards_fit(threads, c->shards, c->groups_n))) {
+        return schema_refuse(s, "sharing_members", r->sharing_members,
+                             "only what the CAS has written");
+    }
+    for (uint32_t i = 0; i < c->members_n; i++) {
+        c->members[i].threads = (sharing >> i & 1) != 0 ? threads : 0;
+    }
+    return OK;
+}
+
 static enum err get_return(const struct schema *s, const struct raw *r, struct cluster *c)
 {
     const uint64_t places = (UINT64_C(1) << c->members_n) - 1;
@@ -404,6 +466,9 @@ static enum err get_cluster(struct schema *s, const struct raw *r, struct cluste
     TRY(get_groups(s, r, &c));
     TRY(get_split(s, r, &c));
     TRY(get_due_split(s, r->split_into, &c));
+    TRY(get_split_shards(s, r, &c));
+    TRY(get_due_shards(s, r->split_shards_into, &c));
+    TRY(get_sharing(s, r, &c));
     TRY(get_flag(s, "hash_tags", r->hash_tags, &c.uses_hash_tags));
     TRY(get_flag(s, "require_post_quantum", r->require_post_quantum, &c.requires_post_quantum));
     TRY(get_return(s, r, &c));

@@ -113,8 +113,8 @@ bool control_take_indices(struct control *c, struct stream *s, uint32_t reserve)
 
     s->index_n =
         control_is_bound_to_groups(c, s) && k->groups_n > k->shards ? k->groups_n : k->shards;
-    for (uint32_t i = 0; i < k->shards; i++) {
-        if (c->pools[i].free_n < reserve + s->index_n / k->shards) {
+    for (uint32_t i = 0; i < c->threads; i++) {
+        if (c->pools[i].free_n < reserve + s->index_n / c->threads) {
             return false;
         }
     }

@@ -82,8 +82,9 @@ struct control_action {
     /* DIAL, SESSION_OPEN of a replica: place among the cluster's members. SESSION_OPEN of a client:
      * a hash of its name. */
     uint8_t member;
-    bool with_keys; /* REPORT: the owner asks for the hot keys, too */
-    uint32_t shard, index;
+    bool with_keys;             /* REPORT: the owner asks for the hot keys, too */
+    uint32_t shard, index;      /* `shard` counts our threads, which may be fewer (GROW-20). */
+    uint8_t cluster_shard;      /* SESSION_OPEN: the shard of the cluster that the session is for */
     enum control_role role;     /* SESSION_OPEN */
     struct access access;       /* SESSION_OPEN of a client: what it may do */
     enum log_access log_access; /* wherever `access` is set */
@@ -154,6 +155,8 @@ RESULT control_configure(struct control *c, uint64_t now_ns, struct bytes text, 
 const struct cluster *control_cluster(const struct control *c);
 uint8_t control_self(const struct control *c);
 
+/* The connected clients that have sessions. */
+uint32_t control_clients(const struct control *c);
 /* GROW-16: the connected clients that know no hash tags. */
 uint32_t control_old_clients(const struct control *c);
 /* The Unix time at which the first certificate of a connected client expires; 0 without clients. */

@@ -197,14 +197,15 @@ static uint8_t account_of(const char *client)
     return (uint8_t)siphash(key, (struct bytes){(const uint8_t *)client, strlen(client)});
 }
 
-/* Queues one SESSION_OPEN; takes the secrets out of *p. */
-static void open_session(struct control *c, struct stream *s, uint32_t shard,
+/* Queues SESSION_OPEN for session i of the stream; takes the secrets out of *p. */
+static void open_session(struct control *c, struct stream *s, uint32_t i,
                          struct rpc_session_params *p)
 {
     struct queued *e = control_queue_add(c, CONTROL_ACT_SESSION_OPEN);
 
     e->stream = s->id;
-    e->shard = shard;
+    e->shard = control_shard_of(c, s, i);
+    e->cluster_shard = (uint8_t)(i * c->cluster.shards / s->index_n);
     e->index = p->index;
     e->member = s->member;
     e->role = s->role;
@@ -257,9 +258,12 @@ static void go_live(struct control *c, struct stream *s)
 }
 
 /* RPC-34: the index that a member has chosen for a shard says whether that has its own port. */
-static uint16_t port_of(const struct cluster_member *m, uint32_t shard, uint32_t index)
+static uint16_t port_of(const struct cluster *c, uint32_t place, uint32_t shard, uint32_t index)
 {
-    return (uint16_t)(m->data_port + ((index & INDEX_SHARED_PORT) != 0 ? 0 : shard));
+    const uint32_t thread = shard * cluster_threads(c, place) / c->shards;
+
+    return (uint16_t)(c->members[place].data_port +
+                      ((index & INDEX_SHARED_PORT) != 0 ? 0 : thread));
 }
 
 /* CTL-6, CTL-7: the acceptor's end of every session of a stream. False: refused. */
@@ -290,7 +294,7 @@ static bool open_sessions(struct control *c, struct stream *s, const struct cont
         p[i].replay_bits = is_replica ? REPLAY_BITS_PEER : REPLAY_BITS_CLIENT;
         if (is_replica) {
             p[i].addr = c->addr[s->member];
-            p[i].addr.port = port_of(&c->c.cluster->members[s->member], i, hello->index[i]);
+            p[i].addr.port = port_of(&c->cluster, s->member, i, hello->index[i]);
         }
         err = tls_export(s->tls, &b, &p[i].recv, &p[i].send);
     }
@@ -300,7 +304,7 @@ static bool open_sessions(struct control *c, struct stream *s, const struct cont
         return false;
     }
     for (uint32_t i = 0; i < s->index_n; i++) {
-        open_session(c, s, control_shard_of(c, s, i), &p[i]);
+        open_session(c, s, i, &p[i]);
     }
     return true;
 }
@@ -322,7 +326,7 @@ static void welcome(struct control *c, struct stream *s)
     memcpy(m.boot, c->c.boot, sizeof(m.boot));
     for (uint32_t i = 0; i < m.shards_n; i++) {
         m.index[i] = s->index[i];
-        m.port[i] = port_of(self, i * cluster->shards / m.shards_n, m.index[i]);
+        m.port[i] = port_of(cluster, c->self, i * cluster->shards / m.shards_n, m.index[i]);
     }
     if (frames_send(s->tls, &m) != OK) {
         control_end(c, s);
@@ -403,7 +407,7 @@ void control_admit_dialed(struct control *c, struct stream *s)
         return;
     }
     for (uint32_t i = 0; i < c->c.cluster->shards && err == OK; i++) {
-        const unsigned port = port_of(peer, i, m->index[i]);
+        const unsigned port = port_of(&c->cluster, s->member, i, m->index[i]);
 
         if (m->port[i] != port) {
             control_refuse(c, s, ERR_POLICY,

@@ -111,6 +111,11 @@ static void end_clients(struct control *c)
     }
 }
 
+uint32_t control_clients(const struct control *c)
+{
+    return c->clients_n;
+}
+
 uint32_t control_old_clients(const struct control *c)
 {
     uint32_t n = 0;
@@ -218,6 +223,17 @@ static void fence(struct control *c, const struct cluster *next)
     CHECK(e->text != NULL);
 }
 
+/* GROW-21 */
+static RESULT check_threads(const struct control *c, const struct cluster *next, uint8_t self,
+                            struct explain *why)
+{
+    if (cluster_threads(next, self) != c->threads) {
+        explain(why, "the configuration is of another number of shards than our %u", c->threads);
+        return ERR_POLICY;
+    }
+    return OK;
+}
+
 RESULT control_configure(struct control *c, uint64_t now_ns, struct bytes text, struct bytes sig,
                          struct explain *why)
 {
@@ -234,8 +250,8 @@ RESULT control_configure(struct control *c, uint64_t now_ns, struct bytes text, 
         return ERR_POLICY;
     }
     TRY(cluster_check(text, sig, ca, &next, why));
-    if (memcmp(next.id, c->cluster.id, sizeof(next.id)) != 0 || next.shards != c->cluster.shards) {
-        explain(why, "the configuration is of another cluster, or of another number of shards");
+    if (memcmp(next.id, c->cluster.id, sizeof(next.id)) != 0) {
+        explain(why, "the configuration is of another cluster");
         return ERR_POLICY;
     }
     if (next.epoch <= c->cluster.epoch || c->fenced) {
@@ -250,6 +266,7 @@ RESULT control_configure(struct control *c, uint64_t now_ns, struct bytes text, 
     self = find_us(c, &next);
     if (self != NO_MEMBER) { /* a replaced member stops, whatever the level has become */
         TRY(control_check_level(&next, why));
+        TRY(check_threads(c, &next, self, why));
         control_keep_config(c, text, sig);
         tell_dialers(c);
     }
@@ -258,7 +275,7 @@ RESULT control_configure(struct control *c, uint64_t now_ns, struct bytes text, 
         fence(c, &next);
         return OK;
     }
-    if (next.groups_n != c->cluster.groups_n) {
+    if (next.groups_n != c->cluster.groups_n || next.shards != c->cluster.shards) {
         end_clients(c);
     }
     move_members(c, &next);

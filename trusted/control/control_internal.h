@@ -111,7 +111,7 @@ struct member {
 struct queued {
     enum control_action_kind kind;
     uint32_t stream, shard, index;
-    uint8_t member;
+    uint8_t member, cluster_shard;
     enum control_role role;
     struct access access;
     enum log_access log_access;
@@ -135,7 +135,8 @@ struct control {
     char *ca_pem; /* heap */
     size_t ca_pem_n;
     bool fenced;
-    uint8_t self; /* our place among the members */
+    uint8_t self;     /* our place among the members */
+    uint32_t threads; /* Each has a pool of indices. */
     struct abi_addr addr[CLUSTER_MAX];
     struct member members[CLUSTER_MAX];
     struct index_pool pools[SHARDS_MAX];
@@ -218,10 +219,10 @@ void control_end(struct control *c, struct stream *s);
 struct stream *control_stream(struct control *c, uint32_t id);
 void control_stream_free(struct control *c, struct stream *s);
 /* Takes an index of every shard for a stream; false when a pool would go below `reserve`. */
-/* The shard that has this session of the stream. */
+/* The thread that has this session of the stream. */
 static inline uint32_t control_shard_of(const struct control *c, const struct stream *s, uint32_t i)
 {
-    return i * c->c.cluster->shards / s->index_n;
+    return i * c->threads / s->index_n;
 }
 
 /* GROW-10: whether each session of this stream is for one group. */

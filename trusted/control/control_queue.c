@@ -57,6 +57,7 @@ bool control_queue_take(struct control *c, struct control_action *ret)
         .stream = e->stream,
         .member = e->member,
         .shard = e->shard,
+        .cluster_shard = e->cluster_shard,
         .index = e->index,
         .role = e->role,
         .with_keys = e->with_keys,

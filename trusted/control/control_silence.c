@@ -51,33 +51,40 @@ void control_client_due(struct control *c, struct stream *s)
     }
 }
 
+static bool has_session_among(const struct control *c, const struct stream *s, uint32_t shard,
+                              const uint64_t *places)
+{
+    for (uint32_t k = 0; s != NULL && s->has_sessions && k < s->index_n; k++) {
+        const uint32_t place = s->index[k] & INDEX_SLOT_MASK;
+
+        if (control_shard_of(c, s, k) == shard && (places[place / 64] >> place % 64 & 1) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void control_heard(struct control *c, uint64_t now_ns, uint32_t shard, const uint64_t *places)
 {
-    CHECK(shard < c->c.cluster->shards);
+    CHECK(shard < c->threads);
     control_set_time(c, now_ns);
     for (uint32_t i = 0; i < c->streams_end; i++) {
         struct stream *s = c->streams[i];
 
-        for (uint32_t k = 0;
-             s != NULL && s->has_sessions && s->role == ROLE_CLIENT && k < s->index_n; k++) {
-            uint32_t place = s->index[k] & INDEX_SLOT_MASK;
-
-            if (control_shard_of(c, s, k) == shard && (places[place / 64] >> place % 64 & 1) != 0) {
-                s->heard_ns = c->now_ns;
-            }
+        if (has_session_among(c, s, shard, places) && s->role == ROLE_CLIENT) {
+            s->heard_ns = c->now_ns;
         }
     }
 }
 
 void control_unopened(struct control *c, uint64_t now_ns, uint32_t shard, const uint64_t *places)
 {
-    CHECK(shard < c->c.cluster->shards);
+    CHECK(shard < c->threads);
     control_set_time(c, now_ns);
     for (uint32_t i = 0; i < c->streams_end; i++) {
         struct stream *s = c->streams[i];
-        uint32_t place = s == NULL ? 0 : s->index[shard] & INDEX_SLOT_MASK;
 
-        if (s != NULL && s->has_sessions && (places[place / 64] >> place % 64 & 1) != 0) {
+        if (has_session_among(c, s, shard, places)) {
             control_refuse(c, s, ERR_FULL,
                            "worker %u had no enclave memory for the session; it is tried again",
                            shard);

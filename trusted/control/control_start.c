@@ -70,6 +70,7 @@ RESULT control_init(const struct control_config *k, struct control **ret, struct
     c->cluster = *k->cluster;
     c->c.cluster = &c->cluster;
     c->self = self;
+    c->threads = cluster_threads(k->cluster, self);
     c->first_s = identity_loaded_at_s(k->identity);
     if (k->config.n > 0) {
         control_keep_config(c, k->config, k->config_sig);
@@ -90,9 +91,9 @@ RESULT control_init(const struct control_config *k, struct control **ret, struct
         control_fini(c);
         return ERR_MALFORMED;
     }
-    for (uint32_t i = 0; i < k->cluster->shards; i++) {
+    for (uint32_t i = 0; i < c->threads; i++) {
         CHECK(index_pool_init(&c->pools[i], c->c.sessions_max, c->c.index_key));
-        c->pools[i].shard_bits = index_bits_of_shard(i, k->cluster->shards, k->shares_port);
+        c->pools[i].shard_bits = index_bits_of_shard(i, c->threads, k->shares_port);
     }
     *ret = c;
     return OK;

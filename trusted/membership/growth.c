@@ -19,13 +19,23 @@ struct cluster *register_configure(struct config_register *r)
     return r->phase == REGISTER_PENDING ? &r->next : &r->current;
 }
 
-static RESULT refuse_number(const struct cluster *c, uint32_t groups_n, struct explain *why)
+/* Older clients check the groups against the first number of shards (GROW-19). */
+static bool groups_fit(const struct cluster *c, uint32_t groups_n)
+{
+    return cluster_split_fits(c->groups_n, groups_n, c->shards) &&
+           cluster_split_fits(c->groups_n, groups_n, cluster_first_shards(c));
+}
+
+static RESULT check_groups(const struct cluster *c, uint32_t groups_n, struct explain *why)
 {
     char list[4 * GROUPS_MAX] = "";
     size_t n = 0;
 
+    if (groups_fit(c, groups_n)) {
+        return OK;
+    }
     for (uint32_t i = c->groups_n; i <= GROUPS_MAX; i++) {
-        if (cluster_split_fits(c->groups_n, i, c->shards)) {
+        if (groups_fit(c, i)) {
             n += (size_t)snprintf(list + n, sizeof(list) - n, " %u", i);
         }
     }
@@ -37,6 +47,55 @@ static RESULT refuse_number(const struct cluster *c, uint32_t groups_n, struct e
             : n > 60 ? " 2 to 64"
                      : list);
     return ERR_USAGE;
+}
+
+RESULT register_check_shards(const struct cluster *c, uint32_t shards_n, struct explain *why)
+{
+    char list[4 * SHARDS_MAX] = "";
+    const char *possible = list;
+    size_t n = 0;
+
+    if (c->level < LEVEL_0_8) {
+        explain(why, "nodes can get more workers once all of them run release 0.8 or later; finish "
+                     "'avocado upgrade' first");
+        return ERR_POLICY;
+    }
+    if (c->groups_n == 0) {
+        explain(why, "a cluster has at least one group");
+        return ERR_USAGE;
+    }
+    if (cluster_shards_fit(c->shards, shards_n, c->groups_n)) {
+        return OK;
+    }
+    for (uint32_t i = c->shards; i <= SHARDS_MAX; i++) {
+        if (cluster_shards_fit(c->shards, i, c->groups_n)) {
+            n += (size_t)snprintf(list + n, sizeof(list) - n, " %u", i);
+        }
+    }
+    if (n == 0) {
+        possible = " none";
+    } else if (c->shards == 1 && c->groups_n == 1) {
+        possible = " 2 to 64";
+    }
+    explain(why,
+            "%u workers cannot become %u: their number only grows, to at most %d, and is a "
+            "multiple of the present one and a multiple or divisor of the %u groups; possible:%s",
+            c->shards, shards_n, SHARDS_MAX, c->groups_n, possible);
+    return ERR_USAGE;
+}
+
+/* GROW-21: every member keeps the threads that it has. */
+static void divide_shards(struct config_register *r)
+{
+    struct cluster *next = register_configure(r);
+
+    CHECK(next != NULL && cluster_sharing_members(next) == 0);
+    for (uint32_t i = 0; i < next->members_n; i++) {
+        next->members[i].threads = next->shards;
+    }
+    next->shards_first = cluster_first_shards(next);
+    next->shards = next->shards_into;
+    next->shards_into = 0;
 }
 
 /* The current configuration is divided too. Nobody gets it any more, and so all rules go on
@@ -76,7 +135,7 @@ static void forget_reports_of_voters(struct config_register *r)
 
 bool register_split_if_due(struct config_register *r)
 {
-    if (r->current.split_into == 0 || r->lost != 0 || register_moves(r).groups != 0) {
+    if (!cluster_is_split_due(&r->current) || r->lost != 0 || register_moves(r).groups != 0) {
         return false;
     }
     for (uint32_t g = 0; g < r->current.groups_n; g++) {
@@ -85,7 +144,11 @@ bool register_split_if_due(struct config_register *r)
         }
     }
     forget_reports_of_voters(r);
-    divide(r, r->current.split_into);
+    if (r->current.shards_into != 0) {
+        divide_shards(r);
+    } else {
+        divide(r, r->current.split_into);
+    }
     return true;
 }
 
@@ -107,6 +170,42 @@ static RESULT check_new_hash_tags(const struct cluster *c, struct explain *why)
     return OK;
 }
 
+/* `what` is about to be split. */
+static RESULT check_ready(const struct config_register *r, const char *what, struct explain *why)
+{
+    if (r->phase != REGISTER_ACTIVE || r->current.returning.heirs != 0 ||
+        register_health(r) != REGISTER_HEALTH_WHOLE) {
+        explain(why, "%s are split only while the cluster is whole; see 'avocado status'", what);
+        return ERR_POLICY;
+    }
+    if (cluster_sharing_members(&r->current) != 0) {
+        explain(why,
+                "%s cannot be split before every node runs its %u workers; finish 'avocado grow "
+                "--workers %u' first",
+                what, r->current.shards, r->current.shards);
+        return ERR_POLICY;
+    }
+    return OK;
+}
+
+RESULT register_split_shards(struct config_register *r, uint32_t shards_n, bool wants_hash_tags,
+                             struct explain *why)
+{
+    struct cluster *next;
+
+    TRY(register_check_shards(&r->current, shards_n, why));
+    if (wants_hash_tags && !r->current.uses_hash_tags) {
+        TRY(check_new_hash_tags(&r->current, why));
+    }
+    TRY(check_ready(r, "workers", why));
+    next = register_configure(r);
+    CHECK(next != NULL); /* The cluster is whole. */
+    next->shards_into = shards_n;
+    next->uses_hash_tags |= wants_hash_tags;
+    forget_reports_of_voters(r);
+    return OK;
+}
+
 RESULT register_split(struct config_register *r, uint32_t groups_n, bool wants_hash_tags,
                       struct explain *why)
 {
@@ -117,15 +216,9 @@ RESULT register_split(struct config_register *r, uint32_t groups_n, bool wants_h
                      "'avocado upgrade' first");
         return ERR_POLICY;
     }
-    if (!cluster_split_fits(c->groups_n, groups_n, c->shards)) {
-        return refuse_number(c, groups_n, why);
-    }
+    TRY(check_groups(c, groups_n, why));
     TRY(wants_hash_tags && !c->uses_hash_tags ? check_new_hash_tags(c, why) : OK);
-    if (r->phase != REGISTER_ACTIVE || c->returning.heirs != 0 ||
-        register_health(r) != REGISTER_HEALTH_WHOLE) {
-        explain(why, "groups are split only while the cluster is whole; see 'avocado status'");
-        return ERR_POLICY;
-    }
+    TRY(check_ready(r, "groups", why));
     if (cluster_may_stage(c)) { /* GROW-13 */
         struct cluster *next = register_configure(r);
 

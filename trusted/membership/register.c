@@ -152,6 +152,7 @@ static void begin_whole(struct config_register *k, const struct cluster *first, 
         struct cluster_member *m = &k->current.members[i];
 
         m->incarnation = register_new_incarnation(k);
+        m->threads = 0;
         k->wishes[i].node = m->node;
         memcpy(k->wishes[i].address, m->address, sizeof(m->address));
         k->wishes[i].control_port = m->control_port;
@@ -299,7 +300,7 @@ void register_on_copied(struct config_register *r, uint32_t incarnation, uint64_
         const struct cluster_group *c = &r->current.groups[i];
         struct register_group *g = &r->groups[i];
         /* GROW-13: a voter that is only ready for a split must not make the group settled. */
-        const bool heeds_voters = r->current.split_into == 0 || g->settled || c->settle ||
+        const bool heeds_voters = !cluster_is_split_due(&r->current) || g->settled || c->settle ||
                                   r->current.returning.heirs != 0;
 
         if ((groups >> i & 1) == 0 || (g->copied & register_bit(here)) != 0 ||
@@ -352,7 +353,7 @@ static RESULT check_place(const struct config_register *r, const struct register
                           uint32_t leaves, struct explain *why)
 {
     const struct cluster *const both[] = {&r->current, &r->next};
-    uint32_t shards = r->current.shards, other = 0;
+    uint32_t shards = cluster_first_shards(&r->current), other = 0;
 
     for (uint32_t i = 0; i < r->wishes_n; i++) {
         const struct register_wish *k = &r->wishes[i];

@@ -46,7 +46,7 @@ enum register_health register_health(const struct config_register *r)
         return REGISTER_HEALTH_MAJORITY_LOST;
     }
     return r->phase == REGISTER_ACTIVE && r->lost == 0 && r->current.returning.heirs == 0 &&
-                   m.groups == 0 && r->current.split_into == 0 && !register_advance(&probe)
+                   m.groups == 0 && !cluster_is_split_due(&r->current) && !register_advance(&probe)
                ? REGISTER_HEALTH_WHOLE
                : REGISTER_HEALTH_CHANGING;
 }
@@ -207,6 +207,10 @@ static void explain_change(const struct config_register *r, struct explain *ret)
         explain(ret,
                 "waiting for all voters to finish their commits, before the split into %u groups",
                 c->split_into);
+    } else if (c->shards_into != 0) {
+        explain(ret,
+                "waiting for all voters to finish their commits, before the split among %u workers",
+                c->shards_into);
     } else {
         explain(ret, "%u of %u groups of slots have yet to move", register_moves(r).groups,
                 r->current.groups_n);

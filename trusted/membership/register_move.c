@@ -13,10 +13,12 @@ static bool is_at(const struct cluster_member *m, const struct cluster_member *o
 /* Whether another member than `node` has one of these ports. */
 static bool is_taken(const struct cluster *c, const struct cluster_member *at, uint32_t node)
 {
+    const uint32_t ports = cluster_first_shards(c);
+
     for (const struct cluster_member *m = c->members; m < c->members + c->members_n; m++) {
         if (m->node != node && strcmp(m->address, at->address) == 0 &&
-            (m->control_port == at->control_port || (m->data_port < at->data_port + c->shards &&
-                                                     at->data_port < m->data_port + c->shards))) {
+            (m->control_port == at->control_port ||
+             (m->data_port < at->data_port + ports && at->data_port < m->data_port + ports))) {
             return true;
         }
     }

@@ -46,9 +46,11 @@ static void succeed(struct config_register *r, uint32_t places)
     for (; places != 0; places &= places - 1) {
         struct cluster_member *m = &r->next.members[__builtin_ctz(places)];
         const struct register_wish *w = register_wish_find(r, m->node);
+        const uint32_t threads = m->threads;
 
         *m = w == NULL ? *m : register_member(w, 0); /* it may come back at another address */
         m->incarnation = register_new_incarnation(r);
+        m->threads = threads; /* GROW-21: its disk has a journal for each of them. */
     }
     register_separate(r);
 }

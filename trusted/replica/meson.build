@@ -12,6 +12,7 @@ replica_sources = files(
     'replica_read.c',
     'replica_relay.c',
     'replica_replay.c',
+    'replica_shards.c',
     'replica_snapshot.c',
     'replica_space.c',
     'replica_split.c',

@@ -13,50 +13,65 @@ static bool has_rules(const struct replica_peer *p)
     return p->kind == REPLICA_PEER_CLIENT && p->access != NULL && p->access->rules_n > 0;
 }
 
-static uint64_t user_of(const struct replica_peer *p)
+static uint64_t user_of(const struct replica_peer *p, uint8_t shard, uint32_t level)
 {
-    return (has_rules(p) ? REPLICA_HAS_RULES : 0) | (uint64_t)p->kind << 8 | p->member;
+    const bool is_old_client = p->kind == REPLICA_PEER_CLIENT && level < LEVEL_0_8;
+
+    return replica_user_of_shard(shard) | (is_old_client ? REPLICA_IS_BEFORE_0_8 : 0) |
+           (has_rules(p) ? REPLICA_HAS_RULES : 0) | (uint64_t)p->kind << 8 | p->member;
 }
 
 /* ---- events of the transport ---- */
 
-void replica_set_member_up(struct replica *r, uint8_t member, bool up)
+void replica_set_member_up(struct replica *r, uint8_t shard, uint8_t member, bool up)
 {
-    if (r->member_up[member] == up) {
+    struct replica_peers *peers = &r->shards.peers[shard];
+
+    if (peers->member_up[member] == up) {
         return;
     }
-    r->member_up[member] = up;
+    peers->member_up[member] = up;
     if (!up) {
         replica_lazy_send(r); /* None may stay for a later session. */
-        replica_errands_drop(r, member);
+        replica_errands_drop(r, shard, member);
     } else {
-        replica_absence_owe(r, member);
+        replica_absence_owe(r, shard, member);
     }
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {
-        if (r->groups[i] != NULL) {
+        if (r->groups[i] != NULL && r->groups[i]->shard == shard) {
             replica_group_peer(r->groups[i], member, up);
         }
     }
 }
 
-static void lose_member(struct replica *r, uint8_t member)
+static void lose_member(struct replica *r, uint8_t shard, uint8_t member)
 {
-    r->member_session[member] = 0;
-    r->member_bond[member] = 0;
+    r->shards.peers[shard].member_session[member] = 0;
+    r->shards.peers[shard].member_bond[member] = 0;
     replica_bundle_drop(r, member);
-    replica_set_member_up(r, member, false);
+    replica_set_member_up(r, shard, member, false);
 }
 
 static NOINLINE void on_closed(struct replica *r, const struct rpc_event *e)
 {
+    const uint8_t shard = replica_shard_of(e->user), member = replica_member_of(e->user);
+
     replica_watches_end_session(r, e->session);
     rpc_session_close(r->rpc, e->session, false);
     if ((e->user & REPLICA_HAS_RULES) != 0) {
         replica_access_drop(r, e->session);
     }
-    if (replica_is_member(e->user) &&
-        replica_follow_ended(r, replica_member_of(e->user), e->session)) {
-        lose_member(r, replica_member_of(e->user));
+    if (replica_is_member(e->user) && replica_follow_ended(r, shard, member, e->session)) {
+        lose_member(r, shard, member);
+    }
+}
+
+static NOINLINE void on_up_or_down(struct replica *r, const struct rpc_event *e)
+{
+    const uint8_t shard = replica_shard_of(e->user), member = replica_member_of(e->user);
+
+    if (replica_is_member(e->user) && r->shards.peers[shard].member_session[member] == e->session) {
+        replica_set_member_up(r, shard, member, e->kind == RPC_EVENT_UP);
     }
 }
 
@@ -116,10 +131,7 @@ static void on_event(struct replica *r, const struct rpc_event *e)
         break;
     case RPC_EVENT_DOWN:
     case RPC_EVENT_UP:
-        if (replica_is_member(e->user) &&
-            r->member_session[replica_member_of(e->user)] == e->session) {
-            replica_set_member_up(r, replica_member_of(e->user), e->kind == RPC_EVENT_UP);
-        }
+        on_up_or_down(r, e);
         break;
     case RPC_EVENT_CLOSED:
         on_closed(r, e);
@@ -187,21 +199,22 @@ RESULT replica_session_open(struct replica *r, uint64_t now_ns, const struct rep
                             const struct rpc_session_params *params)
 {
     struct rpc_session_params p = *params;
+    const uint8_t shard = (uint8_t)(peer->shard % r->shards.n);
     uint64_t bond = 0;
-    enum err err = OK;
+    enum err err = replica_shards_reserve(r);
 
     advance(r, now_ns);
-    p.user = user_of(peer);
-    if (peer->kind == REPLICA_PEER_CLIENT && params->user - 1 < r->members.groups_n) {
+    p.user = user_of(peer, shard, p.level);
+    if (peer->kind == REPLICA_PEER_CLIENT && params->user - 1 < r->shards.cluster_groups) {
         p.user |= replica_user_of_group((uint32_t)params->user - 1);
     }
-    if (peer->kind == REPLICA_PEER_MEMBER) {
+    if (err == OK && peer->kind == REPLICA_PEER_MEMBER) {
         bond = replica_bond(&p.send, &p.recv);
         err = meet(r, peer->member);
     }
     if (err == OK && peer->kind == REPLICA_PEER_MEMBER) {
         /* A third session would be forgotten, and its calls outlive the configuration. */
-        replica_follow_close(r, peer->member);
+        replica_follow_close(r, shard, peer->member);
     }
     if (err == OK) {
         err = rpc_session_open(r->rpc, now_ns, &p);
@@ -213,7 +226,7 @@ RESULT replica_session_open(struct replica *r, uint64_t now_ns, const struct rep
         }
     }
     if (err == OK && peer->kind == REPLICA_PEER_MEMBER) {
-        replica_follow_open(r, peer->member, p.index, bond);
+        replica_follow_open(r, shard, peer->member, p.index, bond);
     }
     wipe(&p, sizeof(p));
     return err;
@@ -225,9 +238,11 @@ void replica_session_close(struct replica *r, uint64_t now_ns, uint32_t index)
     replica_watches_end_session(r, index);
     rpc_session_close(r->rpc, index, true);
     replica_access_drop(r, index);
-    for (uint8_t m = 0; m < r->members.members_n; m++) {
-        if (index != 0 && replica_follow_ended(r, m, index)) {
-            lose_member(r, m);
+    for (uint8_t shard = 0; shard < r->shards.peers_n; shard++) {
+        for (uint8_t m = 0; m < r->members.members_n; m++) {
+            if (index != 0 && replica_follow_ended(r, shard, m, index)) {
+                lose_member(r, shard, m);
+            }
         }
     }
     drain(r);
@@ -243,7 +258,7 @@ void replica_receive(struct replica *r, uint64_t now_ns, struct bytes datagram,
     /* Refusals are counted by the transport; there is nobody to tell. */
     if (rpc_receive(r->rpc, now_ns, datagram, from) == OK) {
         drain(r);
-        if (__builtin_expect(r->following != 0, 0)) {
+        if (__builtin_expect(r->following_n != 0, 0)) {
             replica_follow_heard(r);
         }
     }
@@ -291,7 +306,7 @@ void replica_tick(struct replica *r, uint64_t now_ns)
     if (r->watches.due_ns <= now_ns) {
         replica_watches_tick(r);
     }
-    if (r->absence_owed != 0) {
+    if (r->owes_absence) {
         replica_absence_tell(r);
     }
     if (r->disk != NULL) {
@@ -391,7 +406,7 @@ static void take_members(struct replica *r, const struct replica_config *c)
 
     CHECK(m->self < m->members_n && m->members_n <= CLUSTER_MAX);
     CHECK(m->groups_n >= 1 && m->groups_n <= GROUPS_MAX);
-    r->members = *m;
+    replica_shards_follow(r, m, &r->members);
     memcpy(r->rule.cluster_id, c->cluster_id, sizeof(r->rule.cluster_id));
     r->rule.uses_hash_tags = m->uses_hash_tags;
     replica_find_groups(r);
@@ -466,6 +481,7 @@ void replica_fini(struct replica *r)
     replica_access_fini(r);
     replica_fence_fini(r);
     replica_groups_fini(r);
+    replica_shards_fini(r);
     replica_space_fini(r);
     replica_disk_fini(r);
     store_fini(r->store);

@@ -37,6 +37,9 @@ struct replica_members {
     uint32_t groups_first;              /* as in struct cluster */
     bool uses_hash_tags;                /* GROW-14 */
     bool is_split_due;                  /* GROW-13 */
+    uint32_t shards_n;                  /* of the cluster; 0: as in struct replica_config */
+    bool has_split_shards;              /* Their number has grown since the bootstrap (GROW-19). */
+    bool shares_threads;                /* Some member runs several shards on one thread. */
     struct replica_group_members groups[GROUPS_MAX];
     struct {
         uint32_t heirs, sources;
@@ -66,7 +69,7 @@ struct replica_config {
     uint32_t answers_kept;                 /* as in rpc.h */
     uint64_t seed;                         /* jitter only */
     const struct replica_members *members; /* the configuration to begin with; copied */
-    uint32_t shards_n;                     /* of a node */
+    uint32_t shards_n;                     /* of a node: its threads (replica_shards.h) */
     uint8_t cluster_id[SIPHASH_KEY_LEN];   /* the key that hashes keys to slots */
     uint8_t absence_key[SIPHASH_KEY_LEN];  /* TXN-19: the same in all shards; zero: none */
     struct secret store_master;            /* copied */
@@ -83,6 +86,7 @@ struct replica_peer {
     enum replica_peer_kind kind;
     uint8_t member;              /* place of a MEMBER; account of a CLIENT (ONCE-17) */
     const struct access *access; /* of a CLIENT; NULL: everything. Copied */
+    uint8_t shard;               /* which of the cluster's shards the session is for */
 };
 
 /* Sessions that a report shows: all members, and clients while there is room. */
@@ -163,8 +167,8 @@ void replica_session_close(struct replica *r, uint64_t now_ns, uint32_t index);
 
 /* Goes over to another configuration (MEM-4): leaves the old one for good, ends all sessions with
  * members, and begins rounds again. Sessions with the new members come after. Older ones, and the
- * one in force, change nothing. Before one with more groups, all sessions with clients must have
- * been closed (GROW-9). */
+ * one in force, change nothing. Before one with more groups or shards, all sessions with clients
+ * must have been closed (GROW-9). */
 void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replica_members *m);
 
 /* From now on clients are told CLOSED, which means that nothing was done and that others should be

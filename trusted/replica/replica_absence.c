@@ -13,31 +13,42 @@ void replica_absence_init(struct replica *r, const uint8_t key[static SIPHASH_KE
     }
 }
 
-void replica_absence_owe(struct replica *r, uint8_t member)
+void replica_absence_owe(struct replica *r, uint8_t shard, uint8_t member)
 {
     if (r->abd_config.absence != NULL) {
-        r->absence_owed |= UINT32_C(1) << member;
+        r->shards.peers[shard].absence_owed |= UINT32_C(1) << member;
+        r->owes_absence = true;
     }
 }
 
 /* A member that is down is owed the key again when it comes up, as after a rise of the level. */
-void replica_absence_tell(struct replica *r)
+static void tell_peers(struct replica *r, uint8_t shard)
 {
-    uint32_t owed = r->members.level >= LEVEL_0_3 ? r->absence_owed : 0;
+    struct replica_peers *peers = &r->shards.peers[shard];
+    uint32_t owed = r->members.level >= LEVEL_0_3 ? peers->absence_owed : 0;
 
-    for (r->absence_owed = 0; owed != 0; owed &= owed - 1) {
+    for (peers->absence_owed = 0; owed != 0; owed &= owed - 1) {
         const uint8_t member = (uint8_t)__builtin_ctz(owed);
-        struct replica_errand *e =
-            r->member_up[member] ? replica_errand_new(r, member, 1 + SIPHASH_KEY_LEN) : NULL;
+        struct replica_errand *e = peers->member_up[member]
+                                       ? replica_errand_new(r, shard, member, 1 + SIPHASH_KEY_LEN)
+                                       : NULL;
 
         if (e != NULL) {
             e->body[0] = TXN_ABSENCE_MARK;
             memcpy(e->body + 1, r->absence.keys[TXN_ABSENCE_OWN], SIPHASH_KEY_LEN);
             e->len = 1 + SIPHASH_KEY_LEN;
             replica_errand_send(r, e);
-        } else if (r->member_up[member]) {
-            replica_absence_owe(r, member);
+        } else if (peers->member_up[member]) {
+            replica_absence_owe(r, shard, member);
         }
+    }
+}
+
+void replica_absence_tell(struct replica *r)
+{
+    r->owes_absence = false;
+    for (uint8_t shard = 0; shard < r->shards.peers_n; shard++) {
+        tell_peers(r, shard);
     }
 }
 

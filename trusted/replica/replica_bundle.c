@@ -23,7 +23,8 @@ struct single {
 };
 
 struct replica_stage {
-    uint32_t n; /* in `body`; 0 and staged: there is one in `single` */
+    uint32_t n;    /* in `body`; 0 and staged: there is one in `single` */
+    uint8_t shard; /* whose session takes the questions */
     size_t len;
     struct single single;
     uint64_t cookies[BUNDLE_MAX]; /* as the transport knows them */
@@ -66,7 +67,8 @@ static struct replica_call *call_with(struct replica *r, uint8_t member, uint64_
     return call->cookie != 0 && replica_wire_cookie(g, call->cookie) == wire ? call : NULL;
 }
 
-static RESULT send_single(struct replica *r, uint8_t member, const struct single *one)
+static RESULT send_single(struct replica *r, uint8_t member, uint32_t session,
+                          const struct single *one)
 {
     struct rpc_question q = {.cookie = one->cookie,
                              .head_len = (uint8_t)(1 + one->head_n),
@@ -86,7 +88,7 @@ static RESULT send_single(struct replica *r, uint8_t member, const struct single
                                                         .needs_flush = one->needs_flush,
                                                         .key = one->key});
     }
-    TRY(rpc_call(r->rpc, r->now_ns, r->member_session[member], &q, &call->u.call));
+    TRY(rpc_call(r->rpc, r->now_ns, session, &q, &call->u.call));
     call->way = REPLICA_CALL_ALONE;
     return OK;
 }
@@ -111,7 +113,8 @@ static struct replica_bundle *bundle_make(struct replica *r, uint8_t member,
     return b;
 }
 
-static RESULT send_bundle(struct replica *r, uint8_t member, const struct replica_stage *s)
+static RESULT send_bundle(struct replica *r, uint8_t member, uint32_t session,
+                          const struct replica_stage *s)
 {
     struct replica_bundle *b = bundle_make(r, member, s);
     struct rpc_question q = {.cookie = REPLICA_BUNDLE_COOKIE | (uint64_t)(uintptr_t)b};
@@ -124,7 +127,7 @@ static RESULT send_bundle(struct replica *r, uint8_t member, const struct replic
     if (r->disk != NULL) {
         replica_hold_for_bundle(r, q.value);
     }
-    err = rpc_call(r->rpc, r->now_ns, r->member_session[member], &q, &b->call);
+    err = rpc_call(r->rpc, r->now_ns, session, &q, &b->call);
     for (uint32_t i = 0; err == OK && i < b->n; i++) {
         struct replica_group *g;
         uint8_t place;
@@ -147,23 +150,24 @@ static RESULT send_bundle(struct replica *r, uint8_t member, const struct replic
 
 static NOINLINE RESULT send(struct replica *r, uint8_t member, const struct replica_stage *s)
 {
+    const uint32_t session = r->shards.peers[s->shard].member_session[member];
     enum err err;
 
-    if (r->member_session[member] == 0) {
+    if (session == 0) {
         return ERR_CLOSED;
     }
-    err = s->n == 0 ? send_single(r, member, &s->single) : send_bundle(r, member, s);
+    err = s->n == 0 ? send_single(r, member, session, &s->single)
+                    : send_bundle(r, member, session, s);
     replica_hold_for_all(r);
     return err;
 }
 
 /* The item's head of `head_n` bytes stands in its place already. */
-static ALWAYS_INLINE void close_item(struct replica_stage *s, uint64_t cookie, size_t head_n,
-                                     struct bytes key, struct bytes value)
+static ALWAYS_INLINE void close_item(struct replica_stage *s, uint64_t cookie, uint8_t group,
+                                     size_t head_n, struct bytes key, struct bytes value)
 {
     size_t n = head_n + key.n + value.n;
-    uint8_t *to =
-        bundle_begin_item(s->body + s->len, (uint8_t)replica_cookie_group(cookie), n) + head_n;
+    uint8_t *to = bundle_begin_item(s->body + s->len, group, n) + head_n;
 
     s->len += BUNDLE_ITEM_HEAD + n;
     s->cookies[s->n++] = cookie;
@@ -184,7 +188,7 @@ static NOINLINE bool open_bundle(struct replica *r, uint8_t member, struct repli
     s->body[0] = BUNDLE_MARK;
     s->len = 1;
     memcpy(s->body + s->len + BUNDLE_ITEM_HEAD, one->head, one->head_n);
-    close_item(s, one->cookie, one->head_n, one->key, one->value);
+    close_item(s, one->cookie, one->group, one->head_n, one->key, one->value);
     return true;
 }
 
@@ -207,9 +211,10 @@ bool replica_bundle_add(struct replica_group *g, const struct abd_call *c,
         }
     }
     if ((r->staged >> member & 1) != 0 && (s->n != 0 || open_bundle(r, member, s))) {
-        if (s->n < BUNDLE_MAX && s->len + BUNDLE_ITEM_HEAD + PEER_ASK_HEAD_MAX + n <= room) {
+        if (s->shard == g->shard && s->n < BUNDLE_MAX &&
+            s->len + BUNDLE_ITEM_HEAD + PEER_ASK_HEAD_MAX + n <= room) {
             call->way = REPLICA_CALL_STAGED;
-            close_item(s, cookie,
+            close_item(s, cookie, g->cluster_number,
                        peer_ask_encode_head(&c->ask, s->body + s->len + BUNDLE_ITEM_HEAD),
                        c->ask.key, c->ask.value);
             return true;
@@ -220,8 +225,9 @@ bool replica_bundle_add(struct replica_group *g, const struct abd_call *c,
     }
     r->staged |= UINT32_C(1) << member;
     s->n = 0;
+    s->shard = g->shard;
     s->single.cookie = cookie;
-    s->single.group = g->number;
+    s->single.group = g->cluster_number;
     s->single.kind = c->ask.kind;
     s->single.needs_flush = c->ask.needs_flush;
     s->single.head_n = (uint8_t)peer_ask_encode_head(&c->ask, s->single.head);

@@ -10,12 +10,13 @@ static bool may_cache(const struct replica_group *g)
     return g != NULL && !replica_group_votes(g) && g->replica->members.level >= LEVEL_0_6;
 }
 
-/* The last record of a key counts, and its slot gives its group, which may have been split. */
+/* The last record of a key counts, and its slot gives its part, which may have been split. */
 static void cache_entry(struct replica *r, const struct copy_entry *e)
 {
-    struct replica_group *g = r->groups[slot_run(slot_of(&r->rule, e->key), r->members.groups_n)];
+    const uint32_t slot = slot_of(&r->rule, e->key);
+    struct replica_group *g = r->groups[slot_run(slot, r->members.groups_n)];
 
-    if (may_cache(g) && e->key.n - 1 < KEY_MAX &&
+    if (may_cache(g) && slot_run(slot, r->shards_n) == r->shard && e->key.n - 1 < KEY_MAX &&
         value_is_legal(FORM_OF(e), e->value, r->value_max)) {
         copy_cache_put(&g->cache, g->store, r->copy_secret, e);
     }

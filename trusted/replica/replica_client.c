@@ -55,7 +55,7 @@ void replica_refuse_client(struct replica *r, struct rpc_request request, enum e
     replica_respond(r, request, &no);
 }
 
-/* Whether all keys of a batch lie in the group that it names. A scan has none. */
+/* Whether all keys of a batch lie in the part that it names. A scan has none. */
 static bool batch_is_of(const struct replica *r, const struct client_request *m)
 {
     unsigned fields = m->op == CLIENT_MPUT ? BATCH_MPUT : BATCH_MGET;
@@ -69,21 +69,24 @@ static bool batch_is_of(const struct replica *r, const struct client_request *m)
         return true; /* The ABD machine refuses a malformed list. */
     }
     while (batch_list_next(&list, &i)) {
-        if (slot_run(slot_of(&r->rule, i.key), r->members.groups_n) != m->group) {
+        const uint32_t slot = slot_of(&r->rule, i.key);
+
+        if (slot_run(slot, r->members.groups_n) != m->group ||
+            slot_run(slot, r->shards_n) != r->shard) {
             return false;
         }
     }
     return true;
 }
 
-/* Finds the group of a request (MEM-16); with a single group no key is hashed. Returns false if
- * the keys belong to another shard, or to several groups. */
+/* Finds the group of a request (MEM-16). Returns false if the keys belong to another shard, or to
+ * several groups. */
 static bool find_group(const struct replica *r, const struct client_request *m, uint32_t *ret)
 {
     uint32_t slot;
 
     *ret = m->group;
-    if (r->members.groups_n == 1) {
+    if (!replica_checks_slots(r)) {
         return m->group == 0;
     }
     if (m->key.n == 0) {
@@ -134,7 +137,8 @@ static struct replica_group *admit(struct replica *r, const struct rpc_event *e,
         return NULL;
     }
     if (!find_group(r, m, &number)) {
-        if (r->members.groups_first != 0 && (m->op == CLIENT_MGET || m->op == CLIENT_MPUT)) {
+        if ((r->members.groups_first != 0 || r->members.has_split_shards) &&
+            (m->op == CLIENT_MGET || m->op == CLIENT_MPUT)) {
             replica_return_batch(r, e->request, m);
         } else {
             replica_refuse_client(r, e->request, ERR_USAGE);
@@ -331,6 +335,9 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
 
     if (replica_only_group(e->user) != 0) { /* GROW-10 */
         m.group = (uint8_t)(replica_only_group(e->user) - 1);
+    }
+    if (r->shards.n > 1 && err == OK && m.key.n == 0) {
+        m.group = replica_find_local_group(r, e->user, m.group);
     }
     /* Quorum reads and atomic reads are judged key by key. */
     if (err == OK && m.op != CLIENT_LOOK && m.op != CLIENT_READ) {

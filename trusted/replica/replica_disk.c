@@ -227,7 +227,7 @@ bool replica_disk_has_one_key(const struct replica *r)
 static void add_hint(void *group, uint8_t home, struct tag tag, const struct write_name *name)
 {
     const struct replica_group *g = group;
-    const uint32_t session = g->replica->member_session[g->member_at[home]];
+    const uint32_t session = g->peers->member_session[g->member_at[home]];
     struct replica_disk *d = g->replica->disk;
     struct disk_hint *h = d->hints;
     struct writer w;
@@ -241,8 +241,8 @@ static void add_hint(void *group, uint8_t home, struct tag tag, const struct wri
     d->hints_n += h == d->hints + d->hints_n;
     h->session = session;
     w = (struct writer){.to = {h->body, sizeof(h->body)}, .len = h->len};
-    if (g->replica->members.groups_n > 1) {
-        put_u8(&w, g->number);
+    if (g->replica->shards.cluster_groups > 1) {
+        put_u8(&w, g->cluster_number);
     }
     put_tag(&w, tag);
     commit_name_put(&w, name);
@@ -269,7 +269,8 @@ void replica_disk_on_hint(struct replica *r, const struct rpc_event *e)
     struct reader body = {.rest = e->body};
 
     while (r->disk != NULL && replica_is_member(e->user) && !body.failed && body.rest.n != 0) {
-        const uint8_t number = r->members.groups_n > 1 ? get_u8(&body) : 0;
+        const uint8_t named = r->shards.cluster_groups > 1 ? get_u8(&body) : 0;
+        const uint8_t number = replica_local_group(r, e->user, named);
         const struct bytes hint = get_bytes(&body, HINT_LEN);
         const struct replica_group *g = number < GROUPS_MAX ? r->groups[number] : NULL;
         const uint8_t peer = g == NULL ? REPLICA_NOWHERE : g->place_of[replica_member_of(e->user)];

@@ -3,13 +3,14 @@
  * and forwarded requests (GROW-10). They are given up when their member goes down. */
 #include "trusted/replica/replica_internal.h"
 
-struct replica_errand *replica_errand_new(struct replica *r, uint8_t member, size_t room)
+struct replica_errand *replica_errand_new(struct replica *r, uint8_t shard, uint8_t member,
+                                          size_t room)
 {
     size_t bytes = sizeof(struct replica_errand) + room;
     struct replica_errand *e = heap_alloc_brief(r->heap, bytes);
 
     if (e != NULL) {
-        *e = (struct replica_errand){.member = member, .bytes = (uint32_t)bytes};
+        *e = (struct replica_errand){.member = member, .shard = shard, .bytes = (uint32_t)bytes};
         r->errands.bytes += bytes;
     }
     return e;
@@ -35,7 +36,7 @@ static void end(struct replica *r, struct replica_errand *e, struct bytes answer
     } else if (e->body[0] == PEER_FORWARD_MARK) {
         replica_forward_ended(r, e, answer);
     } else if (e->body[0] == TXN_ABSENCE_MARK && answer.n == 0) {
-        replica_absence_owe(r, e->member);
+        replica_absence_owe(r, e->shard, e->member);
     }
     release(r, e);
 }
@@ -49,9 +50,10 @@ void replica_errand_send(struct replica *r, struct replica_errand *e)
 {
     const struct rpc_question q = {.cookie = REPLICA_ERRAND_COOKIE | (uint64_t)(uintptr_t)e,
                                    .value = {e->body, e->len}};
+    const struct replica_peers *peers = &r->shards.peers[e->shard];
 
-    if (!r->member_up[e->member] ||
-        rpc_call(r->rpc, r->now_ns, r->member_session[e->member], &q, &e->call) != OK) {
+    if (!peers->member_up[e->member] ||
+        rpc_call(r->rpc, r->now_ns, peers->member_session[e->member], &q, &e->call) != OK) {
         end(r, e, (struct bytes){0});
         return;
     }
@@ -69,11 +71,11 @@ void replica_errand_ended(struct replica *r, const struct rpc_event *event)
         event->body);
 }
 
-void replica_errands_drop(struct replica *r, uint8_t member)
+void replica_errands_drop(struct replica *r, uint8_t shard, uint8_t member)
 {
     for (struct replica_errand *e = r->errands.sent, *next; e != NULL; e = next) {
         next = e->next;
-        if (e->member == member) {
+        if (e->member == member && e->shard == shard) {
             rpc_cancel(r->rpc, &e->call);
             end(r, e, (struct bytes){0});
         }

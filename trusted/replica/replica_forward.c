@@ -11,10 +11,11 @@ enum {
 /* The choice changes every 134 ms, so that a client gets past a voter that only refuses. */
 static bool choose_voter(const struct replica *r, uint32_t group, uint8_t *ret)
 {
+    const struct replica_peers *peers = &r->shards.peers[replica_shard_of_group(r, group)];
     uint32_t up = 0;
 
     for (uint8_t i = 0; i < r->members.members_n; i++) {
-        up |= (uint32_t)r->member_up[i] << i & r->members.groups[group].voters;
+        up |= (uint32_t)peers->member_up[i] << i & r->members.groups[group].voters;
     }
     if (up == 0) {
         return false;
@@ -36,7 +37,8 @@ void replica_forward(struct replica *r, const struct rpc_event *e, uint32_t grou
         return;
     }
     if (r->errands.bytes < heap_limit(r->heap) / HEAP_SHARE) {
-        errand = replica_errand_new(r, member, HEAD_LEN + e->body.n);
+        errand =
+            replica_errand_new(r, replica_shard_of_group(r, group), member, HEAD_LEN + e->body.n);
     }
     if (errand == NULL) {
         replica_respond(r, e->request, &(struct client_response){.status = ERR_BUSY});
@@ -45,7 +47,7 @@ void replica_forward(struct replica *r, const struct rpc_event *e, uint32_t grou
     errand->request = e->request;
     errand->len = (uint32_t)(HEAD_LEN + e->body.n);
     errand->body[0] = PEER_FORWARD_MARK;
-    errand->body[1] = (uint8_t)group;
+    errand->body[1] = replica_cluster_group(r, group);
     errand->body[2] = replica_member_of(e->user);
     memcpy(errand->body + HEAD_LEN, e->body.p, e->body.n);
     replica_errand_send(r, errand);
@@ -72,12 +74,13 @@ void replica_on_forwarded(struct replica *r, const struct rpc_event *e)
 {
     struct rpc_event inner = *e;
 
-    if (e->body.n <= HEAD_LEN || e->body.p[1] >= r->members.groups_n) {
+    if (e->body.n <= HEAD_LEN || e->body.p[1] >= r->shards.cluster_groups) {
         replica_refuse_client(r, e->request, ERR_MALFORMED);
         return;
     }
-    inner.user = REPLICA_IS_FORWARDED | replica_user_of_group(e->body.p[1]) |
-                 (uint64_t)REPLICA_PEER_CLIENT << 8 | e->body.p[2];
+    inner.user = replica_user_of_shard(replica_shard_of(e->user)) | REPLICA_IS_FORWARDED |
+                 replica_user_of_group(e->body.p[1]) | (uint64_t)REPLICA_PEER_CLIENT << 8 |
+                 e->body.p[2];
     inner.body = (struct bytes){e->body.p + HEAD_LEN, e->body.n - HEAD_LEN};
     replica_on_client_request(r, &inner);
 }

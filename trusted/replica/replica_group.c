@@ -39,7 +39,7 @@ static NOINLINE void ask_alone(struct replica_group *g, const struct abd_call *c
         replica_lazy_send(r); /* Behind its barrier they would be refused. */
     }
     _Static_assert(1 + (int)PEER_ASK_HEAD_MAX <= (int)MESSAGE_HEAD_MAX, "the head fits");
-    q.head[0] = g->number;
+    q.head[0] = g->cluster_number;
     q.head_len = (uint8_t)(1 + peer_ask_encode_head(&c->ask, q.head + 1));
     if (session == 0 || call == NULL ||
         rpc_call(r->rpc, r->now_ns, session, &q, &call->u.call) != OK) {
@@ -63,7 +63,7 @@ static void ask(struct replica_group *g, const struct abd_call *c)
 {
     struct replica_call *call =
         g->calls[c->peer] == NULL ? NULL : replica_call_of(g, c->peer, c->cookie);
-    uint32_t session = g->replica->member_session[g->member_at[c->peer]];
+    uint32_t session = g->peers->member_session[g->member_at[c->peer]];
 
     if (session != 0 && call != NULL && replica_bundle_add(g, c, call)) {
         call->cookie = c->cookie;
@@ -425,7 +425,7 @@ static RESULT prepare(struct replica_group *g, const struct replica_layout *l)
     TRY(is_child ? replica_inherit_state(g) : OK);
     TRY(replica_copy_begin(g));
     for (uint8_t m = 0; m < r->members.members_n; m++) {
-        TRY(r->member_session[m] != 0 ? replica_group_meet(g, m) : OK);
+        TRY(g->peers->member_session[m] != 0 ? replica_group_meet(g, m) : OK);
     }
     return is_child ? replica_inherit_keys(g) : OK;
 }
@@ -443,14 +443,19 @@ static RESULT forget_child(struct replica *r, uint32_t number)
 
 static RESULT open_group(struct replica *r, uint32_t number, const struct replica_layout *l)
 {
-    struct replica_group *g = heap_zalloc(r->heap, sizeof(*g));
+    struct replica_group *g;
     enum err err;
 
+    TRY(replica_shards_reserve(r));
+    g = heap_zalloc(r->heap, sizeof(*g));
     if (g == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
     g->replica = r;
     g->number = (uint8_t)number;
+    g->cluster_number = replica_cluster_group(r, number);
+    g->shard = replica_shard_of_group(r, number);
+    g->peers = &r->shards.peers[g->shard];
     replica_watches_init_group(g);
     replica_group_place(g, l);
     err = take_store(g);
@@ -473,7 +478,7 @@ static RESULT open_group(struct replica *r, uint32_t number, const struct replic
     recount(r);
     (void)replica_cache_review(g);
     for (uint8_t m = 0; m < r->members.members_n; m++) {
-        if (r->member_up[m]) {
+        if (g->peers->member_up[m]) {
             replica_group_peer(g, m, true);
         }
     }

@@ -10,7 +10,7 @@ struct store *replica_group_store(struct replica *r, uint32_t group)
 
 bool replica_has_session(const struct replica *r, uint8_t member)
 {
-    return member < CLUSTER_MAX && r->member_session[member] != 0;
+    return member < CLUSTER_MAX && r->shards.peers->member_session[member] != 0;
 }
 
 const struct rpc_counters *replica_rpc_counters(const struct replica *r)

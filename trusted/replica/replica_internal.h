@@ -25,6 +25,7 @@
 #include "trusted/replica/replica_channels.h"
 #include "trusted/replica/replica_clocks.h"
 #include "trusted/replica/replica_fence.h"
+#include "trusted/replica/replica_shards.h"
 #include "trusted/replica/replica_split.h"
 #include "trusted/replica/replica_tunnels.h"
 #include "trusted/replica/replica_view.h"
@@ -84,7 +85,8 @@ struct replica_call {
 
 struct replica_group {
     struct replica *replica;
-    uint8_t number;
+    struct replica_peers *peers;
+    uint8_t number, cluster_number, shard; /* replica_shards.h tells them apart. */
     uint8_t part; /* of the store; REPLICA_NOWHERE: it is the whole, or a slice of that */
     uint8_t self, members_n, voters;
     uint8_t member_at[NODES_MAX];  /* by place */
@@ -101,16 +103,10 @@ struct replica_group {
     struct copy *copy; /* NULL: there is nothing to copy, or, if `copies`, no memory for it yet */
     struct copy_cache cache;
     struct view *views[VIEWS_MAX]; /* NULL: free */
+    struct opened_views opened_views;
     struct group_watches watches;
     uint32_t failed_n;
     struct abd_cancel failed[REPLICA_FAILED_MAX];
-};
-
-/* Beside member_session; 0: none. */
-struct replica_follow {
-    uint32_t former; /* answers may come over it */
-    uint32_t next;   /* not known to the other end yet */
-    uint64_t next_bond;
 };
 
 /* What was counted in groups that this node has left. */
@@ -126,7 +122,7 @@ struct replica_errand {
     struct rpc_request request;          /* and the request that waits. */
     struct rpc_call call;
     uint32_t bytes, len; /* of the block, and in `body` */
-    uint8_t member;
+    uint8_t member, shard;
     uint8_t n; /* lazy copies */
     uint8_t body[];
 };
@@ -181,11 +177,8 @@ struct replica {
     struct store *shedding[REPLICA_SHEDDING_MAX];
     uint8_t shedding_part[REPLICA_SHEDDING_MAX];
     uint8_t part_users[STORE_PART_MAX + 1]; /* the part itself, and its slices */
-    uint32_t member_session[CLUSTER_MAX];   /* our index; 0: none (a generation is never 0) */
-    uint64_t member_bond[CLUSTER_MAX];      /* of that session (look_wire.h); 0: there is none */
-    bool member_up[CLUSTER_MAX];
-    struct replica_follow follow[CLUSTER_MAX];
-    uint32_t following;               /* bit = member that has a next session */
+    struct replica_shards shards;
+    uint32_t following_n;             /* sessions with members that are next (CTL-17) */
     struct replica_pending *pending;  /* OPS_MAX */
     uint16_t pending_places[OPS_MAX]; /* The free ones stand from pending_n on. */
     uint32_t pending_n;
@@ -227,7 +220,7 @@ struct replica {
     uint8_t look[LOOK_BODY_MAX]; /* and the answer to it */
     struct hot_keys hot;
     struct txn_absence absence;
-    uint32_t absence_owed; /* bit = member */
+    bool owes_absence;
 };
 
 /* ---- cookies of calls, as the transport knows them ----
@@ -270,11 +263,12 @@ static inline bool replica_holds_back(const struct replica_group *g)
 
 /* ---- replica.c ---- */
 
-/* What the transport calls a session: user = only_group << 24 | flags | kind << 8 | member. */
+/* The transport's user = shard << 32 | only_group << 24 | flags | kind << 8 | member. */
 static const uint64_t REPLICA_HAS_RULES = UINT64_C(1) << 16;
 static const uint64_t REPLICA_IS_FORWARDED = UINT64_C(1) << 17; /* of a request, not a session */
 static const uint64_t REPLICA_READS_LOG = UINT64_C(1) << 18;
 static const uint64_t REPLICA_WRITES_LOG = UINT64_C(1) << 19;
+static const uint64_t REPLICA_IS_BEFORE_0_8 = UINT64_C(1) << 20; /* of a client */
 
 static inline uint64_t replica_user_of_group(uint32_t group)
 {
@@ -284,17 +278,30 @@ static inline uint64_t replica_user_of_group(uint32_t group)
 /* 1 + the one group that the session is for; 0: any. */
 static inline uint32_t replica_only_group(uint64_t user)
 {
-    return (uint32_t)(user >> 24);
+    return (uint8_t)(user >> 24);
 }
 
 static inline bool replica_is_member(uint64_t user)
 {
-    return user >> 8 == REPLICA_PEER_MEMBER;
+    return (uint8_t)(user >> 8) == REPLICA_PEER_MEMBER;
 }
 
 static inline uint8_t replica_member_of(uint64_t user)
 {
     return (uint8_t)(user & 0xff);
+}
+
+/* The local number of the group that a message of this session names. */
+static inline uint8_t replica_local_group(const struct replica *r, uint64_t user, uint8_t group)
+{
+    return r->shards.n == 1 ? group : replica_find_local_group(r, user, group);
+}
+
+/* GROW-22: a client may have chosen the shard of a request before it knew of a split. */
+static inline bool replica_checks_slots(const struct replica *r)
+{
+    return r->members.groups_n > 1 ||
+           (r->members.has_split_shards && !planted(r->plants, REPLICA_PLANT_SHARDS_UNCHECKED));
 }
 
 static inline bool replica_holds_keys(const struct replica *r)
@@ -304,7 +311,7 @@ static inline bool replica_holds_keys(const struct replica *r)
 
 /* A request of a client or a member. */
 void replica_on_request(struct replica *r, const struct rpc_event *e);
-void replica_set_member_up(struct replica *r, uint8_t member, bool up);
+void replica_set_member_up(struct replica *r, uint8_t shard, uint8_t member, bool up);
 
 /* ---- replica_client.c ---- */
 
@@ -355,7 +362,7 @@ void replica_note_blocking(struct replica *r, uint64_t ticket);
 
 void replica_absence_init(struct replica *r, const uint8_t key[static SIPHASH_KEY_LEN]);
 /* The member may lack our key, and gets it with the next tick. */
-void replica_absence_owe(struct replica *r, uint8_t member);
+void replica_absence_owe(struct replica *r, uint8_t shard, uint8_t member);
 void replica_absence_tell(struct replica *r);
 /* A member's request with TXN_ABSENCE_MARK and a key. */
 void replica_absence_hear(struct replica *r, const struct rpc_event *e);
@@ -372,17 +379,6 @@ struct replica_asker {
 void replica_on_member_request(struct replica *r, const struct rpc_event *e);
 void replica_on_member_answer(struct replica *r, const struct rpc_event *e);
 void replica_answer(struct replica *r, const struct replica_asker *to, const struct peer_answer *a);
-
-/* ---- replica_follow.c: sessions with members that follow each other, CTL-17 ---- */
-
-/* One was opened with a member that may have another. */
-void replica_follow_open(struct replica *r, uint8_t member, uint32_t index, uint64_t bond);
-/* Something came while there is a next one. */
-void replica_follow_heard(struct replica *r);
-/* One has ended. True: the member has no other. */
-bool replica_follow_ended(struct replica *r, uint8_t member, uint32_t index);
-/* Closes the former and the next. */
-void replica_follow_close(struct replica *r, uint8_t member);
 
 /* ---- replica_access.c: what clients with rules may ask, ACL-3 ---- */
 
@@ -523,13 +519,14 @@ static inline bool replica_errands_have_room(const struct replica *r)
 }
 
 /* NULL: there is no memory. */
-struct replica_errand *replica_errand_new(struct replica *r, uint8_t member, size_t room);
+struct replica_errand *replica_errand_new(struct replica *r, uint8_t shard, uint8_t member,
+                                          size_t room);
 /* Takes the errand over, and frees it when it has ended. */
 void replica_errand_send(struct replica *r, struct replica_errand *e);
 /* Takes the errand over, and ends it as if its member had not answered. */
 void replica_errand_fail(struct replica *r, struct replica_errand *e);
 void replica_errand_ended(struct replica *r, const struct rpc_event *event);
-void replica_errands_drop(struct replica *r, uint8_t member);
+void replica_errands_drop(struct replica *r, uint8_t shard, uint8_t member);
 void replica_errands_fini(struct replica *r);
 
 /* ---- replica_bundle.c: questions that share an RPC ---- */

@@ -25,14 +25,14 @@ static void send(struct replica *r, uint8_t member)
 }
 
 /* Sends what has gathered for the member, and begins its next bundle. NULL: there is no memory. */
-static NOINLINE struct replica_errand *begin(struct replica *r, uint8_t member)
+static NOINLINE struct replica_errand *begin(struct replica *r, uint8_t shard, uint8_t member)
 {
     struct replica_errand *b;
 
     if (r->lazy.filling[member] != NULL) {
         send(r, member);
     }
-    b = replica_errand_new(r, member, replica_bundle_room(r));
+    b = replica_errand_new(r, shard, member, replica_bundle_room(r));
     if (b == NULL) {
         return NULL;
     }
@@ -53,11 +53,12 @@ void replica_lazy_add(struct replica_group *g, const struct abd_lazy *copy)
         uint8_t member = g->member_at[__builtin_ctz(left)];
         struct replica_errand *b = r->lazy.filling[member];
 
-        if (b == NULL || b->n == BUNDLE_MAX || b->len + n > replica_bundle_room(r)) {
-            b = begin(r, member);
+        if (b == NULL || b->shard != g->shard || b->n == BUNDLE_MAX ||
+            b->len + n > replica_bundle_room(r)) {
+            b = begin(r, g->shard, member);
         }
         if (b != NULL) {
-            memcpy(bundle_begin_item(b->body + b->len, g->number, copy->len), copy->bytes,
+            memcpy(bundle_begin_item(b->body + b->len, g->cluster_number, copy->len), copy->bytes,
                    copy->len);
             b->len += (uint32_t)n;
             b->n++;

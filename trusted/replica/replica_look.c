@@ -56,7 +56,7 @@ size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_W
                              .members_n = g->members_n};
 
     for (uint8_t i = 0; i < g->members_n; i++) {
-        m.bonds[i] = g->replica->member_bond[g->member_at[i]];
+        m.bonds[i] = g->peers->member_bond[g->member_at[i]];
     }
     return look_witness_encode(&m, to);
 }

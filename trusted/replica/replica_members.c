@@ -107,7 +107,7 @@ RESULT replica_copy_begin(struct replica_group *g)
     }
     for (uint8_t i = 0; i < g->members_n; i++) {
         copy_peer(g->copy, i, g->member_at[i],
-                  i != g->self && g->replica->member_up[g->member_at[i]]);
+                  i != g->self && g->peers->member_up[g->member_at[i]]);
     }
     return OK;
 }
@@ -221,18 +221,31 @@ static void go_alone(struct replica_group *g)
     change_group(g, &l);
 }
 
-void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replica_members *m)
+static void close_member_sessions(struct replica *r, uint64_t now_ns)
 {
-    CHECK(m->members_n >= 1 && m->members_n <= CLUSTER_MAX && m->self < m->members_n);
-    if (m->epoch <= r->members.epoch || m->groups_n % r->members.groups_n != 0) {
-        return; /* GROW-5: groups are only ever split. */
-    }
-    for (uint8_t i = 0; i < r->members.members_n; i++) {
-        replica_follow_close(r, i);
-        if (r->member_session[i] != 0) {
-            replica_session_close(r, now_ns, r->member_session[i]);
+    for (uint8_t shard = 0; shard < r->shards.peers_n; shard++) {
+        const struct replica_peers *peers = &r->shards.peers[shard];
+
+        for (uint8_t i = 0; i < r->members.members_n; i++) {
+            replica_follow_close(r, shard, i);
+            if (peers->member_session[i] != 0) {
+                replica_session_close(r, now_ns, peers->member_session[i]);
+            }
         }
     }
+}
+
+void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replica_members *next)
+{
+    const uint32_t shards_before = r->shards.n;
+    struct replica_members local;
+    const struct replica_members *m = &local;
+
+    CHECK(next->members_n >= 1 && next->members_n <= CLUSTER_MAX && next->self < next->members_n);
+    if (next->epoch <= r->members.epoch || !replica_shards_can_follow(r, next)) {
+        return;
+    }
+    close_member_sessions(r, now_ns);
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {
         if (r->groups[i] != NULL) {
             replica_watches_end(r->groups[i]); /* WCH-6 */
@@ -241,11 +254,12 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
     if (r->disk != NULL) {
         replica_flush_barrier(r); /* STG-18 */
     }
+    replica_shards_follow(r, next, &local);
     if (r->shards_n == 1 && r->members.groups_n == 1 &&
         !planted(r->plants, REPLICA_PLANT_SPLIT_KEEPS_SLOTS)) { /* GROW-15 */
         r->rule.uses_hash_tags = m->uses_hash_tags;
     }
-    if (m->groups_n > r->members.groups_n) {
+    if (m->groups_n > r->members.groups_n || r->shards.n > shards_before) {
         replica_split(r, m);
     }
     r->members = *m;
@@ -316,13 +330,13 @@ void replica_copy_on(struct replica_group *g)
     replica_hold_for_nothing(r); /* A copy is flushed before its report (DUR-6). */
     g->copy->secret = r->disk != NULL && r->members.level >= LEVEL_0_6 ? r->copy_secret : NULL;
     while (copy_next(g->copy, r->now_ns, &m)) {
-        uint32_t session = r->member_session[g->member_at[m.peer]];
+        uint32_t session = g->peers->member_session[g->member_at[m.peer]];
         struct rpc_question q = {.cookie = REPLICA_COPY_COOKIE | replica_wire_cookie(g, m.ticket),
                                  .key = m.ask.key,
                                  .value = m.ask.value};
         struct rpc_call call; /* It is never cancelled: a copy ends after its sessions. */
 
-        q.head[0] = g->number;
+        q.head[0] = g->cluster_number;
         q.head_len = (uint8_t)(1 + peer_ask_encode_head(&m.ask, q.head + 1));
         if (session == 0 || rpc_call(r->rpc, r->now_ns, session, &q, &call) != OK) {
             copy_on_answer(g->copy, r->now_ns, m.peer, m.ticket, NULL);
@@ -335,7 +349,7 @@ void replica_copy_on(struct replica_group *g)
 static void announce_peers(struct replica_group *g)
 {
     for (uint8_t member = 0; member < g->replica->members.members_n; member++) {
-        if (g->replica->member_up[member]) {
+        if (g->peers->member_up[member]) {
             replica_group_peer(g, member, true);
         }
     }

@@ -64,7 +64,8 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
     if (PLANTS_BUILT) {
         r->kinds_asked |= UINT64_C(1) << m->kind;
     }
-    g = r->groups[group];
+    group = replica_local_group(r, to->user, group);
+    g = group < GROUPS_MAX ? r->groups[group] : NULL;
     in.peer = g == NULL ? REPLICA_NOWHERE : g->place_of[replica_member_of(to->user)];
     if (in.peer == REPLICA_NOWHERE) {
         r->requests_strayed++;

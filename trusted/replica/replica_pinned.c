@@ -179,7 +179,7 @@ static void add_pinned(const struct replica *r, const struct pinned_walk *walk,
         if (r->groups[g] != NULL) {
             store_stats(r->groups[g]->store, &s);
             count = count_group(walk, g, &s);
-            ret->group_bytes[g] = count.value_bytes;
+            ret->group_bytes[r->groups[g]->cluster_number] += count.value_bytes;
             sum.keys += count.keys;
             sum.value_bytes += count.value_bytes;
             key_bytes += s.key_bytes;

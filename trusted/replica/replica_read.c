@@ -112,7 +112,7 @@ static bool are_keys_of_group(const struct replica_group *g, const struct read_r
     const struct replica *r = g->replica;
     struct reader keys = {.rest = request->keys};
 
-    while (r->members.groups_n > 1 && keys.rest.n > 0) {
+    while (replica_checks_slots(r) && keys.rest.n > 0) {
         const uint32_t slot = slot_of(&r->rule, read_key_next(&keys));
 
         if (slot_run(slot, r->shards_n) != r->shard ||
@@ -258,7 +258,8 @@ static bool put_time_left(const struct pass *p, struct reader *partner, struct w
 {
     const struct replica *r = p->group->replica;
     const uint64_t own_ms = abd_show_time_left(p->group->abd, p->key), other_ms = get_u64(partner);
-    const uint64_t trip_ns = rpc_base_rtt_ns(r->rpc, r->member_session[r->relayed_by]);
+    const uint64_t trip_ns =
+        rpc_base_rtt_ns(r->rpc, p->group->peers->member_session[r->relayed_by]);
 
     if (own_ms > TTL_MS_MAX || other_ms > TTL_MS_MAX ||
         !time_left_agrees(own_ms, other_ms, trip_ns)) {

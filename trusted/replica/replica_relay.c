@@ -27,7 +27,7 @@ uint32_t replica_relay_crowd(struct replica_group *g)
     uint8_t member;
 
     return can_relay(g, false, &member) &&
-                   rpc_base_rtt_ns(r->rpc, r->member_session[member]) < NEAR_NS
+                   rpc_base_rtt_ns(r->rpc, g->peers->member_session[member]) < NEAR_NS
                ? r->crowd.mean
                : 0;
 }
@@ -56,7 +56,7 @@ struct replica_errand *replica_relay_new(struct replica_group *g, const struct r
 
     /* The partner would take the group that an older client names for the real one (GROW-10). */
     if (can_relay(g, wants_other_partner, &member) && replica_only_group(e->user) == 0) {
-        errand = replica_errand_new(g->replica, member, 1 + e->body.n + further_bytes);
+        errand = replica_errand_new(g->replica, g->shard, member, 1 + e->body.n + further_bytes);
     }
     if (errand != NULL) {
         errand->user = e->user;

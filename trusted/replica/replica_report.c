@@ -123,14 +123,14 @@ static void add_size(struct replica_report *ret, const struct replica_group *g)
 
     if (store_base(g->store) == g->store && replica_group_votes(g)) {
         store_stats(g->store, &s);
-        ret->group_bytes[g->number] = s.value_bytes;
-        ret->groups_sized |= UINT64_C(1) << g->number;
+        ret->group_bytes[g->cluster_number] += s.value_bytes;
+        ret->groups_sized |= UINT64_C(1) << g->cluster_number;
     }
 }
 
 static void add_group(struct replica_report *ret, const struct replica_group *g)
 {
-    uint64_t bit = UINT64_C(1) << g->number;
+    uint64_t bit = UINT64_C(1) << g->cluster_number;
 
     add_abd(&ret->abd, g);
     ret->finished_keys += finished_keys(g);
@@ -173,7 +173,7 @@ static void add_lacking(struct replica_report *ret, const struct replica *r)
         replica_layout(&r->members, i, &l);
         if (r->groups[i] == NULL ? l.self != REPLICA_NOWHERE
                                  : r->groups[i]->copies && r->groups[i]->copy == NULL) {
-            ret->groups_copying |= UINT64_C(1) << i;
+            ret->groups_copying |= UINT64_C(1) << replica_cluster_group(r, i);
             ret->copy_err = ERR_ENCLAVE_MEMORY;
         }
     }
@@ -208,7 +208,7 @@ void replica_report(const struct replica *r, struct replica_report *ret)
         .watch_notices = r->watches.notices,
         .watch_overflows = r->watches.overflows,
         .watches_refused = r->watches.refused,
-        .members_up = 1U << r->members.self,
+        .members_up = replica_members_up(r) | 1U << r->members.self,
         .epoch = r->members.epoch,
         .copied_keys = r->copied_keys,
         .copied_bytes = r->copied_bytes,
@@ -224,6 +224,9 @@ void replica_report(const struct replica *r, struct replica_report *ret)
         }
     }
     add_lacking(ret, r);
+    if (!planted(r->plants, REPLICA_PLANT_SHARDS_REPORT_ANY)) {
+        ret->groups_copied &= ~ret->groups_copying; /* GROW-20: a group may have several parts. */
+    }
     ret->votes = ret->groups_voting != 0;
     ret->copying = ret->groups_copying != 0;
     ret->copied = ret->groups_copied != 0 && !ret->copying;
@@ -234,11 +237,6 @@ void replica_report(const struct replica *r, struct replica_report *ret)
     replica_space_report(r, &ret->space);
     report_sessions(r, ret);
     rpc_heard(r->rpc, &ret->heard);
-    for (unsigned m = 0; m < r->members.members_n; m++) {
-        if (r->member_up[m]) {
-            ret->members_up |= 1U << m;
-        }
-    }
 }
 
 struct hot_keys *replica_hot_keys(struct replica *r)

@@ -243,8 +243,10 @@ static bool may_store(void *replica, const struct store_write *w)
 
 static void note_members_up(struct replica *r, bool is_all)
 {
+    const uint32_t up = replica_members_up(r);
+
     for (uint8_t member = 0; member < r->members.members_n; member++) {
-        if (is_all || r->member_up[member]) {
+        if (is_all || (up >> member & 1) != 0) {
             r->space->up_until_ns[member] = r->now_ns + NOTICES_MISSED * CHECK_NS;
         }
     }
@@ -262,15 +264,24 @@ static void follow_epoch(struct replica *r)
     }
 }
 
-static void tell_members(struct replica *r)
+static void tell_peers(struct replica *r, uint8_t shard)
 {
     for (uint8_t member = 0; member < r->members.members_n; member++) {
-        struct replica_errand *e = r->member_up[member] ? replica_errand_new(r, member, 1) : NULL;
+        struct replica_errand *e = r->shards.peers[shard].member_up[member]
+                                       ? replica_errand_new(r, shard, member, 1)
+                                       : NULL;
 
         if (e != NULL) {
             e->body[e->len++] = PEER_DISK_FULL_MARK;
             replica_errand_send(r, e);
         }
+    }
+}
+
+static void tell_members(struct replica *r)
+{
+    for (uint8_t shard = 0; shard < r->shards.peers_n; shard++) {
+        tell_peers(r, shard);
     }
 }
 
@@ -311,7 +322,7 @@ static bool is_group_full(const struct replica_group *g)
 
         if ((g->voters >> place & 1) != 0) {
             voters_n++;
-            able_n += !is_full && (is_self || r->member_up[member] ||
+            able_n += !is_full && (is_self || g->peers->member_up[member] ||
                                    r->space->up_until_ns[member] > r->now_ns);
             is_any_full |= is_full;
         }

@@ -229,19 +229,23 @@ bool replica_member_must_wait(struct replica *r, const struct rpc_event *e)
     if (bundle_is(e->body)) {
         replica_waiters_reset(r);
         while (bundle_next(&items, &group, &body) && peer_ask_decode(body, &m) == OK) {
-            if (enter_group(&s, group)) {
+            if (enter_group(&s, replica_local_group(r, e->user, group))) {
                 look_at_key(&s, m.key, m.kind != PEER_QUERY);
             }
         }
     } else if (e->body.p[0] == LOOK_RELAY_MARK) {
         const bool is_valid = client_request_decode(items.rest, &look) == OK;
 
+        if (is_valid) {
+            look.group = replica_local_group(r, e->user, look.group);
+        }
         if (is_valid && look.op == CLIENT_LOOK) {
             look_at_look(&s, &look);
         } else if (is_valid && look.op == CLIENT_READ) {
             look_at_read(&s, &look, true);
         }
-    } else if (enter_group(&s, e->body.p[0]) && peer_ask_decode(items.rest, &m) == OK) {
+    } else if (enter_group(&s, replica_local_group(r, e->user, e->body.p[0])) &&
+               peer_ask_decode(items.rest, &m) == OK) {
         keep_horizon_if(r, m.kind == PEER_READ || m.kind == PEER_RANGE || m.kind == PEER_LOOK);
         look_at_question(&s, s.group->place_of[replica_member_of(e->user)], &m);
     } else {

@@ -107,7 +107,7 @@ static void put_head(struct writer *w, const struct feed *f, enum watch_feed_eve
 {
     watch_head_put(w, &(struct watch_head){.epoch = f->group->replica->members.epoch,
                                            .generation = f->generation,
-                                           .group = f->group->number,
+                                           .group = f->group->cluster_number,
                                            .majority = abd_majority(f->group->abd),
                                            .event = event});
 }

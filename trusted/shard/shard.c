@@ -79,7 +79,7 @@ static void note_unopened(struct shard *s, uint32_t index, bool has_failed)
 
 static void run_command(struct shard *s, struct shard_command *c)
 {
-    const struct replica_peer peer = {c->peer, c->member, &c->access};
+    const struct replica_peer peer = {c->peer, c->member, &c->access, c->shard};
     enum err err;
 
     switch (c->kind) {

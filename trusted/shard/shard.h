@@ -62,6 +62,7 @@ struct shard_command {
     enum shard_command_kind kind;
     enum replica_peer_kind peer;           /* SESSION_OPEN */
     uint8_t member;                        /* SESSION_OPEN: as in struct replica_peer */
+    uint8_t shard;                         /* likewise */
     struct access access;                  /* SESSION_OPEN of a client, SESSION_RULES */
     enum log_access log_access;            /* likewise */
     uint32_t index;                        /* SESSION_CLOSE, SESSION_RULES */

@@ -52,7 +52,7 @@ static int check_configuration(const struct up *u)
         {"--nodes", by_members, w->nodes, c->members_n, false},
         {"--rf", by_members, w->factor, c->replication_factor, false},
         {"--groups", by_growing, w->groups, c->groups_n, false},
-        {"--workers", by_founding, w->workers, c->shards, false},
+        {"--workers", by_growing, w->workers, c->shards, false},
         {"--base-port", by_founding, w->base_port, c->members[0].data_port, false},
         {"--value-max", by_growing, w->value_max, c->value_max, false},
         {"--enclave-memory", by_growing, w->enclave_memory, c->enclave_memory, true},

@@ -3,7 +3,9 @@
 
 import subprocess
 
-from cluster import HANG_S, OK, REFUSED, run
+from admin.test_grow_workers import check_redis_clients
+from cluster import HANG_S, OK, REFUSED, Cluster, run
+from gateway import Gateway
 from releases import NEW, OLD, Load, OldCluster, ReleaseCase, only, since
 
 TAGGED_ROWS = "".join(f"row/{{{i:03}}}/name\t{i}\n" for i in range(200)).encode()
@@ -63,6 +65,49 @@ class Growth(ReleaseCase):
             refused = c.avocado("get", "row/{007}/name", programs=OLD)
             self.assertNotEqual(refused.returncode, OK)
             self.assertIn(b"release 0.6", refused.stderr)
+
+
+class Workers(ReleaseCase):
+    """GROW-19, GROW-23"""
+
+    def test_running_clients_follow(self):
+        with OldCluster() as c:
+            words = ("avocado", "grow", "--dir", c.dir, "--workers", 4)
+            table, history = self.fill(c), c.base / "history"
+            self.expect(run(*words), REFUSED, "finish 'avocado upgrade' first")
+            self.expect(c.upgrade("--to", NEW), OK)
+            # It stands still in the middle of its scan, for nobody reads the pipe.
+            scanner = [OLD / "avocado", "--cluster", c.yaml, "--timeout", "50", "scan", "--prefix", "row/", "--values"]
+            with subprocess.Popen(scanner, stdout=subprocess.PIPE, bufsize=0) as scan, \
+                    Load(c, OLD, "--workload", "mix", "--rate", 500, "--timeout", 30, "--history", history):
+                first = scan.stdout.read(1)
+                self.await_load(c)
+                self.expect(run(*words, timeout=3 * HANG_S), OK)
+                self.await_load(c)
+                self.assertEqual(first + scan.communicate(timeout=HANG_S)[0], table.read_bytes())
+            self.expect(run("avocado-sim", "--check-history", history), OK, "linearizable")
+            self.expect(c.avocado("import", table, programs=OLD), OK)
+            self.expect(c.avocado("check", table, programs=OLD), OK)
+
+    @since("0.7")
+    def test_a_gateway_a_watch_and_a_snapshot(self):
+        with OldCluster() as c:
+            self.expect(c.upgrade("--to", NEW), OK)
+            gateway = Gateway(c)
+            gateway.words[0] = OLD / "avocado-gateway"
+            watcher = [OLD / "avocado", "--cluster", c.yaml, "watch", "--prefix", "news/"]
+            with gateway, subprocess.Popen(watcher, stdout=subprocess.PIPE) as watch:
+                self.addCleanup(watch.kill)
+                check_redis_clients(self, c, gateway.connect)
+                unseen = {b"news/%d" % i for i in range(20)}
+                self.expect(c.avocado("import", "-", stdin=b"".join(key + b"\tx\n" for key in unseen)), OK)
+                while unseen:
+                    unseen -= set(next(watch.stdout).split())
+                watch.kill()
+            self.expect(c.avocado("backup", c.base / "backup", "--snapshot", programs=OLD), OK)
+            with Cluster(nodes=1) as other:
+                self.expect(other.avocado("restore", c.base / "backup", "--key", c.dir / "recovery.key"), OK)
+                self.assertEqual(other.avocado("scan", "--values").stdout, c.avocado("scan", "--values").stdout)
 
 
 @only("0.1", "0.2")

@@ -7,6 +7,7 @@
 #include "trusted/cas/orders/cas_loss.h"
 #include "trusted/membership/growth.h"
 #include "trusted/membership/keeping.h"
+#include "trusted/membership/sizes.h"
 
 struct order {
     struct cas *cas;
@@ -34,7 +35,7 @@ static enum err describe(struct config_register *r, struct order *o, uint32_t no
 
     if (absent != NULL && json_object_get(o->body, "address") == NULL) {
         *ret = absent->place;
-    } else if (!cas_place_read(o->body, r->current.shards, ret)) {
+    } else if (!cas_place_read(o->body, cluster_first_shards(&r->current), ret)) {
         explain(why, "say where the node is to be: address (a literal), control_port, data_port");
         return ERR_USAGE;
     }
@@ -139,13 +140,27 @@ static enum err order_split(struct config_register *r, struct order *o, struct e
 {
     o->node = cas_number(o->body, "groups"); /* for the audit log */
     TRY(register_split(r, o->node, field_flag(o->body, "hash_tags"), why));
-    return cas_limits_check_split(o->cas, o->node, register_latest(r)->uses_hash_tags, why);
+    return cas_limits_check_split(o->cas, o->node, r->current.shards,
+                                  register_latest(r)->uses_hash_tags, why);
+}
+
+static enum err order_workers(struct config_register *r, struct order *o, struct explain *why)
+{
+    struct cluster wanted = r->current;
+
+    wanted.shards = o->node = cas_number(o->body, "workers"); /* The audit log shows `node`. */
+    TRY(register_split_shards(r, wanted.shards, field_flag(o->body, "hash_tags"), why));
+    TRY(sizes_check(&o->cas->cluster, &wanted, why));
+    TRY(cas_limits_check_workers(o->cas, wanted.shards, why));
+    return cas_limits_check_split(o->cas, wanted.groups_n, wanted.shards,
+                                  register_latest(r)->uses_hash_tags, why);
 }
 
 /* An estimate of all that `avocado grow` would order, one step after the other. */
 static enum err order_grow(struct config_register *r, struct order *o, struct explain *why)
 {
     const uint32_t groups_n = cas_number(o->body, "groups");
+    const uint32_t workers = cas_number(o->body, "workers");
     struct cluster wanted;
 
     if (!o->is_estimate) {
@@ -157,10 +172,16 @@ static enum err order_grow(struct config_register *r, struct order *o, struct ex
     wanted.enclave_memory = field_unsigned(o->body, "enclave_memory");
     wanted.value_max = cas_number(o->body, "value_max");
     wanted.groups_n = groups_n;
+    if (workers != 0 && workers != wanted.shards) {
+        TRY(register_check_shards(&wanted, workers, why));
+        TRY(cas_limits_check_workers(o->cas, workers, why));
+        wanted.shards = workers;
+    }
     TRY(cas_limits_check_growth(o->cas, &wanted, why));
     /* The command waits until the cluster is healthy, and we cannot foresee its groups by then. */
     if (groups_n == r->current.groups_n ||
-        (register_health(r) != REGISTER_HEALTH_WHOLE &&
+        ((register_health(r) != REGISTER_HEALTH_WHOLE ||
+          cluster_sharing_members(&r->current) != 0) &&
          cluster_split_fits(r->current.groups_n, groups_n, r->current.shards))) {
         return OK;
     }
@@ -261,12 +282,13 @@ static const struct order_kind {
     enum err (*act)(struct config_register *r, struct order *o, struct explain *why);
     bool moves_data;
 } orders[] = {
-    {"add", order_add, true},         {"remove", order_remove, true},
-    {"replace", order_replace, true}, {"cancel", order_cancel, true},
-    {"factor", order_factor, true},   {"zone", order_zone, true},
-    {"split", order_split, true},     {"grow", order_grow, true},
-    {"lost", order_lost, false},      {"accept-loss", order_accept_loss, false},
-    {"spare", order_spare, false},    {"replace-after", order_replace_after, false},
+    {"add", order_add, true},          {"remove", order_remove, true},
+    {"replace", order_replace, true},  {"cancel", order_cancel, true},
+    {"factor", order_factor, true},    {"zone", order_zone, true},
+    {"split", order_split, true},      {"grow", order_grow, true},
+    {"lost", order_lost, false},       {"accept-loss", order_accept_loss, false},
+    {"spare", order_spare, false},     {"replace-after", order_replace_after, false},
+    {"workers", order_workers, false},
 };
 
 static const struct order_kind *find_order(const char *name)

@@ -44,7 +44,7 @@ static RESULT check_configuration(const struct cluster *was, const struct cluste
         const char *key, *how;
     } keys[] = {
         {strcmp(is->name, was->name) != 0 && strcmp(is->name, now->name) != 0, "name", anew},
-        {EDITED(shards), "shards", anew},
+        {EDITED(shards), "shards", "use 'avocado grow --workers'"},
         {EDITED(datagram_bytes), "datagram_bytes", anew},
         {EDITED(replication_factor), "replication_factor", "use 'avocado member factor'"},
         {!same_members(is, was) && !same_members(is, now), "members", "use 'avocado member'"},
@@ -55,6 +55,7 @@ static RESULT check_configuration(const struct cluster *was, const struct cluste
         {EDITED(level) && is->level != 0, "level", "'avocado upgrade' raises it"},
         {EDITED(data_since), "data_since", by_cas},
         {EDITED(split_into), "split_into", by_cas},
+        {EDITED(shards_into), "split_shards_into", by_cas},
         {EDITED(returning.heirs), "return_successors", by_cas},
     };
 #undef EDITED
