@@ -161,6 +161,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/view_alarms_cas.c',
     'status/view_parts.c',
     'status/view_facts.c',
+    'status/view_workers.c',
     'status/watch.c',
     'status/watch_view.c',
 ), c_args: [libdir_arg, cold_args], dependencies: [importer_dep, journal_dep, dl, dependency('libxcrypt')])

@@ -10,6 +10,7 @@
  *   view_alarms.c      what needs attention, once for each cause
  *   view_alarms_cas.c  those alarms that rest on the report of the CAS
  *   view_facts.c       CAS, disks, backups, certificates, zones; and what could not be learned
+ *   view_workers.c     whether the nodes would gain from more workers
  *   view_parts.c       how the keys are divided among groups and workers
  */
 
@@ -50,6 +51,8 @@ json_t *view_not_shown(const struct view *v);
 bool view_uneven_parts(const struct view *v, struct explain *ret);
 /* NULL: the cluster has one group and one worker. */
 const char *view_placement(const struct view *v);
+/* Returns whether there is advice on the number of workers, and writes it. */
+bool view_workers_hint(const struct view *v, struct explain *ret);
 const char *view_process_name(enum node_state process);
 /* "node 2", "nodes 1, 3", or "" for an empty list. */
 const char *view_name_nodes(const json_t *nodes, struct explain *room);

@@ -438,6 +438,15 @@ const char *view_process_name(enum node_state process)
     return process == NODE_ALIVE ? "running" : process == NODE_DEAD ? "ended" : "stopped";
 }
 
+static void add_workers(json_t *list, const struct view *v)
+{
+    struct explain hint;
+
+    if (view_workers_hint(v, &hint)) {
+        add(list, "workers", true, "%s", hint.text);
+    }
+}
+
 json_t *view_facts(const struct view *v)
 {
     json_t *list = json_array();
@@ -454,6 +463,7 @@ json_t *view_facts(const struct view *v)
     if (view_placement(v) != NULL) {
         add(list, "placement", true, "%s", view_placement(v));
     }
+    add_workers(list, v);
     add_zones(list, v->survey->health);
     return list;
 }
