@@ -350,7 +350,8 @@ static bool check_workers(struct growth *g)
 
 static bool will_split(const struct growth *g)
 {
-    return cluster_split_fits((uint32_t)g->now.groups, (uint32_t)g->wanted.groups, g->shards);
+    return cluster_split_is_possible((uint32_t)g->level, (uint32_t)g->now.groups,
+                                     (uint32_t)g->wanted.groups, g->shards);
 }
 
 static json_t *send_order(const void *roll, json_t *request)

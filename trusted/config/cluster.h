@@ -59,7 +59,7 @@ struct cluster {
     uint32_t replication_factor; /* voters of a group that are wanted; while members come and go,
                                     not yet had */
     uint32_t shards;
-    uint32_t shards_first; /* GROW-19: before the first split of shards; 0: there was none */
+    uint32_t shards_first; /* GROW-19, GROW-24: what older clients read; 0: the same as `shards` */
     uint32_t shards_into;  /* GROW-13: their number after a split that is due; else 0 */
     uint32_t datagram_bytes;
     uint32_t value_max;
@@ -125,6 +125,13 @@ static inline bool cluster_split_fits(uint32_t first, uint32_t groups_n, uint32_
 {
     return groups_n > first && groups_n <= GROUPS_MAX && groups_n % first == 0 &&
            (groups_n % shards == 0 || shards % groups_n == 0);
+}
+
+/* GROW-24: whether a cluster at this level can make such a split now. */
+static inline bool cluster_split_is_possible(uint32_t level, uint32_t first, uint32_t groups_n,
+                                             uint32_t shards)
+{
+    return cluster_split_fits(first, groups_n, level >= LEVEL_0_8 ? 1 : shards);
 }
 
 _Static_assert((int)SHARDS_MAX == (int)GROUPS_MAX, "one rule serves for both");

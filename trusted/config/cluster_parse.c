@@ -350,7 +350,7 @@ static enum err get_split_shards(const struct schema *s, const struct raw *r, st
     TRY(schema_get_u32(
         s, &(struct schema_number){"split_shards", r->split_shards, 2, SHARDS_MAX, false},
         &c->shards));
-    if (c->level < LEVEL_0_8 || !cluster_shards_fit(c->shards_first, c->shards, c->groups_n)) {
+    if (c->level < LEVEL_0_8 || !cluster_shards_fit(c->shards_first, c->shards, 1)) {
         return schema_refuse(s, "split_shards", r->split_shards, "only what the CAS has written");
     }
     return schema_get_number(s,

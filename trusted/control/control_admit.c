@@ -186,6 +186,14 @@ static bool check_client(struct control *c, struct stream *s, const struct contr
                        "libavocado to release 0.6 or later");
         return false;
     }
+    /* GROW-24: no number of sessions would give it one for each part. */
+    if (!s->is_watcher && control_is_bound_to_groups(c, s) &&
+        !cluster_split_fits(1, c->cluster.groups_n, c->cluster.shards)) {
+        control_refuse(c, s, ERR_POLICY,
+                       "this cluster's groups and workers do not divide each other; upgrade this "
+                       "program or its libavocado to release 0.3 or later");
+        return false;
+    }
     return check_room(c, s);
 }
 

@@ -19,16 +19,14 @@ struct cluster *register_configure(struct config_register *r)
     return r->phase == REGISTER_PENDING ? &r->next : &r->current;
 }
 
-/* Older clients check the groups against the first number of shards (GROW-19). */
 static bool groups_fit(const struct cluster *c, uint32_t groups_n)
 {
-    return cluster_split_fits(c->groups_n, groups_n, c->shards) &&
-           cluster_split_fits(c->groups_n, groups_n, cluster_first_shards(c));
+    return cluster_split_is_possible(c->level, c->groups_n, groups_n, c->shards);
 }
 
 static RESULT check_groups(const struct cluster *c, uint32_t groups_n, struct explain *why)
 {
-    char list[4 * GROUPS_MAX] = "";
+    char list[4 * GROUPS_MAX] = "", before_upgrade[80] = "";
     size_t n = 0;
 
     if (groups_fit(c, groups_n)) {
@@ -39,10 +37,14 @@ static RESULT check_groups(const struct cluster *c, uint32_t groups_n, struct ex
             n += (size_t)snprintf(list + n, sizeof(list) - n, " %u", i);
         }
     }
+    if (c->level < LEVEL_0_8) {
+        (void)snprintf(before_upgrade, sizeof(before_upgrade),
+                       " and a multiple or divisor of the %u workers", c->shards);
+    }
     explain(why,
             "%u groups cannot become %u: their number only grows, to at most %d, and is a multiple "
-            "of the present one and a multiple or divisor of the %u workers; possible:%s",
-            c->groups_n, groups_n, GROUPS_MAX, c->shards,
+            "of the present one%s; possible:%s",
+            c->groups_n, groups_n, GROUPS_MAX, before_upgrade,
             n == 0   ? " none"
             : n > 60 ? " 2 to 64"
                      : list);
@@ -224,6 +226,9 @@ RESULT register_split(struct config_register *r, uint32_t groups_n, bool wants_h
 
         CHECK(next != NULL); /* The cluster is whole. */
         next->split_into = groups_n;
+        if (!cluster_split_fits(c->groups_n, groups_n, cluster_first_shards(c))) {
+            next->shards_first = 1; /* GROW-24 */
+        }
         next->uses_hash_tags |= wants_hash_tags;
         forget_reports_of_voters(r);
     } else {

@@ -68,6 +68,17 @@ class Local(Case):
             self.expect(run("avocado", "up", "--dir", c.dir), OK)
             self.assertEqual(rows(c), ROWS.split(b"\n", 1)[1])
 
+    def test_groups_need_not_divide_the_workers(self):
+        """GROW-24"""
+        with Cluster("--durable", "--workers", 2, "--groups", 1, nodes=4, restart=True) as c:
+            self.expect(c.avocado("import", "-", stdin=ROWS), OK)
+            self.grow_under_load(c, "--groups", 3)
+            self.expect(grow(c, "--workers", 4), USAGE, "possible: 6 12")
+            self.expect(grow(c, "--workers", 6), OK)
+            self.expect(c.down(), OK)
+            self.expect(run("avocado", "up", "--dir", c.dir), OK)
+            self.assertEqual(rows(c), ROWS)
+
     @LONG
     def test_other_kinds_of_clusters(self):
         for nodes, options, wishes in ((4, ("--groups", 8, "--hash-tags"), ()), (4, ("--groups", 1), ("--hash-tags",)),

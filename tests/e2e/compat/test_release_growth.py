@@ -89,6 +89,16 @@ class Workers(ReleaseCase):
             self.expect(c.avocado("import", table, programs=OLD), OK)
             self.expect(c.avocado("check", table, programs=OLD), OK)
 
+    @since("0.3")
+    def test_groups_that_do_not_divide_the_workers(self):
+        """GROW-24"""
+        with OldCluster("--workers", 2, "--groups", 1, nodes=4) as c:
+            table = self.fill(c)
+            self.expect(c.upgrade("--to", NEW), OK)
+            self.expect(run("avocado", "grow", "--dir", c.dir, "--groups", 3, timeout=3 * HANG_S), OK)
+            self.assertEqual(c.avocado("scan", "--prefix", "row/", "--values", programs=OLD).stdout,
+                             table.read_bytes())
+
     @since("0.7")
     def test_a_gateway_a_watch_and_a_snapshot(self):
         with OldCluster() as c:

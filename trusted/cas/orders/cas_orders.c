@@ -182,7 +182,8 @@ static enum err order_grow(struct config_register *r, struct order *o, struct ex
     if (groups_n == r->current.groups_n ||
         ((register_health(r) != REGISTER_HEALTH_WHOLE ||
           cluster_sharing_members(&r->current) != 0) &&
-         cluster_split_fits(r->current.groups_n, groups_n, r->current.shards))) {
+         cluster_split_is_possible(r->current.level, r->current.groups_n, groups_n,
+                                   r->current.shards))) {
         return OK;
     }
     return register_split(r, groups_n, field_flag(o->body, "hash_tags"), why);
