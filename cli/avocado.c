@@ -178,8 +178,8 @@ static const struct cli_command cli_commands[] = {
      "dismiss\tClears the alarms about lost writes.",
      cmd_journal, {CLI_CHANGES_CLUSTER, "||list|export|"}},
     {CLI_CLUSTER, "grow", "[--workers W] [--groups G] [--host-memory N] [OPTION...]",
-     "Gives the nodes more workers or memory, or spreads the keys over more nodes. The cluster "
-     "stays available meanwhile.",
+     "Adds workers or memory, or spreads the keys over more nodes. The cluster stays available "
+     "meanwhile.",
      cmd_grow, {CLI_CHANGES_CLUSTER, NULL}},
     {CLI_CLUSTER, "restart", "[--dir D]",
      "Restarts the nodes one at a time, without downtime or data loss.",
