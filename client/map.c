@@ -281,7 +281,7 @@ bool client_stages_commits(const struct avo_client *c)
 
 struct partitioning client_partitioning(const struct avo_client *c)
 {
-    return c->core == NULL ? (struct partitioning){0} : core_partitioning(c->core);
+    return c->core == NULL ? (struct partitioning){0} : core_commit_partitioning(c->core);
 }
 
 bool client_stages_puts(const struct avo_client *c)

@@ -27,6 +27,7 @@ avocadod_lib = static_library('avocadod', files(
     'replica/mesh.c',
     'replica/news.c',
     'replica/node.c',
+    'replica/workers.c',
     'replica/node_dpdk.c',
     'replica/node_watch.c',
     'replica/node_metrics.c',

@@ -369,7 +369,7 @@ static bool copy_awaits_operator(struct run *r)
         struct replica_report report;
 
         if (c->runs[host] != NOBODY) {
-            shards_report(&c->ends[c->runs[host]], &report);
+            shards_report(r, &c->ends[c->runs[host]], &report);
             is_reported |= report.copy_err == ERR_INTEGRITY;
         }
     }
@@ -391,7 +391,7 @@ static bool copy_awaits_restart(struct run *r)
         struct replica_report report;
 
         if (c->runs[host] != NOBODY) {
-            shards_report(&c->ends[c->runs[host]], &report);
+            shards_report(r, &c->ends[c->runs[host]], &report);
             if (report.copy_err == ERR_LOST && report.store.pages_lost != 0) {
                 return true;
             }
@@ -415,7 +415,7 @@ static bool data_does_not_fit(struct run *r)
         if (store == NULL) {
             continue;
         }
-        shards_report(&c->ends[c->runs[host]], &report);
+        shards_report(r, &c->ends[c->runs[host]], &report);
         store_stats(store, &stats);
         if (report.copy_err == ERR_HOST_MEMORY &&
             stats.arena_live > stats.arena_limit + r->swarm.spare_bytes / 2) {
@@ -465,7 +465,7 @@ bool members_serve(struct run *r, uint8_t host, uint32_t group)
     if (place < 0) {
         return false; /* a keeper that came back does not know who was about to leave */
     }
-    shards_report(&c->ends[c->runs[host]], &report);
+    shards_report(r, &c->ends[c->runs[host]], &report);
     group = r->swarm.keeps_groups ? 0 : group;
     return (latest->groups[group].voters >> place & report.groups_voting >> group & 1) != 0;
 }

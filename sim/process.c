@@ -221,9 +221,7 @@ void process_configure(struct run *r, uint8_t process, uint64_t epoch)
     e->epoch = epoch;
     e->self = m.self;
     e->shards_n = m.shards_n;
-    for (uint32_t s = 0; s < e->threads; s++) {
-        replica_reconfigure(shards_at(e, s), replicas_clock(r, process), &m);
-    }
+    shards_reconfigure(r, e, replicas_clock(r, process), &m);
     replicas_pump(r, process);
     for (uint32_t i = 0; i < cluster->members_n; i++) { /* they look for each other at once */
         uint8_t q = c->runs[registrar_host(cluster->members[i].node)];

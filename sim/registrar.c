@@ -261,7 +261,7 @@ static void speak(struct run *r, struct registrar *k)
         }
         report_at = r->world.now_ns + prng_below(&r->faults, 5 * ms);
         config_at = r->world.now_ns + prng_below(&r->faults, (r->healed ? 5 : 60) * ms);
-        shards_report(&c->ends[p], &report);
+        shards_report(r, &c->ends[p], &report);
         if ((report.groups_copied & report.groups_copying) != 0) { /* GROW-20 */
             run_fault(r, VERDICT_WRONG, "a group is reported as copied while a part of it is not");
         }

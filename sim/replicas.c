@@ -55,6 +55,10 @@ static void send_all(struct run *r, struct replicas *c, uint8_t end)
     if (e->replica != NULL) {
         power_poll(r, end);
     }
+    while (e->replica != NULL && shards_exchange(r, e, replicas_clock(r, end))) {
+        ambush_watch(r, end, e->shards.last_sender);
+        power_poll(r, end);
+    }
     while (transmit(r, e, replicas_clock(r, end), &addr, &n)) {
         uint8_t to = (uint8_t)addr.port;
 
@@ -73,8 +77,9 @@ static void send_all(struct run *r, struct replicas *c, uint8_t end)
 static void set_timer(struct run *r, uint8_t end)
 {
     struct end *e = &replicas_of(r)->ends[end];
-    uint64_t deadline =
-        e->replica != NULL ? run_due(r, e->host, shards_deadline(e)) : core_deadline(e->core);
+    uint64_t deadline = e->replica != NULL
+                            ? run_due(r, e->host, shards_deadline(e, replicas_clock(r, end)))
+                            : core_deadline(e->core);
 
     if (e->replica != NULL) {
         deadline = lesser(deadline, power_deadline(r, end));
@@ -142,7 +147,7 @@ static void receive(struct run *r, struct replicas *c, uint8_t end, const struct
     trace_event(&r->trace, r->world.now_ns, "datagram", d->id, end, d->n);
     trace_bytes(&r->trace, view);
     if (e->replica != NULL) {
-        shards_receive(e, replicas_clock(r, end), view, from);
+        shards_receive(r, e, replicas_clock(r, end), view, from);
         ambush_watch(r, end, d->from);
     } else {
         core_receive(e->core, r->world.now_ns, view, from);

@@ -78,9 +78,8 @@ struct end {
     void *region; /* NULL: there is none */
     size_t region_bytes, heap_used;
     struct heap *heap;
-    struct replica *replica, *second; /* the shards of a process (shards.h) */
-    void *second_region; /* The second shard's heap is as large as the first, and never short. */
-    struct heap *second_heap;
+    struct replica *replica; /* the first shard of a process */
+    struct end_shards shards;
     struct core *core;
     struct proxy *proxy; /* The gateway that uses this client, or NULL. */
     bool is_lent;        /* A test takes its completions, through the calls of libavocado. */

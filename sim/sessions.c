@@ -26,8 +26,9 @@ static bool *half_of(struct replicas *c, uint8_t end, uint8_t peer)
 }
 
 /* Under which index `end` receives from `peer`. */
-static uint32_t index_of(struct replicas *c, uint8_t end, uint8_t peer, uint32_t shard)
+static uint32_t index_of(const struct run *r, uint8_t end, uint8_t peer, uint32_t shard)
 {
+    struct replicas *c = replicas_of(r);
     const struct bond *bond = bond_of(c, end, peer);
     uint32_t position;
 
@@ -35,7 +36,7 @@ static uint32_t index_of(struct replicas *c, uint8_t end, uint8_t peer, uint32_t
         return core_index(c->ends[peer].host, shard, bond->generation);
     }
     position = shard % (c->ends[end].shards_n / c->ends[end].threads);
-    return (bond->generation & 0xfff) << RPC_INDEX_SLOT_BITS |
+    return shards_generation(r, bond->generation, shard) << RPC_INDEX_SLOT_BITS |
            ((position * SLOT_SETS + bond->opened_n % SLOT_SETS) * SLOTS_PER_SET + peer);
 }
 
@@ -67,9 +68,10 @@ static void close_end(struct run *r, uint8_t end, uint8_t peer)
     }
     *half = false;
     if (is_process(end)) {
+        shards_catch_up(&c->ends[end], replicas_clock(r, end));
         for (uint32_t s = 0; s < c->ends[end].shards_n; s++) {
             replica_session_close(replica_of_shard(&c->ends[end], s), replicas_clock(r, end),
-                                  index_of(c, end, peer, s));
+                                  index_of(r, end, peer, s));
         }
     } else {
         core_node_down(c->ends[end].core, r->world.now_ns, c->ends[peer].host, true);
@@ -91,8 +93,8 @@ static struct rpc_session_params params_of(struct run *r, uint8_t end, uint8_t p
     uint32_t generation = bond_of(c, end, peer)->generation;
     bool members = is_process(end) && is_process(peer);
     struct rpc_session_params p = {
-        .index = index_of(c, end, peer, shard),
-        .peer_index = index_of(c, peer, end, shard),
+        .index = index_of(r, end, peer, shard),
+        .peer_index = index_of(r, peer, end, shard),
         .send = sessions_secret(r, end, peer, generation),
         .recv = sessions_secret(r, peer, end, generation),
         .replay_bits = members ? REPLAY_BITS_PEER : REPLAY_BITS_CLIENT,
@@ -117,9 +119,11 @@ static bool open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
         const struct access rules = replicas_rights(r, peer);
         enum err err = OK;
 
+        shards_catch_up(&c->ends[end], replicas_clock(r, end));
         for (uint32_t s = 0; s < c->ends[end].shards_n && err == OK; s++) {
             const struct replica_peer who = {members ? REPLICA_PEER_MEMBER : REPLICA_PEER_CLIENT,
-                                             members ? place : peer, &rules, (uint8_t)s};
+                                             members ? place : peer, &rules, (uint8_t)s,
+                                             r->swarm.workers_n != 0 ? 1U + peer : 0};
             const struct rpc_session_params p = params_of(r, end, peer, s);
 
             err = replica_session_open(replica_of_shard(&c->ends[end], s), replicas_clock(r, end),

@@ -328,6 +328,7 @@ const struct trait traits[] = {
     TRAIT("forwarding-failure", redis.failure_chance),
     TRAIT("hang-up", redis.hang_up_chance),
     TRAIT("shards", two_shards),
+    TRAIT("workers", workers_n),
     TRAIT("flush-interval", flush_ns),
 };
 
@@ -348,6 +349,10 @@ static void restrict_to(struct swarm *s, const struct run_spec *spec)
     if (was_tight && !s->tight) { /* An aim may have chosen a store that is too small. */
         s->arena_bytes = REPLICA_ARENA_BYTES;
     }
+    if (s->groups_n == 0) { /* The run's groups stand for the workers' shards. */
+        s->workers_n = 0;
+    }
+    s->keeps_groups &= s->workers_n != 0 || s->splits_shards;
     if (had_groups && s->groups_n == 0 && s->dynamic) { /* all are voters: an odd number again */
         s->nodes_n |= 1;
         s->hosts_n = s->hosts_n < s->nodes_n ? s->nodes_n : s->hosts_n;

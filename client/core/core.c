@@ -78,6 +78,7 @@ RESULT core_init(const struct core_config *k, struct core **ret)
     c->config = *k;
     c->watches_due_ns = c->silence.due_ns = c->stall.due_ns = UINT64_MAX;
     c->prng = (struct prng){.state = k->seed};
+    c->lead_turn = (uint32_t)(k->seed >> 8);
     c->spill = k->prefer == 0;
     first_n = k->first_n == 0 ? k->nodes_n : k->first_n;
     c->map = (struct core_map){.groups_n = 1, .at = {places_below(first_n)}};

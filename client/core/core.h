@@ -162,6 +162,13 @@ bool core_has_kinds(const struct core *c);
 bool core_stages_commits(const struct core *c);
 /* The slots of the key's part. Returns false if that part stages no commits at present. */
 bool core_staging_part(const struct core *c, struct bytes key, struct slot_range *ret);
+/* Whether a staged commit or an atomic read may have keys in all shards of its group (STG-40). */
+bool core_spans_shards(const struct core *c);
+/* The parts within which one such request has to stay. */
+struct partitioning core_commit_partitioning(const struct core *c);
+/* Each such request takes a turn once, which decides the shard that it is sent to. */
+uint32_t core_lead_turn(struct core *c);
+uint32_t core_lead_shard(const struct core *c, uint32_t group, uint32_t turn);
 struct partitioning core_partitioning(const struct core *c);
 /* STG-19: whether that is also the fastest way to update one key. */
 bool core_stages_single_keys(const struct core *c);

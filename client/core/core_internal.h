@@ -132,6 +132,7 @@ struct core {
     uint64_t late_writes_at_ns;     /* when core_drop_late_writes is due */
     struct part_names names[PARTS_MAX];
     uint32_t in_flight, inner_n, helps_n;
+    uint32_t lead_turn, lead_run_n; /* CLI-52 */
     uint64_t last_birth;
     struct outcome outcomes[CORE_OUTCOMES];
     struct first_wait first_waits[CORE_OUTCOMES];

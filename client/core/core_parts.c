@@ -45,6 +45,42 @@ bool core_staging_part(const struct core *c, struct bytes key, struct slot_range
     return core_stages_commits(c) && core_majority(c, group) == 2;
 }
 
+bool core_spans_shards(const struct core *c)
+{
+    return c->level >= LEVEL_0_8 && c->config.shards_n > 1 && !c->map.shares_threads;
+}
+
+struct partitioning core_commit_partitioning(const struct core *c)
+{
+    struct partitioning p = core_partitioning(c);
+
+    if (core_spans_shards(c)) {
+        p.shards_n = 1;
+    }
+    return p;
+}
+
+/* CLI-52. A run of requests shares datagrams, and a client with few requests stays where the
+ * replicas' caches are warm. */
+uint32_t core_lead_turn(struct core *c)
+{
+    enum { RUN = 32, BUSY_OPS = 8 };
+
+    if (c->in_flight + c->inner_n >= BUSY_OPS && ++c->lead_run_n == RUN) {
+        c->lead_run_n = 0;
+        c->lead_turn++;
+    }
+    return c->lead_turn;
+}
+
+uint32_t core_lead_shard(const struct core *c, uint32_t group, uint32_t turn)
+{
+    const struct partitioning p = core_partitioning(c);
+    const struct shard_run shards = partitioning_shards_of(&p, group);
+
+    return shards.first + turn % shards.n;
+}
+
 uint32_t core_shards(const struct core *c)
 {
     return c->config.shards_n;

@@ -37,11 +37,23 @@ static bool put_cached_versions(struct core *c, const struct core_read *read, st
     return has_any;
 }
 
+/* ATR-6. The caller has made sure that all keys are of one group. */
+static bool spans_shards(const struct core *c, const struct core_read *read, uint32_t first_part)
+{
+    for (uint32_t i = 1; i < read->n && core_spans_shards(c); i++) {
+        if (core_part_of(c, read->keys[i]) != first_part) {
+            return true;
+        }
+    }
+    return false;
+}
+
 uint64_t core_read_prepare(struct core *c, const struct core_read *read, struct mbytes body,
                            struct core_request *q)
 {
     struct writer head = {.to = {body.p, READ_HEAD_LEN}}, w = {.to = body, .len = READ_HEAD_LEN};
     unsigned flags = (read->values ? READ_FLAG_VALUES : 0U) | (read->times ? READ_FLAG_TIMES : 0U);
+    uint32_t part;
     size_t len;
 
     CHECK(read->n >= 1 && read->n <= READ_KEYS_MAX);
@@ -54,7 +66,12 @@ uint64_t core_read_prepare(struct core *c, const struct core_read *read, struct 
         flags |= READ_FLAG_KNOWN;
         len = w.len;
     }
-    (void)core_part(c, core_part_of(c, read->keys[0]), &q->shard, &q->group);
+    part = core_part_of(c, read->keys[0]);
+    (void)core_part(c, part, &q->shard, &q->group);
+    if (spans_shards(c, read, part)) {
+        flags |= READ_FLAG_SHARDS;
+        q->shard = core_lead_shard(c, q->group, core_lead_turn(c));
+    }
     put_u8(&head, (uint8_t)flags);
     put_u16(&head, (uint16_t)read->n);
     CHECK(!head.failed && !w.failed);

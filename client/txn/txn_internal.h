@@ -113,6 +113,8 @@ struct txn {
     size_t written_bytes, flying_bytes, memory_bytes;
     uint32_t flying_n, attempts_n, stages_n;
     uint32_t commit_slot; /* of the part that stages it (STG-32) */
+    uint32_t lead_turn;   /* if its keys lie in several shards (CLI-52) */
+    bool has_lead_turn;
     uint32_t timeout_ms, keys_n, writes_n, jobs_n, gets_n, events_n, validations_n, side_jobs_n;
     enum txn_state state;
     enum err failure;

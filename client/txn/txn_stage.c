@@ -77,7 +77,30 @@ static bool has_reads(const struct txn *t)
     return k != NULL;
 }
 
-/* Returns false unless all keys lie in one part that stages commits. */
+/* STG-40: returns false unless all keys lie in one group, one of whose shards then leads. */
+static bool find_lead(struct txn *t)
+{
+    struct core *core = t->txns->config.core;
+    const struct partitioning p = core_partitioning(core);
+    const uint32_t group =
+        p.groups_n == 1 ? 0 : partitioning_place_of(&p, t->keys->write.key).group;
+    struct slot_range lead;
+
+    for (const struct txn_key *k = t->keys->next; k != NULL && p.groups_n > 1; k = k->next) {
+        if (partitioning_place_of(&p, k->write.key).group != group) {
+            return false;
+        }
+    }
+    if (!t->has_lead_turn) { /* A receipt names the commit key before the commit leaves. */
+        t->lead_turn = core_lead_turn(core);
+        t->has_lead_turn = true;
+    }
+    lead = partitioning_slots(&p, core_lead_shard(core, group, t->lead_turn), group);
+    t->commit_slot = commit_slot_of(&lead);
+    return true;
+}
+
+/* Returns false unless one request can stage all keys. */
 static bool find_part(struct txn *t)
 {
     struct slot_range part;
@@ -92,7 +115,7 @@ static bool find_part(struct txn *t)
     }
     for (const struct txn_key *k = t->keys->next; k != NULL; k = k->next) {
         if (!slot_range_has(&part, k->write.key)) {
-            return false;
+            return core_spans_shards(t->txns->config.core) && find_lead(t);
         }
     }
     return true;

@@ -105,6 +105,17 @@ static void poll_shard(void *shard, struct abi_poll *io)
     shard_poll(s->shard, io);
 }
 
+/* The time is read again, because another thread may have run the shard for a while. */
+static void poll_worker(void *shard, struct abi_poll *io)
+{
+    struct node_shard *s = shard;
+
+    worker_enter(s->worker);
+    io->now_ns = s->io->ops->now != NULL ? s->io->ops->now(s->io) : clock_now_ns();
+    poll_shard(s, io);
+    io->more |= worker_leave(s->worker);
+}
+
 static void set_memory(struct shard_config *to, const struct shard_share *share)
 {
     to->memory = share->memory.p;
@@ -325,7 +336,16 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
     config.regions = s->regions;
     config.reserve = arena_needs_reserving(&s->arena) ? arena_reserve : NULL;
     config.host = &s->arena;
+    if (n->workers != NULL) {
+        config.exchange = workers_exchange(n->workers, i);
+    }
     err = shard_open(&config, &s->shard);
+    if (n->workers != NULL) {
+        s->worker = &n->workers->workers[i];
+        s->worker->shard = s->shard;
+        s->worker->wake = wake_shard;
+        s->worker->wake_ctx = &s->loop;
+    }
     if (err != OK) {
         explain(why,
                 "cannot start shard %u: %s; it has %zu bytes of enclave memory: raise "
@@ -344,7 +364,7 @@ static RESULT start_shard(struct node *n, uint32_t i, struct explain *why)
 
     s->loop = (struct shard_loop){
         .shard = s,
-        .poll = poll_shard,
+        .poll = s->worker != NULL ? poll_worker : poll_shard,
         .io = s->io,
         .arena = &s->arena,
         .polling = n->options.polling,
@@ -430,6 +450,10 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
         err = node_dpdk_open(o->dpdk, &n->cluster, n->self, &n->dpdk, why);
     }
     choose_ports(n);
+    if (err == OK && n->threads > 1 && (n->workers = workers_new(n->threads)) == NULL) {
+        explain(why, "out of memory");
+        err = ERR_ENCLAVE_MEMORY;
+    }
     entropy_fill(n->absence_key, sizeof(n->absence_key));
     for (uint32_t i = 0; i < n->threads && err == OK; i++) {
         n->shards_n++;
@@ -458,14 +482,22 @@ void node_stop(struct node *n)
         return;
     }
     disk_stop(n->options.disk);
+    /* Any thread may run any shard (JOB-4), so all of them end before a shard does. */
+    for (uint32_t i = 0; i < n->shards_n; i++) {
+        if (n->shards[i].running) {
+            shard_loop_join(&n->shards[i].loop);
+        }
+    }
     /* Freeing a large store may take longer than a supervisor waits, so the journals come first. */
     for (uint32_t i = 0; i < n->shards_n; i++) {
         stop_shard(&n->shards[i]);
+        shard_close_jobs(n->shards[i].shard);
     }
     for (uint32_t i = 0; i < n->shards_n; i++) {
         close_shard(&n->shards[i]);
     }
     worker_ports_close(&n->ports);
+    workers_free(n->workers);
     node_dpdk_close(n->dpdk);
     if (n->notify_fd >= 0) {
         (void)close(n->notify_fd);

@@ -12,6 +12,7 @@
 #include "daemons/replica/node_dpdk.h"
 #include "daemons/replica/renewal.h"
 #include "daemons/replica/worker_load.h"
+#include "daemons/replica/workers.h"
 #include "host/net/handover.h"
 #include "host/net/worker_ports.h"
 #include "host/run/arena.h"
@@ -54,6 +55,7 @@ struct node_options {
 
 struct node_shard {
     struct shard *shard;
+    struct worker *worker; /* NULL: it is the only shard. */
     struct shard_loop loop;
     struct arena arena;
     struct abi_regions regions; /* the arena's, or with the ring for rx */
@@ -79,9 +81,10 @@ struct node {
     struct worker_ports ports;            /* In split mode they describe the host's. */
     uint8_t absence_key[SIPHASH_KEY_LEN]; /* TXN-19; only while the shards are opened */
     struct shard_pool pool;
-    uint64_t log_size; /* of the access log, by the last access list */
-    uint32_t threads;  /* The cluster may have more shards than this (GROW-21). */
-    uint32_t shards_n; /* threads that were opened */
+    struct workers *workers; /* NULL: there is one shard. */
+    uint64_t log_size;       /* of the access log, by the last access list */
+    uint32_t threads;        /* The cluster may have more shards than this (GROW-21). */
+    uint32_t shards_n;       /* threads that were opened */
     struct worker_load load;
     struct node_shard shards[SHARDS_MAX];
 };

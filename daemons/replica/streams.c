@@ -302,6 +302,7 @@ static void open_session(struct server *s, struct control_action *a)
                                                               : REPLICA_PEER_CLIENT,
                               .member = a->member,
                               .shard = a->cluster_shard,
+                              .connection = a->stream,
                               .access = a->access,
                               .log_access = a->log_access,
                               .params = a->params};

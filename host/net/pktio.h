@@ -84,7 +84,7 @@ struct handover;
 RESULT pktio_ring_open(const struct handover *h, uint32_t shard, struct abi_regions *regions,
                        struct pktio **ret);
 /* For an enclave: the host allocates and frees the memory of the arena (RING-11). `ring` is what
- * pktio_ring_open made. Only the shard's thread calls these, or another before it starts. */
+ * pktio_ring_open made. Only the thread that is running the shard calls these. */
 bool pktio_ring_reserve(void *ring, uint64_t off, uint64_t len);
 bool pktio_ring_release(void *ring, uint64_t off, uint64_t len);
 

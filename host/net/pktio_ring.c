@@ -20,10 +20,13 @@ struct pktio_ring {
     struct ring in, out;
     struct ring_page *page;
     uint32_t shard;
-    int bell;       /* -1: the host has ended */
-    int wake_fd;    /* eventfd, for wake() */
-    uint8_t *tx;    /* where the shard leaves packets */
-    bool owes_wake; /* records were published since we last looked whether the host sleeps */
+    _Atomic uint64_t out_bad; /* a copy of out.bad, which is read without the lock */
+    atomic_int bell;          /* -1: the host has ended */
+    int wake_fd;              /* eventfd, for wake() */
+    uint8_t *tx;              /* where the shard leaves packets */
+    /* Another shard's thread may reserve memory (JOB-4), so `out` has a lock. */
+    atomic_bool is_out_locked;
+    atomic_bool owes_wake; /* records were published since we last looked whether the host sleeps */
     _Atomic bool is_due, is_waiting; /* wake() was called; it must write to wake_fd */
 
     const volatile struct ring_host *host; /* in an enclave; else NULL */
@@ -53,13 +56,40 @@ static void relax(void)
 #endif
 }
 
+static void lock_out(struct pktio_ring *p)
+{
+    while (atomic_exchange_explicit(&p->is_out_locked, true, memory_order_acquire)) {
+        relax();
+    }
+}
+
+static void unlock_out(struct pktio_ring *p)
+{
+    atomic_store_explicit(&p->is_out_locked, false, memory_order_release);
+}
+
+static void publish(struct pktio_ring *p)
+{
+    ring_publish(&p->out);
+    atomic_store_explicit(&p->owes_wake, true, memory_order_relaxed);
+    atomic_store_explicit(&p->out_bad, p->out.bad, memory_order_relaxed);
+}
+
 static void wake_host(struct pktio_ring *p)
 {
-    if (p->owes_wake && ring_must_wake(&p->out)) {
-        pktio_count(&p->base.counters.wakes, 1);
+    bool must_wake;
+
+    if (!atomic_load_explicit(&p->owes_wake, memory_order_relaxed)) {
+        return;
+    }
+    lock_out(p);
+    must_wake = ring_must_wake(&p->out);
+    pktio_count(&p->base.counters.wakes, must_wake);
+    atomic_store_explicit(&p->owes_wake, false, memory_order_relaxed);
+    unlock_out(p);
+    if (must_wake) {
         bell_ring(p->bell);
     }
-    p->owes_wake = false;
 }
 
 /* Nothing to do for the moment: the only time at which the host may be told of packets by a system
@@ -100,7 +130,7 @@ static uint32_t rx(struct pktio *base, struct abi_packet *to)
     }
     pktio_count(&base->counters.rx_calls, 1);
     pktio_count(&base->counters.rx_packets, n);
-    pktio_set_count(&base->counters.ring_bad, p->in.bad + p->out.bad);
+    pktio_set_count(&base->counters.ring_bad, p->in.bad + p->out_bad);
     return n;
 }
 
@@ -108,6 +138,7 @@ static void tx(struct pktio *base, const struct abi_packet *packets, uint32_t n)
 {
     struct pktio_ring *p = (struct pktio_ring *)base;
 
+    lock_out(p);
     for (uint32_t i = 0; i < n; i++) {
         struct ring_record r = {
             .kind = RING_PACKET, .len = packets[i].len, .addr = packets[i].addr};
@@ -122,8 +153,8 @@ static void tx(struct pktio *base, const struct abi_packet *packets, uint32_t n)
         ring_add(&p->out, &r);
         earn_spins(p, r.len);
     }
-    ring_publish(&p->out);
-    p->owes_wake = true;
+    publish(p);
+    unlock_out(p);
     pktio_count(&base->counters.tx_calls, 1);
     pktio_count(&base->counters.tx_packets, n);
 }
@@ -213,14 +244,16 @@ static void wake(struct pktio *base)
 
 static bool ask(struct pktio_ring *p, enum ring_kind kind, const struct ring_range *range)
 {
-    uint8_t *to = ring_reserve(&p->out, sizeof(*range));
+    uint8_t *to;
 
+    lock_out(p);
+    to = ring_reserve(&p->out, sizeof(*range));
     if (to != NULL) {
         memcpy(to, range, sizeof(*range));
         ring_add(&p->out, &(struct ring_record){.kind = kind, .len = sizeof(*range)});
-        ring_publish(&p->out);
-        p->owes_wake = true;
+        publish(p);
     }
+    unlock_out(p);
     return to != NULL;
 }
 

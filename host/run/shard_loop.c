@@ -262,15 +262,22 @@ void shard_loop_wake(struct shard_loop *l)
     }
 }
 
-void shard_loop_stop(struct shard_loop *l)
+void shard_loop_join(struct shard_loop *l)
 {
-    atomic_store(&l->stop, true);
+    if (atomic_exchange(&l->stop, true)) {
+        return;
+    }
     shard_loop_wake(l);
     /* pthread_join would wait on a word in the thread's stack; the kernel refuses that for a stack
      * in memory that is hidden from it. */
     while (pthread_tryjoin_np(l->thread, NULL) == EBUSY) {
         (void)usleep(JOIN_PAUSE_US);
     }
+}
+
+void shard_loop_stop(struct shard_loop *l)
+{
+    shard_loop_join(l);
     if (l->epoll_fd >= 0) {
         (void)close(l->wake_fd);
         (void)close(l->epoll_fd);

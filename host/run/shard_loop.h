@@ -55,6 +55,8 @@ struct shard_loop {
 RESULT shard_loop_start(struct shard_loop *l);
 /* Any thread: makes the loop poll soon. */
 void shard_loop_wake(struct shard_loop *l);
+/* Ends the thread. Others may still call shard_loop_wake, until shard_loop_stop. */
+void shard_loop_join(struct shard_loop *l);
 /* Stops and joins; `io` is not closed. */
 void shard_loop_stop(struct shard_loop *l);
 

@@ -282,3 +282,46 @@ void aim_commit_snapshots(struct swarm *s, struct prng *p, enum level level)
     s->txn.view_chance = (uint32_t)PICK(p, 30, 100);
     s->txn.think_ns = PICK(p, 1, 100) * ms;
 }
+
+/* ---- commits and reads across the shards of a node (STG-40, ATR-6) ---- */
+
+/* Draws one of the aims until its cluster has one group of three voters, and gives that workers. */
+static void draw_with_workers(struct swarm *s, struct prng *p, enum level level,
+                              const char *const *names, size_t n)
+{
+    const struct swarm ordinary = *s;
+
+    do {
+        *s = ordinary;
+        aim_find(names[prng_below(p, n)])->draw(s, p, level);
+    } while (s->groups_n > 1 || s->groups_first != 0 || s->nodes_n != 3 || s->ballast || s->paged ||
+             s->tight);
+    s->workers_n = s->groups_n = (uint8_t)PICK(p, 2, 4);
+    s->groups_first = 1;
+    s->keeps_groups = true;
+    s->two_shards = s->uses_hash_tags = s->txn.stays_in_group = false;
+    s->arena_bytes *= s->workers_n;
+}
+
+void aim_worker_commits(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"commits",       "commits",         "commit-races",
+                                        "commit-races",  "commit-doubts",   "commit-doubts",
+                                        "commit-timers", "commit-snapshots"};
+
+    draw_with_workers(s, p, level, names, sizeof(names) / sizeof(names[0]));
+}
+
+void aim_worker_power(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"commit-power"};
+
+    draw_with_workers(s, p, level, names, 1);
+}
+
+void aim_worker_reads(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"gateways", "redis", "near-reads"};
+
+    draw_with_workers(s, p, level, names, sizeof(names) / sizeof(names[0]));
+}

@@ -323,7 +323,7 @@ bool disks_stop_copy(const struct run *r, uint32_t incarnation)
     if (r->swarm.bad_disks == DISKS_PERFECT || process == NOBODY) {
         return false;
     }
-    shards_report(&replicas_of(r)->ends[process], &report);
+    shards_report(r, &replicas_of(r)->ends[process], &report);
     return report.copy_err == ERR_HOST_MEMORY;
 }
 

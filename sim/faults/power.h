@@ -23,7 +23,7 @@ struct power_journal {
     uint64_t complete_at_ns; /* of the calls under way; 0: it is not drawn yet */
 };
 
-enum { POWER_SHARDS = 2 };
+enum { POWER_SHARDS = 4 };
 
 struct power_disk {
     struct power_journal journal[POWER_SHARDS];

@@ -29,6 +29,9 @@ static uint32_t level_of(const struct run *r, enum peer_ask_kind kind)
     case PEER_DIRECT_PATCH:
     case PEER_APPLY_PATCH:
         return LEVEL_0_4;
+    case PEER_STAGE_SHARDS:
+    case PEER_SPREAD_SHARDS:
+        return LEVEL_0_8;
     case PEER_STAGE:
     case PEER_SPREAD:
     case PEER_FETCH:

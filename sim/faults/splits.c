@@ -116,7 +116,7 @@ bool splits_address(const struct run *r, const struct core *core, struct core_re
     }
     q->shard = splits_group(r, q->group, core_shards(core));
     q->group = splits_group(r, q->group, core_groups(core));
-    if (r->swarm.keeps_groups && !r->healed && q->user % 4 == 0 &&
+    if (r->swarm.keeps_groups && r->swarm.splits_shards && !r->healed && q->user % 4 == 0 &&
         (q->op == CLIENT_MGET || q->op == CLIENT_MPUT)) {
         q->shard = 0; /* GROW-22: a client of release 0.7 chose it before the split. */
     }

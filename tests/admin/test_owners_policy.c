@@ -51,7 +51,8 @@ static void test_what_could_harm_a_node_stops_the_rollout(void **state)
     expect(step, "{\"host_memory\": 268435456}", "{}", NULL);
     expect(step, "{}", "{\"members\": 5}", NULL);
     expect(step, "{}", "{\"members\": 5, \"vacancies\": 2}", "begins with 5 nodes");
-    expect(step, "{\"shards\": 2}", "{}", "set `workers` back to 1");
+    expect(step, "{\"shards\": 2}", "{}", NULL);
+    expect(step, "{}", "{\"shards\": 2}", "set `workers` back to 2");
     expect(step, "{}", "{\"host_memory\": 268435456}", "set `memory` to at least 256Mi");
     expect(step, "{\"durable\": false}", "{}", "set `durable` to true");
     expect(step, "{}", "{\"durable\": false}", "`durable: yes`");

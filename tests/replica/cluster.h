@@ -163,7 +163,7 @@ static inline void cluster_open_replicas(struct test_cluster *c, uint32_t datagr
             if (i != j) {
                 const struct rpc_session_params p =
                     cluster_params(i, j, RPC_SLOTS_PEER, REPLAY_BITS_PEER);
-                const struct replica_peer member = {REPLICA_PEER_MEMBER, j, NULL, 0};
+                const struct replica_peer member = {REPLICA_PEER_MEMBER, j, NULL, 0, 0};
 
                 CHECK(replica_session_open(c->nodes[i].replica, c->now_ns, &member, &p) == OK);
             }
@@ -176,7 +176,7 @@ static inline void cluster_admit_client(struct test_cluster *c, uint8_t node)
 {
     struct rpc_session_params p =
         cluster_params(node, CLUSTER_CLIENT, RPC_SLOTS_CLIENT, REPLAY_BITS_CLIENT);
-    const struct replica_peer guest = {REPLICA_PEER_CLIENT, 0, NULL, 0};
+    const struct replica_peer guest = {REPLICA_PEER_CLIENT, 0, NULL, 0, 0};
 
     p.addr = (struct abi_addr){0};
     CHECK(replica_session_open(c->nodes[node].replica, c->now_ns, &guest, &p) == OK);
@@ -211,7 +211,7 @@ static inline void cluster_open(struct test_cluster *c, uint32_t datagram_bytes,
 /* Another session of the client with node 0, under keys of its own and with these rules. */
 static inline void cluster_renew_client(struct test_cluster *c, const struct access *access)
 {
-    const struct replica_peer guest = {REPLICA_PEER_CLIENT, 0, access, 0};
+    const struct replica_peer guest = {REPLICA_PEER_CLIENT, 0, access, 0, 0};
     uint32_t next = (c->client_session[0] >> RPC_INDEX_SLOT_BITS) + 1;
     struct rpc_session_params p =
         cluster_params(0, CLUSTER_CLIENT, RPC_SLOTS_CLIENT, REPLAY_BITS_CLIENT);

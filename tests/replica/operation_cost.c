@@ -391,7 +391,7 @@ static void open_client(struct world *w)
             cluster_params(CLUSTER_CLIENT, i, RPC_SLOTS_CLIENT, REPLAY_BITS_CLIENT);
         struct rpc_session_params q =
             cluster_params(i, CLUSTER_CLIENT, RPC_SLOTS_CLIENT, REPLAY_BITS_CLIENT);
-        const struct replica_peer guest = {REPLICA_PEER_CLIENT, 0, NULL, 0};
+        const struct replica_peer guest = {REPLICA_PEER_CLIENT, 0, NULL, 0, 0};
 
         p.index = q.peer_index = core_index(i, 0, 1);
         q.addr = (struct abi_addr){0};

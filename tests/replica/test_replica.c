@@ -339,14 +339,14 @@ static void test_a_new_session_replaces_the_old(void **state)
     memset(&a.send, 0x77, sizeof(a.send));
     b.recv = a.send;
     x->c.nodes[2].dead = true;
-    assert_int_equal(replica_session_open(x->c.nodes[0].replica, x->c.now_ns,
-                                          &(struct replica_peer){REPLICA_PEER_MEMBER, 1, NULL, 0},
-                                          &a),
-                     OK);
-    assert_int_equal(replica_session_open(x->c.nodes[1].replica, x->c.now_ns,
-                                          &(struct replica_peer){REPLICA_PEER_MEMBER, 0, NULL, 0},
-                                          &b),
-                     OK);
+    assert_int_equal(
+        replica_session_open(x->c.nodes[0].replica, x->c.now_ns,
+                             &(struct replica_peer){REPLICA_PEER_MEMBER, 1, NULL, 0, 0}, &a),
+        OK);
+    assert_int_equal(
+        replica_session_open(x->c.nodes[1].replica, x->c.now_ns,
+                             &(struct replica_peer){REPLICA_PEER_MEMBER, 0, NULL, 0, 0}, &b),
+        OK);
     cluster_settle(&x->c);
     assert_int_equal(run(x, 0, CLIENT_PUT, text("k"), text("v")), OK);
     expect_read(x, 1, "k", "v");

@@ -179,7 +179,7 @@ static void become_member(struct ctx *x)
         cluster_params(CLUSTER_CLIENT, 0, RPC_SLOTS_PEER, REPLAY_BITS_PEER);
     struct rpc_session_params q =
         cluster_params(0, CLUSTER_CLIENT, RPC_SLOTS_PEER, REPLAY_BITS_PEER);
-    const struct replica_peer member = {REPLICA_PEER_MEMBER, MEMBER, NULL, 0};
+    const struct replica_peer member = {REPLICA_PEER_MEMBER, MEMBER, NULL, 0, 0};
 
     p.index = q.peer_index = ROGUE_GENERATION << RPC_INDEX_SLOT_BITS | 10;
     q.index = p.peer_index = ROGUE_GENERATION << RPC_INDEX_SLOT_BITS | 10;

@@ -67,7 +67,7 @@ static uint32_t index_of(uint8_t self, uint32_t serial)
 
 static void open_end(struct ctx *x, uint8_t self, uint32_t serial)
 {
-    const struct replica_peer member = {REPLICA_PEER_MEMBER, !self, NULL, 0};
+    const struct replica_peer member = {REPLICA_PEER_MEMBER, !self, NULL, 0, 0};
     struct rpc_session_params p = cluster_params(self, !self, RPC_SLOTS_PEER, REPLAY_BITS_PEER);
 
     p.index = index_of(self, serial);

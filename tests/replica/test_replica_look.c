@@ -86,7 +86,7 @@ static void test_another_session_is_another_bond(void **state)
 {
     struct ctx *x = *state;
     struct rpc_session_params p = cluster_params(0, 1, RPC_SLOTS_PEER, REPLAY_BITS_PEER);
-    const struct replica_peer member = {REPLICA_PEER_MEMBER, 1, NULL, 0};
+    const struct replica_peer member = {REPLICA_PEER_MEMBER, 1, NULL, 0, 0};
     uint64_t before;
 
     assert_int_equal(look(x, 0, "k", false), OK);

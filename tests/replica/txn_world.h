@@ -46,7 +46,7 @@ static inline struct user *world_user(struct world *w, uint32_t level, const cha
     const uint8_t self = (uint8_t)(CLUSTER_NODES + w->users_n);
     struct user *u = &w->users[w->users_n++];
     struct access rules = {0};
-    const struct replica_peer guest = {REPLICA_PEER_CLIENT, 0, rule == NULL ? NULL : &rules, 0};
+    const struct replica_peer guest = {REPLICA_PEER_CLIENT, 0, rule == NULL ? NULL : &rules, 0, 0};
     struct core_config k = {.aead = w->c.client_aead,
                             .nodes_n = CLUSTER_NODES,
                             .shards_n = 1,

@@ -39,6 +39,7 @@
 #include "trusted/wire/peer_wire.h"
 
 struct abd;
+struct shard_jobs;
 struct txn_absence;
 
 enum { ABD_ACCOUNTS = 64 }; /* ONCE-17: the names of clients are hashed to so many. */
@@ -49,6 +50,13 @@ enum { ABD_SYNC_MIN_NS = 1000, ABD_REAP_NS = 10000000, ABD_CLOCK_NS = 500000000 
  * RMW-12): below this, tags and ids were given out. */
 struct abd_past {
     uint64_t ts, generation;
+};
+
+/* How a commit reaches the other shards of the node that have keys of this group (STG-40). */
+struct abd_shards {
+    struct shard_jobs *jobs; /* borrowed; NULL: there are no such shards */
+    struct partitioning parts;
+    uint8_t group;
 };
 
 struct abd_config {
@@ -76,7 +84,8 @@ struct abd_config {
     uint32_t groups_n;       /* that share heap and store; 0 counts as 1 */
     size_t notes_bytes;      /* ONCE-15 */
     struct slot_range slots; /* of its part; without any it stages no commits (STG-1) */
-    bool has_partner;        /* ABD-24 */
+    struct abd_shards shards;
+    bool has_partner; /* ABD-24 */
     uint64_t seed;
     struct abd_past past;              /* of our former lives in this group; zero: there was none */
     const struct abd_limits *limits;   /* NULL: ABD_LIMITS, as in production */
@@ -104,18 +113,25 @@ struct abd_members {
     uint32_t level;
 };
 
+/* How the driver names a question whose answer comes in a later step. */
+struct abd_question_id {
+    uint32_t words[3];
+};
+
 /* Everything in here is borrowed for the call. */
 struct abd_in {
     enum abd_in_kind kind;
     uint64_t now_ns;
-    uint8_t peer;     /* ASK, ANSWER, PEER_*, CALL_FAILED; authenticated below */
-    bool takes_lazy;  /* ANSWER: the driver has room for abd_out.lazy. */
-    uint8_t account;  /* REQUEST: of the client, */
-    uint32_t session; /* and what tells its connections apart (ONCE-17) */
-    uint64_t cookie;  /* ANSWER, CALL_FAILED: of the call */
-    uint64_t user;    /* REQUEST: comes back in the reply */
+    uint8_t peer;        /* ASK, ANSWER, PEER_*, CALL_FAILED; authenticated below */
+    bool takes_lazy;     /* ANSWER: the driver has room for abd_out.lazy. */
+    uint8_t account;     /* REQUEST: of the client, */
+    uint32_t session;    /* and what tells its connections apart (ONCE-17) */
+    uint32_t connection; /* The same, but valid in all shards of the node. */
+    uint64_t cookie;     /* ANSWER, CALL_FAILED: of the call */
+    uint64_t user;       /* REQUEST: comes back in the reply */
     const struct client_request *request; /* REQUEST */
     const struct peer_ask *ask;           /* ASK */
+    const struct abd_question_id *asker;  /* ASK; needed only if the group spans shards */
     const struct peer_answer *answer;     /* ANSWER */
     const struct abd_members *members;    /* RECONFIGURE */
 };
@@ -172,7 +188,9 @@ struct abd_out {
     struct abd_call calls[ABD_CALLS_MAX];
     struct abd_cancel cancels[ABD_CANCELS_MAX]; /* take these before the calls */
     struct abd_reply reply;
-    struct peer_answer answer; /* to ASK; value is valid until the next step */
+    /* To ASK; its value is valid until the next step. Without have_answer, abd_span_continue gives
+     * the answer later. */
+    struct peer_answer answer;
     struct abd_lazy lazy;
 };
 

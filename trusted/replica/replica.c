@@ -17,8 +17,9 @@ static uint64_t user_of(const struct replica_peer *p, uint8_t shard, uint32_t le
 {
     const bool is_old_client = p->kind == REPLICA_PEER_CLIENT && level < LEVEL_0_8;
 
-    return replica_user_of_shard(shard) | (is_old_client ? REPLICA_IS_BEFORE_0_8 : 0) |
-           (has_rules(p) ? REPLICA_HAS_RULES : 0) | (uint64_t)p->kind << 8 | p->member;
+    return replica_user_of_connection(p->connection) | replica_user_of_shard(shard) |
+           (is_old_client ? REPLICA_IS_BEFORE_0_8 : 0) | (has_rules(p) ? REPLICA_HAS_RULES : 0) |
+           (uint64_t)p->kind << 8 | p->member;
 }
 
 /* ---- events of the transport ---- */
@@ -320,6 +321,7 @@ void replica_tick(struct replica *r, uint64_t now_ns)
 
 static NOINLINE uint64_t disk_deadline(const struct replica *r, uint64_t at_ns)
 {
+    at_ns = lesser(at_ns, r->jobs.flush_due_ns);
     return lesser(lesser(at_ns, replica_disk_time_deadline(r)),
                   lesser(replica_snapshot_deadline(r), replica_space_deadline(r)));
 }
@@ -449,6 +451,7 @@ RESULT replica_init(const struct replica_config *c, struct replica **ret)
     replica_absence_init(r, c->absence_key);
     replica_watches_init(r, c->absence_key);
     take_members(r, c);
+    replica_jobs_init(r);
     err = init_parts(r, c);
     if (err != OK) {
         replica_fini(r);
@@ -482,6 +485,7 @@ void replica_fini(struct replica *r)
     replica_fence_fini(r);
     replica_groups_fini(r);
     replica_shards_fini(r);
+    replica_jobs_fini(r);
     replica_space_fini(r);
     replica_disk_fini(r);
     store_fini(r->store);

@@ -87,6 +87,7 @@ struct replica_peer {
     uint8_t member;              /* place of a MEMBER; account of a CLIENT (ONCE-17) */
     const struct access *access; /* of a CLIENT; NULL: everything. Copied */
     uint8_t shard;               /* which of the cluster's shards the session is for */
+    uint32_t connection;         /* The same for a peer's sessions with all shards, or 0. */
 };
 
 /* Sessions that a report shows: all members, and clients while there is room. */

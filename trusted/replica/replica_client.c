@@ -174,7 +174,8 @@ static ALWAYS_INLINE void coordinate(struct replica_group *g, const struct rpc_e
     struct abd_in in = {.kind = ABD_IN_REQUEST,
                         .request = m,
                         .account = replica_member_of(e->user),
-                        .session = e->session};
+                        .session = e->session,
+                        .connection = replica_connection_of(e)};
     const struct replica_pending p = {.request = e->request,
                                       .bytes = (uint32_t)bytes,
                                       .group = g->number,

@@ -31,7 +31,9 @@ static void release(struct replica *r, struct replica_errand *e)
 /* `answer` is empty if there is none. */
 static void end(struct replica *r, struct replica_errand *e, struct bytes answer)
 {
-    if (e->body[0] == LOOK_RELAY_MARK) {
+    if (e->read != NULL) {
+        replica_span_read_checked(r, e, answer);
+    } else if (e->body[0] == LOOK_RELAY_MARK) {
         replica_relay_ended(r, e, answer);
     } else if (e->body[0] == PEER_FORWARD_MARK) {
         replica_forward_ended(r, e, answer);

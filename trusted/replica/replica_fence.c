@@ -9,6 +9,7 @@ enum { FENCE_MS_MAX = 400, OPEN_PER_FENCED = 2, OWN_FENCE_MS = 500 };
 
 struct own_fence {
     struct fence_name name;
+    uint32_t connection; /* of its owner, whose commits may be led by another shard */
     uint64_t ends_ns;
     struct fenced_keys keys;
 };
@@ -146,6 +147,7 @@ static void add(struct replica *r, const struct rpc_event *e, struct own_fence *
     } else if (own != NULL &&
                (*own != NULL || (*own = heap_zalloc(r->heap, sizeof(**own))) != NULL)) {
         (*own)->name = (struct fence_name){r->look_ask.fence_id, e->session};
+        (*own)->connection = replica_connection_of(e);
         add_to(r, &(*own)->keys, key, is_prefix);
     }
 }
@@ -268,35 +270,57 @@ static bool is_of_large_transaction(const struct client_request *m)
 
 /* A gateway's locks order its own writes. Owners of fences do not stop each other's intents, or
  * both would wait for good; their ages decide between them (TXN-13). */
-static bool is_fenced_by_another(const struct replica_group *g, uint32_t session,
+static bool is_fenced_by_another(const struct replica_group *g, uint32_t connection,
                                  const struct client_request *m)
 {
     const struct replica *r = g->replica;
-    bool stops = false, is_owner = false;
+    bool is_stopped = false, is_owner = false;
 
     for (size_t i = 0; i < OWN_FENCES_MAX; i++) {
         const struct own_fence *f = r->fence.own[i];
 
         if (f != NULL && f->ends_ns > r->now_ns) {
-            is_owner |= f->name.session == session;
-            stops = stops || (f->name.session != session && is_fenced(g, f, m));
+            is_owner |= f->connection == connection;
+            is_stopped = is_stopped || (f->connection != connection && is_fenced(g, f, m));
         }
     }
-    return stops && !(is_owner && is_of_large_transaction(m));
+    return is_stopped && !(is_owner && is_of_large_transaction(m));
+}
+
+/* *ret_is_own says that the fence is that of a transaction, and not the readers'. */
+static bool stops(struct replica_group *g, uint32_t connection, const struct client_request *m,
+                  bool *ret_is_own)
+{
+    struct replica *r = g->replica;
+
+    *ret_is_own = is_fenced_by_another(g, connection, m);
+    if (!*ret_is_own && (r->now_ns >= r->fence.ends_ns || !is_fenced(g, NULL, m))) {
+        return false;
+    }
+    r->fence.refused++;
+    return true;
 }
 
 bool replica_fence_stops(struct replica_group *g, const struct rpc_event *e,
                          const struct client_request *m)
 {
-    struct replica *r = g->replica;
     struct client_response busy = {.status = ERR_BUSY};
+    bool is_own;
 
-    if (is_fenced_by_another(g, e->session, m)) {
-        busy.tag = CLIENT_TAG_FENCED;
-    } else if (r->now_ns >= r->fence.ends_ns || !is_fenced(g, NULL, m)) {
+    if (!stops(g, replica_connection_of(e), m, &is_own)) {
         return false;
     }
-    r->fence.refused++;
-    replica_respond(r, e->request, &busy);
+    if (is_own) {
+        busy.tag = CLIENT_TAG_FENCED;
+    }
+    replica_respond(g->replica, e->request, &busy);
     return true;
+}
+
+bool replica_fence_stops_commit(struct replica_group *g, uint32_t connection, struct bytes items,
+                                bool *ret_is_own)
+{
+    const struct client_request m = {.op = CLIENT_RMW, .rmw = CLIENT_RMW_COMMIT, .value = items};
+
+    return stops(g, connection, &m, ret_is_own);
 }

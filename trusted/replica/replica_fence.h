@@ -45,6 +45,10 @@ void replica_fence_serve(struct replica *r, const struct rpc_event *e, uint32_t 
 /* Answers BUSY and returns true if the request has to wait. Call it only before until_ns. */
 bool replica_fence_stops(struct replica_group *g, const struct rpc_event *e,
                          const struct client_request *m);
+/* The same for a branch of a commit, but it sends no answer. *ret_is_own means that the answer
+ * needs CLIENT_TAG_FENCED. */
+bool replica_fence_stops_commit(struct replica_group *g, uint32_t connection, struct bytes items,
+                                bool *ret_is_own);
 void replica_fence_fini(struct replica *r);
 
 #endif

@@ -155,21 +155,40 @@ void replica_hold_for_look(struct replica *r, bool is_plain)
     hold_for(r, planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED) ? (struct dependency){0} : d);
 }
 
+static void depend_on_read(struct replica_group *g, struct bytes key, bool needs_flush,
+                           struct dependency *d)
+{
+    if (needs_flush && !planted(g->replica->plants, ABD_PLANT_GET_UNFLUSHED)) {
+        replica_flush_require(g, key);
+    }
+    depend_on(&g->replica->disk->flush, key_hash(key), d);
+}
+
+static void hold_for_reads(struct replica *r, struct dependency d)
+{
+    depend_on_collection(r, &d);
+    hold_for(r, planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED) ? (struct dependency){0} : d);
+}
+
 void replica_hold_for_read(struct replica_group *g, struct bytes keys, bool needs_flush)
 {
-    struct replica *r = g->replica;
     struct dependency d = {0};
 
     for (struct reader list = {.rest = keys}; list.rest.n > 0;) {
-        const struct bytes key = read_key_next(&list);
-
-        if (needs_flush && !planted(r->plants, ABD_PLANT_GET_UNFLUSHED)) {
-            replica_flush_require(g, key);
-        }
-        depend_on(&r->disk->flush, key_hash(key), &d);
+        depend_on_read(g, read_key_next(&list), needs_flush, &d);
     }
-    depend_on_collection(r, &d);
-    hold_for(r, planted(r->plants, REPLICA_PLANT_LOOK_UNFLUSHED) ? (struct dependency){0} : d);
+    hold_for_reads(g->replica, d);
+}
+
+void replica_hold_for_keys(struct replica_group *g, const struct bytes *keys, uint32_t n,
+                           bool needs_flush)
+{
+    struct dependency d = {0};
+
+    for (uint32_t i = 0; i < n; i++) {
+        depend_on_read(g, keys[i], needs_flush, &d);
+    }
+    hold_for_reads(g->replica, d);
 }
 
 /* Whether the question reads one key, or belongs to a plain write of one (DUR-20). */
@@ -200,19 +219,20 @@ static void hold_for_key_and_collection(struct replica *r, uint16_t hash)
     hold_for(r, d);
 }
 
-static void hold_for_stage(struct replica *r, struct bytes request)
+void replica_hold_for_commit(struct replica *r, const struct write_name *name, struct bytes items)
 {
-    struct reader body = {.rest = request};
-    const struct write_name name = commit_name_get(&body);
+    struct reader body = {.rest = items};
     struct dependency d = {0};
 
-    if (!planted(r->plants, REPLICA_PLANT_ANSWERS_WITH_HINT)) {
-        depend_on(&r->disk->flush, name_hash(&name), &d);
+    if (is_named(name) && !planted(r->plants, REPLICA_PLANT_ANSWERS_WITH_HINT)) {
+        depend_on(&r->disk->flush, name_hash(name), &d);
     }
     for (struct commit_item item; commit_item_next(&body, &item);) {
         depend_on(&r->disk->flush, key_hash(item.key), &d);
     }
-    depend_on_collection(r, &d);
+    if (items.n != 0) {
+        depend_on_collection(r, &d);
+    }
     hold_for(r, d);
 }
 
@@ -220,9 +240,12 @@ void replica_hold_for_question(struct replica *r, const struct peer_ask *ask)
 {
     if (concerns_one_key(ask)) {
         hold_for_key_and_collection(r, key_hash(ask->key));
-    } else if (ask->kind == PEER_STAGE) {
-        hold_for_stage(r, ask->value);
-    } else if (ask->kind == PEER_SPREAD && ask->decides) {
+    } else if (ask->kind == PEER_STAGE || ask->kind == PEER_STAGE_SHARDS) {
+        struct reader body = {.rest = ask->value};
+        const struct write_name name = commit_name_get(&body);
+
+        replica_hold_for_commit(r, &name, body.rest);
+    } else if ((ask->kind == PEER_SPREAD || ask->kind == PEER_SPREAD_SHARDS) && ask->decides) {
         const struct write_name name = commit_name_get(&(struct reader){.rest = ask->value});
 
         hold_for_hash(r, name_hash(&name));
@@ -339,9 +362,11 @@ void replica_disk_poll(struct replica *r, uint64_t now_ns)
     replica_bundles_send(r);
     replica_disk_put_gc_changes(r);
     end_flush_if_complete(r);
+    replica_jobs_follow_disk(r);
     if (f->running_number == 0 && (f->next->has_required || f->next->is_wanted)) {
         begin_flush(r);
         end_flush_if_complete(r);
+        replica_jobs_follow_disk(r);
     }
     if (!f->next->has_required) {
         f->running_ticket = f->next_ticket;

@@ -58,6 +58,11 @@ void replica_hold_for_nothing(struct replica *r);
 void replica_hold_for_look(struct replica *r, bool is_plain);
 /* For an atomic read of these keys (read_wire.h). It may require their flush first. */
 void replica_hold_for_read(struct replica_group *g, struct bytes keys, bool needs_flush);
+void replica_hold_for_keys(struct replica_group *g, const struct bytes *keys, uint32_t n,
+                           bool needs_flush);
+/* For the records of a staged commit, and for what its check of these items has rested on. Either
+ * may be empty. */
+void replica_hold_for_commit(struct replica *r, const struct write_name *name, struct bytes items);
 void replica_hold_for_question(struct replica *r, const struct peer_ask *ask);
 void replica_hold_for_answer(struct replica *r, const struct peer_ask *ask,
                              const struct peer_answer *answer);

@@ -78,7 +78,8 @@ void replica_on_forwarded(struct replica *r, const struct rpc_event *e)
         replica_refuse_client(r, e->request, ERR_MALFORMED);
         return;
     }
-    inner.user = replica_user_of_shard(replica_shard_of(e->user)) | REPLICA_IS_FORWARDED |
+    inner.user = replica_user_of_connection(replica_connection_of(e)) |
+                 replica_user_of_shard(replica_shard_of(e->user)) | REPLICA_IS_FORWARDED |
                  replica_user_of_group(e->body.p[1]) | (uint64_t)REPLICA_PEER_CLIENT << 8 |
                  e->body.p[2];
     inner.body = (struct bytes){e->body.p + HEAD_LEN, e->body.n - HEAD_LEN};

@@ -2,6 +2,7 @@
 /* One group of slots in this shard: its ABD machine, and what that machine says. MEM-15 */
 #include "common/check.h"
 #include "trusted/abd/abd_return.h"
+#include "trusted/abd/abd_spans.h"
 #include "trusted/abd/abd_stages.h"
 #include "trusted/replica/replica_cache.h"
 #include "trusted/replica/replica_disk_internal.h"
@@ -360,6 +361,9 @@ static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
     c.reap_ns = (uint64_t)ABD_REAP_NS * share;
     c.groups_n = share;
     c.slots = partitioning_slots(&parts, r->shard, g->number);
+    if (partitioning_shards_of(&parts, g->number).n > 1) {
+        c.shards = (struct abd_shards){&r->jobs.shard, parts, g->number};
+    }
     c.notes_bytes = heap_limit(r->heap) / 16 / share; /* ONCE-15 */
     if (share > 1) {
         c.ops_max =
@@ -495,7 +499,8 @@ RESULT replica_groups_open(struct replica *r)
 
         replica_layout(&r->members, i, &l);
         if (r->groups[i] != NULL) {
-            err = replica_copy_begin(r->groups[i]);
+            err = r->groups[i]->is_resuming ? replica_resume(r->groups[i]) : OK;
+            err = err == OK ? replica_copy_begin(r->groups[i]) : err;
             note_deadline(r->groups[i]);
         } else if ((r->left_children >> i & 1) != 0) {
             err = forget_child(r, i);
@@ -531,6 +536,7 @@ void replica_group_retire(struct replica_group *g)
     struct replica *r = g->replica;
 
     end_requests(g);
+    abd_spans_close(g->abd);
     replica_waiters_forget_group(g);
     replica_views_end(g);
     replica_watches_end(g);

@@ -21,10 +21,12 @@
 
 #include "common/plant.h"
 #include "trusted/copy/copy.h"
+#include "trusted/replica/jobs/replica_jobs.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_channels.h"
 #include "trusted/replica/replica_clocks.h"
 #include "trusted/replica/replica_fence.h"
+#include "trusted/replica/replica_relay.h"
 #include "trusted/replica/replica_shards.h"
 #include "trusted/replica/replica_split.h"
 #include "trusted/replica/replica_tunnels.h"
@@ -98,6 +100,7 @@ struct replica_group {
     struct replica_call *calls[NODES_MAX]; /* places_n each; NULL before the first session */
     bool copies;
     bool is_paused;    /* by a return from disks (DUR-10) */
+    bool is_resuming;  /* That has ended, but the group is still paused (STG-47). */
     bool is_hidden;    /* Its store may have cached values (DUR-31). */
     bool ends_writes;  /* That return has paused all members of the group. */
     struct copy *copy; /* NULL: there is nothing to copy, or, if `copies`, no memory for it yet */
@@ -114,29 +117,6 @@ struct replica_totals {
     struct abd_counters abd;
     uint64_t integrity_failures,
         repairs; /* the totals that each part of the store has for itself */
-};
-
-struct replica_errand {
-    struct replica_errand *next, **link; /* of those that were sent */
-    uint64_t user;                       /* Of a relayed look: its client's session, */
-    struct rpc_request request;          /* and the request that waits. */
-    struct rpc_call call;
-    uint32_t bytes, len; /* of the block, and in `body` */
-    uint8_t member, shard;
-    uint8_t n; /* lazy copies */
-    uint8_t body[];
-};
-
-struct replica_errands {
-    size_t bytes, bytes_max;
-    struct replica_errand *sent;
-};
-
-/* ABD-26: how many clients ask in one turn. */
-struct replica_crowd {
-    uint64_t turn_ns;
-    uint32_t session, n; /* the last one that asked, and how many did in this turn */
-    uint32_t mean;       /* LOOK_CROWD_ONE for each */
 };
 
 struct replica_lazy {
@@ -208,6 +188,7 @@ struct replica {
     struct replica_watches watches;
     struct replica_fence fence;
     struct replica_waiters waiters;
+    struct replica_jobs jobs;
     struct replica_channels *channels; /* NULL: no client has used channels */
     struct tunnels *tunnels;           /* NULL: no gateway has forwarded */
     struct bytes relayed;              /* What the partner has answered to the look under way. */
@@ -263,7 +244,8 @@ static inline bool replica_holds_back(const struct replica_group *g)
 
 /* ---- replica.c ---- */
 
-/* The transport's user = shard << 32 | only_group << 24 | flags | kind << 8 | member. */
+/* The transport's user =
+ * connection << 40 | shard << 32 | only_group << 24 | flags | kind << 8 | member. */
 static const uint64_t REPLICA_HAS_RULES = UINT64_C(1) << 16;
 static const uint64_t REPLICA_IS_FORWARDED = UINT64_C(1) << 17; /* of a request, not a session */
 static const uint64_t REPLICA_READS_LOG = UINT64_C(1) << 18;
@@ -284,6 +266,18 @@ static inline uint32_t replica_only_group(uint64_t user)
 static inline bool replica_is_member(uint64_t user)
 {
     return (uint8_t)(user >> 8) == REPLICA_PEER_MEMBER;
+}
+
+/* Only the low 24 bits are kept. Two clients that share them can pass each other's fences. */
+static inline uint64_t replica_user_of_connection(uint32_t connection)
+{
+    return (uint64_t)connection << 40;
+}
+
+/* Names the sender of a request in all shards of this node. */
+static inline uint32_t replica_connection_of(const struct rpc_event *e)
+{
+    return e->user >> 40 != 0 ? (uint32_t)(e->user >> 40) : e->session;
 }
 
 static inline uint8_t replica_member_of(uint64_t user)
@@ -477,57 +471,19 @@ void replica_lazy_add(struct replica_group *g, const struct abd_lazy *copy);
 /* Sends all that have gathered. */
 void replica_lazy_send(struct replica *r);
 
-/* ---- replica_relay.c: looks that a replica passes on to its partner ---- */
-
-static inline void replica_crowd_count(struct replica_crowd *c, uint64_t now_ns, uint32_t session)
-{
-    enum { SMOOTH = 32 };
-
-    if (c->turn_ns != now_ns) {
-        c->mean = c->mean - c->mean / SMOOTH + c->n * (LOOK_CROWD_ONE / SMOOTH);
-        c->turn_ns = now_ns;
-        c->n = 1;
-    } else if (c->session != session && c->n < BURST_MAX) {
-        c->n++;
-    }
-    c->session = session;
-}
-
-/* The crowd that clients are told of; 0 if they are not to ask for relays. */
-uint32_t replica_relay_crowd(struct replica_group *g);
-/* An errand that carries the request to the partner, with room to append to it. NULL: it cannot. */
-struct replica_errand *replica_relay_new(struct replica_group *g, const struct rpc_event *e,
-                                         size_t further_bytes, bool wants_other_partner);
-void replica_relay(struct replica_group *g, const struct rpc_event *e);
-void replica_relay_ended(struct replica *r, const struct replica_errand *errand,
-                         struct bytes answer);
-/* A member has passed a look on to this replica. */
-void replica_on_relayed(struct replica *r, const struct rpc_event *e);
-
 /* ---- replica_read.c ---- */
 
 /* For each of the three phases of an atomic read. */
 void replica_on_read(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m);
 
-/* ---- replica_errand.c: the calls of both ---- */
+/* ---- replica_errand.c ---- */
 
 /* Without room, writes keep their tails, which can give way, and clients look for themselves. */
 static inline bool replica_errands_have_room(const struct replica *r)
 {
     return r->errands.bytes < r->errands.bytes_max;
 }
-
-/* NULL: there is no memory. */
-struct replica_errand *replica_errand_new(struct replica *r, uint8_t shard, uint8_t member,
-                                          size_t room);
-/* Takes the errand over, and frees it when it has ended. */
-void replica_errand_send(struct replica *r, struct replica_errand *e);
-/* Takes the errand over, and ends it as if its member had not answered. */
-void replica_errand_fail(struct replica *r, struct replica_errand *e);
-void replica_errand_ended(struct replica *r, const struct rpc_event *event);
-void replica_errands_drop(struct replica *r, uint8_t shard, uint8_t member);
-void replica_errands_fini(struct replica *r);
 
 /* ---- replica_bundle.c: questions that share an RPC ---- */
 
@@ -570,6 +526,8 @@ void replica_group_place(struct replica_group *g, const struct replica_layout *l
 /* Begins to copy if it has to and does not yet. ENCLAVE_MEMORY. */
 RESULT replica_copy_begin(struct replica_group *g);
 void replica_copy_end(struct replica_group *g);
+/* Tells the register of the members that came up while it was paused or hidden. */
+void replica_announce_peers(struct replica_group *g);
 /* A member asks for a page. */
 void replica_on_copy(struct replica_group *g, uint8_t place, const struct peer_ask *ask,
                      const struct replica_asker *asker);

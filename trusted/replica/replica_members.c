@@ -169,18 +169,6 @@ static void carry_copy(struct replica_group *g, const struct replica_layout *l)
     }
 }
 
-/* DUR-10. Named writes end only now, because their notes decide on the commits (STG-14). */
-static RESULT end_pause(struct replica_group *g)
-{
-    abd_set_time(g->abd, g->replica->now_ns);
-    TRY(abd_return_finish_commits(g->abd, &g->replica->out));
-    if (g->ends_writes) {
-        abd_return_end_writes(g->abd);
-    }
-    g->ends_writes = false;
-    return OK;
-}
-
 static void change_group(struct replica_group *g, const struct replica_layout *l)
 {
     const struct replica *r = g->replica;
@@ -203,9 +191,8 @@ static void change_group(struct replica_group *g, const struct replica_layout *l
     if (l->is_paused && !planted(r->plants, REPLICA_PLANT_RETURN_KEEPS_PROPOSALS)) {
         abd_return_drop_proposals(g->abd);
     }
-    if (was_paused && !l->is_paused) {
-        g->is_paused = end_pause(g) != OK;
-    }
+    g->is_resuming = was_paused && !l->is_paused; /* replica_groups_open goes on with that. */
+    g->is_paused |= g->is_resuming;
 }
 
 /* MEM-16, broken on purpose. */
@@ -245,6 +232,8 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
     if (next->epoch <= r->members.epoch || !replica_shards_can_follow(r, next)) {
         return;
     }
+    r->jobs.shard.epoch = next->epoch;
+    r->jobs.shard.is_suspended = next->shares_threads;
     close_member_sessions(r, now_ns);
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {
         if (r->groups[i] != NULL) {
@@ -280,6 +269,7 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
         }
     }
     (void)!replica_groups_open(r); /* what has no memory is tried again */
+    replica_jobs_reconfigure(r);
 }
 
 /* ---- the voter that is copied from ---- */
@@ -305,7 +295,8 @@ void replica_on_copy(struct replica_group *g, uint8_t place, const struct peer_a
     enum err err;
 
     abd_set_time(g->abd, r->now_ns);
-    err = abd_stages_stop_copy(g->abd, place) ? ERR_BUSY : copy_page_make(&from, ask, &page);
+    err = g->is_resuming || abd_stages_stop_copy(g->abd, place) ? ERR_BUSY
+                                                                : copy_page_make(&from, ask, &page);
     if (err != OK) {
         a = (struct peer_answer){.kind = PEER_REFUSED, .err = err};
     } else {
@@ -345,8 +336,7 @@ void replica_copy_on(struct replica_group *g)
     replica_hold_for_all(r);
 }
 
-/* The register of a hidden group was not told of its peers. */
-static void announce_peers(struct replica_group *g)
+void replica_announce_peers(struct replica_group *g)
 {
     for (uint8_t member = 0; member < g->replica->members.members_n; member++) {
         if (g->peers->member_up[member]) {
@@ -368,7 +358,7 @@ void replica_on_page(struct replica_group *g, uint8_t place, uint64_t wire,
             j->snapshot_end += j->size[j->file] - size;
         }
         if (replica_cache_review(g)) {
-            announce_peers(g);
+            replica_announce_peers(g);
         }
         replica_copy_on(g);
     }

@@ -48,6 +48,7 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
     struct abd_in in = {.kind = ABD_IN_ASK, .now_ns = r->now_ns, .ask = m};
     struct replica_group *g = NULL;
     const struct abd_out *out = &r->out;
+    struct abd_question_id asker;
 
     if (r->is_leaving && r->now_ns - r->leaving_at_ns >= LEAVE_PEERS_NS) { /* MEM-14 */
         refuse(r, to, ERR_CLOSED);
@@ -80,8 +81,14 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
         refuse(r, to, ERR_BUSY);
         return;
     }
+    if (peer_ask_is_batch(m->kind)) {
+        asker = replica_asker_of(to->request);
+        in.asker = &asker;
+    }
     abd_step(g->abd, &in, &r->out);
-    if (to->bundle == NULL && r->disk != NULL) {
+    if (!out->have_answer) { /* It follows when the branches of a commit are done. */
+        CHECK(in.asker != NULL && to->bundle == NULL);
+    } else if (to->bundle == NULL && r->disk != NULL) {
         replica_hold_for_answer(r, m, &out->answer);
         replica_answer(r, to, &out->answer);
         replica_hold_for_all(r);

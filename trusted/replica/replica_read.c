@@ -359,6 +359,10 @@ void replica_on_read(struct replica_group *g, const struct rpc_event *e,
         replica_refuse_client(r, e->request, ERR_MALFORMED);
         return;
     }
+    if (request.spans_shards) {
+        replica_span_read_begin(g, e, m, &request);
+        return;
+    }
     if (!are_keys_of_group(g, &request)) {
         replica_refuse_client(r, e->request, ERR_USAGE);
         return;

@@ -10,6 +10,7 @@ enum { WAIT_MS_MAX = 1000, HEAP_SHARE = 32 };
 struct replica_waiter {
     struct replica_waiter *next;
     struct rpc_event event;            /* Its body lies behind. */
+    struct shard_task *task;           /* If this is not NULL, it waits in place of a request. */
     const struct replica_group *group; /* NULL: it has gone. */
     uint64_t stage;                    /* of that group, for which it waits */
     uint64_t horizon;                  /* the latest stage at its arrival */
@@ -24,6 +25,7 @@ struct search {
     struct replica *replica;
     const struct replica_group *group; /* It stays once a stage is found. */
     uint64_t horizon, found;
+    struct shard_task *task; /* that is to wait, or NULL for a request */
 };
 
 /* Returns false if the search is over, or that group holds nothing here. */
@@ -91,7 +93,8 @@ static void look_at_read(struct search *s, const struct client_request *m, bool 
 {
     struct read_request request;
 
-    if (enter_group(s, m->group) && read_request_decode(m->value, is_check, &request) == OK) {
+    if (enter_group(s, m->group) && read_request_decode(m->value, is_check, &request) == OK &&
+        !request.spans_shards) {
         for (struct reader keys = {.rest = request.keys}; keys.rest.n > 0;) {
             look_at_key(s, read_key_next(&keys), false);
         }
@@ -102,7 +105,7 @@ static void look_at_request(struct search *s, const struct client_request *m)
 {
     struct view_request view;
 
-    if (m->rmw == CLIENT_RMW_COMMIT) {
+    if (m->rmw == CLIENT_RMW_COMMIT) { /* One that spans shards may have to wait there too. */
         s->found = m->name.claim != 0 ? 0 : abd_commit_blocker(s->group->abd, m->value);
     } else if (m->key.n != 0) {
         s->found = store_holder(s->group->store, m->key, m->op != CLIENT_GET);
@@ -175,9 +178,11 @@ static bool wait_for(struct replica *r, const struct rpc_event *e, const struct 
             return false;
         }
         *w = (struct replica_waiter){.event = *e,
+                                     .task = s->task,
                                      .horizon = s->horizon,
                                      .until_ns = r->now_ns + wait_ms * UINT64_C(1000000)};
-        w->event.body.p = memcpy(w->body, e->body.p, e->body.n);
+        bytes_copy(w->body, e->body);
+        w->event.body.p = w->body;
         all->bytes += size_of(e);
         append(all, w);
     }
@@ -254,6 +259,26 @@ bool replica_member_must_wait(struct replica *r, const struct rpc_event *e)
     return wait_for(r, e, &s, WAIT_MS_MAX);
 }
 
+bool replica_task_must_wait(const struct replica_group *g, struct shard_task *t,
+                            const struct bytes *keys, uint32_t n, uint32_t wait_ms)
+{
+    struct search s = begin_search(g->replica, g);
+
+    s.task = t;
+    for (uint32_t i = 0; i < n; i++) {
+        look_at_key(&s, keys[i], false);
+    }
+    return wait_for(g->replica, &(struct rpc_event){0}, &s, wait_ms);
+}
+
+bool replica_task_waits_for(const struct replica_group *g, struct shard_task *t, uint64_t holder,
+                            uint32_t wait_ms)
+{
+    const struct search s = {.replica = g->replica, .group = g, .found = holder, .task = t};
+
+    return wait_for(g->replica, &(struct rpc_event){0}, &s, wait_ms);
+}
+
 void replica_waiters_reset(struct replica *r)
 {
     r->waiters.holders->horizon = UINT64_MAX;
@@ -271,6 +296,12 @@ static void free_waiter(struct replica *r, struct replica_waiter *w)
 static void run(struct replica *r, struct replica_waiter *w)
 {
     w->waits_again = false;
+    if (w->task != NULL) {
+        r->waiters.running = w;
+        replica_run_task(r, w->task);
+        r->waiters.running = NULL;
+        return;
+    }
     if (!rpc_request_waits(r->rpc, w->event.request)) {
         return;
     }

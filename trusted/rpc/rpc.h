@@ -229,6 +229,8 @@ void rpc_release(struct rpc *r, uint64_t now_ns, uint32_t ticket);
 /* Whether a message may be held. */
 bool rpc_has_held(const struct rpc *r);
 
+/* Whether rpc_transmit may have a datagram. */
+bool rpc_has_output(const struct rpc *r);
 /* Seals the next datagram into `to` (private memory, at least datagram_bytes). False: nothing due.
  */
 bool rpc_transmit(struct rpc *r, uint64_t now_ns, struct mbytes to, struct abi_addr *ret_addr,

@@ -412,11 +412,16 @@ static NOINLINE FLATTEN bool transmit(struct rpc *r, struct mbytes to, struct ab
     return false;
 }
 
+bool rpc_has_output(const struct rpc *r)
+{
+    return !link_empty(&r->dirty) || !link_empty(&r->closing);
+}
+
 bool rpc_transmit(struct rpc *r, uint64_t now_ns, struct mbytes to, struct abi_addr *ret_addr,
                   size_t *ret_len)
 {
     r->now_ns = now_ns;
-    if (link_empty(&r->dirty) && link_empty(&r->closing)) {
+    if (!rpc_has_output(r)) {
         return false;
     }
     return transmit(r, to, ret_addr, ret_len);

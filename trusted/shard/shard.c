@@ -6,67 +6,14 @@
 #include "trusted/crypto/entropy.h"
 #include "trusted/mem/heap_pieces.h"
 #include "trusted/replica/replica_access.h"
-#include "trusted/replica/replica_cache.h"
 #include "trusted/replica/replica_clocks.h"
-#include "trusted/replica/replica_pinned.h"
-#include "trusted/shard/shard_limit.h"
+#include "trusted/shard/shard_internal.h"
 #include "trusted/wire/rpc_wire.h"
 
-#include <stdatomic.h>
-
 enum {
-    COMMANDS_N = 256, /* power of two */
     TIDY_URGENT_STEPS = 16,
     NS_PER_MS = 1000000,
-};
-
-/* DUR-41. Another thread takes the step to KEY_OFFERED, and the shard takes the others. */
-enum disk_key_state { KEY_SETTLED, KEY_OFFERED, KEY_CHANGING };
-
-/* What two threads write lies on lines of their own: padding is the point.
- * NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding) */
-struct shard {
-    struct heap *heap;
-    struct aead *aead;
-    struct replica *replica;
-    struct abd_limits limits;
-    struct abi_regions regions;
-    uint64_t now_ns; /* our time: never runs backwards, nor far ahead at once */
-    struct shard_host_counters host;
-    bool notify, has_disk;
-    _Atomic bool disk_has_news;
-    uint64_t mark_at_close; /* 0: none */
-    _Atomic uint64_t mark_asked, mark_written;
-    _Atomic(enum disk_key_state) key_state;
-    const struct secret *offered_key;
-
-    /* Single producer (control thread), single consumer (this shard). */
-    _Alignas(64) _Atomic uint64_t produced;
-    _Alignas(64) _Atomic uint64_t consumed;
-    struct shard_command commands[COMMANDS_N];
-    /* Of the one RECONFIGURE that may wait: too large for every place in the ring. */
-    struct replica_members members;
-    _Atomic bool members_wait;
-
-    /* Written by the shard, then published by report_done; read by the control thread after. */
-    struct replica_report report;
-    struct shard_host_counters report_host;
-    _Atomic uint64_t report_done;
-    uint64_t report_seen; /* control thread's */
-
-    uint64_t host_ns;            /* the time, as the host said it last */
-    struct clock_offsets clocks; /* from host_ns */
-    int64_t behind_ns; /* host_ns less now_ns, when the replica was last told the clocks */
-    bool are_clocks_told;
-    uint64_t trim_ns; /* no host memory is given back before, */
-    uint64_t tidy_ns; /* and no value moved */
-    struct shard_limit limit;
-    struct rpc_heard unopened, report_unopened;
-    struct pinned_walk pinned_walk;
-
-    /* One packet each way in enclave memory: the host cannot change what we look at. */
-    _Alignas(64) uint8_t rx_private[DATAGRAM_MAX];
-    _Alignas(64) uint8_t tx_private[DATAGRAM_MAX];
+    TASK_ROUNDS = 8, /* in one poll */
 };
 
 static void note_unopened(struct shard *s, uint32_t index, bool has_failed)
@@ -79,7 +26,7 @@ static void note_unopened(struct shard *s, uint32_t index, bool has_failed)
 
 static void run_command(struct shard *s, struct shard_command *c)
 {
-    const struct replica_peer peer = {c->peer, c->member, &c->access, c->shard};
+    const struct replica_peer peer = {c->peer, c->member, &c->access, c->shard, c->connection};
     enum err err;
 
     switch (c->kind) {
@@ -133,59 +80,6 @@ static void run_commands(struct shard *s)
         consumed++;
         atomic_store_explicit(&s->consumed, consumed, memory_order_release);
     }
-}
-
-/* One descriptor, already copied. Subtraction cannot wrap. */
-static void take_packet(struct shard *s, const struct abi_packet *p)
-{
-    if (p->len > DATAGRAM_MAX || p->off > s->regions.rx_bytes ||
-        p->len > s->regions.rx_bytes - p->off) {
-        s->host.bad_descriptors++;
-        return;
-    }
-    copy_in(s->rx_private, s->regions.rx + p->off, p->len);
-    replica_receive(s->replica, s->now_ns, (struct bytes){s->rx_private, p->len}, p->addr);
-}
-
-static void take_packets(struct shard *s, const struct abi_poll *io)
-{
-    uint32_t n = *(const volatile uint32_t *)&io->rx_n;
-
-    if (n > BURST_MAX) {
-        s->host.bad_descriptors++;
-        n = BURST_MAX;
-    }
-    for (uint32_t i = 0; i < n; i++) {
-        struct abi_packet p;
-
-        copy_in(&p, &io->rx[i], sizeof(p));
-        take_packet(s, &p);
-    }
-}
-
-/* Sealed in private memory first: an implementation of AES-GCM may read its output back for the
- * tag, and the host must not get a tag under bytes of its choice. */
-static void give_packets(struct shard *s, struct abi_poll *io)
-{
-    const struct mbytes to = {s->tx_private, sizeof(s->tx_private)};
-    uint32_t n = 0;
-
-    while (n < BURST_MAX) {
-        struct abi_packet p = {.off = n * ABI_PACKET_STRIDE};
-        size_t len;
-        const bool is_hint =
-            s->has_disk && replica_disk_transmit_hint(s->replica, to, &p.addr, &len);
-
-        if (!is_hint && !replica_transmit(s->replica, s->now_ns, to, &p.addr, &len)) {
-            break;
-        }
-        CHECK(len <= DATAGRAM_MAX);
-        p.len = (uint32_t)len;
-        memcpy(s->regions.tx + p.off, s->tx_private, len);
-        io->tx[n++] = p;
-    }
-    io->tx_n = n;
-    io->more = n == BURST_MAX;
 }
 
 /* Times may be added to without wrapping: 2^62 ns are 146 years. */
@@ -249,6 +143,26 @@ static NOINLINE void tell_clocks(struct shard *s)
     replica_set_clocks(s->replica, s->now_ns, own);
 }
 
+static void follow_clocks(struct shard *s)
+{
+    if (!s->are_clocks_told || (int64_t)(s->host_ns - s->now_ns) != s->behind_ns) {
+        tell_clocks(s);
+    }
+}
+
+/* Another shard's tasks may have told a time that is a little later than this one. */
+static void take_poll_time(struct shard *s, uint64_t host_now_ns)
+{
+    const bool is_overtaken = host_now_ns >= s->polled_ns && host_now_ns < s->host_ns &&
+                              s->host_ns - host_now_ns < TIME_STEP_MAX_NS;
+
+    s->polled_ns = host_now_ns;
+    if (!is_overtaken) {
+        advance_clock(s, host_now_ns);
+    }
+    follow_clocks(s);
+}
+
 /* A time of ours as the host knows it. */
 static uint64_t to_host_time(const struct shard *s, uint64_t at_ns)
 {
@@ -256,6 +170,81 @@ static uint64_t to_host_time(const struct shard *s, uint64_t at_ns)
         return UINT64_MAX;
     }
     return s->host_ns + (at_ns > s->now_ns ? at_ns - s->now_ns : 0);
+}
+
+/* The tasks were sent at that time of the host, which this shard may not have heard of yet. */
+static NOINLINE void run_tasks(struct shard *s)
+{
+    uint64_t sent_ns;
+    struct shard_task *first = s->exchange.take(s->exchange.ctx, &sent_ns);
+
+    if (sent_ns > s->host_ns && s->host_ns != 0) {
+        advance_clock(s, sent_ns);
+        follow_clocks(s);
+    }
+    replica_run_tasks(s->replica, s->now_ns, first);
+}
+
+static bool has_tasks(const struct shard *s)
+{
+    return s->exchange.has_tasks != NULL && atomic_load(s->exchange.has_tasks);
+}
+
+/* One descriptor, already copied. Subtraction cannot wrap. */
+static void take_packet(struct shard *s, const struct abi_packet *p)
+{
+    if (p->len > DATAGRAM_MAX || p->off > s->regions.rx_bytes ||
+        p->len > s->regions.rx_bytes - p->off) {
+        s->host.bad_descriptors++;
+        return;
+    }
+    copy_in(s->rx_private, s->regions.rx + p->off, p->len);
+    /* JOB-3. This follows the copy, because the host can change the packet until then. */
+    if (has_tasks(s)) {
+        run_tasks(s);
+    }
+    replica_receive(s->replica, s->now_ns, (struct bytes){s->rx_private, p->len}, p->addr);
+}
+
+static void take_packets(struct shard *s, const struct abi_poll *io)
+{
+    uint32_t n = *(const volatile uint32_t *)&io->rx_n;
+
+    if (n > BURST_MAX) {
+        s->host.bad_descriptors++;
+        n = BURST_MAX;
+    }
+    for (uint32_t i = 0; i < n; i++) {
+        struct abi_packet p;
+
+        copy_in(&p, &io->rx[i], sizeof(p));
+        take_packet(s, &p);
+    }
+}
+
+/* Sealed in private memory first: an implementation of AES-GCM may read its output back for the
+ * tag, and the host must not get a tag under bytes of its choice. */
+static void give_packets(struct shard *s, struct abi_poll *io)
+{
+    const struct mbytes to = {s->tx_private, sizeof(s->tx_private)};
+    uint32_t n = 0;
+
+    while (n < BURST_MAX) {
+        struct abi_packet p = {.off = n * ABI_PACKET_STRIDE};
+        size_t len;
+        const bool is_hint =
+            s->has_disk && replica_disk_transmit_hint(s->replica, to, &p.addr, &len);
+
+        if (!is_hint && !replica_transmit(s->replica, s->now_ns, to, &p.addr, &len)) {
+            break;
+        }
+        CHECK(len <= DATAGRAM_MAX);
+        p.len = (uint32_t)len;
+        memcpy(s->regions.tx + p.off, s->tx_private, len);
+        io->tx[n++] = p;
+    }
+    io->tx_n = n;
+    io->more = n == BURST_MAX;
 }
 
 /* Giving memory back costs the host some 50 us for each piece, moving values together us some 10 us
@@ -300,112 +289,95 @@ static uint64_t give_memory(struct shard *s, struct abi_poll *io)
     return again;
 }
 
-static void follow_disk_key(struct shard *s)
+static void follow_pool(struct shard *s)
 {
-    if (atomic_load(&s->key_state) == KEY_OFFERED) {
-        replica_disk_change_key(s->replica, s->offered_key);
-        atomic_store(&s->key_state, KEY_CHANGING);
-    }
-    if (replica_disk_has_one_key(s->replica)) {
-        atomic_store(&s->key_state, KEY_SETTLED);
+    if (s->limit.pool != NULL && shard_limit_follow_others(&s->limit)) {
+        shard_limit_apply(&s->limit, replica_store(s->replica));
     }
 }
 
-static void serve_disk(struct shard *s)
+/* The tasks of a light load come back at once, so their answers leave in the same poll. */
+static NOINLINE void exchange_tasks(struct shard *s)
 {
-    uint64_t mark = atomic_load(&s->mark_asked);
+    struct shard_jobs *outbox = replica_outbox(s->replica);
 
-    if (atomic_load(&s->key_state) != KEY_SETTLED) {
-        follow_disk_key(s);
+    for (int i = 0; i < TASK_ROUNDS && (outbox->addressees != 0 || has_tasks(s)); i++) {
+        s->exchange.send(s->exchange.ctx, outbox, s->host_ns);
+        if (has_tasks(s)) {
+            run_tasks(s);
+        }
     }
-    if (mark != replica_disk_last_mark(s->replica)) {
-        replica_disk_mark(s->replica, mark);
-    }
-    replica_disk_poll(s->replica, s->now_ns);
-    atomic_store_explicit(&s->mark_written, replica_disk_flushed_mark(s->replica),
-                          memory_order_release);
-    atomic_store_explicit(&s->disk_has_news, replica_disk_has_news(s->replica),
-                          memory_order_release);
-}
-
-RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c)
-{
-    c->aead = s->aead;
-    TRY(replica_disk_open(s->replica, s->now_ns, c));
-    s->has_disk = true;
-    s->key_state = replica_disk_has_one_key(s->replica) ? KEY_SETTLED : KEY_CHANGING;
-    s->mark_asked = s->mark_written = replica_disk_last_mark(s->replica);
-    return OK;
-}
-
-uint64_t shard_cache_load(struct shard *s, struct replica_disk_config *c)
-{
-    c->aead = s->aead;
-    return replica_cache_load(s->replica, c);
-}
-
-RESULT shard_space_open(struct shard *s, const struct replica_space_config *c)
-{
-    return replica_space_open(s->replica, c);
-}
-
-bool shard_disk_has_news(const struct shard *s)
-{
-    return atomic_load(&s->disk_has_news);
-}
-
-void shard_disk_ask_mark(struct shard *s, uint64_t mark)
-{
-    atomic_store(&s->mark_asked, mark);
-}
-
-bool shard_disk_has_one_key(const struct shard *s)
-{
-    return atomic_load(&s->key_state) == KEY_SETTLED;
-}
-
-void shard_disk_offer_key(struct shard *s, const struct secret *key)
-{
-    CHECK(shard_disk_has_one_key(s));
-    s->offered_key = key;
-    atomic_store(&s->key_state, KEY_OFFERED);
-}
-
-void shard_disk_mark_at_close(struct shard *s, uint64_t mark)
-{
-    s->mark_at_close = mark;
-}
-
-uint64_t shard_disk_mark(const struct shard *s)
-{
-    return atomic_load(&s->mark_written);
 }
 
 void shard_poll(struct shard *s, struct abi_poll *io)
 {
-    uint64_t again;
-
-    advance_clock(s, *(const volatile uint64_t *)&io->now_ns);
-    if (!s->are_clocks_told || (int64_t)(s->host_ns - s->now_ns) != s->behind_ns) {
-        tell_clocks(s);
-    }
+    take_poll_time(s, *(const volatile uint64_t *)&io->now_ns);
     store_may_grow(replica_store(s->replica), *(const volatile uint32_t *)&io->no_growth == 0);
-    if (s->limit.pool != NULL && shard_limit_follow_others(&s->limit)) {
-        shard_limit_apply(&s->limit, replica_store(s->replica));
-    }
+    follow_pool(s);
     run_commands(s);
     take_packets(s, io);
     if (replica_deadline(s->replica) <= s->now_ns) {
         replica_tick(s->replica, s->now_ns);
     }
+    if (s->exchange.has_tasks != NULL) {
+        exchange_tasks(s);
+    }
     if (s->has_disk) {
-        serve_disk(s);
+        shard_serve_disk(s);
     }
     give_packets(s, io);
-    again = give_memory(s, io);
-    io->wake_at_ns = to_host_time(s, lesser(again, replica_deadline(s->replica)));
+    s->due_ns = lesser(give_memory(s, io), replica_deadline(s->replica));
+    io->wake_at_ns = to_host_time(s, s->due_ns);
+    io->more |= s->exchange.has_tasks != NULL && shard_outbox(s)->addressees != 0;
     io->notify = s->notify;
     s->notify = false;
+}
+
+/* The offsets are measured by each thread, and differ a little unless the machine has slept. */
+bool shard_has_same_clocks(const struct shard *s, const struct shard *other)
+{
+    enum { DIFFER_MS = 50 };
+    const struct clock_offsets *a = &s->clocks, *b = &other->clocks;
+
+    return s->host_ns != 0 &&
+           (uint64_t)a->uptime_ms - (uint64_t)b->uptime_ms + DIFFER_MS <= 2 * DIFFER_MS &&
+           (uint64_t)a->date_ms - (uint64_t)b->date_ms + DIFFER_MS <= 2 * DIFFER_MS;
+}
+
+bool shard_run_tasks(struct shard *s)
+{
+    struct store *store = replica_store(s->replica);
+    const bool was_tidy = !store_tidy_is_wanted(store) && !store_has_idle(store);
+
+    follow_pool(s);
+    run_tasks(s);
+    if (s->has_disk) {
+        shard_serve_disk(s);
+    }
+    if (s->limit.pool != NULL) {
+        shard_limit_charge(&s->limit, store_charge(store));
+    }
+    if (s->due_ns == 0) {
+        return false; /* Its thread is about to poll it. */
+    }
+    if (replica_has_output(s->replica) || replica_deadline(s->replica) < s->due_ns ||
+        (was_tidy && (store_tidy_is_wanted(store) || store_has_idle(store)))) {
+        s->due_ns = 0;
+        return true;
+    }
+    return false;
+}
+
+struct shard_jobs *shard_outbox(struct shard *s)
+{
+    return replica_outbox(s->replica);
+}
+
+void shard_close_jobs(struct shard *s)
+{
+    if (s != NULL) {
+        replica_close_jobs(s->replica);
+    }
 }
 
 bool shard_post(struct shard *s, const struct shard_command *c)
@@ -549,6 +521,7 @@ RESULT shard_open(const struct shard_config *c, struct shard **ret)
     s = (struct shard *)(void *)(block + (64 - (uintptr_t)block % 64) % 64);
     s->heap = heap;
     s->regions = c->regions;
+    s->exchange = c->exchange;
     s->aead = aead_open_impl(aead_best());
     err = s->aead == NULL ? ERR_ENCLAVE_MEMORY : init_replica(s, c);
     if (err != OK) {
@@ -558,18 +531,6 @@ RESULT shard_open(const struct shard_config *c, struct shard **ret)
     }
     *ret = s;
     return OK;
-}
-
-void shard_disk_close(struct shard *s)
-{
-    if (s == NULL || !s->has_disk) {
-        return;
-    }
-    if (s->mark_at_close != 0) {
-        replica_disk_mark(s->replica, s->mark_at_close);
-    }
-    replica_disk_flush(s->replica);
-    s->has_disk = false;
 }
 
 void shard_close(struct shard *s)

@@ -5,15 +5,18 @@
 /*
  * The trusted end of the boundary for one worker: takes packet descriptors from the host, copies
  * the packets in, runs the replica, copies sealed packets out. One thread calls shard_poll; the
- * control thread posts commands through a single-producer ring. No lock, and no system call but
- * those of a disk.
+ * control thread posts commands through a single-producer ring. Between two polls, another
+ * shard's thread may call shard_run_tasks. No lock, and no system call but those of a disk.
  */
 
 #include "boundary/abi.h"
 #include "boundary/clocks.h"
+#include "trusted/replica/jobs/replica_jobs.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_disk.h"
 #include "trusted/replica/replica_space.h"
+
+#include <stdatomic.h>
 
 struct shard;
 
@@ -21,6 +24,16 @@ struct shard;
 struct shard_pool {
     uint64_t bytes;
     _Atomic uint64_t charged;
+};
+
+/* How tasks travel between the shards of a node (JOB-2). All zero if it has only one. */
+struct shard_exchange {
+    void *ctx;
+    const atomic_bool *has_tasks;
+    /* Returns the tasks that have arrived, and the host's time at which the last one was sent. */
+    struct shard_task *(*take)(void *ctx, uint64_t *ret_sent_ns);
+    /* Empties the outbox. It may run other shards meanwhile, but never this one. */
+    void (*send)(void *ctx, struct shard_jobs *outbox, uint64_t now_ns);
 };
 
 struct shard_config {
@@ -47,6 +60,7 @@ struct shard_config {
     struct abi_regions regions; /* host memory; must lie outside `memory` */
     bool (*reserve)(void *host, uint64_t off, uint64_t len); /* store_reserve_with; or NULL */
     void *host;
+    struct shard_exchange exchange;
 };
 
 enum shard_command_kind {
@@ -63,6 +77,7 @@ struct shard_command {
     enum replica_peer_kind peer;           /* SESSION_OPEN */
     uint8_t member;                        /* SESSION_OPEN: as in struct replica_peer */
     uint8_t shard;                         /* likewise */
+    uint32_t connection;                   /* likewise */
     struct access access;                  /* SESSION_OPEN of a client, SESSION_RULES */
     enum log_access log_access;            /* likewise */
     uint32_t index;                        /* SESSION_CLOSE, SESSION_RULES */
@@ -87,6 +102,14 @@ void shard_close(struct shard *s); /* wipes keys; NULL is allowed */
 void shard_poll(struct shard *s, struct abi_poll *io);
 /* The shard's thread. The offsets are from abi_poll.now_ns, and count from the next poll on. */
 void shard_set_clocks(struct shard *s, struct clock_offsets clocks);
+
+/* JOB-4: the thread of another shard may run the tasks of this one, if both have seen the same
+ * steps of the clocks. It then empties the outbox. True: the shard's own thread has to poll it. */
+bool shard_has_same_clocks(const struct shard *s, const struct shard *other);
+bool shard_run_tasks(struct shard *s);
+struct shard_jobs *shard_outbox(struct shard *s);
+/* Once all threads have stopped: call it for every shard, and then shard_close. NULL is allowed. */
+void shard_close_jobs(struct shard *s);
 
 /* Control thread. False: the ring is full, or a RECONFIGURE waits already; try again after the
  * shard was polled. */

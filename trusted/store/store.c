@@ -53,7 +53,7 @@ RESULT store_init(const struct store_config *c, struct store **ret)
         goto no_arena;
     }
     kdf_expand(&c->master, "avocado store hold key",
-               (struct mbytes){core->hold_secret, sizeof(core->hold_secret)});
+               (struct mbytes){(uint8_t *)&core->hold_secret, sizeof(core->hold_secret)});
     kdf_secret(&c->master, "avocado store cache key", &cache_key);
     if (store_index_init(&core->index, c->heap, &core->arena, &core->sealer, reserve_of(c),
                          cache_key.b) != OK) {
@@ -136,9 +136,7 @@ RESULT store_find_once(struct store *s, struct bytes key, struct store_record *r
         return store_missing(s);
     }
     *ret = store_entry_of(&r);
-    if (ret->headed) {
-        *ret_record = r;
-    }
+    *ret_record = r;
     return OK;
 }
 

@@ -54,7 +54,7 @@ static inline void store_burst_begin(const struct store *s, struct store_burst *
     b->way = n > 1 && store_burst_pays(s, n) ? STORE_BURST_NOT_BEGUN : STORE_BURST_SINGLY;
 }
 
-/* store_find for a key that need not be remembered. It returns a record that has a head. */
+/* store_find for a key that need not be remembered. It also returns the record. */
 RESULT store_find_once(struct store *s, struct bytes key, struct store_record *ret_record,
                        struct store_entry *ret);
 
@@ -75,6 +75,14 @@ static inline RESULT store_burst_read(struct store *s, struct store_burst *b, ui
 {
     return b->way == STORE_BURST_SINGLY ? store_burst_read_one(s, b, i, to, ret)
                                         : store_burst_read_far(s, b, i, to, ret);
+}
+
+/* Room into which the value of the key that was last found without it opens in one piece. */
+static inline uint32_t store_burst_value_room(const struct store_burst *b)
+{
+    enum { PADDING = 16 }; /* STORE-7, for short values */
+
+    return (store_record_len(&b->record) + PADDING - 1) / PADDING * PADDING;
 }
 
 /* store_find of key i before its read. Further calls for this key need no search. */

@@ -46,7 +46,7 @@ struct store_core {
     uint64_t log_uncharged; /* the part of `log_bytes` that lies within the reserve */
     size_t tallies_n;       /* of prefixes, in all parts */
     struct store_holders holders;
-    uint8_t hold_secret[SIPHASH_KEY_LEN];
+    uint64_t hold_secret;
     uint64_t searches; /* Tests count these. */
     struct store_last_key last;
 };

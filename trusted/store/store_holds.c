@@ -4,16 +4,51 @@
 #include "trusted/mem/heap_buckets.h"
 #include "trusted/store/store_core.h"
 
-/* The hash is keyed, so that no client can aim at one bucket. */
-static uint64_t hash_of(const struct store *s, struct bytes key)
+enum { CHUNK_LEN = 7, PRIME_BITS = 61 };
+
+static const uint64_t PRIME = (UINT64_C(1) << PRIME_BITS) - 1;
+
+/* Returns a number below 2^62 that is congruent to a * b. It needs a < 2^63 and b < 2^60. */
+static uint64_t multiply(uint64_t a, uint64_t b)
 {
-    return siphash(s->core->hold_secret, key);
+    __extension__ const unsigned __int128 product = (unsigned __int128)a * b;
+    const uint64_t folded = ((uint64_t)product & PRIME) + (uint64_t)(product >> PRIME_BITS);
+
+    return (folded & PRIME) + (folded >> PRIME_BITS);
 }
 
-void store_hold(struct store *s, struct store_hold *h)
+/* A commit hashes each key several times, so this is cheaper than SipHash. The key's bytes are the
+ * coefficients of a polynomial, which is evaluated at a secret point. So a client cannot compute
+ * which keys share a bucket. */
+static uint64_t hash_of(const struct store *s, struct bytes key)
 {
+    const uint64_t point = s->core->hold_secret >> (64 - PRIME_BITS + 1);
+    uint64_t hash = multiply(key.n, point), chunk;
+    size_t at = 0;
+
+    for (; key.n - at >= sizeof(chunk); at += CHUNK_LEN) {
+        memcpy(&chunk, key.p + at, sizeof(chunk));
+        hash = multiply(hash + (chunk & (UINT64_MAX >> 8)), point);
+    }
+    for (chunk = 0; at < key.n; at++) {
+        chunk = chunk << 8 | key.p[at];
+    }
+    return multiply(hash + chunk, point);
+}
+
+uint64_t store_hold(struct store *s, struct store_hold *h)
+{
+    uint64_t owner = 0;
+
     h->node.hash = hash_of(s, h->key);
+    for (const struct hash_node *n = hash_table_find(&s->holds, h->node.hash);
+         n != NULL && owner != h->owner; n = hash_node_next(n)) {
+        const struct store_hold *other = (const struct store_hold *)n;
+
+        owner = bytes_equal(other->key, h->key) ? other->owner : owner;
+    }
     hash_table_add(&s->holds, heap_buckets(s->heap), &h->node);
+    return owner;
 }
 
 void store_release(struct store *s, struct store_hold *h)

@@ -18,8 +18,9 @@ struct store_hold {
     bool writes;
 };
 
-/* The key, `owner` and `writes` are set. Several holds of one key are allowed if none writes. */
-void store_hold(struct store *s, struct store_hold *h);
+/* The key, `owner` and `writes` are set. Several holds of one key are allowed if none writes.
+ * Returns the owner of another hold of the key, which is its own if there is such a one, or 0. */
+uint64_t store_hold(struct store *s, struct store_hold *h);
 void store_release(struct store *s, struct store_hold *h);
 bool store_has_holds(const struct store *s);
 

@@ -64,6 +64,24 @@ bool commit_item_next(struct reader *r, struct commit_item *ret)
     return !r->failed;
 }
 
+size_t commit_item_len_at(const uint8_t *item)
+{
+    struct reader r = {.rest = {item, COMMIT_ITEM_HEAD_LEN}};
+    const uint8_t flags = get_u8(&r);
+    size_t len = COMMIT_ITEM_HEAD_LEN + ((flags & COMMIT_HAS_BASE) != 0 ? TAG_WIRE_LEN : 0U);
+
+    if ((flags & COMMIT_SETS_TTL) != 0) {
+        struct reader ttl = {.rest = {item + len, 2 * sizeof(uint64_t)}};
+
+        (void)get_ttl(&ttl, &(uint64_t){0});
+        len = (size_t)(ttl.rest.p - item);
+    }
+    len += (flags & COMMIT_CHECKS_TTL) != 0 ? sizeof(uint64_t) : 0;
+    (void)get_u8(&r);
+    len += get_u16(&r);
+    return len + get_u32(&r);
+}
+
 void commit_name_put(struct writer *w, const struct write_name *name)
 {
     put_u64(w, name->lane);

@@ -123,6 +123,8 @@ static inline struct tag commit_result_tag(const struct commit_item *m, struct t
 }
 
 size_t commit_item_len(const struct commit_item *m);
+/* The length of an item that commit_item_next has accepted before. */
+size_t commit_item_len_at(const uint8_t *item);
 /* Writes all but the value, whose m->value.n bytes must follow. */
 void commit_item_put_head(struct writer *w, const struct commit_item *m);
 /* Returns false at the end of the items. A malformed item also fails the reader. */

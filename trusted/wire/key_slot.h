@@ -37,6 +37,32 @@ static inline uint32_t partitioning_part_of(const struct partitioning *p, struct
     return slot_part(slot_of(&p->rule, stored), p->shards_n, p->groups_n);
 }
 
+struct key_place {
+    uint32_t shard, group;
+};
+
+static inline struct key_place partitioning_place_of(const struct partitioning *p,
+                                                     struct bytes stored)
+{
+    const uint32_t slot = slot_of(&p->rule, stored);
+
+    return (struct key_place){slot_run(slot, p->shards_n), slot_run(slot, p->groups_n)};
+}
+
+/* A run of shards. */
+struct shard_run {
+    uint32_t first, n;
+};
+
+/* The shards that have a part of this group. */
+static inline struct shard_run partitioning_shards_of(const struct partitioning *p, uint32_t group)
+{
+    const uint32_t first = slot_run(slot_first(group, p->groups_n), p->shards_n);
+    const uint32_t last = slot_run(slot_first(group + 1, p->groups_n) - 1, p->shards_n);
+
+    return (struct shard_run){first, last - first + 1};
+}
+
 struct slot_range {
     struct slot_rule rule;
     uint32_t first, end;

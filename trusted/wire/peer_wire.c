@@ -61,6 +61,8 @@ enum {
     ROW(PEER_REAP, BODY, 0, 0)                                                                     \
     ROW(PEER_STAGE, TAG | BODY, 0, 0)                                                              \
     ROW(PEER_SPREAD, FLAGS | TAG | BODY, PEER_FLAG_DECIDES, 0)                                     \
+    ROW(PEER_STAGE_SHARDS, TAG | KEY | BODY, 0, 0)                                                 \
+    ROW(PEER_SPREAD_SHARDS, FLAGS | TAG | KEY | BODY, PEER_FLAG_DECIDES, 0)                        \
     ROW(PEER_FETCH, TAG | KEY, 0, 0)                                                               \
     ROW(PEER_LEASE, TAG | KEY, 0, 0)                                                               \
     ROW(PEER_CLAIM, NAME | KEY, 0, 0)                                                              \

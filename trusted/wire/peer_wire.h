@@ -42,6 +42,9 @@
  *   SPREAD   kind 28 | flags u8 | tag 16 | body         STG-8; DECIDES: the asker has applied it
  *   FETCH    kind 29 | the same as READ
  *   COPY_DIFF kind 30 | as COPY_RANGE, with fingerprints for its list (copy_wire.h)
+ *   STAGE_SHARDS kind 31 | tag 16 | len u16 | stamps | body    STAGE across shards (STG-40), with a
+ *                                                              stamp u32 for each shard of the node
+ *   SPREAD_SHARDS kind 32 | flags u8 | tag 16 | len u16 | stamps | body          likewise, SPREAD
  *
  *   answers
  *   TAG      kind 1 | tag 16                                        to QUERY; to OFFER: no, this
@@ -100,8 +103,10 @@ enum peer_ask_kind {
     PEER_APPLY_PATCH,
     PEER_STAGE, /* From LEVEL_0_5 on. This and the next are of several keys. */
     PEER_SPREAD,
-    PEER_FETCH,     /* Like READ, but it passes holds and is no vote (STG-8). */
-    PEER_COPY_DIFF, /* from LEVEL_0_6 on */
+    PEER_FETCH,        /* Like READ, but it passes holds and is no vote (STG-8). */
+    PEER_COPY_DIFF,    /* from LEVEL_0_6 on */
+    PEER_STAGE_SHARDS, /* This and the next: from LEVEL_0_8 on. The stamps are their key. */
+    PEER_SPREAD_SHARDS,
 };
 
 enum peer_answer_kind {
@@ -133,7 +138,7 @@ static inline bool peer_ask_is_write(enum peer_ask_kind kind)
 static inline bool peer_ask_is_batch(enum peer_ask_kind kind)
 {
     return (kind >= PEER_RANGE && kind <= PEER_COLLECT) || kind == PEER_REAP ||
-           kind == PEER_STAGE || kind == PEER_SPREAD;
+           kind == PEER_STAGE || kind == PEER_SPREAD || kind >= PEER_STAGE_SHARDS;
 }
 
 static inline bool peer_ask_is_copy(enum peer_ask_kind kind)

@@ -8,6 +8,7 @@ RESULT read_request_decode(struct bytes from, bool is_check, struct read_request
     struct read_request m = {.values = (flags & READ_FLAG_VALUES) != 0,
                              .times = (flags & READ_FLAG_TIMES) != 0,
                              .wants_other_partner = (flags & READ_FLAG_OTHER_PARTNER) != 0,
+                             .spans_shards = (flags & READ_FLAG_SHARDS) != 0,
                              .n = get_u16(&r)};
 
     if ((flags & ~READ_FLAGS_ALL) != 0 || m.n < 1 || m.n > READ_KEYS_MAX) {
@@ -30,6 +31,7 @@ RESULT read_request_decode(struct bytes from, bool is_check, struct read_request
         m.gc = get_u32(&r);
         m.versions_n = get_u16(&r);
         m.versions = get_bytes(&r, (size_t)m.versions_n * LOOK_ITEM_LEN);
+        m.stamps = m.spans_shards ? get_rest(&r) : m.stamps;
     }
     if (!reader_done(&r) || m.versions_n > m.n) {
         return ERR_MALFORMED;

@@ -9,7 +9,8 @@
  *   READ     flags u8 | n u16 | n times: key_len u16 | key
  *            flags: 1 with values; 2 with times to live;
  *            4 the keys are followed by n times tag 16: a version whose value is left out (PCH-4);
- *            8 the client finds the home's usual partner slow (ATR-4)
+ *            8 the client finds the home's usual partner slow (ATR-4);
+ *            from LEVEL_0_8 on, 16 the keys may lie in any shards of their group (ATR-6)
  *   RESULTS  n u16 | n times: state u8 | tag 16 | value_len u32 | value; with times: left_ms u64
  *            These are the first n keys. The state and its kind are as in look_wire.h, but never
  *            ASK or INTENT. A value that is left out has the length READ_VALUE_KNOWN.
@@ -17,6 +18,7 @@
  * The replica that gets a READ appends what it stores, and sends the request on to its partner:
  *
  *   CHECK    READ | epoch u64 | gc u32 | n u16 | n times: state u8 | tag 16
+ *            across shards `gc` is 0, and the gc u32 of each shard of the node follows
  *   CHECKED  n u16: the partner stores the same for so many keys; with times, n times: left_ms u64
  */
 
@@ -29,6 +31,7 @@ enum {
     READ_HEAD_LEN = 1 + 2,
     READ_CHECK_HEAD_LEN = 8 + 4 + 2,
     READ_COUNT_LEN = 2,
+    READ_STAMP_LEN = 4,
 };
 
 /* How many bytes the keys of a request may have with their lengths, so that its CHECK still is a
@@ -49,12 +52,13 @@ enum read_flag {
     READ_FLAG_TIMES = 2,
     READ_FLAG_KNOWN = 4,
     READ_FLAG_OTHER_PARTNER = 8,
-    READ_FLAGS_ALL = 15,
+    READ_FLAG_SHARDS = 16,
+    READ_FLAGS_ALL = 31,
 };
 
 /* A READ or a CHECK. All bytes are borrowed. */
 struct read_request {
-    bool values, times, wants_other_partner;
+    bool values, times, wants_other_partner, spans_shards;
     uint32_t n;
     struct bytes keys;  /* valid for read_key_next */
     struct bytes known; /* empty, or TAG_WIRE_LEN for each key */
@@ -63,6 +67,7 @@ struct read_request {
     uint32_t gc;
     uint32_t versions_n;   /* at most n */
     struct bytes versions; /* LOOK_ITEM_LEN for each */
+    struct bytes stamps;   /* across shards: READ_STAMP_LEN for each shard */
 };
 
 struct read_result {

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The staged commit with real processes. STG-1 to STG-15, GROW-13"""
+"""The staged commit with real processes. STG-1 to STG-15, STG-40 to STG-47, GROW-13"""
 
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 from cluster import HANG_S, OK, Case, Cluster, run
 from gateway import Gateway, GatewayCase, Push, request
@@ -95,16 +96,40 @@ class Default(GatewayCase):
             self.assertEqual(self.redis("MGET", "late:1", "late:2"), [b"old"] * 2)
 
 
+class Workers(Default):
+    """The same with keys in several shards."""
+
+    options = ("--workers", 8)
+
+    def test_keys_of_all_workers_are_staged_and_read_at_one_instant(self):
+        keys, is_over = [f"key{i}" for i in range(40)], threading.Event()
+        self.is_staged(lambda: multi(self.redis, *(f"SET {key} 0" for key in keys)))
+
+        def write(redis):
+            while not is_over.is_set():
+                self.assertEqual(len(set(multi(redis, *(f"INCR {key}" for key in keys)))), 1)
+
+        with ThreadPoolExecutor() as pool:
+            writer, seen = pool.submit(write, self.connect(self.enterContext(Gateway(self.cluster)))), set()
+            try:
+                while len(seen) < 100 and not writer.done():
+                    values = set(self.redis("MGET", *keys))
+                    self.assertEqual(len(values), 1)
+                    seen |= values
+            finally:
+                is_over.set()
+            writer.result()
+
+
 class Others(Case):
-    def test_keys_in_two_groups_or_workers_use_intents(self):
-        for options in ("--groups", 2), ("--workers", 2):
-            with Cluster(*options) as c, Gateway(c) as gateway, gateway.connect() as redis:
-                for name, write in writes_of_several_keys(redis):
-                    write()
-                    self.assertEqual(redis("MGET", "a", "b"), [name.encode()] * 2)
-                before = staged(c)  # Two keys share a part in every second cluster, but forty never do.
-                self.assertEqual(multi(redis, *(f"SET key{i} value" for i in range(40))), ["OK"] * 40)
-                self.assertEqual(staged(c), before)
+    def test_keys_in_two_groups_use_intents(self):
+        with Cluster("--groups", 2) as c, Gateway(c) as gateway, gateway.connect() as redis:
+            for name, write in writes_of_several_keys(redis):
+                write()
+                self.assertEqual(redis("MGET", "a", "b"), [name.encode()] * 2)
+            before = staged(c)  # Two keys share a part in every second cluster, but forty never do.
+            self.assertEqual(multi(redis, *(f"SET key{i} value" for i in range(40))), ["OK"] * 40)
+            self.assertEqual(staged(c), before)
 
     def test_transfers_go_on_through_a_split(self):
         with Cluster("--durable") as c:
@@ -155,6 +180,11 @@ class Durable(Case):
     def test_they_survive_one_cut_after_another(self):
         with Cluster("--flush-interval", 0) as c:
             for _ in range(4):
+                self.cut_under_transfers(c)
+
+    def test_they_survive_cuts_between_the_journals_of_workers(self):
+        with Cluster("--flush-interval", 0, "--workers", 4) as c:
+            for _ in range(3):
                 self.cut_under_transfers(c)
 
 

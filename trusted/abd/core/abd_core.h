@@ -313,6 +313,8 @@ static inline void abd_op_reply(struct abd *a, const struct abd_op *op, enum err
 
 /* ---- abd_core.c ---- */
 
+/* What precedes a step that does not come through abd_step. */
+void abd_begin_step(struct abd *a, uint64_t now_ns, struct abd_out *out);
 /* ABD-16: every operation looks again whom it should ask; spread over steps by `again`. */
 void abd_begin_sweep(struct abd *a);
 /* MEM-14: the peer is about to end, and is asked nothing any more. */

@@ -2,6 +2,7 @@
 #include "trusted/abd/dispatch/abd_dispatch.h"
 
 #include "common/check.h"
+#include "trusted/abd/abd_spans.h"
 
 /* ---- peers ---- */
 
@@ -247,6 +248,7 @@ RESULT abd_init(const struct abd_config *c, struct abd **ret)
 void abd_fini(struct abd *a)
 {
     if (a != NULL) {
+        abd_spans_close(a);
         abd_batch_fini(a);
         abd_pool_fini(a);
         abd_rmw_fini(a);

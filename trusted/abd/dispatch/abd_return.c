@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/abd_return.h"
 #include "trusted/abd/dispatch/abd_dispatch.h"
+#include "trusted/abd/stage/abd_span.h"
 
 /* Equal keys keep the heap of timers in order. */
 void abd_return_end_operations(struct abd *a)
 {
     a->once.stages.are_paused = true;
+    abd_spans_keep_for_return(a);
     for (uint32_t i = 0; i < a->timers_n; i++) {
         a->ops[a->timers[i]].expires_at_ns = a->now_ns;
     }

@@ -235,12 +235,14 @@ static RESULT import_passed(struct abd *a, struct abd_note *n, const struct writ
 
 static RESULT import_note(struct abd *a, const struct write_note *m)
 {
+    const bool is_commit = is_commit_note(&m->name, m->key);
     struct abd_note *n;
     enum err err;
 
-    /* STG-14: only a return decides on the commits that others have accepted. */
-    if (m->name.end_ms <= a->once.clock.ended ||
-        (is_convoy(&m->name) && is_commit_key(m->key) && !a->once.stages.are_paused)) {
+    /* STG-14: only a return decides on the commits that others have accepted. One that is known to
+     * be decided outlasts its name. */
+    if ((is_commit && !a->once.stages.are_paused) ||
+        (m->name.end_ms <= a->once.clock.ended && !(is_commit && m->plan.claim != 0))) {
         return OK;
     }
     err = notes_need(&a->once.notes, &m->name, m->key, 0, false, &n);

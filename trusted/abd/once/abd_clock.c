@@ -224,6 +224,9 @@ void abd_clock_settle(struct abd *a, struct abd_note *n, struct abd_out *out)
 
 static void sweep_note(struct abd *a, struct abd_note *n, struct abd_out *out)
 {
+    if (is_commit_note(&n->name, note_key(n))) {
+        return; /* The end of the return drops it (STG-14). */
+    }
     if (n->name.end_ms <= a->once.clock.ended && !n->is_tended &&
         (!n->is_unconfirmed || abd_has_plant(a, ABD_PLANT_ENDS_UNSETTLED))) {
         notes_drop(&a->once.notes, n);

@@ -57,6 +57,12 @@ static inline struct bytes note_key(const struct abd_note *n)
     return (struct bytes){n->key, n->key_len};
 }
 
+/* Whether a note with this name and key holds a whole commit for a return from disks (STG-14). */
+static inline bool is_commit_note(const struct write_name *name, struct bytes key)
+{
+    return is_convoy(name) && is_commit_key(key);
+}
+
 /* Different lanes have different hashes, and none has the hash 0. */
 static inline uint64_t notes_hash(const struct abd_notes *t, uint64_t lane)
 {

@@ -213,6 +213,7 @@ void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
         abd_reply_now(a, in->user, err, out);
         return;
     }
+    a->once.stages.connection = in->connection;
     op->user = in->user;
     op->kind = ABD_OP_GET;
     op->phase = ABD_PHASE_QUERY; /* taken, whatever comes */

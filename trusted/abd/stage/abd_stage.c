@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The course of a staged commit at its home, its partner and the other members. */
-#include "trusted/abd/stage/abd_stage.h"
+/* The course of a staged commit after its checks: the verdict, applying it, and spreading it. */
+#include "trusted/abd/stage/abd_span.h"
 
 enum {
     /* STG-7: a stage in doubt looks at its note after an eighth of its age, within these bounds. */
@@ -38,8 +38,7 @@ static void drop(struct abd *a, struct abd_op *op, enum err status, struct abd_o
     abd_op_give(a, op);
 }
 
-/* STG-13: an inquiry may be told "done" from now on. */
-static void note_durable(struct abd *a, const struct write_name *name)
+void abd_stage_note_durable(struct abd *a, const struct write_name *name)
 {
     struct abd_note *n = notes_find(&a->once.notes, name, abd_commit_key(a));
 
@@ -51,12 +50,11 @@ static void note_durable(struct abd *a, const struct write_name *name)
 /* ---- spreading ---- */
 
 /* Without memory for all keys the stage keeps its holds, and the next retry goes on. */
-static void apply(struct abd *a, struct abd_op *op, struct abd_out *out)
+static void apply_here(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_stage *s = op->stage;
     struct bytes rest = abd_stage_unapplied(op);
 
-    CHECK(s->state == STAGE_APPLYING);
     rest.n = abd_stage_apply(a, rest, s->tag, abd_timer_since(a, s->staged_ns, s->skipped_ms), out);
     s->applied_len += rest.n;
     if (abd_stage_unapplied(op).n == 0) {
@@ -70,7 +68,18 @@ static void apply(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_stage_log_applied(a, &(struct write_name){0}, s->tag, rest);
         abd_round_set_alarm(a, &op->round, ABD_ALARM_RETRY, ABD_RETRY_NS);
     }
-    note_durable(a, &op->name);
+}
+
+/* The client need not wait for the branches, whose holds stop every read until they have stored. */
+static void apply(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    CHECK(op->stage->state == STAGE_APPLYING);
+    if (op->stage->span != NULL) {
+        abd_span_apply(a, op->stage->span);
+    } else {
+        apply_here(a, op, out);
+    }
+    abd_stage_note_durable(a, &op->name);
     answer_client(a, op, OK, out);
 }
 
@@ -89,8 +98,14 @@ static void ask_to_apply(struct abd *a, struct abd_op *op, uint8_t members, stru
                                    .value = abd_value(op)};
         if ((s->partner & abd_bit(c->peer)) != 0) {
             c->ask.value.n = COMMIT_NAME_LEN;
-        } else if (s->role == STAGE_HOME && (s->needs_results & abd_bit(c->peer)) == 0) {
+            continue;
+        }
+        if (s->role == STAGE_HOME && (s->needs_results & abd_bit(c->peer)) == 0) {
             c->ask.value = s->request;
+        }
+        if (s->span != NULL) {
+            c->ask.kind = PEER_SPREAD_SHARDS;
+            c->ask.key = (struct bytes){s->span->stamps.p, s->span->stamps.n};
         }
     }
 }
@@ -106,6 +121,9 @@ static void spread(struct abd *a, struct abd_op *op, struct abd_out *out)
     if (s->state == STAGE_APPLYING && op->round.alarm != ABD_ALARM_RETRY) {
         apply(a, op, out);
     }
+    if (s->state == STAGE_APPLYING && s->span != NULL && abd_span_is_running(s->span)) {
+        return; /* abd_stage_on_branches goes on. */
+    }
     if (!abd_vote_is_held(&op->vote, a->quorum)) {
         ask_to_apply(a, op, a->all & (uint8_t)~op->vote.holders, out);
         if (!abd_has_plant(a, ABD_PLANT_STAGE_ENDS_UNSPREAD)) {
@@ -118,6 +136,17 @@ static void spread(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_stage_close(a, s);
         abd_op_linger(a, op);
     }
+}
+
+void abd_stage_on_branches(struct abd *a, struct abd_op *op, bool are_applied, struct abd_out *out)
+{
+    if (are_applied) {
+        abd_stage_enter(op->stage, STAGE_APPLIED);
+        op->vote.holders |= a->self_bit;
+    } else {
+        abd_round_set_alarm(a, &op->round, ABD_ALARM_RETRY, ABD_RETRY_NS);
+    }
+    spread(a, op, out);
 }
 
 static void begin_spreading(struct abd *a, struct abd_op *op, struct abd_out *out)
@@ -158,14 +187,6 @@ static void on_spread_answer(struct abd *a, struct abd_op *op, uint8_t bit,
 
 /* ---- the verdict (STG-7) ---- */
 
-RESULT abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag)
-{
-    const struct write_plan done = {.kind = PLAN_DONE, .tag = tag};
-    const enum err err = abd_plan_accept(a, name, abd_commit_key(a), &done, (struct bytes){0});
-
-    return err == ERR_REPLAY && abd_has_plant(a, ABD_PLANT_STAGE_IGNORES_PROMISE) ? OK : err;
-}
-
 static void conclude(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
 {
     CHECK(op->stage->state == STAGE_UNDECIDED);
@@ -176,8 +197,14 @@ static void conclude(struct abd *a, struct abd_op *op, struct tag tag, struct ab
     }
     op->stage->partner = 0;
     decide(a, op, tag, out);
-    abd_stage_enter_log(op->stage, STAGE_LOG_NONE); /* It is recorded again, as decided (STG-14). */
-    abd_stage_log_accepted(a, op->stage);
+    /* It is recorded again, as decided (STG-14). */
+    if (op->stage->span != NULL) {
+        abd_span_set_tag(op->stage->span, tag);
+        abd_span_record(a, op->stage->span, RECORD_DECIDED);
+    } else {
+        abd_stage_enter_log(op->stage, STAGE_LOG_NONE);
+        abd_stage_log_accepted(a, op->stage);
+    }
     spread(a, op, out);
 }
 
@@ -195,11 +222,34 @@ static void fetch_next(struct abd *a, struct abd_op *op, struct abd_out *out)
     abd_op_enter(a, op, ABD_PHASE_STAGED, out);
     op->round.began_ns = ABD_NEVER;
     abd_stage_enter(op->stage, STAGE_FETCHING);
+    if (op->stage->span != NULL) { /* STG-44 */
+        if (!abd_span_is_running(op->stage->span)) {
+            CHECK(abd_span_post(op->stage->span, a->config.shards.jobs, SPAN_HAND_OVER));
+        }
+        return;
+    }
     for (struct abd_call *c = abd_round_call(a, &op->round, a->quorum.voters, out);
          c != out->calls + out->calls_n; c++) {
         c->ask = (struct peer_ask){.kind = PEER_FETCH, .gc = op->gc, .key = m.key};
     }
     abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, POLL_NS_MAX + 2 * a->pace.round_trip_ns);
+}
+
+void abd_stage_on_handed_over(struct abd *a, struct abd_op *op, enum err status,
+                              struct abd_out *out)
+{
+    CHECK(op->stage->state == STAGE_FETCHING);
+    if (status == OK) {
+        drop(a, op, ERR_INDETERMINATE, out);
+    } else {
+        abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, POLL_NS_MAX);
+    }
+}
+
+void abd_stage_begin_fetch(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    CHECK(abd_stage_hold(a, op->stage, abd_stage_results(op)) == OK);
+    fetch_next(a, op, out);
 }
 
 void abd_on_fetch(struct abd *a, const struct abd_in *in, struct abd_out *out)
@@ -283,104 +333,27 @@ static void seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out)
     abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, pause_ns);
 }
 
-/* ---- the home ---- */
+/* ---- the partner's answer ---- */
 
-static bool may_stage(const struct abd *a, bool writes)
+void abd_stage_end_read_only(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
 {
-    return abd_level_has_stages(a) && a->quorum.need == 2 &&
-           (a->quorum.voters & a->self_bit) != 0 &&
-           (!writes || a->now_ns >= a->once.stages.allowed_ns);
-}
-
-/* Evaluates the items into the operation, and holds their keys. The home holds those too that it
- * only reads, because they must not change before the partner has checked them. */
-static RESULT stage(struct abd *a, struct abd_op *op, struct bytes items, enum stage_role role,
-                    struct abd_out *out)
-{
-    struct writer results, request;
-    struct stage_size size;
-    struct abd_stage *s;
-
-    TRY(abd_stage_measure(a, items, role, &size));
-    if ((size.writes_n != 0) != is_named(&op->name) || abd_stage_find(a, &op->name) != NULL) {
-        return ERR_USAGE;
-    }
-    if (!may_stage(a, size.writes_n != 0)) {
-        return abd_stage_decline(&a->counters.declined_paused);
-    }
-    TRY(abd_stage_admit(a, op, &size));
-    TRY(abd_stage_open(a, op, &size, role == STAGE_HOME ? COMMIT_NAME_LEN + items.n : 0, out));
-    s = op->stage;
-    s->role = role;
-    results = (struct writer){.to = {op->value, op->value_cap}};
-    request = (struct writer){.to = {(uint8_t *)(uintptr_t)s->request.p, s->request.n}};
-    commit_name_put(&results, &op->name);
-    commit_name_put(&request, &op->name);
-    TRY(abd_stage_evaluate(a, items, role, &results, s->role == STAGE_HOME ? &request : NULL));
-    op->vote.value_len = (uint32_t)results.len;
-    if (size.writes_n == 0) {
-        abd_stage_enter(s, STAGE_READ_ONLY);
-        return OK;
-    }
-    TRY(abd_stage_check_space(a, STAGE_RECORDS_MAX * results.len, false));
-    if (s->role == STAGE_HOME && !abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD)) {
-        return abd_stage_hold(a, s, (struct bytes){s->request.p + COMMIT_NAME_LEN, items.n});
-    }
-    return abd_stage_hold(a, s, abd_stage_results(op));
-}
-
-RESULT abd_stage_start(struct abd *a, struct abd_op *op, const struct client_request *r,
-                       struct abd_out *out)
-{
-    struct abd_note *n = a->once.blank_note;
-    struct tag above = {0};
-    uint8_t partner = 0;
-    enum err err;
-
-    /* A repetition gets here if nothing was accepted, or an inquiry has come first. */
-    if (is_named(&op->name) && n == NULL) {
-        return COMMIT_ABORTED;
-    }
-    if (may_stage(a, false) && !abd_partner(a, &partner)) {
-        return ERR_UNAVAILABLE;
-    }
-    err = stage(a, op, r->value, STAGE_HOME, out);
-    err = err == OK ? abd_next_tag(a, abd_commit_key(a), &above) : err;
-    if (err != OK) {
-        return abd_stage_refusal(a, err);
-    }
-    /* STG-1: the home and its partner are a majority. */
-    CHECK(a->quorum.need == 2 && partner != a->config.self);
-    op->stage->client = STAGE_CLIENT_WAITING;
-    op->stage->partner = abd_bit(partner);
-    op->stage->other = partner;
-    op->vote.tag = above;
-    abd_round_ask_one(a, &op->round, partner, out)->ask = (struct peer_ask){
-        .kind = PEER_STAGE, .gc = op->gc, .tag = above, .value = op->stage->request};
-    abd_stage_await_other_replica(a, op);
-    if (n != NULL) {
-        n->is_tended = false;
-        abd_op_remove_deadline(a, op);
-    }
-    return OK;
+    drop(a, op, status == OK ? OK : abd_stage_refusal(a, status), out);
 }
 
 /* STG-11: a commit that only reads has held nothing, so the home checks its keys once more. */
-static RESULT check_again(struct abd *a, const struct abd_op *op)
+static void check_again(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     const struct bytes request = op->stage->request;
+    const struct bytes items = {request.p + COMMIT_NAME_LEN, request.n - COMMIT_NAME_LEN};
 
     if (abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD)) {
-        return OK;
+        abd_stage_end_read_only(a, op, OK, out);
+    } else if (op->stage->span != NULL) {
+        CHECK(abd_span_post(op->stage->span, a->config.shards.jobs, SPAN_RECHECK));
+    } else {
+        abd_stage_end_read_only(
+            a, op, abd_stage_evaluate(a, items, STAGE_PARTNER, &(struct writer){0}, NULL), out);
     }
-    return abd_stage_evaluate(
-        a, (struct bytes){request.p + COMMIT_NAME_LEN, request.n - COMMIT_NAME_LEN}, STAGE_PARTNER,
-        &(struct writer){0}, NULL);
-}
-
-bool abd_stage_tag_is_valid(struct abd *a, const struct abd_op *op, struct tag tag)
-{
-    return tag.ts > op->vote.tag.ts && abd_tag_plausible(a, abd_commit_key(a), tag);
 }
 
 static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_answer *m,
@@ -391,14 +364,17 @@ static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_
     CHECK(op->stage->role == STAGE_HOME);
     if (m != NULL && m->kind == PEER_REFUSED) {
         drop(a, op, abd_stage_refusal(a, m->err), out); /* The question was asked once (RPC-1). */
+    } else if (!is_named(&op->name) && is_yes) {
+        check_again(a, op, out);
     } else if (!is_named(&op->name)) {
-        const enum err err = is_yes ? check_again(a, op) : ERR_BUSY;
-
-        drop(a, op, err == OK ? OK : abd_stage_refusal(a, err), out);
+        abd_stage_end_read_only(a, op, ERR_BUSY, out);
     } else if (is_yes && abd_stage_accept(a, &op->name, m->tag) == OK) {
+        const struct abd_span *span = op->stage->span;
+        const bool has_several_keys = (span != NULL ? span->keys_n : op->stage->holds_n) > 1;
+
         a->counters.commits_staged++;
-        a->counters.txn_commits += op->stage->holds_n > 1;
-        a->counters.commits_in_one_tag += op->stage->holds_n > 1 && !op->stage->has_several_tags;
+        a->counters.txn_commits += has_several_keys;
+        a->counters.commits_in_one_tag += has_several_keys && !op->stage->has_several_tags;
         a->counters.commits_across_tags += op->stage->has_several_tags;
         decide(a, op, m->tag, out);
         abd_stage_enter(op->stage, STAGE_APPLYING);
@@ -410,50 +386,6 @@ static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_
 }
 
 /* ---- the other members ---- */
-
-static RESULT stage_as_partner(struct abd *a, struct abd_op *op, const struct peer_ask *ask,
-                               struct tag *ret_tag, struct abd_out *out)
-{
-    struct reader r = {.rest = ask->value};
-
-    op->kind = ABD_OP_GET;
-    op->phase = ABD_PHASE_STAGED;
-    op->name = commit_name_get(&r);
-    if (r.failed || !abd_tag_plausible(a, abd_commit_key(a), ask->tag)) {
-        return ERR_MALFORMED;
-    }
-    TRY(stage(a, op, r.rest, STAGE_PARTNER, out));
-    *ret_tag = ask->tag;
-    TRY(abd_next_tag(a, abd_commit_key(a), ret_tag));
-    return is_named(&op->name) ? abd_stage_accept(a, &op->name, *ret_tag) : OK;
-}
-
-void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out)
-{
-    struct abd_op *op = NULL;
-    struct tag tag = {0};
-    enum err err = abd_op_take(a, abd_commit_key(a), ABD_NEVER, out, &op);
-
-    if (err != OK) {
-        abd_refuse(out, err);
-        return;
-    }
-    err = stage_as_partner(a, op, in->ask, &tag, out);
-    out->answer = (struct peer_answer){.kind = err == OK ? PEER_TAG : PEER_REFUSED, .err = err};
-    out->answer.tag = tag;
-    if (err != OK || !is_named(&op->name)) {
-        abd_op_give(a, op);
-        return;
-    }
-    op->stage->tag = tag;
-    abd_op_remove_deadline(a, op);
-    abd_stage_log_accepted(a, op->stage);
-    if (a->disk != NULL && !abd_stage_is_plain(a, abd_stage_results(op))) {
-        a->disk->hint(a->disk_ctx, in->peer, tag, &op->name);
-    }
-    op->stage->other = in->peer;
-    abd_stage_await_other_replica(a, op);
-}
 
 static RESULT apply_unstaged(struct abd *a, const struct write_name *name, struct tag tag,
                              struct bytes items, struct abd_out *out)
@@ -473,7 +405,7 @@ static RESULT apply_unstaged(struct abd *a, const struct write_name *name, struc
         err = n == w.len ? OK : ERR_HOST_MEMORY;
     }
     if (err == OK) {
-        note_durable(a, name);
+        abd_stage_note_durable(a, name);
     }
     heap_free(a->heap, w.to.p, w.to.n);
     return err;
@@ -508,23 +440,80 @@ static RESULT apply_staged(struct abd *a, struct abd_stage *s, const struct abd_
     return is_vote ? OK : ERR_BUSY;
 }
 
+/* The same for a stage with a span. It answers once its branches have applied the commit. */
+static RESULT apply_branches(struct abd *a, struct abd_stage *s, const struct abd_in *in,
+                             struct abd_out *out)
+{
+    const bool is_confirmation = in->ask->decides && in->ask->value.n == COMMIT_NAME_LEN;
+    struct abd_span *span = s->span;
+    const bool is_vote = s->state == STAGE_APPLIED;
+
+    abd_stage_check(s);
+    if (s->state == STAGE_CHECKING || s->state == STAGE_FETCHING) {
+        return ERR_BUSY;
+    }
+    if (!abd_stage_is_decided(s)) {
+        s->partner = 0;
+        decide(a, s->op, in->ask->tag, out);
+    }
+    if (s->state == STAGE_DECIDED) {
+        abd_stage_enter(s, STAGE_APPLYING);
+    }
+    s->op->vote.holders |= in->ask->decides ? abd_bit(in->peer) : 0;
+    if (!is_vote && !abd_span_is_running(span)) {
+        abd_span_set_tag(span, s->tag);
+        if (!is_confirmation) { /* STG-18: the home asks again if it needs this vote. */
+            abd_span_record_unless_plain(a, span, RECORD_DECIDED);
+        }
+        apply(a, s->op, out);
+        span->asker = *in->asker;
+        span->has_asker = true;
+        out->have_answer = false;
+    }
+    spread(a, s->op, out); /* This may free the stage. */
+    return is_vote ? OK : ERR_BUSY;
+}
+
+/* For a commit that this replica has not staged. A span gives the answer later. */
+static RESULT follow(struct abd *a, const struct abd_in *in, const struct write_name *name,
+                     struct bytes items, bool is_plain, struct abd_out *out)
+{
+    struct abd_span *span = NULL;
+
+    if (in->ask->kind == PEER_SPREAD_SHARDS) {
+        TRY(abd_may_span(a) ? OK : ERR_MALFORMED);
+        TRY(abd_span_open(a, STAGE_OTHER, name, items, in->ask->key, out, &span));
+    }
+    if (span == NULL) {
+        return apply_unstaged(a, name, in->ask->tag, items, out);
+    }
+    span->peer = in->peer;
+    span->asker = *in->asker;
+    span->has_asker = true;
+    out->have_answer = false;
+    abd_span_follow(a, span, in->ask->tag, a->disk != NULL && !is_plain);
+    return OK;
+}
+
 void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     struct reader r = {.rest = in->ask->value};
     const struct write_name name = commit_name_get(&r);
     struct abd_stage *s = abd_stage_find(a, &name);
-    const bool is_plain = abd_stage_is_plain(a, s != NULL ? abd_stage_results(s->op) : r.rest);
+    const bool has_results = s != NULL && s->state != STAGE_CHECKING;
+    const bool is_plain = abd_stage_is_plain(a, has_results ? abd_stage_results(s->op) : r.rest);
     enum err err = OK;
 
     if (r.failed || tag_is_zero(in->ask->tag) ||
         !abd_tag_plausible(a, abd_commit_key(a), in->ask->tag)) {
         err = ERR_MALFORMED;
     } else if (s != NULL) {
-        err = apply_staged(a, s, in, out);
+        err = (s->span != NULL ? apply_branches : apply_staged)(a, s, in, out);
     } else if (r.rest.n != 0) { /* A partner without its stage knows a majority to have applied. */
-        err = apply_unstaged(a, &name, in->ask->tag, r.rest, out);
+        err = follow(a, in, &name, r.rest, is_plain, out);
     }
-    if (err == OK && !is_plain && !abd_has_plant(a, ABD_PLANT_STAGE_VOTES_UNFLUSHED)) {
+    if (err == OK && out->have_answer && !is_plain &&
+        !abd_has_plant(a, ABD_PLANT_STAGE_VOTES_UNFLUSHED)) {
         abd_need_flush(a, commit_key());
     }
     out->answer = (struct peer_answer){.kind = err == OK ? PEER_APPLIED : PEER_REFUSED, .err = err};
@@ -586,7 +575,11 @@ void abd_stage_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
 
     abd_stage_check(s);
     s->voters_n = s->voters_n == abd_set_n(a->quorum.voters) ? s->voters_n : 0;
-    if (a->once.stages.are_paused && is_named(&op->name)) {
+    if (s->state == STAGE_CHECKING && s->role == STAGE_HOME) {
+        abd_finish(a, op, ERR_BUSY, out);
+    } else if (s->state == STAGE_CHECKING) {
+        abd_op_give(a, op);
+    } else if (a->once.stages.are_paused && is_named(&op->name)) {
         abd_stage_keep_for_return(a, s);
         drop(a, op, ERR_INDETERMINATE, out);
     } else if (!is_named(&op->name) || (a->quorum.voters & a->self_bit) == 0) {

@@ -25,7 +25,8 @@ enum __attribute__((packed)) stage_role { STAGE_HOME, STAGE_PARTNER, STAGE_OTHER
 
 struct stage_size {
     uint32_t keys_n, writes_n, deletes_n;
-    size_t result_bytes; /* at most, with the name */
+    size_t result_bytes; /* at most; of a whole commit, with its name */
+    size_t item_bytes;   /* of a branch */
     /* Only the home finds these out. */
     bool has_foreign_key, has_several_tags;
 };
@@ -40,8 +41,16 @@ static inline enum err abd_stage_decline(uint64_t *reason)
 /* Measures the items. MALFORMED, or TOO_BIG. */
 RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
                          struct stage_size *ret);
+/* Its parts, for a commit that is measured shard by shard. The first is only for the home. */
+void abd_stage_note_key(struct bytes key, struct bytes *first_tag, struct stage_size *whole);
+RESULT abd_stage_measure_item(const struct abd *a, const struct commit_item *m,
+                              enum stage_role role, struct stage_size *size);
+RESULT abd_stage_check_size(const struct abd *a, const struct stage_size *whole);
+/* HOST_MEMORY: the store may lack room for these results of a commit with so many writes. */
+RESULT abd_stage_check_headroom(const struct abd *a, const struct stage_size *size,
+                                uint32_t writes_n);
 /* Whether the commit belongs to this part, and the store has room for all its results. */
-RESULT abd_stage_admit(struct abd *a, const struct abd_op *op, const struct stage_size *size);
+RESULT abd_stage_admit(struct abd *a, const struct stage_size *size);
 /* STG-2: checks the items, and appends the result of each one that writes. The home also appends
  * the items as the other replicas are to get them to `request`. MISMATCH: a key has a later
  * version. HELD: another commit holds a key. BUSY: ask again soon. */
@@ -66,12 +75,12 @@ size_t abd_stage_apply(struct abd *a, struct bytes results, struct tag tag, uint
  * applied the commit, when its replica loses its vote (STG-10), or in a return from disks (STG-14).
  */
 enum __attribute__((packed)) stage_state {
-    STAGE_CHECKING,  /* Its items are being evaluated. This lasts for less than a step. */
+    STAGE_CHECKING,  /* Its items are being evaluated. Only with a span does this outlast a step. */
     STAGE_READ_ONLY, /* It holds nothing, and needs only the partner's check (STG-11). */
     STAGE_UNDECIDED, /* It holds its keys, and waits for the decision (STG-7). */
     STAGE_FETCHING,  /* The decision is forgotten, so it fetches the keys from peers (STG-8). */
     STAGE_DECIDED,   /* It is committed, but another voter must have it on disk first (STG-13). */
-    STAGE_APPLYING,  /* It stores its results. This lasts while memory is short. */
+    STAGE_APPLYING,  /* It stores its results. This lasts while memory is short, or a span works. */
     STAGE_APPLIED,   /* The keys are released, and it sends the commit to the other members. */
 };
 
@@ -92,8 +101,10 @@ enum __attribute__((packed)) stage_client {
 
 struct abd_stage {
     struct abd_stage_link link; /* first, so that it leads back to the stage */
+    struct hash_node by_name;
     struct abd_op *op;
-    uint64_t number; /* the owner of its holds */
+    struct abd_span *span; /* If its keys lie in several shards, this holds and records them. */
+    uint64_t number;       /* the owner of its holds */
     uint64_t staged_ns, epoch;
     uint64_t timed_out_ns; /* when it stopped waiting for the other replica, or 0 */
     uint64_t skipped_ms;   /* of the timers when it was staged (EXP-12) */
@@ -143,14 +154,39 @@ static inline struct bytes abd_stage_unapplied(const struct abd_op *op)
     return (struct bytes){all.p + op->stage->applied_len, all.n - op->stage->applied_len};
 }
 
-/* ---- abd_stage.c ---- */
+/* ---- abd_stage_check.c: from the request until both replicas have checked it ---- */
 
+bool abd_may_stage(const struct abd *a, bool writes);
+/* USAGE, COMMIT_DECLINED: the operation cannot stage a commit with so many writes. */
+RESULT abd_stage_check_name(struct abd *a, const struct abd_op *op, uint32_t writes_n);
 /* Accepts "done" under the claim 0, unless a claim or the end of the name has come first. */
 RESULT abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag);
 /* Whether the partner may have chosen this tag for the commit of this home. */
 bool abd_stage_tag_is_valid(struct abd *a, const struct abd_op *op, struct tag tag);
-
 void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out);
+/* The branches of a span have been checked. The partner's tag must be above `above`, and it writes
+ * its answer to `out`. */
+void abd_stage_checked_at_home(struct abd *a, struct abd_op *op, enum err status,
+                               struct abd_out *out);
+void abd_stage_checked_at_partner(struct abd *a, struct abd_op *op, uint8_t home, struct tag above,
+                                  enum err status, struct abd_out *out);
+
+/* ---- abd_stage.c: from then on ---- */
+
+/* STG-13: an inquiry may be told "done" from now on. */
+void abd_stage_note_durable(struct abd *a, const struct write_name *name);
+/* These three go on after a step of the stage's span, and may end the stage. */
+void abd_stage_end_read_only(struct abd *a, struct abd_op *op, enum err status,
+                             struct abd_out *out);
+void abd_stage_on_branches(struct abd *a, struct abd_op *op, bool are_applied, struct abd_out *out);
+void abd_stage_on_handed_over(struct abd *a, struct abd_op *op, enum err status,
+                              struct abd_out *out);
+/* STG-44: makes a stage of a branch's results. It holds their keys once it begins to fetch them.
+ * BUSY, ENCLAVE_MEMORY. */
+RESULT abd_stage_open_for_fetch(struct abd *a, struct bytes results, uint32_t writes_n,
+                                struct abd_out *out, struct abd_op **ret);
+void abd_stage_begin_fetch(struct abd *a, struct abd_op *op, struct abd_out *out);
+
 void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out);
 void abd_on_fetch(struct abd *a, const struct abd_in *in, struct abd_out *out);
 /* A call has ended; `m` is NULL if it has failed. */
@@ -168,6 +204,27 @@ void abd_stages_init(struct abd *a);
 /* Gives the operation a stage that holds nothing yet, and room for its results. ENCLAVE_MEMORY. */
 RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size *size,
                       size_t request_len, struct abd_out *out);
+/* Puts the stage on the list of open ones. */
+void abd_stage_link(struct abd *a, struct abd_stage *s);
+
+/* A stage or a branch. */
+struct stage_holder {
+    uint64_t number;
+    size_t result_bytes;
+    enum stage_role role;
+};
+
+/* Fills `holds` from *n on with the keys of the items, which must outlast the holds. Only the home
+ * holds keys that are not written. USAGE: a key is named twice. */
+RESULT abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, struct bytes items,
+                      struct stage_holder holder);
+void abd_holds_release(struct abd *a, struct store_hold *holds, uint32_t n, size_t result_bytes,
+                       bool has_waiters);
+/* As abd_stage_ask_blocker. */
+uint64_t abd_stage_items_blocker(const struct abd *a, uint8_t peer, bool writes,
+                                 struct bytes items);
+/* STG-20 */
+bool abd_has_two_voters(const struct abd *a);
 /* Holds the keys of these items, which must outlast the holds. USAGE: a key is named twice. */
 RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items);
 void abd_stage_release(struct abd *a, struct abd_stage *s);
@@ -192,6 +249,13 @@ bool abd_stage_is_late_for_disks(const struct abd *a, const struct abd_op *op);
 RESULT abd_stage_check_space(const struct abd *a, size_t bytes, bool only_deletes);
 /* STG-30: whether a commit of these items or results may be answered before it is flushed. */
 bool abd_stage_is_plain(const struct abd *a, struct bytes items);
+/* The note under which a journal has a whole commit. `data` is its name and its results. */
+struct write_note abd_commit_note(const struct abd *a, const struct write_name *name,
+                                  struct tag tag, struct bytes data, bool is_decided);
+/* Records that such a note has ended. An abort is flushed at once. */
+void abd_stage_log_end(struct abd *a, const struct write_name *name, bool may_wait);
+/* Records the results that a branch has applied. Nothing waits for this record. */
+void abd_stage_log_branch(struct abd *a, struct tag tag, struct bytes results);
 /* STG-12: records that this replica has accepted the commit. */
 void abd_stage_log_accepted(struct abd *a, struct abd_stage *s);
 /* Records that these results were applied. With a name, that also ends its stage. */

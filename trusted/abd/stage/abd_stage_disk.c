@@ -7,7 +7,7 @@
  * it if its name has ended.
  */
 #include "trusted/abd/abd_return.h"
-#include "trusted/abd/stage/abd_stage.h"
+#include "trusted/abd/stage/abd_span.h"
 
 /* Each commit gets a lane of its own, which is even, so that no client can use it. */
 static struct write_name derived_name(const struct write_name *name)
@@ -17,21 +17,27 @@ static struct write_name derived_name(const struct write_name *name)
     return (struct write_name){.lane = lane << 2 | 2, .end_ms = name->end_ms};
 }
 
-static struct write_note note_of(const struct abd_stage *s)
+struct write_note abd_commit_note(const struct abd *a, const struct write_name *name,
+                                  struct tag tag, struct bytes data, bool is_decided)
 {
-    struct write_note m = {.name = derived_name(&s->op->name),
-                           .key = abd_key(s->op),
-                           .plan = {.kind = PLAN_DONE, .tag = s->tag, .has_data = true},
-                           .data = abd_value(s->op)};
+    struct write_note m = {.name = derived_name(name),
+                           .key = abd_commit_key(a),
+                           .plan = {.kind = PLAN_DONE, .tag = tag, .has_data = true},
+                           .data = data};
 
     /* The claim 1 marks it as decided. The note of its own lane may be replaced by then. */
-    m.name.claim = m.plan.claim = abd_stage_is_decided(s);
+    m.name.claim = m.plan.claim = is_decided;
     return m;
+}
+
+static struct write_note note_of(const struct abd *a, const struct abd_stage *s)
+{
+    return abd_commit_note(a, &s->op->name, s->tag, abd_value(s->op), abd_stage_is_decided(s));
 }
 
 static bool is_accepted_commit(const struct abd_note *n)
 {
-    return is_convoy(&n->name) && is_commit_key(note_key(n)) && n->data_len >= COMMIT_NAME_LEN;
+    return is_commit_note(&n->name, note_key(n)) && n->data_len >= COMMIT_NAME_LEN;
 }
 
 /* ---- space (SPC-7) ---- */
@@ -76,9 +82,10 @@ static void note_plain_writes(const struct abd *a, struct bytes results)
 
 void abd_stage_log_accepted(struct abd *a, struct abd_stage *s)
 {
+    CHECK(s->span == NULL);
     if (a->disk != NULL && !abd_stage_is_logged_as_accepted(s) &&
         !abd_has_plant(a, ABD_PLANT_STAGE_UNLOGGED)) {
-        struct write_note m = note_of(s);
+        struct write_note m = note_of(a, s);
         const bool may_wait =
             !abd_stage_is_decided(s) && abd_stage_is_plain(a, abd_stage_results(s->op));
 
@@ -124,6 +131,17 @@ void abd_stage_log_applied(struct abd *a, const struct write_name *name, struct 
     log_shortened_timers(a, results);
 }
 
+void abd_stage_log_end(struct abd *a, const struct write_name *name, bool may_wait)
+{
+    log_results(a, name, (struct tag){0}, (struct bytes){0}, may_wait);
+}
+
+void abd_stage_log_branch(struct abd *a, struct tag tag, struct bytes results)
+{
+    log_results(a, &(struct write_name){0}, tag, results, true);
+    log_shortened_timers(a, results);
+}
+
 void abd_stage_log_finished(struct abd *a, struct abd_stage *s, struct bytes results)
 {
     if (s->log != STAGE_LOG_AHEAD) {
@@ -141,10 +159,16 @@ void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
     const struct write_name name = commit_name_get(&r);
     struct abd_stage *s = r.failed ? NULL : abd_stage_find(a, &name);
 
-    if (s != NULL && s->partner == abd_bit(peer) && s->epoch == a->config.epoch &&
-        tag_is_zero(s->tag) && abd_stage_tag_is_valid(a, s->op, tag) &&
-        abd_stage_accept(a, &name, tag) == OK) {
-        s->tag = tag;
+    if (s == NULL || s->partner != abd_bit(peer) || s->epoch != a->config.epoch ||
+        !tag_is_zero(s->tag) || !abd_stage_tag_is_valid(a, s->op, tag) ||
+        abd_stage_accept(a, &name, tag) != OK) {
+        return;
+    }
+    s->tag = tag;
+    if (s->span != NULL) {
+        abd_span_set_tag(s->span, tag);
+        abd_span_record(a, s->span, RECORD_DECIDED);
+    } else {
         abd_stage_enter_log(s, STAGE_LOG_AHEAD);
         log_results(a, &name, tag, abd_stage_results(s->op), false);
     }
@@ -164,11 +188,12 @@ void abd_disk_put_commits(struct abd *a)
         if (s->log == STAGE_LOG_AHEAD) {
             abd_stage_enter_log(s, STAGE_LOG_NONE); /* That record is in the former file. */
         } else if (abd_stage_is_logged_as_accepted(s)) {
-            struct write_note m = note_of(s);
+            struct write_note m = note_of(a, s);
 
             abd_log_commit_note(a, &m, false);
         }
     }
+    abd_spans_record_again(a);
 }
 
 /* ---- replaying ---- */
@@ -204,10 +229,17 @@ RESULT abd_disk_replay_commit(struct abd *a, struct bytes record, struct abd_out
 void abd_stage_keep_for_return(struct abd *a, struct abd_stage *s)
 {
     struct abd_op *op = s->op;
-    const struct write_note m = note_of(s);
+    const struct write_note m = note_of(a, s);
     struct abd_note *n;
 
     if (tag_is_zero(s->tag) || s->state == STAGE_APPLIED) {
+        return;
+    }
+    if (s->span != NULL) {
+        if (!s->span->is_applied) {
+            abd_span_set_tag(s->span, s->tag);
+            abd_span_keep_for_return(a, s->span, abd_stage_is_decided(s));
+        }
         return;
     }
     abd_stage_enter_log(s, STAGE_LOG_NONE); /* The note stands for it from now on. */
@@ -221,23 +253,28 @@ void abd_stage_keep_for_return(struct abd *a, struct abd_stage *s)
 }
 
 /* The sources have copied each other's notes, so all of them come to the same verdict. */
-static RESULT decide(struct abd *a, const struct abd_note *accepted, struct abd_out *scratch)
+static RESULT decide(struct abd *a, struct abd_note *accepted, struct abd_out *scratch)
 {
     struct reader r = {.rest = {accepted->data, accepted->data_len}};
     const struct write_name name = commit_name_get(&r);
     const struct abd_note *n = notes_find(&a->once.notes, &name, abd_commit_key(a));
-    const bool is_aborted =
-        accepted->plan.claim == 0 && n != NULL && n->plan.claim != 0 && n->plan.kind != PLAN_DONE;
+    const bool is_aborted = n != NULL && n->plan.claim != 0 && n->plan.kind != PLAN_DONE &&
+                            !abd_has_plant(a, ABD_PLANT_STAGE_ABORT_RETURNS);
+    bool has_span = false;
 
-    if (name.end_ms <= a->once.clock.ended ||
-        (is_aborted && !abd_has_plant(a, ABD_PLANT_STAGE_ABORT_RETURNS))) {
+    if (accepted->plan.claim == 0 && (is_aborted || name.end_ms <= a->once.clock.ended)) {
         r.rest.n = 0;
+    }
+    TRY(abd_span_apply_note(a, &name, accepted->plan.tag, r.rest, scratch, &has_span));
+    if (has_span) {
+        return OK; /* The span drops the note. */
     }
     TRY(abd_stage_check_space(a, r.rest.n, true)); /* A return may use what is left for deletes. */
     if (abd_stage_apply(a, r.rest, accepted->plan.tag, 0, scratch) != r.rest.n) {
         return ERR_HOST_MEMORY;
     }
     abd_stage_log_applied(a, &name, accepted->plan.tag, r.rest);
+    notes_drop(&a->once.notes, accepted);
     return OK;
 }
 
@@ -245,12 +282,20 @@ RESULT abd_return_finish_commits(struct abd *a, struct abd_out *scratch)
 {
     uint64_t cursor = 0;
 
+    if (a->once.stages.returning_n != 0) {
+        return ERR_BUSY;
+    }
     for (struct abd_note *n; (n = notes_next_lane(&a->once.notes, &cursor)) != NULL;) {
-        if (is_accepted_commit(n)) {
-            TRY(decide(a, n, scratch));
-            notes_drop(&a->once.notes, n);
-        }
+        TRY(is_accepted_commit(n) ? decide(a, n, scratch) : OK);
+    }
+    if (a->once.stages.returning_n != 0) {
+        return ERR_BUSY;
     }
     a->once.stages.are_paused = false;
     return OK;
+}
+
+bool abd_return_has_commits(const struct abd *a)
+{
+    return a->once.stages.are_paused;
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The memory of a stage, the keys that it holds, and which stage a message has to wait for. */
-#include "trusted/abd/stage/abd_stage.h"
+#include "trusted/abd/stage/abd_span.h"
+#include "trusted/mem/heap_buckets.h"
 
 void abd_stages_init(struct abd *a)
 {
@@ -36,56 +37,89 @@ RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size 
     return OK;
 }
 
-RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items)
+/* A client that aims its lanes at one bucket only makes the search as slow as that of a list. */
+static uint64_t hash_of(const struct write_name *name)
 {
+    return (name->lane + name->number) * UINT64_C(0x9e3779b97f4a7c15) >> 32;
+}
+
+void abd_stage_link(struct abd *a, struct abd_stage *s)
+{
+    s->by_name.hash = hash_of(&s->op->name);
+    hash_table_add(&a->once.stages.by_name, heap_buckets(a->heap), &s->by_name);
     struct abd_stages *all = &a->once.stages;
-    struct reader r = {.rest = items};
-    struct commit_item m;
 
     CHECK(s->state == STAGE_CHECKING && s->link.at == NULL);
-    /* Stages mostly end in this order, so a search from the oldest is short. */
     s->link.at = all->oldest == NULL ? &all->oldest : all->end;
     *s->link.at = &s->link;
     all->end = &s->link.next;
-    all->holders->n++;
-    all->holders->result_bytes += s->op->vote.value_len;
+}
+
+RESULT abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, struct bytes items,
+                      struct stage_holder holder)
+{
+    struct store_holders *holders = a->once.stages.holders;
+    struct reader r = {.rest = items};
+    struct commit_item m;
+
+    CHECK(*n == 0);
     while (commit_item_next(&r, &m)) {
-        struct store_hold *h = &s->holds[s->holds_n];
+        const bool writes = commit_item_has(&m, COMMIT_WRITES);
+        uint64_t earlier;
 
-        /* abd_stage_measure has counted these keys. */
-        CHECK((const uint8_t *)h < s->request.p);
-        if (s->role == STAGE_HOME) {
-            const uint64_t holder = store_holder(a->store, m.key, true);
-
-            if (holder == s->number) {
-                return ERR_USAGE;
-            }
-            /* STG-4: abd_stage_evaluate has refused to write a key that another commit holds. */
-            CHECK(holder == 0 || !commit_item_has(&m, COMMIT_WRITES));
+        if (!writes &&
+            (holder.role != STAGE_HOME || abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD))) {
+            continue;
         }
-        *h = (struct store_hold){
-            .key = m.key, .owner = s->number, .writes = commit_item_has(&m, COMMIT_WRITES)};
-        store_hold(a->store, h);
-        s->holds_n++;
+        if (*n == 0) {
+            holders->n++;
+            holders->result_bytes += holder.result_bytes;
+        }
+        holds[*n] = (struct store_hold){.key = m.key, .owner = holder.number, .writes = writes};
+        earlier = store_hold(a->store, &holds[(*n)++]);
+        if (earlier == holder.number && holder.role == STAGE_HOME) {
+            return ERR_USAGE;
+        }
+        /* STG-4: abd_stage_evaluate has refused to write a key that another commit holds. */
+        CHECK(earlier == 0 || !writes || holder.role != STAGE_HOME ||
+              abd_has_plant(a, STORE_PLANT_HELD_WRITTEN));
     }
-    /* This replica has encoded the items, so no key is left out. */
+    /* These items have been measured, so no key is left out. */
     CHECK(!r.failed);
+    return OK;
+}
+
+void abd_holds_release(struct abd *a, struct store_hold *holds, uint32_t n, size_t result_bytes,
+                       bool has_waiters)
+{
+    struct store_holders *holders = a->once.stages.holders;
+
+    CHECK(n != 0);
+    holders->n--;
+    holders->result_bytes -= result_bytes;
+    holders->wakeups += has_waiters;
+    CHECK(holders->n != 0 || holders->result_bytes == 0);
+    while (n != 0) {
+        store_release(a->store, &holds[--n]);
+    }
+}
+
+RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items)
+{
+    abd_stage_link(a, s);
+    TRY(abd_holds_take(a, s->holds, &s->holds_n, items,
+                       (struct stage_holder){s->number, s->op->vote.value_len, s->role}));
+    /* abd_stage_measure has counted these keys. */
+    CHECK((const uint8_t *)(s->holds + s->holds_n) <= s->request.p);
     abd_stage_enter(s, STAGE_UNDECIDED);
     return OK;
 }
 
 void abd_stage_release(struct abd *a, struct abd_stage *s)
 {
-    struct store_holders *holders = a->once.stages.holders;
-
     if (s->holds_n != 0) {
-        holders->n--;
-        holders->result_bytes -= s->op->vote.value_len;
-        holders->wakeups += s->has_waiters;
-        CHECK(holders->n != 0 || holders->result_bytes == 0);
-    }
-    while (s->holds_n != 0) {
-        store_release(a->store, &s->holds[--s->holds_n]);
+        abd_holds_release(a, s->holds, s->holds_n, s->op->vote.value_len, s->has_waiters);
+        s->holds_n = 0;
     }
 }
 
@@ -95,6 +129,8 @@ void abd_stage_close(struct abd *a, struct abd_stage *s)
     if (s->link.at == NULL) {
         return;
     }
+    hash_table_remove(&a->once.stages.by_name, &s->by_name);
+    hash_table_trim(&a->once.stages.by_name, heap_buckets(a->heap));
     *s->link.at = s->link.next;
     if (s->link.next != NULL) {
         s->link.next->at = s->link.at;
@@ -107,23 +143,30 @@ void abd_stage_close(struct abd *a, struct abd_stage *s)
 void abd_stage_free(struct abd *a, struct abd_op *op)
 {
     abd_stage_close(a, op->stage);
+    if (op->stage->span != NULL) {
+        abd_span_detach(a, op->stage->span);
+    }
     heap_free(a->heap, op->stage, op->stage->bytes);
     op->stage = NULL;
 }
 
 struct abd_stage *abd_stage_find(const struct abd *a, const struct write_name *name)
 {
-    struct abd_stage_link *l = a->once.stages.oldest;
+    for (struct hash_node *n = hash_table_find(&a->once.stages.by_name, hash_of(name)); n != NULL;
+         n = hash_node_next(n)) {
+        struct abd_stage *s =
+            (struct abd_stage *)(void *)((char *)n - offsetof(struct abd_stage, by_name));
 
-    while (l != NULL && !is_same_write(&((struct abd_stage *)l)->op->name, name)) {
-        l = l->next;
+        if (is_same_write(&s->op->name, name)) {
+            return s;
+        }
     }
-    return (struct abd_stage *)l;
+    return NULL;
 }
 
 /* ---- while only two voters are left (STG-20) ---- */
 
-static bool has_two_voters(const struct abd *a)
+bool abd_has_two_voters(const struct abd *a)
 {
     return abd_set_n(a->quorum.voters) == 2 && !abd_has_plant(a, ABD_PLANT_STAGE_BLOCKS_SUCCESSOR);
 }
@@ -135,14 +178,14 @@ bool abd_stage_is_durable(const struct abd *a, const struct abd_stage *s)
     CHECK(s->state == STAGE_DECIDED && (a->quorum.voters & a->self_bit) != 0);
     CHECK(s->voters_n != 0 || s->epoch != a->config.epoch);
     return abd_is_quorum(a->quorum, s->op->vote.holders | a->self_bit) ||
-           (has_two_voters(a) && s->voters_n == 0) ||
+           (abd_has_two_voters(a) && s->voters_n == 0) ||
            abd_has_plant(a, ABD_PLANT_STAGE_APPLIES_ALONE);
 }
 
 /* Whether a majority of the two voters and the copier will have the commit after the copy. */
 static bool allows_copy(const struct abd *a, const struct abd_stage *s, uint8_t copier)
 {
-    if (!has_two_voters(a) || s->op->stale) {
+    if (!abd_has_two_voters(a) || s->op->stale) {
         return false;
     }
     if (s->state == STAGE_APPLIED) {
@@ -164,7 +207,12 @@ void abd_stages_forbid_until(struct abd *a, uint64_t at_ns)
 
 bool abd_stages_are_open(const struct abd *a)
 {
-    return a->once.stages.oldest != NULL;
+    const struct abd_span *s = a->once.stages.spans;
+
+    while (s != NULL && s->record == RECORD_NONE) {
+        s = s->next;
+    }
+    return a->once.stages.oldest != NULL || s != NULL;
 }
 
 uint64_t abd_stages_oldest_ms(const struct abd *a, uint64_t now_ns)
@@ -184,26 +232,36 @@ bool abd_stages_stop_copy(const struct abd *a, uint8_t copier)
             return true;
         }
     }
-    return a->once.stages.has_lost_one;
+    return a->once.stages.has_lost_one || abd_branches_stop_copy(a, copier);
 }
 
-/* NULL: it holds nothing any more. */
-static struct abd_stage *stage_of(const struct abd *a, uint64_t number)
+/* A stage or a branch that holds keys, as a request that meets one of them sees it. */
+struct holding {
+    bool *has_waiters; /* NULL: it holds nothing any more. */
+    enum stage_role role;
+};
+
+static struct holding holding_of(const struct abd *a, uint64_t number)
 {
     const struct abd_op *op = &a->ops[number % OPS_MAX];
     struct abd_stage *s = op->phase == ABD_PHASE_FREE ? NULL : op->stage;
+    struct abd_branch *b;
 
-    return s != NULL && s->number == number && s->holds_n != 0 ? s : NULL;
+    if (s != NULL && s->number == number && s->holds_n != 0) {
+        return (struct holding){&s->has_waiters, s->role};
+    }
+    b = abd_branch_find(a, number);
+    return b == NULL ? (struct holding){0} : (struct holding){&b->has_waiters, b->role};
 }
 
 bool abd_stage_await(struct abd *a, uint64_t number)
 {
-    struct abd_stage *s = stage_of(a, number);
+    const struct holding h = holding_of(a, number);
 
-    if (s != NULL) {
-        s->has_waiters = true;
+    if (h.has_waiters != NULL) {
+        *h.has_waiters = true;
     }
-    return s != NULL;
+    return h.has_waiters != NULL;
 }
 
 /* Commits that only read a key share it, but a later one does not pass a writer that waits. */
@@ -214,10 +272,10 @@ uint64_t abd_commit_blocker(const struct abd *a, struct bytes items)
 
     while (commit_item_next(&r, &m)) {
         const uint64_t holder = store_holder(a->store, m.key, true);
-        const struct abd_stage *s = holder == 0 ? NULL : stage_of(a, holder);
+        const bool *has_waiters = holder == 0 ? NULL : holding_of(a, holder).has_waiters;
 
-        if (s != NULL && (commit_item_has(&m, COMMIT_WRITES) || s->has_waiters ||
-                          store_holder(a->store, m.key, false) != 0)) {
+        if (has_waiters != NULL && (commit_item_has(&m, COMMIT_WRITES) || *has_waiters ||
+                                    store_holder(a->store, m.key, false) != 0)) {
             return holder;
         }
     }
@@ -225,15 +283,21 @@ uint64_t abd_commit_blocker(const struct abd *a, struct bytes items)
 }
 
 /* STG-6: homes that waited for each other in a circle would never end. */
+uint64_t abd_stage_items_blocker(const struct abd *a, uint8_t peer, bool writes, struct bytes items)
+{
+    const uint64_t holder = abd_commit_blocker(a, items);
+
+    if (holder != 0 && writes && holding_of(a, holder).role == STAGE_HOME &&
+        peer > a->config.self) {
+        return 0;
+    }
+    return holder;
+}
+
 uint64_t abd_stage_ask_blocker(const struct abd *a, uint8_t peer, const struct peer_ask *ask)
 {
     struct reader r = {.rest = ask->value};
     const struct write_name name = commit_name_get(&r);
-    const uint64_t holder = abd_commit_blocker(a, r.rest);
-    const struct abd_stage *s = holder == 0 ? NULL : stage_of(a, holder);
 
-    if (s != NULL && is_named(&name) && s->role == STAGE_HOME && peer > a->config.self) {
-        return 0;
-    }
-    return holder;
+    return abd_stage_items_blocker(a, peer, is_named(&name), r.rest);
 }

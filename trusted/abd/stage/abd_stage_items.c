@@ -19,80 +19,102 @@ static size_t body_len(const struct commit_item *m)
     return commit_item_has(m, COMMIT_IS_PATCH) ? patch_result_len(m->value) : m->value.n;
 }
 
-/* A key with the hash tag of the first one needs no hashing, if tags decide the slot. */
-static void locate_key(const struct abd *a, struct bytes key, struct bytes *first_tag,
-                       struct stage_size *size)
+void abd_stage_note_key(struct bytes key, struct bytes *first_tag, struct stage_size *whole)
 {
-    if (size->keys_n == 0) {
+    if (whole->keys_n == 0) {
         *first_tag = key_hash_tag(key);
-    } else if (!size->has_several_tags) {
-        size->has_several_tags = !bytes_equal(key_hash_tag(key), *first_tag);
+    } else if (!whole->has_several_tags) {
+        whole->has_several_tags = !bytes_equal(key_hash_tag(key), *first_tag);
     }
+    /* LOG-2: the client then commits in single steps, whose keys are judged. */
+    whole->has_foreign_key |= key_is_of_access_log(key);
+}
+
+/* A key with the hash tag of the first one needs no hashing, if tags decide the slot. */
+static void locate_key(const struct abd *a, struct bytes key, struct stage_size *size)
+{
     if (!abd_has_all_slots(a) &&
         (size->keys_n == 0 || size->has_several_tags || !a->config.slots.rule.uses_hash_tags)) {
         size->has_foreign_key |= !slot_range_has(&a->config.slots, key);
     }
 }
 
+RESULT abd_stage_measure_item(const struct abd *a, const struct commit_item *m,
+                              enum stage_role role, struct stage_size *size)
+{
+    const unsigned plain_bit = a->config.level >= LEVEL_0_6 ? COMMIT_IS_PLAIN : 0U;
+    const bool is_result = (m->form & COMMIT_IS_RESULT) != 0;
+
+    if (is_result ? role != STAGE_OTHER || (m->flags & ~RESULT_FLAGS) != 0
+                  : (m->form & ~plain_bit) > VALUE_KIND_MAX) {
+        return ERR_MALFORMED;
+    }
+    size->keys_n++;
+    if (commit_item_has(m, COMMIT_WRITES)) {
+        const bool has_base = commit_item_has(m, COMMIT_HAS_BASE);
+        const bool may_get_head =
+            !is_result && (has_base || m->ttl_ms != 0 || (m->form & VALUE_KIND_MAX) != 0);
+
+        size->writes_n++;
+        size->deletes_n += commit_item_has(m, COMMIT_DELETES);
+        size->result_bytes += COMMIT_ITEM_HEAD_LEN + (has_base ? TAG_WIRE_LEN : 0U) + m->key.n +
+                              (may_get_head ? VALUE_HEAD_LEN : 0U) + body_len(m);
+    }
+    return OK;
+}
+
+RESULT abd_stage_check_size(const struct abd *a, const struct stage_size *whole)
+{
+    if (whole->keys_n == 0) {
+        return ERR_MALFORMED;
+    }
+    /* Results travel in one message, and lie in one record of a journal. */
+    if (whole->keys_n > COMMIT_KEYS_MAX || whole->result_bytes > a->config.value_max ||
+        whole->result_bytes > COMMIT_BYTES_MAX) {
+        return ERR_TOO_BIG;
+    }
+    return OK;
+}
+
 RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
                          struct stage_size *ret)
 {
-    const unsigned plain_bit = a->config.level >= LEVEL_0_6 ? COMMIT_IS_PLAIN : 0U;
     struct reader r = {.rest = items};
     struct bytes first_tag = {0};
     struct commit_item m;
 
     *ret = (struct stage_size){.result_bytes = COMMIT_NAME_LEN};
     while (commit_item_next(&r, &m)) {
-        const bool is_result = (m.form & COMMIT_IS_RESULT) != 0;
-
-        if (is_result ? role != STAGE_OTHER || (m.flags & ~RESULT_FLAGS) != 0
-                      : (m.form & ~plain_bit) > VALUE_KIND_MAX) {
-            return ERR_MALFORMED;
-        }
         if (role == STAGE_HOME) {
-            locate_key(a, m.key, &first_tag, ret);
-            /* LOG-2: the client then commits in single steps, whose keys are judged. */
-            ret->has_foreign_key |= key_is_of_access_log(m.key);
+            abd_stage_note_key(m.key, &first_tag, ret);
+            locate_key(a, m.key, ret);
         }
-        ret->keys_n++;
-        if (commit_item_has(&m, COMMIT_WRITES)) {
-            const bool has_base = commit_item_has(&m, COMMIT_HAS_BASE);
-            const bool may_get_head =
-                !is_result && (has_base || m.ttl_ms != 0 || (m.form & VALUE_KIND_MAX) != 0);
+        TRY(abd_stage_measure_item(a, &m, role, ret));
+    }
+    return r.failed ? ERR_MALFORMED : abd_stage_check_size(a, ret);
+}
 
-            ret->writes_n++;
-            ret->deletes_n += commit_item_has(&m, COMMIT_DELETES);
-            ret->result_bytes += COMMIT_ITEM_HEAD_LEN + (has_base ? TAG_WIRE_LEN : 0U) + m.key.n +
-                                 (may_get_head ? VALUE_HEAD_LEN : 0U) + body_len(&m);
-        }
-    }
-    if (r.failed || ret->keys_n == 0) {
-        return ERR_MALFORMED;
-    }
-    /* Results travel in one message, and lie in one record of a journal. */
-    if (ret->keys_n > COMMIT_KEYS_MAX || ret->result_bytes > a->config.value_max ||
-        ret->result_bytes > COMMIT_BYTES_MAX) {
-        return ERR_TOO_BIG;
+/* STORE-29: each result is admitted alone, and each other home may be staging as much. The partner
+ * checks this too, because the home may lack the latest commits. */
+RESULT abd_stage_check_headroom(const struct abd *a, const struct stage_size *size,
+                                uint32_t writes_n)
+{
+    const uint64_t bytes = size->result_bytes + a->once.stages.holders->result_bytes;
+
+    if (writes_n > 1 && size->writes_n != 0 &&
+        bytes * a->config.members_n > store_headroom(a->store)) {
+        return ERR_HOST_MEMORY;
     }
     return OK;
 }
 
-RESULT abd_stage_admit(struct abd *a, const struct abd_op *op, const struct stage_size *size)
+RESULT abd_stage_admit(struct abd *a, const struct stage_size *size)
 {
-    const uint64_t bytes = size->result_bytes + a->once.stages.holders->result_bytes;
-
     /* STG-32: the client may have made the commit before it learnt of a split. */
-    if (!bytes_equal(abd_key(op), abd_commit_key(a)) ||
-        (size->has_foreign_key && !abd_has_plant(a, ABD_PLANT_STAGE_FOREIGN_KEYS))) {
+    if (size->has_foreign_key && !abd_has_plant(a, ABD_PLANT_STAGE_FOREIGN_KEYS)) {
         return abd_stage_decline(&a->counters.declined_paused);
     }
-    /* STORE-29: each result is admitted alone, and each other home may be staging as much. The
-     * partner checks this too, because the home may lack the latest commits. */
-    if (size->writes_n > 1 && bytes * a->config.members_n > store_headroom(a->store)) {
-        return ERR_HOST_MEMORY;
-    }
-    return OK;
+    return abd_stage_check_headroom(a, size, size->writes_n);
 }
 
 /* ---- conditions (STG-2) ---- */

@@ -6,7 +6,7 @@
  * The rules concern only what this replica has done. They assume nothing about the content or the
  * order of messages, about clocks, or about whether memory and disk space suffice.
  */
-#include "trusted/abd/stage/abd_stage.h"
+#include "trusted/abd/stage/abd_span.h"
 
 #define TO(state) (1U << (state))
 
@@ -29,17 +29,33 @@ static const unsigned log_transitions[] = {
     [STAGE_LOG_FINISHED] = 0,
 };
 
+static void check_span(const struct abd_stage *s)
+{
+    const struct abd_span *span = s->span;
+
+    /* STG-40: the branches hold the keys, and the span makes the records. */
+    CHECK(span->op == s->op && s->holds_n == 0 && s->log == STAGE_LOG_NONE);
+    /* STG-8: it stays open until all results are stored. */
+    CHECK(s->link.at != NULL || s->state == STAGE_APPLIED || !is_named(&s->op->name));
+    /* STG-7: nothing is stored while the commit can still abort. */
+    CHECK(span->is_applied ? s->state >= STAGE_APPLYING : s->state != STAGE_APPLIED);
+}
+
 void abd_stage_check(const struct abd_stage *s)
 {
     const struct abd_op *op = s->op;
 
-    CHECK(op->stage == s && s->state != STAGE_CHECKING);
+    CHECK(op->stage == s && (s->state != STAGE_CHECKING || s->span != NULL));
     CHECK(op->phase == (abd_stage_is_decided(s) ? ABD_PHASE_SPREAD : ABD_PHASE_STAGED));
     CHECK(s->role == STAGE_HOME || (s->client == STAGE_CLIENT_NONE && s->partner == 0));
     /* STG-1: exactly the commits that write have a name. */
-    CHECK(is_named(&op->name) == (s->state != STAGE_READ_ONLY));
+    CHECK(s->state == STAGE_CHECKING || is_named(&op->name) == (s->state != STAGE_READ_ONLY));
     /* STG-3: a commit is neither decided nor recorded without its tag. */
     CHECK(!tag_is_zero(s->tag) || (!abd_stage_is_decided(s) && s->log == STAGE_LOG_NONE));
+    if (s->span != NULL) {
+        check_span(s);
+        return;
+    }
 
     switch (s->state) {
     case STAGE_CHECKING:

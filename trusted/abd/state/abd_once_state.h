@@ -4,6 +4,7 @@
 
 /* The state of deduplication: the records of named writes, and the time by which they end. */
 
+#include "common/hash_table.h"
 #include "trusted/abd/abd.h"
 
 enum abd_mark { ABD_MARK_OWN, ABD_MARK_READY, ABD_MARK_BARRED, ABD_MARKS_N };
@@ -46,7 +47,12 @@ enum { STAGE_ROLES_N = 3 }; /* enum stage_role */
 
 struct abd_stages {
     struct abd_stage_link *oldest, **end;
+    struct hash_table by_name;       /* the same stages */
     struct store_holders *holders;   /* of all groups of the shard */
+    struct abd_span *spans;          /* that this group leads (abd_span.h) */
+    struct abd_span_tables *tables;  /* NULL until the first span */
+    uint32_t connection;             /* While a commit starts: that of its client. */
+    uint32_t returning_n;            /* spans that are applying notes (STG-47) */
     uint8_t key[TXN_RECORD_KEY_LEN]; /* the commit key (STG-32) */
     uint64_t allowed_ns;             /* No commit that writes is staged before. */
     bool are_paused;                 /* by a return from disks */
