@@ -21,6 +21,8 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "early_read.pml": ["TRUSTED", "WITNESS"],
              "revocation.pml": ["NO_DEADLINE", "AFTER_HELLO", "COUNTS_OUTAGE", "WITNESS"],
              "atomic_read.pml": ["NO_LIST", "NO_RECHECK", "UNCHECKED", "HOME_PASSES", "PARTNER_PASSES", "WITNESS"],
+             "span.pml": ["ONE_BY_ONE", "RECEIVES_FIRST", "UNFLUSHED", "APPLIES_EARLY", "LEAVES_SNAPSHOT",
+                          "ERASES_EARLY", "RESUMES_ALONE", "WITNESS"],
              "near.pml": ["UNCONFIRMED", "VALIDATES_EARLY", "WITNESS"],
              "channels.pml": ["NO_QUORUM", "NO_REPEAT", "OWES_NOTHING", "FORGETS_PAST", "HIDES_DROP",
                               "CARRIES_LATE", "WITNESS"],
@@ -61,7 +63,8 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 # These take longer to compile than to search.
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
-                "patches", "unseal", "fences", "held", "readers", "restart", "revocation", "withdraw", "atomic_read")
+                "patches", "unseal", "fences", "held", "readers", "restart", "revocation", "withdraw", "atomic_read",
+                "span")
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"
 
 
