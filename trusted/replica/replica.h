@@ -170,7 +170,7 @@ void replica_session_close(struct replica *r, uint64_t now_ns, uint32_t index);
  * members, and begins rounds again. Sessions with the new members come after. Older ones, and the
  * one in force, change nothing. Before one with more groups or shards, all sessions with clients
  * must have been closed (GROW-9). */
-void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replica_members *m);
+void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replica_members *next);
 
 /* From now on clients are told CLOSED, which means that nothing was done and that others should be
  * asked; what they had asked before is finished, and members are served as ever (MEM-14). */

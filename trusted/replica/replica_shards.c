@@ -75,7 +75,7 @@ RESULT replica_shards_reserve(struct replica *r)
     }
     replica_shards_fini(r);
     s->peers = peers;
-    s->peers_n = s->n;
+    s->peers_n = (uint8_t)s->n;
     return OK;
 }
 

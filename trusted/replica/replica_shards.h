@@ -36,7 +36,7 @@ struct replica_shards {
     /* By shard. After a split there may be too few for a while, but then no group and no session is
      * open. */
     struct replica_peers *peers;
-    uint32_t peers_n;
+    uint8_t peers_n;
     struct replica_peers only_peers; /* This is used while there is one shard. */
 };
 
