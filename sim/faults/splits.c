@@ -43,6 +43,9 @@ static void restart_sharing_member(struct run *r)
     const uint32_t sharing = cluster_sharing_members(now);
     uint8_t process;
 
+    if (r->swarm.away != 0 && !r->healed) {
+        return; /* Writes end in time only while a majority answers (ONCE-9), and a host is away. */
+    }
     if (sharing == 0 || register_health(&c->keeper.reg) != REGISTER_HEALTH_WHOLE ||
         (r->healed ? splits_are_over(r, now) : !prng_chance(&r->faults, 1, 1 + r->seed % 8))) {
         return;
