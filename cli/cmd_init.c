@@ -156,6 +156,9 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     }
     TRY(found_measure(field_flag(m->settings, "in-enclave"), &measured, why));
     TRY(describe_cluster(o, &first, why));
+    /* The enclaves of a bundle have a fixed size, so the default memory cannot grow. */
+    f.chooses_workers = found_leaves_workers_open(&o->cluster, &first) &&
+                        (o->in_enclave.bundle == NULL || o->cluster.enclave_memory != 0);
     found_warn_of_choices(&first);
     TRY(found_first(&first, 0, &measured, &f, why));
     policy_warn_of_firmware(f.policy);
@@ -285,14 +288,14 @@ static const char *default_dir(void)
      "otherwise 16 to 64)", \
      OPTION_NUMBER, &(w)->groups, 1, GROUPS_MAX, NULL}, \
     {"workers", "W", \
-     "worker threads on each node, which cannot be changed later (default 1, or as many as " \
-     "the memory requires)", \
+     "worker threads on each node (default: one for every two cores of the smallest machine, " \
+     "up to 8)", \
      OPTION_NUMBER, &(w)->workers, 1, SHARDS_MAX, NULL}, \
     {"value-max", "BYTES", "largest value (default 1M)", OPTION_BYTES, &(w)->value_max, 1, \
      VALUE_MAX, NULL}, \
     {"enclave-memory", "BYTES", \
-     "each node's protected memory, for keys and index (default 94M, or what the other " \
-     "sizes need)", OPTION_BYTES, \
+     "each node's protected memory, for keys and index (default 94M for each default " \
+     "worker, or what the other sizes need)", OPTION_BYTES, \
      &(w)->enclave_memory, 8 * (mib), (mib) << 20, NULL}, \
     {"host-memory", "BYTES", "each node's memory for encrypted values (default 1G)", \
      OPTION_BYTES, &(w)->host_memory, 8 * (mib), (mib) << 24, NULL}

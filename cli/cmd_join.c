@@ -13,6 +13,7 @@
 #include "os/log_queue.h"
 #include "os/net/ports.h"
 #include "trusted/config/explain.h"
+#include "trusted/membership/default_workers.h"
 
 #include <signal.h>
 #include <stdlib.h>
@@ -31,7 +32,7 @@ static enum err try_enroll(struct machine *m, const struct join *o, const struct
 {
     json_t *health = NULL;
     char *ca = NULL;
-    uint16_t shards;
+    uint16_t shards, spacing;
     bool may_start;
     enum err err;
 
@@ -44,6 +45,7 @@ static enum err try_enroll(struct machine *m, const struct join *o, const struct
     }
     TRY(machine_health(m, &health, why));
     shards = (uint16_t)field_number(health, "shards");
+    spacing = field_flag(health, "chooses_workers") ? DEFAULT_WORKERS_MAX : shards;
     json_decref(health);
     (void)json_object_set_new(m->settings, "shards", json_integer(shards));
     if (field_number(m->settings, "port") == 0) {
@@ -52,7 +54,7 @@ static enum err try_enroll(struct machine *m, const struct join *o, const struct
 
         (void)json_object_set_new(
             m->settings, "port",
-            json_integer(is_trial ? ports_find(shards, shards) : MACHINE_PORT));
+            json_integer(is_trial ? ports_find(spacing, spacing) : MACHINE_PORT));
     }
     return machine_enroll(m, invite->secret, &may_start, why);
 }

@@ -474,8 +474,22 @@ static enum err check_disk(const struct up *u, struct explain *why)
     return ERR_UNAVAILABLE;
 }
 
+/* More workers would move the ports that follow a --base-port, and DPDK needs a port for each. */
+static enum err choose_workers(const struct up *u, struct found_wishes *w, struct explain *why)
+{
+    const uint32_t nodes = w->nodes == 0 ? 3 : (uint32_t)w->nodes;
+    struct quota q;
+
+    if (w->base_port != 0 || (u->io != NULL && strcmp(u->io, "dpdk") == 0)) {
+        return OK;
+    }
+    quota_of_process(&q);
+    return found_choose_workers(w, room_of_replica(q.memory_free, u->cpus, nodes), why);
+}
+
 static int up_absent(struct up *u)
 {
+    struct found_wishes wishes = u->wishes;
     struct foundation f = {.durable = u->wishes.durable};
     struct found_measured m;
     struct cluster wanted = {0};
@@ -484,7 +498,10 @@ static int up_absent(struct up *u)
     enum err err = check_disk(u, &why);
 
     if (err == OK) {
-        err = found_describe(&u->wishes, NULL, &wanted, &cas_port, &why);
+        err = choose_workers(u, &wishes, &why);
+    }
+    if (err == OK) {
+        err = found_describe(&wishes, NULL, &wanted, &cas_port, &why);
     }
     if (err == OK) {
         err = check_room(u, true, &wanted, &why);
@@ -595,8 +612,9 @@ int cmd_up(struct cli *c, int argc, char **argv)
          "number of groups into which the keys are divided (default 1 if every node stores "
          "every key, otherwise 16 to 64)",
          OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
-        {"workers", "W", "worker threads on each node (default 1)", OPTION_NUMBER, &w->workers, 1,
-         SHARDS_MAX, NULL},
+        {"workers", "W",
+         "worker threads on each node (default: one for every two of its share of the cores)",
+         OPTION_NUMBER, &w->workers, 1, SHARDS_MAX, NULL},
         UP_TUNING_OPTIONS(u),
         TEXT_OPTION("restart", "yes|no", &u->restart, "restart nodes that exit (default yes)"),
         {"base-port", "P", "first of the ports to use (default: free ones)", OPTION_NUMBER,

@@ -199,10 +199,15 @@ bool quota_can_throttle(void)
 
 uint32_t quota_usable_cores(void)
 {
+    const char *given = secure_getenv("AVOCADO_CORES");
     uint32_t cores = 1;
     cpu_set_t allowed;
+    uint64_t number;
     struct quota q;
 
+    if (given != NULL && decimal_parse(given, UINT16_MAX, &number) && number > 0) {
+        return (uint32_t)number;
+    }
     if (sched_getaffinity(0, sizeof(allowed), &allowed) == 0) {
         cores = (uint32_t)CPU_COUNT(&allowed);
     }

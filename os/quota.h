@@ -24,7 +24,7 @@ void quota_of_process(struct quota *ret);
 /* Whether this process has a CPU limit that is lower than the machine's number of processors. */
 bool quota_can_throttle(void);
 /* How many processors this process can keep busy: those of its affinity, but no more than its CPU
- * limit, rounded down. It is at least 1. */
+ * limit, rounded down. It is at least 1. A number in $AVOCADO_CORES takes its place. */
 uint32_t quota_usable_cores(void);
 
 #endif

@@ -8,14 +8,23 @@
 /* Tells a schedule that came from the values from one that the owner wrote. */
 #define FROM_VALUES " # from the chart's values"
 
-static uint64_t wanted(const struct controller *c, const char *name)
-{
-    return field_unsigned(c->settings, name);
-}
-
 static uint64_t present(const struct controller *c, const char *name)
 {
     return field_unsigned(c->seen.health, name);
+}
+
+/* With `workers: auto` the cluster has chosen its workers, and with them its default memory. */
+static uint64_t wanted(const struct controller *c, const char *name)
+{
+    const uint64_t value = field_unsigned(c->settings, name);
+    const bool has_grown_default = strcmp(name, "enclave_memory") == 0 &&
+                                   value == ENCLAVE_MEMORY_DEFAULT && present(c, name) % value == 0;
+
+    if (field_flag(c->settings, "auto_workers") &&
+        (strcmp(name, "shards") == 0 || has_grown_default)) {
+        return present(c, name);
+    }
+    return value;
 }
 
 /* Frees `text`, and returns a copy that lasts for this pass. NULL becomes "". */

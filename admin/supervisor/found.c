@@ -191,6 +191,33 @@ RESULT found_describe(const struct found_wishes *w, const struct cluster *previo
     return OK;
 }
 
+bool found_leaves_workers_open(const struct found_wishes *w, const struct cluster *c)
+{
+    /* A commit across the workers of a durable node takes several round trips and flushes. */
+    if (w->durable.is_on) {
+        return false;
+    }
+    return w->workers == 0 && w->enclave_memory != ENCLAVE_MEMORY_DEFAULT &&
+           default_workers_may_rise(c);
+}
+
+RESULT found_choose_workers(struct found_wishes *w, struct machine_size machine,
+                            struct explain *why)
+{
+    struct found_wishes vacant = *w;
+    struct cluster c;
+    uint16_t unused;
+
+    vacant.is_vacant = true;
+    TRY(found_describe(&vacant, NULL, &c, &unused, why));
+    if (found_leaves_workers_open(w, &c)) {
+        default_workers_apply(&c, machine, SHARDS_MAX);
+        w->workers = c.shards;
+        w->enclave_memory = c.enclave_memory;
+    }
+    return OK;
+}
+
 static uint64_t recommended_enclave_memory(const struct cluster *c)
 {
     return greater(sizes_enclave_for_groups(c->groups_n, c->shards),
@@ -247,9 +274,8 @@ void found_warn_of_division(const char *cause)
 
 void found_warn_of_choices(const struct cluster *c)
 {
-    if (cluster_is_divided(c) && !c->uses_hash_tags) {
-        found_warn_of_division(c->groups_n > 1 ? "the keys will be divided into groups"
-                                               : "the keys will be divided among workers");
+    if (c->groups_n > 1 && !c->uses_hash_tags) {
+        found_warn_of_division("the keys will be divided into groups");
     }
 }
 
@@ -419,6 +445,14 @@ static enum err make_policy(const struct cluster *c, const struct found_measured
     f->policy =
         found_policy(c, m, software_file_get(&f->software, "root_ca.pem"), f->certificate_s, rules);
     free(rules);
+    if (f->policy != NULL && f->chooses_workers) {
+        char *shorter = f->policy;
+
+        if (asprintf(&f->policy, "%schoose_workers: yes\n", shorter) < 0) {
+            f->policy = NULL;
+        }
+        free(shorter);
+    }
     return f->measured != NULL && f->policy != NULL
                ? durable_add_to_policy(&f->durable, &f->policy, why)
                : fail(ERR_IO, why, "out of memory");

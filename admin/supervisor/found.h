@@ -14,6 +14,7 @@
 #include "admin/measure_program.h"
 #include "trusted/evidence/measure.h"
 #include "trusted/evidence/software_found.h"
+#include "trusted/membership/default_workers.h"
 
 /* Zero: as before, or the default of a first founding. */
 struct found_wishes {
@@ -35,8 +36,8 @@ struct found_wishes {
 
 #define HASH_TAGS_OPTION(flag)                                                                     \
     FLAG_OPTION("hash-tags", flag,                                                                 \
-                "store the keys of a {hash tag} together; recommended with several groups "        \
-                "or workers, which then refuse clients before release 0.6")
+                "store the keys of a {hash tag} together; recommended with several groups, "       \
+                "which then refuse clients before release 0.6")
 
 /* Leaves *ret as it is if no policy is wanted. USAGE */
 RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct explain *why);
@@ -46,6 +47,11 @@ RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct
 RESULT found_describe(const struct found_wishes *w, const struct cluster *previous,
                       struct cluster *ret, uint16_t *ret_cas_port, struct explain *why);
 
+/* Whether the machines decide on the workers of `c`, which `w` describes. */
+bool found_leaves_workers_open(const struct found_wishes *w, const struct cluster *c);
+/* If so, sets the workers and the enclave memory in `w` to suit this machine. USAGE */
+RESULT found_choose_workers(struct found_wishes *w, struct machine_size machine,
+                            struct explain *why);
 /* Raises each memory of a new cluster that `w` leaves open to what its other sizes call for. */
 void found_raise_defaults(const struct found_wishes *w, struct cluster *c);
 /* USAGE if these sizes cannot work together. Warns if `avocado grow` would ask for more memory. */
@@ -79,6 +85,7 @@ struct foundation {
     uint64_t certificate_s;        /* set by the caller: the lifetime in the policy; 0: a year */
     const char *accepted;          /* likewise, as for found_policy */
     struct durable_wishes durable; /* set by the caller, too */
+    bool chooses_workers;          /* likewise: the policy gets `choose_workers` */
     /* What they consist of: */
     struct software_files software;
     char names[SOFTWARE_FILES_N][64];

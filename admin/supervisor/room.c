@@ -2,6 +2,7 @@
 #include "admin/supervisor/room.h"
 
 #include "common/arithmetic.h"
+#include "os/cpus.h"
 #include "trusted/config/explain.h"
 
 #include <stdio.h>
@@ -111,6 +112,18 @@ uint64_t room_host_max(uint64_t workers, uint64_t enclave_memory)
 
     return lesser(workers * WORKER_GIB_MOST << 30, greater(workers * WORKER_GIB_LEAST << 30,
                                                            enclave_memory * HOST_PER_ENCLAVE_BYTE));
+}
+
+struct machine_size room_of_replica(uint64_t memory, const char *cpus, uint32_t replicas)
+{
+    const uint64_t others = 1536 * MIB; /* for a gateway that is busy, and the small programs */
+    uint32_t cores = quota_usable_cores();
+    struct cpus list;
+
+    if (cpus != NULL && cpus_parse(cpus, &list)) { /* Only the workers run on those. */
+        cores = (uint32_t)lesser(cores, 2 * (uint64_t)list.n);
+    }
+    return (struct machine_size){cores / replicas, (memory - lesser(memory, others)) / replicas};
 }
 
 /* A power of two goes with any number of groups that is one (GROW-6). */

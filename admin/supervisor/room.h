@@ -6,7 +6,7 @@
  * and touch it with use, so one that is too large starts well and is killed by the kernel later. */
 
 #include "os/quota.h"
-#include "trusted/config/cluster.h"
+#include "trusted/membership/default_workers.h"
 
 struct room_wishes {
     bool host_memory; /* somebody asked for this much host memory */
@@ -25,8 +25,11 @@ const char *room_size(uint64_t bytes, char to[static ROOM_SIZE]);
 /* The host memory that the workers of a node can address, as in store_arena_init. */
 uint64_t room_host_max(uint64_t workers, uint64_t enclave_memory);
 
-/* The fewest workers that can use this memory of a node (0: the default). One worker serves several
- * gateways, and only with one does a commit across hash tags take one round trip. */
+/* What each of so many replicas can have of this machine. `memory` is what it has for all, and
+ * `cpus` is the list of --cpus, or NULL. */
+struct machine_size room_of_replica(uint64_t memory, const char *cpus, uint32_t replicas);
+
+/* The fewest workers that can use this memory of a node (0: the default). */
 uint32_t room_workers(uint64_t enclave_memory, uint64_t host_memory);
 
 #endif

@@ -176,8 +176,8 @@ static uint64_t count_vcpus(const char *size)
     return strcmp(size, "large") == 0 ? 2 : 0;
 }
 
-/* Returns 0 for an unknown machine type. */
-static uint64_t memory_gib(const struct cloud_init *o)
+/* Returns zeroes for an unknown machine type. */
+static struct machine_size size_of_type(const struct cloud_init *o)
 {
     static const struct {
         const char *cloud, *prefix;
@@ -192,16 +192,19 @@ static uint64_t memory_gib(const struct cloud_init *o)
 
         if (is_cloud(o, families[i].cloud) &&
             strncmp(o->machine_type, families[i].prefix, n) == 0) {
-            return count_vcpus(o->machine_type + n) * families[i].gib_per_vcpu;
+            const uint64_t vcpus = count_vcpus(o->machine_type + n);
+
+            return (struct machine_size){(uint32_t)vcpus, vcpus * families[i].gib_per_vcpu << 30};
         }
     }
-    return 0;
+    return (struct machine_size){0};
 }
 
 /* A sixth stays free, because the largest sizes of a family have less memory for each vCPU. */
 static enum err choose_sizes(struct cloud_init *o, struct found_wishes *w, struct explain *why)
 {
-    const uint64_t gib = memory_gib(o);
+    const struct machine_size size = size_of_type(o);
+    const uint64_t gib = size.memory >> 30;
     const uint64_t usable_mib = (MAX(gib, RESERVED_GIB) - RESERVED_GIB) << 10;
 
     if (gib == 0 && (w->host_memory == 0 || w->enclave_memory == 0)) {
@@ -224,8 +227,9 @@ static enum err choose_sizes(struct cloud_init *o, struct found_wishes *w, struc
                 o->machine_type, gib, RESERVED_GIB);
         return ERR_USAGE;
     }
-    if (w->workers == 0) { /* Transactions across workers take more round trips. */
-        w->workers = room_workers(w->enclave_memory, w->host_memory);
+    if (w->workers == 0) {
+        TRY(found_choose_workers(w, size, why));
+        w->workers = MAX(w->workers, room_workers(w->enclave_memory, w->host_memory));
     }
     o->disk_gb = MAX((DISK_PER_MEMORY * (w->host_memory + w->enclave_memory)) >> 30, DISK_MIN_GB);
     return OK;

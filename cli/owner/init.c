@@ -169,6 +169,7 @@ static enum err describe_cloud(struct init *o, struct explain *why)
     cloud->addresses = o->machines;
     cloud->zones = o->zones;
     TRY(owner_read_cloud_lists(&o->accept, 1, list, why));
+    make_durable(&o->cluster.durable);
     TRY(cloud_init_prepare(cloud, o->accept, list->is_emulated, &o->cluster, why));
     o->machines = cloud->addresses;
     o->zones = cloud->zones;
@@ -183,7 +184,6 @@ static enum err describe_cloud(struct init *o, struct explain *why)
                        cloud->jump_host != NULL ? ",localhost" : "");
         add_gateway_names(o, names);
     }
-    make_durable(&o->cluster.durable);
     return cloud_list_rules(list, cloud->platform, &o->rules.text, why);
 }
 
@@ -582,8 +582,8 @@ int owner_init(struct cli *c, bool is_guests, int argc, char **argv)
         DURABLE_OPTIONS(&w->durable),
         {"rf", "R", "nodes that keep each key: 1, 3, 5 or 7 (default 3)", OPTION_NUMBER, &w->factor,
          1, NODES_MAX, NULL},
-        {"workers", "W", "worker threads of a node, for good (default 1)", OPTION_NUMBER,
-         &w->workers, 1, SHARDS_MAX, NULL},
+        {"workers", "W", "worker threads of a node (default 1; with --cloud, by the machine type)",
+         OPTION_NUMBER, &w->workers, 1, SHARDS_MAX, NULL},
         {"enclave-memory", "BYTES", "of a node (default 94M)", OPTION_BYTES, &w->enclave_memory,
          8 * mib, mib << 20, NULL},
         {"host-memory", "BYTES", "for the values of a node (default 1G)", OPTION_BYTES,

@@ -16,6 +16,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 BUILD = Path(os.environ.get("AVOCADO_BUILD", "build")).resolve()
+# Workers and threads follow the cores, and results must not depend on the machine. AVOCADO_CORES=64 gives eight workers.
+os.environ.setdefault("AVOCADO_CORES", "2")
 # Nothing may take longer, whatever is broken: every command has a deadline of its own.
 HANG_S = 60
 

@@ -87,10 +87,45 @@ static void one_worker_unless_memory_needs_more(void **state)
     assert_int_equal(room_workers(0, 16384 * gib), SHARDS_MAX);
 }
 
+static void expect_workers(struct cluster c, uint32_t cores, uint64_t memory_mib, uint32_t workers,
+                           uint64_t enclave_mib)
+{
+    default_workers_apply(&c, (struct machine_size){cores, memory_mib * MIB}, SHARDS_MAX);
+    assert_int_equal(c.shards, workers);
+    assert_int_equal(c.enclave_memory / MIB, enclave_mib);
+}
+
+static void default_workers_follow_cores_and_memory(void **state)
+{
+    struct cluster usual = defaults(), c;
+
+    (void)state;
+    usual.groups_n = 1;
+    expect_workers(usual, 3, 9000, 1, 94);
+    expect_workers(usual, 4, 9000, 2, 188);
+    expect_workers(usual, 15, 9000, 4, 376);
+    expect_workers(usual, 128, 9000, 8, 752);
+    expect_workers(usual, 16, 1500, 4, 376);
+    expect_workers(usual, 16, 0, 1, 94);
+    c = usual;
+    c.enclave_memory = 200 * MIB;
+    expect_workers(c, 16, 0, 2, 200);
+    c = usual;
+    c.host_memory = 256 * MIB;
+    expect_workers(c, 16, 9000, 2, 188);
+    c = usual;
+    c.uses_hash_tags = true;
+    expect_workers(c, 16, 9000, 1, 94);
+    c = usual;
+    c.groups_n = 16;
+    expect_workers(c, 16, 9000, 1, 94);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_fits),
+        cmocka_unit_test(default_workers_follow_cores_and_memory),
         cmocka_unit_test(what_the_kernel_would_kill),
         cmocka_unit_test(more_workers_than_memory),
         cmocka_unit_test(one_worker_unless_memory_needs_more),

@@ -5,6 +5,7 @@
  */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/arithmetic.h"
 #include "os/json_field.h"
 
 #include <stdio.h>
@@ -43,9 +44,47 @@ static uint32_t choose_node(const struct cas *c, const struct register_wish *w)
     return cas_free_node(c);
 }
 
+/* CFG-4: returns the most shards for which the ports of these members are far enough apart. */
+static uint32_t shards_between_ports(const struct cluster *c)
+{
+    uint64_t most = SHARDS_MAX;
+
+    for (const struct cluster_member *m = c->members; m < c->members + c->members_n; m++) {
+        most = lesser(most, UINT16_MAX + 1U - m->data_port);
+        for (const struct cluster_member *other = c->members; other < m; other++) {
+            if (strcmp(m->address, other->address) == 0) {
+                most = lesser(most, (uint32_t)abs(m->data_port - other->data_port));
+            }
+        }
+    }
+    return (uint32_t)most;
+}
+
+static struct machine_size smallest_machine(const struct cas_fleet *fleet)
+{
+    struct machine_size least = fleet->machine[0].size;
+
+    for (uint32_t i = 1; i < fleet->machines_n; i++) {
+        least.cores = (uint32_t)lesser(least.cores, fleet->machine[i].size.cores);
+        least.memory = lesser(least.memory, fleet->machine[i].size.memory);
+    }
+    return least;
+}
+
+/* A machine names its size with its invite, and not when its supervisor asks again. */
+static struct machine_size size_of(const struct cas_turn *t)
+{
+    const struct cas_machine *known = cas_machine_of_key(t);
+
+    if (known != NULL) {
+        return known->size;
+    }
+    return cas_vacancies(t->c) > 0 ? cas_size_read(t->body) : (struct machine_size){0};
+}
+
 /* CAS-62: the last of the founding machines turns the vacant seats into members. */
-static enum err take_seat(struct cas_change *next, const struct register_wish *w,
-                          struct explain *why)
+static enum err take_seat(const struct cas *c, struct cas_change *next,
+                          const struct register_wish *w, struct explain *why)
 {
     struct cluster first = next->reg.current;
 
@@ -67,6 +106,9 @@ static enum err take_seat(struct cas_change *next, const struct register_wish *w
     }
     for (uint32_t i = 0; i < first.members_n; i++) {
         register_on_lost(&next->reg, next->reg.current.members[i].incarnation);
+    }
+    if (c->policy->chooses_workers) {
+        default_workers_apply(&first, smallest_machine(&next->fleet), shards_between_ports(&first));
     }
     TRY(register_found_again(&next->reg, &first, why));
     next->reg.losses_accepted--; /* a vacant seat held nothing */
@@ -344,8 +386,9 @@ static void enroll(struct cas_turn *t)
         return;
     }
     m.enrolled_s = t->c->clock.time_s;
+    m.size = size_of(t);
     if (cas_change_set_machine(&next, &m)) {
-        err = cas_vacancies(t->c) > 0 ? take_seat(&next, &m.place, &why)
+        err = cas_vacancies(t->c) > 0 ? take_seat(t->c, &next, &m.place, &why)
                                       : take_place(t, &next.reg, &m.place, &why);
     }
     if (err == ERR_BUSY) {

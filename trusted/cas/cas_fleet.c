@@ -24,6 +24,11 @@ bool cas_place_read(const json_t *from, uint32_t shards, struct register_wish *r
            strcmp(ret->address, CLUSTER_VACANT) != 0;
 }
 
+struct machine_size cas_size_read(const json_t *from)
+{
+    return (struct machine_size){cas_number(from, "cores"), field_unsigned(from, "memory")};
+}
+
 const struct cas_machine *cas_fleet_find(const struct cas_fleet *f, uint32_t node)
 {
     for (uint32_t i = 0; i < f->machines_n; i++) {
@@ -109,6 +114,10 @@ static json_t *machines_json(struct cas_batch *b, const struct cas_machine *mach
         (void)hex_encode(machine[i].key_hash, EVIDENCE_KEY_HASH_LEN, hex);
         b->failed |= json_object_set_new(m, "key", json_string(hex)) != 0;
         field_set_unsigned(m, "at", machine[i].enrolled_s);
+        if (machine[i].size.cores != 0) {
+            field_set_unsigned(m, "cores", machine[i].size.cores);
+            field_set_unsigned(m, "memory", machine[i].size.memory);
+        }
         b->failed |= json_array_append_new(machines, m) != 0;
     }
     return machines;
@@ -153,6 +162,7 @@ static bool read_machines(const json_t *list, struct cas_machine *to, uint32_t m
         struct cas_machine *m = &to[(*n)++];
 
         m->enrolled_s = field_unsigned(j, "at");
+        m->size = cas_size_read(j);
         good = cas_place_read(j, 1, &m->place) && read_hash(json_object_get(j, "key"), m->key_hash);
     }
     return good;

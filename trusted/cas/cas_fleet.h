@@ -6,6 +6,7 @@
 
 #include "trusted/crypto/kdf.h"
 #include "trusted/evidence/evidence.h"
+#include "trusted/membership/default_workers.h"
 #include "trusted/membership/register.h"
 
 enum {
@@ -20,6 +21,7 @@ struct cas_machine {
     struct register_wish place;
     uint8_t key_hash[EVIDENCE_KEY_HASH_LEN]; /* zeros: it is run by hand and has no key */
     uint64_t enrolled_s;
+    struct machine_size size; /* by its own word; known only if it has taken a vacant seat */
 };
 
 struct cas_invite {
@@ -56,6 +58,8 @@ bool cas_fleet_remove(struct cas_fleet *f, uint32_t node);
 /* False: no such machine was removed, or there is no room. */
 bool cas_fleet_restore(struct cas_fleet *f, uint32_t node);
 
+/* "cores", "memory" */
+struct machine_size cas_size_read(const json_t *from);
 /* "node", "address", "control_port", "data_port" */
 json_t *cas_place_json(const struct register_wish *w);
 /* False unless the address is a literal and the ports leave room for the shards. */

@@ -83,6 +83,9 @@ void cas_limits_describe(const struct cas *c, json_t *to)
         (void)json_object_set_new(to, "software_admitted", software_admitted(c));
     }
     field_set_unsigned(to, "shards", c->cluster.shards);
+    if (c->policy->chooses_workers && cas_vacancies(c) > 0) {
+        (void)json_object_set_new(to, "chooses_workers", json_true());
+    }
     field_set_unsigned(to, "groups", c->cluster.groups_n);
     (void)json_object_set_new(to, "hash_tags", json_boolean(c->cluster.uses_hash_tags));
     (void)json_object_set_new(to, "requires_post_quantum",

@@ -293,6 +293,8 @@ void machine_warn_of_zone(const struct machine *m);
 
 /* The port that the replica binds, which behind NAT need not be the published one. */
 uint16_t machine_listen_port(const struct machine *m);
+/* Adds what this machine can give to its replica, from which a new cluster chooses its workers. */
+void machine_describe_size(const struct machine *m, json_t *to);
 /* Takes the cluster's workers and level from an answer of the CAS, because avocado-hostd needs them
  * before its replica joins. Returns true if the settings have changed. */
 bool machine_learn_workers(struct machine *m, const json_t *answer);

@@ -274,15 +274,18 @@ static void print_limits(const json_t *health)
     const uint64_t enclave = field_unsigned(health, "enclave_memory");
     char host_text[ROOM_SIZE], enclave_text[ROOM_SIZE], most[ROOM_SIZE];
 
-    cli_print("Fixed for the life of the cluster: %llu worker%s on each node (--workers),\n"
-              "which can use up to %s for values.\n",
-              (unsigned long long)workers, workers == 1 ? "" : "s",
-              room_size(room_host_max(workers, workers * ENCLAVE_MEMORY_SHARD_MAX), most));
-    if ((workers > 1 || field_unsigned(health, "groups") > 1) && !field_flag(health, "hash_tags")) {
-        cli_print("%sWith several workers or groups, a commit of several keys takes\n"
-                  "about three round trips. With --hash-tags it takes one within a {hash tag}.\n",
-                  room_workers(enclave, host) > 1 ? "This memory is too much for one worker.\n"
-                                                  : "");
+    if (field_flag(health, "chooses_workers")) {
+        cli_print(
+            "Each node gets a worker for every two cores of the smallest machine, up to %d.\n",
+            DEFAULT_WORKERS_MAX);
+    } else {
+        cli_print("Each node has %llu worker%s (--workers), which can use up to %s for values.\n",
+                  (unsigned long long)workers, workers == 1 ? "" : "s",
+                  room_size(room_host_max(workers, workers * ENCLAVE_MEMORY_SHARD_MAX), most));
+    }
+    if (field_unsigned(health, "groups") > 1 && !field_flag(health, "hash_tags")) {
+        cli_print("With several groups, a commit of several keys takes about three round trips.\n"
+                  "With --hash-tags it takes one within a {hash tag}.\n");
     }
     if (host != 0) {
         cli_print("Each node has %s for values and %s of enclave memory. 'avocado grow' raises "

@@ -216,6 +216,9 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
                              (int)port, "data_port", (int)port, "runs", runs);
         (void)json_object_set_new(ask.body, "zone", machine_new_zone(m));
         machine_copy_describe(m, ask.body);
+        if (invite != NULL) {
+            machine_describe_size(m, ask.body);
+        }
         if (evidence != NULL) {
             (void)json_object_set_new(ask.body, "evidence",
                                       json_stringn(evidence, strcspn(evidence, "+:")));

@@ -4,6 +4,7 @@
 
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/io_kind.h"
+#include "admin/supervisor/room.h"
 #include "os/address.h"
 #include "os/cpus.h"
 #include "os/json_field.h"
@@ -174,6 +175,24 @@ RESULT machine_check_replica(const json_t *settings, struct explain *why)
 }
 
 /* ---- the command line ---- */
+
+/* DPDK needs a port for each worker, and nothing is known of the threads of a user's own manifest.
+ * Signed enclaves have threads for the most default workers, but a fixed memory. */
+void machine_describe_size(const struct machine *m, json_t *to)
+{
+    const bool is_signed =
+        machine_text(m, "bundle") != NULL || field_is(m->settings, "evidence", "sgx");
+    struct machine_size size;
+    struct quota q;
+
+    if (field_is(m->settings, "io", "dpdk") || machine_text(m, "enclave") != NULL) {
+        return;
+    }
+    quota_of_process(&q);
+    size = room_of_replica(q.memory, machine_text(m, "cpus"), 1);
+    field_set_unsigned(to, "cores", size.cores);
+    field_set_unsigned(to, "memory", is_signed ? 0 : size.memory);
+}
 
 bool machine_learn_workers(struct machine *m, const json_t *answer)
 {

@@ -14,11 +14,11 @@ requireZones: false
 
 nodes: 3
 groups: 1             # With 1, nodes beyond three stand by. With 16 and hashTags, all share the keys.
-hashTags: false       # Set it with several groups or workers. It cannot be turned on afterwards.
+hashTags: false       # Set it with several groups. It cannot be turned on afterwards.
 memory: 1Gi           # For the values of each node.
-enclaveMemory: 94Mi   # For the index and the sessions of each node.
+enclaveMemory: 94Mi   # For the index and the sessions of each node. This default grows with `auto` workers.
 valueMax: 1Mi
-workers: 1            # Threads of each node. Fixed at the installation.
+workers: auto         # Threads of each node. `auto` follows the pods' cores at the installation.
 poll: adaptive        # With never, idle nodes and gateways sleep at once, as under a CPU limit.
 eviction: noeviction  # Or allkeys-lru, volatile-lru or volatile-ttl, each with optional prefixes.
 

@@ -99,9 +99,7 @@ spec:
           args:
             - init
             - --or-join=avocado-join:7000  # Once the invite exists, an empty volume joins.
-            - --workers=1
             - --host-memory=1G
-            - --enclave-memory=94M
             - --value-max=1M
             - --flush-interval=0ms
             - --address=avocado-cas.$(NAMESPACE).svc:7000

@@ -16,6 +16,7 @@ spec:
             - |
               {
                 "approval": "automatic",
+                "auto_workers": true,
                 "cas": "avocado-join:7000",
                 "cas_storage_gib": 0,
                 "durable": false,

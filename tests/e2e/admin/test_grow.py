@@ -159,16 +159,14 @@ class Local(Case):
 
 
 class OnMachines(Case):
-    def test_init_says_what_several_workers_cost(self):
-        for options, workers, is_forced in ((("--host-memory", "512G", "--enclave-memory", "1G"), 4, True), (("--workers", "2"), 2, False)):
+    def test_init_says_how_many_workers_there_are(self):
+        for options, workers in (("--host-memory", "512G", "--enclave-memory", "256M"), 4), (("--workers", "2"), 2):
             with self.subTest(options), Machines(*options) as m:
-                said = m.start_cas()
-                self.expect(said, OK, f"{workers} workers on each node", "about three round trips")
-                self.assertEqual(b"too much for one worker" in said.stdout, is_forced)
+                self.expect(m.start_cas(), OK, f"Each node has {workers} workers")
 
     def test_grow_and_refusals(self):
         with Machines("--host-memory", "16M") as m:
-            self.expect(m.start_cas(), OK, "Fixed for the life of the cluster: 1 worker", "16 MiB for values")
+            self.expect(m.start_cas(), OK, "Each node has 1 worker", "16 MiB for values")
             for node in 1, 2, 3:
                 self.expect(m.join(node), OK)
             self.eventually("it is whole", lambda: m.state() == "whole")

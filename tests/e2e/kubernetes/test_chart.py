@@ -66,9 +66,16 @@ class Chart(Case):
                 self.assertEqual((done.returncode, "WARNING" in done.stdout), (OK, False), way)
 
     def test_dividing_the_keys_without_hash_tags_gets_a_warning(self):
-        for values in "nodes=6,groups=16", "workers=2":
-            self.assertRegex(helm("template", "avocado", CHART, "--set", values).stdout, "avocado/warning: .*hashTags")
-            self.assertNotIn("WARNING", helm("template", "avocado", CHART, "--set", f"{values},hashTags=true").stdout)
+        self.assertRegex(helm("template", "avocado", CHART, "--set", "nodes=6,groups=16").stdout, "avocado/warning: .*hashTags")
+        for values in "nodes=6,groups=16,hashTags=true", "workers=2":
+            self.assertNotIn("WARNING", helm("template", "avocado", CHART, "--set", values).stdout)
+
+    def test_the_pods_decide_on_the_workers_unless_the_values_do(self):
+        for values, words in {"nodes=3": [], "enclaveMemory=1Gi": ["--enclave-memory=1G"],
+                              "workers=4": ["--workers=4", "--enclave-memory=94M"],
+                              "groups=16": ["--workers=1", "--enclave-memory=94M"]}.items():
+            rendered = helm("template", "avocado", CHART, "--set", values).stdout
+            self.assertEqual(re.findall(r"- (--(?:workers|enclave-memory)=\S+)", rendered), words)
 
     def test_the_plain_manifests_are_generated_from_it(self):
         self.expect(subprocess.run([ROOT / "scripts/manifests", "--check", "--helm", helm_program()], capture_output=True), OK)

@@ -47,7 +47,7 @@ struct raw_emergency {
 struct raw {
     char *version, *policy, *certificate_lifetime, *configuration, *gateway;
     struct raw_list software_roots;
-    char *durable, *flush_interval, *expire_while_off, *operator;
+    char *durable, *flush_interval, *expire_while_off, *operator, * choose_workers;
     struct raw_backup *backup;
     struct raw_access_log *access_log;
     struct raw_role *roles;
@@ -126,6 +126,7 @@ static const cyaml_schema_field_t policy_fields[] = {
     TEXT(durable, CYAML_FLAG_OPTIONAL, raw),
     TEXT(flush_interval, CYAML_FLAG_OPTIONAL, raw),
     TEXT(expire_while_off, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(choose_workers, CYAML_FLAG_OPTIONAL, raw),
     TEXT(operator, CYAML_FLAG_OPTIONAL, raw),
     LIST(software_roots, raw),
     TEXT(configuration, 0, raw),
@@ -526,6 +527,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     TRY(get_gateway(s, raw->gateway, to));
     TRY(cas_policy_get_durable(s, raw->durable, raw->flush_interval, to));
     TRY(cas_policy_get_downtime(s, raw->expire_while_off, to));
+    TRY(cas_policy_get_workers(s, raw->choose_workers, to));
     TRY(cas_policy_get_operator(s, raw->operator, to));
     if (!to->role[CAS_ROLE_REPLICA].given) {
         return schema_refuse(s, "roles", "no role replica", "a list that has it");

@@ -108,6 +108,7 @@ struct cas_policy {
     struct access_log_settings access_log;
     bool is_durable;
     bool counts_downtime; /* `expire_while_off` (DUR-34) */
+    bool chooses_workers; /* `choose_workers` (CAS-62) */
     uint32_t flush_ms;    /* 0: synchronous */
     struct cas_emergency emergency;
     uint32_t clients_n, client_roles_n, secrets_n;

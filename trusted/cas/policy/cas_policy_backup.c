@@ -106,6 +106,15 @@ RESULT cas_policy_get_downtime(const struct schema *s, const char *text, struct 
     return get_switch(s, "expire_while_off", text, &to->counts_downtime);
 }
 
+RESULT cas_policy_get_workers(const struct schema *s, const char *text, struct cas_policy *to)
+{
+    if (text == NULL) {
+        return OK;
+    }
+    cas_policy_needs(to, LEVEL_0_8);
+    return get_switch(s, "choose_workers", text, &to->chooses_workers);
+}
+
 RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
                               struct cas_policy *to)
 {

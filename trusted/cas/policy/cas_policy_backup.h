@@ -20,5 +20,7 @@ RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const
                               struct cas_policy *to);
 /* The text of `expire_while_off`, or NULL. MALFORMED */
 RESULT cas_policy_get_downtime(const struct schema *s, const char *text, struct cas_policy *to);
+/* The text of `choose_workers`, or NULL. MALFORMED */
+RESULT cas_policy_get_workers(const struct schema *s, const char *text, struct cas_policy *to);
 
 #endif

@@ -82,7 +82,7 @@ initContainers:
 
 {{/* In MiB: the replica's enclave as `avocado-enclave image` sizes it, and the gateway's. */}}
 {{- define "avocado.nodeEnclaves" -}}
-{{- $needed := add (div (include "avocado.bytes" .Values.enclaveMemory) 1048576) 400 (mul 8 (max 0 (sub .Values.workers 8))) }}
+{{- $needed := add (div (include "avocado.bytes" .Values.enclaveMemory) 1048576) 400 (mul 8 (max 0 (sub (include "avocado.workers" .) 8))) }}
 {{- $size := 512 }}
 {{- range until 20 }}
 {{- if lt (int64 $size) $needed }}{{ $size = mul $size 2 }}{{ end }}

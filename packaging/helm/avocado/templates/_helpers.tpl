@@ -40,6 +40,11 @@ annotations:
 {{ mul (regexFind "^[0-9]+" .) (get (dict "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776) (trunc -2 .)) }}
 {{- end }}
 
+{{/* The workers as a number. With `auto` the cluster may choose more at its installation. */}}
+{{- define "avocado.workers" -}}
+{{ max 1 (int .Values.workers) }}
+{{- end }}
+
 {{/* The least limit in MiB, with 128 for the gateway's margin and 128 for the other programs. */}}
 {{- define "avocado.nodeMemory" -}}
 {{- $sum := 256 }}
@@ -72,8 +77,8 @@ A line for each volume that is too small. This cannot be an error: `helm templat
 new cluster from an installed one, which cannot change these sizes.
 */}}
 {{- define "avocado.warnings" }}
-{{- if and (not .Values.hashTags) (or (gt (int .Values.groups) 1) (gt (int .Values.workers) 1)) }}
-WARNING: several groups or workers divide the keys, and hashTags cannot be turned on afterwards. Without it, a transaction, script or large collection takes 3 to 5 round trips instead of 1. Set hashTags=true before the keys are divided.
+{{- if and (not .Values.hashTags) (gt (int .Values.groups) 1) }}
+WARNING: several groups divide the keys, and hashTags cannot be turned on afterwards. Without it, a transaction, script or large collection takes 3 to 5 round trips instead of 1. Set hashTags=true before the keys are divided.
 {{- end }}
 {{- range $part, $use := dict "node" "a durable node with this memory" "cas" "the backups of a cluster with this memory" }}
 {{- $needed := include (printf "avocado.%sStorage" $part) $ | int64 }}

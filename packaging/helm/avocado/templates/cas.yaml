@@ -111,12 +111,18 @@ spec:
             {{- else if $first }}
             - init
             - --or-join={{ $name }}-join:7000  # Once the invite exists, an empty volume joins.
-            - --workers={{ .Values.workers }}
+            {{- /* `init` does not know yet of the groups, or that the pods share a host. */}}
+            {{- $chooses := and (eq (toString .Values.workers) "auto") (eq (int .Values.groups) 1) (not .Values.hashTags) (not .Values.singleHost) }}
+            {{- if not $chooses }}
+            - --workers={{ include "avocado.workers" . }}
+            {{- end }}
             {{- if and .Values.hashTags (gt (int .Values.workers) 1) }}
             - --hash-tags  # With one worker, the first split turns them on.
             {{- end }}
             - --host-memory={{ trimSuffix "i" .Values.memory }}
+            {{- if not (and $chooses (eq .Values.enclaveMemory "94Mi")) }}
             - --enclave-memory={{ trimSuffix "i" .Values.enclaveMemory }}
+            {{- end }}
             - --value-max={{ trimSuffix "i" .Values.valueMax }}
             {{- if .Values.durable }}
             - --flush-interval={{ .Values.flushIntervalMs }}ms

@@ -23,7 +23,8 @@
 {{- if regexMatch "^v?0\\.[0-3]($|[^0-9])" (toString .image.tag) }}
 {{- fail "image.tag: this chart needs release 0.4 or later, because earlier images have no controller" }}
 {{- end }}
-{{- if and (mod .groups .workers) (mod .workers .groups) }}
+{{- $workers := include "avocado.workers" $ }}
+{{- if and (mod .groups $workers) (mod $workers .groups) }}
 {{- fail "groups must be a multiple or a divisor of workers" }}
 {{- end }}
 {{- $limit := dig "limits" "memory" "" (.nodePods.resources | default dict) | toString }}

@@ -15,7 +15,10 @@ cas: {{ $name }}-join:7000
 host: {{ $short }}.svc
 port: {{ quote .service.port }}
 names: {{ concat (list (print $short ".svc") (print $short ".svc." .clusterDomain) $short (print $name "-redis") "localhost") (.service.extraNames | default list) | join "," | quote }}
-shards: {{ .workers }}
+shards: {{ include "avocado.workers" $ }}
+{{- if eq (toString .workers) "auto" }}
+auto_workers: true
+{{- end }}
 groups: {{ .groups }}
 {{- if .hashTags }}
 hash_tags: true

@@ -24,7 +24,8 @@ spec:
         - {port: 6379}
         - {port: 7000}  # This and the rest are for native clients and their gateways.
         - {port: 7101}
-        {{- range until (int .Values.workers) }}
+        {{- /* Before release 0.8 each worker had a port of its own. */}}
+        {{- range until (int (include "avocado.workers" .)) }}
         - {port: {{ add 7101 . }}, protocol: UDP}
         {{- end }}
     - from: {{ $policy.metrics | default $namespace | toJson }}

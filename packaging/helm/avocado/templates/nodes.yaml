@@ -107,7 +107,7 @@ spec:
             - {name: avocado-gateway, containerPort: 9472}
             {{- end }}
             - {name: avocado-node, containerPort: 9473}
-          {{- $requests := dict "cpu" (toString .Values.workers) "memory" (print (include "avocado.nodeRequest" .) "Mi") }}
+          {{- $requests := dict "cpu" (include "avocado.workers" .) "memory" (print (include "avocado.nodeRequest" .) "Mi") }}
           {{- $requests = .Values.singleHost | ternary (dict "cpu" "100m" "memory" "256Mi") $requests }}
           resources: {{ mergeOverwrite (dict "requests" $requests) ($platform.resources | default dict) (.Values.nodePods.resources | default dict) | toJson }}
           {{- include "avocado.startupProbe" "/data/node" | nindent 10 }}
