@@ -29,7 +29,7 @@ class System:
     name = ""        # in plots
     guarantee = ""
     cluster = ""     # set by start
-    programs = ()    # that must be in $PATH
+    programs: tuple[str, ...] = ()  # that must be in $PATH
     package = ""     # where they come from
     records_max = 1 << 30  # for a store that takes too long to load
     clients, depth = 8, 16  # that make its best throughput with 128 operations in flight

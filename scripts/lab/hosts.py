@@ -60,6 +60,7 @@ class Box:
     def __init__(self, folder: Path, build: Path) -> None:
         self.dir, self.build = folder, build
         self.environment: list[str] = []  # NAME=VALUE, for all its commands
+        self.cpus: list[int] = []  # Its commands run only on these processors.
         self.holder: subprocess.Popen[bytes] | None = None
         self.spawned: list[subprocess.Popen[bytes]] = []
 
@@ -86,9 +87,12 @@ class Box:
 
     def words(self, *words: object) -> list[str]:
         pid = self.holder_pid
+        # A machine without processors of its own counts as a small one, so that its defaults are the same everywhere.
+        cores = (["taskset", "-c", ",".join(map(str, self.cpus))] if self.cpus else
+                 ["env", f"AVOCADO_CORES={os.environ.get('AVOCADO_CORES', 2)}"])
         return ["nsenter", f"--target={pid}", "--net", "--mount", "--wd", f"--pid=/proc/{pid}/ns/pid_for_children",
                 "env", "-i", f"PATH={self.build}:{os.environ['PATH']}", f"AVOCADO_CLOCK_STEP={self.dir}/clock",
-                *self.environment, *map(str, words)]
+                *self.environment, *cores, *map(str, words)]
 
     def run(self, *words: object, stdin: bytes = b"", timeout: float = 2 * PATIENCE_S) -> subprocess.CompletedProcess[bytes]:
         return subprocess.run(self.words(*words), input=stdin, capture_output=True, timeout=timeout)

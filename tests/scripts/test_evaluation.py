@@ -21,7 +21,7 @@ sys.path.insert(0, str(ROOT / "scripts"))
 import check_docs
 from evaluation import ALL, clusters, durable, enclave, flames, gateway, gateway_batches, gateway_types, manual, paging, plots, scale
 from evaluation import bft_smart, gateway_objects, gateway_trips, gateway_zones, queues, shared_keys, tables, traffic, transactions
-from evaluation import command_cases, transfers, zones
+from evaluation import command_cases, cores, transfers, zones
 
 EVALUATE = runpy.run_path(str(ROOT / "scripts/evaluate"))
 KNOWN = {e.name: e() for e in ALL}
@@ -57,6 +57,8 @@ def made_up(name):
     if name == "commands":
         cases = {"hash, small: HLEN {k}": 2, "list, large: LPUSH {k} {v};RPOP {k}": 16, "list, small: LPUSH {k} {v};RPOP {k}": 4}
         return {label: [{"avocado_us": 3 * ratio, "redis_us": 3, "ratio": ratio}] for label, ratio in cases.items()}
+    if name == "cores":
+        return {str(n): {"Avocado": dict.fromkeys(cores.Cores.points, [run(1000 * n) | {"busy_cores": n}])} for n in cores.core_counts(64)}
     if name == "zone_loss":
         return {"a": 100, "b": 87.5, "c": 100}
     if name == "scale_redis":
