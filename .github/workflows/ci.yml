@@ -39,6 +39,7 @@ jobs:
           - upgrade
           - bugs seeds instructions
           - asan asan-sim
+          - tsan
           - readme
     name: ${{ matrix.stages }}
     uses: ./.github/workflows/test.yml

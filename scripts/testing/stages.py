@@ -18,6 +18,8 @@ WAITING_JOBS = min(3 * CORES, 8)
 MAIN_FEATURES = "@tests/e2e/quick.txt"
 FROM_NPM = ("test_node_redis", "test_node_cluster", "test_node_sentinel")
 SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
+THREADED_PROGRAMS = ("avocado", "avocadod", "avocado-gateway", "avocado-hostd", "avocado-cas", "avocado-las",
+                     "avocado-resolver")
 FUZZ_SECONDS = 60
 SOAK_MINUTES = 20
 # The stage sim has the seeds from 1 on.
@@ -203,16 +205,22 @@ def dpdk(job: Job) -> None:
 
 
 def tsan(job: Job) -> None:
-    """build-tsan/: the programs with threads under the thread sanitizer"""
+    """build-tsan/: gateways and nodes with many threads under the thread sanitizer; with --full all programs"""
     examples = [f"client/example-{name}{form}" for name in ("hello", "fill") for form in ("", "-static")]
-    folder = TSAN.make(job, "programs", "tests/client/test_client_io", "tests/client/test_client_hours", *examples)
+    is_full = job.run.size == Size.FULL
+    if is_full:
+        folder = TSAN.make(job, "programs", "tests/client/test_client_io", "tests/client/test_client_hours", *examples)
+    else:
+        folder = TSAN.make(job, *THREADED_PROGRAMS)
     reports = LOGS / "tsan-reports"
     shutil.rmtree(reports, ignore_errors=True)
     reports.mkdir()
     # A daemon's report must not vanish with the folder of its cluster.
     env = {"TSAN_OPTIONS": f"log_path='{reports}/report'"}
-    meson(job, folder, "client_io", "client_hours", env=env)
-    processes(job, folder, "@tests/e2e/threads.txt", jobs=CORES, env=env)
+    processes(job, folder, "test_many_cores", jobs=CORES, env=env)
+    if is_full:
+        meson(job, folder, "client_io", "client_hours", env=env)
+        processes(job, folder, "@tests/e2e/threads.txt", jobs=CORES, env=env)
     found = "".join(report.read_text() for report in sorted(reports.iterdir()))
     job.results.append(Result("no process reports a race", "failed" if found else "passed", found))
 
@@ -293,6 +301,7 @@ STAGES = [
     Stage("upgrade", Size.CI, upgrade),
     Stage("readme", Size.CI, readme),
     Stage("asan", Size.CI, asan),
+    Stage("tsan", Size.CI, tsan),
     Stage("asan-sim", Size.CI, asan_sim, in_background=True),
     Stage("bugs", Size.CI, bugs, in_background=True),
     Stage("seeds", Size.CI, seeds, in_background=True),
@@ -304,7 +313,6 @@ STAGES = [
     Stage("upgrade-0.1", Size.FULL, upgrade_0_1),
     Stage("npm", Size.FULL, npm),
     Stage("dpdk", Size.FULL, dpdk),
-    Stage("tsan", Size.FULL, tsan),
     Stage("readme-12", Size.FULL, readme_12),
     Stage("release", Size.FULL, release),
     Stage("kubernetes", Size.FULL, kubernetes),
