@@ -193,10 +193,6 @@ RESULT found_describe(const struct found_wishes *w, const struct cluster *previo
 
 bool found_leaves_workers_open(const struct found_wishes *w, const struct cluster *c)
 {
-    /* A commit across the workers of a durable node takes several round trips and flushes. */
-    if (w->durable.is_on) {
-        return false;
-    }
     return w->workers == 0 && w->enclave_memory != ENCLAVE_MEMORY_DEFAULT &&
            default_workers_may_rise(c);
 }

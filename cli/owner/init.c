@@ -169,7 +169,6 @@ static enum err describe_cloud(struct init *o, struct explain *why)
     cloud->addresses = o->machines;
     cloud->zones = o->zones;
     TRY(owner_read_cloud_lists(&o->accept, 1, list, why));
-    make_durable(&o->cluster.durable);
     TRY(cloud_init_prepare(cloud, o->accept, list->is_emulated, &o->cluster, why));
     o->machines = cloud->addresses;
     o->zones = cloud->zones;
@@ -184,6 +183,7 @@ static enum err describe_cloud(struct init *o, struct explain *why)
                        cloud->jump_host != NULL ? ",localhost" : "");
         add_gateway_names(o, names);
     }
+    make_durable(&o->cluster.durable);
     return cloud_list_rules(list, cloud->platform, &o->rules.text, why);
 }
 

@@ -343,7 +343,7 @@ class Folder(FolderCase):
 
     def test_memory_follows_the_machine_type(self):
         self.expect(self.init("azure", "--machine-type", "Standard_EC8as_v6"), OK)
-        for line in ("host_memory: 40GiB", "enclave_memory: 10GiB", "shards: 1", "durable: yes", "role: backup"):
+        for line in ("host_memory: 40GiB", "enclave_memory: 10GiB", "shards: 4", "durable: yes", "role: backup"):
             self.assertIn(line, self.policy.read_text())
         self.assertRegex((self.dir / "tofu/main.tf").read_text(), "disk_gb += 300")
 
