@@ -52,9 +52,8 @@ static bool sends_through_loop(const struct avo_client *c)
 /* CLI-4: the first WELCOME decides the sizes. */
 static enum err start_core(struct avo_client *c, const struct control_message *welcome)
 {
-    static size_t cached_by_tenants; /* They all run on the gateway's main thread. */
     struct core_config k = {
-        .all_cached_bytes = c->env.tenant != NULL ? &cached_by_tenants : NULL,
+        .all_cached_bytes = c->env.tenant != NULL ? c->env.tenant->cached_bytes : NULL,
         .all_cached_max = c->env.tenant != NULL ? c->env.tenant->cached_max : 0,
         .aead = c->aead,
         .nodes_n = CLUSTER_MAX,

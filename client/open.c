@@ -208,6 +208,51 @@ enum avo_status client_open_tenant(struct tenant *t, const char *path,
     return status;
 }
 
+bool client_update_twin(struct avo_client *twin, const struct avo_client *original)
+{
+    struct identity *id;
+    char *ca_pem;
+
+    if (twin->identity != NULL && twin->env.tenant->twin_serial == original->env.identity_serial) {
+        return true;
+    }
+    id = identity_copy(original->identity);
+    ca_pem = strdup(original->ca_pem);
+    if (id == NULL || ca_pem == NULL) {
+        identity_free(id);
+        free(ca_pem);
+        return false;
+    }
+    client_set_identity(twin, id);
+    file_free(twin->ca_pem, twin->ca_pem_len);
+    twin->ca_pem = ca_pem;
+    twin->ca_pem_len = strlen(ca_pem);
+    twin->stamp = original->stamp;
+    twin->env.tenant->twin_serial = original->env.identity_serial;
+    return true;
+}
+
+enum avo_status client_open_twin(struct tenant *t, const struct avo_client *original,
+                                 struct avo_client **ret, struct explain *why)
+{
+    struct avo_client *c = new_client();
+    enum avo_status status = AVO_NO_MEMORY;
+
+    explain(why, "this process is out of memory");
+    if (c != NULL) {
+        c->env.tenant = t;
+        c->options = original->options;
+        c->profile = original->profile;
+        c->follow.is_cached = true;
+        status = client_update_twin(c, original) ? start(c, AVO_OK, why) : AVO_NO_MEMORY;
+    }
+    if (status != AVO_OK) {
+        avo_close(c);
+    }
+    *ret = status == AVO_OK ? c : NULL;
+    return status;
+}
+
 enum avo_status client_open_with(const struct client_papers *papers,
                                  const struct avo_options *options, struct avo_client **ret,
                                  struct explain *why)

@@ -19,8 +19,11 @@ enum {
 /* It must outlive its client. */
 struct tenant {
     uint8_t *receive_buffer; /* TENANT_RECEIVE_BYTES, which the tenants of one thread share */
+    size_t *cached_bytes;    /* of the roots that all those tenants have cached */
     size_t cached_max;       /* bytes of roots that all those tenants may cache together (PCH-4) */
     bool borrows_files;      /* Another client renews its certificate. */
+
+    uint64_t twin_serial; /* of the identity that a twin has taken from its original */
 
     /* ACL-16: the version of the access list that the gateway enforces, or 0, and its name. The
      * client sets `acl_needed` when a node refuses that version. */
@@ -43,6 +46,12 @@ enum avo_status client_open_tenant(struct tenant *t, const char *path,
                                    const struct client_papers *papers,
                                    const struct avo_options *options, struct avo_client **ret,
                                    struct explain *why);
+/* Opens a further client with the identity and the nodes of `original`, for another thread. Neither
+ * thread may use its client during this call or the next. The tenant has to borrow its files. */
+enum avo_status client_open_twin(struct tenant *t, const struct avo_client *original,
+                                 struct avo_client **ret, struct explain *why);
+/* Takes the original's identity if that has been renewed. False: out of memory. */
+bool client_update_twin(struct avo_client *twin, const struct avo_client *original);
 /* After each of these two, the loop must serve the client. */
 void client_note_ready(struct avo_client *c, uint32_t socket);
 void client_deliver(struct avo_client *c, const struct abi_addr *from, struct bytes datagram);

@@ -38,9 +38,11 @@ gateway_server = files(
     'server/address_check.c',
     'server/arrival.c',
     'server/audit_lines.c',
+    'server/balance.c',
     'server/budget.c',
     'server/clock_check.c',
     'server/connection.c',
+    'server/connection_move.c',
     'server/directory.c',
             'server/files.c',
     'server/gateway.c',
@@ -56,7 +58,11 @@ gateway_server = files(
     'server/post_quantum.c',
     'server/presence.c',
     'server/report.c',
+    'server/scaling.c',
     'server/stream.c',
+    'server/periods.c',
+    'server/threads.c',
+    'server/twins.c',
     'server/usage.c',
 )
 programs += {

@@ -16,7 +16,7 @@ uint8_t replicas_own_first(const struct replicas *c)
 
 uint32_t replicas_gateway_ends(const struct swarm *s)
 {
-    return s->txn.gateway_chance != 0 ? s->txn.clients_n : s->redis.gateways_n;
+    return s->txn.gateway_chance != 0 ? s->txn.clients_n : s->redis.gateways_n + s->redis.extras_n;
 }
 
 uint8_t replicas_gateways_first(const struct run *r)

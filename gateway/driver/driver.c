@@ -234,8 +234,9 @@ static void note_nearest(struct driver_user *d, uint64_t us)
 
 static void collect(struct driver_user *d)
 {
-    static struct avo_result
-        results[RESULTS_MAX]; /* on the stack it would be zeroed at each call */
+    /* On the stack it would be zeroed at each call. */
+    static _Thread_local struct avo_result results[RESULTS_MAX]
+        __attribute__((tls_model("initial-exec")));
     size_t n = avo_collect(d->client, results, RESULTS_MAX, 0);
     bool was_connected = is_connected(d);
 

@@ -110,7 +110,8 @@ static void end_hopeless_work(struct driver_user *d, const struct quorum_view *v
         client_expire_groups(d->client, outage->lost);
         d->is_due |= avo_next_ms(d->client) == 0;
     }
-    if (outage->away != 0 && d->readiness != AVO_REFUSED && is_cut_off(d, view)) {
+    if (outage->away != 0 && d->readiness != AVO_REFUSED && d->user.original == NULL &&
+        is_cut_off(d, view)) {
         gateways_step_down(d->engine);
     }
 }

@@ -3,6 +3,7 @@
 
 #include "common/arithmetic.h"
 #include "gateway/engine/admission.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
 
@@ -56,6 +57,9 @@ static void session_abandon(struct session *s)
         if (c->writes && !call_is_answered(c) && c->state != CALL_PARKED) {
             s->engine->counters.commands_abandoned++;
             withdraw_step(c);
+            if (s->engine->group != NULL) {
+                group_note_withdrawn(c);
+            }
         }
     }
     session_wake(s);

@@ -15,7 +15,8 @@ enum { SMALL_BYTES = 8 << 10 };
 /* Whether so much memory is in use that each connection is limited to SMALL_BYTES (GW-8). */
 static inline bool memory_is_short(const struct engine *e)
 {
-    return e->allocator.used > e->memory_max / 2 && engine_free_memory(e) < e->memory_max / 4;
+    return e->allocator.used + e->memory_elsewhere > e->memory_max / 2 &&
+           engine_free_memory(e) < e->memory_max / 4;
 }
 
 /* ---- for the engine's driver and the server ---- */

@@ -312,6 +312,9 @@ static void note_commit(struct batch *b)
     if (b->engine->contention != NULL || b->plan.is_transaction) {
         contention_note_commit(b);
     }
+    if (b->engine->group != NULL && b->engine->index == 0) {
+        contention_note_crowd(b);
+    }
     if (b->plan.is_transaction && b->writes) {
         pipeline_note_transaction(b);
     }

@@ -3,6 +3,7 @@
 
 #include "common/arithmetic.h"
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 
 enum { SLOTS = 8192, WAYS = 2 };
@@ -10,6 +11,7 @@ enum { SHARED_MS = 2000, WRITER_MS = 1000 };                                  /*
 enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };              /* GW-38 */
 enum { GATHER_TRIPS_MAX = 4, GATHER_SKIPS = 16, GATHER_BYTES_PER_US = 256 };  /* GW-39 */
 enum { REQUESTS_CONFLICTS = 3, REQUESTS_AFTER_MS = 300, REQUESTS_MS = 4000 }; /* STG-19 */
+enum { SHARED_CONFLICTS = 4, CROWD_STEPS = 4, QUICK_MARKS_MAX = 16 };         /* FWD-1 */
 enum { SCRIPT_BYTES_HASHED = 256 };
 
 struct key_state {
@@ -226,15 +228,74 @@ static void back_off(struct batch *b)
     }
 }
 
+/* The table of suspects is small, so keys that conflict by chance displace each other before they
+ * are marked. A batch of several keys counts once, because it does not know which was the cause. */
+static bool keeps_conflicting(const struct batch *b, uint64_t hash)
+{
+    struct engine *e = b->engine;
+    struct suspect *s = &e->suspects[hash % ENGINE_SUSPECTS];
+    const uint32_t attempt =
+        (uint32_t)(b->number << 8) + (b->copies_n == 1 ? (uint32_t)b->history.conflicts : 0);
+
+    if (s->hash != hash || e->now_ms - s->since_ms > user_period_ms(b->user, SHARED_MS)) {
+        *s = (struct suspect){hash, e->now_ms, attempt, 1};
+    } else if (s->last_attempt != attempt) {
+        s->last_attempt = attempt;
+        s->conflicts_n++;
+    }
+    return s->conflicts_n >= SHARED_CONFLICTS;
+}
+
+/* A few needless marks cost little, and a hot key gains by an early one. But on an extra engine
+ * each of them would drive connections away. */
+static bool may_mark_quickly(struct engine *e)
+{
+    if (e->now_ms - e->quick_marks_ms > SHARED_MS) {
+        e->quick_marks_ms = e->now_ms;
+        e->quick_marks_n = 0;
+    }
+    return !engine_is_extra(e) && e->quick_marks_n++ < QUICK_MARKS_MAX;
+}
+
+/* Whether several connections have met at the batch's keys, and not by chance. */
+static bool is_crowded(const struct batch *b)
+{
+    return b->writes && b->purpose == PURPOSE_ATOMIC && b->steps_n >= CROWD_STEPS * b->copies_n &&
+           TAILQ_FIRST(&b->steps)->session != TAILQ_LAST(&b->steps, steps)->session;
+}
+
+void contention_note_crowd(const struct batch *b)
+{
+    const struct call *c;
+
+    if (is_crowded(b)) {
+        TAILQ_FOREACH (c, &b->steps, step_link) {
+            group_note_shared_key(c->session);
+        }
+    }
+}
+
+static void suspect(const struct batch *b, uint64_t hash)
+{
+    if (is_marked(b->engine, hash) || is_crowded(b) || keeps_conflicting(b, hash) ||
+        may_mark_quickly(b->engine)) {
+        mark(b->engine, b->user, hash);
+    }
+}
+
 static void mark_steps(const struct batch *b)
 {
-    const unsigned sharing =
-        SHARES_NAMED_KEY | (has_undeclared_keys(b) ? SHARES_UNDECLARED_KEY : 0U);
+    const bool has_undeclared = has_undeclared_keys(b);
     struct call *c;
 
     TAILQ_FOREACH (c, &b->steps, step_link) {
         c->has_met_rival = true;
-        contention_mark(c, sharing);
+        for (size_t i = 0; i < c->uses_n; i++) {
+            suspect(b, siphash(b->engine->secret, c->uses[i].key));
+        }
+        if (has_undeclared && is_script(c)) {
+            suspect(b, hash_of_script(c));
+        }
     }
     b->engine->commands->forwarder->conflicted(b->user, b->engine);
 }

@@ -4,6 +4,7 @@
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal_call.h"
 #include "gateway/objects/key_cache.h"
@@ -19,6 +20,7 @@ void engine_init(struct engine *e, const struct command_set *commands)
     e->options = e->options == NULL ? &gateway_defaults : e->options;
     e->memory = (struct memory){.allocator = &e->allocator, .limit = SIZE_MAX};
     e->began_ms = e->now_ms;
+    e->counters.engines = 1;
     e->tcp_keepalive_s = e->options->tcp_keepalive_s;
 #define USER_SETTING(name, member, initial, details) e->default_numbers.member = (initial);
 #include "gateway/engine/settings.def"
@@ -98,6 +100,9 @@ void engine_start_batches(struct engine *e)
 {
     if (e->now_ms >= e->due_ms) {
         e->due_ms = UINT64_MAX;
+        if (e->has_group_waits) {
+            group_retry_waits(e);
+        }
         for (const struct family *const *f = e->commands->families; *f != NULL; f++) {
             if ((*f)->tick != NULL) {
                 (*f)->tick(e);
@@ -169,9 +174,10 @@ void scan_finish(struct scan *s, enum avo_status status)
 size_t engine_used_memory(const struct engine *e)
 {
     enum { CACHES_SHARE = 8, TABLES_BYTES = 8 << 20 };
-    const size_t exempt = e->memory_max / CACHES_SHARE + TABLES_BYTES;
+    const size_t exempt = engine_is_extra(e) ? 0 : e->memory_max / CACHES_SHARE + TABLES_BYTES;
 
-    return e->allocator.used - (e->memory.used < exempt ? e->memory.used : exempt);
+    return e->allocator.used + e->memory_elsewhere -
+           (e->memory.used < exempt ? e->memory.used : exempt);
 }
 
 size_t engine_free_memory(const struct engine *e)

@@ -40,6 +40,7 @@ enum {
     ENGINE_SHA1_TEXT = 41, /* hexadecimal, with a final zero */
     ENGINE_MEMORY_DEFAULT = 1 << 30,
     ENGINE_ROOT_CACHE_SHARE = 32, /* of memory_max, for the clients' cached roots (PCH-4) */
+    ENGINE_EXTRA_CACHE_SHARE = 4, /* An extra engine's caches are this part of the main one's. */
     ENGINE_LARGE_BYTES_DEFAULT = 8 << 20,
     ENGINE_LEASE_MS_DEFAULT = 10000,
 };
@@ -117,6 +118,11 @@ enum gateway_plant {
     GATEWAY_PLANT_LOG_DROPS_SILENTLY,
     GATEWAY_PLANT_LOG_REFUSALS_UNBOUNDED, /* LOG-10 */
     GATEWAY_PLANT_LOG_KEEPS_UNNAMED,      /* LOG-4 */
+    GATEWAY_PLANT_EXTRA_RUNS_ALL,         /* GW-69 */
+    GATEWAY_PLANT_MOVE_REORDERS,          /* GW-70 */
+    GATEWAY_PLANT_TWIN_RIGHTS_STALE,      /* GW-71 */
+    GATEWAY_PLANT_EXTRA_UNOBSERVED,       /* GW-72 */
+    GATEWAY_PLANT_WITHDRAWAL_UNMARKED,    /* GW-73 */
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
@@ -268,6 +274,10 @@ enum quorum_state { QUORUM_PRESENT, QUORUM_AWAITED, QUORUM_LOST };
 struct user {
     const char *name;
     uint64_t id; /* never used for another */
+    /* On an extra engine, this is the twin of a user of the main engine (group.h). The driver says
+     * whether it is ready for connections. */
+    struct user *original;
+    bool takes_connections;
     struct access access;
     bool has_denials;
     struct command_mask denied; /* ACL-12 */
@@ -363,15 +373,22 @@ struct watch_driver {
 
 struct command_set;
 
-enum { ENGINE_VALUE_LENGTHS = 1024 };
+enum { ENGINE_VALUE_LENGTHS = 1024, ENGINE_SUSPECTS = 256 };
+
+/* A key that has had conflicts, but too few to be shared (FWD-1). */
+struct suspect {
+    uint64_t hash, since_ms;
+    uint32_t last_attempt, conflicts_n;
+};
 
 struct engine {
     /* Set by the driver before engine_init; all else is zero then. */
     struct allocator allocator;
     void (*sha1)(struct bytes text, char ret[static ENGINE_SHA1_TEXT]);
     sha256_function *sha256;
-    uint64_t (*clock_us)(void);     /* for time slices; NULL: the work is counted */
-    uint64_t (*cpu_clock_us)(void); /* of the thread that runs commands; may be NULL */
+    uint64_t (*clock_us)(void);         /* for time slices; NULL: the work is counted */
+    uint64_t (*cpu_clock_us)(void);     /* of the thread that runs commands; may be NULL */
+    uint64_t (*process_clock_us)(void); /* of all threads; may be NULL */
     struct watch_driver watch_driver;
     const struct relay_driver *relay_driver;
     uint8_t secret[SIPHASH_KEY_LEN];
@@ -435,6 +452,14 @@ struct engine {
     struct evaluator *evaluator;
     size_t fibers_max; /* below the default, where address space is short; else 0 */
     struct locks locks;
+    /* The rest of this paragraph belongs to group.h. */
+    struct engine_group *group;  /* NULL: there can be no other engines. */
+    LIST_HEAD(, session) movers; /* They have a destination. */
+    unsigned index;
+    bool has_ready_mover, has_group_waits;
+    bool offers_failover;    /* An extra engine has this from the main one (GW-57). */
+    size_t memory_elsewhere; /* what the other engines count against memory_max */
+
     /* Each is the state of one room, or NULL. */
     struct engine_objects *objects;
     struct engine_blocking *blocking;
@@ -450,6 +475,8 @@ struct engine {
     struct user_numbers default_numbers; /* An administrator can change those of the slow log. */
     struct key_cache *dates;
     struct key_state *contention;
+    struct suspect suspects[ENGINE_SUSPECTS];
+    uint64_t quick_marks_ms, quick_marks_n; /* keys marked at their first conflict since then */
     struct key_cache *versions;
     struct cursors *cursors;
     struct key_cache *hll_counts;
@@ -468,7 +495,7 @@ void engine_set_epoch(struct engine *e, struct user *u, uint64_t epoch);
 void engine_remove_user(struct engine *e, struct user *u);
 /* The families' ticks run at that time or sooner. Each tick has to ask again. */
 void engine_wake_at(struct engine *e, uint64_t ms);
-/* What counts against memory_max: all but the engine's caches. */
+/* What counts against memory_max: all but the main engine's caches. */
 size_t engine_used_memory(const struct engine *e);
 size_t engine_free_memory(const struct engine *e);
 /* Frees the spare fibers, unless they were needed since the last call. */

@@ -25,6 +25,8 @@ struct observer {
     bool (*needs_existence)(const struct call *c);
     /* Whether it wants the versions that writes get. A transaction does not learn them. */
     bool (*needs_versions)(const struct engine *e);
+    /* Whether keyspace events or client tracking are on (GW-72). */
+    bool (*is_listening)(const struct engine *e);
     /* A request of the call has had this result, from a copy or from the store. */
     void (*request_ended)(struct call *c, const struct avo_request *q,
                           const struct avo_result *result);

@@ -21,6 +21,8 @@ gateway_sources += files(
     'engine.c',
     'evaluate.c',
     'failure.c',
+    'group.c',
+    'placement/placement.c',
     'internal_call.c',
     'key_watch.c',
     'locks.c',

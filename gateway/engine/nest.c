@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The commands that a script calls. They run on the copies of the script's batch. */
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 
 struct call *call_nest(struct call *script, const struct bytes *argv, size_t argc, bool resp3)
@@ -62,7 +63,7 @@ void call_run_nested(struct call *c)
     struct batch *b = c->batch;
 
     c->is_on_copies = true;
-    if (!call_is_well_formed(c)) {
+    if (!call_is_well_formed(c) || (engine_has_company(b->engine) && !group_may_run_nested(c))) {
         return;
     }
     if (!call_is_for_scripts(c)) {

@@ -4,6 +4,7 @@
 #include "common/arithmetic.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/contention.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
 #include "gateway/engine/key_names.h"
@@ -382,6 +383,20 @@ bool step_goes_to_executor(struct call *c)
     return contention_is_shared(c) && forwarder_of(c)->may_forward(c);
 }
 
+/* GW-69: connections that keep meeting at a key gather at the main engine, which may forward. */
+static bool returns_for_shared_key(struct session *s, const struct sequence *q)
+{
+    const struct call *c = TAILQ_FIRST(&s->ready);
+
+    for (size_t i = 0; i < q->n; i++, c = TAILQ_NEXT(c, step_link)) {
+        if (contention_is_shared(c)) {
+            group_note_shared_key(s);
+            break;
+        }
+    }
+    return s->placement.is_recalled;
+}
+
 /* FWD-1: forwards the first steps if one of them is for the executor. Otherwise the sequence ends
  * before any such step, which then goes first the next time. */
 static NOINLINE bool forward(struct session *s, struct sequence *q)
@@ -390,6 +405,9 @@ static NOINLINE bool forward(struct session *s, struct sequence *q)
     const struct call *shared;
     size_t shared_at = 0, n = 0;
 
+    if (engine_is_extra(s->engine)) {
+        return returns_for_shared_key(s, q);
+    }
     for (; shared_at < q->n && !step_goes_to_executor(c); shared_at++) {
         c = TAILQ_NEXT(c, step_link);
     }
@@ -397,6 +415,9 @@ static NOINLINE bool forward(struct session *s, struct sequence *q)
         return false;
     }
     shared = c;
+    if (engine_has_company(s->engine)) {
+        group_note_shared_key(s);
+    }
     for (c = TAILQ_FIRST(&s->ready);
          n < q->n && (n == shared_at || forwarder_of(c)->may_accompany(c)); n++) {
         c = TAILQ_NEXT(c, step_link);
@@ -443,7 +464,7 @@ bool pipeline_start(struct session *s)
     struct call *c = TAILQ_FIRST(&s->ready);
     struct sequence q;
 
-    if (c == NULL) {
+    if (c == NULL || s->placement.is_recalled) {
         return false;
     }
     if (s->running_n > 0 && !may_overtake(s, c)) {

@@ -2,6 +2,7 @@
 #include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/transaction.h"
 
@@ -31,7 +32,7 @@ static void init_empty(struct session *s, struct engine *e)
     s->began_ms = s->heard_ms = s->anonymous_since_ms = e->now_ms;
     s->input = s->sending = s->output = empty;
     s->read_ahead.memory = s->backlog.memory = s->held.memory = &s->memory;
-    s->name = s->library_name = s->library_version = empty;
+    s->name = s->library_name = s->library_version = s->placement.withdrawn_slots = empty;
     STAILQ_INIT(&s->calls);
     TAILQ_INIT(&s->ready);
     TAILQ_INIT(&s->transaction.multi.queued);
@@ -69,6 +70,7 @@ void session_fini(struct session *s)
 
     CHECK(s->calls_n == 0);
     abandon_forget(s);
+    group_forget_session(s);
     pieces_end_wait(s);
     session_reset(s);
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
@@ -377,12 +379,14 @@ static bool dispatch_next(struct session *s)
     if (s->engine->log_behind_ms != 0 && call_awaits_access_log(c)) {
         return false;
     }
-    if (s->barrier != NULL) { /* Messages keep their order on the way, and so can leave together. */
-        s->barrier = c;
-    } else if (c->state == CALL_RECEIVED && call_is_barrier(c)) {
-        if (s->started_n > 0) {
+    if (s->barrier == NULL && c->state == CALL_RECEIVED && call_is_barrier(c)) {
+        if (s->started_n > 0 || !group_lets_dispatch(c)) {
             return false;
         }
+        s->barrier = c;
+    } else if (!group_lets_dispatch(c)) {
+        return false;
+    } else if (s->barrier != NULL) { /* Messages keep their order, and so can leave together. */
         s->barrier = c;
     }
     s->waiting = STAILQ_NEXT(c, link);
@@ -499,6 +503,9 @@ void session_advance(struct session *s)
     } while ((has_room_for_reply(s) || s->is_stopped) && (dispatch_calls(s) || pipeline_start(s)));
     if (session_awaits_reader(s)) {
         pager_of(s->engine)->resume_stream(STAILQ_FIRST(&s->calls));
+    }
+    if (s->engine->group != NULL) {
+        group_note_advance(s);
     }
 }
 

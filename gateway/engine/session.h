@@ -74,6 +74,18 @@ struct subscriber_lag {
     bool is_too_slow;   /* It is being closed, and `complaint` says why. */
 };
 
+/* GW-70: on which engine a connection runs (group.c). */
+struct placement {
+    LIST_ENTRY(session) link;   /* while it has a destination */
+    struct engine *destination; /* or NULL */
+    uint64_t moved_ms;
+    uint64_t stays_until_ms;       /* at the main engine */
+    struct buffer withdrawn_slots; /* GW-73: the marks on the keys of its withdrawn writes */
+    uint8_t returns_n;             /* how often in a row it has needed the main engine soon */
+    bool is_recalled;              /* Its destination is the main engine, and it starts no step. */
+    bool is_waiting;               /* Its next command waits for another engine. */
+};
+
 struct session {
     /* For the driver. */
     char peer[SESSION_PEER_MAX], local_address[SESSION_PEER_MAX];
@@ -137,6 +149,7 @@ struct session {
     bool has_busy_queue; /* It has left elements in its first key. */
     size_t window;       /* pipeline.c; 0: the largest */
     struct pieces pieces;
+    struct placement placement;
 
     struct transaction transaction;
     size_t awaited_n; /* calls for whose replies the messages in `held` wait */

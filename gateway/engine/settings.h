@@ -11,6 +11,8 @@ enum { GATEWAY_LISTENERS_MAX = 8, GATEWAY_THREADS_MAX = 16, GATEWAY_HOST_MAX = 2
 
 enum gateway_io { GATEWAY_IO_SOCKETS, GATEWAY_IO_RING }; /* in the order of --io */
 
+enum gateway_scaling { SCALING_AUTO, SCALING_ALL, SCALING_SHUFFLE }; /* as in --scaling */
+
 struct gateway_options {
 #define SETTING(type, member, initial) type member;
 #include "gateway/engine/settings.def"

@@ -125,6 +125,12 @@ struct family {
     bool (*admits)(struct call *c);
     /* Whether a command with keys must not be forwarded (FWD-10). */
     bool (*stays_local)(const struct call *c);
+    /* For a gateway with several engines (group.h). When a pause begins, the main engine takes over
+     * what an extra one has recorded. Before it ends, it passes on what that one has to know. */
+    void (*gather)(struct engine *e, struct engine *extra);
+    void (*share)(struct engine *e, struct engine *extra);
+    /* Whether a command has to wait until another connection has come to the main engine. */
+    bool (*awaits_session)(struct call *c);
 };
 
 #define FAMILY_COMMANDS(rows) .commands = (rows), .commands_n = sizeof(rows) / sizeof((rows)[0])

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* EVAL, EVALSHA and SCRIPT. */
+#include "gateway/engine/group.h"
 #include "gateway/lua/run.h"
 
 /* Each interpreter compiles a script once, and keeps it in its registry. */
@@ -63,7 +64,7 @@ static struct script *script_for(struct call *c, struct user_scripts *u, struct 
     if (s != NULL) {
         return script_hold(s);
     }
-    if (!shebang_of_script(c, &code, &flags)) {
+    if (call_return_to_main(c) || !shebang_of_script(c, &code, &flags)) {
         return NULL;
     }
     s = script_new(u, sha1, text);
@@ -111,7 +112,7 @@ static void cmd_evalsha(struct call *c)
 
     if (s != NULL) {
         run_with(c, script_hold(s), evaluate);
-    } else if (u != NULL) {
+    } else if (u != NULL && !call_return_to_main(c)) {
         reply_error(&c->reply, "NOSCRIPT No matching script. Please use EVAL.");
     }
 }
@@ -204,6 +205,7 @@ static void cmd_script_flush(struct call *c)
         return;
     }
     if (u != NULL) {
+        group_pause(c->session->engine);
         cache_flush(u);
         interpreters_free(u, UINT64_MAX);
     }
@@ -259,4 +261,5 @@ static const struct command commands[] = {
 const struct family scripts_family = {.group = "scripting",
                                       FAMILY_COMMANDS(commands),
                                       .tick = interpreters_tick,
-                                      .end_user = scripts_end_user};
+                                      .end_user = scripts_end_user,
+                                      .share = scripts_share};

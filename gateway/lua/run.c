@@ -3,6 +3,7 @@
 #include "gateway/lua/run.h"
 
 #include "gateway/engine/batch.h"
+#include "gateway/engine/group.h"
 
 enum {
     SLICE_US = 2000, /* shared by a user's slow scripts */
@@ -110,7 +111,8 @@ static bool validate(struct run *r)
 
 static void become_slow(struct run *r)
 {
-    if (!call_isolate(r->call) || !validate(r)) {
+    /* GW-69: SCRIPT KILL and BUSY know only the scripts of the main engine. */
+    if (call_return_to_main(r->call) || !call_isolate(r->call) || !validate(r)) {
         run_abort(r, NULL);
     }
     if (r->user->slow_n == SLOW_MAX) {
@@ -130,6 +132,7 @@ static void check_busy(struct run *r)
     const int64_t ms = user->numbers.busy_reply_threshold;
 
     if (!r->is_busy && ms > 0 && r->used_us / 1000 > (uint64_t)ms) {
+        group_pause(r->call->session->engine);
         r->is_busy = true;
         user->busy_n++;
     }
@@ -261,7 +264,10 @@ static void stop_clock(struct run *r)
     u->slice_batch = batch_number(r->call->batch);
     u->slice_turn_us = r->turn_us;
     u->slice_used_us = r->slice_us;
-    r->call->session->user->busy_n -= r->is_busy;
+    if (r->is_busy) {
+        group_pause(r->call->session->engine);
+        r->call->session->user->busy_n--;
+    }
     if (r->is_slow) {
         LIST_REMOVE(r, slow_link);
         u->slow_n--;

@@ -5,19 +5,13 @@
 
 enum { USER_SHARE = 4 }; /* A user's scripts get this part of the gateway's memory. */
 
-struct user_scripts *scripts_of(struct call *c)
+/* NULL: out of memory. */
+static struct user_scripts *open_scripts(struct engine *e, struct user *user)
 {
-    struct engine *e = c->session->engine;
-    struct user *user = c->session->user;
     struct user_scripts *u = user->scripts;
 
-    if (u != NULL) {
+    if (u != NULL || (u = memory_take(&e->memory, sizeof(*u))) == NULL) {
         return u;
-    }
-    u = memory_take(&e->memory, sizeof(*u));
-    if (u == NULL) {
-        call_fail(c, AVO_NO_MEMORY);
-        return NULL;
     }
     memset(u, 0, sizeof(*u));
     u->memory = (struct memory){.allocator = &e->allocator, .limit = e->memory_max / USER_SHARE};
@@ -26,6 +20,16 @@ struct user_scripts *scripts_of(struct call *c)
     TAILQ_INIT(&u->by_age[true]);
     TAILQ_INIT(&u->idle);
     user->scripts = u;
+    return u;
+}
+
+struct user_scripts *scripts_of(struct call *c)
+{
+    struct user_scripts *u = open_scripts(c->session->engine, c->session->user);
+
+    if (u == NULL) {
+        call_fail(c, AVO_NO_MEMORY);
+    }
     return u;
 }
 
@@ -108,22 +112,25 @@ void script_release(struct user_scripts *u, struct script *s)
     }
 }
 
-/* False: the cache is empty. */
-static bool evict(struct user_scripts *u)
+static void forget(struct user_scripts *u, struct script *s)
 {
-    struct scripts_by_age *queue = &u->by_age[TAILQ_EMPTY(&u->by_age[false])];
-    struct script *s = TAILQ_FIRST(queue);
-
-    if (s == NULL) {
-        return false;
-    }
-    TAILQ_REMOVE(queue, s, age_link);
+    TAILQ_REMOVE(&u->by_age[s->was_loaded], s, age_link);
     hash_table_remove(&u->by_sha1, &s->node);
     hash_table_trim(&u->by_sha1, u->buckets);
     u->scripts_n--;
     u->scripts_bytes -= size_of(s);
     script_release(u, s);
-    return true;
+}
+
+/* False: the cache is empty. */
+static bool evict(struct user_scripts *u)
+{
+    struct script *s = TAILQ_FIRST(&u->by_age[TAILQ_EMPTY(&u->by_age[false])]);
+
+    if (s != NULL) {
+        forget(u, s);
+    }
+    return s != NULL;
 }
 
 void cache_keep(struct user_scripts *u, struct script *s, bool is_loaded)
@@ -143,11 +150,84 @@ void cache_keep(struct user_scripts *u, struct script *s, bool is_loaded)
         u->scripts_bytes += size_of(s);
     }
     kept->was_loaded |= is_loaded;
+    kept->was_used = true;
     TAILQ_INSERT_TAIL(&u->by_age[kept->was_loaded], kept, age_link);
 }
 
 void cache_flush(struct user_scripts *u)
 {
     while (evict(u)) {
+    }
+}
+
+/* ---- the cache of a twin, GW-69 ---- */
+
+/* It gets the newest scripts of both of the original's lists, and has room for twice as many. */
+enum { SHARED_MAX = 64, SHARED_BYTES = 1 << 20 };
+enum { TWIN_SCRIPTS_MAX = 4 * SHARED_MAX, TWIN_BYTES_MAX = 4 * SHARED_BYTES };
+
+static void copy_script(struct user_scripts *twin, const struct script *original)
+{
+    struct script *s =
+        script_new(twin, original->sha1, (struct bytes){original->text, original->n});
+
+    if (s == NULL) {
+        return;
+    }
+    s->flags = original->flags;
+    s->shebang_n = original->shebang_n;
+    cache_keep(twin, s, false);
+    s->was_used = false;
+    script_release(twin, s);
+    while (twin->scripts_n > TWIN_SCRIPTS_MAX || twin->scripts_bytes > TWIN_BYTES_MAX) {
+        (void)evict(twin);
+    }
+}
+
+static void copy_newest(struct user_scripts *twin, struct scripts_by_age *originals)
+{
+    const struct script *s = TAILQ_LAST(originals, scripts_by_age);
+    size_t bytes = 0;
+
+    for (size_t n = 0; s != NULL && n < SHARED_MAX; n++) {
+        if (bytes + s->n <= SHARED_BYTES) {
+            bytes += s->n;
+            if (cache_find(twin, word_of(s->sha1)) == NULL) {
+                copy_script(twin, s);
+            }
+        }
+        s = TAILQ_PREV(s, scripts_by_age, age_link);
+    }
+}
+
+/* A script that the twin has run counts as used, and one that the original has lost goes. */
+static void reconcile(struct user_scripts *twin, struct user_scripts *originals)
+{
+    for (struct script *s = TAILQ_FIRST(&twin->by_age[false]), *next; s != NULL; s = next) {
+        struct script *original = cache_find(originals, word_of(s->sha1));
+
+        next = TAILQ_NEXT(s, age_link);
+        if (original == NULL) {
+            forget(twin, s);
+        } else if (s->was_used) {
+            s->was_used = false;
+            cache_keep(originals, original, false);
+        }
+    }
+}
+
+void scripts_share(struct engine *e, struct engine *extra)
+{
+    struct user *u;
+
+    (void)e;
+    LIST_FOREACH (u, &extra->users, link) {
+        struct user_scripts *originals = u->original->scripts;
+
+        if (originals != NULL && open_scripts(extra, u) != NULL) {
+            copy_newest(u->scripts, &originals->by_age[false]);
+            copy_newest(u->scripts, &originals->by_age[true]);
+            reconcile(u->scripts, originals);
+        }
     }
 }

@@ -18,6 +18,7 @@ struct script {
     TAILQ_ENTRY(script) age_link;
     size_t references;
     bool was_loaded; /* by SCRIPT LOAD, and so is evicted last */
+    bool was_used;   /* since the engines were last paused */
     unsigned flags;
     char sha1[ENGINE_SHA1_TEXT];
     size_t n, shebang_n;
@@ -61,6 +62,8 @@ bool script_as_eval(const struct call *c, struct bytes ret[static 2]);
 /* NULL: it has replied. */
 struct user_scripts *scripts_of(struct call *c);
 void scripts_end_user(struct engine *e, struct user *u);
+/* The cache of each twin is a part of its original's. */
+void scripts_share(struct engine *e, struct engine *extra);
 
 /* The digits may be in either case. */
 struct script *cache_find(struct user_scripts *u, struct bytes sha1);

@@ -2,6 +2,7 @@
 /* PUB-8: keyspace events are messages of the gateway that has made the change. Their setting lies
  * in a system key, which every gateway watches. */
 #include "gateway/engine/batch.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/key_watch.h"
 #include "gateway/pubsub/events.h"
 #include "gateway/pubsub/state.h"
@@ -81,9 +82,20 @@ void notify_get_setting(const struct session *s, struct buffer *to)
     }
 }
 
+bool notify_is_listening(const struct engine *e)
+{
+    return e->pubsub != NULL && (has_flag(e, 'K') || has_flag(e, 'E') || tracking_is_on(e));
+}
+
+static void set_flags(struct engine *e, struct bytes value)
+{
+    group_pause(e);
+    (void)read_flags(value, &e->pubsub->events);
+}
+
 static void change_setting(struct engine *e, struct bytes value)
 {
-    (void)read_flags(value, &e->pubsub->events);
+    set_flags(e, value);
     if (e->pubsub->notifier != NULL) {
         e->pubsub->notifier->changes++;
     }
@@ -168,8 +180,7 @@ static void on_setting(struct ask *a, const struct avo_result *result)
     }
     /* A CONFIG SET here may have overtaken the read. The watch then reports it. */
     if (n->changes == n->changes_when_asked) {
-        (void)read_flags(exists ? result_value(result) : (struct bytes){0},
-                         &n->engine->pubsub->events);
+        set_flags(n->engine, exists ? result_value(result) : (struct bytes){0});
     }
     n->watch =
         key_watch_start(n->engine, n->user, (struct bytes){a->request.key, a->request.key_len},

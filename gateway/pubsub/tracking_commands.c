@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. */
+#include "gateway/engine/group.h"
 #include "gateway/pubsub/tracking.h"
 
 enum { PREFIXES_MAX = 64, PREFIX_MAX = KEY_MAX - KEY_SPACE_HEAD_LEN };
@@ -201,6 +202,31 @@ static void cmd_tracking(struct call *c)
     }
 }
 
+/* GW-72: invalidations can reach only a connection of the main engine. */
+static bool awaits_target(struct call *c)
+{
+    const struct engine *e = c->session->engine;
+    struct session *s = NULL;
+    size_t at = 3;
+    int64_t id;
+
+    while (at + 1 < c->argc && !word_is(c->argv[at], "redirect")) {
+        at += word_is(c->argv[at], "prefix") ? 2 : 1;
+    }
+    if (c->command->run != cmd_tracking || c->session->user == NULL || at + 1 >= c->argc ||
+        !word_to_integer(c->argv[at + 1], &id)) {
+        return false;
+    }
+    while ((s = group_next_session(e, s)) != NULL) {
+        if (s->id == (uint64_t)id && s->engine != e &&
+            session_original_user(s) == c->session->user) {
+            session_summon(s);
+            return true;
+        }
+    }
+    return false;
+}
+
 static void cmd_caching(struct call *c)
 {
     struct tracking *t = c->session->tracking;
@@ -293,4 +319,5 @@ const struct family tracking_family = {.group = "connection",
                                        FAMILY_COMMANDS(rows),
                                        .tick = feeds_tick,
                                        .reset_session = tracking_reset_session,
-                                       .end_engine = tracking_end_engine};
+                                       .end_engine = tracking_end_engine,
+                                       .awaits_session = awaits_target};

@@ -6,6 +6,7 @@
 #include "gateway/server/acl_poll.h"
 #include "gateway/server/directory.h"
 #include "gateway/server/peer_uid.h"
+#include "gateway/server/threads.h"
 #include "os/log.h"
 
 #include <stdlib.h>
@@ -96,6 +97,7 @@ RESULT accounts_grant(struct gateway *g, const struct grant *grant, struct expla
 {
     struct account *a;
 
+    threads_pause(g); /* The twins have to follow. */
     TAILQ_FOREACH (a, &g->accounts, link) {
         if (fits(a, grant)) {
             a->is_granted = true;
@@ -131,6 +133,7 @@ void accounts_retire_others(struct gateway *g)
 {
     struct account *a;
 
+    threads_pause(g);
     TAILQ_FOREACH (a, &g->accounts, link) {
         if (!a->is_granted && !a->is_retired && !a->is_guest) {
             account_retire(a);

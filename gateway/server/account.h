@@ -35,6 +35,7 @@ struct account {
     bool writes_log;      /* It is a guest without a user, for log_keeper.h. */
     uint64_t guest_since; /* as in its entry of the access list */
     uint64_t used_ms;
+    uint64_t directory_changes; /* A twin has followed so many. */
     enum avo_status readiness_logged;
     uint64_t opened_ms;
     uint32_t udp_silent_ticks;
@@ -92,7 +93,7 @@ void accounts_vouch_by_uid(const struct gateway *g, struct session *s, int fd, b
 
 /* ---- account_io.c ---- */
 
-/* Opens the account's client, and joins it to the event loop. */
+/* Opens the account's client, and joins it to the event loop. A twin has no grant. */
 RESULT account_connect(struct account *a, const struct grant *grant, struct explain *why);
 void account_disconnect(struct account *a); /* also after a failure */
 /* Marks the clients whose deadlines have come, and returns the earliest deadline. */

@@ -66,20 +66,33 @@ static void on_datagram(struct ring_port *port, const struct abi_addr *from, str
     }
 }
 
-RESULT account_connect(struct account *a, const struct grant *grant, struct explain *why)
+static enum avo_status open_client(struct account *a, const struct grant *grant,
+                                   struct avo_client **ret, struct explain *why)
 {
-    const struct gateway *g = a->gateway;
+    const struct account *original = (const struct account *)a->driver.user.original;
     struct avo_options options = {.timeout_ms = a->description.habits.timeout_ms,
                                   .in_flight_max = IN_FLIGHT_MAX};
+
+    if (grant == NULL) {
+        a->tenant.cached_max /= ENGINE_EXTRA_CACHE_SHARE;
+        return client_open_twin(&a->tenant, original->driver.client, ret, why);
+    }
+    options.no_wait = 1;
+    return client_open_tenant(&a->tenant, grant->path, &grant->papers, &options, ret, why);
+}
+
+RESULT account_connect(struct account *a, const struct grant *grant, struct explain *why)
+{
+    struct gateway *g = a->gateway;
     struct explain line = {0};
     struct avo_client *client;
     enum avo_status status;
 
-    options.no_wait = 1;
     a->tenant = (struct tenant){.receive_buffer = g->receive_buffer,
+                                .cached_bytes = &g->cached_bytes,
                                 .cached_max = ROOT_CACHE_BASE +
                                               g->options.memory_max / ENGINE_ROOT_CACHE_SHARE,
-                                .borrows_files = grant->is_borrowed,
+                                .borrows_files = grant == NULL || grant->is_borrowed,
                                 .watch = g->watches_clients ? watch_socket : NULL};
     directory_declare(a);
     if (g->rings != NULL) {
@@ -88,7 +101,7 @@ RESULT account_connect(struct account *a, const struct grant *grant, struct expl
         a->port.received = on_datagram;
         ring_port_open(g->rings, &a->port);
     }
-    status = client_open_tenant(&a->tenant, grant->path, &grant->papers, &options, &client, &line);
+    status = open_client(a, grant, &client, &line);
     if (status != AVO_OK) {
         explain(why, "user %s: %s", a->driver.user.name, line.text);
         return status == AVO_REFUSED ? ERR_POLICY : ERR_USAGE;

@@ -4,11 +4,12 @@
 #include "gateway/commands/server/audit.h"
 #include "gateway/engine/abandon.h"
 #include "gateway/engine/admission.h"
+#include "gateway/engine/group.h"
 #include "gateway/resp/word.h"
 #include "gateway/server/account.h"
-#include "gateway/server/peer_certificate.h"
+#include "gateway/server/connection_internal.h"
 #include "gateway/server/post_quantum.h"
-#include "gateway/server/presence.h"
+#include "gateway/server/threads.h"
 #include "os/address.h"
 #include "os/log.h"
 #include "trusted/crypto/key_exchange.h"
@@ -34,37 +35,7 @@ enum {
     HANDOVER_MS = 1000, /* GW-51 */
 };
 
-enum state {
-    HANDSHAKING,
-    SERVING,
-    /* Closing a socket that has unread input resets it, which can destroy replies on their way. So
-     * input is dropped until the peer closes too, or for a moment. */
-    LINGERING,
-    /* Nothing is sent or received any more; commands that are under way end first. */
-    DEAD,
-};
-
-struct connection {
-    struct session session; /* first, so that the session leads back to the connection */
-    struct gateway *gateway;
-    struct io_socket socket;
-    struct presence presence;
-    enum state state;
-    LIST_ENTRY(connection) holding_link;
-    bool is_holding, is_reading, is_last_reply_corked;
-    bool is_surplus;   /* It is beyond the limit, and may stay only within its user's share. */
-    bool is_classical; /* It uses TLS without a post-quantum key exchange. */
-    /* What the socket has reported, for `serve` to act on. */
-    bool is_refused, is_drained, has_peer_ended, is_broken, is_closed;
-    uint64_t held_ms;               /* since when it is holding */
-    uint64_t moved_ms;              /* when bytes last came or left, or there was no output */
-    uint64_t written_ms;            /* when bytes last left */
-    uint64_t leaving_ms;            /* since when it is to end at its next pause; 0: it stays */
-    const struct user *judged_user; /* by judge_surplus */
-    struct peer_certificate certificate;
-};
-
-static void hold(struct connection *c, bool on)
+void connection_hold(struct connection *c, bool on)
 {
     if (on && !c->is_holding) {
         LIST_INSERT_HEAD(&c->gateway->holding, c, holding_link);
@@ -94,7 +65,7 @@ static void lose(struct connection *c)
     if (c->state != DEAD) {
         note_end(c, END_DROPPED);
         c->state = DEAD;
-        hold(c, false);
+        connection_hold(c, false);
         io_close(&c->socket);
         drop_output(c);
         session_wake(&c->session);
@@ -167,6 +138,9 @@ void connection_report(struct io_socket *socket, const struct io_report *r)
     }
     if (r->input.n > 0 && !s->has_input_ended) {
         session_receive(s, r->input);
+        if (s->engine->group != NULL) {
+            connection_note_request(c, r->input.n);
+        }
     }
     if (r->written > 0) {
         buffer_drop(&s->sending, r->written);
@@ -238,7 +212,7 @@ void connection_open(struct gateway *g, struct stream stream, const char *peer,
     if (input.n > 0) {
         session_receive(&c->session, input);
     }
-    io_open(g->io, &c->socket, stream);
+    io_open(&c->socket, g->io, threads_choose_io(g), stream);
     session_wake(&c->session);
 }
 
@@ -262,7 +236,7 @@ static void send_output(struct connection *c)
     if (buffer_length(&s->output) >= HELD_MAX) {
         blocks_push(&s->backlog, &s->output);
     }
-    hold(c, buffer_length(&s->sending) == 0 && buffer_length(&s->output) > 0);
+    connection_hold(c, buffer_length(&s->sending) == 0 && buffer_length(&s->output) > 0);
 }
 
 /* Input behind the session's end is dropped, so that a client that is still writing gets to read
@@ -323,7 +297,9 @@ static void bury(struct connection *c)
     const bool had_output = session_unsent(s) > 0;
 
     drop_output(c);
-    if (c->is_closed && session_is_over(s)) {
+    if (c->is_closed && session_is_over(s) && engine_is_extra(s->engine)) {
+        session_plan_move(s, &c->gateway->main->engine); /* That one counts the connections. */
+    } else if (c->is_closed && session_is_over(s)) {
         if (s->complaint != NULL) {
             gateway_complain(c->gateway, s->peer, s->complaint);
         }
@@ -443,23 +419,26 @@ void connections_release_held(struct gateway *g)
 
 static bool is_gone(const struct user *user)
 {
-    return user != NULL && !account_is_open((const struct account *)user);
+    return user != NULL &&
+           !account_is_open(
+               (const struct account *)(user->original != NULL ? user->original : user));
 }
 
 static void check_leaving(struct connection *c, uint64_t now_ms)
 {
     struct session *s = &c->session;
+    struct gateway *g = c->gateway->main;
     /* GW-51: a new connection gets the time to log in and to send its first command. */
     const bool is_spared = c->gateway->options.reuses_port && now_ms - s->began_ms < HANDOVER_MS;
 
-    if (c->gateway->is_behind && (s->user != NULL || s->peer_user != NULL)) {
+    if (g->is_behind && (s->user != NULL || s->peer_user != NULL)) {
         s->last_words = "This gateway has missed a change of access rights, so connect to another";
     } else if (is_gone(s->user) || is_gone(s->peer_user) ||
-               peer_certificate_is_revoked(&c->certificate, c->gateway, s)) {
+               peer_certificate_is_revoked(&c->certificate, g, s)) {
         s->last_words = "This user was changed or removed, so connect again";
     } else if ((uint64_t)s->engine->unix_us / 1000000 > c->certificate.until_s) {
         s->last_words = "The client's certificate has expired, so connect again";
-    } else if ((!c->gateway->is_ending || is_spared) && c->leaving_ms == 0) {
+    } else if ((!g->is_ending || is_spared) && c->leaving_ms == 0) {
         return;
     }
     c->leaving_ms = c->leaving_ms == 0 ? now_ms : c->leaving_ms;
@@ -532,7 +511,7 @@ static void check(struct connection *c, uint64_t now_ms)
         lose(c);
     } else if (!presence_check(&c->presence, s, &c->socket.stream)) {
         drop(c, "its machine stopped answering while its commands waited");
-    } else if (c->is_classical && c->gateway->post_quantum == REQUIREMENT_ON) {
+    } else if (c->is_classical && c->gateway->main->post_quantum == REQUIREMENT_ON) {
         drop(c, KEY_EXCHANGE_REQUIRED);
     } else if (s->user == NULL && s->started_n == 0 &&
                now_ms - s->anonymous_since_ms >
@@ -556,9 +535,10 @@ static void check(struct connection *c, uint64_t now_ms)
 
 void connections_tick(struct gateway *g)
 {
-    struct session *s;
+    struct session *s = NULL;
 
-    LIST_FOREACH (s, &g->engine.sessions, link) {
-        check((struct connection *)s, g->engine.now_ms);
+    threads_pause(g);
+    while ((s = group_next_session(&g->engine, s)) != NULL) {
+        check((struct connection *)s, s->engine->now_ms);
     }
 }

@@ -30,7 +30,19 @@ void connections_serve(struct gateway *g);
 bool connections_advance(struct gateway *g);
 /* Sends the replies that have waited too long for the rest of their pipelines. */
 void connections_release_held(struct gateway *g);
-/* Enforces the limits of time, and ends connections whose user or gateway is going. */
+/* Enforces the limits of time, and ends connections whose user or gateway is going. It covers those
+ * of all engines, which it pauses. */
 void connections_tick(struct gateway *g);
+
+/* ---- connection_move.c: for the session of a connection, while all threads are paused ---- */
+
+/* A measure of its traffic in the last few periods. */
+uint64_t connection_weight(const struct session *s, uint32_t period);
+/* NULL: its socket cannot change threads now. */
+struct io_socket *connection_movable_socket(struct session *s);
+/* As session_may_leave. */
+bool connection_may_leave(const struct session *s);
+/* The session has moved to another engine. */
+void connection_follow_session(struct session *s);
 
 #endif

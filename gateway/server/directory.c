@@ -7,6 +7,7 @@
 #include "gateway/server/connection.h"
 #include "gateway/server/log_keeper.h"
 #include "gateway/server/report.h"
+#include "gateway/server/threads.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/replace.h"
@@ -140,7 +141,7 @@ void directory_apply_denials(struct account *a)
 
 void directory_apply_timeout(struct account *a)
 {
-    const struct directory *d = a->gateway->directory;
+    const struct directory *d = a->gateway->main->directory;
     const json_t *client = d == NULL ? NULL : json_object_get(d->clients, a->identity.client);
     const uint64_t ms = field_unsigned(client, "timeout_ms");
     const bool is_set = ms >= GATEWAY_TIMEOUT_MS_MIN && ms <= GATEWAY_TIMEOUT_MS_MAX;
@@ -183,7 +184,7 @@ static void update_guest(const struct directory *d, struct account *a)
 
 void directory_declare(struct account *a)
 {
-    const struct directory *d = a->gateway->directory;
+    const struct directory *d = a->gateway->main->directory;
     json_t *name;
 
     if (d == NULL) {
@@ -193,7 +194,7 @@ void directory_declare(struct account *a)
         }
         return;
     }
-    name = report_name(a->gateway);
+    name = report_name(a->gateway->main);
     (void)snprintf(a->tenant.name, sizeof(a->tenant.name), "%s",
                    name == NULL ? "" : json_string_value(name));
     json_decref(name);
@@ -207,7 +208,7 @@ void directory_declare(struct account *a)
 
 void directory_check_age(const struct account *a)
 {
-    struct gateway *g = a->gateway;
+    struct gateway *g = a->gateway->main;
 
     if (a->tenant.acl_needed > a->tenant.acl_version && !g->is_behind) {
         node_log("warning",
@@ -222,6 +223,7 @@ bool directory_take(struct gateway *g, json_t *list, const struct own_identity *
     struct directory *d = list == NULL ? NULL : calloc(1, sizeof(*d));
     struct account *a;
 
+    threads_pause(g);
     if (list != NULL && (d == NULL || (d->list = acl_from_json(list)) == NULL ||
                          !log_keeper_configure(g, &d->list->log))) {
         directory_free(d);

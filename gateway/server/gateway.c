@@ -19,6 +19,7 @@
 #include "gateway/server/post_quantum.h"
 #include "gateway/server/report.h"
 #include "gateway/server/sources.h"
+#include "gateway/server/threads.h"
 #include "os/courtesy.h"
 #include "os/log.h"
 #include "os/log_queue.h"
@@ -45,15 +46,18 @@ enum {
     COMPLAINT_PAUSE_MS = 60000,
 };
 
-enum { EVENT_TICK, EVENT_SOON, EVENT_DUE, EVENT_TERM, EVENT_INT, EVENTS_N };
+enum { EVENT_TICK, EVENT_TERM, EVENT_INT, EVENTS_N };
 
-/* Each EVAL hashes its script, and SHA1() would look the algorithm up each time. */
+/* Each EVAL hashes its script, and SHA1() would look the algorithm up each time. The main engine
+ * computes its run_id before there are other threads. */
 static void sha1_text(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
 {
     static EVP_MD *algorithm;
+    static bool is_fetched;
     uint8_t digest[SHA_DIGEST_LENGTH] = {0};
 
-    if (algorithm == NULL) {
+    if (!is_fetched) {
+        is_fetched = true;
         algorithm = EVP_MD_fetch(NULL, "SHA1", NULL);
     }
     if (algorithm != NULL) {
@@ -72,16 +76,26 @@ static uint64_t cpu_clock_us(void)
     return clock_read_ns(CLOCK_THREAD_CPUTIME_ID) / 1000;
 }
 
+static uint64_t process_clock_us(void)
+{
+    return clock_read_ns(CLOCK_PROCESS_CPUTIME_ID) / 1000;
+}
+
+void gateway_read_clocks(struct gateway *g)
+{
+    g->engine.unix_us = (int64_t)(clock_wall_ns() / 1000);
+    g->engine.now_us = greater(g->engine.now_us, clock_us()); /* Another thread may have set it. */
+    g->engine.now_ms = g->engine.now_us / 1000;
+    if (g->log_keeper != NULL) {
+        log_keeper_begin_turn(g->log_keeper);
+    }
+}
+
 void gateway_awake(struct gateway *g)
 {
     if (!g->has_news) {
         g->has_news = true;
-        g->engine.unix_us = (int64_t)(clock_wall_ns() / 1000);
-        g->engine.now_us = clock_us();
-        g->engine.now_ms = g->engine.now_us / 1000;
-        if (g->log_keeper != NULL) {
-            log_keeper_begin_turn(g->log_keeper);
-        }
+        gateway_read_clocks(g);
     }
 }
 
@@ -101,7 +115,35 @@ static bool lacks_timerfd(void)
     return timerfd_create(-1, 0) < 0 && errno == ENOSYS;
 }
 
-struct gateway *gateway_new(const struct gateway_options *options)
+static void on_soon(evutil_socket_t fd, short what, void *g)
+{
+    (void)fd;
+    (void)what;
+    gateway_awake(g);
+    connections_release_held(g);
+}
+
+static void on_due(evutil_socket_t fd, short what, void *g)
+{
+    (void)fd;
+    (void)what;
+    gateway_awake(g);
+}
+
+static void free_loop(struct gateway *g)
+{
+    if (g->soon != NULL) {
+        event_free(g->soon);
+    }
+    if (g->due != NULL) {
+        event_free(g->due);
+    }
+    free(g->receive_buffer);
+    free(g);
+}
+
+/* NULL: out of memory. */
+static struct gateway *new_loop(const struct gateway_options *options, struct event_base *base)
 {
     struct gateway *g = calloc(1, sizeof(*g));
 
@@ -109,11 +151,16 @@ struct gateway *gateway_new(const struct gateway_options *options)
         return NULL;
     }
     g->receive_buffer = malloc(TENANT_RECEIVE_BYTES);
-    if (g->receive_buffer == NULL || (g->base = event_base_new()) == NULL) {
-        free(g->receive_buffer);
-        free(g);
+    g->soon = evtimer_new(base, on_soon, g);
+    g->due = evtimer_new(base, on_due, g);
+    if (g->receive_buffer == NULL || g->soon == NULL || g->due == NULL) {
+        free_loop(g);
         return NULL;
     }
+    g->main = g;
+    g->base = base;
+    g->courtesy = (struct courtesy){.gap_ns = COURTESY_GAP_MAX_NS,
+                                    .ignores_cpu_limit = options->io == GATEWAY_IO_RING};
     g->options = *options;
     g->watches_clients = options->io == GATEWAY_IO_RING || lacks_timerfd();
     g->engine.fibers_max = options->fibers_max;
@@ -128,6 +175,7 @@ struct gateway *gateway_new(const struct gateway_options *options)
     g->engine.sha256 = sha256;
     g->engine.clock_us = clock_us;
     g->engine.cpu_clock_us = cpu_clock_us;
+    g->engine.process_clock_us = process_clock_us;
     g->engine.pid = (uint32_t)getpid();
     g->engine.options = &g->options;
     g->engine.idle_timeout_s = g->options.idle_timeout_s;
@@ -144,11 +192,55 @@ struct gateway *gateway_new(const struct gateway_options *options)
     return g;
 }
 
+struct gateway *gateway_new(const struct gateway_options *options)
+{
+    struct event_base *base = event_base_new();
+    struct gateway *g = base == NULL ? NULL : new_loop(options, base);
+
+    if (g == NULL && base != NULL) {
+        event_base_free(base);
+    }
+    return g;
+}
+
+struct gateway *gateway_new_extra(struct gateway *main, struct event_base *base,
+                                  struct io_thread *io)
+{
+    struct gateway *g = new_loop(&main->options, base);
+
+    if (g != NULL) {
+        g->main = main;
+        g->io = io;
+        g->period = main->period;
+        if (g->engine.fibers_max !=
+            0) { /* Address space is short, and slow scripts run elsewhere. */
+            g->engine.fibers_max = g->engine.fibers_max / g->options.threads + 2;
+        }
+        g->engine.allocator.cached_max /= ENGINE_EXTRA_CACHE_SHARE;
+    }
+    return g;
+}
+
+void gateway_free_extra(struct gateway *g)
+{
+    engine_fini(&g->engine);
+    allocator_trim(&g->engine.allocator);
+    free_loop(g);
+}
+
+void gateway_trim(struct gateway *g)
+{
+    evaluator_trim(&g->engine);
+    allocator_trim(&g->engine.allocator);
+}
+
 void gateway_free(struct gateway *g)
 {
+    struct event_base *base = g->base;
+
     listeners_close(g);
     arrivals_close(g);
-    io_stop(g->io);
+    threads_stop(g);
     passwords_stop(g->passwords);
     attested_stop(g->attested);
     address_check_free(g->address_check);
@@ -162,9 +254,8 @@ void gateway_free(struct gateway *g)
     allocator_trim(&g->engine.allocator);
     SSL_CTX_free(g->tls);
     rings_close(g->rings);
-    event_base_free(g->base);
-    free(g->receive_buffer);
-    free(g);
+    free_loop(g);
+    event_base_free(base);
 }
 
 static void on_tick(evutil_socket_t fd, short what, void *arg)
@@ -174,6 +265,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     gateway_awake(g);
+    threads_tick(g);
     if (g->files != NULL) {
         files_tick(g->files);
     } else {
@@ -190,23 +282,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     audit_write_lines(&g->engine, false);
     g->engine.counters.log_lines_dropped = log_queue_dropped();
     listeners_resume(g);
-    evaluator_trim(&g->engine);
-    allocator_trim(&g->engine.allocator);
-}
-
-static void on_soon(evutil_socket_t fd, short what, void *g)
-{
-    (void)fd;
-    (void)what;
-    gateway_awake(g);
-    connections_release_held(g);
-}
-
-static void on_due(evutil_socket_t fd, short what, void *g)
-{
-    (void)fd;
-    (void)what;
-    gateway_awake(g);
+    gateway_trim(g);
 }
 
 /* `armed_ms` is the time for which the timer was last set. */
@@ -224,6 +300,7 @@ static void arm_due(const struct engine *e, uint64_t due_ms, struct event *due, 
 static void begin_ending(struct gateway *g)
 {
     notify_stopping();
+    threads_pause(g);
     g->is_ending = true;
     listeners_close(g);
     if (g->options.reuses_port) { /* The balancer must ask the successor from now on. */
@@ -285,7 +362,7 @@ static uint64_t next_due_ms(struct gateway *g)
     const uint64_t clients_ms = clients_ns == UINT64_MAX ? UINT64_MAX : clients_ns / 1000000 + 1;
     const uint64_t log_ms = g->log_keeper == NULL ? UINT64_MAX : log_keeper_due_ms(g->log_keeper);
 
-    return lesser(lesser(clients_ms, log_ms), g->engine.due_ms);
+    return lesser(lesser(clients_ms, log_ms), lesser(g->engine.due_ms, threads_due_ms(g)));
 }
 
 /* A busy gateway on rings seldom runs libevent, and so keeps its short timers itself. */
@@ -304,61 +381,83 @@ static void await_rings(struct gateway *g, uint64_t due_ms, bool is_due_soon)
     }
 }
 
+static void await_events(struct gateway *g)
+{
+    const uint64_t due_ms = next_due_ms(g);
+    const enum backlog backlog = driver_backlog(&g->engine);
+    const bool is_due = backlog == BACKLOG_NOW || !TAILQ_EMPTY(&g->engine.woken) ||
+                        g->has_sockets_waiting || !io_begin_wait(g->io);
+    const bool is_due_soon = backlog == BACKLOG_SOON || !LIST_EMPTY(&g->holding);
+
+    g->has_news = false;
+    if (g->rings != NULL) {
+        await_rings(g, is_due ? 0 : due_ms, is_due_soon);
+        return;
+    }
+    if (is_due_soon && !evtimer_pending(g->soon, NULL)) {
+        (void)evtimer_add(g->soon, &(struct timeval){.tv_usec = SOON_US});
+    }
+    arm_due(&g->engine, due_ms, g->due, &g->armed_ms);
+    if (is_due) {
+        (void)event_base_loop(g->base, EVLOOP_ONCE | EVLOOP_NONBLOCK);
+    } else {
+        await_news(g, &g->courtesy);
+    }
+}
+
+static void serve_commands(struct gateway *g)
+{
+    connections_serve(g);
+    io_flush(g->io);
+    driver_serve(&g->engine);
+    /* The replicas work on the next writes of pipelines while the sockets are written. */
+    if (connections_advance(g)) {
+        driver_serve(&g->engine);
+    }
+    connections_serve(g);
+    if (g->passwords != NULL) {
+        passwords_serve(g->passwords);
+    }
+    if (g->log_keeper != NULL) {
+        log_keeper_serve(g->log_keeper);
+    }
+}
+
 /* One turn reads every ready socket, gives all commands to the store together, takes the results,
  * and writes the replies. */
-static void serve(struct gateway *g, struct event *soon, struct event *due)
+void gateway_turn(struct gateway *g)
 {
-    uint64_t armed_ms = 0;
-    bool has_sockets_waiting = false;
-    struct courtesy courtesy = {.gap_ns = COURTESY_GAP_MAX_NS,
-                                .ignores_cpu_limit = g->options.io == GATEWAY_IO_RING};
+    uint64_t turn_us;
 
+    await_events(g);
+    g->has_sockets_waiting = io_end_wait(g->io);
+    gateway_awake(g);
+    if (engine_has_company(&g->engine)) {
+        group_note_memory(&g->engine);
+    }
+    if (!LIST_EMPTY(&g->readable_arrivals)) {
+        arrivals_serve(g);
+    }
+    if (!accounts_await_dates(g)) {
+        serve_commands(g);
+    }
+    io_flush(g->io);
+    if (engine_has_company(&g->engine)) {
+        group_note_memory(&g->engine);
+    }
+    turn_us = greater(clock_us(), g->engine.now_us) - g->engine.now_us;
+    g->last_turn_ms = (g->engine.now_us + turn_us) / 1000 - g->engine.now_ms;
+    g->turn.busy_ns = turn_us * 1000;
+}
+
+static void serve(struct gateway *g)
+{
     while (!g->is_ending || g->engine.counters.connections + g->arrivals_n > 0 ||
            g->engine.locks.table.n > 0 || g->engine.background_n > 0 ||
            forwarding_has_work(&g->engine) || g->engine.resume_left_ms != 0 ||
-           !log_keeper_finish(g->log_keeper)) {
-        const uint64_t due_ms = next_due_ms(g);
-        const enum backlog backlog = driver_backlog(&g->engine);
-        const bool is_due =
-            backlog == BACKLOG_NOW || !TAILQ_EMPTY(&g->engine.woken) || has_sockets_waiting;
-        const bool is_due_soon = backlog == BACKLOG_SOON || !LIST_EMPTY(&g->holding);
-
-        g->has_news = false;
-        if (g->rings != NULL) {
-            await_rings(g, is_due ? 0 : due_ms, is_due_soon);
-        } else {
-            if (is_due_soon && !evtimer_pending(soon, NULL)) {
-                (void)evtimer_add(soon, &(struct timeval){.tv_usec = SOON_US});
-            }
-            arm_due(&g->engine, due_ms, due, &armed_ms);
-            if (is_due) {
-                (void)event_base_loop(g->base, EVLOOP_ONCE | EVLOOP_NONBLOCK);
-            } else {
-                await_news(g, &courtesy);
-            }
-        }
-        has_sockets_waiting = io_end_turn(g->io);
-        gateway_awake(g);
-        if (!LIST_EMPTY(&g->readable_arrivals)) {
-            arrivals_serve(g);
-        }
-        if (accounts_await_dates(g)) {
-            continue;
-        }
-        connections_serve(g);
-        io_flush(g->io);
-        driver_serve(&g->engine);
-        /* The replicas work on the next writes of pipelines while the sockets are written. */
-        if (connections_advance(g)) {
-            driver_serve(&g->engine);
-        }
-        connections_serve(g);
-        passwords_serve(g->passwords);
-        if (g->log_keeper != NULL) {
-            log_keeper_serve(g->log_keeper);
-        }
-        io_flush(g->io);
-        g->last_turn_ms = clock_now_ms() - g->engine.now_ms;
+           threads_are_running(g) || !log_keeper_finish(g->log_keeper)) {
+        gateway_turn(g);
+        threads_end_turn(g);
     }
     driver_serve(&g->engine); /* The last batches free their transactions. */
 }
@@ -367,18 +466,14 @@ RESULT gateway_run(struct gateway *g, struct explain *why)
 {
     struct event *events[EVENTS_N] = {
         [EVENT_TICK] = event_new(g->base, -1, EV_PERSIST, on_tick, g),
-        [EVENT_SOON] = evtimer_new(g->base, on_soon, g),
-        [EVENT_DUE] = evtimer_new(g->base, on_due, g),
         [EVENT_TERM] = evsignal_new(g->base, SIGTERM, on_signal, g),
         [EVENT_INT] = evsignal_new(g->base, SIGINT, on_signal, g),
     };
     const struct timeval tick = {.tv_usec = TICK_US};
-    bool good = (g->passwords = passwords_start(g)) != NULL &&
-                (g->io = io_start(g->base, g->options.threads - 1, connection_report)) != NULL;
+    bool good = (g->passwords = passwords_start(g)) != NULL && threads_start(g);
 
     for (size_t i = 0; good && i < EVENTS_N; i++) {
-        good = events[i] != NULL && (i == EVENT_SOON || i == EVENT_DUE ||
-                                     event_add(events[i], i == EVENT_TICK ? &tick : NULL) == 0);
+        good = events[i] != NULL && event_add(events[i], i == EVENT_TICK ? &tick : NULL) == 0;
     }
     if (!good) {
         explain(why, "out of memory, descriptors or threads");
@@ -391,7 +486,7 @@ RESULT gateway_run(struct gateway *g, struct explain *why)
         g->health_port =
             metrics_port_open_health(g->base, g->options.health_listen, &g->proxies, on_metrics, g);
         notify_ready();
-        serve(g, events[EVENT_SOON], events[EVENT_DUE]);
+        serve(g);
         metrics_port_close(g->health_port);
         metrics_port_close(metrics);
     }

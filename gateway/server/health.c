@@ -11,6 +11,7 @@
 #include "gateway/server/health.h"
 
 #include "client/quorum.h"
+#include "gateway/engine/group.h"
 #include "gateway/server/account.h"
 #include "gateway/server/gateway.h"
 #include "os/address.h"
@@ -117,9 +118,9 @@ static void count_silent_machines(void *job)
 /* Connections without a login stay, so that the supervisor's probes get their answers. */
 static void close_connections(struct gateway *g)
 {
-    struct session *s;
+    struct session *s = NULL;
 
-    LIST_FOREACH (s, &g->engine.sessions, link) {
+    while ((s = group_next_session(&g->engine, s)) != NULL) {
         if (s->user != NULL && !s->is_killed) {
             g->engine.counters.connections_dropped++;
             s->is_killed = true;

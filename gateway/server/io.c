@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/io.h"
 
+#include "common/check.h"
 #include "gateway/server/io_internal.h"
+#include "os/clock.h"
 
 #include <stdlib.h>
 #include <sys/eventfd.h>
-#include <sys/prctl.h>
 #include <unistd.h>
 
 enum {
@@ -15,111 +16,154 @@ enum {
     TRANSFERS_NS = 2000000,
 };
 
-struct io {
-    unsigned threads_n;
-    struct io_thread threads[];
-};
+/* ---- mail ---- */
 
-static void signal_if_due(struct mailbox *m)
+static void mail_init(struct mail *m)
 {
-    if (m->is_signal_due) {
-        m->is_signal_due = false;
-        (void)eventfd_write(event_get_fd(m->signal), 1);
+    STAILQ_INIT(&m->orders);
+    STAILQ_INIT(&m->reports);
+}
+
+static bool mail_is_empty(const struct mail *m)
+{
+    return STAILQ_EMPTY(&m->orders) && STAILQ_EMPTY(&m->reports);
+}
+
+static void mail_move(struct mail *to, struct mail *from)
+{
+    STAILQ_CONCAT(&to->orders, &from->orders);
+    STAILQ_CONCAT(&to->reports, &from->reports);
+}
+
+struct mail *io_outbox(struct io_thread *from, struct io_thread *to)
+{
+    from->has_mail_to_send = true;
+    from->outboxes[to->index].to = to;
+    return &from->outboxes[to->index].mail;
+}
+
+void io_ring(struct io_thread *t)
+{
+    (void)eventfd_write(t->bell_fd, 1);
+}
+
+static void send_mail(struct outbox *box)
+{
+    struct io_thread *to = box->to;
+    bool was_waiting;
+
+    box->to = NULL;
+    (void)pthread_mutex_lock(&to->lock);
+    mail_move(&to->inbox, &box->mail);
+    was_waiting = to->is_waiting;
+    to->is_waiting = false;
+    (void)pthread_mutex_unlock(&to->lock);
+    if (was_waiting) {
+        io_ring(to);
     }
 }
 
-/* ---- on an I/O thread ---- */
-
-static void on_orders(evutil_socket_t fd, short what, void *arg)
+void io_flush(struct io_thread *t)
 {
-    struct io_thread *t = arg;
-
-    (void)what;
-    (void)eventfd_read(fd, &(eventfd_t){0});
-    for (;;) {
-        struct io_orders orders;
-        struct io_socket *s;
-
-        lock(t);
-        s = STAILQ_FIRST(&t->orders.sockets);
-        if (s == NULL) {
-            unlock(t);
-            return;
+    for (size_t i = 0; t->has_mail_to_send && i < GATEWAY_THREADS_MAX; i++) {
+        if (t->outboxes[i].to != NULL) {
+            send_mail(&t->outboxes[i]);
         }
-        STAILQ_REMOVE_HEAD(&t->orders.sockets, ordered_link);
-        s->is_ordered = false;
-        orders = s->orders;
-        s->orders = (struct io_orders){0};
-        unlock(t);
-        io_obey(s, &orders);
     }
+    t->has_mail_to_send = false;
 }
 
-static void on_rest(evutil_socket_t fd, short what, void *arg)
+static void take_orders(struct io_socket *s)
 {
-    struct io_thread *t = arg;
+    struct io_orders orders;
+
+    lock(s);
+    s->is_ordered = false;
+    orders = s->orders;
+    s->orders = (struct io_orders){0};
+    unlock(s);
+    io_obey(s, &orders);
+}
+
+static void take_report(const struct io_thread *t, struct io_socket *s)
+{
+    struct io_report r;
+
+    lock(s);
+    s->is_reported = false;
+    r = s->report;
+    s->report = (struct io_report){0};
+    unlock(s);
+    t->hooks.report(s, &r);
+    free((void *)(uintptr_t)r.input.p);
+}
+
+bool io_take_mail(struct io_thread *t)
+{
     struct io_socket *s;
+    struct mail mail;
 
-    (void)fd;
-    (void)what;
-    LIST_FOREACH (s, &t->sockets, link) {
-        stream_rest(&s->stream);
+    mail_init(&mail);
+    (void)pthread_mutex_lock(&t->lock);
+    mail_move(&mail, &t->inbox);
+    t->is_waiting = false;
+    (void)pthread_mutex_unlock(&t->lock);
+    if (mail_is_empty(&mail)) {
+        return false;
     }
+    if (t->turn.began_ns == 0) {
+        t->turn.began_ns = clock_now_ns();
+    }
+    while ((s = STAILQ_FIRST(&mail.orders)) != NULL) {
+        STAILQ_REMOVE_HEAD(&mail.orders, ordered_link);
+        take_orders(s);
+    }
+    while ((s = STAILQ_FIRST(&mail.reports)) != NULL) {
+        STAILQ_REMOVE_HEAD(&mail.reports, reported_link);
+        take_report(t, s);
+    }
+    return true;
 }
 
-static void *run(void *arg)
+/* ---- turns ---- */
+
+bool io_begin_wait(struct io_thread *t)
 {
-    struct io_thread *t = arg;
+    bool may_wait = true;
 
-    (void)prctl(PR_SET_NAME, "io");
-    for (bool is_stopping = false, has_backlog = false; !is_stopping;) {
-        (void)event_base_loop(t->base, EVLOOP_ONCE | (has_backlog ? EVLOOP_NONBLOCK : 0));
-        has_backlog = io_serve_backlogs(t);
-        signal_if_due(&t->reports);
-        lock(t);
-        is_stopping = t->is_stopping;
-        unlock(t);
+    if (t->bell != NULL) {
+        (void)pthread_mutex_lock(&t->lock);
+        t->is_waiting = may_wait = mail_is_empty(&t->inbox);
+        (void)pthread_mutex_unlock(&t->lock);
     }
-    return NULL;
+    return may_wait;
 }
 
-/* ---- on the main thread ---- */
-
-static void on_reports(evutil_socket_t fd, short what, void *arg)
+bool io_end_wait(struct io_thread *t)
 {
-    struct io_thread *t = arg;
-
-    (void)what;
-    (void)eventfd_read(fd, &(eventfd_t){0});
-    for (;;) {
-        struct io_report r;
-        struct io_socket *s;
-
-        lock(t);
-        s = STAILQ_FIRST(&t->reports.sockets);
-        if (s == NULL) {
-            unlock(t);
-            return;
-        }
-        STAILQ_REMOVE_HEAD(&t->reports.sockets, reported_link);
-        s->is_reported = false;
-        r = s->report;
-        s->report = (struct io_report){0};
-        unlock(t);
-        t->handler(s, &r);
-        free((void *)(uintptr_t)r.input.p);
+    if (t->bell != NULL) {
+        (void)io_take_mail(t);
     }
+    return io_serve_backlogs(t);
 }
+
+struct io_turn io_take_turn(struct io_thread *t)
+{
+    const struct io_turn turn = t->turn;
+
+    t->turn = (struct io_turn){0};
+    return turn;
+}
+
+/* ---- orders ---- */
 
 static void order(struct io_socket *s, struct io_orders o)
 {
-    struct io_thread *t = s->thread;
-
-    if (t->is_main) {
+    if (is_direct(s)) {
         io_obey(s, &o);
         return;
     }
-    lock(t);
+    lock(s);
     s->orders.open |= o.open;
     s->orders.output = o.output.n > 0 ? o.output : s->orders.output;
     s->orders.finish |= o.finish;
@@ -128,20 +172,19 @@ static void order(struct io_socket *s, struct io_orders o)
     s->orders.close |= o.close;
     if (!s->is_ordered) {
         s->is_ordered = true;
-        t->orders.is_signal_due |= STAILQ_EMPTY(&t->orders.sockets);
-        STAILQ_INSERT_TAIL(&t->orders.sockets, s, ordered_link);
+        STAILQ_INSERT_TAIL(&io_outbox(s->owner, s->thread)->orders, s, ordered_link);
     }
-    unlock(t);
+    unlock(s);
 }
 
-void io_open(struct io *io, struct io_socket *s, struct stream stream)
+void io_open(struct io_socket *s, struct io_thread *owner, struct io_thread *thread,
+             struct stream stream)
 {
-    s->thread = io->threads;
-    for (struct io_thread *t = io->threads; t < io->threads + io->threads_n; t++) {
-        s->thread = t->sockets_n < s->thread->sockets_n ? t : s->thread;
-    }
-    s->thread->sockets_n++;
+    s->owner = owner;
+    s->thread = thread;
     s->stream = stream;
+    s->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+    atomic_fetch_add(&thread->sockets_n, 1);
     order(s, (struct io_orders){.open = true});
 }
 
@@ -150,11 +193,11 @@ void io_read(struct io_socket *s, size_t room)
 {
     bool was_paused;
 
-    lock(s->thread);
+    lock(s);
     s->granted = room < IO_READ_MAX ? room : IO_READ_MAX;
     was_paused = s->is_paused;
     s->is_paused = false;
-    unlock(s->thread);
+    unlock(s);
     if (was_paused) {
         order(s, (struct io_orders){.resume = true});
     }
@@ -164,10 +207,10 @@ bool io_was_kept_waiting(struct io_socket *s)
 {
     bool was_late;
 
-    lock(s->thread);
+    lock(s);
     was_late = s->is_handshake_late;
     s->is_handshake_late = s->is_handshake_queued;
-    unlock(s->thread);
+    unlock(s);
     return was_late;
 }
 
@@ -188,118 +231,124 @@ void io_finish(struct io_socket *s)
 
 void io_close(struct io_socket *s)
 {
-    s->thread->sockets_n--;
     order(s, (struct io_orders){.close = true});
 }
 
-bool io_end_turn(struct io *io)
+void io_limit_reads(struct io_thread *owner, size_t bytes)
 {
-    return io->threads[0].is_main && io_serve_backlogs(&io->threads[0]);
-}
-
-void io_limit_reads(struct io *io, size_t bytes)
-{
-    for (unsigned i = 0; i < io->threads_n; i++) {
-        atomic_store_explicit(&io->threads[i].read_max, bytes, memory_order_relaxed);
+    if (atomic_load_explicit(&owner->read_max, memory_order_relaxed) != bytes) {
+        atomic_store_explicit(&owner->read_max, bytes, memory_order_relaxed);
     }
 }
 
-void io_flush(struct io *io)
+/* ---- moves ---- */
+
+bool io_can_move(const struct io_socket *s)
 {
-    for (unsigned i = 0; i < io->threads_n; i++) {
-        signal_if_due(&io->threads[i].orders);
+    return !s->is_handshaking && !s->is_closed;
+}
+
+unsigned io_thread_index(const struct io_socket *s)
+{
+    return s->thread->index;
+}
+
+void io_move(struct io_socket *s, struct io_thread *thread)
+{
+    CHECK(io_can_move(s) && !s->is_ordered && !s->is_reported);
+    atomic_fetch_sub(&s->thread->sockets_n, 1);
+    atomic_fetch_add(&thread->sockets_n, 1);
+    io_change_thread(s, thread);
+}
+
+void io_set_owner(struct io_socket *s, struct io_thread *owner)
+{
+    CHECK(!s->is_ordered && !s->is_reported);
+    s->owner = owner;
+}
+
+/* ---- threads ---- */
+
+static void on_bell(evutil_socket_t fd, short what, void *arg)
+{
+    const struct io_thread *t = arg;
+
+    (void)what;
+    (void)eventfd_read(fd, &(eventfd_t){0});
+    t->hooks.woken(t->hooks.context);
+}
+
+static void on_rest(evutil_socket_t fd, short what, void *arg)
+{
+    struct io_thread *t = arg;
+    struct io_socket *s;
+
+    (void)fd;
+    (void)what;
+    LIST_FOREACH (s, &t->sockets, link) {
+        stream_rest(&s->stream);
     }
 }
 
-static bool mailbox_open(struct mailbox *m, struct event_base *base, event_callback_fn on_signal,
-                         struct io_thread *t)
+static bool open_bell(struct io_thread *t)
 {
-    int fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-
-    if (fd < 0) {
-        return false;
+    t->bell_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (t->bell_fd >= 0) {
+        t->bell = event_new(t->base, t->bell_fd, EV_READ | EV_PERSIST, on_bell, t);
     }
-    STAILQ_INIT(&m->sockets);
-    m->signal = event_new(base, fd, EV_READ | EV_PERSIST, on_signal, t);
-    if (m->signal == NULL) {
-        (void)close(fd);
-        return false;
-    }
-    return event_add(m->signal, NULL) == 0;
+    return t->bell != NULL && event_add(t->bell, NULL) == 0;
 }
 
-static void mailbox_close(struct mailbox *m)
+struct io_thread *io_thread_new(struct event_base *base, unsigned index,
+                                const struct io_hooks *hooks)
 {
-    if (m->signal != NULL) {
-        int fd = event_get_fd(m->signal);
+    struct io_thread *t = calloc(1, sizeof(*t));
 
-        event_free(m->signal);
-        (void)close(fd);
+    if (t == NULL) {
+        return NULL;
     }
-}
-
-static bool thread_start(struct io_thread *t, struct event_base *main)
-{
+    t->hooks = *hooks;
+    t->base = base;
+    t->index = index;
+    t->bell_fd = -1;
+    t->read_max = IO_READ_MAX;
+    t->handshakes.limit_ns = HANDSHAKES_NS;
+    t->transfers.limit_ns = TRANSFERS_NS;
+    TAILQ_INIT(&t->handshakes.sockets);
+    TAILQ_INIT(&t->transfers.sockets);
+    mail_init(&t->inbox);
+    for (size_t i = 0; i < GATEWAY_THREADS_MAX; i++) {
+        mail_init(&t->outboxes[i].mail);
+    }
     (void)pthread_mutex_init(&t->lock, NULL);
-    t->base = t->is_main ? main : event_base_new();
-    t->rest = t->base == NULL ? NULL : event_new(t->base, -1, EV_PERSIST, on_rest, t);
-    if (t->rest == NULL || event_add(t->rest, &(struct timeval){.tv_usec = REST_US}) != 0) {
-        return false;
+    t->rest = event_new(base, -1, EV_PERSIST, on_rest, t);
+    if (t->rest == NULL || event_add(t->rest, &(struct timeval){.tv_usec = REST_US}) != 0 ||
+        (hooks->woken != NULL && !open_bell(t))) {
+        io_thread_free(t);
+        return NULL;
     }
-    t->is_running = !t->is_main && mailbox_open(&t->orders, t->base, on_orders, t) &&
-                    mailbox_open(&t->reports, main, on_reports, t) &&
-                    pthread_create(&t->thread, NULL, run, t) == 0;
-    return t->is_main || t->is_running;
+    return t;
 }
 
-static void thread_stop(struct io_thread *t)
+void io_thread_free(struct io_thread *t)
 {
-    if (t->is_running) {
-        lock(t);
-        t->is_stopping = true;
-        unlock(t);
-        t->orders.is_signal_due = true;
-        signal_if_due(&t->orders);
-        (void)pthread_join(t->thread, NULL);
+    if (t == NULL) {
+        return;
     }
-    mailbox_close(&t->orders);
-    mailbox_close(&t->reports);
+    if (t->bell != NULL) {
+        event_free(t->bell);
+    }
+    if (t->bell_fd >= 0) {
+        (void)close(t->bell_fd);
+    }
     if (t->rest != NULL) {
         event_free(t->rest);
     }
-    if (!t->is_main && t->base != NULL) {
-        event_base_free(t->base);
-    }
     (void)pthread_mutex_destroy(&t->lock);
+    free(t);
 }
 
-struct io *io_start(struct event_base *main, unsigned threads_n, io_handler *handler)
+size_t io_sockets_n(const struct io_thread *t)
 {
-    const unsigned loops_n = threads_n == 0 ? 1 : threads_n;
-    struct io *io = calloc(1, sizeof(*io) + loops_n * sizeof(io->threads[0]));
-
-    while (io != NULL && io->threads_n < loops_n) {
-        struct io_thread *t = &io->threads[io->threads_n++];
-
-        t->handler = handler;
-        t->is_main = threads_n == 0;
-        t->read_max = IO_READ_MAX;
-        t->handshakes.limit_ns = HANDSHAKES_NS;
-        t->transfers.limit_ns = TRANSFERS_NS;
-        TAILQ_INIT(&t->handshakes.sockets);
-        TAILQ_INIT(&t->transfers.sockets);
-        if (!thread_start(t, main)) {
-            io_stop(io);
-            return NULL;
-        }
-    }
-    return io;
-}
-
-void io_stop(struct io *io)
-{
-    for (unsigned i = 0; io != NULL && i < io->threads_n; i++) {
-        thread_stop(&io->threads[i]);
-    }
-    free(io);
+    return atomic_load(&t->sockets_n);
 }

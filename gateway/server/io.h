@@ -3,9 +3,9 @@
 #define GATEWAY_SERVER_IO_H
 
 /*
- * GW-25: reads, writes and encrypts the sockets of clients, on I/O threads if there are any, and
- * else on the main loop. The main thread gives orders and gets reports. An I/O thread touches
- * nothing but its sockets and the bytes that it was told to write.
+ * GW-25: reads, writes and encrypts the sockets of clients. Any thread of the gateway can do that.
+ * A socket's owner is the thread of its connection's engine, which gives orders and gets reports.
+ * The socket's thread touches nothing but the socket and the bytes that it was told to write.
  */
 
 #include "gateway/server/stream.h"
@@ -13,6 +13,7 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 
+#include <pthread.h>
 #include <sys/queue.h>
 
 enum { IO_READ_MAX = 64 << 10 };
@@ -39,7 +40,7 @@ struct io_orders {
 
 /* All of it is private to io.c and io_socket.c. */
 struct io_socket {
-    struct io_thread *thread;
+    struct io_thread *thread, *owner;
     /* Of the thread. */
     LIST_ENTRY(io_socket) link;
     struct stream stream;
@@ -49,10 +50,10 @@ struct io_socket {
     } read, write;
     struct bytes output;
     size_t room;
-    bool is_handshaking, is_broken, has_shaken;
+    bool is_handshaking, is_broken, has_shaken, is_closed;
     TAILQ_ENTRY(io_socket) backlog_link;
     short backlog_events; /* EV_READ and EV_WRITE for which its turn has not come yet */
-    /* Under the thread's lock. */
+    pthread_mutex_t lock; /* for the rest */
     STAILQ_ENTRY(io_socket) ordered_link, reported_link;
     bool is_ordered, is_reported;
     bool is_paused; /* No event will make it read, so io_read has to. */
@@ -62,23 +63,58 @@ struct io_socket {
     struct io_report report;
 };
 
-/* Runs on the main thread, also from within an order, and so must give none. */
+/* Runs on the socket's owner, also from within an order, and so must give none. */
 typedef void io_handler(struct io_socket *s, const struct io_report *r);
 
-/* NULL: out of memory, descriptors or threads. */
-struct io *io_start(struct event_base *main, unsigned threads_n, io_handler *handler);
-/* After all sockets are closed. NULL is allowed. */
-void io_stop(struct io *io);
-/* GW-55: ends a turn of the main loop, and serves sockets that earlier ones have had no time for.
- * Returns whether some are still waiting. */
-bool io_end_turn(struct io *io);
-/* No read is longer than this, whatever its room. */
-void io_limit_reads(struct io *io, size_t bytes);
-/* Wakes the threads that have new orders. */
-void io_flush(struct io *io);
+struct io_hooks {
+    io_handler *report;
+    void (*woken)(void *context); /* by io_ring; NULL in a gateway of one thread */
+    void *context;
+};
 
-/* Takes the stream over, for the thread with the fewest. `s` is all zero. */
-void io_open(struct io *io, struct io_socket *s, struct stream stream);
+/* What a thread has done for its sockets in one turn. */
+struct io_turn {
+    uint64_t began_ns; /* 0: nothing */
+    uint32_t reads_n;
+};
+
+/* ---- threads ---- */
+
+/* `index` is below GATEWAY_THREADS_MAX. NULL: out of memory or descriptors. */
+struct io_thread *io_thread_new(struct event_base *base, unsigned index,
+                                const struct io_hooks *hooks);
+/* When it has no sockets. NULL is allowed. */
+void io_thread_free(struct io_thread *t);
+/* Any thread may call these two. */
+void io_ring(struct io_thread *t);
+size_t io_sockets_n(const struct io_thread *t);
+
+/* Before the thread's event loop waits. False: there is mail, so it must not. */
+bool io_begin_wait(struct io_thread *t);
+/* After the loop has run. It takes the mail, and serves sockets that earlier turns have had no time
+ * for (GW-55). Returns whether some are still waiting. */
+bool io_end_wait(struct io_thread *t);
+/* Carries out the orders and reports that have come. Returns whether there were any. */
+bool io_take_mail(struct io_thread *t);
+/* Sends the thread's orders and reports. */
+void io_flush(struct io_thread *t);
+struct io_turn io_take_turn(struct io_thread *t);
+/* No read for this owner is longer than this, whatever its room. */
+void io_limit_reads(struct io_thread *owner, size_t bytes);
+
+/* ---- while all threads are paused, and no mail is under way ---- */
+
+/* False while it shakes hands, and after its end. */
+bool io_can_move(const struct io_socket *s);
+unsigned io_thread_index(const struct io_socket *s);
+void io_move(struct io_socket *s, struct io_thread *thread);
+void io_set_owner(struct io_socket *s, struct io_thread *owner);
+
+/* ---- for the owner of a socket ---- */
+
+/* Takes the stream over. `s` is all zero. */
+void io_open(struct io_socket *s, struct io_thread *owner, struct io_thread *thread,
+             struct stream stream);
 /* Reads once, at most `room` bytes, when there are some. One read is under way at a time. */
 void io_read(struct io_socket *s, size_t room);
 /* Whether its handshake is waiting for its turn, or has done so since the last call. */

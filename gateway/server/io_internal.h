@@ -2,11 +2,11 @@
 #ifndef GATEWAY_SERVER_IO_INTERNAL_H
 #define GATEWAY_SERVER_IO_INTERNAL_H
 
-/* What io.c, which has the threads, shares with io_socket.c, which runs on them. */
+/* What io.c, which passes orders and reports between threads, shares with io_socket.c. */
 
+#include "gateway/engine/settings.h"
 #include "gateway/server/io.h"
 
-#include <pthread.h>
 #include <stdatomic.h>
 
 /* The sockets whose events have come when the time of a turn was used up. */
@@ -15,48 +15,65 @@ struct backlog {
     uint64_t used_ns, limit_ns;
 };
 
-/* Sockets that one thread hands to another. */
-struct mailbox {
-    STAILQ_HEAD(, io_socket) sockets; /* under the lock */
-    struct event *signal;             /* of an eventfd, on the receiver's loop */
-    bool is_signal_due;               /* of the sender */
+/* Sockets that have news for one thread. */
+struct mail {
+    STAILQ_HEAD(, io_socket) orders, reports;
 };
 
 struct io_thread {
-    io_handler *handler;
-    bool is_main; /* Orders and reports then are plain calls. */
+    struct io_hooks hooks;
     struct event_base *base;
+    unsigned index;
+    atomic_size_t sockets_n;
+    atomic_size_t read_max; /* for the sockets of its engine's connections */
+
     pthread_mutex_t lock;
-    struct mailbox orders, reports;
-    bool is_stopping; /* under the lock */
-    /* Of the main thread. */
-    pthread_t thread;
-    bool is_running;
-    size_t sockets_n;
-    /* Of the thread. */
+    struct mail inbox;  /* under the lock */
+    bool is_waiting;    /* under the lock: only its bell makes it look at the inbox */
+    struct event *bell; /* of an eventfd; NULL in a gateway of one thread */
+    int bell_fd;
+
+    /* Mail is collected during a turn, so that a thread takes another's lock only once. */
+    struct outbox {
+        struct io_thread *to; /* NULL: it is empty. */
+        struct mail mail;
+    } outboxes[GATEWAY_THREADS_MAX];
+    bool has_mail_to_send;
+
     struct event *rest;
     LIST_HEAD(, io_socket) sockets;
     struct backlog handshakes, transfers;
-    atomic_size_t read_max; /* The main thread writes it. */
+    struct io_turn turn;
     uint8_t input[IO_READ_MAX];
 };
 
-static inline void lock(struct io_thread *t)
+/* Orders and reports are plain calls if one thread has both the socket and its connection. */
+static inline bool is_direct(const struct io_socket *s)
 {
-    if (!t->is_main) {
-        (void)pthread_mutex_lock(&t->lock);
+    return s->thread == s->owner;
+}
+
+static inline void lock(struct io_socket *s)
+{
+    if (!is_direct(s)) {
+        (void)pthread_mutex_lock(&s->lock);
     }
 }
 
-static inline void unlock(struct io_thread *t)
+static inline void unlock(struct io_socket *s)
 {
-    if (!t->is_main) {
-        (void)pthread_mutex_unlock(&t->lock);
+    if (!is_direct(s)) {
+        (void)pthread_mutex_unlock(&s->lock);
     }
 }
 
-/* Both run on the socket's thread. The second returns whether sockets still wait for their turn. */
+/* io.c: the mail that `from` sends to `to` with its next io_flush. */
+struct mail *io_outbox(struct io_thread *from, struct io_thread *to);
+
+/* These run on the socket's thread. The second returns whether sockets still wait for a turn. */
 void io_obey(struct io_socket *s, const struct io_orders *o);
 bool io_serve_backlogs(struct io_thread *t);
+/* While both threads are paused. */
+void io_change_thread(struct io_socket *s, struct io_thread *to);
 
 #endif

@@ -25,10 +25,8 @@ static void merge_report(struct io_report *to, const struct io_report *r)
 
 static void report(struct io_socket *s, struct io_report r)
 {
-    struct io_thread *t = s->thread;
-
-    if (t->is_main) {
-        t->handler(s, &r);
+    if (is_direct(s)) {
+        s->owner->hooks.report(s, &r);
         return;
     }
     if (r.input.n > 0) {
@@ -38,14 +36,13 @@ static void report(struct io_socket *s, struct io_report r)
         r.input = copy == NULL ? (struct bytes){0}
                                : (struct bytes){memcpy(copy, r.input.p, r.input.n), r.input.n};
     }
-    lock(t);
+    lock(s);
     merge_report(&s->report, &r);
     if (!s->is_reported) {
         s->is_reported = true;
-        t->reports.is_signal_due |= STAILQ_EMPTY(&t->reports.sockets);
-        STAILQ_INSERT_TAIL(&t->reports.sockets, s, reported_link);
+        STAILQ_INSERT_TAIL(&io_outbox(s->thread, s->owner)->reports, s, reported_link);
     }
-    unlock(t);
+    unlock(s);
 }
 
 /* False: the socket cannot be watched. */
@@ -76,12 +73,12 @@ static void watch(struct io_socket *s, struct io_interest *i, bool on)
     }
 }
 
-/* Only while no read is under way, and the main thread does not know that yet. */
+/* Only while no read is under way, and the owner does not know that yet. */
 static void pause_reading(struct io_socket *s)
 {
-    lock(s->thread);
+    lock(s);
     s->is_paused = true;
-    unlock(s->thread);
+    unlock(s);
 }
 
 static void shake_hands(struct io_socket *s)
@@ -106,11 +103,11 @@ static void shake_hands(struct io_socket *s)
 static bool take_room(struct io_socket *s)
 {
     if (s->room == 0) {
-        lock(s->thread);
+        lock(s);
         s->room = s->granted;
         s->granted = 0;
         s->is_paused |= s->room == 0;
-        unlock(s->thread);
+        unlock(s);
     }
     return s->room > 0;
 }
@@ -118,7 +115,7 @@ static bool take_room(struct io_socket *s)
 /* Reads the socket once, so that no client keeps the others waiting. */
 static void receive(struct io_socket *s, bool is_probe)
 {
-    const size_t most = atomic_load_explicit(&s->thread->read_max, memory_order_relaxed);
+    const size_t most = atomic_load_explicit(&s->owner->read_max, memory_order_relaxed);
     uint8_t *input = s->thread->input;
     enum stream_result result;
     size_t n = 0;
@@ -132,6 +129,7 @@ static void receive(struct io_socket *s, bool is_probe)
         break_off(s);
     } else if (result == STREAM_DONE || result == STREAM_ENDED || is_probe) {
         s->room = 0;
+        s->thread->turn.reads_n++;
         if (result == STREAM_DONE && stream_has_pending(&s->stream)) {
             pause_reading(s);
         }
@@ -171,6 +169,9 @@ static void serve_socket(struct io_socket *s, short what)
     struct backlog *b = backlog_of(s);
     const uint64_t began_ns = clock_now_ns();
 
+    if (s->thread->turn.began_ns == 0) {
+        s->thread->turn.began_ns = began_ns;
+    }
     if (s->is_handshaking) {
         s->has_shaken = true;
         shake_hands(s);
@@ -187,10 +188,10 @@ static void serve_socket(struct io_socket *s, short what)
 
 static void note_handshake_waits(struct io_socket *s, bool waits)
 {
-    lock(s->thread);
+    lock(s);
     s->is_handshake_late = true;
     s->is_handshake_queued = waits;
-    unlock(s->thread);
+    unlock(s);
 }
 
 static void on_event(evutil_socket_t fd, short what, void *arg)
@@ -251,14 +252,31 @@ bool io_serve_backlogs(struct io_thread *t)
     return serve_backlog(&t->transfers) || has_handshakes;
 }
 
-static void open_socket(struct io_socket *s)
+static void join_thread(struct io_socket *s)
 {
     struct io_thread *t = s->thread;
 
     LIST_INSERT_HEAD(&t->sockets, s, link);
-    s->is_handshaking = s->stream.ssl != NULL;
     (void)event_assign(&s->read.event, t->base, s->stream.fd, EV_READ | EV_PERSIST, on_event, s);
     (void)event_assign(&s->write.event, t->base, s->stream.fd, EV_WRITE | EV_PERSIST, on_event, s);
+}
+
+static void leave_thread(struct io_socket *s)
+{
+    (void)event_del(&s->read.event);
+    (void)event_del(&s->write.event);
+    s->read.is_on = s->write.is_on = false;
+    if (s->backlog_events != 0) {
+        TAILQ_REMOVE(&backlog_of(s)->sockets, s, backlog_link);
+        s->backlog_events = 0;
+    }
+    LIST_REMOVE(s, link);
+}
+
+static void open_socket(struct io_socket *s)
+{
+    s->is_handshaking = s->stream.ssl != NULL;
+    join_thread(s);
     if (s->stream.ring != NULL) {
         ring_socket_set_handler(s->stream.ring, on_event, s);
     }
@@ -267,13 +285,10 @@ static void open_socket(struct io_socket *s)
 
 static void close_socket(struct io_socket *s)
 {
-    (void)event_del(&s->read.event);
-    (void)event_del(&s->write.event);
-    if (s->backlog_events != 0) {
-        TAILQ_REMOVE(&backlog_of(s)->sockets, s, backlog_link);
-    }
-    LIST_REMOVE(s, link);
+    leave_thread(s);
     stream_close(&s->stream);
+    s->is_closed = true;
+    atomic_fetch_sub(&s->thread->sockets_n, 1);
     report(s, (struct io_report){.is_closed = true});
 }
 
@@ -283,6 +298,21 @@ static void report_readable(struct io_socket *s)
         ring_socket_activate(s->stream.ring);
     } else {
         event_active(&s->read.event, EV_READ, 0);
+    }
+}
+
+/* The kernel announces a socket's events again, but not the bytes that TLS holds. */
+void io_change_thread(struct io_socket *s, struct io_thread *to)
+{
+    const bool reads = s->read.is_on, writes = s->write.is_on;
+
+    leave_thread(s);
+    s->thread = to;
+    join_thread(s);
+    watch(s, &s->read, reads);
+    watch(s, &s->write, writes);
+    if (reads && !s->is_broken && stream_has_pending(&s->stream)) {
+        report_readable(s);
     }
 }
 

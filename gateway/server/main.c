@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado-gateway: lets Redis clients use an Avocado cluster. */
+#include "common/arithmetic.h"
 #include "daemons/enroll/private.h"
 #include "gateway/commands/commands.h"
 #include "gateway/commands/server/categories.h"
@@ -18,6 +19,7 @@
 #include "os/log_queue.h"
 #include "os/options.h"
 #include "os/password.h"
+#include "os/quota.h"
 #include "trusted/config/gateway_users.h"
 
 #include <stdlib.h>
@@ -221,6 +223,16 @@ static uint32_t surplus_possible(const struct gateway_options *o)
     return SURPLUS_MIN + all - o->connections_max;
 }
 
+/* The other half of the cores is for the node that usually shares the machine. With fewer than
+ * four, handing requests over would cost more than it gains. */
+static uint32_t default_threads(const struct gateway_options *o)
+{
+    enum { CORES_MIN = 4 };
+    const uint32_t cores = o->io == GATEWAY_IO_RING ? 1 : quota_usable_cores();
+
+    return cores < CORES_MIN ? 1 : (uint32_t)lesser(cores / 2, GATEWAY_THREADS_MAX);
+}
+
 static enum err take_rings(struct gateway *g, struct explain *why)
 {
     char text[HANDOVER_WHY] = "out of memory";
@@ -263,6 +275,9 @@ int main(int argc, char **argv)
 
     if (code != OPTIONS_RUN) {
         return code;
+    }
+    if (options.threads == 0) {
+        options.threads = default_threads(&options);
     }
     if (options.listen_n == 0) {
         options.listen[options.listen_n++] = "127.0.0.1:6379";

@@ -3,6 +3,7 @@
 
 #include "common/hex.h"
 #include "gateway/commands/server/stats.h"
+#include "gateway/engine/group.h"
 #include "gateway/forward/forward.h"
 #include "gateway/resp/word.h"
 #include "gateway/server/listener.h"
@@ -30,10 +31,10 @@ static json_t *histogram(const struct latency *l)
 
 static json_t *counters_json(struct gateway *g)
 {
-    struct engine_counters *n = &g->engine.counters;
+    struct engine_counters counters, *n = &counters;
     json_t *all = json_object();
 
-    n->buffer_bytes = g->engine.allocator.used;
+    group_sum_counters(&g->engine, n);
     n->buffer_limit = g->engine.memory_max;
     n->connections_limit = g->options.connections_max;
     n->slowlog_entries = g->engine.slow_entries_n;
@@ -80,7 +81,7 @@ static int compare_connections(const void *left, const void *right)
 static struct user_totals *count_users(const struct engine *e, size_t *ret_n)
 {
     struct user_totals *all;
-    const struct session *s;
+    const struct session *s = NULL;
     const struct user *u;
     size_t n = 1;
 
@@ -94,10 +95,10 @@ static struct user_totals *count_users(const struct engine *e, size_t *ret_n)
     LIST_FOREACH (u, &e->users, link) {
         all[n++].user = u;
     }
-    LIST_FOREACH (s, &e->sessions, link) {
+    while ((s = group_next_session(e, s)) != NULL) {
         size_t i = 0;
 
-        while (i < n && all[i].user != s->user) {
+        while (i < n && all[i].user != session_original_user(s)) {
             i++;
         }
         all[i].connections++;
@@ -141,9 +142,11 @@ static json_t *users_json(const struct engine *e)
 
 void report_write_metrics(struct gateway *g, const struct metrics *m)
 {
-    json_t *reports = json_pack("{s:{s:o,s:o,s:o}}", "", "counters", counters_json(g), "commands",
-                                commands_json(&g->engine), "users", users_json(&g->engine));
+    json_t *reports;
 
+    group_pause(&g->engine);
+    reports = json_pack("{s:{s:o,s:o,s:o}}", "", "counters", counters_json(g), "commands",
+                        commands_json(&g->engine), "users", users_json(&g->engine));
     metrics_gateways(m, reports);
     json_decref(reports);
 }
@@ -231,6 +234,7 @@ static json_t *report_json(struct gateway *g, json_t *keys)
 {
     const struct engine *e = &g->engine;
 
+    group_pause(e);
     return json_pack("{s:o*,s:s,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "name", report_name(g), "version",
                      AVOCADO_VERSION, "uptime_ms", number(e->now_ms - e->began_ms), "cpu_us",
                      number(e->cpu_clock_us()), "counters", counters_json(g), "commands",

@@ -46,6 +46,7 @@ void aim_subscribers(struct swarm *s, struct prng *p, enum level level);
 void aim_slow_disks(struct swarm *s, struct prng *p, enum level level);
 void aim_full_disk(struct swarm *s, struct prng *p, enum level level);
 void aim_busy_disks(struct swarm *s, struct prng *p, enum level level);
+void aim_engines(struct swarm *s, struct prng *p, enum level level);
 void aim_revocations(struct swarm *s, struct prng *p, enum level level);
 
 void aim_answers(struct swarm *s, struct prng *p, enum level level);

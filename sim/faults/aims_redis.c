@@ -160,6 +160,21 @@ void aim_revocations(struct swarm *s, struct prng *p, enum level level)
     s->redis.favored = FORM_BLOCKS;
 }
 
+/* GW-69 to GW-73. Tracking would keep all connections at the main engine for most of a run. */
+void aim_engines(struct swarm *s, struct prng *p, enum level level)
+{
+    struct redis_swarm *d = &s->redis;
+
+    draw_run(s, p, level);
+    d->gateways_n = (uint32_t)PICK(p, 1, 1, 2);
+    d->extras_n = (uint32_t)PICK(p, 1, d->gateways_n);
+    d->move_chance = (uint32_t)PICK(p, 50, 200, 500);
+    d->tracking_chance = (uint32_t)PICK(p, 0, 0, 0, 200);
+    if (prng_chance(p, 1, 3)) {
+        add_revocations(d);
+    }
+}
+
 /* Makes several gateways write the same two keys. */
 static void share_keys(struct redis_swarm *d, struct prng *p)
 {

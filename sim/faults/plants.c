@@ -415,6 +415,10 @@ const struct plant plants[] = {
      GATEWAY_PLANT_LARGE_STAYS_DIRECT, false, true},
     {"gateway-rights-stale", "a queued or blocked command keeps the rights that it arrived with", 0,
      GATEWAY_PLANT_RIGHTS_STALE, false, true},
+    {"gateway-move-reorders", "a connection's steps change their order when it moves", 0,
+     GATEWAY_PLANT_MOVE_REORDERS, false, true},
+    {"gateway-twin-rights-stale", "an extra engine keeps the rights that a user has lost", 0,
+     GATEWAY_PLANT_TWIN_RIGHTS_STALE, false, true},
     {"gateway-snapshot-grows", "a long step is evaluated on a snapshot, and may then write", 0,
      GATEWAY_PLANT_SNAPSHOT_GROWS, false, true},
     {"forwarding-commits-unclaimed", "an executor commits before its CLAIM is acknowledged", 0,
@@ -591,13 +595,3 @@ const struct plant plants[] = {
 };
 
 const size_t plants_n = sizeof(plants) / sizeof(plants[0]);
-
-const struct plant *plant_find(const char *name)
-{
-    for (size_t i = 0; i < plants_n; i++) {
-        if (strcmp(plants[i].name, name) == 0) {
-            return &plants[i];
-        }
-    }
-    return NULL;
-}

@@ -7,6 +7,8 @@
 #include "common/plant.h"
 #include "sim/run.h"
 
+#include <string.h>
+
 /* Those of the simulator's own parts; the machines' are enum abd_plant and enum replica_plant. */
 enum sim_plant {
     SIM_PLANT_MEMORYLESS_VOTER = PLANTS_OF_SIM,
@@ -34,6 +36,14 @@ extern const struct plant plants[];
 extern const size_t plants_n;
 
 /* NULL: no such plant. */
-const struct plant *plant_find(const char *name);
+static inline const struct plant *plant_find(const char *name)
+{
+    for (size_t i = 0; i < plants_n; i++) {
+        if (strcmp(plants[i].name, name) == 0) {
+            return &plants[i];
+        }
+    }
+    return NULL;
+}
 
 #endif

@@ -2,6 +2,7 @@
 #include "sim/gateway/proxy.h"
 
 #include "client/txn/txn.h"
+#include "common/arithmetic.h"
 #include "common/hex.h"
 #include "gateway/commands/commands.h"
 #include "gateway/commands/server/usage.h"
@@ -10,8 +11,9 @@
 #include "gateway/engine/admission.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/group.h"
 #include "gateway/resp/word.h"
-#include "sim/gateway/sim_client.h"
+#include "sim/gateway/proxy_internal.h"
 #include "sim/gateway/socket.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
@@ -31,39 +33,12 @@ enum {
     LAST_TURNS_MAX = 100000,
 };
 
-struct page_search {
-    struct scan scan; /* It comes first, so that the scan leads back here. */
-    uint8_t start[KEY_SPACE_HEAD_LEN];
-    bool is_running, has_found, is_empty;
-};
-
-struct proxy {
-    struct run *run;
-    struct proxy_config config;
-    struct sim_client_system system;
-    struct prng prng;
-    struct engine engine;
-    struct driver_user user;
-    struct session *sessions;
-    struct memory memory;
-    struct reply requests;
-    struct page_search pages;
-    uint64_t turn_at_ns, tick_at_ns;
-    uint64_t cut_until_ns;
-    uint32_t cut_hosts;
-    uint64_t paused_until_ns;
-    uint64_t computed_ns; /* It has computed for so long in the present turn. */
-    uint64_t stall_ns;    /* The next turn takes so long before it sends its requests. */
-    uint64_t completed;   /* requests whose time it has spent */
-    int64_t skew_us;
-};
-
 /* The gateway whose code is running. The engine's clock takes no argument. */
 static struct proxy *running;
 
 /* ---- the event loop ---- */
 
-static void read_clock(struct proxy *p, uint64_t now_ns)
+void proxy_read_clock(struct proxy *p, uint64_t now_ns)
 {
     sim_client_enter(&p->system);
     p->system.now_ns = now_ns;
@@ -86,7 +61,7 @@ static void draw_skew(struct proxy *p)
     p->skew_us = most_us == 0 ? 0 : (int64_t)prng_below(&p->prng, 2 * most_us) - (int64_t)most_us;
 }
 
-static void wake_at(struct proxy *p, uint64_t at_ns)
+void proxy_wake_at(struct proxy *p, uint64_t at_ns)
 {
     at_ns = at_ns < p->run->world.now_ns ? p->run->world.now_ns : at_ns;
     at_ns = at_ns < p->paused_until_ns ? p->paused_until_ns : at_ns;
@@ -100,7 +75,7 @@ void proxy_notice(struct proxy *p, uint8_t end)
 {
     (void)end;
     p->user.is_due = true;
-    wake_at(p, 0);
+    proxy_wake_at(p, 0);
 }
 
 static void serve_sessions(struct proxy *p)
@@ -190,7 +165,7 @@ void proxy_pause(struct proxy *p, uint64_t until_ns)
 {
     p->paused_until_ns = until_ns;
     p->turn_at_ns = UINT64_MAX;
-    wake_at(p, until_ns);
+    proxy_wake_at(p, until_ns);
 }
 
 void proxy_stall(struct proxy *p, uint64_t ns)
@@ -233,7 +208,7 @@ static void plan_next_turn(struct proxy *p)
     if (p->system.stalled_until_ns > now_ns && p->system.stalled_until_ns < at_ns) {
         at_ns = p->system.stalled_until_ns;
     }
-    wake_at(p, at_ns);
+    proxy_wake_at(p, at_ns);
 }
 
 void proxy_event(struct proxy *p, const struct event *e)
@@ -241,12 +216,14 @@ void proxy_event(struct proxy *p, const struct event *e)
     if (p == NULL || e->at_ns != p->turn_at_ns) {
         return;
     }
-    read_clock(p, e->at_ns);
+    proxy_read_clock(p, e->at_ns);
     sim_client_follow(p->user.client, p->run, p->config.end);
     if (e->at_ns >= p->tick_at_ns) {
         p->tick_at_ns = e->at_ns + TICK_MS * MS;
         p->user.is_due = true;
-        driver_tick(&p->user, true);
+        if (p->main == NULL) {
+            driver_tick(&p->user, true);
+        }
     }
     draw_faults(p);
     if (p->config.before_turn != NULL) {
@@ -264,8 +241,11 @@ void proxy_event(struct proxy *p, const struct event *e)
     p->turn_at_ns = UINT64_MAX;
     p->user.is_due |= sim_client_is_due(p->user.client);
     plan_next_turn(p);
+    if (engine_has_company(&p->engine)) {
+        proxy_end_group_turn(p);
+    }
     if (p->config.after_turn != NULL) {
-        p->config.after_turn(p->run, p);
+        p->config.after_turn(p->run, p->main != NULL ? p->main : p);
     }
 }
 
@@ -284,7 +264,9 @@ static void sha1_text(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
 
 static void on_connected(struct driver_user *d)
 {
-    driver_tick(d, true);
+    if (d->user.original == NULL) {
+        driver_tick(d, true);
+    }
 }
 
 /* The nodes' reports travel over control connections, which are not simulated. */
@@ -333,7 +315,7 @@ struct proxy *proxy_open(struct run *r, const struct proxy_config *config)
         p->engine.secret[i] = (uint8_t)prng_u64(&p->prng);
     }
     draw_skew(p);
-    read_clock(p, r->world.now_ns);
+    proxy_read_clock(p, r->world.now_ns);
     engine_init(&p->engine, &redis_commands);
     p->user.user.name = "default";
     p->user.user.habits = config->habits;
@@ -350,16 +332,19 @@ struct proxy *proxy_open(struct run *r, const struct proxy_config *config)
     p->memory = (struct memory){.allocator = &p->engine.allocator, .limit = SIZE_MAX};
     p->requests.buffer.memory = &p->memory;
     p->turn_at_ns = UINT64_MAX;
-    wake_at(p, 0);
+    proxy_wake_at(p, 0);
     return p;
 }
 
 /* Frees the sessions that are over, and returns whether anything is left. */
 static bool has_work(struct proxy *p)
 {
+    if (p->main != NULL) {
+        proxy_return_sessions(p);
+    }
     for (struct session *s = LIST_FIRST(&p->engine.sessions), *next; s != NULL; s = next) {
         next = LIST_NEXT(s, link);
-        if (session_is_over(s)) {
+        if (session_is_over(s) && p->main == NULL) {
             session_fini(s);
         }
     }
@@ -372,11 +357,13 @@ static bool has_work(struct proxy *p)
 static void run_down(struct proxy *p)
 {
     struct core *core = replicas_of(p->run)->ends[p->config.end].core;
-    uint64_t now_ns = p->run->world.now_ns;
+    /* The run-down of its extra engine may have advanced its clock. */
+    uint64_t now_ns = p->engine.group == NULL ? p->run->world.now_ns
+                                              : greater(p->run->world.now_ns, p->system.now_ns);
 
     p->engine.sweep_ms = 0;
     p->system.stalled_until_ns = 0;
-    read_clock(p, now_ns);
+    proxy_read_clock(p, now_ns);
     for (uint8_t host = 0; host < p->run->swarm.hosts_n; host++) {
         core_node_down(core, now_ns, host, false);
     }
@@ -387,7 +374,7 @@ static void run_down(struct proxy *p)
     for (uint32_t turns = 0; turn(p) || has_work(p); turns++) {
         CHECK(turns < LAST_TURNS_MAX);
         now_ns += TICK_MS * MS;
-        read_clock(p, now_ns);
+        proxy_read_clock(p, now_ns);
         core_tick(core, now_ns);
         p->user.is_due = true;
     }
@@ -395,10 +382,17 @@ static void run_down(struct proxy *p)
 
 void proxy_close(struct proxy *p)
 {
+    CHECK(p->extra == NULL);
     run_down(p);
     driver_remove_user(&p->user);
     sim_client_close(p->user.client);
+    if (p->main != NULL) {
+        proxy_leave_group(p);
+    }
     engine_fini(&p->engine);
+    if (p->main == NULL) {
+        free(p->engine.group);
+    }
     CHECK(p->engine.allocator.used == 0);
     replicas_of(p->run)->ends[p->config.end].proxy = NULL;
     sim_client_enter(NULL);
@@ -477,17 +471,19 @@ bool proxy_sees_no_pages(struct proxy *p)
                                            .done = on_search_ended},
                                   .is_running = true};
         (void)key_space_join(KEY_SPACE_PAGES, (struct bytes){0}, s->start);
-        read_clock(p, p->run->world.now_ns);
+        proxy_read_clock(p, p->run->world.now_ns);
         scan_start(&s->scan, &p->engine, &p->user.user);
-        wake_at(p, 0);
+        proxy_wake_at(p, 0);
     }
     return s->is_empty;
 }
 
 void proxy_set_sweep(struct proxy *p, uint32_t ms)
 {
-    p->engine.sweep_ms = ms;
-    engine_wake_at(&p->engine, p->engine.now_ms);
+    for (; p != NULL; p = p->extra) {
+        p->engine.sweep_ms = ms;
+        engine_wake_at(&p->engine, p->engine.now_ms);
+    }
 }
 
 void proxy_set_skew(struct proxy *p, int64_t us)
@@ -510,11 +506,17 @@ void proxy_tell_node_dates(struct proxy *p, const int64_t *skews_ms, size_t n)
 void proxy_set_timeout(struct proxy *p, uint32_t ms)
 {
     driver_set_timeout(&p->user, ms);
+    if (p->extra != NULL) {
+        driver_set_timeout(&p->extra->user, ms);
+    }
 }
 
 void proxy_set_rights(struct proxy *p, const struct access *rights)
 {
     p->user.user.access = *rights;
+    if (p->extra != NULL) {
+        proxy_share(p);
+    }
 }
 
 /* ---- Redis clients ---- */
@@ -534,10 +536,10 @@ void proxy_command(struct proxy *p, const struct bytes *words, size_t n)
 
 void proxy_send(struct proxy *p, size_t session)
 {
-    read_clock(p, p->run->world.now_ns);
+    proxy_read_clock(proxy_of_session(p, session), p->run->world.now_ns);
     session_receive(&p->sessions[session], buffer_bytes(&p->requests.buffer));
     buffer_clear(&p->requests.buffer);
-    wake_at(p, 0);
+    proxy_wake_at(proxy_of_session(p, session), 0);
 }
 
 size_t proxy_offer(struct proxy *p, size_t session, struct bytes input)
@@ -547,9 +549,9 @@ size_t proxy_offer(struct proxy *p, size_t session, struct bytes input)
     room = room > SMALL_BYTES && memory_is_short(&p->engine) ? SMALL_BYTES : room;
     input.n = input.n < room ? input.n : room;
     if (input.n > 0) {
-        read_clock(p, p->run->world.now_ns);
+        proxy_read_clock(proxy_of_session(p, session), p->run->world.now_ns);
         session_receive(&p->sessions[session], input);
-        wake_at(p, 0);
+        proxy_wake_at(proxy_of_session(p, session), 0);
     }
     return input.n;
 }
@@ -563,7 +565,7 @@ void proxy_drop_replies(struct proxy *p, size_t session)
 {
     buffer_clear(&p->sessions[session].output);
     session_wake(&p->sessions[session]);
-    wake_at(p, 0);
+    proxy_wake_at(proxy_of_session(p, session), 0);
 }
 
 size_t proxy_read(struct proxy *p, size_t session, struct buffer *to, size_t most)
@@ -572,7 +574,7 @@ size_t proxy_read(struct proxy *p, size_t session, struct buffer *to, size_t mos
     const size_t n = is_running ? socket_read(&p->sessions[session], to, most) : 0;
 
     if (p->sessions[session].is_woken) {
-        wake_at(p, 0);
+        proxy_wake_at(proxy_of_session(p, session), 0);
     }
     return n;
 }
@@ -596,10 +598,10 @@ void proxy_hang_up(struct proxy *p, size_t session)
 {
     struct session *s = &p->sessions[session];
 
-    read_clock(p, p->run->world.now_ns);
+    proxy_read_clock(proxy_of_session(p, session), p->run->world.now_ns);
     session_note_close(s, (struct close_time){s->engine->now_ms, s->engine->now_ms - s->heard_ms});
     session_wake(s);
-    wake_at(p, 0);
+    proxy_wake_at(proxy_of_session(p, session), 0);
 }
 
 bool proxy_reconnect(struct proxy *p, size_t session)
@@ -609,9 +611,14 @@ bool proxy_reconnect(struct proxy *p, size_t session)
     if (!session_is_over(s)) {
         return false;
     }
-    read_clock(p, p->run->world.now_ns);
+    if (proxy_is_at_extra_engine(p, session)) { /* It ends at the main engine. */
+        session_plan_move(s, &p->engine);
+        proxy_wake_at(p->extra, 0);
+        return false;
+    }
+    proxy_read_clock(p, p->run->world.now_ns);
     session_fini(s);
     connect_session(p, s);
-    wake_at(p, 0);
+    proxy_wake_at(proxy_of_session(p, session), 0);
     return true;
 }

@@ -46,7 +46,8 @@ struct proxy_config {
     uint32_t computing_us; /* Hashing PROXY_SLOW_TEXT takes so long. */
     uint32_t request_us;   /* Each request to the replicas takes so long when it ends. */
     const struct gateway_options *options; /* NULL: the defaults. */
-    bool never_forwards; /* As a gateway of release 0.3, or one with `--forwarding off`. */
+    bool never_forwards;  /* As a gateway of release 0.3, or one with `--forwarding off`. */
+    uint32_t move_chance; /* in 1/1000: a session changes its engine after a turn. */
     struct proxy_faults faults;
     void (*before_turn)(struct proxy *p);               /* NULL is allowed. */
     void (*after_turn)(struct run *r, struct proxy *p); /* It may take replies. NULL is allowed. */
@@ -55,6 +56,12 @@ struct proxy_config {
 struct proxy *proxy_open(struct run *r, const struct proxy_config *config);
 /* Ends the process as if it were killed: nothing more is sent. Its cores must then be discarded. */
 void proxy_close(struct proxy *p);
+
+/* Makes a new proxy without sessions the extra engine of a new gateway. It is closed first. */
+void proxy_add_engine(struct proxy *p, struct proxy *extra);
+/* Sends the session to the other engine, as soon as it can go there. */
+void proxy_move_session(struct proxy *p, size_t session);
+bool proxy_is_at_extra_engine(const struct proxy *p, size_t session);
 
 /* Something has happened to the core at one of its endpoints. */
 void proxy_notice(struct proxy *p, uint8_t end);

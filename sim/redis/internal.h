@@ -36,6 +36,7 @@ struct redis_load {
     struct naming naming;
     struct redis_history history;
     struct proxy *gateways[REDIS_GATEWAYS_MAX];
+    struct proxy *extras[REDIS_GATEWAYS_MAX];  /* The second engine of each, or NULL. */
     uint64_t executed_n[REDIS_GATEWAYS_MAX];   /* The commands of others that each has run. */
     uint8_t executor;                          /* The last one that has run any. */
     uint64_t cut_until_ns[REDIS_GATEWAYS_MAX]; /* Its machine was cut off until then. */

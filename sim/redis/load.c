@@ -122,6 +122,31 @@ static size_t sessions_for_commands(const struct redis_swarm *d)
     return d->connections_n / d->gateways_n + 1;
 }
 
+static uint8_t extra_end(const struct redis_load *l, uint8_t gateway)
+{
+    return (uint8_t)(replicas_gateways_first(l->run) + l->swarm->gateways_n + gateway);
+}
+
+static void add_engine(struct redis_load *l, uint8_t gateway, const struct proxy_config *of_main)
+{
+    struct proxy_config config = *of_main;
+
+    config.end = extra_end(l, gateway);
+    config.sessions_n = 0;
+    config.seed = prng_u64(&l->prng);
+    l->extras[gateway] = proxy_open(l->run, &config);
+    proxy_add_engine(l->gateways[gateway], l->extras[gateway]);
+}
+
+static void close_gateway(struct redis_load *l, uint8_t gateway)
+{
+    if (l->extras[gateway] != NULL) {
+        proxy_close(l->extras[gateway]);
+    }
+    proxy_close(l->gateways[gateway]);
+    l->gateways[gateway] = l->extras[gateway] = NULL;
+}
+
 void load_start_gateway(struct redis_load *l, uint8_t gateway)
 {
     const struct swarm *s = &l->run->swarm;
@@ -140,6 +165,7 @@ void load_start_gateway(struct redis_load *l, uint8_t gateway)
         .sweep_ms = d->sweep_ms,
         .computing_us = d->computing_us,
         .never_forwards = d->has_old_gateway && gateway == OLD_GATEWAY,
+        .move_chance = d->move_chance,
         .faults = {s->txn.stall_chance, s->txn.cut_chance, s->txn.stall_ns, d->pause_chance,
                    d->pause_ns, d->skew_us},
         .after_turn = after_turn};
@@ -148,6 +174,9 @@ void load_start_gateway(struct redis_load *l, uint8_t gateway)
         l->run->swarm.zones.of_client[config.end - FIRST_CLIENT] = gateway;
     }
     l->gateways[gateway] = proxy_open(l->run, &config);
+    if (gateway < d->extras_n) {
+        add_engine(l, gateway, &config);
+    }
     load_apply_rights(l, gateway);
 }
 
@@ -169,9 +198,11 @@ void load_end_gateway(struct redis_load *l, uint8_t gateway)
 
     trace_event(&l->run->trace, l->run->world.now_ns, "gateway ends", end, gateway, 0);
     print_counters(l, gateway);
-    proxy_close(l->gateways[gateway]);
-    l->gateways[gateway] = NULL;
+    close_gateway(l, gateway);
     replicas_replace_client(l->run, end);
+    if (gateway < l->swarm->extras_n) {
+        replicas_replace_client(l->run, extra_end(l, gateway));
+    }
 }
 
 /* ---- faults ---- */
@@ -411,7 +442,7 @@ void redis_load_close(struct run *r)
     subscribers_close(l->subscribers);
     for (uint32_t i = 0; i < l->swarm->gateways_n; i++) {
         if (l->gateways[i] != NULL) {
-            proxy_close(l->gateways[i]);
+            close_gateway(l, (uint8_t)i);
         }
     }
     free(l);

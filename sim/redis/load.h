@@ -28,7 +28,9 @@ enum redis_failure {
 
 /* Chances are in 1/1000. */
 struct redis_swarm {
-    uint32_t gateways_n; /* 0: the run has no Redis clients. */
+    uint32_t gateways_n;  /* 0: the run has no Redis clients. */
+    uint32_t extras_n;    /* So many gateways have a second engine, with a client of its own. */
+    uint32_t move_chance; /* As in struct proxy_config. */
     uint32_t connections_n, pipelines_n, keys_n;
     enum model_type types[MODEL_KEYS / 2]; /* Each pair of keys has one. */
     bool shares_database; /* It uses database 0, with rights only to its own prefix. */

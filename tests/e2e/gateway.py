@@ -6,6 +6,7 @@ The test binds each listening socket and hands it to its gateway, so nobody else
 
 import contextlib
 import json
+import os
 import socket
 import ssl
 import subprocess
@@ -19,6 +20,8 @@ from cluster import BUILD, HANG_S, ClusterCase, free_ports
 # The default of 900 ms is too short for an overloaded machine.
 PATIENT_MS = 30000
 DEFAULT_TIMEOUT = None  # as `timeout_ms`: the file does not name it
+# For example "--threads 6 --scaling shuffle". A test's own options take precedence.
+COMMON_OPTIONS = os.environ.get("AVOCADO_TEST_GATEWAY_OPTIONS", "").split()
 
 
 class Error(str):
@@ -168,6 +171,8 @@ class Gateway:
         self.cluster, self.dir = cluster, Path(tempfile.mkdtemp(dir=cluster.base))
         self.log, self.users = self.dir / "gateway.log", self.dir / "users.yaml"
         self.words = [BUILD / "avocado-gateway", "--address-file", self.dir / "address", *options]
+        if "--threads" not in options and "--scaling" not in options:
+            self.words += COMMON_OPTIONS
         self.sockets = []
         if tls or attested:
             self.tls_port = self.listen("tls:")

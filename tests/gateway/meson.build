@@ -21,6 +21,8 @@ test('gateway-databases', executable('test_gateway_databases', 'test_databases.c
 test('gateway-forwarding', executable('test_gateway_forwarding', 'test_forwarding.c',
     dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-plan', executable('test_gateway_plan', 'test_plan.c', dependencies: gateway_rig_dep), suite: 'unit')
+test('gateway-scaling', executable('test_gateway_scaling', 'test_scaling.c', '../../gateway/server/scaling.c',
+    include_directories: root, dependencies: [check_dep, cmocka]), suite: 'unit')
 test('gateway-tools', executable('test_gateway_tools', 'test_tools.c',
     dependencies: gateway_rig_dep), suite: 'unit')
 foreach room : ['lists', 'lua', 'objects', 'pubsub', 'rdb', 'strings', 'types']

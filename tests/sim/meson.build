@@ -7,6 +7,8 @@ test('gateway-round-trips', executable('test_gateway_trips', 'test_gateway_trips
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('absent-watches', executable('test_absent_watches', 'test_absent_watches.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('gateway-engines', executable('test_engines', 'engines/test_engines.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('pipeline-round-trips', executable('test_pipeline_trips', 'test_pipeline_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('part-round-trips', executable('test_part_trips', 'test_part_trips.c', include_directories: root,
@@ -279,6 +281,7 @@ foreach aimed : [
     ['near-reads', '6', []],
     ['patches', '3', []],
     ['revocations', '2', []],
+    ['engines', '6', []],
     ['slow-scripts', '2', []],
     ['forwarding', '10', []],
     ['machines', '6', []],
@@ -389,7 +392,7 @@ foreach plant : ['serves-unknown', 'any-block-announces', 'serves-silent', 'drop
 endforeach
 foreach aimed : [['overload', 'admits-all'], ['overload', 'no-window'], ['overload', 'sends-late'], ['overload', 'timers-first'],
         ['scans', 'scan-unchecked'], ['limits', 'limit-tears'], ['revocations', 'rights-stale'],
-        ['slow-scripts', 'snapshot-grows'],
+        ['slow-scripts', 'snapshot-grows'], ['engines', 'move-reorders'], ['engines', 'twin-rights-stale'],
         ['large-values', 'large-stays-direct']]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', 'gateway-' + aimed[1],

@@ -306,6 +306,18 @@ out:
     return err;
 }
 
+struct identity *identity_copy(const struct identity *id)
+{
+    struct identity *copy = malloc(sizeof(*copy));
+
+    if (copy == NULL || SSL_CTX_up_ref(id->ctx) != 1) {
+        free(copy);
+        return NULL;
+    }
+    *copy = *id;
+    return copy;
+}
+
 void identity_free(struct identity *id)
 {
     if (id != NULL) {

@@ -52,6 +52,8 @@ RESULT identity_from_pem(const char *ca_pem, const char *cert_pem, const char *k
 /* The same from files. The key file must be readable by nobody but its owner (POLICY otherwise). */
 RESULT identity_from_files(const char *ca_path, const char *cert_path, const char *key_path,
                            uint64_t now_s, struct identity **ret, struct explain *why);
+/* The two share their certificate and key, and are freed separately. NULL: out of memory. */
+struct identity *identity_copy(const struct identity *id);
 void identity_free(struct identity *id); /* NULL is allowed */
 
 const struct identity_name *identity_self(const struct identity *id);

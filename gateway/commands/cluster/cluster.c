@@ -286,5 +286,10 @@ static const struct command rows[] = {
      "Says whether this gateway is called the primary."},
 };
 
+static void share(struct engine *e, struct engine *extra)
+{
+    extra->offers_failover = gateways_offer_failover(e);
+}
+
 const struct family cluster_family = {
-    .group = "cluster", FAMILY_COMMANDS(rows), .end_engine = gateways_end};
+    .share = share, .group = "cluster", FAMILY_COMMANDS(rows), .end_engine = gateways_end};

@@ -3,6 +3,7 @@
 
 #include "gateway/engine/call.h"
 #include "gateway/engine/dates.h"
+#include "gateway/engine/group.h"
 #include "gateway/pubsub/outbox.h"
 
 /* An announcement is rank u64 | port u16 | id | host. */
@@ -219,6 +220,9 @@ static void on_list(void *arg, size_t note, enum avo_status status, struct bytes
 
 bool gateways_offer_failover(const struct engine *e)
 {
+    if (engine_is_extra(e)) {
+        return e->offers_failover;
+    }
     return e->cluster != NULL && e->cluster->nodes_n > 1 && !e->cluster->is_always_primary;
 }
 

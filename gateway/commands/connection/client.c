@@ -2,6 +2,7 @@
 /* The subcommands of CLIENT. */
 #include "gateway/commands/connection/client.h"
 #include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/group.h"
 #include "gateway/pubsub/tracking.h"
 
 enum { LABEL_MAX = 256, IDS_MAX = 256 };
@@ -229,13 +230,14 @@ static void cmd_client_list(struct call *c)
 {
     struct buffer text = {.memory = &c->session->memory};
     bool sees_all = session_may_see_status(c->session);
-    const struct session *s;
+    const struct session *s = NULL;
 
     if (!filter_is_good(c)) {
         return;
     }
-    LIST_FOREACH (s, &c->session->engine->sessions, link) {
-        if ((sees_all || s->user == c->session->user) && !s->is_killed && passes_filter(c, s)) {
+    while ((s = group_next_session(c->session->engine, s)) != NULL) {
+        if ((sees_all || session_original_user(s) == c->session->user) && !s->is_killed &&
+            passes_filter(c, s)) {
             describe(&text, s);
         }
     }
@@ -304,7 +306,7 @@ static bool read_victims(struct call *c, struct victims *ret)
 
 static bool is_victim(const struct victims *v, const struct session *me, const struct session *s)
 {
-    return (s->user == me->user || v->includes_others) && !s->is_killed &&
+    return (session_original_user(s) == me->user || v->includes_others) && !s->is_killed &&
            (s != me || v->includes_me) &&
            (v->user.p == NULL ||
             (s->user != NULL && bytes_equal(v->user, word_of(s->user->name)))) &&
@@ -319,7 +321,7 @@ static bool is_victim(const struct victims *v, const struct session *me, const s
 static void cmd_client_kill(struct call *c)
 {
     struct victims v = {0};
-    struct session *s;
+    struct session *s = NULL;
     int64_t killed = 0;
 
     if (c->argc == 3) {
@@ -328,7 +330,7 @@ static void cmd_client_kill(struct call *c)
         return;
     }
     v.includes_others = session_is_administrator(c->session);
-    LIST_FOREACH (s, &c->session->engine->sessions, link) {
+    while ((s = group_next_session(c->session->engine, s)) != NULL) {
         if (is_victim(&v, c->session, s)) {
             s->is_killed = s != c->session; /* The caller gets its reply first. */
             session_stop(s);

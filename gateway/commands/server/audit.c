@@ -39,19 +39,20 @@ static void copy_user(char to[static AUDIT_USER_MAX + 1], struct bytes name)
     }
 }
 
-static struct audit_entry *find_similar(const struct session *s, const struct audit_event *v)
+static struct audit_entry *find_similar(const struct engine *e, const char *peer,
+                                        const struct audit_event *v)
 {
-    const struct audit_log *log = s->engine->audit;
+    const struct audit_log *log = e->audit;
     char user[AUDIT_USER_MAX + 1];
     struct audit_entry *x;
 
     copy_user(user, v->user);
     TAILQ_FOREACH (x, &log->entries, link) {
         if (x->reason == v->reason && x->command == v->command && x->context == v->context &&
-            x->id >= log->first_shown_id && s->engine->now_ms - x->updated_ms < GROUP_MS &&
+            x->id >= log->first_shown_id && e->now_ms - x->updated_ms < GROUP_MS &&
             memcmp(x->user, user, sizeof(user)) == 0 &&
             bytes_equal((struct bytes){x->key, x->key_len}, v->key) &&
-            bytes_equal(without_port(x->peer), without_port(s->peer))) {
+            bytes_equal(without_port(x->peer), without_port(peer))) {
             return x;
         }
     }
@@ -102,30 +103,41 @@ static struct audit_entry *new_entry(struct engine *e, const struct audit_event 
     return x;
 }
 
-static void record(const struct session *s, const struct audit_event *v)
+/* Counts n events in the newest entry. NULL: out of memory. */
+static struct audit_entry *count_events(struct engine *e, const char peer[static SESSION_PEER_MAX],
+                                        const struct audit_event *v, uint64_t n)
 {
-    struct engine *e = s->engine;
-    struct buffer client = {.memory = &e->memory};
     struct audit_entry *x;
-    struct bytes text;
 
     if (e->audit == NULL) {
         if ((e->audit = memory_take(&e->memory, sizeof(*e->audit))) == NULL) {
-            return;
+            return NULL;
         }
         memset(e->audit, 0, sizeof(*e->audit));
         TAILQ_INIT(&e->audit->entries);
     }
-    if ((x = find_similar(s, v)) != NULL) {
+    if ((x = find_similar(e, peer, v)) != NULL) {
         TAILQ_REMOVE(&e->audit->entries, x, link);
     } else if ((x = new_entry(e, v)) == NULL) {
-        return;
+        return NULL;
     }
     TAILQ_INSERT_HEAD(&e->audit->entries, x, link);
-    x->count++;
+    x->count += n;
     x->updated_ms = e->now_ms;
     x->updated_unix_ms = e->unix_us / 1000;
-    memcpy(x->peer, s->peer, sizeof(x->peer));
+    memcpy(x->peer, peer, sizeof(x->peer));
+    return x;
+}
+
+static void record(const struct session *s, const struct audit_event *v)
+{
+    struct audit_entry *x = count_events(s->engine, s->peer, v, 1);
+    struct buffer client = {.memory = &s->engine->memory};
+    struct bytes text;
+
+    if (x == NULL) {
+        return;
+    }
     client_describe(&client, s);
     text = shortened(buffer_bytes(&client), sizeof(x->client));
     bytes_copy(x->client, text);
@@ -183,6 +195,33 @@ void audit_note_handshake(const struct session *s, const char *user, bool has_ce
     if (has_certificate) { /* A probe, which has none, has not tried to log in. */
         access_log_login(s, word_of(user), "certificate", false);
     }
+}
+
+void audit_gather(struct engine *e, struct engine *extra)
+{
+    const struct audit_entry *from;
+
+    if (extra->audit == NULL) {
+        return;
+    }
+    TAILQ_FOREACH_REVERSE(from, &extra->audit->entries, audit_entries, link)
+    {
+        const struct audit_event v = {from->reason,
+                                      from->command,
+                                      from->context,
+                                      word_of(from->user),
+                                      {from->key, from->key_len}};
+        struct audit_entry *x = count_events(e, from->peer, &v, from->count);
+
+        if (x != NULL) {
+            memcpy(x->client, from->client, from->client_len);
+            x->client_len = from->client_len;
+        }
+    }
+    if (e->audit != NULL) {
+        e->audit->unlogged += extra->audit->unlogged;
+    }
+    audit_end(extra);
 }
 
 void audit_end(struct engine *e)

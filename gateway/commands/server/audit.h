@@ -36,6 +36,8 @@ void audit_note(struct call *c, enum audit_reason reason, struct bytes subject);
 void audit_note_error(const struct call *c);
 /* Records a TLS handshake that has failed, or whose certificate is refused. */
 void audit_note_handshake(const struct session *s, const char *user, bool has_certificate);
+/* Moves the entries of an extra engine to the main one. */
+void audit_gather(struct engine *e, struct engine *extra);
 void audit_end(struct engine *e);
 
 command_handler cmd_acl_log;

@@ -4,6 +4,7 @@
 #include "gateway/commands/keys/count.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/group.h"
 #include "gateway/lua/scripts.h"
 #include "gateway/pubsub/events.h"
 
@@ -35,16 +36,16 @@ static void put_server(struct buffer *to, const struct session *s)
     put_number(to, "uptime_in_seconds", (e->now_ms - e->began_ms) / 1000);
     put_number(to, "uptime_in_days", (e->now_ms - e->began_ms) / 86400000);
     put_number(to, "server_time_usec", (uint64_t)e->unix_us);
-    put_number(to, "io_threads_active", e->options->threads > 1);
+    put_number(to, "io_threads_active", e->counters.io_threads > 0);
     put_number(to, "avocado_threads", e->options->threads);
 }
 
 static void put_client_kinds(struct buffer *to, const struct engine *e)
 {
     uint64_t listening = 0, watching = 0, watched = 0, input = 0, output = 0;
-    const struct session *s;
+    const struct session *s = NULL;
 
-    LIST_FOREACH (s, &e->sessions, link) {
+    while ((s = group_next_session(e, s)) != NULL) {
         listening += !LIST_EMPTY(&s->subscriptions);
         watching += s->transaction.multi.watches_n > 0;
         watched += s->transaction.multi.watches_n;
@@ -125,7 +126,10 @@ static void put_memory(struct buffer *to, const struct session *s)
     put_size(to, "used_memory_scripts", scripts_usage(s->user).scripts_bytes);
     put_number(to, "number_of_cached_scripts", scripts_usage(s->user).scripts_n);
     if (session_may_see_status(s)) {
-        put_number(to, "avocado_gateway_memory", s->engine->allocator.used);
+        struct engine_counters all;
+
+        group_sum_counters(s->engine, &all);
+        put_number(to, "avocado_gateway_memory", all.buffer_bytes);
     }
 }
 
@@ -142,8 +146,10 @@ static void put_counter(struct buffer *to, const char *name, uint64_t value)
 
 static void put_stats(struct buffer *to, const struct session *s)
 {
-    const struct engine_counters *n = &s->engine->counters;
+    struct engine_counters all;
+    const struct engine_counters *n = &all;
 
+    group_sum_counters(s->engine, &all);
     if (session_may_see_status(s)) {
 #define GATEWAY_COUNTER(name, info, kind, ...) PUT_##kind(to, info, n->name);
 #include "common/counters_other.def"
@@ -203,9 +209,9 @@ static void put_all_stats(struct buffer *to, const struct session *s)
 /* The clock does not tell system time from user time. Dashboards add the two. */
 static void put_cpu(struct buffer *to, const struct session *s)
 {
-    if (s->engine->cpu_clock_us != NULL && session_may_see_status(s)) {
+    if (s->engine->process_clock_us != NULL && session_may_see_status(s)) {
         buffer_format(to, "used_cpu_sys:0.000000\r\nused_cpu_user:%.6f\r\n",
-                      (double)s->engine->cpu_clock_us() / 1e6);
+                      (double)s->engine->process_clock_us() / 1e6);
     }
 }
 
@@ -258,6 +264,7 @@ static void reply_info(struct call *c)
     struct buffer text = {.memory = &c->session->memory};
     const bool knows_keys = census_counts(c->session, &(uint64_t){0}) != NULL;
 
+    group_pause(c->session->engine);
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
         /* An empty section Keyspace would say that there are no keys. */
         if (wants_section(c, sections[i].name) && (knows_keys || sections[i].put != put_keyspace)) {

@@ -365,6 +365,41 @@ static void cmd_latency_reset(struct call *c)
     }
 }
 
+static void take_log(struct engine *e, struct user *u, struct user_log *from)
+{
+    const uint64_t most = MAX(entries_max(&u->numbers), entries_max(&e->default_numbers));
+    struct user_log *log = u->log;
+
+    for (; from->entries_n > 0; from->entries_n--) {
+        struct slow_entry *entry = &log->entries[log->entries_made++ % ENTRIES_MAX];
+
+        *entry = *entry_at(from, from->entries_n - 1);
+        entry->user = u;
+        entry->id = e->slow_entries_n++;
+        log->entries_n = MIN(log->entries_n + 1, most);
+    }
+    for (uint64_t i = from->spikes_n - MIN(from->spikes_n, SPIKES_MAX); i < from->spikes_n; i++) {
+        const struct spike *spike = &from->spikes[i % SPIKES_MAX];
+        const struct spike *last = &log->spikes[(log->spikes_n + SPIKES_MAX - 1) % SPIKES_MAX];
+
+        /* The history must not go back in time. */
+        add_spike(log, log->spikes_n == 0 ? spike->unix_s : MAX(spike->unix_s, last->unix_s),
+                  spike->ms);
+    }
+    from->spikes_n = 0;
+}
+
+static void gather(struct engine *e, struct engine *extra)
+{
+    const struct user *twin;
+
+    LIST_FOREACH (twin, &extra->users, link) {
+        if (twin->log != NULL && open_log(e, twin->original) != NULL) {
+            take_log(e, twin->original, twin->log);
+        }
+    }
+}
+
 static void end_user(struct engine *e, struct user *u)
 {
     memory_give(&e->memory, u->log, sizeof(*u->log));
@@ -392,4 +427,4 @@ static const struct command rows[] = {
 };
 
 const struct family slowlog_family = {
-    .group = "server", FAMILY_COMMANDS(rows), .end_user = end_user};
+    .group = "server", FAMILY_COMMANDS(rows), .end_user = end_user, .gather = gather};

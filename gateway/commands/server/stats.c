@@ -5,6 +5,7 @@
 #include "common/quantile.h"
 #include "gateway/commands/server/admin.h"
 #include "gateway/commands/server/audit.h"
+#include "gateway/engine/group.h"
 
 enum { ERRORS_MAX = 32, ERROR_CODE_MAX = 24, SAMPLE_MS = 1000 };
 
@@ -33,6 +34,19 @@ static bool is_in_code(uint8_t c)
 }
 
 /* Scripts choose their own codes. Those beyond the table count only in the total. */
+static void add_errors(struct engine_stats *stats, const char code[static ERROR_CODE_MAX],
+                       uint64_t n)
+{
+    for (struct error_stats *e = stats->errors; code[0] != '\0' && e < stats->errors + ERRORS_MAX;
+         e++) {
+        if (e->n == 0 || memcmp(e->code, code, ERROR_CODE_MAX) == 0) {
+            memcpy(e->code, code, ERROR_CODE_MAX);
+            e->n += n;
+            return;
+        }
+    }
+}
+
 static void count_error(struct engine_stats *stats, struct bytes reply)
 {
     char code[ERROR_CODE_MAX] = {0};
@@ -41,13 +55,13 @@ static void count_error(struct engine_stats *stats, struct bytes reply)
     for (size_t i = 0; i + 1 < reply.n && i + 1 < sizeof(code) && is_in_code(reply.p[i + 1]); i++) {
         code[i] = (char)reply.p[i + 1];
     }
-    for (struct error_stats *e = stats->errors; code[0] != '\0' && e < stats->errors + ERRORS_MAX;
-         e++) {
-        if (e->n == 0 || memcmp(e->code, code, sizeof(code)) == 0) {
-            memcpy(e->code, code, sizeof(code));
-            e->n++;
-            return;
-        }
+    add_errors(stats, code, 1);
+}
+
+static void open_stats(struct engine *e)
+{
+    if (e->stats == NULL && (e->stats = memory_take(&e->memory, sizeof(*e->stats))) != NULL) {
+        memset(e->stats, 0, sizeof(*e->stats));
     }
 }
 
@@ -111,9 +125,7 @@ void stats_note(const struct call *c)
     const uint64_t us = e->now_us - c->began_us;
     struct command_record *n;
 
-    if (e->stats == NULL && (e->stats = memory_take(&e->memory, sizeof(*e->stats))) != NULL) {
-        memset(e->stats, 0, sizeof(*e->stats));
-    }
+    open_stats(e);
     if (e->stats != NULL && has_failed) {
         count_error(e->stats, reply);
         audit_note_error(c);
@@ -244,6 +256,41 @@ void stats_reset(struct engine *e)
     }
 }
 
+static void take_calls(struct command_stats *to, struct command_stats *from)
+{
+    latency_take(&to->duration, &from->duration);
+    to->rejected += from->rejected;
+    to->failed += from->failed;
+    from->rejected = from->failed = 0;
+}
+
+static void gather(struct engine *e, struct engine *extra)
+{
+    struct engine_stats *from = extra->stats;
+
+    audit_gather(e, extra);
+    open_stats(e);
+    if (from == NULL || e->stats == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < e->table.n; i++) {
+        struct command_record *to =
+            from->commands[i] == NULL ? NULL : open_command(e, &e->table.rows[i]);
+
+        if (to != NULL) {
+            take_calls(&to->total, &from->commands[i]->total);
+            take_calls(&to->since_reset, &from->commands[i]->since_reset);
+        }
+    }
+    for (size_t i = 0; i < ERRORS_MAX && from->errors[i].n > 0; i++) {
+        add_errors(e->stats, from->errors[i].code, from->errors[i].n);
+    }
+    e->stats->errors_n += from->errors_n;
+    from->errors_n = 0;
+    memset(from->errors, 0, sizeof(from->errors));
+    take_sample(e);
+}
+
 static void end_engine(struct engine *e)
 {
     for (size_t i = 0; e->stats != NULL && i < COMMANDS_MAX; i++) {
@@ -252,4 +299,4 @@ static void end_engine(struct engine *e)
     memory_give(&e->memory, e->stats, sizeof(*e->stats));
 }
 
-const struct family stats_family = {.group = "server", .end_engine = end_engine};
+const struct family stats_family = {.group = "server", .end_engine = end_engine, .gather = gather};

@@ -2,6 +2,7 @@
 /* BLK-2: a queue is due, or a watch will make it so when its key changes. */
 #include "gateway/engine/blocking/waiter.h"
 #include "gateway/engine/contention.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/key_watch.h"
 #include "gateway/engine/zone_reads.h"
 
@@ -47,6 +48,9 @@ static void count(struct engine *e, const struct wait_queue *q, size_t one)
          other = queue_next(e, &key, other)) {
         is_only = is_only && other == q;
         is_only_group = is_only_group && (other == q || !is_of_group(other));
+    }
+    if (e->group != NULL) {
+        group_note_awaited(e, q->key, one == 1);
     }
     e->wait_queues_n += one;
     e->blocking->keys_n += is_only ? one : 0;

@@ -2,6 +2,7 @@
 /* Reads pages beside the transaction, for they never change (OBJ-5). */
 #include "client/near.h"
 #include "common/level.h"
+#include "gateway/engine/group.h"
 #include "gateway/engine/pages/pages.h"
 #include "gateway/engine/zone_reads.h"
 #include "trusted/wire/page_keys.h"
@@ -33,9 +34,10 @@ static struct page_cache *cache_of(struct engine *e)
     struct engine_objects *state = state_of(e);
 
     if (state != NULL && state->cache == NULL) {
-        state->cache =
-            page_cache_new(&e->memory, e->secret,
-                           e->memory_max / CACHE_SHARE - e->memory_max / ENGINE_ROOT_CACHE_SHARE);
+        const size_t bytes = e->memory_max / CACHE_SHARE - e->memory_max / ENGINE_ROOT_CACHE_SHARE;
+
+        state->cache = page_cache_new(
+            &e->memory, e->secret, engine_is_extra(e) ? bytes / ENGINE_EXTRA_CACHE_SHARE : bytes);
     }
     return state == NULL ? NULL : state->cache;
 }

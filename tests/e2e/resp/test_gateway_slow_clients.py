@@ -29,7 +29,8 @@ class Case(ClusterCase):
     threads = 1
 
     def start(self, *options, **settings):
-        return self.enterContext(Gateway(self.cluster, "--threads", self.threads, *options, **settings))
+        return self.enterContext(Gateway(self.cluster, "--threads", self.threads, "--scaling", "all", *options,
+                                         **settings))
 
     def connect(self, gateway, tls=None):
         return self.enterContext(gateway.connect(tls))
@@ -87,7 +88,8 @@ class Threads(Pipelines):
         for _ in range(20):
             with g.connect(context) as surplus:
                 self.assertEqual(surplus.rest(), ["ERR max number of clients reached"])
-        self.assertEqual((thread_names(g.process.pid).count("io"), first.info("avocado_threads")), (3, 4))
+        self.assertEqual([thread_names(g.process.pid).count(name) for name in ("engine", "io")], [1, 2])
+        self.assertEqual(first.info("avocado_threads"), 4)
 
         def work(r):
             value = bytes([r("CLIENT", "ID") % 256]) * 300000

@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/engine/group.h"
+
+#include "common/arithmetic.h"
+#include "gateway/engine/admission.h"
+#include "gateway/engine/hooks.h"
+#include "gateway/engine/internal.h"
+
+/* Smaller changes of an engine's memory are not published, which spares the others' caches. */
+enum { MEMORY_GRAIN_SHARE = 1024 };
+
+/* ---- pausing, GW-71 ---- */
+
+#define TAKE_SUM(to, from) ((to) += (from), (from) = 0)
+#define TAKE_TIMES(to, from) latency_take(&(to), &(from))
+#define TAKE_NOW(to, from) (void)0
+
+void latency_take(struct latency *to, struct latency *from)
+{
+    for (size_t i = 0; i < LATENCY_BUCKETS; i++) {
+        to->buckets[i] += from->buckets[i];
+    }
+    to->sum_us += from->sum_us;
+    *from = (struct latency){0};
+}
+
+static void gather(struct engine *e, struct engine *extra)
+{
+#define GATEWAY_COUNTER(name, info, kind, ...) TAKE_##kind(e->counters.name, extra->counters.name);
+#include "common/counters_other.def"
+    TAKE_SUM(e->counters.fields_expired, extra->counters.fields_expired);
+    for (const struct family *const *f = e->commands->families; *f != NULL; f++) {
+        if ((*f)->gather != NULL) {
+            (*f)->gather(e, extra);
+        }
+    }
+}
+
+void group_pause(const struct engine *e)
+{
+    struct engine_group *g = e->group;
+
+    if (!engine_has_company(e) || engine_is_extra(e) || g->is_paused) {
+        return;
+    }
+    g->pause(g);
+    g->is_paused = true;
+    for (size_t i = 1; i < GATEWAY_THREADS_MAX; i++) {
+        if (g->engines[i] != NULL) {
+            gather(g->engines[0], g->engines[i]);
+        }
+    }
+}
+
+struct session *group_next_session(const struct engine *e, const struct session *after)
+{
+    struct session *s = after == NULL ? LIST_FIRST(&e->sessions) : LIST_NEXT(after, link);
+    size_t index = after == NULL ? 0 : after->engine->index;
+
+    group_pause(e);
+    while (s == NULL && engine_has_company(e) && ++index < GATEWAY_THREADS_MAX) {
+        if (e->group->engines[index] != NULL) {
+            s = LIST_FIRST(&e->group->engines[index]->sessions);
+        }
+    }
+    return s;
+}
+
+#define ADD_SUM(to, from) (void)0
+#define ADD_TIMES(to, from) (void)0
+#define ADD_NOW(to, from) ((to) += (from))
+
+void group_sum_counters(const struct engine *e, struct engine_counters *ret)
+{
+    group_pause(e);
+    *ret = e->counters;
+    ret->buffer_bytes = e->allocator.used;
+    for (size_t i = 1; engine_has_company(e) && i < GATEWAY_THREADS_MAX; i++) {
+        const struct engine *extra = e->group->engines[i];
+
+        if (extra != NULL) {
+#define GATEWAY_COUNTER(name, info, kind, ...) ADD_##kind(ret->name, extra->counters.name);
+#include "common/counters_other.def"
+            ret->buffer_bytes += extra->allocator.used;
+        }
+    }
+}
+
+bool group_needs_one_engine(const struct engine_group *g)
+{
+    const struct engine *e = g->engines[0];
+
+    if (planted(e->plants, GATEWAY_PLANT_EXTRA_UNOBSERVED)) {
+        return false;
+    }
+    return e->monitors_n > 0 || e->access_log != NULL || e->commands->observer.is_listening(e) ||
+           memory_is_short(e) || admission_lacks_memory(e);
+}
+
+static void share_user(const struct engine *e, struct user *twin, bool needs_one_engine)
+{
+    const struct user *u = twin->original;
+
+    if (twin->connections_n == 0 || !planted(e->plants, GATEWAY_PLANT_TWIN_RIGHTS_STALE)) {
+        twin->access = u->access;
+    }
+    twin->has_denials = u->has_denials;
+    twin->denied = u->denied;
+    twin->numbers = u->numbers;
+    twin->busy_n = u->busy_n;
+    twin->takes_connections &= !needs_one_engine;
+}
+
+static void share(struct engine *e, struct engine *extra)
+{
+    const bool needs_one_engine = group_needs_one_engine(e->group);
+    bool recalls = false;
+    struct session *s;
+    struct user *u;
+
+    extra->is_paused = e->is_paused;
+    extra->default_numbers = e->default_numbers;
+    extra->idle_timeout_s = e->idle_timeout_s;
+    extra->tcp_keepalive_s = e->tcp_keepalive_s;
+    LIST_FOREACH (u, &extra->users, link) {
+        share_user(e, u, needs_one_engine);
+        recalls |= !u->takes_connections && u->connections_n > 0;
+    }
+    for (s = recalls ? LIST_FIRST(&extra->sessions) : NULL; s != NULL; s = LIST_NEXT(s, link)) {
+        if (!s->user->takes_connections) {
+            session_plan_move(s, e);
+        }
+    }
+    for (const struct family *const *f = e->commands->families; *f != NULL; f++) {
+        if ((*f)->share != NULL) {
+            (*f)->share(e, extra);
+        }
+    }
+}
+
+void group_resume(struct engine_group *g)
+{
+    for (size_t i = 1; g->is_paused && i < GATEWAY_THREADS_MAX; i++) {
+        if (g->engines[i] != NULL) {
+            share(g->engines[0], g->engines[i]);
+        }
+    }
+    g->is_paused = false;
+}
+
+/* ---- members and their memory ---- */
+
+void group_note_memory(struct engine *e)
+{
+    struct engine_group *g = e->group;
+    const size_t grain = e->memory_max / MEMORY_GRAIN_SHARE + 1;
+    const size_t own = (engine_used_memory(e) - e->memory_elsewhere) / grain * grain;
+
+    if (own != atomic_load_explicit(&g->memory_used[e->index], memory_order_relaxed)) {
+        atomic_store_explicit(&g->memory_used[e->index], own, memory_order_relaxed);
+    }
+    e->memory_elsewhere = 0;
+    for (size_t i = 0; i < GATEWAY_THREADS_MAX; i++) {
+        if (i != e->index) {
+            e->memory_elsewhere += atomic_load_explicit(&g->memory_used[i], memory_order_relaxed);
+        }
+    }
+    e->allocator.limit = greater(
+        e->allocator.used, g->allocator_limit - lesser(g->allocator_limit, e->memory_elsewhere));
+}
+
+void group_add(struct engine_group *g, struct engine *e, unsigned index)
+{
+    CHECK(index < GATEWAY_THREADS_MAX && g->engines[index] == NULL);
+    g->engines[index] = e;
+    e->group = g;
+    e->index = index;
+    if (index == 0) {
+        g->allocator_limit = e->allocator.limit;
+        return;
+    }
+    CHECK(g->is_paused || g->extras_n == 0);
+    g->extras_n++;
+    g->is_paused = true;
+    e->counters.engines = 0; /* The main engine counts those that are in use. */
+}
+
+void group_remove(struct engine *e)
+{
+    struct engine_group *g = e->group;
+
+    CHECK(g->is_paused && LIST_EMPTY(&e->users) && LIST_EMPTY(&e->sessions));
+    gather(g->engines[0], e);
+    group_cancel_moves_to(e);
+    g->engines[e->index] = NULL;
+    g->extras_n--;
+    atomic_store(&g->memory_used[e->index], 0);
+    group_note_memory(g->engines[0]);
+}

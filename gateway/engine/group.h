@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_GROUP_H
+#define GATEWAY_ENGINE_GROUP_H
+
+/*
+ * GW-25, GW-69 to GW-73: several engines of one gateway, each on its own thread. Pure.
+ *
+ * The main engine is the whole Redis server. An extra engine runs only commands whose effects lie
+ * in the store, which keeps them atomic as it does between gateways. It serves each user through a
+ * twin, which has the rights of the original and its own client. A connection moves to the main
+ * engine before it does anything else.
+ *
+ * An extra engine never touches another engine. The main engine touches the others only while the
+ * group is paused, which lasts until the end of its turn. The atomic members below are all that
+ * running engines share.
+ */
+
+#include "gateway/engine/call.h"
+
+#include <stdatomic.h>
+
+enum { KEY_MARK_SLOTS = 1 << 16 };
+
+/* Counts keys by their hashes. A collision only makes a connection move or wait needlessly. */
+struct key_marks {
+    _Atomic uint32_t total;
+    _Atomic uint16_t counts[KEY_MARK_SLOTS];
+};
+
+struct engine_group {
+    /* Returns when all extra engines are between two turns, and keeps them there. */
+    void (*pause)(struct engine_group *g);
+    bool has_no_stays; /* For tests: a connection may leave the main engine again at once. */
+
+    struct engine *engines[GATEWAY_THREADS_MAX]; /* The main one is first. Others may be NULL. */
+    size_t extras_n;
+    size_t allocator_limit; /* of all engines together */
+    bool is_paused;
+
+    _Atomic size_t memory_used[GATEWAY_THREADS_MAX];
+    struct key_marks awaited;   /* by blocking commands */
+    struct key_marks withdrawn; /* by abandoned connections, whose writes are still under way */
+};
+
+static inline bool engine_is_extra(const struct engine *e)
+{
+    return e->index != 0;
+}
+
+static inline bool engine_has_company(const struct engine *e)
+{
+    return e->group != NULL && e->group->extras_n > 0;
+}
+
+/* The session's user as the main engine knows it, or NULL. */
+static inline struct user *session_original_user(const struct session *s)
+{
+    return s->user != NULL && s->user->original != NULL ? s->user->original : s->user;
+}
+
+/* ---- for the program that drives the engines ---- */
+
+/* Index 0 makes `e` the main engine. Any other needs a pause, as does the removal. */
+void group_add(struct engine_group *g, struct engine *e, unsigned index);
+/* For an extra engine that has no users any more. */
+void group_remove(struct engine *e);
+/* Gives the extra engines the main engine's settings and rights. The program then lets them run. */
+void group_resume(struct engine_group *g);
+/* GW-72: whether only the main engine may run commands at present. */
+bool group_needs_one_engine(const struct engine_group *g);
+/* Each engine calls this in each turn, so that all of them share one limit on memory. */
+void group_note_memory(struct engine *e);
+
+/* NULL: that engine has no twin of this user. */
+struct user *group_find_twin(const struct engine *e, const struct user *original);
+/* Whether a session of the main engine could run elsewhere. */
+bool session_may_leave(const struct session *s);
+/* The session starts no more commands, and its engine sets `has_ready_mover` when it can move.
+ * One of the two engines is the main one. */
+void session_plan_move(struct session *s, struct engine *to);
+/* While paused: moves the sessions that are ready, and calls `moved` for each. */
+void group_move_sessions(struct engine_group *g, void (*moved)(struct session *s));
+
+/* ---- for commands; all of these also work without a group ---- */
+
+/* On the main engine: pauses the others, and takes over their statistics and logs. */
+void group_pause(const struct engine *e);
+/* On the main engine: walks the connections of all engines, beginning with NULL. It pauses. */
+struct session *group_next_session(const struct engine *e, const struct session *after);
+/* The counters of the whole gateway. It pauses. */
+void group_sum_counters(const struct engine *e, struct engine_counters *ret);
+/* Adds one histogram to another, and empties it. */
+void latency_take(struct latency *to, struct latency *from);
+/* For a call on copies that has met something that only the main engine can do. On an extra engine
+ * this drops the attempt and returns true, and the step runs again after its connection's move. */
+bool call_return_to_main(struct call *c);
+/* On the main engine, while paused: brings another session there, and keeps it for a while. */
+void session_summon(struct session *s);
+
+/* ---- for the engine ---- */
+
+/* The next three are only for an engine that has company. */
+bool group_may_dispatch(struct call *c);
+bool group_may_run_nested(struct call *c);
+/* The session uses a shared key, and so belongs at the main engine. */
+void group_note_shared_key(struct session *s);
+
+static inline bool group_lets_dispatch(struct call *c)
+{
+    return !engine_has_company(c->session->engine) || group_may_dispatch(c);
+}
+
+void group_forget_session(struct session *s);
+
+/* The rest is only for an engine that has a group. */
+void group_cancel_moves_to(const struct engine *e);
+void group_note_advance(struct session *s);
+void group_note_withdrawn(struct call *c);
+void group_note_awaited(struct engine *e, struct bytes stored_key, bool is_awaited);
+/* Lets the commands try again that group_may_dispatch has made wait. */
+void group_retry_waits(struct engine *e);
+
+#endif

@@ -1,0 +1,260 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A gateway with two engines looks like one server (GW-69 to GW-73). The fault profile `engines`
+ * checks order and atomicity while connections move at random. */
+#include "tests/sim/connections_world.h"
+
+static struct connection *at_main, *at_extra;
+
+static bool is_at_extra(const struct connection *c)
+{
+    return proxy_is_at_extra_engine(c->gateway, c->session);
+}
+
+static void send_out(struct connection *c)
+{
+    proxy_move_session(c->gateway, c->session);
+    assert_true(is_at_extra(c));
+}
+
+/* The extra engine is the first proxy, because that is closed first. */
+static void open_gateway(unsigned plants)
+{
+    struct swarm s = trips_swarm(3, RTT_NS);
+
+    s.clients_n = 2;
+    s.txn.inner_max = 2048;
+    w = (struct world_of_test){.trips = trips_open_planted(&s, 1, 0)};
+    for (uint32_t i = 0; i < 2; i++) {
+        w.gateways[i] = trips_gateway(w.trips, i,
+                                      (struct proxy_config){.habits.timeout_ms = 900,
+                                                            .sessions_n = i == 0 ? 0 : 4,
+                                                            .plants = plants});
+    }
+    proxy_add_engine(w.gateways[1], w.gateways[0]);
+    trips_pass(w.trips, 50 * RTT_NS);
+    at_main = add_connection(1, NULL);
+    at_extra = add_connection(1, NULL);
+    send_out(at_extra);
+}
+
+static void say(struct connection *c, const char *text)
+{
+    command(c, "%s", text);
+    proxy_send(c->gateway, c->session);
+}
+
+/* Returns all that the connection has got after a while, and drops it. */
+static const char *heard(struct connection *c)
+{
+    static char text[16384];
+    struct buffer *replies = proxy_replies(c->gateway, c->session);
+
+    trips_pass(w.trips, 30 * RTT_NS);
+    (void)snprintf(text, sizeof(text), "%.*s", (int)buffer_length(replies),
+                   buffer_length(replies) == 0 ? "" : (const char *)buffer_bytes(replies).p);
+    proxy_drop_replies(c->gateway, c->session);
+    c->owed_n = 0;
+    return text;
+}
+
+static const char *answer(struct connection *c, const char *text)
+{
+    say(c, text);
+    return heard(c);
+}
+
+#define ASSERT_HAS(text, part) assert_non_null(strstr(text, part))
+
+static void commands_with_keys_stay_at_an_extra_engine(void **state)
+{
+    static const char *const commands[] = {"set a 1",    "multi",    "incr b", "hset c f v", "exec",
+                                           "mget a b d", "select 1", "ping",   "nonsense"};
+
+    (void)state;
+    open_gateway(0);
+    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
+        (void)answer(at_extra, commands[i]);
+        assert_true(is_at_extra(at_extra));
+    }
+    assert_string_equal(answer(at_main, "get b"), "$1\r\n1\r\n");
+    trips_close(w.trips);
+}
+
+static void administrators_see_all_engines(void **state)
+{
+    struct access rights = {0};
+
+    (void)state;
+    open_gateway(0);
+    (void)answer(at_main, "config set slowlog-log-slower-than 0");
+    (void)answer(at_extra, "hset h f v");
+    ASSERT_HAS(answer(at_extra, "incr h"), "WRONGTYPE");
+    ASSERT_HAS(answer(at_main, "client list"), "cmd=incr");
+    ASSERT_HAS(answer(at_main, "info commandstats"), "cmdstat_hset:calls=1,");
+    ASSERT_HAS(answer(at_main, "info errorstats"), "errorstat_WRONGTYPE:count=1");
+    ASSERT_HAS(answer(at_main, "slowlog get"), "HSET");
+    assert_int_equal(access_add(&rights, "read,write:h"), OK);
+    proxy_set_rights(at_main->gateway, &rights);
+    ASSERT_HAS(answer(at_extra, "get secret"), "NOPERM");
+    ASSERT_HAS(answer(at_main, "acl log"), "secret");
+    assert_true(is_at_extra(at_extra));
+    assert_string_equal(answer(at_main, "client kill type normal"), ":3\r\n");
+    assert_true(proxy_has_closed(at_extra->gateway, at_extra->session));
+    trips_close(w.trips);
+}
+
+static void scripts_are_those_of_the_main_engine(void **state)
+{
+    static const char evalsha[] = "evalsha 8b7fc3b8e5f2ab1bd1ee6ec4de1a8d6b1c1d9d7f 0";
+    char call[64];
+
+    (void)state;
+    open_gateway(0);
+    ASSERT_HAS(answer(at_extra, evalsha), "NOSCRIPT");
+    (void)snprintf(call, sizeof(call), "evalsha %.40s 0",
+                   answer(at_main, "script load return(redis.call('incr','n'))") +
+                       strlen("$40\r\n"));
+    send_out(at_extra);
+    assert_string_equal(answer(at_extra, call), ":1\r\n");
+    assert_true(is_at_extra(at_extra));
+    (void)answer(at_main, "script flush");
+    ASSERT_HAS(answer(at_extra, call), "NOSCRIPT");
+
+    /* The first run is dropped when it meets a command that needs the main engine. */
+    for (int i = 0; i < 2; i++) {
+        send_out(at_extra);
+        (void)answer(at_extra, "eval redis.call('incr','n');redis.call('publish','c','m') 0");
+        assert_false(is_at_extra(at_extra));
+    }
+    assert_string_equal(answer(at_main, "get n"), "$1\r\n3\r\n");
+    trips_close(w.trips);
+}
+
+/* As in Redis, the waiter has the element before the producer's next command runs. */
+static bool serves_waiter_at_once(unsigned plants)
+{
+    bool is_served;
+
+    open_gateway(plants);
+    assert_string_equal(answer(at_main, "blpop queue 0"), "");
+    command(at_extra, "rpush queue job");
+    is_served = strcmp(answer(at_extra, "llen queue"), ":1\r\n:0\r\n") == 0;
+    ASSERT_HAS(heard(at_main), "job");
+    trips_close(w.trips);
+    return is_served;
+}
+
+static void a_push_goes_to_the_engine_of_its_waiter(void **state)
+{
+    (void)state;
+    assert_true(serves_waiter_at_once(0));
+    assert_false(serves_waiter_at_once(GATEWAY_PLANT_EXTRA_RUNS_ALL));
+}
+
+static bool hears(unsigned plants, const char *first, const char *second, const char *expected)
+{
+    bool has_heard;
+
+    open_gateway(plants);
+    (void)answer(at_main, first);
+    (void)answer(at_main, second);
+    (void)answer(at_extra, "set observed 1");
+    has_heard = strstr(heard(at_main), expected) != NULL;
+    trips_close(w.trips);
+    return has_heard;
+}
+
+static void monitors_and_events_miss_no_command(void **state)
+{
+    static const char events_on[] = "config set notify-keyspace-events E$";
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        const unsigned plants = i == 0 ? 0 : GATEWAY_PLANT_EXTRA_UNOBSERVED;
+
+        assert_int_equal(hears(plants, "ping", "monitor", "observed"), i == 0);
+        assert_int_equal(hears(plants, events_on, "psubscribe __key*", "observed"), i == 0);
+    }
+}
+
+static void tracking_redirects_to_a_busy_connection_of_another_engine(void **state)
+{
+    char text[64];
+
+    (void)state;
+    open_gateway(0);
+    (void)answer(at_extra, "hello 3");
+    send_out(at_extra);
+    say(at_extra, "hset busy f v");
+    (void)snprintf(text, sizeof(text), "client tracking on redirect %" PRIu64,
+                   proxy_client_id(at_extra->gateway, at_extra->session));
+    assert_string_equal(answer(at_main, text), "+OK\r\n");
+    (void)answer(at_main, "get cached");
+    (void)answer(at_main, "set cached 1");
+    ASSERT_HAS(heard(at_extra), "invalidate");
+    trips_close(w.trips);
+}
+
+/* The extra engine is cut off once its request has left, so its withdrawn write has no outcome. */
+static bool waits_for_withdrawn_write(unsigned plants)
+{
+    bool has_waited;
+
+    open_gateway(plants);
+    say(at_extra, "set lock old");
+    trips_pass(w.trips, RTT_NS / 4);
+    proxy_cut(w.gateways[0], UINT32_MAX, now_ns() + 200 * RTT_NS);
+    trips_pass(w.trips, 100 * RTT_NS);
+    proxy_hang_up(at_extra->gateway, at_extra->session);
+    assert_string_equal(answer(at_main, "set other 1"), "+OK\r\n");
+    has_waited = strcmp(answer(at_main, "set lock new"), "") == 0;
+    trips_pass(w.trips, 2000 * RTT_NS);
+    (void)heard(at_main);
+    if (has_waited) {
+        assert_string_equal(answer(at_main, "get lock"), "$3\r\nnew\r\n");
+    }
+    trips_close(w.trips);
+    return has_waited;
+}
+
+static void no_write_passes_a_withdrawn_one_of_another_engine(void **state)
+{
+    (void)state;
+    assert_true(waits_for_withdrawn_write(0));
+    assert_false(waits_for_withdrawn_write(GATEWAY_PLANT_WITHDRAWAL_UNMARKED));
+}
+
+static void count_twice(struct connection *c)
+{
+    command(c, "hincrby hot n 1");
+    command(c, "hincrby hot m 1");
+}
+
+static void connections_that_keep_meeting_at_a_key_gather(void **state)
+{
+    (void)state;
+    open_gateway(0);
+    at_main->write = at_extra->write = count_twice;
+    send_out(add_connection(1, count_twice));
+    run_for(200);
+    assert_int_equal(sum_of(count_twice).refused_n, 0);
+    assert_false(is_at_extra(at_extra) || is_at_extra(&w.connections[2]));
+    assert_int_equal(proxy_counters(at_main->gateway)->commands_forwarded, 0);
+    trips_close(w.trips);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(commands_with_keys_stay_at_an_extra_engine),
+        cmocka_unit_test(administrators_see_all_engines),
+        cmocka_unit_test(scripts_are_those_of_the_main_engine),
+        cmocka_unit_test(a_push_goes_to_the_engine_of_its_waiter),
+        cmocka_unit_test(monitors_and_events_miss_no_command),
+        cmocka_unit_test(tracking_redirects_to_a_busy_connection_of_another_engine),
+        cmocka_unit_test(no_write_passes_a_withdrawn_one_of_another_engine),
+        cmocka_unit_test(connections_that_keep_meeting_at_a_key_gather),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
