@@ -4,8 +4,9 @@
 
 /*
  * RING-13: the records between a gateway in an enclave and its avocado-hostd. They use the handover
- * and the two packet rings of a replica with one shard. `stream` names a socket. The host numbers
- * TCP sockets and the gateway UDP ports, and a number is in use until the gateway closes it.
+ * and the packet rings of a replica. The two rings of a shard are a *lane*, with one thread at each
+ * end. `stream` names a socket of that lane. The host numbers TCP sockets and the gateway UDP
+ * ports, and a number is in use until the gateway closes it.
  */
 
 #include "boundary/ring.h"
@@ -34,6 +35,11 @@ enum socket_record {
     SOCKET_KEEPALIVE, /* payload: the seconds of tcp-keepalive (u32) */
     /* To the host, which ignores it before release 0.8. */
     SOCKET_PROBE_PEER, /* as tcp_peer_probe; a silent peer causes SOCKET_BROKEN */
+    /* RING-16: to a host that offers several lanes. */
+    SOCKET_RELEASE, /* The connection leaves this lane. */
+    SOCKET_ADOPT,   /* A released connection joins this lane. */
+    SOCKET_SYNC,    /* only for its SOCKET_RESULT */
+    SOCKET_REST,    /* The lane has no thread until its next record. */
 };
 
 /* The credit with which a connection begins (RING-14). */
@@ -44,9 +50,9 @@ struct socket_accepted {
     struct abi_addr local;
 };
 
-static inline struct ring socket_ring_of(uint8_t *memory, enum ring_which which)
+static inline struct ring socket_ring_of(uint8_t *memory, uint32_t lane, enum ring_which which)
 {
-    struct ring r = ring_of_packets(memory, 0, which);
+    struct ring r = ring_of_packets(memory, lane, which);
 
     r.payload_max = RING_PAYLOAD_MAX;
     return r;

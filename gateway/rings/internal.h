@@ -6,13 +6,16 @@
 #include "host/net/addr.h"
 #include "os/malloc_buckets.h"
 
+#include <stdatomic.h>
 #include <sys/queue.h>
 
 struct rings {
-    struct handover handover;
+    struct handover handover; /* The first lane owns it. */
+    uint32_t index;           /* in the array of all lanes */
     struct ring in, out;
     const volatile struct ring_host *host;
-    struct event_base *base;
+    struct event_base *base; /* NULL: the lane is not in use. */
+    atomic_bool is_called, is_asleep;
     struct event *bell, *timer;
     uint64_t spins;        /* that may be made before the next wait */
     uint64_t events_at_ns; /* when the events of `base` are polled next */
@@ -22,6 +25,7 @@ struct rings {
     uint32_t ports_opened;
     TAILQ_HEAD(, ring_socket) ready; /* those that may have an event */
     size_t ready_n;
+    LIST_HEAD(, ring_socket) leaving; /* those that will move to another lane */
 
     bool has_result;
     struct ring_record result;
@@ -48,6 +52,9 @@ void ring_sockets_take(struct rings *r, const struct ring_record *record, struct
 /* Calls the handler of each ready socket once. */
 void ring_sockets_dispatch(struct rings *r);
 void ring_sockets_break_all(struct rings *r);
+/* The two halves of moving the lane's sockets that are leaving. */
+void ring_sockets_release(struct rings *r);
+void ring_sockets_hand_over(struct rings *r);
 
 /* ---- host_clock.c ---- */
 

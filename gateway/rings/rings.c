@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/check.h"
 #include "gateway/rings/internal.h"
 #include "host/net/bell.h"
 #include "os/clock.h"
 #include "os/courtesy.h"
-
-#include <stdatomic.h>
 
 enum {
     TURN_RECORDS = 1024,
@@ -71,7 +70,7 @@ void rings_send(struct rings *r, struct ring_record record, const void *payload)
     /* A host that stops napping says so before it checks the ring. */
     atomic_thread_fence(memory_order_seq_cst);
     if (r->host->naps == 0 && ring_must_wake(&r->out)) {
-        bell_ring(r->handover.bell_streams);
+        bell_ring(handover_lane_bell(&r->handover, r->index));
     }
 }
 
@@ -120,7 +119,8 @@ static void sleep_for(struct rings *r, uint64_t ns)
     const struct timeval after =
         us < 1000000 ? (struct timeval){0, (suseconds_t)us} : (struct timeval){1, 0};
 
-    if (r->is_host_gone || ring_doze(&r->in)) {
+    atomic_store(&r->is_asleep, true);
+    if (!atomic_load(&r->is_called) && (r->is_host_gone || ring_doze(&r->in))) {
         (void)evtimer_add(r->timer, &after);
         /* The host's time stands while it sleeps too, so the next reading asks the system. */
         host_clock_resync();
@@ -128,6 +128,13 @@ static void sleep_for(struct rings *r, uint64_t ns)
         ring_awake(&r->in);
         r->events_at_ns = clock_now_ns() + EVENTS_NS;
     }
+    atomic_store(&r->is_asleep, false);
+}
+
+bool rings_call(struct rings *r)
+{
+    atomic_store(&r->is_called, true);
+    return atomic_load(&r->is_asleep);
 }
 
 static bool may_spin(const struct rings *r)
@@ -145,8 +152,10 @@ void rings_wait(struct rings *r, const bool *has_news, uint64_t until_ns)
         if (now_ns >= r->events_at_ns) {
             (void)event_base_loop(r->base, EVLOOP_ONCE | EVLOOP_NONBLOCK);
             r->events_at_ns = now_ns + (*has_news ? EVENTS_SOON_NS : EVENTS_NS);
+            break;
         }
-        if (*has_news || now_ns >= until_ns || r->ready_n > 0 || ring_is_ready(&r->in)) {
+        if (*has_news || now_ns >= until_ns || r->ready_n > 0 || ring_is_ready(&r->in) ||
+            atomic_load(&r->is_called)) {
             break;
         }
         if (r->spins == 0 || !may_spin(r)) {
@@ -154,6 +163,9 @@ void rings_wait(struct rings *r, const bool *has_news, uint64_t until_ns)
             break;
         }
         relax();
+    }
+    if (atomic_load(&r->is_called)) {
+        atomic_store(&r->is_called, false);
     }
     rings_exchange(r);
     ring_sockets_dispatch(r);
@@ -185,14 +197,24 @@ void ring_port_close(struct rings *r, struct ring_port *p)
                NULL);
 }
 
-static bool call_host(struct rings *r, struct ring_record request)
+static void ask_host(struct rings *r, struct ring_record request)
 {
     r->has_result = false;
     rings_send(r, request, NULL);
+}
+
+static void await_result(struct rings *r)
+{
     while (!r->has_result && !r->is_host_gone) {
         stall(r);
         rings_exchange(r);
     }
+}
+
+static bool call_host(struct rings *r, struct ring_record request)
+{
+    ask_host(r, request);
+    await_result(r);
     errno = r->has_result ? r->result_errno : EPIPE;
     return errno == 0;
 }
@@ -226,29 +248,106 @@ void ring_listener_close(struct rings *r, struct ring_listener *l)
     hash_table_remove(&r->listeners, &l->node);
 }
 
+/* ---- moving sockets, RING-16 ---- */
+
+/* The destination is emptied too, for it may hold records of an earlier socket of that number. */
+void rings_move_sockets(struct rings *first)
+{
+    const struct rings *end = first + first->handover.shards;
+    bool has_moves = false;
+
+    for (const struct rings *r = first; r < end; r++) {
+        has_moves |= !LIST_EMPTY(&r->leaving);
+    }
+    if (!has_moves) {
+        return;
+    }
+    for (struct rings *r = first; r < end; r++) {
+        if (r->base != NULL) {
+            ring_sockets_release(r);
+            ask_host(r, (struct ring_record){.kind = SOCKET_SYNC});
+        }
+    }
+    for (struct rings *r = first; r < end; r++) {
+        if (r->base != NULL) {
+            await_result(r);
+        }
+    }
+    for (struct rings *r = first; r < end; r++) {
+        ring_sockets_hand_over(r);
+    }
+}
+
 /* ---- opening and closing ---- */
+
+static void leave_lane(struct rings *r)
+{
+    if (r->bell != NULL) {
+        event_free(r->bell);
+    }
+    if (r->timer != NULL) {
+        event_free(r->timer);
+    }
+    r->base = NULL;
+    r->bell = r->timer = NULL;
+    hash_table_trim(&r->sockets, malloc_buckets());
+    hash_table_trim(&r->listeners, malloc_buckets());
+    hash_table_trim(&r->ports, malloc_buckets());
+}
+
+struct rings *rings_open_lane(struct rings *first, uint32_t index, struct event_base *base)
+{
+    struct rings *r = &first[index];
+
+    CHECK(index < first->handover.shards && r->base == NULL);
+    r->base = base;
+    r->spins = 0;
+    r->bell =
+        event_new(base, handover_lane_bell(&r->handover, index), EV_READ | EV_PERSIST, on_wake, r);
+    r->timer = evtimer_new(base, on_wake, r);
+    if (r->bell == NULL || r->timer == NULL || event_add(r->bell, NULL) != 0) {
+        leave_lane(r);
+        return NULL;
+    }
+    return r;
+}
+
+void rings_close_lane(struct rings *r)
+{
+    if (r != NULL) {
+        rings_send(r, (struct ring_record){.kind = SOCKET_REST}, NULL);
+        leave_lane(r);
+    }
+}
+
+void rings_enter(const struct rings *r)
+{
+    host_clock_follow(r->host);
+}
 
 struct rings *rings_open(const struct handover *h, struct event_base *base)
 {
-    struct rings *r = calloc(1, sizeof(*r));
+    struct rings *lanes = calloc(h->shards, sizeof(*lanes));
 
-    if (r == NULL) {
+    if (lanes == NULL) {
         return NULL;
     }
-    r->handover = *h;
-    r->in = socket_ring_of(h->memory, RING_TO_REPLICA);
-    r->out = socket_ring_of(h->memory, RING_TO_HOST);
-    r->host = ring_host_of(h->memory, 0);
-    r->base = base;
-    TAILQ_INIT(&r->ready);
-    r->bell = event_new(base, h->bell_streams, EV_READ | EV_PERSIST, on_wake, r);
-    r->timer = evtimer_new(base, on_wake, r);
-    if (r->bell == NULL || r->timer == NULL || event_add(r->bell, NULL) != 0) {
-        rings_close(r);
+    for (uint32_t i = 0; i < h->shards; i++) {
+        struct rings *r = &lanes[i];
+
+        r->handover = *h;
+        r->index = i;
+        r->in = socket_ring_of(h->memory, i, RING_TO_REPLICA);
+        r->out = socket_ring_of(h->memory, i, RING_TO_HOST);
+        r->host = ring_host_of(h->memory, i);
+        TAILQ_INIT(&r->ready);
+    }
+    if (rings_open_lane(lanes, 0, base) == NULL) {
+        rings_close(lanes);
         return NULL;
     }
-    host_clock_follow(r->host);
-    return r;
+    rings_enter(lanes);
+    return lanes;
 }
 
 void rings_close(struct rings *r)
@@ -257,15 +356,7 @@ void rings_close(struct rings *r)
         return;
     }
     host_clock_follow(NULL);
-    if (r->bell != NULL) {
-        event_free(r->bell);
-    }
-    if (r->timer != NULL) {
-        event_free(r->timer);
-    }
-    hash_table_trim(&r->sockets, malloc_buckets());
-    hash_table_trim(&r->listeners, malloc_buckets());
-    hash_table_trim(&r->ports, malloc_buckets());
+    leave_lane(r);
     handover_close(&r->handover);
     free(r);
 }

@@ -5,7 +5,8 @@
 /*
  * The gateway's end of the rings to avocado-hostd (boundary/socket_ring.h). The host has the
  * sockets of Redis clients and those to the replicas, so a busy gateway does not leave its enclave.
- * The host can do with them only what the network can. All of this runs on the main thread.
+ * The host can do with them only what the network can. Each thread has its own `rings`,
+ * which is one lane, and touches another lane only while that lane's thread is paused.
  */
 
 #include "boundary/socket_ring.h"
@@ -19,7 +20,7 @@
 struct rings;
 struct ring_socket;
 
-/* Takes the handover over. NULL: out of memory. */
+/* Takes the handover over, and returns the first lane. NULL: out of memory. */
 struct rings *rings_open(const struct handover *h, struct event_base *base);
 /* After all sockets, listeners and ports are closed. NULL is allowed. */
 void rings_close(struct rings *r);
@@ -30,6 +31,21 @@ void rings_wait(struct rings *r, const bool *has_news, uint64_t until_ns);
 void rings_exchange(struct rings *r);
 /* Then all connections are broken, and nothing more will arrive. */
 bool rings_is_host_gone(const struct rings *r);
+/* Any thread may make rings_wait return. True: it sleeps, so an event of its `base` must follow. */
+bool rings_call(struct rings *r);
+
+/* ---- further lanes, RING-16 ---- */
+
+/* `index` is below the handover's shards. NULL: out of memory. */
+struct rings *rings_open_lane(struct rings *first, uint32_t index, struct event_base *base);
+/* When it has no sockets and ports. NULL is allowed. */
+void rings_close_lane(struct rings *r);
+/* The lane's thread calls this first. */
+void rings_enter(const struct rings *r);
+/* The socket works as before until rings_move_sockets. */
+void ring_socket_plan_move(struct ring_socket *s, struct rings *to);
+/* While all other threads are paused. It waits for the host. */
+void rings_move_sockets(struct rings *first);
 
 /* ---- datagrams ---- */
 

@@ -8,7 +8,9 @@
 struct ring_socket {
     struct hash_node node; /* first, so that the node leads back to the socket */
     TAILQ_ENTRY(ring_socket) ready_link;
+    LIST_ENTRY(ring_socket) leaving_link;
     struct rings *rings;
+    struct rings *destination; /* NULL: it stays. */
     struct abi_addr local;
     event_callback_fn handler;
     void *arg;
@@ -17,6 +19,7 @@ struct ring_socket {
     uint32_t consumed; /* bytes for which the host has no new credit yet */
     uint32_t credit;   /* bytes that the host still takes */
     bool wants_read, wants_write, is_listed, is_activated, has_input_ended, is_broken;
+    bool is_released;
 };
 
 static void tell_host(const struct ring_socket *s, enum socket_record kind, const void *payload,
@@ -192,6 +195,53 @@ void ring_sockets_break_all(struct rings *r)
     }
 }
 
+/* ---- moves between lanes, RING-16 ---- */
+
+static void end_move(struct ring_socket *s)
+{
+    if (s->destination != NULL) {
+        LIST_REMOVE(s, leaving_link);
+        s->destination = NULL;
+    }
+    if (s->is_released) {
+        s->is_released = false;
+        tell_host(s, SOCKET_ADOPT, NULL, 0);
+    }
+}
+
+void ring_socket_plan_move(struct ring_socket *s, struct rings *to)
+{
+    end_move(s);
+    if (to != s->rings) {
+        s->destination = to;
+        LIST_INSERT_HEAD(&s->rings->leaving, s, leaving_link);
+    }
+}
+
+void ring_sockets_release(struct rings *r)
+{
+    struct ring_socket *s;
+
+    LIST_FOREACH (s, &r->leaving, leaving_link) {
+        s->is_released = true;
+        tell_host(s, SOCKET_RELEASE, NULL, 0);
+    }
+}
+
+void ring_sockets_hand_over(struct rings *r)
+{
+    for (struct ring_socket *s = LIST_FIRST(&r->leaving), *next; s != NULL; s = next) {
+        next = LIST_NEXT(s, leaving_link);
+        unlist(s);
+        hash_table_remove(&r->sockets, &s->node);
+        s->rings = s->destination;
+        s->is_broken |= s->rings->is_host_gone;
+        hash_table_add(&s->rings->sockets, malloc_buckets(), &s->node);
+        list_if_ready(s);
+        end_move(s);
+    }
+}
+
 /* ---- the calls of a socket ---- */
 
 ssize_t ring_socket_receive(struct ring_socket *s, struct mbytes to, int flags)
@@ -267,6 +317,7 @@ void ring_socket_shutdown(struct ring_socket *s)
 
 void ring_socket_close(struct ring_socket *s)
 {
+    end_move(s);
     tell_host(s, SOCKET_CLOSE, NULL, 0);
     unlist(s);
     hash_table_remove(&s->rings->sockets, &s->node);

@@ -16,6 +16,7 @@ enum {
     MEMORY_SHARE = 4,
     CONNECTIONS_SHARE = 8,
     FIBERS_SHARE = 8,
+    THREAD_BYTES = 256 << 20,    /* of the space, for each thread's arena, stack and clients */
     CONNECTION_BYTES = 16 << 10, /* an idle one with TLS */
 };
 
@@ -43,8 +44,14 @@ RESULT budget_fit(struct gateway_options *o, struct explain *why)
     const uint64_t space = address_space();
     const uint64_t connections = space / CONNECTIONS_SHARE / CONNECTION_BYTES;
 
+    if (space >= SPACE_MIN && o->threads > space / THREAD_BYTES) {
+        o->threads = (uint32_t)(space / THREAD_BYTES);
+        node_log("info",
+                 "--threads is lowered to %u; for more, raise the enclave's --size, or ulimit -v",
+                 o->threads);
+    }
     /* glibc maps 64 MiB for each arena, and would give one to each user's renewal thread. */
-    (void)mallopt(M_ARENA_MAX, space == UINT64_MAX ? (int)o->threads + 1 : o->threads > 1 ? 2 : 1);
+    (void)mallopt(M_ARENA_MAX, (int)o->threads + (space == UINT64_MAX));
     keep_freed_memory();
     if (space == UINT64_MAX) {
         return OK;

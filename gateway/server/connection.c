@@ -267,7 +267,7 @@ static bool prepare_handover(struct connection *c)
     is_last =
         session_is_quiet(s) &&
         (s->last_words != NULL || (!s->transaction.is_open && s->transaction.multi.watches_n == 0));
-    stream_cork(&c->socket.stream, is_last);
+    io_cork(&c->socket, is_last);
     c->is_last_reply_corked = is_last && (c->is_last_reply_corked || buffer_length(&s->output) > 0);
     return c->is_last_reply_corked || (is_last && s->engine->now_ms - s->replied_ms >= HANDOVER_MS);
 }

@@ -376,7 +376,7 @@ static void await_rings(struct gateway *g, uint64_t due_ms, bool is_due_soon)
     if (g->engine.now_ms != was_ms) {
         connections_release_held(g);
     }
-    if (rings_is_host_gone(g->rings) && !g->is_ending) {
+    if (g == g->main && rings_is_host_gone(g->rings) && !g->is_ending) {
         begin_ending(g);
     }
 }

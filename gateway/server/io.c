@@ -16,6 +16,9 @@ enum {
     TRANSFERS_NS = 2000000,
 };
 
+/* It spins for a moment before it sleeps, which would be an exit from an enclave. */
+static const pthread_mutex_t brief_lock = PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP;
+
 /* ---- mail ---- */
 
 static void mail_init(struct mail *m)
@@ -44,7 +47,9 @@ struct mail *io_outbox(struct io_thread *from, struct io_thread *to)
 
 void io_ring(struct io_thread *t)
 {
-    (void)eventfd_write(t->bell_fd, 1);
+    if (t->rings == NULL || rings_call(t->rings)) {
+        (void)eventfd_write(t->bell_fd, 1);
+    }
 }
 
 static void send_mail(struct outbox *box)
@@ -170,6 +175,8 @@ static void order(struct io_socket *s, struct io_orders o)
     s->orders.resume |= o.resume;
     s->orders.probe |= o.probe;
     s->orders.close |= o.close;
+    s->orders.sets_cork |= o.sets_cork;
+    s->orders.cork = o.sets_cork ? o.cork : s->orders.cork;
     if (!s->is_ordered) {
         s->is_ordered = true;
         STAILQ_INSERT_TAIL(&io_outbox(s->owner, s->thread)->orders, s, ordered_link);
@@ -183,7 +190,7 @@ void io_open(struct io_socket *s, struct io_thread *owner, struct io_thread *thr
     s->owner = owner;
     s->thread = thread;
     s->stream = stream;
-    s->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+    s->lock = brief_lock;
     atomic_fetch_add(&thread->sockets_n, 1);
     order(s, (struct io_orders){.open = true});
 }
@@ -222,6 +229,11 @@ void io_probe(struct io_socket *s)
 void io_write(struct io_socket *s, struct bytes output)
 {
     order(s, (struct io_orders){.output = output});
+}
+
+void io_cork(struct io_socket *s, bool on)
+{
+    order(s, (struct io_orders){.sets_cork = true, .cork = on});
 }
 
 void io_finish(struct io_socket *s)
@@ -299,7 +311,7 @@ static bool open_bell(struct io_thread *t)
     return t->bell != NULL && event_add(t->bell, NULL) == 0;
 }
 
-struct io_thread *io_thread_new(struct event_base *base, unsigned index,
+struct io_thread *io_thread_new(struct event_base *base, struct rings *rings, unsigned index,
                                 const struct io_hooks *hooks)
 {
     struct io_thread *t = calloc(1, sizeof(*t));
@@ -309,6 +321,7 @@ struct io_thread *io_thread_new(struct event_base *base, unsigned index,
     }
     t->hooks = *hooks;
     t->base = base;
+    t->rings = rings;
     t->index = index;
     t->bell_fd = -1;
     t->read_max = IO_READ_MAX;
@@ -320,7 +333,7 @@ struct io_thread *io_thread_new(struct event_base *base, unsigned index,
     for (size_t i = 0; i < GATEWAY_THREADS_MAX; i++) {
         mail_init(&t->outboxes[i].mail);
     }
-    (void)pthread_mutex_init(&t->lock, NULL);
+    t->lock = brief_lock;
     t->rest = event_new(base, -1, EV_PERSIST, on_rest, t);
     if (t->rest == NULL || event_add(t->rest, &(struct timeval){.tv_usec = REST_US}) != 0 ||
         (hooks->woken != NULL && !open_bell(t))) {

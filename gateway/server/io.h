@@ -35,6 +35,7 @@ struct io_report {
 
 struct io_orders {
     bool open, finish, resume, probe, close;
+    bool sets_cork, cork;
     struct bytes output;
 };
 
@@ -80,8 +81,8 @@ struct io_turn {
 
 /* ---- threads ---- */
 
-/* `index` is below GATEWAY_THREADS_MAX. NULL: out of memory or descriptors. */
-struct io_thread *io_thread_new(struct event_base *base, unsigned index,
+/* `index` is below GATEWAY_THREADS_MAX. `rings` may be NULL. NULL: out of memory or descriptors. */
+struct io_thread *io_thread_new(struct event_base *base, struct rings *rings, unsigned index,
                                 const struct io_hooks *hooks);
 /* When it has no sockets. NULL is allowed. */
 void io_thread_free(struct io_thread *t);
@@ -123,7 +124,8 @@ bool io_was_kept_waiting(struct io_socket *s);
 void io_probe(struct io_socket *s);
 /* One write is under way at a time. The bytes must stay until they are written or it is closed. */
 void io_write(struct io_socket *s, struct bytes output);
-/* As stream_finish. */
+/* As stream_cork and stream_finish. */
+void io_cork(struct io_socket *s, bool on);
 void io_finish(struct io_socket *s);
 /* The last order. */
 void io_close(struct io_socket *s);

@@ -23,6 +23,7 @@ struct mail {
 struct io_thread {
     struct io_hooks hooks;
     struct event_base *base;
+    struct rings *rings;
     unsigned index;
     atomic_size_t sockets_n;
     atomic_size_t read_max; /* for the sockets of its engine's connections */

@@ -50,6 +50,7 @@ static bool set_interest(struct io_socket *s, struct io_interest *i, bool on)
 {
     if (s->stream.ring != NULL) {
         ring_socket_watch(s->stream.ring, i == &s->read ? EV_READ : EV_WRITE, on);
+        i->is_on = on;
         return true;
     }
     if (on != i->is_on && (on ? event_add(&i->event, NULL) : event_del(&i->event)) == 0) {
@@ -309,6 +310,9 @@ void io_change_thread(struct io_socket *s, struct io_thread *to)
     leave_thread(s);
     s->thread = to;
     join_thread(s);
+    if (s->stream.ring != NULL) {
+        ring_socket_plan_move(s->stream.ring, to->rings);
+    }
     watch(s, &s->read, reads);
     watch(s, &s->write, writes);
     if (reads && !s->is_broken && stream_has_pending(&s->stream)) {
@@ -320,6 +324,9 @@ void io_obey(struct io_socket *s, const struct io_orders *o)
 {
     if (o->open) {
         open_socket(s);
+    }
+    if (o->sets_cork) {
+        stream_cork(&s->stream, o->cork);
     }
     if (o->output.n > 0 && !s->is_broken) {
         s->output = o->output;

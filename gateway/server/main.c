@@ -110,9 +110,6 @@ static const char *misfit(const struct gateway_options *o)
         return "--io ring, --arena-dir and --ring-file need each other; 'avocado-enclave"
                " run' sets them";
     }
-    if (o->io == GATEWAY_IO_RING && o->threads > 1) {
-        return "--io ring has one thread; leave out --threads, or say --io sockets";
-    }
     if (cas_parts + proofs > 0 || o->collateral != NULL) {
         if (has_files || tls_files > 0) {
             return "an attested gateway gets users and certificates from the CAS; leave out "
@@ -225,34 +222,41 @@ static uint32_t surplus_possible(const struct gateway_options *o)
 
 /* The other half of the cores is for the node that usually shares the machine. With fewer than
  * four, handing requests over would cost more than it gains. */
-static uint32_t default_threads(const struct gateway_options *o)
+static uint32_t default_threads(void)
 {
     enum { CORES_MIN = 4 };
-    const uint32_t cores = o->io == GATEWAY_IO_RING ? 1 : quota_usable_cores();
+    const uint32_t cores = quota_usable_cores();
 
     return cores < CORES_MIN ? 1 : (uint32_t)lesser(cores / 2, GATEWAY_THREADS_MAX);
 }
 
-static enum err take_rings(struct gateway *g, struct explain *why)
+/* Each thread needs a lane. */
+static enum err take_rings(struct gateway_options *o, struct handover *ret, struct explain *why)
 {
-    char text[HANDOVER_WHY] = "out of memory";
-    struct handover h;
+    char text[HANDOVER_WHY];
 
-    if (handover_take_file(g->options.arena_dir, g->options.ring_file, &h, text) != OK ||
-        (g->rings = rings_open(&h, g->base)) == NULL) {
+    if (handover_take_file(o->arena_dir, o->ring_file, ret, text) != OK) {
         explain(why, "cannot use the rings of avocado-hostd: %s", text);
         return ERR_UNAVAILABLE;
     }
+    if (o->threads > ret->shards) {
+        node_log("warning", "--threads is lowered to %u; for more, give avocado-hostd --shards %u",
+                 ret->shards, o->threads);
+    }
+    o->threads = (uint32_t)lesser(o->threads == 0 ? GATEWAY_THREADS_MAX : o->threads, ret->shards);
     return OK;
 }
 
-static enum err run(struct gateway *g, struct explain *why)
+static enum err run(struct gateway *g, const struct handover *rings, struct explain *why)
 {
     if (g->options.proxy_from != NULL && !networks_parse(g->options.proxy_from, &g->proxies)) {
         explain(why, "--proxy-from %s: expected " NETWORKS_SYNTAX, g->options.proxy_from);
         return ERR_USAGE;
     }
-    TRY(g->options.io == GATEWAY_IO_RING ? take_rings(g, why) : OK);
+    if (g->options.io == GATEWAY_IO_RING && (g->rings = rings_open(rings, g->base)) == NULL) {
+        explain(why, "out of memory");
+        return ERR_UNAVAILABLE;
+    }
     for (size_t i = 0; i < g->options.listen_n; i++) {
         TRY(listener_open(g, g->options.listen[i], why));
     }
@@ -270,14 +274,12 @@ int main(int argc, char **argv)
     struct gateway_options options = gateway_defaults;
     int code = read_options(argc, argv, &options);
     struct explain why = {0};
+    struct handover rings = handover_none();
     struct gateway *g;
     enum err err;
 
     if (code != OPTIONS_RUN) {
         return code;
-    }
-    if (options.threads == 0) {
-        options.threads = default_threads(&options);
     }
     if (options.listen_n == 0) {
         options.listen[options.listen_n++] = "127.0.0.1:6379";
@@ -286,6 +288,9 @@ int main(int argc, char **argv)
     log_queue_start();
     if (options.io == GATEWAY_IO_SOCKETS) {
         options.connections_max = connections_possible(options.connections_max);
+        options.threads = options.threads == 0 ? default_threads() : options.threads;
+    } else if (take_rings(&options, &rings, &why) != OK) {
+        return fail(EXIT_UNAVAILABLE, why.text);
     }
     if (budget_fit(&options, &why) != OK) {
         return fail(EXIT_UNAVAILABLE, why.text);
@@ -295,7 +300,7 @@ int main(int argc, char **argv)
     if (g == NULL) {
         return fail(EXIT_UNAVAILABLE, "out of memory");
     }
-    err = run(g, &why);
+    err = run(g, &rings, &why);
     gateway_free(g);
     if (err == ERR_POLICY || err == ERR_AUTH) {
         return fail(EXIT_REFUSED, why.text);

@@ -82,7 +82,11 @@ static bool run_io_turn(struct thread *t, bool is_due)
     const bool may_wait = !is_due && io_begin_wait(t->io);
     bool has_backlog;
 
-    (void)event_base_loop(t->base, EVLOOP_ONCE | (may_wait ? 0 : EVLOOP_NONBLOCK));
+    if (t->rings != NULL) {
+        rings_wait(t->rings, &(bool){false}, may_wait ? UINT64_MAX : 0);
+    } else {
+        (void)event_base_loop(t->base, EVLOOP_ONCE | (may_wait ? 0 : EVLOOP_NONBLOCK));
+    }
     has_backlog = io_end_wait(t->io);
     io_flush(t->io);
     return has_backlog;
@@ -94,6 +98,9 @@ static void *run(void *arg)
     const char *name = NULL;
     bool is_due = true;
 
+    if (t->rings != NULL) {
+        rings_enter(t->rings);
+    }
     for (;;) {
         const char *role;
 
@@ -154,6 +161,7 @@ void threads_pause(struct gateway *g)
 static void thread_free(struct thread *t)
 {
     io_thread_free(t->io);
+    rings_close_lane(t->rings);
     if (t->base != NULL) {
         event_base_free(t->base);
     }
@@ -214,8 +222,12 @@ static bool thread_start(struct threads *all, unsigned index)
     }
     t->all = all;
     t->base = event_base_new();
-    if (t->base != NULL) {
-        t->io = io_thread_new(t->base, index, &(struct io_hooks){connection_report, on_mail, t});
+    if (t->base != NULL && all->main->rings != NULL) {
+        t->rings = rings_open_lane(all->main->rings, index, t->base);
+    }
+    if (t->base != NULL && (t->rings != NULL || all->main->rings == NULL)) {
+        t->io = io_thread_new(t->base, t->rings, index,
+                              &(struct io_hooks){connection_report, on_mail, t});
     }
     (void)pthread_mutex_lock(&all->lock);
     atomic_store(&all->is_pause_wanted, true);
@@ -242,6 +254,7 @@ static bool provide_engine(struct threads *all, unsigned index)
     }
     t = all->slots[index];
     if (t->gateway == NULL && (t->gateway = gateway_new_extra(all->main, t->base, t->io)) != NULL) {
+        t->gateway->rings = t->rings;
         group_add(&all->group, &t->gateway->engine, index);
     }
     return t->gateway != NULL;
@@ -346,6 +359,9 @@ static void rearrange(struct threads *all)
         all->is_balance_due = false;
         follow_decision(all);
         all->is_unsettled = !balance_connections(all);
+        if (all->main->rings != NULL) {
+            rings_move_sockets(all->main->rings);
+        }
         settle(all); /* A socket may have broken on its way. */
         end_unneeded(all);
     }
@@ -409,7 +425,8 @@ struct io_thread *threads_choose_io(const struct gateway *g)
     const struct threads *all = g->threads;
     struct io_thread *best = g->io;
 
-    for (size_t i = 0; all != NULL && i < all->io_n; i++) {
+    /* The host accepts connections on the first lane. */
+    for (size_t i = 0; all != NULL && g->rings == NULL && i < all->io_n; i++) {
         struct io_thread *t = all->slots[g->options.threads - 1 - i]->io;
 
         if (i == 0 || io_sockets_n(t) < io_sockets_n(best)) {
@@ -430,13 +447,15 @@ bool threads_start(struct gateway *g)
     struct thread *own;
 
     if (g->options.threads == 1) {
-        g->io = io_thread_new(g->base, 0, &(struct io_hooks){.report = connection_report});
+        g->io =
+            io_thread_new(g->base, g->rings, 0, &(struct io_hooks){.report = connection_report});
         return g->io != NULL;
     }
     all = calloc(1, sizeof(*all));
     own = calloc(1, sizeof(*own));
     if (all != NULL && own != NULL) {
-        g->io = io_thread_new(g->base, 0, &(struct io_hooks){connection_report, on_mail, own});
+        g->io = io_thread_new(g->base, g->rings, 0,
+                              &(struct io_hooks){connection_report, on_mail, own});
     }
     if (all == NULL || own == NULL || g->io == NULL) {
         free(all);

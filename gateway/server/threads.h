@@ -24,6 +24,7 @@ struct thread_load {
 struct thread {
     struct threads *all;
     struct event_base *base;
+    struct rings *rings; /* its lane, or NULL */
     struct io_thread *io;
     struct gateway *gateway; /* NULL: it has no engine. */
     pthread_t id;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado-hostd: sockets and rings for a replica in split mode. */
 #include "host/hostd/hostd.h"
+#include "common/arithmetic.h"
 #include "host/dpdk/dpdk.h"
 #include "host/dpdk/dpdk_flags.h"
 #include "host/hostd/proxy.h"
@@ -12,6 +13,7 @@
 #include "os/log_queue.h"
 #include "os/net/metrics_port.h"
 #include "os/options.h"
+#include "os/quota.h"
 
 #include <errno.h>
 #include <event2/event.h>
@@ -86,13 +88,23 @@ static int fail(enum exit_code code, const char *what)
     return node_log_exit((int)code, what);
 }
 
+/* Each lane takes two cores, and a node usually needs the other half of them. */
+static uint32_t default_lanes(void)
+{
+    enum { LANES_MAX = 8 };
+
+    return (uint32_t)lesser(greater(quota_usable_cores() / 4, 1), LANES_MAX);
+}
+
 static int parse_options(int argc, char **argv, struct options *o)
 {
     const struct option_spec specs[] = {
         TEXT_OPTION("address", "A", &o->address, "IPv4 or IPv6 literal, as in the configuration"),
         U32_OPTION("data-port", "P", &o->data_port, 1, UINT16_MAX, "UDP port of the first shard"),
         U32_OPTION("control-port", "C", &o->control_port, 1, UINT16_MAX, "TCP port"),
-        U32_OPTION("shards", "N", &o->shards, 1, SHARDS_MAX, "as in the configuration (default 1)"),
+        U32_OPTION("shards", "N", &o->shards, 1, SHARDS_MAX,
+                   "as in the configuration (default 1); for a gateway, the most threads (default: "
+                   "a quarter of the cores)"),
         FLAG_OPTION("shared-port", &o->shares_port,
                     "all shards use the data port, instead of one port each from there on; this "
                     "needs a cluster of release 0.8 or later"),
@@ -126,13 +138,15 @@ static int parse_options(int argc, char **argv, struct options *o)
     if (o->polling == SHARD_LOOP_NEVER) {
         courtesy_turn_off();
     }
+    if (o->shards == 0) {
+        o->shards = o->is_for_gateway ? default_lanes() : 1;
+    }
     if (o->is_for_gateway) {
         return o->arena_dir != NULL && command < argc && o->address == NULL &&
-                       o->data_port + o->control_port == 0 && o->shards == 1 && o->io == IO_UDP &&
-                       !has_ports
+                       o->data_port + o->control_port == 0 && o->io == IO_UDP && !has_ports
                    ? OPTIONS_RUN
                    : fail(EXIT_USAGE,
-                          "--gateway takes --arena-dir and a command, and nothing else");
+                          "--gateway takes --arena-dir, --shards and a command, and nothing else");
     }
     if (o->address == NULL || o->data_port == 0 || o->control_port == 0 || command == argc) {
         return fail(EXIT_USAGE, "--address, --data-port, --control-port and a command are "
@@ -487,7 +501,6 @@ int main(int argc, char **argv)
     if (d == NULL) {
         return fail(EXIT_UNAVAILABLE, "out of memory");
     }
-    d->o.shards = 1;
     code = parse_options(argc, argv, &d->o);
     if (code != OPTIONS_RUN) {
         free(d);

@@ -2,7 +2,7 @@
 #ifndef HOST_HOSTD_PROXY_H
 #define HOST_HOSTD_PROXY_H
 
-/* The sockets of a gateway in an enclave, on one thread (boundary/socket_ring.h). */
+/* The sockets of a gateway in an enclave, with a thread for each lane (boundary/socket_ring.h). */
 
 #include "boundary/socket_ring.h"
 #include "common/bytes.h"
@@ -10,10 +10,15 @@
 #include "os/malloc_buckets.h"
 #include "os/net/udp_batch.h"
 
+#include <pthread.h>
 #include <sys/queue.h>
 #include <sys/types.h>
 
 struct proxy {
+    const struct handover *handover;
+    uint32_t lane;
+    pthread_t thread;
+    bool is_resting; /* The gateway has no thread for this lane. */
     struct ring to_gateway, to_host;
     STAILQ_HEAD(, proxy_record) backlog; /* records that have found the ring full */
     int epoll;

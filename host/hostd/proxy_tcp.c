@@ -197,6 +197,36 @@ static void take_for_connection(struct proxy *p, struct proxy_socket *s, uint32_
     update(p, s);
 }
 
+/* ---- moves between lanes, RING-16 ---- */
+
+static pthread_mutex_t released_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct hash_table released;
+
+static void release(struct proxy *p, struct proxy_socket *s)
+{
+    watch(p, s, 0);
+    hash_table_remove(&p->sockets, &s->source.node);
+    (void)pthread_mutex_lock(&released_lock);
+    hash_table_add(&released, malloc_buckets(), &s->source.node);
+    (void)pthread_mutex_unlock(&released_lock);
+}
+
+static void adopt(struct proxy *p, uint32_t number)
+{
+    struct hash_node *node;
+
+    (void)pthread_mutex_lock(&released_lock);
+    node = hash_table_find(&released, number);
+    if (node != NULL) {
+        hash_table_remove(&released, node);
+    }
+    (void)pthread_mutex_unlock(&released_lock);
+    if (node != NULL) {
+        hash_table_add(&p->sockets, malloc_buckets(), node);
+        update(p, (struct proxy_socket *)node);
+    }
+}
+
 /* ---- listeners ---- */
 
 static void admit(struct proxy *p, int listener, int fd, const struct address *from)
@@ -273,8 +303,14 @@ void proxy_tcp_take(struct proxy *p, const struct ring_record *r, struct bytes p
 
     if (r->kind == SOCKET_BIND || r->kind == SOCKET_BIND_SHARED) {
         bind_listener(p, &r->addr, r->kind == SOCKET_BIND_SHARED);
+    } else if (r->kind == SOCKET_SYNC) {
+        answer(p, -1, 0);
+    } else if (r->kind == SOCKET_ADOPT) {
+        adopt(p, r->stream);
     } else if (s == NULL || s->is_closing) {
         return;
+    } else if (r->kind == SOCKET_RELEASE) {
+        release(p, s);
     } else if (r->kind == SOCKET_LISTEN) {
         s->is_accepting = listen(s->source.fd, SOMAXCONN) == 0;
         answer(p, s->source.fd, s->is_accepting ? 0 : errno);

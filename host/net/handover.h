@@ -52,4 +52,10 @@ bool handover_arena_path(const char *dir, const char *name, uint32_t shard,
                          char to[static PATH_MAX]);
 void handover_close(struct handover *h);
 
+/* The doorbell of a gateway's lane (boundary/socket_ring.h). */
+static inline int handover_lane_bell(const struct handover *h, uint32_t lane)
+{
+    return lane == 0 ? h->bell_streams : h->bell_shard[lane];
+}
+
 #endif

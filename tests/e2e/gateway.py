@@ -241,7 +241,9 @@ class RingGateway(Gateway):
     def __init__(self, *args, **more):
         super().__init__(*args, **more)
         shared = ["--arena-dir", self.dir]
-        self.words = [BUILD / "avocado-hostd", "--gateway", *shared, "--", *self.words, *shared]
+        threads = [after for word, after in zip(self.words, self.words[1:]) if word == "--threads"]
+        lanes = ["--shards", threads[-1]] if threads else []
+        self.words = [BUILD / "avocado-hostd", "--gateway", *lanes, *shared, "--", *self.words, *shared]
 
     def listen(self, scheme):
         port = free_ports(1)[0]

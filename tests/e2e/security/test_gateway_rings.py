@@ -7,7 +7,7 @@ import socket
 import time
 from pathlib import Path
 
-from cluster import HANG_S, UNAVAILABLE, USAGE, ClusterCase, run
+from cluster import HANG_S, UNAVAILABLE, ClusterCase, run
 from gateway import RingGateway, request, requests, tls_context
 from test_enclave_host import host_of
 
@@ -40,7 +40,6 @@ class Rings(ClusterCase):
         g = RingGateway(self.cluster).start()
         self.addCleanup(g.kill)
         self.expect(run(*g.words), UNAVAILABLE, "cannot listen", "in use")
-        self.expect(run(*g.words, "--threads", 2), USAGE, "one thread")
         host = os.pidfd_open(host_of(g.process.pid))
         self.addCleanup(os.close, host)
         g.kill()

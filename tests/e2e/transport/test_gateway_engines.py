@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster import ClusterCase
-from gateway import Error, Gateway, requests, tls_context
+from gateway import Error, Gateway, RingGateway, requests, tls_context
 
 
 def extra_threads(gateway):
@@ -150,6 +150,11 @@ class Shuffled(Case):
         self.assertEqual([int(n) for n in self.admin("MGET", *(f"{self.id()}{i}" for i in range(8)))], answered)
 
 
+class ShuffledOnRings(Shuffled):
+    """RING-16"""
+    gateway_class = RingGateway
+
+
 class Adaptive(Case):
     def test_threads_come_with_a_load_and_go_after_it(self):
         self.start("auto")
@@ -172,3 +177,7 @@ class Adaptive(Case):
         cores = len(os.sched_getaffinity(0))
         with Gateway(self.cluster, "--scaling", "auto") as g, g.connect() as r:
             self.assertLessEqual(r.info("avocado_threads"), 1 if cores < 4 else cores // 2)
+
+
+class AdaptiveOnRings(Adaptive):
+    gateway_class = RingGateway
