@@ -28,8 +28,8 @@ struct worker {
 struct workers {
     _Alignas(64) pthread_mutex_t queues; /* for `inboxes`, and each worker's `sent_ns` */
     struct task_list inboxes[SHARDS_MAX];
-    struct worker workers[SHARDS_MAX];
     uint32_t n;
+    struct worker workers[SHARDS_MAX];
 };
 
 /* NULL: there is no memory. */

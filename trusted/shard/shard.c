@@ -336,12 +336,12 @@ void shard_poll(struct shard *s, struct abi_poll *io)
 /* The offsets are measured by each thread, and differ a little unless the machine has slept. */
 bool shard_has_same_clocks(const struct shard *s, const struct shard *other)
 {
-    enum { DIFFER_MS = 50 };
+    enum { DIFFER_MS = 50, RANGE_MS = 2 * DIFFER_MS };
     const struct clock_offsets *a = &s->clocks, *b = &other->clocks;
 
     return s->host_ns != 0 &&
-           (uint64_t)a->uptime_ms - (uint64_t)b->uptime_ms + DIFFER_MS <= 2 * DIFFER_MS &&
-           (uint64_t)a->date_ms - (uint64_t)b->date_ms + DIFFER_MS <= 2 * DIFFER_MS;
+           (uint64_t)a->uptime_ms - (uint64_t)b->uptime_ms + DIFFER_MS <= RANGE_MS &&
+           (uint64_t)a->date_ms - (uint64_t)b->date_ms + DIFFER_MS <= RANGE_MS;
 }
 
 bool shard_run_tasks(struct shard *s)

@@ -130,10 +130,18 @@ static inline struct bytes abd_span_results(const struct abd_span *s)
 bool abd_may_span(const struct abd *a);
 /* NULL: there is no memory. */
 struct abd_span_tables *abd_span_tables(struct abd *a, struct abd_out *out);
-/* Divides the items among their shards. *ret is NULL if all lie in this one. `stamps` are those of
- * a peer's question, or empty. MALFORMED, TOO_BIG, ENCLAVE_MEMORY, COMMIT_DECLINED. */
-RESULT abd_span_open(struct abd *a, enum stage_role role, const struct write_name *name,
-                     struct bytes items, struct bytes stamps, struct abd_out *out,
+
+/* A commit as it has arrived. */
+struct span_commit {
+    enum stage_role role;
+    const struct write_name *name;
+    struct bytes items;
+    struct bytes stamps; /* of a peer's question, or empty */
+};
+
+/* Divides the items among their shards. *ret is NULL if all lie in this one. MALFORMED, TOO_BIG,
+ * ENCLAVE_MEMORY, COMMIT_DECLINED. */
+RESULT abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *out,
                      struct abd_span **ret);
 /* After a CHECK: joins the results of all branches, and notes their stamps and timestamps. */
 void abd_span_collect(struct abd *a, struct abd_span *s);

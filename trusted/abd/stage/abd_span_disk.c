@@ -89,7 +89,7 @@ RESULT abd_span_apply_note(struct abd *a, const struct write_name *name, struct 
     struct abd_span *s = NULL;
 
     if (abd_may_span(a) && results.n != 0) {
-        TRY(abd_span_open(a, STAGE_OTHER, name, results, (struct bytes){0}, scratch, &s));
+        TRY(abd_span_open(a, (struct span_commit){STAGE_OTHER, name, results, {0}}, scratch, &s));
     }
     *ret_has_begun = s != NULL;
     if (s != NULL) {

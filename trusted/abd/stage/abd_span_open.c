@@ -184,8 +184,7 @@ static struct abd_span *make_span(struct abd *a, enum stage_role role, const str
     return s;
 }
 
-RESULT abd_span_open(struct abd *a, enum stage_role role, const struct write_name *name,
-                     struct bytes items, struct bytes stamps, struct abd_out *out,
+RESULT abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *out,
                      struct abd_span **ret)
 {
     const struct abd_shards *shards = &a->config.shards;
@@ -197,10 +196,11 @@ RESULT abd_span_open(struct abd *a, enum stage_role role, const struct write_nam
     if (t == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
-    if (stamps.n != 0 && stamps.n != (size_t)shards->parts.shards_n * SPAN_STAMP_LEN) {
+    if (commit.stamps.n != 0 &&
+        commit.stamps.n != (size_t)shards->parts.shards_n * SPAN_STAMP_LEN) {
         return ERR_MALFORMED;
     }
-    TRY(divide(a, role, items, t, &d));
+    TRY(divide(a, commit.role, commit.items, t, &d));
     add_up(t, &d);
     TRY(abd_stage_check_size(a, &d.whole));
     if (d.whole.has_foreign_key) {
@@ -209,14 +209,14 @@ RESULT abd_span_open(struct abd *a, enum stage_role role, const struct write_nam
     if (d.shards == UINT64_C(1) << shards->jobs->shard) {
         return OK;
     }
-    s = make_span(a, role, &d, items, stamps, out);
+    s = make_span(a, commit.role, &d, commit.items, commit.stamps, out);
     if (s == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
-    s->name = *name;
-    commit_name_put(&(struct writer){.to = s->results}, name);
+    s->name = *commit.name;
+    commit_name_put(&(struct writer){.to = s->results}, commit.name);
     commit_name_put(&(struct writer){.to = {(uint8_t *)(uintptr_t)s->request.p, s->request.n}},
-                    name);
+                    commit.name);
     *ret = s;
     return OK;
 }

@@ -482,7 +482,8 @@ static RESULT follow(struct abd *a, const struct abd_in *in, const struct write_
 
     if (in->ask->kind == PEER_SPREAD_SHARDS) {
         TRY(abd_may_span(a) ? OK : ERR_MALFORMED);
-        TRY(abd_span_open(a, STAGE_OTHER, name, items, in->ask->key, out, &span));
+        TRY(abd_span_open(a, (struct span_commit){STAGE_OTHER, name, items, in->ask->key}, out,
+                          &span));
     }
     if (span == NULL) {
         return apply_unstaged(a, name, in->ask->tag, items, out);

@@ -115,7 +115,8 @@ RESULT abd_stage_start(struct abd *a, struct abd_op *op, const struct client_req
         return ERR_UNAVAILABLE;
     }
     if (abd_may_span(a)) {
-        err = abd_span_open(a, STAGE_HOME, &op->name, r->value, (struct bytes){0}, out, &span);
+        err = abd_span_open(a, (struct span_commit){STAGE_HOME, &op->name, r->value, {0}}, out,
+                            &span);
     }
     if (span != NULL) {
         span->connection = a->once.stages.connection;
@@ -141,8 +142,9 @@ void abd_stage_checked_at_home(struct abd *a, struct abd_op *op, enum err status
         status = ERR_INDETERMINATE;
     } else if (!abd_partner(a, &partner)) {
         status = ERR_UNAVAILABLE;
-    } else if ((status = ask_partner(a, op, partner, n, out)) != OK) {
-        status = abd_stage_refusal(a, status);
+    } else {
+        status = ask_partner(a, op, partner, n, out);
+        status = status == OK ? OK : abd_stage_refusal(a, status);
     }
     if (status != OK) {
         abd_finish(a, op, status, out);
@@ -198,7 +200,8 @@ static RESULT stage_as_partner(struct abd *a, struct abd_op *op, const struct ab
     }
     if (ask->kind == PEER_STAGE_SHARDS) {
         TRY(abd_may_span(a) ? OK : ERR_MALFORMED);
-        TRY(abd_span_open(a, STAGE_PARTNER, &op->name, r.rest, ask->key, out, &span));
+        TRY(abd_span_open(a, (struct span_commit){STAGE_PARTNER, &op->name, r.rest, ask->key}, out,
+                          &span));
     }
     if (span == NULL) {
         return stage_here(a, op, r.rest, STAGE_PARTNER, out);

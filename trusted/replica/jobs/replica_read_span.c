@@ -409,7 +409,7 @@ static RESULT check_request(const struct replica_group *g, const struct rpc_even
         return ERR_MALFORMED;
     }
     if (!replica_spans_shards(g) || abd_majority(g->abd) != 2 ||
-        request->keys.n + SHARDS_MAX * READ_STAMP_LEN > read_key_bytes_max(r->value_max)) {
+        request->keys.n + (size_t)SHARDS_MAX * READ_STAMP_LEN > read_key_bytes_max(r->value_max)) {
         return ERR_UNAVAILABLE;
     }
     return OK;
