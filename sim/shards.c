@@ -86,26 +86,31 @@ static void run_inbox(struct end *e, uint32_t shard, uint64_t now_ns)
     }
 }
 
-/* Mostly a thread is idle, and its tasks run at once. A busy or descheduled one takes as long as a
- * datagram, or much longer. */
+/* Mostly a thread is idle, and its tasks run at once. A busy one takes as long as a datagram, and a
+ * descheduled one as long as several requests. */
 static uint64_t draw_delay_ns(struct run *r)
 {
-    const uint64_t usual_ns = lesser(r->swarm.delay_max_ns, 1000000);
+    const uint64_t usual_ns = lesser(r->swarm.delay_max_ns, 4000000);
 
-    if (r->healed || r->seed % 4 == 0) {
+    if (r->healed || r->seed % 8 == 0) {
         return 0;
     }
-    return prng_below(&r->faults, 1 + usual_ns * PICK(&r->faults, 0, 0, 0, 0, 1, 1, 2, 8));
+    return prng_below(&r->faults, 1 + usual_ns * PICK(&r->faults, 0, 0, 0, 0, 0, 1, 2, 24));
 }
 
-/* JOB-2, broken on purpose: the tasks for some shards stay behind until the next event. */
-static void deliver(struct run *r, struct end *e, uint32_t shard)
+/* With the injected bug against JOB-2, the tasks for all shards but one stay behind for a while. */
+static void deliver(struct run *r, struct end *e, uint32_t shard, uint64_t now_ns)
 {
     struct shard_jobs *outbox = replica_outbox(shards_at(e, shard));
+    uint64_t *due_ns = &e->shards.delivers_at_ns[shard];
     uint64_t kept = 0;
 
-    if (r->plants == REPLICA_PLANT_POSTS_ONE_BY_ONE && !r->healed) {
+    if (r->plants == REPLICA_PLANT_POSTS_ONE_BY_ONE && now_ns < *due_ns) {
+        return;
+    }
+    if (r->plants == REPLICA_PLANT_POSTS_ONE_BY_ONE) {
         kept = outbox->addressees & (outbox->addressees - 1);
+        *due_ns = kept == 0 ? 0 : now_ns + draw_delay_ns(r);
     }
     outbox->addressees &= ~kept;
     (void)shard_jobs_deliver(outbox, e->shards.inboxes);
@@ -122,7 +127,7 @@ bool shards_exchange(struct run *r, struct end *e, uint64_t now_ns)
         has_run = true;
     }
     for (uint32_t s = 0; s < e->threads; s++) {
-        deliver(r, e, s);
+        deliver(r, e, s, now_ns);
     }
     for (uint32_t s = 0; s < e->threads; s++) {
         if (all->inboxes[s].first != NULL && all->runs_at_ns[s] == 0) {

@@ -24,9 +24,10 @@ struct end_shards {
     void *regions[SIM_SHARDS_MAX - 1];
     struct heap *heaps[SIM_SHARDS_MAX - 1];
     struct task_list inboxes[SIM_SHARDS_MAX];
-    uint64_t runs_at_ns[SIM_SHARDS_MAX]; /* when each takes its inbox; 0: it is not drawn yet */
-    uint8_t lagging;                     /* These have yet to take `members`, */
-    uint64_t lags_until_ns;              /* and do so then at the latest. */
+    uint64_t runs_at_ns[SIM_SHARDS_MAX];     /* when each takes its inbox; 0: it is not drawn yet */
+    uint64_t delivers_at_ns[SIM_SHARDS_MAX]; /* for an injected bug */
+    uint8_t lagging;                         /* These have yet to take `members`, */
+    uint64_t lags_until_ns;                  /* and do so then at the latest. */
     struct replica_members members;
     uint8_t last_sender; /* of a datagram */
 };

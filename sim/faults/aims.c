@@ -475,6 +475,8 @@ const struct aim aims[] = {
     {"commit-snapshots", "snapshots begin while commits are staged", true, aim_commit_snapshots},
     {"worker-commits", "staged commits span the workers of a node, whose queues are late", true,
      aim_worker_commits},
+    {"worker-races", "plain operations race with commits that span workers", true,
+     aim_worker_races},
     {"worker-power", "the power fails while commits span the journals of several workers", true,
      aim_worker_power},
     {"worker-reads", "atomic reads span the workers of a node", true, aim_worker_reads},

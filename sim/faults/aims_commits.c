@@ -312,11 +312,26 @@ void aim_worker_commits(struct swarm *s, struct prng *p, enum level level)
     draw_with_workers(s, p, level, names, sizeof(names) / sizeof(names[0]));
 }
 
+/* Plain operations run between the branches of one check. */
+void aim_worker_races(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"commit-races"};
+
+    draw_with_workers(s, p, level, names, 1);
+    s->looks = true;
+    s->txn.keys_n = 3;
+    s->txn.workers_n = 8;
+    s->txn.plain_chance = 800;
+}
+
 void aim_worker_power(struct swarm *s, struct prng *p, enum level level)
 {
     static const char *const names[] = {"commit-power"};
 
     draw_with_workers(s, p, level, names, 1);
+    if (s->ambush_chance != 0 && prng_chance(p, 1, 2)) {
+        s->txn.blackout_chance = (uint32_t)PICK(p, 50, 200);
+    }
 }
 
 void aim_worker_reads(struct swarm *s, struct prng *p, enum level level)

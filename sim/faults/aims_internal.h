@@ -75,6 +75,7 @@ void aim_hash_tags(struct swarm *s, struct prng *p, enum level level);
 void aim_commit_timers(struct swarm *s, struct prng *p, enum level level);
 void aim_commit_snapshots(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_commits(struct swarm *s, struct prng *p, enum level level);
+void aim_worker_races(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_power(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_reads(struct swarm *s, struct prng *p, enum level level);
 

@@ -205,6 +205,9 @@ static uint64_t draw_flush_ns(struct run *r, uint8_t host)
     if (r->healed || r->seed / 2 % 2 == 0) {
         return 0;
     }
+    if (r->swarm.workers_n != 0) { /* One journal of a node may fall far behind the others. */
+        return PICK(&r->faults, 0, 0, 0, 0, 1, 30) * UINT64_C(1000000);
+    }
     return PICK(&r->faults, 0, 0, 1, 1, 1, 4, 4, 20) * lesser(r->swarm.delay_max_ns, 1000000);
 }
 

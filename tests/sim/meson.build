@@ -302,6 +302,7 @@ foreach aimed : [
     ['commit-timers', '10', []],
     ['commit-snapshots', '10', []],
     ['worker-commits', '20', []],
+    ['worker-races', '10', []],
     ['worker-power', '20', []],
     ['worker-reads', '4', []],
     ['slow-disks', '6', []],
@@ -322,6 +323,10 @@ foreach aimed : [
     ['full-disk', 'return-waits-for-full'],
     ['slow-disks', 'waits-for-disk'],
     ['hash-tags', 'split-ignores-tags'],
+    ['worker-races', 'job-receives-first'],
+    ['worker-races', 'job-posts-one-by-one'],
+    ['worker-commits', 'span-own-timestamp'],
+    ['worker-power', 'span-erases-early'],
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1], '--seeds', '300'])
