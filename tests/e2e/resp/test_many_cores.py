@@ -8,7 +8,7 @@ from gateway import Error, Gateway
 
 CLIENTS, ROUNDS = 6, 8
 SHARED = [f"shared{n}" for n in range(10)]
-GATEWAY_OPTIONS = ("--threads", 4)
+GATEWAY_OPTIONS = ("--threads", 6, "--scaling", "shuffle")
 
 
 class Load(Case):
