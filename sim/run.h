@@ -145,13 +145,13 @@ struct swarm {
     /* Unless this is 0, the cluster has one group in so many shards, which commits span.
      * Workloads and checkers call each shard a group, as with keeps_groups. */
     uint8_t workers_n;
+    bool has_access_log;     /* All clients may write it. */
     bool two_shards;         /* If the number of groups is even (shards.h). */
     bool splits_shards;      /* The cluster begins with one shard (splits.h), */
     bool keeps_groups;       /* and only that is split. */
     uint64_t late_ns;        /* Disks may be old, and return so late (returns.h). */
     uint64_t flush_ns;       /* The flush interval of a durable run; 0: it is synchronous. */
     uint64_t flush_takes_ns; /* Every flush takes up to so long; 0: see power.c. */
-    bool has_access_log;     /* All clients may write it. */
     /* The aim draws and runs a cluster of its own, and the other options do not count. */
     void (*play)(const struct run_spec *spec, struct run_result *ret);
 };

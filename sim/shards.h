@@ -11,8 +11,8 @@
  */
 
 #include "sim/run.h"
-#include "trusted/replica/jobs/replica_jobs.h"
 #include "trusted/replica/replica.h"
+#include "trusted/replica/replica_jobs.h"
 
 struct end;
 

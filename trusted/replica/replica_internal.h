@@ -21,11 +21,11 @@
 
 #include "common/plant.h"
 #include "trusted/copy/copy.h"
-#include "trusted/replica/jobs/replica_jobs.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_channels.h"
 #include "trusted/replica/replica_clocks.h"
 #include "trusted/replica/replica_fence.h"
+#include "trusted/replica/replica_jobs.h"
 #include "trusted/replica/replica_relay.h"
 #include "trusted/replica/replica_shards.h"
 #include "trusted/replica/replica_split.h"

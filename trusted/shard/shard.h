@@ -11,9 +11,9 @@
 
 #include "boundary/abi.h"
 #include "boundary/clocks.h"
-#include "trusted/replica/jobs/replica_jobs.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_disk.h"
+#include "trusted/replica/replica_jobs.h"
 #include "trusted/replica/replica_space.h"
 
 #include <stdatomic.h>

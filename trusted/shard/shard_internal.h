@@ -4,7 +4,7 @@
 
 /* What shard.c shares with shard_disk.c. */
 
-#include "trusted/replica/replica_pinned.h"
+#include "trusted/replica/stats/replica_pinned.h"
 #include "trusted/shard/shard.h"
 #include "trusted/shard/shard_limit.h"
 

@@ -244,7 +244,7 @@ static RESULT hand_over(struct abd *a, const struct abd_span *s, struct abd_bran
     return OK;
 }
 
-/* ---- the door ---- */
+/* ---- entry points ---- */
 
 bool abd_span_task_request(const struct shard_task *t, struct task_request *ret)
 {

@@ -273,7 +273,7 @@ static void tell_stage(struct abd *a, struct abd_span *s, struct abd_out *out)
     }
 }
 
-/* ---- the door ---- */
+/* ---- entry points ---- */
 
 struct abd *abd_span_lead(const struct shard_job *job)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_REPLICA_JOBS_REPLICA_JOBS_H
-#define TRUSTED_REPLICA_JOBS_REPLICA_JOBS_H
+#ifndef TRUSTED_REPLICA_REPLICA_JOBS_H
+#define TRUSTED_REPLICA_REPLICA_JOBS_H
 
 /*
  * A shard's part in the jobs of its node: docs/internals/protocol/jobs.md. The driver carries the
@@ -63,13 +63,11 @@ void replica_jobs_follow_disk(struct replica *r);
 /* Another configuration is in force. */
 void replica_jobs_reconfigure(struct replica *r);
 
-/* ---- replica_resume.c: the end of a return from disks (STG-47) ---- */
+/* ---- the end of a return from disks (STG-47) ---- */
 
 /* Ends the pause of the group if all its shards have applied their commits. Otherwise the result
  * says what is lacking, and it has to be called again. */
 RESULT replica_resume(struct replica_group *g);
-void replica_resume_run_task(struct replica *r, struct shard_task *t);
-void replica_resume_continue(struct replica *r, struct shard_job *job);
 
 /* ---- replica_read_span.c: atomic reads across shards (ATR-6) ---- */
 

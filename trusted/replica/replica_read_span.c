@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The lead of an atomic read across shards: divides the keys, talks to the partner, and joins the
  * answer. The phases and the messages are those of replica_read.c. */
-#include "trusted/replica/jobs/replica_read_span.h"
+#include "trusted/replica/replica_read_span.h"
 
 #include "trusted/replica/replica_flush.h"
 
@@ -374,7 +374,7 @@ static void answer_client(struct replica *r, struct span_read *read)
     finish(r, read, (struct client_response){.value = {w.to.p, w.len}});
 }
 
-/* ---- the door ---- */
+/* ---- entry points ---- */
 
 void replica_span_read_continue(struct replica *r, struct shard_job *job)
 {

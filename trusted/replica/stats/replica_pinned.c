@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/replica/replica_pinned.h"
+#include "trusted/replica/stats/replica_pinned.h"
 
 #include "trusted/journal/journal.h"
 #include "trusted/replica/replica_internal.h"

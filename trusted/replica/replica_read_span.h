@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_REPLICA_JOBS_REPLICA_READ_SPAN_H
-#define TRUSTED_REPLICA_JOBS_REPLICA_READ_SPAN_H
+#ifndef TRUSTED_REPLICA_REPLICA_READ_SPAN_H
+#define TRUSTED_REPLICA_REPLICA_READ_SPAN_H
 
 /* An atomic read whose keys lie in several shards (ATR-6). Each of its three phases is one step of
  * a job. replica_read_span.c is its lead, and replica_read_branch.c runs its tasks. */

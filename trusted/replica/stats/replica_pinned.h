@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_REPLICA_REPLICA_PINNED_H
-#define TRUSTED_REPLICA_REPLICA_PINNED_H
+#ifndef TRUSTED_REPLICA_STATS_REPLICA_PINNED_H
+#define TRUSTED_REPLICA_STATS_REPLICA_PINNED_H
 
 /*
  * Measures the pinned data of a shard: what can be neither evicted nor freed. Only that must fit

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* One shard's keys in the three phases of an atomic read across shards (ATR-1, ATR-6). */
-#include "trusted/replica/jobs/replica_read_span.h"
 #include "trusted/replica/replica_flush.h"
+#include "trusted/replica/replica_read_span.h"
 
 /* Phase 1. Returns false if the read has to end before this key. */
 static bool list_key(struct replica_group *g, uint32_t i, struct read_key *k)
