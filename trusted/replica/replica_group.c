@@ -573,3 +573,14 @@ void replica_groups_fini(struct replica *r)
         store_fini(r->shedding[i]);
     }
 }
+
+#ifdef AVOCADO_PLANTS
+void replica_group_plant(struct replica_group *g)
+{
+    uint64_t plants = g->replica->plants;
+
+    abd_plant(g->abd, plants);
+    store_plant(g->store, planted(plants, REPLICA_PLANT_STORE_TRUSTING) ? STORE_PLANT_TRUSTING
+                                                                        : (unsigned)plants);
+}
+#endif

@@ -32,15 +32,6 @@ uint64_t replica_disk_time_left(struct replica *r, uint64_t now_ns, uint32_t gro
 }
 
 #ifdef AVOCADO_PLANTS
-void replica_group_plant(struct replica_group *g)
-{
-    uint64_t plants = g->replica->plants;
-
-    abd_plant(g->abd, plants);
-    store_plant(g->store, planted(plants, REPLICA_PLANT_STORE_TRUSTING) ? STORE_PLANT_TRUSTING
-                                                                        : (unsigned)plants);
-}
-
 void replica_plant(struct replica *r, uint64_t plants)
 {
     r->plants = plants;
