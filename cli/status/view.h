@@ -49,7 +49,7 @@ json_t *view_facts(const struct view *v);
 json_t *view_not_shown(const struct view *v);
 /* Returns whether a group or worker holds far more than the others, and says which. */
 bool view_uneven_parts(const struct view *v, struct explain *ret);
-/* NULL: the cluster has one group and one worker. */
+/* NULL: where keys are placed does not matter in this cluster. */
 const char *view_placement(const struct view *v);
 /* Returns whether there is advice on the number of workers, and writes it. */
 bool view_workers_hint(const struct view *v, struct explain *ret);

@@ -3,6 +3,7 @@
 #include "admin/supervisor/room.h"
 #include "cli/status/view.h"
 #include "common/arithmetic.h"
+#include "common/level.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
 
@@ -116,6 +117,9 @@ const char *view_placement(const struct view *v)
     }
     if (field_flag(facts, "hash_tags") || field_is(facts, "slots_by", "tag")) {
         return "keys with the same {hash tag} are stored together";
+    }
+    if (field_unsigned(facts, "groups") <= 1 && field_unsigned(facts, "level") >= LEVEL_0_8) {
+        return NULL; /* STG-40: workers cost no round trip. */
     }
     return "hash tags are ignored. With them and three replicas, a transaction within one tag "
            "would take 1 round trip instead of 3; to get that, restore a backup into a cluster "

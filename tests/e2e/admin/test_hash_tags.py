@@ -75,10 +75,11 @@ class HashTags(Case):
 
     def test_a_divided_cluster_says_how_to_get_them(self):
         with Cluster("--workers", 2) as c:
-            self.expect(c.avocado("status"), OK, "hash tags are ignored", "--hash-tags")
+            self.assertNotIn(b"hash tags", self.expect(c.avocado("status"), OK).stdout)
             self.expect(grow(c, "--groups", 4, "--hash-tags"), REFUSED, "restore a backup")
             self.expect(run("avocado", "up", "--dir", c.dir, "--hash-tags"), USAGE, "restore a backup")
             self.expect(grow(c, "--groups", 4), OK, "divided already")
+            self.expect(c.avocado("status"), OK, "hash tags are ignored", "--hash-tags")
 
     def test_a_tag_that_outgrows_its_node_is_refused_and_named(self):
         with Cluster("--workers", 2, "--groups", 4, "--hash-tags", "--host-memory", "8M") as c, Gateway(c) as gateway:
