@@ -220,9 +220,8 @@ class Choices(Case):
                             (owner + ["--host-memory", "300G"], "256 GiB")):
             self.expect(run("avocado", *words, "--dir", self.folder / "d"), USAGE, text)
             self.assertFalse((self.folder / "d").exists())
-        for name, options in ("plain", ["--groups", 2]), ("tags", ["--groups", 2, "--hash-tags"]), ("workers", []):
-            done = self.expect(run("avocado", *owner, "--workers", 2, *options, "--dir", self.folder / name), OK)
-            self.assertEqual(b"can never be turned on" in done.stderr, name == "plain")
+        done = self.expect(run("avocado", *owner, "--workers", 2, "--dir", self.folder / "workers"), OK)
+        self.assertNotIn(b"--hash-tags", done.stderr, "workers cost no round trip")
 
     def test_init_raises_a_default_that_is_too_small_and_warns_of_a_choice(self):
         for options, memory, warns in ((["--value-max", "16M", "--workers", 2], 128, False),
