@@ -151,9 +151,30 @@ static void print_path(FILE *f, const char *keyword, const char *path)
     (void)fputs("\"\n", f);
 }
 
-/* Given only the public key, ssh looks for the private one in its agent. */
-static void print_identity(FILE *f, const char *public_key)
+/* Returns false if main.tf admits another key than the one in this file. */
+static bool may_be_admitted(const struct jump_host *h)
 {
+    enum { PUBLIC_KEY_MAX = 16 << 10 };
+    char *configuration = tofu_read_main(h->tofu_dir);
+    bool is_possible = true;
+    uint8_t *text = NULL;
+    size_t n = 0;
+
+    if (configuration != NULL &&
+        slurp_at(AT_FDCWD, h->user_key, PUBLIC_KEY_MAX, &text, &n) == SLURP_OK) {
+        is_possible = memmem(configuration, strlen(configuration), text,
+                             jump_host_key_length((const char *)text)) != NULL;
+    }
+    free(text);
+    free(configuration);
+    return is_possible;
+}
+
+/* Given only the public key, ssh looks for the private one in its agent. Without IdentitiesOnly it
+ * would offer the agent's other keys first, and the host permits six attempts. */
+static void print_identity(FILE *f, const struct jump_host *h)
+{
+    const char *public_key = h->user_key;
     const size_t n = strlen(public_key);
     char private_key[PATH_MAX] = "";
 
@@ -162,10 +183,14 @@ static void print_identity(FILE *f, const char *public_key)
     }
     if (access(private_key, R_OK) == 0 || access(public_key, R_OK) == 0) {
         print_path(f, "IdentityFile", access(private_key, R_OK) == 0 ? private_key : public_key);
+        if (may_be_admitted(h)) {
+            (void)fputs("    IdentitiesOnly yes\n", f);
+        }
     }
 }
 
-/* ssh takes the first value of each setting, so the user's own files only add to these. */
+/* ssh takes the first value of each setting, so the user's own files only add to these. They can
+ * add forwards, which the host refuses, and that must not end a tunnel that the user has opened. */
 static char *make_config(const struct jump_host *h, const json_t *description)
 {
     char path[FILE_PATH_MAX], *text = NULL;
@@ -189,11 +214,12 @@ static char *make_config(const struct jump_host *h, const json_t *description)
                   "    ForwardX11 no\n"
                   "    GatewayPorts no\n"
                   "    ControlPath none\n"
-                  "    ExitOnForwardFailure yes\n"
+                  "    ClearAllForwardings no\n"
+                  "    ExitOnForwardFailure no\n"
                   "    ServerAliveInterval 5\n",
                   h->address, field_text(description, "user"));
     print_path(f, "UserKnownHostsFile", path_in(h->dir, known_hosts_file, path));
-    print_identity(f, h->user_key);
+    print_identity(f, h);
     (void)fputs("Match all\n    Include ~/.ssh/config /etc/ssh/ssh_config\n", f);
     if (fclose(f) != 0) {
         free(text);

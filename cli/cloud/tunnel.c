@@ -18,6 +18,10 @@
 #include <unistd.h>
 
 enum { CONNECT_S = 10, RETRY_MS = 3000, POLL_US = 5000, SOCKET_PATH_MAX = 64, NOT_EXECUTED = 127 };
+/* Without --timeout, a login may take as long as sshd allows, because it may need a passphrase. */
+enum { LOGIN_MS_MIN = 10000, LOGIN_MS_DEFAULT = 120000, LOG_TAIL = 4096 };
+
+#define CONTROL_SOCKET "control"
 
 int system_connect(int fd, const struct sockaddr *to, socklen_t len) __asm__("__real_connect");
 int tunnel_connect(int fd, const struct sockaddr *to, socklen_t len) __asm__("__wrap_connect");
@@ -27,8 +31,10 @@ static struct {
     bool is_chosen, has_worked;
     struct cli cli;
     struct jump_host host;
+    pid_t parent; /* of ssh; a forked child leaves it alone */
 
     pid_t ssh;                     /* 0 unless the tunnel is open */
+    int log;                       /* what that ssh has printed */
     int sockets[JUMP_TARGETS_MAX]; /* O_PATH, because their names are removed */
     size_t sockets_n;
 
@@ -46,52 +52,106 @@ static const char *socket_path(const char *folder, size_t i, char to[static SOCK
     return to;
 }
 
-static pid_t spawn_ssh(const char *folder, int log)
+/* One attempt to open the tunnel. */
+struct attempt {
+    char folder[32], control[SOCKET_PATH_MAX];
+    int log;
+    uint64_t until_ms;
+    bool offers_all_keys;
+    bool is_key_refused; /* a result */
+};
+
+static pid_t spawn_ssh(const struct attempt *a, const char *const *argv)
 {
-    const struct jump_host *h = &tunnel.host;
-    const uint64_t timeout_s = (tunnel.cli.timeout_ms + 999) / 1000;
-    char forwards[JUMP_TARGETS_MAX][SOCKET_PATH_MAX + ADDRESS_TEXT + 4];
-    char config[PATH_MAX + 32], timeout[32];
-    const char *argv[JUMP_TARGETS_MAX + 8] = {"ssh", "-N", "-oLogLevel=ERROR", timeout, config};
-    size_t n = 5;
-
-    (void)snprintf(config, sizeof(config), "-F%s/" JUMP_HOST_CONFIG, h->dir);
-    (void)snprintf(timeout, sizeof(timeout), "-oConnectTimeout=%d",
-                   timeout_s == 0 ? CONNECT_S : (int)MIN(timeout_s, CONNECT_S));
-    for (size_t i = 0; i < h->targets_n; i++) {
-        char path[SOCKET_PATH_MAX], target[ADDRESS_TEXT];
-
-        (void)snprintf(forwards[i], sizeof(forwards[i]), "-L%s:%s", socket_path(folder, i, path),
-                       address_format(&h->targets[i], target));
-        argv[n++] = forwards[i];
-    }
-    argv[n] = JUMP_HOST_ALIAS;
     return spawn(&(struct spawn){.argv = argv,
                                  .input = SPAWN_NULL,
-                                 .output = log,
+                                 .output = a->log,
                                  .closes_others = true,
                                  .dies_with_parent = true});
 }
 
-static enum err explain_exit(int status, int log, struct explain *why)
+/* ClearAllForwardings is the only way to drop the forwards in the user's configuration, and it
+ * drops those of the command line too. So ours are added later, through a control socket. */
+static pid_t spawn_master(const struct attempt *a)
+{
+    const uint64_t timeout_s = (tunnel.cli.timeout_ms + 999) / 1000;
+    char config[PATH_MAX + 32], timeout[32];
+    const char *argv[16] = {"ssh",
+                            "-NMS",
+                            a->control,
+                            "-oControlPersist=no",
+                            "-oClearAllForwardings=yes",
+                            "-oLogLevel=INFO",
+                            timeout,
+                            config};
+    size_t n = 8;
+
+    (void)snprintf(config, sizeof(config), "-F%s/" JUMP_HOST_CONFIG, tunnel.host.dir);
+    (void)snprintf(timeout, sizeof(timeout), "-oConnectTimeout=%d",
+                   timeout_s == 0 ? CONNECT_S : (int)MIN(timeout_s, CONNECT_S));
+    if (a->offers_all_keys) {
+        argv[n++] = "-oIdentitiesOnly=no";
+    }
+    argv[n] = JUMP_HOST_ALIAS;
+    return spawn_ssh(a, argv);
+}
+
+static pid_t spawn_forwards(const struct attempt *a)
 {
     const struct jump_host *h = &tunnel.host;
-    char text[4096] = "", *last;
-    size_t n = (size_t)MAX(pread(log, text, sizeof(text) - 1, 0), 0);
+    char forwards[JUMP_TARGETS_MAX][SOCKET_PATH_MAX + ADDRESS_TEXT + 4];
+    const char *argv[JUMP_TARGETS_MAX + 8] = {"ssh", "-F/dev/null", "-Oforward", "-S", a->control};
+    size_t n = 5;
+
+    for (size_t i = 0; i < h->targets_n; i++) {
+        char path[SOCKET_PATH_MAX], target[ADDRESS_TEXT];
+
+        (void)snprintf(forwards[i], sizeof(forwards[i]), "-L%s:%s", socket_path(a->folder, i, path),
+                       address_format(&h->targets[i], target));
+        argv[n++] = forwards[i];
+    }
+    argv[n] = JUMP_HOST_ALIAS;
+    return spawn_ssh(a, argv);
+}
+
+/* Reads the end of the log into `text`, and returns its last line. */
+static const char *read_log(int log, char text[static LOG_TAIL])
+{
+    struct stat st;
+    const off_t from = fstat(log, &st) == 0 ? MAX(st.st_size - (LOG_TAIL - 1), 0) : 0;
+    const ssize_t got = pread(log, text, LOG_TAIL - 1, from);
+    size_t n = got < 0 ? 0 : (size_t)got;
+    const char *line_end;
 
     while (n > 0 && (text[n - 1] == '\n' || text[n - 1] == '\r')) {
-        text[--n] = '\0';
+        n--;
     }
-    last = strrchr(text, '\n') == NULL ? text : strrchr(text, '\n') + 1;
+    text[n] = '\0';
+    if (n == 0) {
+        return "ssh has printed nothing";
+    }
+    line_end = strrchr(text, '\n');
+    return line_end == NULL ? text : line_end + 1;
+}
+
+static enum err explain_exit(struct attempt *a, int status, struct explain *why)
+{
+    const struct jump_host *h = &tunnel.host;
+    char text[LOG_TAIL];
+    const char *last = read_log(a->log, text);
+
     if (WIFEXITED(status) && WEXITSTATUS(status) == NOT_EXECUTED) {
         explain(why, "the jump host needs ssh in PATH; install the client of OpenSSH");
         return ERR_USAGE;
     }
     if (strstr(text, "Permission denied (") != NULL || strstr(text, "Too many auth") != NULL) {
-        explain(why,
-                "the jump host %s has refused your SSH key; load the key of " JUMP_HOST_VARIABLE
-                " with ssh-add, or put yours there in %s/main.tf and run 'tofu apply'",
-                h->address, h->tofu_dir);
+        a->is_key_refused = true;
+        explain(
+            why,
+            "the jump host %s has refused your SSH key (%.80s); load the key of " JUMP_HOST_VARIABLE
+            " with ssh-add, or put yours there in %s/main.tf and run "
+            "'tofu apply'",
+            h->address, last, h->tofu_dir);
         return ERR_AUTH;
     }
     if (strstr(text, "Host key verification failed") != NULL) {
@@ -108,65 +168,143 @@ static enum err explain_exit(int status, int log, struct explain *why)
     return ERR_UNAVAILABLE;
 }
 
-/* ssh creates the sockets in their order, after its login. It limits its own waits, except that for
- * a passphrase. */
-static enum err await_login(pid_t ssh, const char *folder, int log, struct explain *why)
+/* Returns whether the process had ended by itself. */
+static bool end_process(pid_t pid)
 {
-    char last[SOCKET_PATH_MAX];
     int status = 0;
 
-    (void)socket_path(folder, tunnel.host.targets_n - 1, last);
-    while (access(last, F_OK) != 0) {
+    if (waitpid(pid, NULL, WNOHANG) != 0) {
+        return true;
+    }
+    (void)kill(pid, SIGKILL);
+    (void)waitpid(pid, &status, 0);
+    return WIFEXITED(status);
+}
+
+/* Waits until `ssh` has caused the socket at `path` to be created. On a failure it has ended. */
+static enum err await_socket(struct attempt *a, pid_t ssh, const char *path, struct explain *why)
+{
+    char text[LOG_TAIL];
+    int status = 0;
+
+    if (ssh < 0) {
+        explain(why, "cannot start ssh for the jump host: %s", strerror(errno));
+        return ERR_IO;
+    }
+    while (access(path, F_OK) != 0) {
         if (waitpid(ssh, &status, WNOHANG) != 0) {
-            return explain_exit(status, log, why);
+            return access(path, F_OK) == 0 ? OK : explain_exit(a, status, why);
+        }
+        if (clock_now_ms() >= a->until_ms) {
+            (void)end_process(ssh);
+            explain(why,
+                    "ssh has not logged in to the jump host %s in time (%.120s); to see why, run "
+                    "'ssh -v -N -F %s/" JUMP_HOST_CONFIG " " JUMP_HOST_ALIAS "'",
+                    tunnel.host.address, read_log(a->log, text), tunnel.host.dir);
+            return ERR_UNAVAILABLE;
         }
         (void)usleep(POLL_US);
     }
-    tunnel.ssh = ssh;
+    return OK;
+}
+
+/* ssh creates its control socket after the login, and the others in their order. */
+static enum err log_in(struct attempt *a, struct explain *why)
+{
+    const pid_t master = spawn_master(a);
+    char last[SOCKET_PATH_MAX];
+    pid_t helper;
+    enum err err;
+
+    TRY(await_socket(a, master, a->control, why));
+    helper = spawn_forwards(a);
+    err = await_socket(a, helper, socket_path(a->folder, tunnel.host.targets_n - 1, last), why);
+    if (err != OK) {
+        (void)end_process(master);
+        return err;
+    }
+    (void)waitpid(helper, NULL, 0);
+    tunnel.ssh = master;
     tunnel.has_worked = true;
     return OK;
 }
 
 /* The folder is removed at once, so that nothing stays behind if this process is killed. */
-static enum err start_ssh(struct explain *why)
+static enum err run_attempt(struct attempt *a, struct explain *why)
 {
-    char folder[] = "/tmp/avocado-ssh-XXXXXX", path[SOCKET_PATH_MAX];
-    const int log = memfd_create("ssh", MFD_CLOEXEC);
-    const bool has_folder = log >= 0 && mkdtemp(folder) != NULL;
-    const pid_t ssh = has_folder ? spawn_ssh(folder, log) : -1;
-    enum err err = ERR_IO;
+    const uint64_t timeout_ms = tunnel.cli.timeout_ms;
+    char path[SOCKET_PATH_MAX];
+    enum err err;
 
-    if (ssh < 0) {
+    (void)snprintf(a->folder, sizeof(a->folder), "/tmp/avocado-ssh-XXXXXX");
+    a->log = memfd_create("ssh", MFD_CLOEXEC);
+    if (a->log < 0 || mkdtemp(a->folder) == NULL) {
         explain(why, "cannot start ssh for the jump host, with a folder in /tmp: %s",
                 strerror(errno));
-    } else {
-        err = await_login(ssh, folder, log, why);
+        if (a->log >= 0) {
+            (void)close(a->log);
+        }
+        return ERR_IO;
     }
-    for (size_t i = 0; has_folder && i < tunnel.host.targets_n; i++) {
-        (void)socket_path(folder, i, path);
+    (void)snprintf(a->control, sizeof(a->control), "%s/" CONTROL_SOCKET, a->folder);
+    a->until_ms =
+        clock_now_ms() + (timeout_ms == 0 ? LOGIN_MS_DEFAULT : MAX(timeout_ms, LOGIN_MS_MIN));
+    err = log_in(a, why);
+    for (size_t i = 0; i < tunnel.host.targets_n; i++) {
+        (void)socket_path(a->folder, i, path);
         if (err == OK) {
             tunnel.sockets[tunnel.sockets_n++] = open(path, O_PATH | O_CLOEXEC);
         }
         (void)unlink(path);
     }
-    if (has_folder) {
-        (void)rmdir(folder);
+    (void)unlink(a->control);
+    (void)rmdir(a->folder);
+    if (err == OK) {
+        tunnel.log = a->log;
+    } else {
+        (void)close(a->log);
     }
-    if (log >= 0) {
-        (void)close(log);
+    return err;
+}
+
+/* The host may admit another key than the one that the folder names, and the agent may hold it. */
+static enum err start_ssh(struct explain *why)
+{
+    struct attempt named = {0}, any = {.offers_all_keys = true};
+    const enum err err = run_attempt(&named, why);
+
+    if (named.is_key_refused && tunnel.host.user_key[0] != '\0') {
+        return run_attempt(&any, why);
     }
     return err;
 }
 
 static void stop_ssh(void)
 {
-    if (tunnel.ssh != 0 && waitpid(tunnel.ssh, NULL, WNOHANG) == 0) {
-        (void)kill(tunnel.ssh, SIGKILL);
-        (void)waitpid(tunnel.ssh, NULL, 0);
+    char text[LOG_TAIL];
+    struct explain line;
+
+    if (tunnel.ssh != 0) {
+        if (end_process(tunnel.ssh)) {
+            explain(&line, "the tunnel through the jump host has ended: %.200s",
+                    read_log(tunnel.log, text));
+            cli_error("%s", line.text);
+        }
+        (void)close(tunnel.log);
     }
     tunnel.ssh = 0;
     while (tunnel.sockets_n > 0) {
         (void)close(tunnel.sockets[--tunnel.sockets_n]);
+    }
+}
+
+/* A command may fail for the loss of its tunnel without connecting again. */
+static void stop_at_exit(void)
+{
+    if (getpid() == tunnel.parent && pthread_mutex_trylock(&lock) == 0) {
+        stop_ssh();
+        tunnel.retry_at_ms = UINT64_MAX;
+        (void)pthread_mutex_unlock(&lock);
     }
 }
 
@@ -208,6 +346,8 @@ void tunnel_choose(const struct cli *c, const char *dir)
         jump_host_find(dir, &tunnel.host)) {
         tunnel.is_chosen = true;
         tunnel.cli = *c;
+        tunnel.parent = getpid();
+        (void)atexit(stop_at_exit);
     }
 }
 

@@ -176,6 +176,7 @@ class Laptop(Case):
         self.assertIn("\nPROTECTED", c.type(re.search("avocado verify .*", self.said)[0].replace("MEASUREMENTS", "release/*.txt")))
         c.type("avocado owner firmware", "avocado client add web --prefix web/", "mkdir elsewhere", "cd elsewhere", "avocado member list --dir ../avocado-data")
         self.check_commands_with_udp()
+        self.check_settings_of_the_user()
 
         for kind, name, attribute in (("google_compute_instance", "vm", "labels"), ("azurerm_managed_disk", "data", "storage_account_type")):
             c.update = {"address": f"{kind}.{name}[2]", "type": kind, "name": name, "index": 2,
@@ -183,7 +184,7 @@ class Laptop(Case):
             self.assertIn(f"would update {attribute} of {kind}.{name}[2]", c.type("avocado owner replace 1", code=REFUSED))
         self.assertEqual(len(c.boots), 3)
 
-        for command in ("avocado-jump true", "-W 10.77.0.11:7080 avocado-jump", "-N -R 8000:localhost:22 avocado-jump"):
+        for command in ("avocado-jump true", "-W 10.77.0.11:7080 avocado-jump", "-oExitOnForwardFailure=yes -N -R 8000:localhost:22 avocado-jump"):
             self.assertRegex(c.type(f"ssh -F avocado-data/ssh_config {command}", code=255), "open failed|forwarding failed")
 
         other_key = Path(make_key(self.dir / "other"))
@@ -208,6 +209,26 @@ class Laptop(Case):
                         lambda: "relay for UDP does not answer" in c.type("avocado get greeting --timeout 2", code=UNAVAILABLE))
         c.start_relay()
         self.assertEqual(c.type("avocado get greeting --timeout 60").strip(), "hello")
+
+    def check_settings_of_the_user(self):
+        c, agent, ssh = self.cloud, self.dir / "agent", self.dir / "bin/ssh"
+        process = self.enterContext(subprocess.Popen(["ssh-agent", "-D", "-a", agent], stdout=subprocess.DEVNULL))
+        self.addCleanup(process.kill)
+        self.eventually("the agent listens", agent.exists)
+        keys = [Path(make_key(self.dir / f"agent-{n}")) for n in range(6)]
+        with_agent = f"SSH_AUTH_SOCK={agent}"
+        c.type(f"{with_agent} ssh-add -q {' '.join(str(key.with_suffix('')) for key in keys)}", f"{with_agent} avocado quorum")
+        with self.changed("jump_user_key", keys[0]):
+            c.type(f"{with_agent} avocado quorum")
+        for line in ("RemoteForward 52698 localhost:52698", "LocalForward 16379 localhost:1", "ClearAllForwardings yes", "ControlPersist 60"):
+            (self.dir / ".ssh/config").write_text(f"Host *\n    ExitOnForwardFailure yes\n    {line}\n")
+            self.assertEqual(c.type("avocado get greeting --timeout 60").strip(), "hello")
+        (self.dir / ".ssh/config").unlink()
+
+        ssh.write_text("#!/bin/sh\necho 'Touch your key' >&2\nexec sleep 1000\n")
+        ssh.chmod(0o755)
+        self.assertRegex(c.type("avocado quorum --timeout 1", code=UNAVAILABLE), "has not logged in .*Touch your key")
+        ssh.unlink()
 
     @contextlib.contextmanager
     def changed(self, name, source):
@@ -251,6 +272,7 @@ class Laptop(Case):
         watcher_sees("first")
         c.sshd.close()
         self.eventually("the exporter has lost the nodes", lambda: not sees_nodes(), 120)
+        self.eventually("the exporter says why", lambda: sees_nodes() or "has ended: " in (self.dir / "exporter.log").read_text(), 120)
         c.start_sshd(ADDRESSES[0])
         self.eventually("the exporter has logged in again", sees_nodes, 120)
         watcher_sees("second")
