@@ -106,6 +106,7 @@ static int show(const struct cli *c, const struct owner *o, struct form form)
     static struct survey s;
     const struct source_options options = {
         .timeout_ms = c->timeout_ms == 0 ? TIMEOUT_MS : (uint32_t)c->timeout_ms,
+        .extends_timeout = c->timeout_ms == 0,
         .with_udp = form.with_udp};
     const uint64_t began_ms = clock_now_ms();
     int code = source_find(c, o, &from);

@@ -13,6 +13,7 @@
 #include "admin/supervisor/kept_files.h"
 #include "admin/supervisor/machine/machine.h"
 #include "cli/status/status_udp.h"
+#include "common/arithmetic.h"
 #include "common/level.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -339,6 +340,9 @@ static void ask_nodes(struct source *s, const struct source_options *o, uint64_t
 
         if (n != NULL && !n->report.is_up && !n->report.is_refused) {
             ask_node(s, o, i, left_ms(until_ms, wait_ms), n);
+            if (o->extends_timeout && n->report.is_up) {
+                until_ms = greater(until_ms, clock_now_ms() + wait_ms);
+            }
         }
     }
 }
@@ -523,7 +527,9 @@ void source_survey(struct source *s, const struct source_options *o, struct surv
     ask_processes(s, ret);
     /* In a series of surveys the next one asks again, unless connecting is what takes long. */
     if (ret->has_client && (o->before == NULL || s->client == NULL) && has_slow_node(ret)) {
-        ask_nodes(s, o, until_ms, ASK_SLOW_MS, ret);
+        const uint64_t extended_ms = o->extends_timeout ? clock_now_ms() + o->timeout_ms : until_ms;
+
+        ask_nodes(s, o, extended_ms, ASK_SLOW_MS, ret);
         ask_processes(s, ret);
     }
     ask_udp(s, o, ret);

@@ -26,6 +26,8 @@ struct source {
 struct source_options {
     const struct survey *before; /* may be NULL */
     uint32_t timeout_ms;         /* of all questions to nodes */
+    /* Nodes that answer, or that the CAS hears, may take longer: they can be many and far away. */
+    bool extends_timeout;
     bool with_hot_keys, with_udp;
 };
 
