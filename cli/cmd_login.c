@@ -3,13 +3,18 @@
 #include "admin/invite.h"
 #include "admin/nearest.h"
 #include "admin/owner_files.h"
+#include "admin/owner_key.h"
 #include "cli/access/purpose.h"
 #include "cli/attest/cas_trust.h"
 #include "cli/commands.h"
 #include "client/login/login.h"
+#include "common/hex.h"
+#include "os/json_field.h"
 #include "os/output_file.h"
 #include "os/replace.h"
+#include "trusted/crypto/kdf.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -36,7 +41,100 @@ static void report(const struct cli *c, const struct login *l)
               cli_quote(l->path, quoted));
 }
 
-static int log_in(const struct cli *c, struct login l, const char *word, bool is_invite_given)
+/* ---- an invite that was not needed ---- */
+
+enum { INVITE_ID_BYTES = 4, ANSWER_MS = 5000 };
+
+/* What the CAS tells its owner about an invite. */
+struct open_invite {
+    char id[2 * INVITE_ID_BYTES + 1];
+    char client[NAME_MAX_LEN + 1]; /* empty if the invite is for any client, or is not known */
+    bool is_revoked;
+};
+
+static void find_invite(const struct cas_link *cas, struct open_invite *v)
+{
+    const struct cas_link_ask list = {"GET", "/v1/invite", NULL, ANSWER_MS};
+    json_t *answer = NULL;
+    struct explain unused;
+    const json_t *row;
+    bool is_for_one_use = false;
+    size_t i;
+
+    if (cas_link_call(cas, &list, &answer, &unused) != OK) {
+        return;
+    }
+    json_array_foreach(json_object_get(answer, "invites"), i, row)
+    {
+        if (field_is(row, "id", v->id)) {
+            (void)snprintf(v->client, sizeof(v->client), "%s", field_text(row, "client"));
+            is_for_one_use = field_unsigned(row, "uses") == 1;
+        }
+    }
+    json_decref(answer);
+    if (is_for_one_use && strcmp(v->client, "owner") == 0) {
+        const struct cas_link_ask revoke = {"POST", "/v1/invite",
+                                            json_pack("{s:s}", "revoke", v->id), ANSWER_MS};
+
+        answer = NULL;
+        v->is_revoked = cas_link_call(cas, &revoke, &answer, &unused) == OK;
+        json_decref(answer);
+    }
+}
+
+/* Only the owner's key can ask about an invite. One for the client `owner` opens all data, and was
+ * made for this command, so it is revoked. */
+static struct open_invite settle_invite(const struct login *l, const char *dir)
+{
+    const char *secret = l->invite->secret;
+    char key[PATH_MAX];
+    struct owner_files files;
+    struct open_invite v = {0};
+    struct cas_link cas = {0};
+    uint8_t hash[SHA256_LEN];
+    struct explain unused;
+
+    sha256(&(struct bytes){(const uint8_t *)secret, strlen(secret)}, 1, hash);
+    (void)hex_encode(hash, INVITE_ID_BYTES, v.id);
+    (void)snprintf(key, sizeof(key), "%s/owner.key", dir);
+    if (owner_files_in(dir, &files) && owner_key_is_available(key) &&
+        cas_link_open_files(AT_FDCWD, &(struct cas_link_files){files.address, files.ca, key}, &cas,
+                            &unused) == OK) {
+        find_invite(&cas, &v);
+    }
+    cas_link_close(&cas);
+    return v;
+}
+
+/* Containers log in with the same invite at each start, so that alone is no error. */
+static int report_unused_invite(const struct cli *c, const struct login *l, const char *dir)
+{
+    const struct open_invite v = settle_invite(l, dir);
+
+    if (v.client[0] != '\0' && strcmp(v.client, l->name) != 0) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "%s is already a login of %s, and is not overwritten, so the invite for "
+                        "%s %s; log in %swith --out %s/client.yaml, and give that file to commands "
+                        "as --cluster or AVOCADO_CLUSTER",
+                        l->path, l->name, v.client, v.is_revoked ? "was revoked" : "was not used",
+                        v.is_revoked ? "with a new invite and " : "", v.client);
+    }
+    if (v.is_revoked) {
+        cli_error("note: %s is already a login of %s, so the invite was revoked", l->path, l->name);
+    } else if (l->client == NULL) {
+        cli_error("note: %s is already a login of %s, so the invite was not used ('avocado invite "
+                  "revoke %s' ends it); to log in as another client, add --out with a client.yaml "
+                  "in another folder",
+                  l->path, l->name, v.id);
+    }
+    report(c, l);
+    return CLI_OK;
+}
+
+/* ---- the command ---- */
+
+static int log_in(const struct cli *c, struct login l, const char *word, bool is_invite_given,
+                  const char *dir)
 {
     struct explain why = {{0}};
     struct invite invite;
@@ -53,10 +151,8 @@ static int log_in(const struct cli *c, struct login l, const char *word, bool is
     if (err != OK) {
         return cli_fail_err(c, err, why.text);
     }
-    if (l.was_there && is_invite_given && l.client == NULL) {
-        cli_error("note: %s is already a login of %s, so the invite was not used; to log in as "
-                  "another client, add --out with a client.yaml in another folder",
-                  l.path, l.name);
+    if (l.was_there && is_invite_given) {
+        return report_unused_invite(c, &l, dir);
     }
     report(c, &l);
     return CLI_OK;
@@ -118,14 +214,14 @@ int cmd_login(struct cli *c, int argc, char **argv)
     replace_act_for_owner_of(l.path); /* After a rotation the application keeps its files. */
     l.timeout_ms = (uint32_t)c->timeout_ms;
     if (trust.measurement == NULL && trust.policy == NULL && trust.software == NULL) {
-        return log_in(c, l, word, word != NULL && word != own_invite);
+        return log_in(c, l, word, word != NULL && word != own_invite, dir);
     }
     l.proof = calloc(1, sizeof(*l.proof));
     if (l.proof == NULL) {
         return cli_fail_status(c, AVO_NO_MEMORY, NULL);
     }
     code = cas_trust_read(c, &trust, l.proof);
-    code = code == CLI_OK ? log_in(c, l, word, word != NULL && word != own_invite) : code;
+    code = code == CLI_OK ? log_in(c, l, word, word != NULL && word != own_invite, dir) : code;
     cas_proof_end(l.proof);
     free(l.proof);
     return code;

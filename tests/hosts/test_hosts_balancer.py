@@ -11,6 +11,7 @@ import signal
 import socket
 import struct
 import sys
+import threading
 import time
 import unittest
 from urllib.parse import urlsplit
@@ -107,6 +108,38 @@ class HAProxy(BalancerCase, WorkersCase):
         self.see_the_client()
         self.leave_a_cut_off_gateway()
         self.survive_stalls()
+
+    def serve_names(self, names):
+        """A name server for the balancer's machine. `names` maps the first label of a name to its address."""
+        def serve():
+            with contextlib.suppress(OSError):
+                while True:
+                    query, sender = server.recvfrom(1500)
+                    end = query.index(0, 12) + 5
+                    address = names.get(query[13:13 + query[12]].decode())
+                    is_answered = address is not None and query[end - 3] == 1
+                    header = query[:2] + struct.pack("!5H", 0x8180 if address else 0x8183, 1, is_answered, 0, 0)
+                    answer = struct.pack("!3HIH", 0xc00c, 1, 1, 1, 4) + socket.inet_aton(address) if is_answered else b""
+                    server.sendto(header + query[12:end] + answer, sender)
+
+        server = self.enterContext(self.owner.socket(socket.SOCK_DGRAM))
+        server.settimeout(None)
+        server.bind(("127.0.0.1", 53))
+        threading.Thread(target=serve, daemon=True).start()
+        (self.owner.dir / "etc/nsswitch.conf").write_text("hosts: dns\n")
+        (self.owner.dir / "etc/resolv.conf").write_text("nameserver 127.0.0.1\n")
+
+    def test_it_starts_while_names_are_missing_and_follows_them(self):
+        def reaches(host):
+            with contextlib.suppress(OSError, LabError), self.connect(self.owner) as redis:
+                return f"laddr={host.ip}:".encode() in redis.ask("CLIENT", "INFO")
+
+        self.start_cluster()
+        self.serve_names(names := {"a": self.servers[0].ip})
+        self.start_balancer()
+        for name, host in (("a", self.servers[1]), ("b", self.servers[2])):
+            names[name] = host.ip
+            self.eventually(f"the balancer follows {name}", lambda: reaches(host))
 
     def see_the_client(self):
         client = self.servers[0]

@@ -210,7 +210,10 @@ class Pause(Case):
                 self.expect(done, OK)
             self.expect(shell("avocado login; avocado put key value; avocado backup BACKUP; avocado del key"), OK)
             steps = re.findall(r"(?m)^  (avocado .*)", self.expect(shell("avocado client pause"), OK).stdout.decode())
-            self.expect(shell(steps[0].partition(" --out")[0]), OK, "the invite was not used", "--out")
+            self.expect(shell(steps[0].partition(" --out")[0]), USAGE, "the invite for owner was revoked", "--out")
+            self.assertNotIn(b"owner", self.expect(shell("avocado invite list"), OK).stdout)
+            self.expect(shell(f"{steps[0]}; {steps[0]}"), OK, "already a login of owner")
+            self.assertNotIn(b"owner", self.expect(shell("avocado invite list"), OK).stdout)
             self.expect(shell("\n".join(steps)), OK)
             self.eventually("the key is back", lambda: shell("avocado get key").stdout == b"value")
 
