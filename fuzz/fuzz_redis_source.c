@@ -29,7 +29,7 @@ static void rewrite(struct bytes line)
         }
     }
     rewrite_command(argv, &argc);
-    (void)hold_command(argv, &argc, room);
+    (void)hold_command(argv, &argc, INT32_MAX, room);
     CHECK(argc > 0 && argc <= given);
     free(argv);
 }

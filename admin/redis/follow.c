@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/redis/follow.h"
 
-#include "admin/redis/hold.h"
 #include "admin/redis/rewrite.h"
 #include "gateway/objects/string_layout.h"
 
@@ -198,7 +197,7 @@ static void repeat(struct follow *f, struct request *r)
     } else if (!key_set_has(&y->findings->unsupported, (uint64_t)f->database, subject_of(r)) ||
                IS_ONE_OF(r->argv[0], "del", "unlink", "mset", "msetnx", "msetex")) {
         y->writes_n++;
-        y->held |= hold_command(r->argv, &r->argc, room);
+        deadlines_note_command(y->deadlines, (uint64_t)f->database, r->argv, &r->argc, room);
         send_write(f, r->argv, r->argc);
     } else if (r->argc > 2 &&
                IS_ONE_OF(r->argv[0], "rename", "renamenx", "copy", "lmove", "rpoplpush", "smove")) {

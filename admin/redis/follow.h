@@ -4,6 +4,7 @@
 
 /* Repeats the writes of a server or an append-only file at the gateway, in their order. */
 
+#include "admin/redis/deadlines.h"
 #include "admin/redis/findings.h"
 #include "admin/redis/primary.h"
 #include "admin/redis/snapshot.h"
@@ -13,12 +14,12 @@
 struct replay {
     struct gateway_child *child;
     struct findings *findings;
+    struct deadlines *deadlines;
     bool skips_unsupported;
     const char *why_no_flush; /* what a flush would hit besides; NULL: nothing */
 
     struct key_set known_commands;
     uint64_t writes_n;
-    unsigned held; /* enum held */
 };
 
 struct follow {
@@ -27,7 +28,7 @@ struct follow {
     struct primary *source;
     int64_t database;
     int64_t offset;       /* of `input` */
-    int64_t goal;         /* the offset of the switch; INT64_MAX until that is known */
+    int64_t goal;         /* where to stop, for a comparison or the switch; else INT64_MAX */
     bool skips_functions; /* Each primary of a cluster gets the same ones. */
 
     struct buffer input;

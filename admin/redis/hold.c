@@ -2,7 +2,6 @@
 #include "admin/redis/hold.h"
 
 #include "admin/redis/rewrite.h"
-#include "trusted/wire/key_space.h"
 
 /* About 95,000 years. Deadlines after the year 5138 need no hold. */
 static const int64_t HOLD_MS = 3000000000000000, HELD_MS_MAX = 100000000000000;
@@ -12,17 +11,24 @@ int64_t hold_ms(int64_t ms)
     return ms > 0 && ms < HELD_MS_MAX ? ms + HOLD_MS : ms;
 }
 
+int64_t unhold_ms(int64_t ms)
+{
+    return ms > HOLD_MS && ms < HOLD_MS + 2 * HELD_MS_MAX ? ms - HOLD_MS : ms;
+}
+
 /* Redis 7 sends only dates in milliseconds. Redis 6 sends what its client has said. */
 static const struct form {
     const char *name;
     size_t at; /* the argument with the time; 0: it follows this option */
     int64_t unit_ms;
-    bool has_conditions;
+    bool has_conditions, is_date;
 } forms[] = {
-    {"ex", 0, 1000, false},      {"px", 0, 1, false},       {"exat", 0, 1000, false},
-    {"pxat", 0, 1, false},       {"expire", 2, 1000, true}, {"pexpire", 2, 1, true},
-    {"expireat", 2, 1000, true}, {"pexpireat", 2, 1, true}, {"setex", 2, 1000, false},
-    {"psetex", 2, 1, false},     {"restore", 2, 1, false},  {"hpexpireat", 2, 1, false},
+    {"ex", 0, 1000, false, false},     {"px", 0, 1, false, false},
+    {"exat", 0, 1000, false, true},    {"pxat", 0, 1, false, true},
+    {"expire", 2, 1000, true, false},  {"pexpire", 2, 1, true, false},
+    {"expireat", 2, 1000, true, true}, {"pexpireat", 2, 1, true, true},
+    {"setex", 2, 1000, false, false},  {"psetex", 2, 1, false, false},
+    {"restore", 2, 1, false, false},   {"hpexpireat", 2, 1, false, true},
 };
 
 static const struct form *find_form(struct bytes word, bool is_option)
@@ -47,10 +53,12 @@ static size_t first_option(const struct bytes *argv, size_t argc)
     return word_is(argv[0], "set") ? 3 : IS_ONE_OF(argv[0], "hsetex", "hgetex") ? 2 : argc;
 }
 
-unsigned hold_command(struct bytes *argv, size_t *argc, uint8_t room[static WORD_INTEGER_MAX])
+struct command_deadline hold_command(struct bytes *argv, size_t *argc, int64_t far_ms,
+                                     uint8_t room[static WORD_INTEGER_MAX])
 {
     const struct form *f = find_form(argv[0], false);
     size_t at = f == NULL ? first_option(argv, *argc) : f->at;
+    struct command_deadline found = {HELD_NOTHING, 0, false};
     int64_t ms;
 
     while (f == NULL && at < *argc && !word_is(argv[at], "fields")) {
@@ -59,31 +67,20 @@ unsigned hold_command(struct bytes *argv, size_t *argc, uint8_t room[static WORD
     }
     if (f == NULL || at >= *argc || !word_to_integer(argv[at], &ms) ||
         __builtin_mul_overflow(ms, f->unit_ms, &ms)) {
-        return 0;
+        return found;
     }
-    argv[at] = word_from_integer(hold_ms(ms) / f->unit_ms, room);
     /* They have held at the source, whose deadlines differ from ours by milliseconds. */
     *argc = f->has_conditions ? at + 1 : *argc;
-    return hold_ms(ms) == ms ? 0 : word_lower(argv[0].p[0]) == 'h' ? HELD_FIELDS : HELD_KEYS;
-}
-
-static void release_keys(void *arg, const struct bytes *keys, size_t n)
-{
-    struct gateway_child *g = arg;
-
-    for (size_t i = 0; i < n; i++) {
-        child_send(g, WORDS(word_of("PEXPIRETIME"), keys[i]));
+    if (hold_ms(ms) == ms) {
+        return found;
     }
-    for (size_t i = 0; i < n; i++) {
-        struct reader r = child_reply(g);
-        const int64_t ms = token_next(&r).number;
-        uint8_t digits[WORD_INTEGER_MAX];
-
-        if (ms > HOLD_MS && ms < HOLD_MS + 2 * HELD_MS_MAX) {
-            child_send(
-                g, WORDS(word_of("PEXPIREAT"), keys[i], word_from_integer(ms - HOLD_MS, digits)));
-        }
+    found.kind = word_lower(argv[0].p[0]) == 'h' ? HELD_FIELDS : HELD_KEYS;
+    found.date_ms = f->is_date ? ms : 0;
+    found.is_held = found.kind == HELD_FIELDS || found.date_ms < far_ms;
+    if (found.is_held) {
+        argv[at] = word_from_integer(hold_ms(ms) / f->unit_ms, room);
     }
+    return found;
 }
 
 /* Takes a cursor and HOLD_MS, releases the fields of one step of HSCAN, and returns the next
@@ -113,32 +110,19 @@ static int64_t next_cursor(struct gateway_child *g)
     return r.failed ? 0 : token_next(&r).number;
 }
 
-static void release_fields(void *arg, const struct bytes *keys, size_t n)
+void hold_release_fields(struct gateway_child *g, const struct bytes *keys, size_t n)
 {
     int64_t cursors[CHILD_SCAN_KEYS];
 
     for (size_t i = 0; i < n; i++) {
-        send_release(arg, keys[i], 0);
+        send_release(g, keys[i], 0);
     }
     for (size_t i = 0; i < n; i++) {
-        cursors[i] = next_cursor(arg);
+        cursors[i] = next_cursor(g);
     }
     for (size_t i = 0; i < n; i++) {
-        for (; cursors[i] != 0; cursors[i] = next_cursor(arg)) {
-            send_release(arg, keys[i], cursors[i]);
-        }
-    }
-}
-
-void hold_release(struct gateway_child *g, unsigned held)
-{
-    for (uint64_t database = 0; held != 0 && database < KEY_SPACE_DATABASES; database++) {
-        child_select(g, database);
-        if ((held & HELD_KEYS) != 0) {
-            child_scan(g, word_of("*"), release_keys, g);
-        }
-        if ((held & HELD_FIELDS) != 0) {
-            child_scan(g, word_of("*"), release_fields, g);
+        for (; cursors[i] != 0; cursors[i] = next_cursor(g)) {
+            send_release(g, keys[i], cursors[i]);
         }
     }
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The phases of an import from Redis, and of a check against it. */
-#include "admin/redis/hold.h"
 #include "admin/redis/job.h"
 #include "client/flush.h"
 #include "os/clock.h"
@@ -10,6 +9,9 @@
 #include <unistd.h>
 
 enum { TERMINAL_PERIOD_MS = 200, LOG_PERIOD_MS = 10000, WAIT_MS = 10 };
+/* For so long after the switch, a writer that is still running is noticed. */
+enum { QUIET_MS = 500 };
+enum { COUNT_ATTEMPTS = 3, COUNT_PAUSE_MS = 150 };
 
 static volatile sig_atomic_t is_interrupted;
 
@@ -34,8 +36,11 @@ static void meanwhile(void *arg)
     for (size_t i = 0; i < j->sources.n; i++) {
         primary_serve(&j->sources.at[i].server);
     }
-    if (is_interrupted && (!j->follows || j->phase < FOLLOWING)) {
+    if (is_interrupted && (!j->follows || j->phase < CATCHING_UP)) {
         (void)outcome_fail(&j->outcome, AVO_UNAVAILABLE, "it was interrupted");
+    }
+    if (is_interrupted && j->switched_ms == 0) {
+        j->switched_ms = clock_now_ms();
     }
     if (clock_now_ms() - j->shown_ms >= (j->is_terminal ? TERMINAL_PERIOD_MS : LOG_PERIOD_MS)) {
         j->show_progress(j);
@@ -102,7 +107,7 @@ static bool follow_one(struct job *j, struct follow *f, bool *has_worked)
     bool has_writes;
 
     if (f->goal == INT64_MAX && is_interrupted && p->stream.broken == NULL &&
-        primary_ask_offset(p)) {
+        primary_ask_counts(p)) {
         f->goal = p->newest;
     }
     for (;;) {
@@ -122,16 +127,30 @@ static bool follow_one(struct job *j, struct follow *f, bool *has_worked)
     return p->applied < f->goal && (has_writes || p->lost[0] == '\0');
 }
 
-/* Until the signal, and then up to what each source has done by that time. Returns a source that
- * was lost before, or NULL. */
+/* Returns whether deadlines are waiting to be released. */
+static bool serve_deadlines(struct job *j)
+{
+    const bool has_more = deadlines_serve(&j->deadlines);
+
+    if (j->deadlines.has_lapsed && j->why_compared_again == NULL) {
+        j->why_compared_again = "the import was held up while keys expired";
+        j->show_progress(j);
+    }
+    if (j->phase == PREPARING && !has_more) {
+        j->phase = FOLLOWING;
+        j->show_progress(j);
+    }
+    return has_more;
+}
+
+/* Follows each source up to its goal. Without one, the goal is what the source has done by the time
+ * of the signal. Returns a source that was lost before, or NULL. */
 static const struct primary *follow_all(struct job *j)
 {
     size_t open_n = 1;
 
-    j->phase = FOLLOWING;
-    j->show_progress(j);
     while (open_n > 0 && outcome_is_good(&j->outcome)) {
-        bool has_worked = false;
+        bool has_worked = serve_deadlines(j);
 
         open_n = 0;
         for (struct source *s = j->sources.at; s < j->sources.at + j->sources.n; s++) {
@@ -143,16 +162,163 @@ static const struct primary *follow_all(struct job *j)
         }
         link_wait(&j->sources.at->server.stream, has_worked ? 0 : WAIT_MS);
     }
+    (void)serve_deadlines(j);
     return NULL;
 }
 
-/* ---- writing and verifying ---- */
+/* ---- verifying ---- */
+
+/* Finds the unsupported keys of snapshots that are newer than those which were written. */
+static void judge_again(struct job *j)
+{
+    struct load again = {.child = &j->child, .findings = &j->findings};
+
+    for (size_t i = 0; i < j->sources.n && load_judge(&again, &j->sources.at[i].snapshot); i++) {
+    }
+    buffer_clear(&again.large_keys);
+}
+
+static void compare_with_snapshots(struct job *j)
+{
+    j->phase = VERIFYING;
+    j->forbids_extra = j->is_server && !j->options->merges && (j->is_check || j->follows);
+    j->verify.remembers_keys = j->forbids_extra || (j->is_check && !j->options->merges);
+    j->verify.done_n = 0;
+    for (size_t i = 0; i < j->sources.n; i++) {
+        verify_snapshot(&j->verify, &j->sources.at[i].snapshot);
+    }
+    if (j->verify.remembers_keys) {
+        verify_find_extra(&j->verify);
+    }
+    key_set_clear(&j->verify.seen);
+    j->is_verified = true;
+}
+
+/* A server is read anew if its first snapshot is outdated, or was not of one instant. */
+static void verify_after_writing(struct job *j)
+{
+    bool is_outdated = j->follows;
+
+    j->phase = VERIFYING;
+    for (size_t i = 0; i < j->sources.n; i++) {
+        is_outdated |= j->sources.at[i].server.is_scanned;
+    }
+    if (is_outdated) {
+        sources_fetch(&j->sources, false);
+        judge_again(j);
+    }
+    compare_with_snapshots(j);
+}
+
+static bool has_differences(const struct job *j)
+{
+    const uint64_t *n = j->findings.counts;
+
+    return n[FOUND_MISSING] + n[FOUND_DIFFERENT] + n[FOUND_EXTRA] > 0;
+}
+
+/* Brings the cluster to the instant of a second snapshot, and compares the two. The applications
+ * keep running, and their writes wait in the backlog. Returns a source that was lost, or NULL. */
+static const struct primary *verify_while_following(struct job *j)
+{
+    const struct primary *lost;
+
+    if (!sources_fetch_again(&j->sources)) {
+        j->why_compared_again = "the source has sent no second snapshot";
+        return NULL;
+    }
+    lost = follow_all(j);
+    if (lost == NULL && outcome_is_good(&j->outcome)) {
+        judge_again(j);
+        j->verify.is_held = true;
+        compare_with_snapshots(j);
+        j->verify.is_held = false;
+        /* A gateway takes longer to count for the first time, so that happens before the pause. */
+        verify_count_keys(&j->verify, (int64_t[KEY_SPACE_DATABASES]){0});
+    }
+    for (size_t i = 0; i < j->sources.n; i++) {
+        snapshot_discard(&j->sources.at[i].snapshot);
+        j->sources.at[i].follow.goal = INT64_MAX;
+    }
+    return lost;
+}
+
+static void serve_sources_until(struct job *j, uint64_t until_ms)
+{
+    while (clock_now_ms() < until_ms && outcome_is_good(&j->outcome)) {
+        meanwhile(j);
+        link_wait(&j->child.link, WAIT_MS);
+    }
+}
+
+/* No key has expired in the cluster yet, so it must have exactly as many as the sources. */
+static bool counts_agree(struct job *j)
+{
+    int64_t wanted[KEY_SPACE_DATABASES] = {0}, found[KEY_SPACE_DATABASES];
+
+    for (size_t i = 0; i < j->sources.n; i++) {
+        for (size_t database = 0; database < KEY_SPACE_DATABASES; database++) {
+            wanted[database] += j->sources.at[i].server.keys_n[database];
+        }
+    }
+    for (int i = 0; i < COUNT_ATTEMPTS && outcome_is_good(&j->outcome); i++) {
+        verify_count_keys(&j->verify, found);
+        if (memcmp(found, wanted, sizeof(found)) == 0) {
+            return true;
+        }
+        serve_sources_until(j, clock_now_ms() + COUNT_PAUSE_MS);
+    }
+    return false;
+}
+
+static void count_evicted(struct job *j)
+{
+    const int64_t evicted = j->evicted_before < 0 ? -1 : child_evicted_keys(&j->child);
+
+    j->evicted_n = evicted > j->evicted_before ? (uint64_t)(evicted - j->evicted_before) : 0;
+}
+
+/* Looks for signs that the cluster has changed since it was verified, other than by the import. */
+static const char *find_doubt(struct job *j)
+{
+    const bool can_count = !j->options->merges && j->findings.counts[FOUND_UNSUPPORTED] == 0;
+
+    count_evicted(j);
+    if (j->evicted_n > 0 || (j->evicted_before < 0 && !can_count)) {
+        return "the cluster may have evicted keys";
+    }
+    return can_count && !counts_agree(j) ? "the numbers of keys differ" : NULL;
+}
+
+/* ---- writing ---- */
+
+/* Returns a source that was lost before the switch, or NULL. */
+static const struct primary *follow_until_switch(struct job *j)
+{
+    const struct primary *lost = NULL;
+
+    j->phase = CATCHING_UP;
+    if (!j->options->skips_verification && !is_interrupted) {
+        lost = verify_while_following(j);
+    }
+    if (lost != NULL || has_differences(j)) {
+        return lost;
+    }
+    j->phase = PREPARING;
+    deadlines_start(&j->deadlines);
+    lost = follow_all(j);
+    if (lost == NULL && j->is_verified && j->why_compared_again == NULL) {
+        j->why_compared_again = find_doubt(j);
+    }
+    return lost;
+}
 
 static void write_all(struct job *j)
 {
     const uint64_t generation = avo_generation(j->child.client);
     const struct primary *lost = NULL;
     enum avo_status status;
+    uint64_t quiet_until_ms;
 
     j->phase = WRITING;
     for (size_t i = 0; i < j->sources.n && load_write(&j->load, &j->sources.at[i].snapshot); i++) {
@@ -161,15 +327,16 @@ static void write_all(struct job *j)
         }
     }
     if (j->follows && outcome_is_good(&j->outcome)) {
-        lost = follow_all(j);
+        lost = follow_until_switch(j);
     } else if (j->load.holds) {
         for (j->phase = REPLAYING; follow_step(&j->sources.at->follow);) {
             meanwhile(j);
         }
     }
+    quiet_until_ms = clock_now_ms() + QUIET_MS;
     if (j->load.holds) {
         j->phase = RELEASING;
-        hold_release(&j->child, j->load.held | j->replay.held);
+        deadlines_release_all(&j->deadlines);
     }
     /* Strings are plain writes, which a durable cluster acknowledges before they reach its disks.
      */
@@ -181,44 +348,13 @@ static void write_all(struct job *j)
     if (lost != NULL) {
         (void)outcome_fail(&j->outcome, AVO_UNAVAILABLE, "the source is lost: %s", lost->lost);
     }
-    for (size_t i = 0; i < j->sources.n && j->follows && outcome_is_good(&j->outcome); i++) {
-        j->late_n += follow_count_late_writes(&j->sources.at[i].follow);
-    }
-}
-
-/* A server is read anew if its first snapshot is outdated, or was not of one instant. */
-static void refresh_snapshots(struct job *j)
-{
-    struct load again = {.child = &j->child, .findings = &j->findings};
-    bool is_needed = j->follows;
-
-    for (size_t i = 0; i < j->sources.n; i++) {
-        is_needed |= j->sources.at[i].server.is_scanned;
-    }
-    if (is_needed) {
-        sources_fetch(&j->sources, false);
-        for (size_t i = 0; i < j->sources.n && load_judge(&again, &j->sources.at[i].snapshot);
-             i++) {
+    if (j->follows && !has_differences(j)) {
+        sources_check_slots(&j->sources);
+        serve_sources_until(j, quiet_until_ms);
+        for (size_t i = 0; i < j->sources.n && outcome_is_good(&j->outcome); i++) {
+            j->late_n += follow_count_late_writes(&j->sources.at[i].follow);
         }
     }
-    buffer_clear(&again.large_keys);
-}
-
-static void verify_all(struct job *j)
-{
-    j->phase = VERIFYING;
-    if (!j->is_check) {
-        refresh_snapshots(j);
-    }
-    j->forbids_extra = j->is_server && !j->options->merges && (j->is_check || j->follows);
-    j->verify.remembers_keys = j->forbids_extra || (j->is_check && !j->options->merges);
-    for (size_t i = 0; i < j->sources.n; i++) {
-        verify_snapshot(&j->verify, &j->sources.at[i].snapshot);
-    }
-    if (j->verify.remembers_keys) {
-        verify_find_extra(&j->verify);
-    }
-    j->is_verified = true;
 }
 
 /* Nothing can be compared with an append-only file, so there any eviction counts as a loss. */
@@ -226,10 +362,10 @@ static void import(struct job *j)
 {
     const bool verifies = !j->options->skips_verification,
                is_log = j->sources.at->snapshot.is_append_only;
-    const int64_t evicted_before = verifies ? child_evicted_keys(&j->child) : 0;
-    int64_t evicted;
+    bool must_compare;
 
-    if (evicted_before < 0 && is_log) {
+    j->evicted_before = verifies ? child_evicted_keys(&j->child) : 0;
+    if (j->evicted_before < 0 && is_log) {
         (void)outcome_fail(&j->outcome, AVO_REFUSED,
                            "the cluster may evict keys, and this client cannot see whether it "
                            "does; use one with the right 'status'");
@@ -237,14 +373,16 @@ static void import(struct job *j)
     if (outcome_is_good(&j->outcome)) {
         write_all(j);
     }
-    if (!verifies || !outcome_is_good(&j->outcome)) {
+    if (!outcome_is_good(&j->outcome) || j->late_n > 0) {
         return;
     }
-    if (!is_log) {
-        verify_all(j);
+    must_compare = j->why_compared_again != NULL || (verifies && !is_log && !j->is_verified);
+    if (must_compare) {
+        verify_after_writing(j);
     }
-    evicted = evicted_before < 0 ? evicted_before : child_evicted_keys(&j->child);
-    j->evicted_n = evicted > evicted_before ? (uint64_t)(evicted - evicted_before) : 0;
+    if (verifies && (must_compare || is_log || has_differences(j))) {
+        count_evicted(j);
+    }
 }
 
 static void run(struct job *j, const char *operand, struct primary *seed)
@@ -271,7 +409,7 @@ static void run(struct job *j, const char *operand, struct primary *seed)
     }
     may_write = judge(j);
     if (j->is_check) {
-        verify_all(j);
+        compare_with_snapshots(j);
     } else if (may_write) {
         import(j);
     }
@@ -292,6 +430,8 @@ static void init_job(struct job *j, const char *operand)
     j->findings.list = j->cli->json ? json_array() : NULL;
     j->sources.child = j->load.child = j->replay.child = j->verify.child = &j->child;
     j->load.findings = j->replay.findings = j->verify.findings = &j->findings;
+    deadlines_init(&j->deadlines, &j->child);
+    j->load.deadlines = j->replay.deadlines = &j->deadlines;
     j->replay.skips_unsupported = o->skips_unsupported;
 }
 
@@ -302,6 +442,7 @@ void job_free(struct job *j)
     key_set_clear(&j->findings.unsupported);
     key_set_clear(&j->replay.known_commands);
     key_set_clear(&j->verify.seen);
+    deadlines_clear(&j->deadlines);
     json_decref(j->findings.list);
     free(j);
 }

@@ -8,7 +8,18 @@
 #include "admin/redis/sources.h"
 #include "admin/redis/verify.h"
 
-enum phase { RECEIVING, JUDGING, WRITING, REPLAYING, FOLLOWING, RELEASING, VERIFYING };
+enum phase {
+    RECEIVING,
+    JUDGING,
+    WRITING,
+    REPLAYING,
+    /* From here on a signal asks an import that follows a server to switch. */
+    CATCHING_UP,
+    PREPARING,
+    FOLLOWING,
+    RELEASING,
+    VERIFYING,
+};
 
 struct job {
     const struct cli *cli;
@@ -20,13 +31,18 @@ struct job {
     struct findings findings;
     struct load load;
     struct replay replay;
+    struct deadlines deadlines;
     struct verify verify;
     enum phase phase;
     bool is_check, is_server, is_terminal, follows;
     bool is_complete; /* All that had arrived is written, and the times to live run. */
     bool is_verified;
     bool forbids_extra; /* Keys that only the cluster has are a difference. */
+    /* Why the switch compares all data, although that prolongs the pause; NULL if it does not. */
+    const char *why_compared_again;
+    int64_t evicted_before; /* as by child_evicted_keys */
     uint64_t began_ms, shown_ms, late_n, evicted_n;
+    uint64_t switched_ms; /* when the signal was noticed, or 0 */
 };
 
 /* The caller allocates `j`, and sets cli, options, show_progress and is_check. False: the gateway

@@ -134,7 +134,9 @@ static int64_t deadline_of(struct load *l, const struct rdb_item *item)
 {
     const int64_t ms = item->expires ? item->expires_ms : 0;
 
-    l->held |= l->holds && ms != 0 ? HELD_KEYS : 0U;
+    if (l->holds && ms != 0) {
+        deadlines_note_held(l->deadlines, HELD_KEYS, item->database, item->key);
+    }
     return l->holds ? hold_ms(ms) : ms;
 }
 
@@ -181,7 +183,7 @@ static void write_held_field(struct load *l, const struct rdb_item *item)
     struct rdb_item held = *item;
 
     held.element.deadline_ms = hold_ms(item->element.deadline_ms);
-    l->held |= HELD_FIELDS;
+    deadlines_note_held(l->deadlines, HELD_FIELDS, item->database, item->key);
     write_element(l, &held);
 }
 

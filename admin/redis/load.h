@@ -4,6 +4,7 @@
 
 /* Judges snapshots, and then writes each of their keys atomically. */
 
+#include "admin/redis/deadlines.h"
 #include "admin/redis/findings.h"
 #include "admin/redis/large_key.h"
 #include "admin/redis/snapshot.h"
@@ -13,10 +14,10 @@ struct load {
     /* Set by the caller. */
     struct gateway_child *child;
     struct findings *findings;
+    struct deadlines *deadlines;
     bool holds; /* hold.h */
 
     uint64_t keys_n, functions_n, done_n, expired_n, skipped_n;
-    unsigned held; /* enum held */
     bool has_written;
 
     uint64_t key_bytes;       /* of the key that is being judged */

@@ -4,6 +4,7 @@ importer_lib = static_library('importer', rdb_codec, files(
     '../../gateway/resp/parser.c',
     '../../gateway/resp/reply.c',
     '../../gateway/resp/word.c',
+    'deadlines.c',
     'export.c',
     'findings.c',
     'fingerprint.c',

@@ -330,15 +330,31 @@ static bool number_behind(const struct buffer *text, const char *label, int64_t 
            *ret < INT64_MAX / 2;
 }
 
-static bool ask_offset(struct primary *s, struct outcome *why)
+static void note_counts(struct primary *s, const struct buffer *info)
 {
+    for (unsigned database = 0; database < KEY_SPACE_DATABASES; database++) {
+        char label[32];
+
+        (void)snprintf(label, sizeof(label), "\ndb%u:keys=", database);
+        if (!number_behind(info, label, &s->keys_n[database])) {
+            s->keys_n[database] = 0;
+        }
+    }
+}
+
+static bool ask_offset(struct primary *s, bool counts_keys, struct outcome *why)
+{
+    const struct bytes section = word_of(counts_keys ? "default" : "replication");
     struct buffer text = {.memory = &s->outcome->memory};
     const bool is_told =
         open_questions(s, why) &&
-        ask(s, &s->questions, &text, why, WORDS(word_of("INFO"), word_of("replication"))) &&
+        ask(s, &s->questions, &text, why, WORDS(word_of("INFO"), section)) &&
         (number_behind(&text, "\nmaster_repl_offset:", &s->newest) ||
          outcome_fail(why, AVO_UNAVAILABLE, "%s tells no offset of replication", s->name));
 
+    if (is_told && counts_keys) {
+        note_counts(s, &text);
+    }
     buffer_clear(&text);
     if (!is_told) {
         link_close(&s->questions);
@@ -350,7 +366,14 @@ bool primary_ask_offset(struct primary *s)
 {
     struct outcome unused = {0};
 
-    return ask_offset(s, &unused);
+    return ask_offset(s, false, &unused);
+}
+
+bool primary_ask_counts(struct primary *s)
+{
+    struct outcome unused = {0};
+
+    return ask_offset(s, true, &unused);
 }
 
 /* Valkey sends a replica of unknown version no hash fields that expire. Redis refuses this option.
@@ -446,7 +469,7 @@ static bool take_snapshot_bytes(struct primary *s, struct spool *to, int64_t len
 
 bool primary_request_snapshot(struct primary *s, struct outcome *why)
 {
-    return ask_offset(s, why) && synchronize(s, "FULLRESYNC ", why);
+    return ask_offset(s, false, why) && synchronize(s, "FULLRESYNC ", why);
 }
 
 bool primary_receive_snapshot(struct primary *s, struct spool *to)

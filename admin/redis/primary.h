@@ -10,6 +10,7 @@
 #include "admin/redis/link.h"
 #include "admin/redis/redis.h"
 #include "admin/redis/spool.h"
+#include "trusted/wire/key_space.h"
 
 struct primary {
     struct outcome *outcome;
@@ -26,6 +27,7 @@ struct primary {
     char history[41]; /* the replication id */
     /* Offsets in the stream. The caller sets `applied`, which is acknowledged. */
     int64_t received, applied, newest;
+    int64_t keys_n[KEY_SPACE_DATABASES]; /* by primary_ask_counts */
     struct backlog backlog;
     bool is_streaming;
     bool has_sent_commands;
@@ -57,6 +59,8 @@ void primary_serve(struct primary *s);
 void primary_acknowledge(struct primary *s);
 /* Sets `newest`. False: the server has not told it. */
 bool primary_ask_offset(struct primary *s);
+/* The same, and sets `keys_n` to the numbers of keys at that offset. */
+bool primary_ask_counts(struct primary *s);
 void primary_stop_stream(struct primary *s);
 void primary_close(struct primary *s);
 

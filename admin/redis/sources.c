@@ -225,6 +225,54 @@ void sources_fetch(struct sources *s, bool follows)
     for (size_t i = 0; i < s->n && outcome_is_good(o); i++) {
         fetch(&s->at[i], follows);
     }
+    sources_check_slots(s);
+}
+
+/* A FLUSHALL or a lost connection ends a snapshot, which is no reason to end the import. */
+static bool fetch_again(struct source *one)
+{
+    struct primary second;
+    struct outcome attempt;
+    bool is_fetched;
+
+    outcome_init(&attempt);
+    primary_init_like(&second, &one->server, one->server.host, one->server.port);
+    second.outcome = &attempt;
+    snapshot_discard(&one->snapshot);
+    is_fetched = primary_request_snapshot(&second, &attempt) &&
+                 primary_receive_snapshot(&second, &one->snapshot.spool) &&
+                 strcmp(second.history, one->server.history) == 0 &&
+                 second.received >= one->server.applied;
+    one->follow.goal = second.received;
+    primary_close(&second);
+    return is_fetched;
+}
+
+bool sources_fetch_again(struct sources *s)
+{
+    enum { ATTEMPTS = 3 };
+    size_t fetched_n = 0;
+
+    for (int failures = 0;
+         fetched_n < s->n && failures < ATTEMPTS && outcome_is_good(s->child->outcome);) {
+        if (fetch_again(&s->at[fetched_n])) {
+            fetched_n++;
+        } else {
+            failures++;
+        }
+    }
+    for (size_t i = 0; fetched_n < s->n && i < s->n; i++) {
+        snapshot_discard(&s->at[i].snapshot);
+        s->at[i].follow.goal = INT64_MAX;
+    }
+    sources_check_slots(s);
+    return fetched_n == s->n;
+}
+
+void sources_check_slots(struct sources *s)
+{
+    struct outcome *o = s->child->outcome;
+
     for (size_t i = 0; i < s->n && s->is_cluster && !s->is_one_primary && outcome_is_good(o); i++) {
         check_slots(&s->at[i]);
     }

@@ -28,6 +28,11 @@ void sources_open_servers(struct sources *s, struct primary *seed, bool wants_on
 /* Gets a new snapshot of each server. Unless it `follows`, SCAN may take the place of replication.
  */
 void sources_fetch(struct sources *s, bool follows);
+/* Gets a new snapshot of each server that is followed, by a second connection, and sets each
+ * follower's goal to its offset. Returns false, and sets no goal, if a server has not sent one. */
+bool sources_fetch_again(struct sources *s);
+/* Fails the outcome if the slots of a Redis Cluster have moved. */
+void sources_check_slots(struct sources *s);
 void sources_close(struct sources *s);
 
 /* A line of CLUSTER NODES. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/redis/verify.h"
 
+#include "admin/redis/hold.h"
 #include "os/clock.h"
 
 enum {
@@ -20,6 +21,7 @@ struct stored {
     uint64_t left; /* bytes of the reply */
     struct fingerprint value;
     enum avo_kind kind;
+    bool is_held;
 };
 
 static struct bytes read_more(void *arg)
@@ -34,9 +36,13 @@ static struct bytes read_more(void *arg)
 static bool add_stored_item(void *arg, const struct rdb_item *item)
 {
     struct stored *s = arg;
+    struct rdb_item real = *item;
 
+    if (s->is_held) {
+        real.element.deadline_ms = unhold_ms(item->element.deadline_ms);
+    }
     s->kind = item->kind;
-    fingerprint_add(&s->value, item);
+    fingerprint_add(&s->value, &real);
     return true;
 }
 
@@ -73,9 +79,11 @@ static bool deadlines_agree(int64_t wanted_ms, int64_t stored_ms)
 
 static void compare_key(struct verify *v, const struct expected *e, struct bytes key)
 {
-    struct stored s = {.child = v->child, .value.horizon_ms = e->value.horizon_ms};
+    struct stored s = {
+        .child = v->child, .value.horizon_ms = e->value.horizon_ms, .is_held = v->is_held};
     struct reader reply = child_reply(v->child);
-    const int64_t deadline_ms = token_next(&reply).number;
+    const int64_t stored_ms = token_next(&reply).number;
+    const int64_t deadline_ms = v->is_held ? unhold_ms(stored_ms) : stored_ms;
     const bool exists = read_stored(&s);
     const uint64_t database = v->child->database;
 
@@ -218,5 +226,21 @@ void verify_find_extra(struct verify *v)
     for (uint64_t database = 0; database < KEY_SPACE_DATABASES; database++) {
         child_select(v->child, database);
         child_scan(v->child, word_of("*"), find_extra, v);
+    }
+}
+
+void verify_count_keys(struct verify *v, int64_t ret[static KEY_SPACE_DATABASES])
+{
+    (void)child_drain(v->child);
+    for (uint64_t database = 0; database < KEY_SPACE_DATABASES; database++) {
+        child_select(v->child, database);
+        child_send(v->child, WORDS(word_of("DBSIZE")));
+    }
+    for (size_t database = 0; database < KEY_SPACE_DATABASES; database++) {
+        struct reader r;
+
+        (void)child_reply(v->child);
+        r = child_reply(v->child);
+        ret[database] = r.failed ? -1 : token_next(&r).number;
     }
 }

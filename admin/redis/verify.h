@@ -7,12 +7,14 @@
 #include "admin/redis/findings.h"
 #include "admin/redis/fingerprint.h"
 #include "admin/redis/snapshot.h"
+#include "trusted/wire/key_space.h"
 
 struct verify {
     /* Set by the caller. */
     struct gateway_child *child;
     struct findings *findings;
     bool remembers_keys; /* for verify_find_extra */
+    bool is_held;        /* The cluster's deadlines are held (hold.h). */
 
     uint64_t done_n;
     struct key_set seen;
@@ -31,5 +33,7 @@ struct verify {
 void verify_snapshot(struct verify *v, struct snapshot *s);
 /* Finds the cluster's keys that none of the snapshots had. */
 void verify_find_extra(struct verify *v);
+/* The number of the cluster's keys in each database. It may lack the changes of the last 0.1 s. */
+void verify_count_keys(struct verify *v, int64_t ret[static KEY_SPACE_DATABASES]);
 
 #endif

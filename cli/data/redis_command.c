@@ -38,12 +38,20 @@ static void show_progress(struct job *j)
                       j->load.done_n, j->load.keys_n, 100 * read_n / length);
     } else if (j->phase == REPLAYING) {
         (void)fprintf(stderr, "replaying: %" PRIu64 " writes", j->replay.writes_n);
+    } else if (j->phase == CATCHING_UP) {
+        (void)fprintf(stderr, "catching up: %" PRId64 " bytes behind", behind);
+    } else if (j->phase == PREPARING) {
+        (void)fprintf(stderr, "preparing: %zu times to live left",
+                      j->deadlines.queues[QUEUE_HELD].n);
     } else if (j->phase == FOLLOWING) {
         (void)fprintf(stderr,
                       "following%s: %" PRId64 " bytes behind, %" PRIu64
                       " writes; to switch, stop the writers and press Ctrl-C",
                       j->sources.is_one_primary ? " only this primary" : "", behind,
                       j->replay.writes_n);
+        if (j->why_compared_again != NULL) {
+            (void)fputs(" (slow: it will compare all data)", stderr);
+        }
     } else if (j->phase == RELEASING) {
         (void)fputs("finishing: starting the times to live", stderr);
     } else {
@@ -87,8 +95,12 @@ static json_t *collect_notes(const struct job *j)
              "writes; keep its writers stopped until the switch");
     add_note(notes, hides_functions,
              "the server refuses FUNCTION DUMP, so any functions were left out");
-    add_note(notes, j->options->skips_verification,
+    add_note(notes, j->options->skips_verification && !j->is_verified,
              "the copy was not verified, because of --no-verify");
+    if (j->why_compared_again != NULL && j->is_verified) {
+        (void)json_array_append_new(
+            notes, json_sprintf("the switch compared all data, because %s", j->why_compared_again));
+    }
     return notes;
 }
 
@@ -105,7 +117,7 @@ static const char *state_after_failure(const struct job *j)
                    ? "all was written, but not verified: run 'avocado check' with the same source"
                    : "the cluster has all that had arrived, and may lack the last writes";
     }
-    return j->load.holds ? "the copy is incomplete, and its keys do not expire: empty the cluster "
+    return j->load.holds ? "the copy is incomplete, and its keys may not expire: empty the cluster "
                            "and begin again"
                          : "the import is incomplete, and can be run again";
 }
@@ -185,6 +197,10 @@ static void print_json(const struct job *j, uint64_t records_n, double seconds, 
     field_set_unsigned(object, "evicted", j->evicted_n);
     for (enum finding k = 0; k < FINDINGS; k++) {
         field_set_unsigned(object, finding_name(k), j->findings.counts[k]);
+    }
+    if (j->follows && j->switched_ms != 0) {
+        (void)json_object_set_new(object, "switch_seconds",
+                                  json_real((double)(clock_now_ms() - j->switched_ms) / 1000));
     }
     if (j->outcome.status != AVO_OK) {
         cli_json_bytes(object, "error", j->outcome.why, strlen(j->outcome.why));

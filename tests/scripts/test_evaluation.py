@@ -21,7 +21,7 @@ sys.path.insert(0, str(ROOT / "scripts"))
 import check_docs
 from evaluation import ALL, clusters, durable, enclave, flames, gateway, gateway_batches, gateway_types, manual, paging, plots, scale
 from evaluation import bft_smart, gateway_objects, gateway_trips, gateway_zones, queues, shared_keys, tables, traffic, transactions
-from evaluation import command_cases, cores, transfers, zones
+from evaluation import command_cases, cores, migration, transfers, zones
 
 EVALUATE = runpy.run_path(str(ROOT / "scripts/evaluate"))
 KNOWN = {e.name: e() for e in ALL}
@@ -122,6 +122,8 @@ def made_up(name):
         return {system: dict.fromkeys(points, [at]) for system in ("Avocado", "etcd TLS")}
     if name == "backup":
         return {"1000": [dict.fromkeys(durable.Backup.columns, 1.5)]}
+    if name == "migration":
+        return {"1000": [dict.fromkeys(migration.Migration.columns, 1.5)]}
     if name == "counts":
         ends = {"client": 5000, "coordinator": 10000, "members": 1234}
         return {"compiler": "gcc", "cases": {"get, 1 in flight": {

@@ -5,17 +5,22 @@ AVOCADO_REDIS_SERVER=PROGRAM takes another server than the system's.
 """
 
 import json
+import os
 import random
 import select
+import signal
 import socket
 import socketserver
 import threading
 import types
+import unittest
 
-from cluster import HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, Cluster, free_ports
+from cluster import HANG_S, NOT_FOUND, OK, REFUSED, UNAVAILABLE, USAGE, Cluster, free_ports
 from gateway import request, server_certificate
 from migration import SAMPLES, Case, Redis
 from rdb_samples import YEAR_2100_MS, fill, pairs, run_all
+
+LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
 
 
 class Files(Case):
@@ -160,6 +165,7 @@ class Servers(Case):
                 while process.poll() is None and not self.redis("exists", "stream"):
                     self.write_randomly(source, rng, 5)
                 self.write_randomly(source, rng, 150)
+                self.assertTrue(any(b"following" in line for line in process.stderr))
                 self.assertEqual(source("wait", 1, HANG_S * 500), 1)
                 # It goes on where the connection broke.
                 self.assertEqual(source("client", "kill", "type", "replica"), 1)
@@ -168,20 +174,53 @@ class Servers(Case):
                 self.switch(process)
                 self.assert_same(self.redis, source, idle_consumers=False)  # Redis 7.0 tells no replica of them.
 
+    def write_deadlines(self, source, seconds):
+        """Each way to give a key a deadline. Returns the keys, with their databases."""
+        run_all(source, [["setex", "setex", seconds, 1], ["set", "set", 1, "nx", "px", seconds * 1000], ["sadd", "expire", 1],
+                         ["expire", "expire", seconds], ["restore", "restore", seconds * 1000, source("dump", "copied")],
+                         ["set", "renamed", 1, "ex", seconds], ["rename", "renamed", "moved"], ["move", "moved", 3],
+                         ["copy", "set", "copy", "db", 4], ["swapdb", 4, 5], ["set", "short", 1, "px", 1], ["set", "for ever", "ex"]])
+        self.assertEqual(source("wait", 1, HANG_S * 500), 1)
+        return [(3, "moved"), (5, "copy"), *((0, key) for key in ("copied", "setex", "set", "expire", "restore"))]
+
+    def held(self, keys):
+        return [self.redis("select", database) and self.redis("ttl", key) > 10**10 for database, key in keys]
+
     def test_only_the_source_expires_keys_until_the_switch(self):
+        source = Redis(self, "--enable-debug-command", "yes")
+        run_all(source, [["set", "copied", 1], ["debug", "set-active-expire", 0]])  # So a slow test loses no key.
+        process = self.follow(source)
+        source("expire", "copied", 33)
+        keys = self.write_deadlines(source, 33)
+        self.eventually("deadlines that come near are held", lambda: all(self.held(keys)))
+        self.assertIsNone(source("get", "short"))
+        self.eventually("the source's deletion arrives", lambda: not self.redis("exists", "short"))
+        self.switch(process)
+        self.assertFalse(any(self.held(keys)))
+
+    def test_the_switch_reads_no_data_and_rewrites_no_distant_deadline(self):
         source = Redis(self)
         source("set", "copied", 1, "ex", 5000)
         process = self.follow(source)
-        run_all(source, [["setex", "setex", 5000, 1], ["set", "set", 1, "nx", "px", 5000000], ["sadd", "expire", 1],
-                         ["expire", "expire", 5000], ["restore", "restore", 5000000, source("dump", "copied")],
-                         ["set", "renamed", 1, "ex", 5000], ["rename", "renamed", "moved"], ["move", "moved", 3],
-                         ["set", "short", 1, "px", 1], ["set", "for ever", "ex"]])
-        self.assertEqual(source("wait", 1, HANG_S * 500), 1)
-        for key in ("copied", "setex", "set", "expire", "restore"):
-            self.assertGreater(self.redis("ttl", key), 10**10, key)
-        self.eventually("the source's deletion arrives", lambda: not self.redis("exists", "short"))
+        keys = self.write_deadlines(source, 5000)
+        self.eventually("no deadline is held", lambda: not any(self.held(keys)))
+        source("acl", "setuser", "default", "-psync", "-sync", "-scan")
         self.switch(process)
         self.assert_same(self.redis, source)
+
+    @LONG
+    def test_long_a_key_that_expires_during_a_stall_is_noticed(self):
+        source = Redis(self)
+        process = self.follow(source, "--no-verify")
+        source("set", "session", 1, "ex", 36)
+        self.assertEqual(source("wait", 1, HANG_S * 500), 1)
+        process.send_signal(signal.SIGSTOP)
+        source("expire", "session", 5000)
+        self.eventually("the key expires in the cluster", lambda: not self.redis("exists", "session"), 120)
+        process.send_signal(signal.SIGCONT)
+        self.assertTrue(any(b"will compare all data" in line for line in process.stderr))
+        process.send_signal(signal.SIGINT)
+        self.expect(self.ended(process), NOT_FOUND, "1 missing")
 
     def test_other_keys_are_safe(self):
         source = Redis(self)

@@ -40,7 +40,7 @@ class NewerServers(Case):
         run_all(source, [["select", 0], ["hsetex", "session", "ex", 5000, "fields", 1, "relative", 1],
                          *(["xadd", "capped", "maxlen", "~", 10, "limit", 500, "*", "n", i] for i in range(300))])
         self.assertEqual(source("wait", 1, HANG_S * 500), 1)
-        self.assertIn(b"sync_full:1\r", source("info", "stats"))
+        self.assertIn(b"sync_full:2\r", source("info", "stats"))  # for the copy, and for its verification
         self.switch(process)
 
         strict = ("--sanitize-dump-payload", "yes")
@@ -190,13 +190,25 @@ class Verification(Case):
         process.send_signal(signal.SIGINT)
         self.expect(self.ended(process), NOT_FOUND, "1 missing")
         process = self.follow(source)
-        # The second snapshot now begins only after more writes.
-        source("config", "set", "repl-diskless-sync-delay", 2)
-        process.send_signal(signal.SIGINT)
         with ThreadPoolExecutor() as pool:
             ending = pool.submit(self.ended, process)
-            self.eventually("the import ends", lambda: source("incr", "a") and ending.done())
+            process.send_signal(signal.SIGINT)
+            while not ending.done():
+                source("incr", "a")
         self.expect(ending.result(), NOT_FOUND, "writers")
+
+    def test_a_difference_is_found_before_the_writers_are_stopped(self):
+        source = Redis(self, "--repl-diskless-sync-delay", 2)
+        run_all(source, [["set", "a", 1, "ex", 5000], ["set", "b", 1]])
+        process = self.enterContext(self.cluster.start("import", source.url))
+        self.addCleanup(process.kill)
+        self.eventually("the copy is written", lambda: self.redis("exists", "a", "b") == 2)
+        source("config", "set", "repl-diskless-sync-delay", 5000)
+        self.redis("set", "b", 2)
+        source("config", "set", "repl-diskless-sync-delay", 0)
+        self.expect(done := self.ended(process), NOT_FOUND, "1 different")
+        self.assertNotIn(b"following", done.stderr)
+        self.assertLessEqual(self.redis("ttl", "a"), 5000)
 
 
 class Tables(Case):
