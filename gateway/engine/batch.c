@@ -189,6 +189,7 @@ void batch_init_copy(struct batch *b, struct copy *k, struct lock *l)
     k->origin = COPY_NAMED;
     k->state = COPY_LOADED;
     k->is_near = k->is_rewritten = false;
+    k->role = (struct copy_role){0};
     k->cell = (struct cell){.value.memory = &b->memory, .former.memory = &b->memory};
     b->copies = k;
     b->copies_n++;
@@ -333,7 +334,7 @@ static bool may_lock(const struct copy *k)
     if (k->lock->withdrawn_n > 0 && k->batch->writes) {
         return false;
     }
-    while (other != NULL && other->batch->shares_keys) {
+    while (other != NULL && copy_shares_key(other)) {
         other = TAILQ_NEXT(other, lock_link);
     }
     if (other != NULL && (other->batch->writes || k->batch->writes)) {

@@ -220,6 +220,8 @@ call_then then_value, then_boolean;
 struct cell *call_open(struct call *c, unsigned space, struct bytes key, unsigned rights);
 /* Starts the read for a later call_open, so that several share a round trip. */
 void call_prefetch(struct call *c, unsigned space, struct bytes key);
+/* OBJ-19: the handler is about to replace the key with a value that may take long to write. */
+void call_note_destination(struct call *c, struct cell *cell);
 /* The batch will not commit this evaluation, so the handler should return soon. */
 bool call_has_failed(const struct call *c);
 /* Lets other connections run. False: the batch has failed, or too many are paused. */

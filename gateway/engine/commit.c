@@ -271,6 +271,9 @@ static void prepare_writes(struct batch *b)
     if (b->objects != NULL && !batch_has_failed(b)) {
         pager_of(b->engine)->flush(b);
     }
+    if (b->plan.holds == HOLDS_WITH_HEARTBEATS && evaluation_wait(b)) {
+        reads_hold_destinations(b);
+    }
     if (!evaluation_wait(b)) {
         confirm_failure(b);
         return;

@@ -123,6 +123,7 @@ enum gateway_plant {
     GATEWAY_PLANT_TWIN_RIGHTS_STALE,      /* GW-71 */
     GATEWAY_PLANT_EXTRA_UNOBSERVED,       /* GW-72 */
     GATEWAY_PLANT_WITHDRAWAL_UNMARKED,    /* GW-73 */
+    GATEWAY_PLANT_DESTINATION_UNCHECKED,  /* OBJ-19 */
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */

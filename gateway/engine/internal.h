@@ -45,6 +45,15 @@ enum copy_state {
     COPY_READING_TTL,
 };
 
+/* OBJ-19: what a batch has learnt about a key into which it copies or stores a result. */
+struct copy_role {
+    bool is_destination : 1; /* A step has given it the value of another key, or a result. */
+    bool is_source : 1;      /* A step has used its old elements, or it has caused a conflict. */
+    /* These two hold for one attempt. */
+    bool is_unheld : 1;      /* It was read beside the transaction, which holds the other keys. */
+    bool ignores_change : 1; /* The batch's only command replaces it, whatever it holds. */
+};
+
 /* A batch's copy of one key, and its place at the lock of that key. */
 struct copy {
     struct ask ask; /* first, so that the ask leads back to the copy */
@@ -55,8 +64,10 @@ struct copy {
     unsigned need;
     enum copy_origin origin;
     enum copy_state state;
-    bool is_near;         /* One replica has answered its read, and no majority since (GW-5). */
-    bool is_rewritten;    /* Its object is written whole, under a new id (OBJ-14). */
+    bool is_near;      /* One replica has answered its read, and no majority since (GW-5). */
+    bool is_rewritten; /* Its object is written whole, under a new id (OBJ-14). */
+    struct copy_role role;
+    uint8_t old_kind;     /* of a destination */
     uint64_t ttl_ends_ms; /* by its read, on the engine's clock; 0: it has no time to live */
     uint64_t ttl_read_took_ms;
     int64_t read_date_ms, told_date_ms; /* that end, and now plus PTTL, once `is_time_used` */
@@ -195,6 +206,13 @@ static inline bool batch_has_failed(const struct batch *b)
     return b->failure.kind != FAILURE_NONE;
 }
 
+/* OBJ-19: whether other batches may use the key, although this copy has its lock. */
+static inline bool copy_shares_key(const struct copy *k)
+{
+    return k->batch->shares_keys ||
+           (k->role.is_destination && !k->role.is_source && k->batch->history.is_long);
+}
+
 /* NULL: the attempt is no transaction. */
 static inline struct store_txn *batch_txn(struct batch *b)
 {
@@ -328,6 +346,8 @@ void reads_add_ttl(struct copy *k);
 void reads_check_versions(struct batch *b);
 /* The same for the keys that were read near. */
 void reads_confirm(struct batch *b);
+/* OBJ-19: makes a holding attempt hold its destinations too, directly before it commits. */
+void reads_hold_destinations(struct batch *b);
 /* Whether a repeated attempt has read near, and found only what has just failed. */
 bool reads_are_stuck(const struct batch *b);
 /* What the key should have left by now of the time to live that was read; at least 1. */

@@ -35,7 +35,8 @@ static bool has_local_writer(const struct engine *e, struct bytes key)
     const struct copy *holder = l == NULL ? NULL : TAILQ_FIRST(&l->holders);
     const struct copy *waiter = l == NULL ? NULL : TAILQ_FIRST(&l->waiters);
 
-    return (holder != NULL && holder->batch->writes) || (waiter != NULL && waiter->batch->writes);
+    return (holder != NULL && holder->batch->writes && !copy_shares_key(holder)) ||
+           (waiter != NULL && waiter->batch->writes);
 }
 
 /* An atomic read goes through a replica, whereas a transaction often needs only one round trip

@@ -174,8 +174,60 @@ static void read_key(struct copy *k)
     if (may_skip_validation(k->batch)) {
         versions_prefetch(k);
     }
-    batch_ask_key(k, batch_txn(k->batch), on_read);
+    batch_ask_key(k, k->role.is_unheld ? NULL : batch_txn(k->batch), on_read);
 }
+
+/* ---- destinations (OBJ-19) ---- */
+
+void call_note_destination(struct call *c, struct cell *cell)
+{
+    struct copy_role *role = &copy_of(cell)->role;
+
+    role->is_destination = true;
+    /* A command may read the bytes of a string without opening an object. */
+    role->ignores_change =
+        c->batch->steps_n == 1 && !call_is_within_step(c) && cell->kind != AVO_STRING;
+    copy_of(cell)->old_kind = (uint8_t)cell->kind;
+}
+
+/* A hold would stall the key's readers while the new value is computed and staged. The key is read
+ * whole, because a second read beside the transaction might find another version. */
+static void choose_hold(struct copy *k)
+{
+    k->role.ignores_change = false;
+    k->role.is_unheld = k->batch->plan.holds == HOLDS_WITH_HEARTBEATS &&
+                        k->batch->history.is_long && !k->role.is_source && k->need != NEED_NOTHING;
+    if (k->role.is_unheld) {
+        k->need |= NEED_ALL;
+    }
+}
+
+static void on_destination_held(struct ask *a, const struct avo_result *result)
+{
+    struct copy *k = (struct copy *)a;
+    const bool is_replaceable = k->role.ignores_change && !k->role.is_source &&
+                                result->status == AVO_OK && result->kind == k->old_kind;
+    enum avo_status status = result_is_failure(result) ? result->status : AVO_OK;
+
+    if (status == AVO_OK && !has_version_of(&k->cell, result) && !is_replaceable &&
+        !batch_has_plant(k->batch, GATEWAY_PLANT_DESTINATION_UNCHECKED)) {
+        k->role.is_source = true; /* The next attempt holds it from the start. */
+        status = AVO_CONFLICT;
+    }
+    batch_note_answer(k->batch, status);
+}
+
+void reads_hold_destinations(struct batch *b)
+{
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        if (k->role.is_unheld) {
+            k->ask.request = (struct avo_request){.op = AVO_GET, .flags = AVO_ANY_KIND};
+            batch_ask_key(k, &b->txn, on_destination_held);
+        }
+    }
+}
+
+/* ---- the reads of an attempt ---- */
 
 /* GW-42. The result is from before the step's turn, so even a majority's has to be confirmed. */
 static bool load_early_read(struct copy *k)
@@ -210,6 +262,9 @@ void reads_begin(struct batch *b)
         if (b->opens &&
             (k->origin == COPY_NAMED || !b->plan.is_transaction)) { /* Any step may open it. */
             k->need |= b->plan.is_transaction ? NEED_VALUE : NEED_ALL;
+        }
+        if (k->role.is_destination) {
+            choose_hold(k);
         }
         if (!load_early_read(k)) {
             read_key(k);

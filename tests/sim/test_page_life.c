@@ -446,6 +446,98 @@ static void a_reader_gives_way_to_live_keys(void **state)
     assert_int_not_equal(r.refused_n + r.evicted_n, 0);
 }
 
+/* ---- replacing a large collection (OBJ-19) ---- */
+
+static void step_for(uint64_t ns)
+{
+    for (const uint64_t until_ns = trips_run(trips)->world.now_ns + ns;
+         trips_run(trips)->world.now_ns < until_ns;) {
+        trips_wake_at(trips, until_ns);
+        step();
+    }
+}
+
+static bool has_reply(struct proxy *gateway)
+{
+    return buffer_length(proxy_replies(gateway, 0)) > 0;
+}
+
+/* Fills the sorted set `new`, and returns when the command has begun to stage its pages. */
+static void begin_replacing(const char *command)
+{
+    enum { MEMBERS = 500, MEMBER_BYTES = 1500 };
+    char text[100];
+    uint64_t written;
+
+    for (unsigned i = 0; i < MEMBERS; i++) {
+        (void)snprintf(text, sizeof(text), "zadd new %u", i);
+        send_text(gateways[0], MEMBER_BYTES - i, text);
+        (void)receive(gateways[0], text);
+    }
+    step_for(100 * MS);
+    written = proxy_counters(gateways[0])->pages_written;
+    send_text(gateways[0], 0, command);
+    while (proxy_counters(gateways[0])->pages_written == written) {
+        step();
+    }
+}
+
+static struct resp_token call_at(struct proxy *gateway, const char *command)
+{
+    send_text(gateway, 0, command);
+    return receive(gateway, command);
+}
+
+static void a_destination_is_read_and_written_while_its_pages_are_staged(void **state)
+{
+    static const char *const commands[] = {"rename new live", "copy new live replace",
+                                           "zrangestore live new 0 -1"};
+
+    (void)state;
+    large_bytes = 128 << 10;
+    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
+        open_cluster(EVICTION_NONE, 1, 0);
+        (void)call(0, "zadd live 1 old");
+        begin_replacing(commands[i]);
+        proxy_command(gateways[0], (struct bytes[]){word_of("zcard"), word_of("live")}, 2);
+        proxy_send(gateways[0], 1);
+        send_text(gateways[1], 0, "zcard live");
+        send_text(gateways[2], 0, "zadd live 2 old");
+        assert_true(word_is(receive(gateways[1], "zcard").text, "1"));
+        assert_true(word_is(receive(gateways[2], "zadd").text, "0"));
+        assert_false(has_reply(gateways[0]));
+        assert_true(word_is(buffer_bytes(proxy_replies(gateways[0], 1)), ":1\r\n"));
+        (void)receive(gateways[0], commands[i]);
+        assert_int_equal(proxy_counters(gateways[0])->updates_repeated, 0);
+        assert_true(word_is(call_at(gateways[1], "zcard live").text, "500"));
+        trips_close(trips);
+    }
+    large_bytes = 0;
+}
+
+/* Returns whether RENAMENX has replaced a key that was created meanwhile. */
+static bool renames_over_a_new_key(unsigned plant)
+{
+    bool has_renamed;
+
+    large_bytes = 128 << 10;
+    gateway_plant = plant;
+    open_cluster(EVICTION_NONE, 1, 0);
+    begin_replacing("renamenx new live");
+    assert_true(word_is(call_at(gateways[1], "zadd live 1 first").text, "1"));
+    has_renamed = word_is(receive(gateways[0], "renamenx").text, "1");
+    trips_close(trips);
+    large_bytes = gateway_plant = 0;
+    return has_renamed;
+}
+
+static void a_destination_that_appears_meanwhile_is_noticed(void **state)
+{
+    (void)state;
+    assert_false(renames_over_a_new_key(0));
+    assert_true(renames_over_a_new_key(GATEWAY_PLANT_DESTINATION_UNCHECKED));
+}
+
 /* An argument is another seed. */
 int main(int argc, char **argv)
 {
@@ -459,6 +551,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_second_attempt_does_not_stage_beside_the_first),
         cmocka_unit_test(a_reader_pins_one_copy_until_it_has_finished),
         cmocka_unit_test(a_reader_gives_way_to_live_keys),
+        cmocka_unit_test(a_destination_is_read_and_written_while_its_pages_are_staged),
+        cmocka_unit_test(a_destination_that_appears_meanwhile_is_noticed),
     };
 
     if (argc > 1) {

@@ -22,6 +22,7 @@ void destination_init(struct destination *d, struct call *c, struct cell *cell, 
                               .kind = kind,
                               .order = order,
                               .pending.memory = batch_memory(c->batch)};
+    call_note_destination(c, cell);
 }
 
 static bool next_pending(struct bytes *rest, struct element *ret)

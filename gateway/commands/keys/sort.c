@@ -376,6 +376,9 @@ static void store_large(struct sort *s, const struct collection *source)
     entry_sorter_init(&sorter, batch_memory(c->batch), &spill);
     sorter.is_descending = s->is_descending;
     clamp(s, count_items(source));
+    if (runs.cell != NULL) { /* The sorter may begin to stage before the destination does. */
+        call_note_destination(c, runs.cell);
+    }
     if (runs.cell != NULL && (s->keeps_order || fill_sorter(s, source, &sorter))) {
         destination_init(&d, c, runs.cell, AVO_LIST, BULK_UNORDERED);
         if (s->keeps_order) {

@@ -297,6 +297,16 @@ static bool fits_transaction(const struct batch *b, uint64_t bytes)
            b->objects->page_bytes_put + bytes <= TXN_BYTES_UNITS * b->engine->large_bytes;
 }
 
+/* OBJ-19: the readers of a key wait while a transaction places its pages, but not while they are
+ * staged. Staging takes more round trips, so small values are not worth it. */
+static bool would_stall_readers(const struct batch *b, struct cell *cell, uint64_t bytes)
+{
+    enum { LARGE_SHARE = 16, PAGES_MIN = 8 };
+
+    return copy_of(cell)->role.is_destination && bytes > b->engine->large_bytes / LARGE_SHARE &&
+           bytes > PAGES_MIN * page_bytes_of(b->engine);
+}
+
 /* `is_computed`: the steps have made most of it, so that it lies in memory. */
 static enum object_failure write_whole(struct batch *b, struct cell *cell, struct object *o,
                                        struct object_sink *sink, bool is_computed)
@@ -306,7 +316,8 @@ static enum object_failure write_whole(struct batch *b, struct cell *cell, struc
     struct bytes root;
 
     if (sink->put != NULL && staging_is_available(b) &&
-        (bytes > b->engine->large_bytes || !fits_transaction(b, bytes))) {
+        (bytes > b->engine->large_bytes || !fits_transaction(b, bytes) ||
+         would_stall_readers(b, cell, bytes))) {
         stage = is_computed ? stage_open_without_holds(b, cell) : stage_open(b, cell);
         if (stage == NULL) {
             return OBJECT_OK;
@@ -324,17 +335,18 @@ static enum object_failure write_whole(struct batch *b, struct cell *cell, struc
 }
 
 /* Whether it is clear beforehand that the changes are too many to be written in place. */
-static bool has_large_changes(const struct batch *b, const struct cell *cell, struct object *o)
+static bool has_large_changes(const struct batch *b, struct cell *cell, struct object *o)
 {
     const size_t large = b->engine->large_bytes;
     uint64_t bytes;
 
-    if (b->memory.used < large || !staging_is_available(b)) {
+    if ((b->memory.used < large && !copy_of(cell)->role.is_destination) ||
+        !staging_is_available(b)) {
         return false;
     }
     bytes = object_pending_bytes(o);
-    return !fits_transaction(b, bytes) ||
-           (bytes > large && object_root_id(buffer_bytes(&cell->value)) == 0);
+    return !fits_transaction(b, bytes) || ((bytes > large || would_stall_readers(b, cell, bytes)) &&
+                                           object_root_id(buffer_bytes(&cell->value)) == 0);
 }
 
 enum object_failure object_write(struct batch *b, struct cell *cell, struct object *o, bool is_copy)

@@ -131,6 +131,7 @@ struct stage *stage_open_without_holds(struct batch *b, struct cell *cell)
 
     b->purpose = PURPOSE_ATOMIC;
     b->history.is_long = true;
+    b->engine->are_batches_due = true; /* Those that wait for a destination can start (OBJ-19). */
     if (batch_has_failed(b) || stored_objects(b) == NULL ||
         (s = memory_take(&b->memory, sizeof(*s))) == NULL) {
         fail_batch(b, AVO_NO_MEMORY);

@@ -170,6 +170,7 @@ static bool open_object(struct call *c, struct cell *cell)
     if (h == NULL) {
         return false;
     }
+    copy_of(cell)->role.is_source |= !cell->has_new_value && cell->exists;
     source = pages_source(&h->source);
     /* Only a batch that writes can replace the root while the object lives. */
     h->object = b->reader != NULL ? object_open_borrowed(&b->memory, &source, root)
@@ -271,6 +272,8 @@ void call_copy_value(struct call *c, struct cell *to, struct cell *from)
 {
     struct cell_object *h = NULL;
 
+    copy_of(from)->role.is_source = true;
+    call_note_destination(c, to);
     if (!needs_holder(from) || (h = copy_holder(c->batch, to, from)) != NULL) {
         assign(c, to, from->kind, buffer_bytes(&from->value), h);
     }
