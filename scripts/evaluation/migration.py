@@ -106,7 +106,8 @@ class Migration(Experiment):
             wait_for(lambda: system.app.run("redis-cli", "-p", PORT, "ping").returncode == 0, "Redis")
             redis = stack.enter_context(Resp(system.app, "127.0.0.1", PORT))
             send(redis, commands(range(keys)))
-            return self.switch(system, redis, keys)
+            figures = self.switch(system, redis, keys)
+        return figures
 
     def measure(self, c: Context) -> dict[str, list[Figures]]:
         return {f"{n:,}": [self.once(c, n) for _ in range(c.repetitions)] for n in self.sizes(c)}
