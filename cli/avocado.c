@@ -266,10 +266,10 @@ static const struct cli_command cli_commands[] = {
      "'-' as FILE to write to standard output.",
      cmd_backup, {CLI_READS, NULL}},
     {CLI_BACKUP, "restore",
-     "FILE [--key KEY] [--prefix P] [--existing refuse|keep|replace] [--rehearse]",
+     "FILE [--prefix P [--to TIME]] [--existing refuse|keep|replace] [--rehearse]",
      "Verifies a backup and restores it into the cluster. Give '-' as FILE to read standard "
      "input. If FILE is a folder or s3://BUCKET/PREFIX, the newest backup there that the key "
-     "can decrypt is restored.",
+     "can decrypt is restored. With --to, the keys of a prefix go back to an earlier time.",
      cmd_restore, {CLI_CHANGES_KEYS, NULL}},
     {CLI_BACKUP, "export", "[START [END]] [--prefix P] [--snapshot] [--rdb]",
      "Prints keys and values in a lossless format for 'import'.", cmd_export, {CLI_READS, NULL}},

@@ -52,7 +52,8 @@ static int verify(const struct cli *c, const struct backup_line *l, struct backu
     struct explain why;
     json_t *object = NULL;
     uint64_t n = 0;
-    enum err err = backup_choose(c, &(struct backup_source){l->file, l->key, l->ca}, choice, &why);
+    enum err err = backup_choose(
+        c, &(struct backup_source){.path = l->file, .key = l->key, .ca = l->ca}, choice, &why);
     enum avo_status outcome;
 
     err = err == OK ? count_records(chain, &objects, &n, &why) : err;

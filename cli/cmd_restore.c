@@ -8,8 +8,10 @@
 #include "admin/supervisor/temporary_cluster.h"
 #include "cli/commands.h"
 #include "cli/data/transfer.h"
+#include "cli/restore_rewind.h"
 #include "os/clock.h"
 #include "os/json_field.h"
+#include "trusted/attest/attest.h"
 #include "trusted/config/explain.h"
 #include "trusted/wire/key_space.h"
 
@@ -33,6 +35,9 @@ struct restore {
     uint64_t conflicts;
     struct key_label first_conflict;
     struct record_spool undecided; /* Records that need pages to be compared, and all pages. */
+    /* With --to: */
+    bool rewinds, is_dry_run, is_confirmed;
+    struct rewind rewind;
     /* With --rehearse: */
     bool rehearses, expects_all; /* Then a key that the cluster lacks is a conflict too. */
     struct temporary_cluster temporary;
@@ -202,6 +207,23 @@ static enum err next_to_write(void *restore, struct record *ret, struct explain 
     return OK;
 }
 
+static const char *time_of_backup(const struct restore *r, char to[static 32])
+{
+    return attest_time_format(r->choice.chain.link[0].reader.head.at_ms / 1000, to);
+}
+
+/* A relative time might select another backup when the command is repeated. */
+static struct explain how_to_complete(const struct restore *r)
+{
+    struct explain text = {"the same command"};
+    char when[32];
+
+    if (r->rewinds) {
+        explain(&text, "the same command with --to %s", time_of_backup(r, when));
+    }
+    return text;
+}
+
 static bool is_incomplete(const struct transfer_result *t)
 {
     return t->is_bad_file || t->first_failure != AVO_OK;
@@ -240,6 +262,15 @@ static void print_summary(const struct restore *r, uint64_t written, double seco
                   written, r->expects_all ? " and found equal" : "", seconds, r->expired);
         return;
     }
+    if (r->rewinds) {
+        char when[32];
+
+        cli_print("restore: %" PRIu64 " records written and %" PRIu64
+                  " keys removed in %.2f s; the "
+                  "prefix is as it was at %s\n",
+                  written, r->rewind.keys_n[REWIND_REMOVE], seconds, time_of_backup(r, when));
+        return;
+    }
     cli_print("restore: %" PRIu64 " records written in %.2f s; %" PRIu64
               " existed and were left, %" PRIu64 " had expired\n",
               written, seconds, t->kept_n, r->expired);
@@ -260,8 +291,9 @@ static int report(const struct restore *r, double seconds)
 
         return cli_fail(r->cli, cli_exit_of(status), avo_status_name(status),
                         "the %s is INCOMPLETE, with %" PRIu64 " of %" PRIu64
-                        " records done; the same command completes it once this is fixed: %s%s",
-                        r->rehearses ? "rehearsal" : "restore", done, r->records, t->why,
+                        " records done; %s completes it once this is fixed: %s%s",
+                        r->rehearses ? "rehearsal" : "restore", done, r->records,
+                        how_to_complete(r).text, t->why,
                         status == AVO_REFUSED
                             ? "; during a pause only the client owner can restore, and "
                               "'avocado client pause' prints how"
@@ -281,7 +313,12 @@ static int report(const struct restore *r, double seconds)
         print_summary(r, written, seconds);
     }
     transfer_warn_of_eviction(t, object);
-    backup_choice_describe(r->cli, &r->choice, r->is_proven, object);
+    if (r->cli->json || !r->rewinds) { /* The plan has printed it. */
+        backup_choice_describe(r->cli, &r->choice, r->is_proven, object);
+    }
+    if (r->cli->json && r->rewinds) {
+        rewind_describe(&r->rewind, object);
+    }
     if (r->rehearses) {
         describe_rehearsal(r, object);
     }
@@ -359,6 +396,95 @@ static enum err compare_all(struct restore *r, struct explain *why)
     return status == AVO_OK ? OK : ERR_UNAVAILABLE;
 }
 
+/* ---- back to an earlier time (BAK-18) ---- */
+
+static enum err next_to_compare(void *restore, struct backup_record *ret, struct explain *why)
+{
+    return next_wanted(restore, ret, &(uint64_t){0}, why);
+}
+
+static enum err plan(struct restore *r, struct explain *why)
+{
+    r->rewind = (struct rewind){.tool = tool_client_of(r->client, r->cli->timeout_ms),
+                                .prefix = r->source.prefix,
+                                .next = next_to_compare,
+                                .from = r};
+    backup_chain_rewind(&r->choice.chain);
+    return rewind_plan(&r->rewind, why);
+}
+
+static void print_plan(const struct restore *r)
+{
+    const uint64_t at_ms = r->choice.chain.link[0].reader.head.at_ms, now_ms = clock_wall_ms();
+    const uint64_t age_s = now_ms > at_ms ? (now_ms - at_ms) / 1000 : 0;
+    char when[32];
+
+    backup_choice_describe(r->cli, &r->choice, r->is_proven, NULL);
+    cli_print("The prefix goes back to %s, which is %" PRIu64 " h %" PRIu64 " min %" PRIu64
+              " s ago, in all databases.\n",
+              time_of_backup(r, when), age_s / 3600, age_s / 60 % 60, age_s % 60);
+    rewind_describe(&r->rewind, NULL);
+}
+
+/* Returns whether the restore goes on. Otherwise the command ends with *ret_exit. */
+static bool agree_on_plan(const struct restore *r, int *ret_exit)
+{
+    char when[32];
+
+    *ret_exit = CLI_OK;
+    if (!r->cli->json) {
+        print_plan(r);
+    }
+    if (r->is_dry_run && r->cli->json) {
+        json_t *object = json_pack("{s:s,s:b}", "status", "OK", "dry_run", true);
+
+        backup_choice_describe(r->cli, &r->choice, r->is_proven, object);
+        rewind_describe(&r->rewind, object);
+        cli_json_print(object);
+        return false;
+    }
+    if (r->is_dry_run) {
+        cli_print("Nothing was changed, because of --dry-run. Use --to %s for this backup.\n",
+                  time_of_backup(r, when));
+        return false;
+    }
+    if (!r->is_confirmed && !rewind_is_confirmed(r->cli)) {
+        (void)fflush(stdout);
+        *ret_exit = cli_fail(r->cli, CLI_USAGE, "USAGE",
+                             "nothing was changed, because the plan was not confirmed; to carry it "
+                             "out, run %s --yes",
+                             how_to_complete(r).text);
+        return false;
+    }
+    if (!r->cli->json) {
+        cli_print("If this is interrupted, %s completes it.\n", how_to_complete(r).text);
+        (void)fflush(stdout);
+    }
+    return true;
+}
+
+/* Keys are removed first, because the restore may need their memory. Returns as agree_on_plan. */
+static bool begin_rewind(struct restore *r, int *ret_exit)
+{
+    struct explain why, outcome;
+    enum err err = plan(r, &why);
+
+    if (err != OK) {
+        *ret_exit = backup_fail(r->cli, err, &why, "; nothing was written");
+        return false;
+    }
+    if (!agree_on_plan(r, ret_exit)) {
+        return false;
+    }
+    err = rewind_remove_keys(&r->rewind, &why);
+    if (err != OK) {
+        explain(&outcome, "; the restore is INCOMPLETE, and %s completes it once this is fixed",
+                how_to_complete(r).text);
+        *ret_exit = backup_fail(r->cli, err, &why, outcome.text);
+    }
+    return err == OK;
+}
+
 /* ---- the command ---- */
 
 static enum err open_backup(struct restore *r, struct explain *why)
@@ -395,6 +521,9 @@ static int run(struct restore *r)
     if (err != OK) {
         return backup_fail(r->cli, err, &why, r->rehearses ? "" : "; nothing was written");
     }
+    if (r->rewinds && !begin_rewind(r, &code)) {
+        return code;
+    }
     write_all(r);
     r->restore_ms = clock_now_ms() - began_ms - r->read_ms;
     if (r->rehearses && !is_incomplete(&r->result) && r->result.broken.n == 0) {
@@ -407,10 +536,40 @@ static int run(struct restore *r)
                      : backup_fail(r->cli, err, &why, "");
 }
 
-int cmd_restore(struct cli *c, int argc, char **argv)
+/* `rule` and `time` are the words of --existing and --to, or NULL. */
+static enum err read_options(struct restore *r, const char *rule, const char *time,
+                             struct explain *why)
 {
     static const char *const rules[RULES] = {"refuse", "keep", "replace"};
-    const char *prefix = NULL, *rule = rules[REFUSE];
+
+    while (rule != NULL && r->existing < RULES && strcmp(rule, rules[r->existing]) != 0) {
+        r->existing++;
+    }
+    r->rewinds = time != NULL;
+    if (r->existing == RULES) {
+        explain(why, "--existing %s: must be refuse, keep or replace", rule);
+    } else if (r->rehearses && r->existing != REFUSE) {
+        explain(why, "--existing has no effect with --rehearse, whose cluster is empty");
+    } else if (!r->rewinds && (r->is_dry_run || r->is_confirmed)) {
+        explain(why, "--dry-run and --yes are only for --to; 'avocado backup --verify' checks a "
+                     "backup without writing");
+    } else if (!r->rewinds) {
+        return OK;
+    } else if (r->wanted.prefix_len == 0) {
+        explain(why, "--to removes keys, and so needs a --prefix that is not empty");
+    } else if (r->rehearses || (rule != NULL && r->existing != REPLACE)) {
+        explain(why, "--to replaces the keys of this cluster; leave out --rehearse and --existing");
+    } else {
+        r->existing = REPLACE;
+        r->source.prefix = (struct bytes){r->wanted.prefix, r->wanted.prefix_len};
+        return rewind_parse_time(time, &r->source.until_ms, why);
+    }
+    return ERR_USAGE;
+}
+
+int cmd_restore(struct cli *c, int argc, char **argv)
+{
+    const char *prefix = NULL, *rule = NULL, *time = NULL;
     struct restore r = {.cli = c, .undecided.create_file = scratch_open};
     bool key_hex = false;
     const struct option_spec specs[] = {
@@ -421,6 +580,11 @@ int cmd_restore(struct cli *c, int argc, char **argv)
                     "or replace"),
         TEXT_OPTION("prefix", "P", &prefix, "only keys that begin with P"),
         FLAG_OPTION("key-hex", &key_hex, "P is hexadecimal"),
+        TEXT_OPTION("to", "TIME", &time,
+                    "bring the prefix back to the last backup by then, and remove newer keys: 10m "
+                    "(ago), 2027-01-04T09:30:00Z, or now"),
+        FLAG_OPTION("dry-run", &r.is_dry_run, "with --to: only show what would change"),
+        FLAG_OPTION("yes", &r.is_confirmed, "with --to: do not ask before the changes"),
         TEXT_OPTION("ca", "FILE", &r.source.ca,
                     "refuse a backup that no client of this CA has signed"),
         FLAG_OPTION("rehearse", &r.rehearses,
@@ -433,23 +597,14 @@ int cmd_restore(struct cli *c, int argc, char **argv)
     if (!cli_parse(c, &(struct cli_line){"restore", specs, 1, 1}, argc, argv, &rest, &code)) {
         return code;
     }
-    while (r.existing < RULES && strcmp(rule, rules[r.existing]) != 0) {
-        r.existing++;
-    }
-    if (r.existing == RULES) {
-        return cli_fail(c, CLI_USAGE, "USAGE", "--existing %s: must be refuse, keep or replace",
-                        rule);
-    }
-    if (r.rehearses && r.existing != REFUSE) {
-        return cli_fail(c, CLI_USAGE, "USAGE",
-                        "--existing has no effect with --rehearse, whose cluster is empty");
-    }
-    if (backup_read_prefix(prefix, key_hex, &r.wanted, &why) != OK) {
+    if (backup_read_prefix(prefix, key_hex, &r.wanted, &why) != OK ||
+        read_options(&r, rule, time, &why) != OK) {
         return cli_fail_err(c, ERR_USAGE, why.text);
     }
     r.source.path = argv[rest];
     code = run(&r);
     broken_list_clear(&r.result.broken);
+    rewind_close(&r.rewind);
     avo_close(r.client);
     backup_choice_close(&r.choice);
     temporary_cluster_stop(&r.temporary);

@@ -26,6 +26,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'cmd_renew.c',
     'cmd_restart.c',
     'cmd_restore.c',
+    'restore_rewind.c',
     'cmd_supervise.c',
     'cmd_up.c',
     'cmd_upgrade.c',

@@ -7,6 +7,7 @@
 #include "admin/backup/scratch.h"
 #include "admin/owner_files.h"
 #include "os/json_field.h"
+#include "trusted/attest/attest.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -36,6 +37,7 @@ struct search {
     /* Why the newest backup that the key opens is of no use, or else the newest of all. */
     enum err failure;
     struct explain reason;
+    char oldest_later[BACKUP_NAME_MAX]; /* of those that were taken after `until_ms` */
 };
 
 /* Only a backup that is sealed for the key is fetched beyond its header. */
@@ -111,6 +113,34 @@ static void pass_over(struct search *s, const char *name, const char *path, enum
     (void)json_array_append_new(s->passed_over, item);
 }
 
+static bool is_too_late(const struct backup_source *source, uint64_t at_ms)
+{
+    return source->until_ms != 0 && at_ms > source->until_ms;
+}
+
+/* A key that the backup has left out would be taken for one that was created later. */
+static enum err check_prefix(const struct backup_source *source, const struct backup_chain *chain,
+                             struct explain *why)
+{
+    const struct backup_head *h = &chain->link[0].reader.head;
+
+    if (source->until_ms != 0 && h->prefix_len > 0 &&
+        (h->prefix_len > source->prefix.n ||
+         memcmp(h->prefix, source->prefix.p, h->prefix_len) != 0)) {
+        explain(why,
+                "%.200s has only the keys that begin with '%.*s'; use another backup or prefix",
+                chain->link[0].path, h->prefix_len, h->prefix);
+        return ERR_USAGE;
+    }
+    return OK;
+}
+
+static enum err skip_later(struct search *s, const struct backup_entry *e)
+{
+    (void)snprintf(s->oldest_later, sizeof(s->oldest_later), "%s", e->name);
+    return ERR_NOT_FOUND;
+}
+
 /* NOT_FOUND: the backup is passed over. Other errors say nothing about the backup, so an older
  * one is not taken in its place. */
 static enum err try_entry(struct search *s, const struct backup_entry *e, struct explain *why)
@@ -122,6 +152,9 @@ static enum err try_entry(struct search *s, const struct backup_entry *e, struct
     enum err err;
 
     (void)snprintf(path, sizeof(path), "%s/%s", s->place, e->name);
+    if (is_too_late(s->source, e->at_ms)) {
+        return skip_later(s, e);
+    }
     if (is_hopeless(s, e->name)) {
         pass_over(s, e->name, path, s->failure,
                   "not read, because newer ones of its series have failed");
@@ -134,6 +167,13 @@ static enum err try_entry(struct search *s, const struct backup_entry *e, struct
     }
     TRY(err);
     err = backup_chain_open_with(s->keys, path, file, chain, why);
+    if (err == OK && is_too_late(s->source, chain->link[0].reader.head.at_ms)) {
+        backup_chain_close(chain);
+        return skip_later(s, e);
+    }
+    if (err == OK) {
+        err = check_prefix(s->source, chain, why);
+    }
     opens = err == OK || err == ERR_INTEGRITY;
     err = err == OK ? read_through(s, why) : err;
     if (err == OK) {
@@ -162,6 +202,10 @@ static void note_choice(const struct search *s, const struct backup_list *l, siz
     if (e->version[0] != '\0') {
         (void)json_object_set_new(report, "hidden_version", json_string(e->version));
     }
+    s->choice->report = report;
+    if (s->source->until_ms != 0) { /* The user has chosen the time, and names may be any. */
+        return;
+    }
     if (larger != NULL) {
         cli_json_bytes(report, "before_shrink", larger, strlen(larger));
     }
@@ -171,7 +215,43 @@ static void note_choice(const struct search *s, const struct backup_list *l, siz
             break;
         }
     }
-    s->choice->report = report;
+}
+
+static int compare_times(const void *a, const void *b)
+{
+    const struct backup_entry *x = a, *y = b;
+
+    if (x->at_ms != y->at_ms) {
+        return x->at_ms > y->at_ms ? -1 : 1;
+    }
+    return strcmp(x->name, y->name);
+}
+
+/* Backups that were taken by hand have their time only inside. One that does not open gets the time
+ * of its file, so that it is reported as passed over. */
+static enum err list_by_time(const struct search *s, struct backup_list *l, struct explain *why)
+{
+    struct backup_chain *chain = &s->choice->chain;
+
+    TRY(backup_list_folder(s->place, "*.backup", l, why));
+    for (size_t i = 0; i < l->n; i++) {
+        struct backup_entry *e = &l->entry[i];
+        char path[2 * PATH_MAX];
+        struct explain unused;
+        struct stat st;
+
+        (void)snprintf(path, sizeof(path), "%s/%s", s->place, e->name);
+        if (backup_chain_open_with(s->keys, path, NULL, chain, &unused) == OK) {
+            e->at_ms = chain->link[0].reader.head.at_ms;
+        } else if (e->at_ms == 0 && stat(path, &st) == 0) {
+            e->at_ms = (uint64_t)st.st_mtime * 1000;
+        }
+        backup_chain_close(chain);
+    }
+    if (l->n > 1) {
+        qsort(l->entry, l->n, sizeof(*l->entry), compare_times);
+    }
+    return OK;
 }
 
 static enum err try_listed(struct search *s, bool hidden, struct explain *why)
@@ -179,7 +259,9 @@ static enum err try_listed(struct search *s, bool hidden, struct explain *why)
     struct backup_list l = {0};
     enum err err;
 
-    if (s->bucket.s3 == NULL) {
+    if (s->bucket.s3 == NULL && s->source->until_ms != 0) {
+        err = list_by_time(s, &l, why);
+    } else if (s->bucket.s3 == NULL) {
         err = backup_list_folder(s->place, s->pattern, &l, why);
     } else if (s->is_one_name && !hidden) { /* This needs no right to list. */
         err = backup_list_add(&l, s->pattern, "", 0, why);
@@ -207,6 +289,13 @@ static enum err search(struct search *s, struct explain *why)
     }
     if (err != ERR_NOT_FOUND) {
         return err;
+    }
+    if (s->failure == OK && s->oldest_later[0] != '\0') {
+        char when[32];
+
+        explain(why, "%.200s has no backup from %s or earlier; its oldest is %s", s->source->path,
+                attest_time_format(s->source->until_ms / 1000, when), s->oldest_later);
+        return ERR_NOT_FOUND;
     }
     if (s->failure == OK) {
         explain(why, "%.300s has no scheduled backup; check the location, or name a file",
@@ -247,6 +336,22 @@ static enum err open_place(struct search *s, struct explain *why)
     return OK;
 }
 
+static enum err open_named(const struct cli *c, const struct backup_source *source,
+                           struct backup_chain *ret, struct explain *why)
+{
+    char when[32];
+
+    TRY(backup_chain_open(c, source->path, source->key, ret, why));
+    if (is_too_late(source, ret->link[0].reader.head.at_ms)) {
+        explain(why,
+                "%.300s was taken at %s, after the time of --to; name an older backup or its "
+                "folder, or give --to now",
+                source->path, attest_time_format(ret->link[0].reader.head.at_ms / 1000, when));
+        return ERR_USAGE;
+    }
+    return check_prefix(source, ret, why);
+}
+
 RESULT backup_choose(const struct cli *c, const struct backup_source *source,
                      struct backup_choice *ret, struct explain *why)
 {
@@ -257,7 +362,7 @@ RESULT backup_choose(const struct cli *c, const struct backup_source *source,
 
     memset(ret, 0, sizeof(*ret));
     if (!s3_is_location(source->path) && (stat(source->path, &st) != 0 || !S_ISDIR(st.st_mode))) {
-        return backup_chain_open(c, source->path, source->key, &ret->chain, why);
+        return open_named(c, source, &ret->chain, why);
     }
     s.passed_over = json_array();
     s.read_in_vain = json_array();

@@ -9,6 +9,10 @@
 struct backup_source {
     const char *path;     /* as for backup_chain_open, or a folder, or s3:// */
     const char *key, *ca; /* may be NULL */
+    /* Unless this is 0, the backup must have been taken by this Unix time, and hold all keys with
+     * the prefix. In a folder, every file *.backup is then a candidate (BAK-18). */
+    uint64_t until_ms;
+    struct bytes prefix;
 };
 
 /* All zero is empty. */

@@ -35,10 +35,20 @@ bool backup_names_share_series(const char *a, const char *b)
     return time_in(a) - a == time_in(b) - b && strncmp(a, b, (size_t)(time_in(a) - a)) == 0;
 }
 
+static uint64_t time_ms_in(const char *name)
+{
+    struct tm tm = {0};
+
+    if (strptime(time_in(name), "%Y%m%dT%H%M%SZ.backup", &tm) == NULL || tm.tm_year < 70) {
+        return 0;
+    }
+    return (uint64_t)timegm(&tm) * 1000;
+}
+
 RESULT backup_list_add(struct backup_list *l, const char *name, const char *version, uint64_t bytes,
                        struct explain *why)
 {
-    const struct backup_entry e = {strdup(name), strdup(version), bytes, l->n};
+    const struct backup_entry e = {strdup(name), strdup(version), bytes, l->n, time_ms_in(name)};
     struct backup_entry *all =
         l->n % GROWTH != 0 ? l->entry : reallocarray(l->entry, l->n + GROWTH, sizeof(e));
 

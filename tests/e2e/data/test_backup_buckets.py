@@ -279,8 +279,8 @@ class Destinations(BucketCase):
 
 
 class Restores(BucketCase):
-    def put(self, day, backup, series="00000000-0"):
-        name = f"avocado-{series}-203001{day:02}T000000Z.backup"
+    def put(self, day, backup, series="00000000-0", year=2030):
+        name = f"avocado-{series}-{year}01{day:02}T000000Z.backup"
         self.assertEqual(self.s3.call("PUT", f"{self.bucket}/{name}", backup)[0], 200)
         return name
 
@@ -318,6 +318,22 @@ class Restores(BucketCase):
         self.expect(self.verify(*ca), OK, ours)
         self.put(3, drill)
         self.expect(self.verify(*ca), REFUSED, "this cluster's newer backup")
+
+    def test_a_prefix_goes_back_to_the_last_backup_that_had_begun_by_then(self):
+        self.s3.create(self.bucket)
+        self.put(1, self.backup_of("older"), year=2020)
+        self.put(2, self.backup_of("wanted"), year=2020)
+        second = int(time.time())
+        self.eventually("the next second", lambda: time.time() >= second + 1)
+        self.put(3, self.backup_of("later than its name says"), year=2020)
+        unread = self.put(1, b"")
+        load(self.c, {b"k2": b"newer", b"other": b"stays"})
+        self.addCleanup(self.c.avocado, "del", "other")
+        self.s3.requests.clear()
+        when = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
+        self.expect(self.c.avocado("restore", self.url, "--prefix", "k", "--to", when, "--yes"), OK, "20200102")
+        self.assertEqual(content(self.c), {b"k": b"wanted", b"other": b"stays"})
+        self.assertEqual([r.path for r in self.s3.requests if unread in r.path], [])
 
     def test_a_locked_bucket_gives_back_what_was_deleted_or_overwritten(self):
         self.s3.create(self.bucket, is_locked=True)

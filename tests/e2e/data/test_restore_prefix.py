@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: Apache-2.0
+"""avocado restore --to brings the keys of one prefix back to an earlier time (BAK-18)."""
+
+import json
+import os
+import pty
+import subprocess
+import tempfile
+import time
+from datetime import datetime, timedelta, timezone
+from pathlib import Path
+
+from cluster import BUILD, HANG_S, NOT_FOUND, OK, USAGE
+from gateway import GatewayCase
+from rdb_samples import contents, run_all
+
+LARGE = [b"%0500d" % i for i in range(400)]
+
+
+def words(*lines):
+    return [line.split() for line in lines]
+
+
+class Prefix(GatewayCase):
+    def setUp(self):
+        super().setUp()
+        self.folder = Path(tempfile.mkdtemp(dir=self.cluster.base))
+        self.redis("flushall")
+
+    def back_up(self, name, *options):
+        """Returns a time that selects this backup, and no later one."""
+        self.expect(self.cluster.avocado("backup", self.folder / name, *options), OK)
+        second = int(time.time())
+        self.eventually("the next second", lambda: time.time() >= second + 1)
+        return datetime.fromtimestamp(second, timezone(timedelta(hours=2))).isoformat()
+
+    def restore(self, code, when, *options, place=None):
+        return self.expect(self.cluster.avocado("restore", place or self.folder, "--prefix", "app:", "--to", when, *options), code)
+
+    def values(self):
+        return {key: (kind, value, ttl is None) for key, (kind, value, ttl) in contents(self.redis).items()}
+
+    def test_every_database_and_type_goes_back_and_other_keys_stay(self):
+        for database in (0, 7):
+            run_all(self.redis, [["select", database], ["rpush", "app:large", *LARGE], ["rpush", "app:same large", *LARGE],
+                                 *words("mset app:changed 1 app:deleted 1 app:same 1 app:ttl 1 app 1 b 1", "sadd app:type 1")])
+        before = self.values()
+        when = self.back_up("z.backup")
+        for database in (0, 7, 15):
+            run_all(self.redis, [["select", database], ["rpush", "app:new large", *LARGE], ["set", "app:" + "k" * 2000, 1],
+                                 *(["set", f"app:new:{i}", 1] for i in range(100)),
+                                 *words("mset app:changed 2 app:type 2 app 2 app; 2 b 2", "del app:deleted", "expire app:ttl 5000",
+                                        "rpush app:large more")])
+        self.back_up("a.backup", "--since", self.folder / "z.backup")
+        after = self.values()
+
+        plan = json.loads(self.restore(OK, when, "--dry-run", "--json").stdout)["plan"]
+        self.assertEqual([plan[change] for change in ("create", "revert", "remove", "unchanged")], [2, 8, 3 * 102 + 3, 4])
+        self.assertIn({"change": "create", "key": "app:deleted", "db": 7}, plan["examples"])
+        self.expect(self.restore(USAGE, when), USAGE, "z.backup", "remove: 309 keys", "--yes")
+        self.assertEqual(self.values(), after)
+
+        wanted = ({key: value for key, value in after.items() if not key[1].startswith(b"app:")} |
+                  {key: value for key, value in before.items() if key[1].startswith(b"app:")})
+        for _ in range(2):
+            self.restore(OK, when, "--yes")
+            self.assertEqual(self.values(), wanted)
+        self.expect(self.cluster.avocado("check"), OK)
+        self.restore(OK, "now", "--yes")
+        self.assertEqual(self.values(), after)
+
+    def test_an_interrupted_restore_is_completed_by_the_time_that_it_has_printed(self):
+        run_all(self.redis, [["set", f"app:{i}", "old"] for i in range(3000)])
+        before = self.values()
+        self.back_up("first.backup")
+        run_all(self.redis, [["set", f"app:{i}", "new"] for i in range(9000)])
+        with self.cluster.start("restore", self.folder, "--prefix", "app:", "--to", "0s", "--yes") as process:
+            advice = next(line for line in process.stdout if b"--to " in line)
+            process.kill()
+        self.back_up("second.backup")
+        self.restore(OK, advice.split(b"--to ")[1].split()[0].decode(), "--yes")
+        self.assertEqual(self.values(), before)
+
+    def test_a_backup_that_cannot_tell_the_state_is_not_used(self):
+        run_all(self.redis, words("mset app:a 1 app:b 1"))
+        self.back_up("part.backup", "--prefix", "app:a")
+        self.expect(self.restore(NOT_FOUND, "1h", "--yes"), NOT_FOUND, "no backup from", "part.backup")
+        for place in (self.folder, self.folder / "part.backup"):
+            self.expect(self.restore(USAGE, "now", "--yes", place=place), USAGE, "only the keys that begin with")
+        self.back_up("all.backup")
+        self.expect(self.restore(USAGE, "1h", "--yes", place=self.folder / "all.backup"), USAGE, "after the time")
+        for when in ("10", "2027-01-04", "2999-01-01T00:00:00Z"):
+            self.restore(USAGE, when, "--yes")
+        for options in (["--to", "now", "--yes"], ["--prefix", "app:", "--dry-run"], ["--prefix", "app:", "--to", "now", "--existing", "keep"]):
+            self.expect(self.cluster.avocado("restore", self.folder, *options), USAGE)
+        self.assertEqual(self.redis("dbsize"), 2)
+
+    def test_a_terminal_is_asked(self):
+        self.back_up("empty.backup")
+        self.redis("set", "app:new", 1)
+        for answer, code, exists in ((b"\n", USAGE, 1), (b"y\n", OK, 0)):
+            ours, theirs = pty.openpty()
+            os.write(ours, answer)
+            self.expect(subprocess.run([BUILD / "avocado", "--cluster", self.cluster.yaml, "restore", self.folder, "--prefix", "app:", "--to", "now"],
+                                       stdin=theirs, capture_output=True, timeout=HANG_S), code, "[y/N]")
+            os.close(ours), os.close(theirs)
+            self.assertEqual(self.redis("exists", "app:new"), exists)
