@@ -298,7 +298,7 @@ static bool add_workers(struct growth *g)
     if (!is_split &&
         !tell(r, "/v1/member",
               json_pack("{s:s,s:I,s:b}", "do", "workers", "workers", (json_int_t)g->wanted.workers,
-                        "hash_tags", g->wants_hash_tags))) {
+                        "hash_tags", g->wants_hash_tags && !g->forecast.has_workers))) {
         return false;
     }
     if (!wait_whole(r)) {
@@ -333,6 +333,10 @@ static bool check_hash_tags(struct growth *g)
         return roll_fail(
             &g->roll, CLI_REFUSED, "POLICY",
             "--hash-tags needs release 0.6 or later on every node; finish 'avocado upgrade' first");
+    }
+    if (g->forecast.has_workers && g->wanted.groups == g->now.groups) {
+        return roll_fail(&g->roll, CLI_USAGE, "USAGE",
+                         "with several workers, --hash-tags matters only for groups; add --groups");
     }
     return g->wanted.groups != g->now.groups || adds_workers(g) ||
            roll_fail(&g->roll, CLI_USAGE, "USAGE",
@@ -379,13 +383,11 @@ static void print_workers(const struct growth *g)
     if (w->enclave_memory != g->now.enclave_memory) {
         cli_print("Its enclave memory rises to %s.\n", room_size(w->enclave_memory, size));
     }
-    if (g->forecast.uses_hash_tags) {
+    if (g->has_hash_tags || (g->wants_hash_tags && !g->forecast.has_workers)) {
         cli_print(
             "The keys of one {hash tag} or collection must fit into one worker, which can use "
             "about %s.\n",
             room_size(w->host_memory / w->workers * 2, size));
-    } else if (!g->forecast.is_divided && !will_split(g)) {
-        cli_print("Hash tags can be turned on only with this first split: see --hash-tags.\n");
     }
 }
 
@@ -466,6 +468,8 @@ static bool grow(struct growth *g)
 {
     const struct limits *now = &g->now, *wanted = &g->wanted;
     struct roll *r = &g->roll;
+    /* GROW-25: afterwards their number would be fixed. */
+    const bool workers_first = g->forecast.has_workers && g->wants_hash_tags && !g->has_hash_tags;
 
     /* What can never be had is left to the CAS to refuse, before anything else is done. */
     if ((wanted->value_max < now->value_max && !set_limits(g, wanted->value_max)) ||
@@ -474,6 +478,9 @@ static bool grow(struct growth *g)
     }
     if (wanted->value_max != now->value_max &&
         !(set_limits(g, wanted->value_max) && wait_whole(r))) {
+        return false;
+    }
+    if (workers_first && adds_workers(g) && !(add_workers(g) && wait_whole(r))) {
         return false;
     }
     if (wanted->groups != now->groups) {
@@ -486,7 +493,7 @@ static bool grow(struct growth *g)
             return false;
         }
     }
-    return !adds_workers(g) || add_workers(g);
+    return workers_first || !adds_workers(g) || add_workers(g);
 }
 
 static int report(const struct growth *g)

@@ -133,8 +133,11 @@ static RESULT on_record(void *reading, struct bytes record)
         return take_commit(r, group, &rest);
     }
     if (kind == DISK_GROUPS && group != 0) {
+        const uint8_t tags = get_u8(&rest);
+
         r->groups_n = group;
-        r->rule.uses_hash_tags = get_u8(&rest) == DISK_HASH_TAGS;
+        r->rule.shards_by_key = tags == DISK_GROUP_HASH_TAGS;
+        r->rule.uses_hash_tags = tags == DISK_HASH_TAGS || r->rule.shards_by_key;
         twalk_r(r->tree, renumber, r);
         memset(r->life, 0, sizeof(r->life));
     }

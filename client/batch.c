@@ -279,12 +279,14 @@ static enum avo_status fault_of(const struct avo_item *i, bool is_put)
 /* Those of part 0 first, and so on: what goes to one part shares calls. */
 static void sort_by_part(struct avo_batch *b, const uint16_t *parts, uint32_t n)
 {
-    uint32_t at[PARTS_MAX + 1] = {0};
+    const uint32_t parts_n = core_parts(b->client->core);
+    uint32_t at[PARTS_MAX + 1];
 
+    memset(at, 0, (parts_n + 1) * sizeof(*at));
     for (uint32_t i = 0; i < n; i++) {
         at[parts[i]]++;
     }
-    for (uint32_t s = 0, sum = 0; s <= PARTS_MAX; s++) {
+    for (uint32_t s = 0, sum = 0; s <= parts_n; s++) {
         uint32_t of = at[s];
 
         at[s] = sum;
@@ -293,7 +295,7 @@ static void sort_by_part(struct avo_batch *b, const uint16_t *parts, uint32_t n)
     for (uint32_t i = 0; i < n; i++) {
         b->queue[at[parts[i]]++] = i;
     }
-    b->queue_n = at[PARTS_MAX - 1]; /* those behind are not asked */
+    b->queue_n = at[parts_n - 1]; /* those behind are not asked */
 }
 
 static enum avo_status prepare(struct avo_batch *b, uint32_t n)
@@ -310,7 +312,7 @@ static enum avo_status prepare(struct avo_batch *b, uint32_t n)
         struct avo_item *k = &b->items[i];
 
         k->status = fault_of(k, b->is_put);
-        parts[i] = k->status == AVO_OK ? (uint16_t)part_of(b, k) : PARTS_MAX;
+        parts[i] = (uint16_t)(k->status == AVO_OK ? part_of(b, k) : core_parts(b->client->core));
         if (!b->is_put) {
             k->value = NULL;
             k->value_len = 0;

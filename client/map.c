@@ -121,6 +121,7 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     enum { ENCLAVE_BYTES_PER_SLOT = 64 << 10 }; /* CLI-6: this leaves room for other clients. */
     struct core_map map = {.groups_n = k->groups_n,
                            .uses_hash_tags = k->uses_hash_tags,
+                           .shards_by_key = k->shards_by_key,
                            .shares_threads = cluster_sharing_members(k) != 0};
     uint32_t places[CLUSTER_MAX];
 

@@ -68,6 +68,7 @@ client_call_sources = files(
     'scan/cursor.c',
     'scan/scan.c',
     'scan/scan_entry.c',
+    'scan/scan_options.c',
     'scan/scan_view.c',
     'status.c',
     'txn/transaction.c',

@@ -19,7 +19,7 @@ enum {
     GROUPS_MAX = 64,  /* groups of slots, each with members of its own */
     SHARDS_MAX = 64,  /* worker threads of one node */
     SLOTS_N = 1024,   /* hash slots that map to groups and to shards */
-    PARTS_MAX = GROUPS_MAX + SHARDS_MAX - 1, /* numbers of slots.h */
+    PARTS_MAX = 512,  /* the keys of one group in one shard (slots.h, GROW-25) */
 
     /* Datagrams: UDP payload, clear header and AEAD tag included. */
     DATAGRAM_MAX = 8960,      /* fits a jumbo frame with IPv6 and UDP headers */
@@ -64,6 +64,7 @@ static const uint64_t HOST_MEMORY_DEFAULT = UINT64_C(1) << 30;       /* per node
 static const uint64_t TAG_JUMP_MAX = UINT64_C(1) << 40; /* a larger step of ts is refused */
 
 _Static_assert((SLOTS_N & (SLOTS_N - 1)) == 0, "slots are masked");
+_Static_assert(GROUPS_MAX + SHARDS_MAX - 1 <= PARTS_MAX, "runs of slots never make more parts");
 _Static_assert(SHARDS_MAX <= SLOTS_N, "every shard owns a slot");
 _Static_assert(GROUPS_MAX <= SLOTS_N && GROUPS_MAX <= 64, "every group owns a slot and is a bit");
 _Static_assert(CLUSTER_MAX <= 32, "sets of nodes are words");

@@ -31,14 +31,8 @@ static inline uint32_t slot_first(uint32_t i, uint32_t n)
     return (i * SLOTS_N + n - 1) / n;
 }
 
-/* Parts are numbered in the order of slots: from one to the next the shard or the group grows, or
- * both, and then a number is left out. Below shards + groups - 1. */
-static inline uint32_t slot_part(uint32_t slot, uint32_t shards, uint32_t groups)
-{
-    return slot_run(slot, shards) + slot_run(slot, groups);
-}
-
-/* Shard and group of a part; false: that number is left out. */
+/* Parts are numbered in the order of slots, by the sum of their shard and group. From one to the
+ * next either grows, or both do, and then a number is left out. Returns false for such a number. */
 bool slot_part_is(uint32_t part, uint32_t shards, uint32_t groups, uint32_t *ret_shard,
                   uint32_t *ret_group);
 

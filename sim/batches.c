@@ -17,8 +17,10 @@ static void put_scan(const struct history *h, size_t head, struct writer *w)
     struct sim_key low = sim_key(o->key), high = sim_key(h->ops[head + o->batch_n - 1].key + 1);
     struct scan_ask ask = {.down = o->scan_down,
                            .values = true,
+                           .spans_shards = o->scan_spans,
                            .keys_max = o->scan_keys_max,
-                           .bytes_max = BATCH_BYTES,
+                           /* Some shards then lack the room for their whole share. */
+                           .bytes_max = o->scan_spans ? 128U << head % 8 : BATCH_BYTES,
                            .low = {low.b, SIM_KEY_LEN},
                            .high = {high.b, SIM_KEY_LEN}};
 
@@ -187,6 +189,9 @@ static bool return_page(struct history *h, size_t head, struct bytes value, uint
 bool batches_return(struct history *h, size_t head, enum err status, struct bytes value,
                     uint64_t now_ns, char ret_why[BATCH_WHY_MAX])
 {
+    if (h->ops[head].scan_spans && status == SCAN_BY_SHARD) {
+        status = ERR_UNAVAILABLE;
+    }
     if (status != OK) {
         return return_all(h, head, status, now_ns);
     }

@@ -52,6 +52,7 @@ void replicas_take_map(struct run *r, uint8_t client, uint64_t epoch)
     k = registrar_config(r, epoch);
     map.groups_n = k->groups_n;
     map.uses_hash_tags = k->uses_hash_tags;
+    map.shards_by_key = k->shards_by_key;
     map.shares_threads = cluster_sharing_members(k) != 0;
     if (e->epoch != 0 && !splits_are_known(k, e->core)) {
         splits_end_sessions(r, client);

@@ -467,5 +467,6 @@ bool members_serve(struct run *r, uint8_t host, uint32_t group)
     }
     shards_report(r, &c->ends[c->runs[host]], &report);
     group = r->swarm.keeps_groups ? 0 : group;
+    group = r->swarm.tags_late ? group % latest->groups_n : group;
     return (latest->groups[group].voters >> place & report.groups_voting >> group & 1) != 0;
 }

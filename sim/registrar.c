@@ -341,7 +341,8 @@ void registrar_open(struct run *r, uint8_t nodes_n)
                             .members_n = nodes_n};
     struct explain why;
 
-    first.uses_hash_tags = r->swarm.uses_hash_tags && cluster_is_divided(&first);
+    first.uses_hash_tags =
+        r->swarm.uses_hash_tags && !r->swarm.tags_late && cluster_is_divided(&first);
     memcpy(first.id, run_cluster_id, sizeof(first.id));
     for (uint8_t i = 0; i < nodes_n; i++) {
         first.members[i] = (struct cluster_member){.node = registrar_node(i),

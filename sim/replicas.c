@@ -407,13 +407,13 @@ static struct heap *heap_of(struct run *r, uint8_t host)
 
 static uint64_t divergences(struct run *r, uint8_t host)
 {
-    const struct replica *at = member_at(r->cluster, host);
+    const struct replicas *c = r->cluster;
     struct replica_report report;
 
-    if (at == NULL) {
+    if (member_at(c, host) == NULL) {
         return 0;
     }
-    replica_report(at, &report);
+    shards_report(r, &c->ends[c->runs[host]], &report);
     return report.abd.divergences;
 }
 

@@ -37,9 +37,15 @@ const uint8_t run_cluster_id[SIPHASH_KEY_LEN] = {1};
 
 uint32_t run_group_of(const struct run *r, struct bytes key)
 {
-    struct slot_rule rule = {.uses_hash_tags = r->swarm.uses_hash_tags};
+    struct slot_rule rule = {.uses_hash_tags = r->swarm.uses_hash_tags,
+                             .shards_by_key = r->swarm.tags_late};
 
     memcpy(rule.cluster_id, run_cluster_id, sizeof(rule.cluster_id));
+    if (r->swarm.tags_late) {
+        const struct key_place place = slot_place_of(&rule, key, 2, 2);
+
+        return 2 * place.shard + place.group;
+    }
     return slot_run(slot_of(&rule, key), run_groups(r));
 }
 
@@ -138,7 +144,7 @@ static void draw_rmw(struct run *r, struct history_op *op)
 }
 
 /* Several keys at once: ascending for a scan, which means all from the first to the last that are
- * in the group of the first. */
+ * in the group of the first, unless it spans the workers. */
 static uint32_t draw_batch(struct run *r, const struct history_op *like,
                            struct history_op ops[KEYS_MAX])
 {
@@ -146,12 +152,13 @@ static uint32_t draw_batch(struct run *r, const struct history_op *like,
     enum client_op kind = kinds[prng_below(&r->work, 4)];
     uint32_t first = (uint32_t)prng_below(&r->work, r->swarm.keys_n);
     uint32_t end = first + 1 + (uint32_t)prng_below(&r->work, r->swarm.keys_n - first);
+    const bool spans = kind == CLIENT_SCAN && r->swarm.spans_scans && prng_chance(&r->work, 3, 4);
     uint32_t n = 0;
 
     for (uint32_t key = first; key < end; key++) {
         uint32_t i = n;
 
-        if (run_key_group(r, key) != run_key_group(r, first)) {
+        if (!spans && run_key_group(r, key) != run_key_group(r, first)) {
             continue;
         }
         n++;
@@ -169,7 +176,8 @@ static uint32_t draw_batch(struct run *r, const struct history_op *like,
     }
     ops[0].batch = kind;
     ops[0].batch_n = n;
-    ops[0].scan_keys_max = (uint16_t)(1 + prng_below(&r->work, 3));
+    ops[0].scan_keys_max = (uint16_t)(1 + prng_below(&r->work, spans ? KEYS_MAX : 3));
+    ops[0].scan_spans = spans;
     ops[0].scan_down = prng_chance(&r->work, 1, 2);
     return n;
 }

@@ -145,6 +145,10 @@ struct swarm {
     /* Unless this is 0, the cluster has one group in so many shards, which commits span.
      * Workloads and checkers call each shard a group, as with keeps_groups. */
     uint8_t workers_n;
+    /* The cluster has two workers, and is split into two groups with new hash tags (GROW-25).
+     * Workloads and checkers call each of the four parts a group. */
+    bool tags_late;
+    bool spans_scans;        /* Some scans cover all workers (SCAN-13). */
     bool has_access_log;     /* All clients may write it. */
     bool two_shards;         /* If the number of groups is even (shards.h). */
     bool splits_shards;      /* The cluster begins with one shard (splits.h), */

@@ -208,7 +208,9 @@ void shards_receive(struct run *r, struct end *e, uint64_t now_ns, struct bytes 
 bool shards_transmit(struct run *r, struct end *e, uint64_t now_ns, struct mbytes to,
                      struct abi_addr *ret_addr, size_t *ret_len)
 {
-    for (uint32_t s = 0; r->swarm.durable && s < (r->swarm.keeps_groups ? e->threads : 1); s++) {
+    const uint32_t hinting_n = r->swarm.keeps_groups || r->swarm.tags_late ? e->threads : 1;
+
+    for (uint32_t s = 0; r->swarm.durable && s < hinting_n; s++) {
         if (replica_disk_transmit_hint(shards_at(e, s), to, ret_addr, ret_len)) {
             return true;
         }
@@ -262,6 +264,7 @@ void shards_report(const struct run *r, const struct end *e, struct replica_repo
     replica_report(e->replica, ret);
     for (uint32_t s = 1; shards_at(e, s) != NULL; s++) {
         replica_report(shards_at(e, s), &next);
+        ret->abd.divergences += next.abd.divergences;
         ret->groups_copying |= next.groups_copying;
         if (r->swarm.workers_n != 0) {
             ret->groups_voting &= next.groups_voting;

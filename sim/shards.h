@@ -50,9 +50,12 @@ static inline uint32_t run_shard_of_group(const struct run *r, uint32_t group)
     return group * run_shards(r) / run_groups(r);
 }
 
-/* As slot_part. */
+/* As partitioning_part_of. */
 static inline uint32_t run_part_of_group(const struct run *r, uint32_t group)
 {
+    if (r->swarm.tags_late) {
+        return run_shard_of_group(r, group) + group % 2 * run_shards(r);
+    }
     return (r->swarm.keeps_groups ? 0 : group) + run_shard_of_group(r, group);
 }
 

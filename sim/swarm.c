@@ -352,6 +352,7 @@ static void restrict_to(struct swarm *s, const struct run_spec *spec)
     if (s->groups_n == 0) { /* The run's groups stand for the workers' shards. */
         s->workers_n = 0;
     }
+    s->tags_late &= s->workers_n != 0;
     s->keeps_groups &= s->workers_n != 0 || s->splits_shards;
     if (had_groups && s->groups_n == 0 && s->dynamic) { /* all are voters: an odd number again */
         s->nodes_n |= 1;

@@ -193,7 +193,7 @@ static RESULT set_durability(struct controller *c, struct explain *why)
 RESULT settings_check_workers(const struct controller *c, struct explain *why)
 {
     if (field_flag(c->settings, "hash_tags") && !field_flag(c->seen.health, "hash_tags") &&
-        (present(c, "groups") > 1 || present(c, "shards") > 1)) {
+        present(c, "groups") > 1) {
         explain(why, "the keys are already divided without hash tags; set `hashTags` back to "
                      "false, or restore a backup into a new installation");
         return ERR_POLICY;

@@ -173,6 +173,7 @@ RESULT found_describe(const struct found_wishes *w, const struct cluster *previo
     c.groups_n =
         (uint32_t)or_else(w->groups, previous == NULL ? default_groups(&c) : previous->groups_n);
     c.shards = (uint32_t)or_else(w->workers, previous == NULL ? DEFAULT_WORKERS : previous->shards);
+    c.shards_by_key = previous != NULL && previous->shards_by_key && c.shards > 1;
     c.datagram_bytes = previous == NULL ? DATAGRAM_LOOPBACK : previous->datagram_bytes;
     c.value_max =
         (uint32_t)or_else(w->value_max, previous == NULL ? VALUE_MAX_DEFAULT : previous->value_max);
@@ -216,7 +217,7 @@ RESULT found_choose_workers(struct found_wishes *w, struct machine_size machine,
 
 static uint64_t recommended_enclave_memory(const struct cluster *c)
 {
-    return greater(sizes_enclave_for_groups(c->groups_n, c->shards),
+    return greater(sizes_enclave_for_groups(cluster_parts(c, c->groups_n), c->shards),
                    sizes_enclave_for_values(c->value_max, c->shards));
 }
 
@@ -389,7 +390,7 @@ static char *format_roles(const struct found_measured *m, const char *accepted)
 /* In a policy, which people edit, the marker of a level (LVL-2) would look like a comment. */
 char *found_configuration(const struct cluster *c)
 {
-    static const char *const lines[] = {"#@2 eviction:", "#@5 hash_tags:"};
+    static const char *const lines[] = {"#@2 eviction:", "#@5 hash_tags:", "#@7 group_hash_tags:"};
     const size_t marker_len = strlen("#@2 ");
     char *yaml = cluster_format(c);
     char *block;

@@ -13,10 +13,11 @@ struct split_forecast split_forecast_make(const json_t *cluster, uint64_t groups
     const json_t *members = json_object_get(cluster, "members"), *member;
     const uint64_t factor = field_unsigned(cluster, "replication_factor");
     const uint64_t groups_now = field_unsigned(cluster, "groups");
-    struct split_forecast f = {
-        .nodes = json_array_size(members),
-        .is_divided = groups_now > 1 || field_unsigned(cluster, "shards") > 1,
-        .uses_hash_tags = wants_hash_tags || field_flag(cluster, "hash_tags")};
+    struct split_forecast f = {.nodes = json_array_size(members),
+                               .is_divided = groups_now > 1,
+                               .has_workers = field_unsigned(cluster, "shards") > 1,
+                               .uses_hash_tags =
+                                   wants_hash_tags || field_flag(cluster, "hash_tags")};
     size_t i;
 
     f.nodes_serving = lesser(f.nodes, factor * groups_now);
@@ -84,9 +85,12 @@ void split_forecast_print(const struct split_forecast *f)
                   " so far).\n",
                   f->commits_in_one_tag);
     }
-    cli_print("With hash tags, gateways and native clients need release 0.6 or later. Older ones "
+    cli_print("With hash tags, gateways and native clients need release %s or later. Older ones "
               "connected: %" PRIu64 "\n",
-              f->old_clients);
+              f->has_workers ? "0.8" : "0.6", f->old_clients);
+    if (f->has_workers) {
+        cli_print("With hash tags, the number of workers can no longer change.\n");
+    }
 }
 
 json_t *split_forecast_json(const struct split_forecast *f)

@@ -26,7 +26,7 @@ static uint64_t nodes_beside(const struct view *v, const struct view_node *n)
 }
 
 /* Every node gets as many workers. Half of a machine is left to its gateway, as in a new cluster.
- * Returns 0 unless all nodes have answered and none is copying. */
+ * Returns 0 unless all nodes have answered and none is copying, or if GROW-25 applies. */
 static uint64_t most_workers(const struct view *v)
 {
     uint64_t most = SHARDS_MAX;
@@ -36,7 +36,7 @@ static uint64_t most_workers(const struct view *v)
         const uint64_t sharers = nodes_beside(v, n);
 
         if (!n->report->is_up || field_flag(report, "copying") ||
-            field_unsigned(report, "level") < LEVEL_0_8) {
+            field_flag(report, "workers_by_key") || field_unsigned(report, "level") < LEVEL_0_8) {
             return 0;
         }
         most = lesser(most, field_unsigned(report, "cores") / 2 / sharers);

@@ -356,7 +356,8 @@ static void split(struct core *c, uint32_t groups_before)
         struct op *o = core_op_at(c, i);
 
         if (o->block != NULL) {
-            const uint32_t of_shard = slot_first(o->shard, c->config.shards_n);
+            const uint32_t of_shard =
+                c->map.shards_by_key ? 0 : slot_first(o->shard, c->config.shards_n);
             const uint32_t of_group = slot_first(o->group, groups_before);
 
             o->group =
@@ -411,8 +412,9 @@ void core_set_shards(struct core *c, uint32_t shards_n)
         struct op *o = core_op_at(c, i);
 
         if (o->block != NULL) { /* GROW-22: a batch goes to a child of its part, as in split(). */
-            const uint64_t slot =
-                greater(slot_first(o->shard, before), slot_first(o->group, c->map.groups_n));
+            const uint32_t of_group =
+                c->map.shards_by_key ? 0 : slot_first(o->group, c->map.groups_n);
+            const uint64_t slot = greater(slot_first(o->shard, before), of_group);
 
             o->shard = slot_run((uint32_t)slot, shards_n);
             core_route(c, o);

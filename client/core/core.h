@@ -148,9 +148,9 @@ void core_node_down(struct core *c, uint64_t now_ns, uint32_t place, bool say);
  * be everywhere. Before one with another number of groups all sessions must have ended (GROW-9). */
 struct core_map {
     uint32_t groups_n;
-    uint32_t at[GROUPS_MAX]; /* places (bits) that may coordinate */
-    bool uses_hash_tags;
-    bool shares_threads; /* Some node runs several shards on one thread (GROW-20). */
+    uint32_t at[GROUPS_MAX];            /* places (bits) that may coordinate */
+    bool uses_hash_tags, shards_by_key; /* as in struct slot_rule */
+    bool shares_threads;                /* Some node runs several shards on one thread (GROW-20). */
 };
 void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
 /* The level of the cluster. From LEVEL_0_2 on writes have names, and from LEVEL_0_3 on

@@ -2,6 +2,7 @@
 /* What follows from the answer to a call, or from its failure (CLI-7). */
 #include "client/core/core_internal.h"
 #include "client/core/core_progress.h"
+#include "trusted/wire/batch_wire.h"
 
 static const uint8_t nothing; /* where the value of no bytes lies */
 
@@ -295,6 +296,8 @@ void core_ended(struct core *c, const struct rpc_event *e)
         if (o->op == CLIENT_READ) {
             core_read_note_answer(c, o, call);
             on_read_answer(c, o, &m);
+        } else if (o->op == CLIENT_SCAN && m.status == SCAN_BY_SHARD) { /* SCAN-13 */
+            core_finish(c, o, m.status, OK);
         } else if (o->naming == OP_UNNAMED || !core_name_takes(c, o, &m)) {
             on_answer(c, o, &m);
         }

@@ -152,6 +152,11 @@ struct core {
     unsigned plants; /* enum core_plant; 0 in production */
 };
 
+static inline uint32_t core_part_at(const struct core *c, uint32_t shard, uint32_t group)
+{
+    return shard + group * part_stride(c->map.shards_by_key, c->config.shards_n);
+}
+
 static inline struct session *core_session(const struct core *c, uint32_t place, uint32_t shard)
 {
     return &c->sessions[place * SHARDS_MAX + shard];
@@ -426,7 +431,8 @@ void core_take_helps(struct core *c);
 
 static inline struct lanes *core_lanes_of(struct core *c, const struct op *o)
 {
-    return &c->names[o->shard + o->group].lanes[o->op == CLIENT_MPUT && !o->is_split];
+    return &c->names[core_part_at(c, o->shard, o->group)]
+                .lanes[o->op == CLIENT_MPUT && !o->is_split];
 }
 
 /* Gives the operation a new lane. False: it has to wait for one. */

@@ -28,7 +28,8 @@ bool core_look_gather(struct core *c, struct op *o, bool may_be_near)
         return false;
     }
     o->state = OP_GATHERED;
-    op_list_push(o->is_near ? &k->gathered_near : &k->gathered[o->shard + o->group], o);
+    op_list_push(o->is_near ? &k->gathered_near : &k->gathered[core_part_at(c, o->shard, o->group)],
+                 o);
     k->gathered_n++;
     k->gathered_due_ns =
         o->deadline_at_ns < k->gathered_due_ns ? o->deadline_at_ns : k->gathered_due_ns;

@@ -61,7 +61,7 @@ bool core_steps_end(const struct core *c)
 
 static struct part_names *names_of(struct core *c, const struct op *o)
 {
-    return &c->names[o->shard + o->group];
+    return &c->names[core_part_at(c, o->shard, o->group)];
 }
 
 /* ---- lanes (ONCE-1) ---- */

@@ -10,17 +10,23 @@ uint32_t core_groups(const struct core *c)
 
 uint32_t core_parts(const struct core *c)
 {
-    return c->config.shards_n + c->map.groups_n - 1;
+    return core_part_at(c, c->config.shards_n - 1, c->map.groups_n - 1) + 1;
 }
 
 bool core_part(const struct core *c, uint32_t part, uint32_t *ret_shard, uint32_t *ret_group)
 {
+    if (c->map.shards_by_key) {
+        *ret_shard = part % c->config.shards_n;
+        *ret_group = part / c->config.shards_n;
+        return *ret_group < c->map.groups_n;
+    }
     return slot_part_is(part, c->config.shards_n, c->map.groups_n, ret_shard, ret_group);
 }
 
 struct partitioning core_partitioning(const struct core *c)
 {
     struct partitioning p = {.rule.uses_hash_tags = c->map.uses_hash_tags,
+                             .rule.shards_by_key = c->map.shards_by_key,
                              .shards_n = c->config.shards_n,
                              .groups_n = c->map.groups_n};
 
@@ -38,11 +44,11 @@ uint32_t core_part_of(const struct core *c, struct bytes key)
 bool core_staging_part(const struct core *c, struct bytes key, struct slot_range *ret)
 {
     const struct partitioning p = core_partitioning(c);
-    const uint32_t slot = partitioning_is_divided(&p) ? slot_of(&p.rule, key) : 0;
-    const uint32_t group = slot_run(slot, p.groups_n);
+    const struct key_place place =
+        partitioning_is_divided(&p) ? partitioning_place_of(&p, key) : (struct key_place){0};
 
-    *ret = partitioning_slots(&p, slot_run(slot, p.shards_n), group);
-    return core_stages_commits(c) && core_majority(c, group) == 2;
+    *ret = partitioning_slots(&p, place.shard, place.group);
+    return core_stages_commits(c) && core_majority(c, place.group) == 2;
 }
 
 bool core_spans_shards(const struct core *c)

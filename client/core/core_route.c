@@ -74,7 +74,8 @@ static NOINLINE void route_by_slot(struct core *c, struct op *o)
     const struct near *near;
     uint32_t places;
 
-    o->shard = slot_run(slot, c->config.shards_n);
+    o->shard = slot_run(parts.rule.shards_by_key ? shard_slot_of(&parts.rule, key) : slot,
+                        c->config.shards_n);
     o->group = (uint8_t)slot_run(slot, c->map.groups_n);
     o->start = first_place(c, o->group);
     places = c->map.at[o->group];

@@ -2,7 +2,6 @@
 #include "client/scan/scan.h"
 
 #include "client/embed.h"
-#include "client/scan/cursor.h"
 #include "client/status.h"
 #include "common/check.h"
 #include "os/clock.h"
@@ -15,28 +14,14 @@
  * Every part (of a shard, of a group of slots) holds its own keys in order, at its own nodes: the
  * scan asks each for pages and always hands out the first key of all. One page per part is being
  * read, one more is under way. With a limit each part is first asked for its share. SCAN-7.
+ * The first pages come from whole groups instead, which saves most requests (SCAN-13).
  */
 
 enum {
     PREFETCH_ABOVE = 2 * BATCH_KEYS_MAX, /* keys that are still wanted */
+    SPANNING_PAGES_MAX = 4,              /* Full pages of each shard are cheaper for a long scan. */
     PREFETCH_LATE_MS = 100,              /* beyond the two round trips of a page */
 };
-
-static struct bytes low(const struct avo_scan *s)
-{
-    return (struct bytes){.p = s->low, .n = s->low_n};
-}
-
-static struct bytes high(const struct avo_scan *s)
-{
-    return (struct bytes){.p = s->high, .n = s->high_n};
-}
-
-static struct cursor_scan cursor_scan(const struct avo_scan *s)
-{
-    return (struct cursor_scan){
-        .cluster = s->client->profile.cluster, .low = low(s), .high = high(s), .down = s->down};
-}
 
 /* ---- pages ---- */
 
@@ -58,12 +43,13 @@ static struct scan_ask question(const struct stream *t)
         .ttls = s->ttls && s->client->level >= LEVEL_0_2, /* Below it no key has one. */
         .versions = s->view != NULL,
         .spaces = s->spaces,
+        .spans_shards = t->spans_shards,
         .passes = s->view == NULL && s->client->level >= LEVEL_0_4,
         .own = scan_view_ticket(s->view),
         .keys_max = (uint16_t)(wanted < BATCH_KEYS_MAX ? wanted : BATCH_KEYS_MAX),
         .bytes_max = BATCH_BYTES,
-        .low = s->down ? low(s) : bound,
-        .high = s->down ? bound : high(s),
+        .low = s->down ? scan_low(s) : bound,
+        .high = s->down ? bound : scan_high(s),
     };
 }
 
@@ -79,12 +65,13 @@ static void ask(struct stream *t)
         .needs_flush = t->scan->needs_flush,
         .yields = t->scan->yields,
         .timeout_ms = c->options.timeout_ms,
+        .shard = t->shard,
+        .group = t->group,
         .value = {body, scan_ask_encode(&m, false, (struct mbytes){body, sizeof(body)})},
     };
-    uint32_t part = (uint32_t)(t - t->scan->streams);
 
-    (void)core_part(c->core, part, &q.shard, &q.group);
-    t->status = client_call(c, &q, t->scan, on_page, part);
+    t->pages_n++;
+    t->status = client_call(c, &q, t->scan, on_page, (uint32_t)(t - t->scan->streams));
     t->asked = t->status == AVO_OK;
     t->is_prefetch = t->now.body != NULL;
     t->asked_ms = clock_now_ms();
@@ -116,13 +103,20 @@ static bool page_makes_sense(const struct stream *t, const struct scan_page *m)
     return true;
 }
 
+static bool may_ask(const struct stream *t)
+{
+    return !t->spans_shards || t->pages_n < SPANNING_PAGES_MAX;
+}
+
 /* Takes the next item of the page, or the page ahead, or asks for one. */
 static void advance(struct stream *t)
 {
     while (!t->has_item && !t->ended) {
         if (t->now.body == NULL) {
             if (t->ahead.body == NULL) {
-                if (!t->asked && t->status == AVO_OK) {
+                if (!t->asked && !may_ask(t)) {
+                    t->scan->is_by_part = true;
+                } else if (!t->asked && t->status == AVO_OK) {
                     /* A part that has used up its share may have all the other keys, too. */
                     t->share = t->share == 0 ? t->scan->left : t->share;
                     ask(t);
@@ -133,7 +127,7 @@ static void advance(struct stream *t)
             t->ahead = (struct page){0};
         }
         if (!t->asked && t->ahead.body == NULL && t->now.m.more && t->share > 0 &&
-            t->scan->left > PREFETCH_ABOVE) {
+            t->scan->left > PREFETCH_ABOVE && may_ask(t)) {
             ask(t);
         }
         t->has_item = batch_list_next(&t->now.m.list, &t->item);
@@ -177,6 +171,7 @@ static void on_page(void *owner, uint32_t which, const struct core_completion *d
     t->asked = false;
     t->status = status_of(done->status);
     s->lacks |= done->lacks;
+    s->is_by_part |= t->spans_shards && done->status == SCAN_BY_SHARD;
     /* No packet moves while the application is busy elsewhere. A prefetch that has waited through
      * that may have timed out, and it is unknown from when its times to live count. */
     if (t->is_prefetch && (s->ttls || t->status != AVO_OK) &&
@@ -191,103 +186,38 @@ static void on_page(void *owner, uint32_t which, const struct core_completion *d
 
 /* ---- open ---- */
 
-static bool take_bound(struct bytes b, uint8_t *to, uint16_t *n)
-{
-    if (b.n > KEY_MAX) {
-        return false;
-    }
-    if (b.n != 0) {
-        memcpy(to, b.p, b.n);
-    }
-    *n = (uint16_t)b.n;
-    return true;
-}
-
-/* Keys that begin with the prefix: [prefix, the first key above all of them). */
-static void narrow_to_prefix(struct avo_scan *s, struct bytes prefix)
-{
-    uint8_t end[KEY_MAX];
-    size_t n = prefix.n;
-
-    if (bytes_compare(prefix, low(s)) > 0) {
-        memcpy(s->low, prefix.p, prefix.n);
-        s->low_n = (uint16_t)prefix.n;
-    }
-    memcpy(end, prefix.p, prefix.n);
-    while (n > 0 && end[n - 1] == 0xff) {
-        n--;
-    }
-    if (n > 0) {
-        end[n - 1]++;
-        if (s->high_n == 0 || bytes_compare((struct bytes){end, n}, high(s)) < 0) {
-            memcpy(s->high, end, n);
-            s->high_n = (uint16_t)n;
-        }
-    }
-}
-
-static enum avo_status refuse(struct avo_client *c, const char *why)
-{
-    (void)snprintf(c->last_error, sizeof(c->last_error), "scan: %s", why);
-    return AVO_USAGE;
-}
-
-static enum avo_status take_range(struct avo_scan *s, const struct avo_scan_options *o)
-{
-    struct bytes prefix = {.p = o->prefix, .n = o->prefix_len};
-
-    if ((o->start == NULL && o->start_len > 0) || (o->end == NULL && o->end_len > 0) ||
-        (o->prefix == NULL && o->prefix_len > 0)) {
-        return refuse(s->client, "a NULL pointer with a length");
-    }
-    if (!take_bound((struct bytes){o->start, o->start_len}, s->low, &s->low_n) ||
-        !take_bound((struct bytes){o->end, o->end_len}, s->high, &s->high_n) ||
-        prefix.n > KEY_MAX) {
-        size_t n = o->start_len > o->end_len ? o->start_len : o->end_len;
-
-        (void)snprintf(s->client->last_error, sizeof(s->client->last_error),
-                       "scan: a bound or prefix has %zu bytes, and a key at most %d",
-                       n > prefix.n ? n : prefix.n, KEY_MAX);
-        return AVO_USAGE;
-    }
-    if (s->high_n != 0 && bytes_compare(low(s), high(s)) > 0) {
-        return refuse(s->client, "the start lies after the end");
-    }
-    if (prefix.n != 0) {
-        narrow_to_prefix(s, prefix);
-    }
-    s->nothing = s->high_n != 0 && bytes_compare(low(s), high(s)) >= 0;
-    return AVO_OK;
-}
-
-/*
- * How many of the keys that are still wanted a part is asked for. Keys are hashed to parts, and the
- * largest has one in max(shards, groups). Three standard deviations are added to that mean, so that
- * few scans need a second round, and one key, which the merge reads ahead.
- */
+/* How many of the keys that are still wanted a stream is asked for. */
 static uint64_t share_of(const struct avo_scan *s)
 {
-    uint32_t shard = 0, group = 0;
-    uint64_t mean, margin = 1;
+    const struct partitioning parts = core_partitioning(s->client->core);
 
     if (s->left > UINT32_MAX) {
         return s->left;
     }
-    (void)core_part(s->client->core, s->streams_n - 1, &shard, &group);
-    mean = s->left / ((shard > group ? shard : group) + 1) + 1;
-    while (margin * margin < 9 * mean) {
-        margin++;
+    return scan_share(s->left, s->is_by_group ? parts.groups_n : partitioning_least_parts(&parts));
+}
+
+/* Returns false if no part has this number. */
+static bool address_stream(struct stream *t, uint32_t i)
+{
+    struct core *core = t->scan->client->core;
+    const struct partitioning parts = core_partitioning(core);
+
+    if (!t->scan->is_by_group) {
+        return core_part(core, i, &t->shard, &t->group);
     }
-    return mean + margin + 1;
+    t->group = i;
+    t->shard = core_lead_shard(core, i, core_lead_turn(core));
+    t->spans_shards = partitioning_shards_of(&parts, i).n > 1;
+    return true;
 }
 
 /* Behind the last key that was handed out, or at the beginning. */
 static void place_streams(struct avo_scan *s)
 {
-    struct bytes bound = s->down ? high(s) : low(s);
+    struct bytes bound = s->down ? scan_high(s) : scan_low(s);
     uint8_t after[BOUND_MAX];
     uint64_t share = share_of(s);
-    uint32_t shard, group;
 
     if (s->last_n != 0) {
         memcpy(after, s->last, s->last_n);
@@ -301,9 +231,10 @@ static void place_streams(struct avo_scan *s)
         }
         /* Nothing lies beyond: the last key was the outermost of the range. */
         s->streams[i].ended =
-            s->nothing || !core_part(s->client->core, i, &shard, &group) ||
-            (s->last_n != 0 && (s->down ? bytes_compare(low(s), bound) >= 0
-                                        : s->high_n != 0 && bytes_compare(bound, high(s)) >= 0));
+            s->nothing || !address_stream(&s->streams[i], i) ||
+            (s->last_n != 0 &&
+             (s->down ? bytes_compare(scan_low(s), bound) >= 0
+                      : s->high_n != 0 && bytes_compare(bound, scan_high(s)) >= 0));
     }
 }
 
@@ -322,50 +253,18 @@ static void free_streams(struct avo_scan *s)
 
 static bool open_streams(struct avo_scan *s)
 {
-    s->streams_n = core_parts(s->client->core);
+    const struct core *core = s->client->core;
+
+    /* A view keeps a record of each part, and only a key's own shard can tell its time to live. */
+    s->is_by_group = !s->is_by_part && s->view == NULL && !s->ttls && core_spans_shards(core);
+    s->parts_n = core_parts(core);
+    s->streams_n = s->is_by_group ? core_groups(core) : s->parts_n;
     s->streams = calloc(s->streams_n, sizeof(*s->streams));
     if (s->streams == NULL) {
         return false;
     }
     place_streams(s);
     return true;
-}
-
-static enum avo_status take_options(struct avo_scan *s, const struct avo_scan_options *o)
-{
-    struct cursor_scan k;
-    enum avo_status status;
-    enum err err = OK;
-    size_t n;
-
-    for (size_t i = 0; i < sizeof(o->reserved) / sizeof(o->reserved[0]); i++) {
-        if (o->reserved[i] != 0) {
-            return refuse(s->client, "a reserved option is not zero; start from all zeroes");
-        }
-    }
-    if (o->flags >= 2 * AVO_SCAN_ANY_KIND) {
-        return refuse(s->client, "an unknown flag");
-    }
-    s->down = (o->flags & AVO_SCAN_REVERSE) != 0;
-    s->values = (o->flags & AVO_SCAN_VALUES) != 0;
-    s->ttls = (o->flags & AVO_SCAN_TTL) != 0;
-    s->any_kind = (o->flags & AVO_SCAN_ANY_KIND) != 0;
-    s->left = o->limit == 0 ? UINT64_MAX : o->limit;
-    status = take_range(s, o);
-    s->spaces = key_space_of(low(s)) != 0 && s->client->level >= LEVEL_0_3; /* KND-5 */
-    if (status != AVO_OK || o->cursor == NULL || o->cursor[0] == '\0') {
-        return status;
-    }
-    k = cursor_scan(s);
-    err = cursor_read(&k, o->cursor, s->last, &n);
-    if (err == ERR_MISMATCH) {
-        return refuse(s->client, "the cursor is of another cluster, range or direction");
-    }
-    if (err != OK) {
-        return refuse(s->client, "this is no cursor; take one that a scan has returned");
-    }
-    s->last_n = (uint16_t)n;
-    return AVO_OK;
 }
 
 AVO_API enum avo_status avo_scan_open(struct avo_client *c, const struct avo_scan_options *options,
@@ -380,14 +279,14 @@ AVO_API enum avo_status avo_scan_open(struct avo_client *c, const struct avo_sca
         return status;
     }
     if (ret_scan == NULL) {
-        return refuse(c, "ret_scan is NULL");
+        return scan_refuse(c, "ret_scan is NULL");
     }
     s = calloc(1, sizeof(*s));
     if (s == NULL) {
         return AVO_NO_MEMORY;
     }
     client_tie(c, &s->tie, &s->client);
-    status = take_options(s, options == NULL ? &everything : options);
+    status = scan_take_options(s, options == NULL ? &everything : options);
     if (status == AVO_OK && options != NULL && (options->flags & AVO_SCAN_SNAPSHOT) != 0) {
         status = scan_view_snapshot(s);
     }
@@ -489,13 +388,20 @@ static enum avo_status failed(struct avo_scan *s, enum avo_status status)
     return status;
 }
 
+/* Whether keys have moved, or the groups have to be read shard by shard from now on. */
+static bool needs_new_streams(const struct avo_scan *s)
+{
+    return core_parts(s->client->core) != s->parts_n ||
+           (s->is_by_group && (s->is_by_part || s->view != NULL));
+}
+
 struct stream *scan_peek(struct avo_scan *s, uint64_t until_ns, enum avo_status *ret_status)
 {
     do {
         struct stream *t;
 
-        if (core_parts(s->client->core) != s->streams_n) {
-            free_streams(s); /* keys have moved: begin anew behind the last one */
+        if (needs_new_streams(s)) {
+            free_streams(s); /* Begin anew behind the last key. */
             if (!open_streams(s)) {
                 *ret_status = failed(s, AVO_NO_MEMORY);
                 return NULL;
@@ -506,6 +412,10 @@ struct stream *scan_peek(struct avo_scan *s, uint64_t until_ns, enum avo_status 
         if (t != NULL || *ret_status == AVO_NOT_FOUND) {
             s->last_asked_ms = t == NULL ? s->last_asked_ms : t->now.asked_ms;
             return t;
+        }
+        if (needs_new_streams(s)) {
+            s->ready = true;
+            continue;
         }
         if (*ret_status != AVO_BUSY || !s->asked) { /* or in_flight_max leaves no room for a page */
             (void)failed(s, *ret_status);
@@ -569,7 +479,7 @@ AVO_API enum avo_status avo_scan_cursor(const struct avo_scan *s, char *to, size
     }
     text[0] = '\0';
     if (s->last_n != 0) {
-        k = cursor_scan(s);
+        k = scan_cursor_terms(s);
         cursor_write(&k, (struct bytes){s->last, s->last_n}, text);
     }
     if (strlen(text) >= size) {

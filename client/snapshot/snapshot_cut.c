@@ -115,8 +115,8 @@ static bool list_sources(struct snapshot_reader *s)
         p->n = 0;
         for (uint32_t left = core_voters(core, p->group) & up; left != 0 && p->n < NODES_MAX;
              left &= left - 1) {
-            s->sources[p->first + p->n++] =
-                (struct source){.place = (uint8_t)__builtin_ctz(left), .part = (uint8_t)s->parts_n};
+            s->sources[p->first + p->n++] = (struct source){.place = (uint8_t)__builtin_ctz(left),
+                                                            .part = (uint16_t)s->parts_n};
         }
         are_all_up = are_all_up && (core_voters(core, p->group) & ~up) == 0;
         s->sources_n += p->n;

@@ -33,7 +33,8 @@ struct kept_position {
 
 /* One read view. */
 struct source {
-    uint8_t place, part;
+    uint16_t part;
+    uint8_t place;
     uint8_t done;     /* The last step that has succeeded; 0: none. */
     bool is_asked;    /* in this attempt */
     bool is_closed;   /* It failed, was given up, or has shown everything. */

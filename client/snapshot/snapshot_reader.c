@@ -7,7 +7,7 @@ enum {
     STEP_TIMEOUT_MS = 2000,
     /* `which` is attempt | step | part | place */
     PART_SHIFT = 5,
-    STEP_SHIFT = PART_SHIFT + 7,
+    STEP_SHIFT = PART_SHIFT + 9,
     ATTEMPT_SHIFT = STEP_SHIFT + 3,
 };
 

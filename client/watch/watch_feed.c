@@ -323,7 +323,7 @@ static void hasten(struct watches *s, struct watch_part *p, uint64_t at_ns)
 
 static struct watch_part *part_at(struct watches *s, uint32_t shard, uint32_t group)
 {
-    struct watch_part **p = &s->parts[shard + group];
+    struct watch_part **p = &s->parts[core_part_at(s->core, shard, group)];
 
     if (*p == NULL && (*p = heap_zalloc(s->heap, sizeof(**p))) != NULL) {
         (*p)->shard = shard;
@@ -488,7 +488,9 @@ static uint32_t place_of(const struct rpc_event *e)
 static struct watch_part *find_part(const struct watches *s, const struct rpc_event *e,
                                     uint32_t group, uint32_t generation)
 {
-    struct watch_part *p = s->parts[(e->session & ((1U << 20) - 1)) % SHARDS_MAX + group];
+    const uint32_t part =
+        core_part_at(s->core, (e->session & ((1U << 20) - 1)) % SHARDS_MAX, group);
+    struct watch_part *p = part < PARTS_MAX ? s->parts[part] : NULL;
     const struct watch_feed *f = p == NULL ? NULL : &p->feeds[place_of(e)];
 
     return f != NULL && f->generation == generation && f->session == e->session ? p : NULL;

@@ -252,6 +252,7 @@ static struct replica_members members_of(const struct node *n)
         .groups_n = c->groups_n,
         .groups_first = c->groups_first,
         .uses_hash_tags = c->uses_hash_tags,
+        .shards_by_key = c->shards_by_key,
         .is_split_due = cluster_is_split_due(c),
         .shards_n = c->shards,
         .has_split_shards = c->shards_first != 0,

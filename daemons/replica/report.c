@@ -346,6 +346,7 @@ json_t *node_report(const struct node *n, const struct control *control)
                {"uptime_s", (clock_now_ns() - n->started_ns) / 1000000000U});
     (void)json_object_set_new(o, "cluster", json_string(c->name));
     (void)json_object_set_new(o, "eviction", json_string(eviction_format(&c->eviction, eviction)));
+    (void)json_object_set_new(o, "workers_by_key", json_boolean(c->shards_by_key));
     (void)json_object_set_new(o, "slots_by", json_string(c->uses_hash_tags ? "tag" : "key"));
     (void)json_object_set_new(o, "version", json_string(AVOCADO_VERSION));
     (void)json_object_set_new(o, "io",

@@ -47,7 +47,7 @@ struct history_op {
     bool returned;   /* an answer came */
     bool gave_up;    /* the client stopped waiting */
     bool after_heal; /* must succeed */
-    bool in_batch, scan_down;
+    bool in_batch, scan_down, scan_spans;
     uint16_t scan_keys_max;
 };
 

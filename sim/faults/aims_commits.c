@@ -340,3 +340,17 @@ void aim_worker_reads(struct swarm *s, struct prng *p, enum level level)
 
     draw_with_workers(s, p, level, names, sizeof(names) / sizeof(names[0]));
 }
+
+void aim_worker_scans(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"offers", "votes",   "collection", "expiry",
+                                        "power",  "flushes", "scans"};
+
+    draw_with_workers(s, p, level, names, sizeof(names) / sizeof(names[0]));
+    if (s->txn.clients_n == 0) {
+        s->spans_scans = true;
+        s->value_max = (uint32_t)PICK(p, 40, 1000, 3000);
+        s->batch_chance = (uint32_t)PICK(p, 200, 600);
+        s->keys_n = (uint32_t)greater(s->keys_n, 4);
+    }
+}

@@ -78,5 +78,6 @@ void aim_worker_commits(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_races(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_power(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_reads(struct swarm *s, struct prng *p, enum level level);
+void aim_worker_scans(struct swarm *s, struct prng *p, enum level level);
 
 #endif

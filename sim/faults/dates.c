@@ -3,7 +3,7 @@
 
 #include "sim/pick.h"
 #include "sim/replicas.h"
-#include "trusted/replica/replica_clocks.h"
+#include "trusted/replica/clocks/replica_clocks.h"
 #include "trusted/replica/replica_internal.h"
 
 enum { DAY_MS = 86400000, TICKS_PER_FAULT = 60 };

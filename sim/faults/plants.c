@@ -542,6 +542,8 @@ const struct plant plants[] = {
     {"span-votes-unflushed",
      "a partner counts as having applied what its branches have not flushed",
      ABD_PLANT_SPAN_VOTES_UNFLUSHED, 0, false, true},
+    {"scan-shows-unread-value", "a scan across shards shows a value that did not fit its listing",
+     ABD_PLANT_SCAN_UNREAD_VALUE, 0, false, true},
     {"span-resumes-alone",
      "a shard serves after a return before the others have applied their notes",
      REPLICA_PLANT_RESUMES_ALONE, 0, false, true},

@@ -152,6 +152,7 @@ enum abd_plant {
     ABD_PLANT_SPAN_LEAVES_SNAPSHOT,
     ABD_PLANT_SPAN_ERASES_EARLY, /* STG-46, like the next */
     ABD_PLANT_SPAN_VOTES_UNFLUSHED,
+    ABD_PLANT_SCAN_UNREAD_VALUE, /* SCAN-13 */
 };
 
 enum replica_plant {

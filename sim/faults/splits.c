@@ -19,9 +19,14 @@ uint64_t splits_widen(const struct run *r, uint64_t groups, uint32_t groups_n)
     return all;
 }
 
+static uint32_t last_groups(const struct run *r)
+{
+    return r->swarm.tags_late ? 2 : run_groups(r);
+}
+
 static bool has_all_groups(const struct run *r, uint32_t groups_n)
 {
-    return r->swarm.keeps_groups || groups_n == run_groups(r);
+    return r->swarm.keeps_groups || groups_n == last_groups(r);
 }
 
 bool splits_are_over(const struct run *r, const struct cluster *c)
@@ -73,7 +78,7 @@ void splits_turn(struct run *r)
         trace_event(&r->trace, r->world.now_ns, "split shards", run_shards(r), 0, 0);
     }
     if (!has_all_groups(r, now) && (r->healed || (is_due && prng_chance(&r->faults, 1, 2))) &&
-        register_split(reg, prng_chance(&r->faults, 1, 2) ? 2 * now : run_groups(r),
+        register_split(reg, prng_chance(&r->faults, 1, 2) ? 2 * now : last_groups(r),
                        r->swarm.uses_hash_tags, &why) == OK) {
         trace_event(&r->trace, r->world.now_ns, "split", now, reg->current.groups_n, 0);
     }
@@ -114,16 +119,18 @@ bool splits_admit(struct run *r, uint8_t client, uint8_t process)
 
 bool splits_address(const struct run *r, const struct core *core, struct core_request *q)
 {
+    const struct partitioning parts = core_partitioning(core);
+
     if (r->swarm.groups_first == 0) {
         return true;
     }
-    q->shard = splits_group(r, q->group, core_shards(core));
+    q->shard = q->group * core_shards(core) / run_groups(r);
     q->group = splits_group(r, q->group, core_groups(core));
     if (r->swarm.keeps_groups && r->swarm.splits_shards && !r->healed && q->user % 4 == 0 &&
         (q->op == CLIENT_MGET || q->op == CLIENT_MPUT)) {
         q->shard = 0; /* GROW-22: a client of release 0.7 chose it before the split. */
     }
-    return q->op != CLIENT_SCAN || greater(core_groups(core), core_shards(core)) == run_groups(r);
+    return q->op != CLIENT_SCAN || partitioning_least_parts(&parts) == run_groups(r);
 }
 
 /* Splits are added to what one of these aims does. */
@@ -172,4 +179,22 @@ void aim_workers(struct swarm *s, struct prng *p, enum level level)
     } else if (prng_chance(p, 1, 2)) {
         s->groups_first = s->groups_n;
     }
+}
+
+void aim_worker_tags(struct swarm *s, struct prng *p, enum level level)
+{
+    static void (*const beside[])(struct swarm *, struct prng *, enum level) = {
+        aim_splits, aim_commit_splits, aim_commit_parts, aim_hash_tags};
+    const struct swarm before = *s;
+
+    do {
+        *s = before;
+        beside[prng_below(p, sizeof(beside) / sizeof(beside[0]))](s, p, level);
+    } while (s->ballast || s->paged || s->tight || s->nodes_n < 3 || s->groups_first == 0);
+    s->tags_late = s->uses_hash_tags = true;
+    s->two_shards = false;
+    s->workers_n = 2;
+    s->groups_first = 1;
+    s->groups_n = 4;
+    s->arena_bytes *= s->workers_n;
 }

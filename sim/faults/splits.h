@@ -16,6 +16,9 @@
 /* Which of `groups_n` groups holds the keys of this one of the last division. */
 static inline uint32_t splits_group(const struct run *r, uint32_t group, uint32_t groups_n)
 {
+    if (r->swarm.tags_late) {
+        return group % groups_n;
+    }
     return group * groups_n / run_groups(r);
 }
 
@@ -36,5 +39,6 @@ bool splits_address(const struct run *r, const struct core *core, struct core_re
 
 void aim_splits(struct swarm *s, struct prng *p, enum level level);
 void aim_workers(struct swarm *s, struct prng *p, enum level level);
+void aim_worker_tags(struct swarm *s, struct prng *p, enum level level);
 
 #endif

@@ -2,7 +2,7 @@
 /* SNAP-1 to SNAP-10 at one replica: what a view shows, and what its reader can do to others. */
 #include "common/prng.h"
 #include "tests/replica/one_client.h"
-#include "trusted/replica/replica_clocks.h"
+#include "trusted/replica/clocks/replica_clocks.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/wire/count_wire.h"
 #include "trusted/wire/page_keys.h"

@@ -305,6 +305,8 @@ foreach aimed : [
     ['worker-races', '10', []],
     ['worker-power', '20', []],
     ['worker-reads', '4', []],
+    ['worker-scans', '15', []],
+    ['worker-tags', '15', []],
     ['slow-disks', '6', []],
     ['full-disk', '5', []],
     ['busy-disks', '10', []],
@@ -327,6 +329,7 @@ foreach aimed : [
     ['worker-races', 'job-posts-one-by-one'],
     ['worker-commits', 'span-own-timestamp'],
     ['worker-power', 'span-erases-early'],
+    ['worker-scans', 'scan-shows-unread-value'],
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1], '--seeds', '300'])

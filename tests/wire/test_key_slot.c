@@ -6,10 +6,12 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
-static const struct slot_rule with_tags = {{1, 2, 3}, true}, without_tags = {{1, 2, 3}, false};
+static const struct slot_rule with_tags = {{1, 2, 3}, true, false},
+                              without_tags = {{1, 2, 3}, false, false};
 
 static struct bytes text(const char *s)
 {
@@ -85,12 +87,42 @@ static void each_part_contains_its_commit_key(void **state)
     }
 }
 
+/* GROW-25 */
+static void tags_beside_workers_keep_each_key_in_its_shard(void **state)
+{
+    struct slot_rule rule = with_tags;
+    uint8_t commit[TXN_RECORD_KEY_LEN];
+
+    (void)state;
+    rule.shards_by_key = true;
+    for (uint32_t i = 0; i < 4000; i++) {
+        const struct partitioning p = {rule, 2 + i % 7, 1 + i % GROUPS_MAX};
+        const struct partitioning before = {without_tags, p.shards_n, 1};
+        char name[32], tag[32];
+        const struct bytes key = {(uint8_t *)name,
+                                  (size_t)snprintf(name, sizeof(name), "{%u}:%u", i % 10, i)};
+        const struct bytes other = {(uint8_t *)tag,
+                                    (size_t)snprintf(tag, sizeof(tag), "{%u}", i % 10)};
+        const struct key_place place = partitioning_place_of(&p, key);
+        const struct slot_range part = partitioning_slots(&p, place.shard, place.group);
+        const struct key_place of_commit =
+            partitioning_place_of(&p, commit_key_write(commit_slot_of(&part), commit));
+
+        assert_int_equal(place.shard, partitioning_place_of(&before, key).shard);
+        assert_int_equal(place.group, partitioning_place_of(&p, other).group);
+        assert_true(slot_range_has(&part, key));
+        assert_int_equal(of_commit.shard, place.shard);
+        assert_int_equal(of_commit.group, place.group);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(tags_follow_the_rule_of_redis_cluster),
         cmocka_unit_test(pages_and_markers_have_the_slot_of_their_key),
         cmocka_unit_test(each_part_contains_its_commit_key),
+        cmocka_unit_test(tags_beside_workers_keep_each_key_in_its_shard),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

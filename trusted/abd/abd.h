@@ -132,6 +132,7 @@ struct abd_in {
     const struct client_request *request; /* REQUEST */
     const struct peer_ask *ask;           /* ASK */
     const struct abd_question_id *asker;  /* ASK; needed only if the group spans shards */
+    const struct node_listing *listing;   /* REQUEST, ASK: for a scan across shards (SCAN-13) */
     const struct peer_answer *answer;     /* ANSWER */
     const struct abd_members *members;    /* RECONFIGURE */
 };

@@ -40,6 +40,7 @@ abd_sources = files(
     'batch/abd_batch_end.c',
     'batch/abd_batch_lease.c',
     'batch/abd_batch_peer.c',
+    'batch/abd_listing.c',
     'batch/abd_many.c',
     'batch/abd_mput.c',
     'batch/abd_reap.c',

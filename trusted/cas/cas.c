@@ -76,6 +76,10 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
         explain(why, "hash_tags needs format level %d", LEVEL_0_6);
         return ERR_POLICY;
     }
+    if (c->policy->cluster.shards_by_key && f->level < LEVEL_0_8) {
+        explain(why, "group_hash_tags needs format level %d", LEVEL_0_8);
+        return ERR_POLICY;
+    }
     if (c->policy->cluster.requires_post_quantum && f->level < LEVEL_0_7) {
         explain(why, "require_post_quantum needs format level %d", LEVEL_0_7);
         return ERR_POLICY;

@@ -405,8 +405,7 @@ bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
 /* Whether `avocado grow` could put these limits in force. POLICY */
 RESULT cas_limits_check_growth(struct cas *c, const struct cluster *wanted, struct explain *why);
 /* Whether all members have the memory for so many groups. POLICY */
-RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, uint32_t workers,
-                              bool uses_hash_tags, struct explain *why);
+RESULT cas_limits_check_split(struct cas *c, const struct cluster *next, struct explain *why);
 /* Whether every node has the threads and the sessions for so many workers. POLICY */
 RESULT cas_limits_check_workers(struct cas *c, uint32_t workers, struct explain *why);
 /* GROW-4. POLICY: *why names the key. */

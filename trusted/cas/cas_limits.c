@@ -3,6 +3,7 @@
  * and the key exchange (CTL-20). */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/arithmetic.h"
 #include "common/hex.h"
 #include "os/json_field.h"
 #include "trusted/config/eviction_text.h"
@@ -253,10 +254,11 @@ RESULT cas_limits_check_workers(struct cas *c, uint32_t workers, struct explain 
     return OK;
 }
 
-RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, uint32_t workers,
-                              bool uses_hash_tags, struct explain *why)
+RESULT cas_limits_check_split(struct cas *c, const struct cluster *next, struct explain *why)
 {
-    const uint64_t need = sizes_enclave_for_groups(groups_n, workers);
+    const uint32_t groups_n = (uint32_t)greater(next->groups_n, next->split_into);
+    const uint32_t workers = (uint32_t)greater(next->shards, next->shards_into);
+    const uint64_t need = sizes_enclave_for_groups(cluster_parts(next, groups_n), workers);
     const bool adds_workers = workers > c->cluster.shards;
 
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
@@ -268,11 +270,12 @@ RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, uint32_t workers
                     c->cluster.members[i].node);
             return ERR_POLICY;
         }
-        if (uses_hash_tags && claim->old_clients != 0) { /* GROW-16 */
+        if (next->uses_hash_tags && claim->old_clients != 0) { /* GROW-16 */
             explain(why,
-                    "node %u serves %llu gateways or native clients of a release before 0.6, "
+                    "node %u serves %llu gateways or native clients of a release before %s, "
                     "which a split by hash tags would lock out; upgrade them first",
-                    c->cluster.members[i].node, (unsigned long long)claim->old_clients);
+                    c->cluster.members[i].node, (unsigned long long)claim->old_clients,
+                    next->shards_by_key ? "0.8" : "0.6");
             return ERR_POLICY;
         }
         if (has < need) {

@@ -275,8 +275,9 @@ static bool read_beginning(struct cas_turn *t, struct cluster *ret)
         cas_refuse(t, 409, "LEVEL", "eviction needs release 0.3; finish 'avocado upgrade' first");
         return false;
     }
-    if (ret->uses_hash_tags && t->c->cluster.level < LEVEL_0_6) {
-        cas_refuse(t, 409, "LEVEL", "hash tags need release 0.6; finish 'avocado upgrade' first");
+    if (ret->uses_hash_tags && t->c->cluster.level < cluster_hash_tags_level(ret)) {
+        cas_refuse(t, 409, "LEVEL", "hash tags need release %s; finish 'avocado upgrade' first",
+                   ret->shards_by_key ? "0.8" : "0.6");
         return false;
     }
     if (ret->groups_n == t->c->cluster.groups_n && ret->shards == t->c->cluster.shards) {

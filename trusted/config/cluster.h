@@ -71,6 +71,7 @@ struct cluster {
     uint32_t groups_first; /* before the first split, as older clients still see it; 0: no split */
     uint32_t split_into;   /* GROW-13: the number of groups after a split that is due; else 0 */
     bool uses_hash_tags;   /* GROW-14; from level 5 on */
+    bool shards_by_key;    /* GROW-25: the tags choose only the group; from level 7 on */
     bool requires_post_quantum; /* CTL-20; from level 6 on */
     struct cluster_group groups[GROUPS_MAX];
     struct cluster_return returning;
@@ -140,6 +141,21 @@ _Static_assert((int)SHARDS_MAX == (int)GROUPS_MAX, "one rule serves for both");
 static inline bool cluster_shards_fit(uint32_t first, uint32_t shards_n, uint32_t groups_n)
 {
     return cluster_split_fits(first, shards_n, groups_n);
+}
+
+/* How many parts the cluster would have with so many groups. */
+static inline uint32_t cluster_parts(const struct cluster *c, uint32_t groups_n)
+{
+    if (c->shards_by_key) {
+        return groups_n * c->shards;
+    }
+    return groups_n > c->shards ? groups_n : c->shards;
+}
+
+/* GROW-16: the level that clients need for the cluster's hash tags, or would need for new ones. */
+static inline uint32_t cluster_hash_tags_level(const struct cluster *c)
+{
+    return c->shards_by_key || (!c->uses_hash_tags && c->shards > 1) ? LEVEL_0_8 : LEVEL_0_6;
 }
 
 /* The shards as clients before release 0.8 read them in the configuration. A member needs no more

@@ -152,7 +152,9 @@ char *cluster_format(const struct cluster *c)
                           c->split_into) < 0;
     }
     failed |= !format_split_shards(f, c);
-    if (c->uses_hash_tags) {
+    if (c->shards_by_key) { /* Until they are refused, older clients must go on without tags. */
+        failed |= fprintf(f, "#@%d group_hash_tags: yes\n", LEVEL_0_8) < 0;
+    } else if (c->uses_hash_tags) {
         failed |= fprintf(f, "#@%d hash_tags: yes\n", LEVEL_0_6) < 0;
     }
     if (c->requires_post_quantum) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/arithmetic.h"
 #include "common/decimal.h"
 #include "trusted/config/cluster.h"
 #include "trusted/config/eviction_text.h"
@@ -23,7 +24,7 @@ struct raw {
     char *version, *cluster, *name, *epoch, *replication_factor, *shards;
     char *datagram_bytes, *value_max, *enclave_memory, *host_memory, *level, *data_since;
     char *return_successors, *return_sources, *return_groups, *split_groups, *split_into;
-    char *eviction, *hash_tags, *require_post_quantum;
+    char *eviction, *hash_tags, *group_hash_tags, *require_post_quantum;
     char *split_shards, *split_enclave_memory, *split_shards_into, *sharing_members,
         *sharing_threads;
     struct raw_member *members;
@@ -79,6 +80,7 @@ static const cyaml_schema_field_t cluster_fields[] = {
     TEXT(sharing_members, CYAML_FLAG_OPTIONAL, raw),
     TEXT(sharing_threads, CYAML_FLAG_OPTIONAL, raw),
     TEXT(hash_tags, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(group_hash_tags, CYAML_FLAG_OPTIONAL, raw),
     TEXT(require_post_quantum, CYAML_FLAG_OPTIONAL, raw),
     TEXT(eviction, CYAML_FLAG_OPTIONAL, raw),
     CYAML_FIELD_SEQUENCE("members", CYAML_FLAG_POINTER, struct raw, members, &member_schema, 0,
@@ -395,6 +397,24 @@ static enum err get_sharing(const struct schema *s, const struct raw *r, struct 
     return OK;
 }
 
+/* GROW-14, GROW-25 */
+static enum err get_hash_tags(const struct schema *s, const struct raw *r, struct cluster *c)
+{
+    TRY(get_flag(s, "hash_tags", r->hash_tags, &c->uses_hash_tags));
+    TRY(get_flag(s, "group_hash_tags", r->group_hash_tags, &c->shards_by_key));
+    if (c->shards_by_key &&
+        (c->uses_hash_tags || c->shards == 1 || c->shards_into != 0 ||
+         cluster_sharing_members(c) != 0 ||
+         cluster_parts(c, (uint32_t)greater(c->groups_n, c->split_into)) > PARTS_MAX)) {
+        return schema_refuse(
+            s, "group_hash_tags", r->group_hash_tags,
+            "no, unless there are several shards, at most 512 groups times shards, "
+            "and no hash_tags");
+    }
+    c->uses_hash_tags |= c->shards_by_key;
+    return OK;
+}
+
 static enum err get_return(const struct schema *s, const struct raw *r, struct cluster *c)
 {
     const uint64_t places = (UINT64_C(1) << c->members_n) - 1;
@@ -469,7 +489,7 @@ static enum err get_cluster(struct schema *s, const struct raw *r, struct cluste
     TRY(get_split_shards(s, r, &c));
     TRY(get_due_shards(s, r->split_shards_into, &c));
     TRY(get_sharing(s, r, &c));
-    TRY(get_flag(s, "hash_tags", r->hash_tags, &c.uses_hash_tags));
+    TRY(get_hash_tags(s, r, &c));
     TRY(get_flag(s, "require_post_quantum", r->require_post_quantum, &c.requires_post_quantum));
     TRY(get_return(s, r, &c));
     TRY(get_eviction(s, r->eviction, &c.eviction));

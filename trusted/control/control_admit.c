@@ -179,11 +179,12 @@ static bool check_client(struct control *c, struct stream *s, const struct contr
     }
     s->is_watcher = is_watcher(hello);
     /* GROW-16: it would look for keys in the wrong parts. */
-    if (!s->is_watcher && tls_level(s->tls) < LEVEL_0_6 && c->cluster.uses_hash_tags &&
-        cluster_is_divided(&c->cluster)) {
+    if (!s->is_watcher && tls_level(s->tls) < cluster_hash_tags_level(&c->cluster) &&
+        c->cluster.uses_hash_tags && cluster_is_divided(&c->cluster)) {
         control_refuse(c, s, ERR_POLICY,
                        "this cluster places keys by their hash tags; upgrade this program or its "
-                       "libavocado to release 0.6 or later");
+                       "libavocado to release %s or later",
+                       c->cluster.shards_by_key ? "0.8" : "0.6");
         return false;
     }
     /* GROW-24: no number of sessions would give it one for each part. */

@@ -124,7 +124,7 @@ uint32_t control_old_clients(const struct control *c)
         const struct stream *s = c->streams[i];
 
         n += s != NULL && s->phase == STREAM_LIVE && s->has_sessions && s->role == ROLE_CLIENT &&
-             tls_level(s->tls) < LEVEL_0_6;
+             tls_level(s->tls) < cluster_hash_tags_level(&c->cluster);
     }
     return n;
 }

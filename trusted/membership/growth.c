@@ -62,6 +62,12 @@ RESULT register_check_shards(const struct cluster *c, uint32_t shards_n, struct 
                      "'avocado upgrade' first");
         return ERR_POLICY;
     }
+    if (c->shards_by_key) {
+        explain(why,
+                "a cluster that got hash tags while it had several workers keeps their number; "
+                "add machines, or restore a backup into a cluster with more workers");
+        return ERR_POLICY;
+    }
     if (c->groups_n == 0) {
         explain(why, "a cluster has at least one group");
         return ERR_USAGE;
@@ -154,19 +160,23 @@ bool register_split_if_due(struct config_register *r)
     return true;
 }
 
-/* GROW-15 */
-static RESULT check_new_hash_tags(const struct cluster *c, struct explain *why)
+/* GROW-15. With several shards, only a split of the one group can turn them on (GROW-25). */
+static RESULT check_new_hash_tags(const struct cluster *c, bool splits_groups, struct explain *why)
 {
-    if (cluster_is_divided(c)) {
+    if (c->groups_n > 1) {
         explain(why, "hash tags cannot be turned on, because the keys are already divided among "
-                     "groups or workers; restore a backup into a cluster that was created with "
-                     "--hash-tags");
+                     "groups; restore a backup into a cluster that was created with --hash-tags");
         return ERR_POLICY;
     }
-    if (c->level < LEVEL_0_6) {
-        explain(
-            why,
-            "hash tags need release 0.6 or later on every node; finish 'avocado upgrade' first");
+    if (c->shards > 1 && !splits_groups) {
+        explain(why, "with several workers, hash tags matter only for groups; turn them on with "
+                     "'avocado grow --groups G --hash-tags' when you add machines");
+        return ERR_POLICY;
+    }
+    if (c->level < cluster_hash_tags_level(c)) {
+        explain(why,
+                "hash tags need release %s or later on every node; finish 'avocado upgrade' first",
+                c->shards > 1 ? "0.8" : "0.6");
         return ERR_POLICY;
     }
     return OK;
@@ -197,7 +207,7 @@ RESULT register_split_shards(struct config_register *r, uint32_t shards_n, bool 
 
     TRY(register_check_shards(&r->current, shards_n, why));
     if (wants_hash_tags && !r->current.uses_hash_tags) {
-        TRY(check_new_hash_tags(&r->current, why));
+        TRY(check_new_hash_tags(&r->current, false, why));
     }
     TRY(check_ready(r, "workers", why));
     next = register_configure(r);
@@ -212,6 +222,8 @@ RESULT register_split(struct config_register *r, uint32_t groups_n, bool wants_h
                       struct explain *why)
 {
     const struct cluster *c = &r->current;
+    const bool adds_tags = wants_hash_tags && !c->uses_hash_tags;
+    const bool shards_by_key = c->shards_by_key || (adds_tags && c->shards > 1);
 
     if (r->phase == REGISTER_EMPTY || c->level < LEVEL_0_3) {
         explain(why, "groups can be split once every node runs release 0.3 or later; finish "
@@ -219,7 +231,13 @@ RESULT register_split(struct config_register *r, uint32_t groups_n, bool wants_h
         return ERR_POLICY;
     }
     TRY(check_groups(c, groups_n, why));
-    TRY(wants_hash_tags && !c->uses_hash_tags ? check_new_hash_tags(c, why) : OK);
+    TRY(adds_tags ? check_new_hash_tags(c, true, why) : OK);
+    if (shards_by_key && groups_n * c->shards > PARTS_MAX) {
+        explain(why,
+                "with hash tags, a cluster of %u workers can have at most %u groups; choose fewer",
+                c->shards, PARTS_MAX / c->shards);
+        return ERR_USAGE;
+    }
     TRY(check_ready(r, "groups", why));
     if (cluster_may_stage(c)) { /* GROW-13 */
         struct cluster *next = register_configure(r);
@@ -230,6 +248,7 @@ RESULT register_split(struct config_register *r, uint32_t groups_n, bool wants_h
             next->shards_first = 1; /* GROW-24 */
         }
         next->uses_hash_tags |= wants_hash_tags;
+        next->shards_by_key = shards_by_key;
         forget_reports_of_voters(r);
     } else {
         divide(r, groups_n);

@@ -42,7 +42,8 @@ uint64_t sizes_host_for_values(uint32_t value_max, uint32_t workers)
 RESULT sizes_check(const struct cluster *now, const struct cluster *wanted, struct explain *why)
 {
     const uint32_t workers = wanted->shards;
-    const uint64_t for_groups = sizes_enclave_for_groups(wanted->groups_n, workers);
+    const uint64_t for_groups =
+        sizes_enclave_for_groups(cluster_parts(wanted, wanted->groups_n), workers);
     const uint64_t enclave = sizes_enclave_for_values(wanted->value_max, workers);
     const uint64_t host = sizes_host_for_values(wanted->value_max, workers);
 

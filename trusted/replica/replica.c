@@ -411,6 +411,7 @@ static void take_members(struct replica *r, const struct replica_config *c)
     replica_shards_follow(r, m, &r->members);
     memcpy(r->rule.cluster_id, c->cluster_id, sizeof(r->rule.cluster_id));
     r->rule.uses_hash_tags = m->uses_hash_tags;
+    r->rule.shards_by_key = m->shards_by_key;
     replica_find_groups(r);
 }
 

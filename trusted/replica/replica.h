@@ -36,6 +36,7 @@ struct replica_members {
     uint32_t groups_n;                  /* 1 to GROUPS_MAX */
     uint32_t groups_first;              /* as in struct cluster */
     bool uses_hash_tags;                /* GROW-14 */
+    bool shards_by_key;                 /* GROW-25 */
     bool is_split_due;                  /* GROW-13 */
     uint32_t shards_n;                  /* of the cluster; 0: as in struct replica_config */
     bool has_split_shards;              /* Their number has grown since the bootstrap (GROW-19). */

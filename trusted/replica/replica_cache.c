@@ -13,10 +13,10 @@ static bool may_cache(const struct replica_group *g)
 /* The last record of a key counts, and its slot gives its part, which may have been split. */
 static void cache_entry(struct replica *r, const struct copy_entry *e)
 {
-    const uint32_t slot = slot_of(&r->rule, e->key);
-    struct replica_group *g = r->groups[slot_run(slot, r->members.groups_n)];
+    const struct key_place place = replica_place_of(r, e->key);
+    struct replica_group *g = r->groups[place.group];
 
-    if (may_cache(g) && slot_run(slot, r->shards_n) == r->shard && e->key.n - 1 < KEY_MAX &&
+    if (may_cache(g) && place.shard == r->shard && e->key.n - 1 < KEY_MAX &&
         value_is_legal(FORM_OF(e), e->value, r->value_max)) {
         copy_cache_put(&g->cache, g->store, r->copy_secret, e);
     }

@@ -69,10 +69,9 @@ static bool batch_is_of(const struct replica *r, const struct client_request *m)
         return true; /* The ABD machine refuses a malformed list. */
     }
     while (batch_list_next(&list, &i)) {
-        const uint32_t slot = slot_of(&r->rule, i.key);
+        const struct key_place place = replica_place_of(r, i.key);
 
-        if (slot_run(slot, r->members.groups_n) != m->group ||
-            slot_run(slot, r->shards_n) != r->shard) {
+        if (place.group != m->group || place.shard != r->shard) {
             return false;
         }
     }
@@ -83,7 +82,7 @@ static bool batch_is_of(const struct replica *r, const struct client_request *m)
  * several groups. */
 static bool find_group(const struct replica *r, const struct client_request *m, uint32_t *ret)
 {
-    uint32_t slot;
+    struct key_place place;
 
     *ret = m->group;
     if (!replica_checks_slots(r)) {
@@ -92,9 +91,9 @@ static bool find_group(const struct replica *r, const struct client_request *m, 
     if (m->key.n == 0) {
         return m->group >= r->first_group && m->group < r->groups_end && batch_is_of(r, m);
     }
-    slot = slot_of(&r->rule, m->key);
-    *ret = slot_run(slot, r->members.groups_n);
-    return slot_run(slot, r->shards_n) == r->shard;
+    place = replica_place_of(r, m->key);
+    *ret = place.group;
+    return place.shard == r->shard;
 }
 
 static bool is_read(const struct client_request *m)
@@ -173,6 +172,7 @@ static ALWAYS_INLINE void coordinate(struct replica_group *g, const struct rpc_e
     struct replica *r = g->replica;
     struct abd_in in = {.kind = ABD_IN_REQUEST,
                         .request = m,
+                        .listing = r->jobs.listing,
                         .account = replica_member_of(e->user),
                         .session = e->session,
                         .connection = replica_connection_of(e)};
@@ -313,7 +313,8 @@ static ALWAYS_INLINE void serve(struct replica_group *g, const struct rpc_event 
         replica_respond(r, e->request, &(struct client_response){.status = ERR_HOST_MEMORY});
     } else if (m->is_patch) {
         coordinate_patch(g, e, m);
-    } else {
+    } else if (m->op != CLIENT_SCAN ||
+               !replica_span_scan_begin(g, e, m->value, m->timeout_ms, m->needs_flush)) {
         coordinate(g, e, m, e->body.n);
     }
 }

@@ -318,7 +318,8 @@ void replica_disk_add_child(struct replica_group *g)
 
 void replica_disk_put_groups(struct replica *r)
 {
-    const uint8_t record[] = {DISK_GROUPS, (uint8_t)r->members.groups_n, DISK_HASH_TAGS};
+    const uint8_t record[] = {DISK_GROUPS, (uint8_t)r->members.groups_n,
+                              r->rule.shards_by_key ? DISK_GROUP_HASH_TAGS : DISK_HASH_TAGS};
     const size_t n = sizeof(record) - !r->rule.uses_hash_tags;
 
     if (r->members.groups_first != 0) {

@@ -191,6 +191,17 @@ void replica_hold_for_keys(struct replica_group *g, const struct bytes *keys, ui
     hold_for_reads(g->replica, d);
 }
 
+void replica_hold_for_range(struct replica_group *g, bool needs_flush)
+{
+    const struct replica_flush *f = &g->replica->disk->flush;
+
+    if (needs_flush) {
+        replica_flush_require(g, (struct bytes){0});
+    }
+    hold_for(g->replica, (struct dependency){.on_next = f->next->has_required,
+                                             .on_running = f->running->has_required});
+}
+
 /* Whether the question reads one key, or belongs to a plain write of one (DUR-20). */
 static bool concerns_one_key(const struct peer_ask *ask)
 {

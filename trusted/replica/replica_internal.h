@@ -21,9 +21,9 @@
 
 #include "common/plant.h"
 #include "trusted/copy/copy.h"
+#include "trusted/replica/clocks/replica_clocks.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_channels.h"
-#include "trusted/replica/replica_clocks.h"
 #include "trusted/replica/replica_fence.h"
 #include "trusted/replica/replica_jobs.h"
 #include "trusted/replica/replica_relay.h"
@@ -298,6 +298,11 @@ static inline bool replica_checks_slots(const struct replica *r)
            (r->members.has_split_shards && !planted(r->plants, REPLICA_PLANT_SHARDS_UNCHECKED));
 }
 
+static inline struct key_place replica_place_of(const struct replica *r, struct bytes key)
+{
+    return slot_place_of(&r->rule, key, r->shards_n, r->members.groups_n);
+}
+
 static inline bool replica_holds_keys(const struct replica *r)
 {
     return r->waiters.holders->n != 0;
@@ -367,7 +372,8 @@ void replica_absence_hear(struct replica *r, const struct rpc_event *e);
 struct replica_asker {
     struct rpc_request request;
     uint64_t user;
-    struct writer *bundle; /* where the answer goes; NULL: to the request */
+    const struct rpc_event *event; /* of a question that came alone */
+    struct writer *bundle;         /* where the answer goes; NULL: to the request */
 };
 
 void replica_on_member_request(struct replica *r, const struct rpc_event *e);

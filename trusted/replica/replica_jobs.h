@@ -36,7 +36,8 @@ struct replica_jobs {
     struct task_list flushing; /* They wait for a flush (JOB-5). */
     uint64_t flush_due_ns;     /* From then on, that flush is wanted for their sake alone. */
     uint64_t flushes_seen;
-    size_t read_bytes; /* of the reads that this shard leads */
+    size_t read_bytes;                  /* of the reads and scans that this shard leads */
+    const struct node_listing *listing; /* It was gathered for the request under way (SCAN-13). */
 };
 
 void replica_jobs_init(struct replica *r);
@@ -80,5 +81,14 @@ void replica_span_read_checked(struct replica *r, const struct replica_errand *e
 void replica_span_read_continue(struct replica *r, struct shard_job *job);
 /* replica_read_branch.c */
 void replica_span_read_run_task(struct replica *r, struct shard_task *t);
+
+/* ---- replica_scan_span.c: scans across shards (SCAN-13) ---- */
+
+/* `body` is that of a SCAN or a RANGE, and lies within the event. Returns true if its listing is
+ * being gathered. Otherwise the caller passes the request on to the machine. */
+bool replica_span_scan_begin(struct replica_group *g, const struct rpc_event *e, struct bytes body,
+                             uint32_t timeout_ms, bool needs_flush);
+void replica_span_scan_run_task(struct replica *r, struct shard_task *t);
+void replica_span_scan_continue(struct replica *r, struct shard_job *job);
 
 #endif

@@ -22,10 +22,10 @@ static NOINLINE RESULT find_groups(const struct replica_group *named)
     struct replica *r = named->replica;
 
     for (uint32_t i = 0; i < r->look_ask.n; i++) {
-        const uint32_t slot = slot_of(&r->rule, r->look_ask.keys[i]);
-        struct replica_group *g = r->groups[slot_run(slot, r->members.groups_n)];
+        const struct key_place place = replica_place_of(r, r->look_ask.keys[i]);
+        struct replica_group *g = r->groups[place.group];
 
-        if (slot_run(slot, r->shards_n) != r->shard || (g != named && !r->look_ask.spans_groups)) {
+        if (place.shard != r->shard || (g != named && !r->look_ask.spans_groups)) {
             return ERR_USAGE;
         }
         if (g == NULL || replica_holds_back(g) ||

@@ -244,9 +244,10 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
         replica_flush_barrier(r); /* STG-18 */
     }
     replica_shards_follow(r, next, &local);
-    if (r->shards_n == 1 && r->members.groups_n == 1 &&
+    if ((r->shards_n == 1 || m->shards_by_key) && r->members.groups_n == 1 &&
         !planted(r->plants, REPLICA_PLANT_SPLIT_KEEPS_SLOTS)) { /* GROW-15 */
         r->rule.uses_hash_tags = m->uses_hash_tags;
+        r->rule.shards_by_key = m->shards_by_key;
     }
     if (m->groups_n > r->members.groups_n || r->shards.n > shards_before) {
         replica_split(r, m);

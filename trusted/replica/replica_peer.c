@@ -82,6 +82,12 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
         return;
     }
     if (peer_ask_is_batch(m->kind)) {
+        if (m->kind == PEER_RANGE &&
+            replica_span_scan_begin(g, to->event, m->value, CLIENT_TIMEOUT_MS_MAX,
+                                    m->needs_flush)) {
+            return;
+        }
+        in.listing = r->jobs.listing;
         asker = replica_asker_of(to->request);
         in.asker = &asker;
     }
@@ -185,7 +191,7 @@ static NOINLINE void on_bundle(struct replica *r, const struct rpc_event *e)
 /* What a member asks begins with the number of the group, or with a mark. */
 void replica_on_member_request(struct replica *r, const struct rpc_event *e)
 {
-    const struct replica_asker to = {.request = e->request, .user = e->user};
+    const struct replica_asker to = {.request = e->request, .user = e->user, .event = e};
     struct peer_ask m;
 
     if (bundle_is(e->body)) {

@@ -113,10 +113,9 @@ static bool are_keys_of_group(const struct replica_group *g, const struct read_r
     struct reader keys = {.rest = request->keys};
 
     while (replica_checks_slots(r) && keys.rest.n > 0) {
-        const uint32_t slot = slot_of(&r->rule, read_key_next(&keys));
+        const struct key_place place = replica_place_of(r, read_key_next(&keys));
 
-        if (slot_run(slot, r->shards_n) != r->shard ||
-            slot_run(slot, r->members.groups_n) != g->number) {
+        if (place.shard != r->shard || place.group != g->number) {
             return false;
         }
     }

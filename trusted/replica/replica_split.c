@@ -12,8 +12,9 @@ struct partitioning replica_partitioning(const struct replica *r)
 
 struct slot_range replica_slots(const struct replica *r, uint32_t group)
 {
-    return (struct slot_range){r->rule, slot_first(group, r->members.groups_n),
-                               slot_first(group + 1, r->members.groups_n)};
+    return (struct slot_range){.rule = r->rule,
+                               .first = slot_first(group, r->members.groups_n),
+                               .end = slot_first(group + 1, r->members.groups_n)};
 }
 
 void replica_configure_markers(struct replica *r)
@@ -27,6 +28,11 @@ void replica_configure_markers(struct replica *r)
 
 void replica_find_groups(struct replica *r)
 {
+    if (r->rule.shards_by_key) {
+        r->first_group = 0;
+        r->groups_end = r->members.groups_n;
+        return;
+    }
     r->first_group = slot_run(slot_first(r->shard, r->shards_n), r->members.groups_n);
     r->groups_end = slot_run(slot_first(r->shard + 1, r->shards_n) - 1, r->members.groups_n) + 1;
 }

@@ -63,7 +63,8 @@ static void look_at_range(struct search *s, struct bytes body, bool is_of_peer)
 {
     struct scan_ask ask;
 
-    if (scan_ask_decode(body, is_of_peer, &ask) == OK) {
+    /* In a scan across shards each task waits by itself. */
+    if (scan_ask_decode(body, is_of_peer, &ask) == OK && !ask.spans_shards) {
         s->found = store_range_holder(s->group->store, ask.low, ask.high);
     }
 }
@@ -271,6 +272,16 @@ bool replica_task_must_wait(const struct replica_group *g, struct shard_task *t,
     return wait_for(g->replica, &(struct rpc_event){0}, &s, wait_ms);
 }
 
+bool replica_task_must_wait_for_range(const struct replica_group *g, struct shard_task *t,
+                                      const struct scan_ask *ask, uint32_t wait_ms)
+{
+    struct search s = begin_search(g->replica, g);
+
+    s.task = t;
+    s.found = store_range_holder(g->store, ask->low, ask->high);
+    return wait_for(g->replica, &(struct rpc_event){0}, &s, wait_ms);
+}
+
 bool replica_task_waits_for(const struct replica_group *g, struct shard_task *t, uint64_t holder,
                             uint32_t wait_ms)
 {
@@ -293,23 +304,26 @@ static void free_waiter(struct replica *r, struct replica_waiter *w)
 }
 
 /* A session between members ends with its configuration, and so do its questions. */
+void replica_on_request_again(struct replica *r, struct rpc_event *e)
+{
+    if (!rpc_request_waits(r->rpc, e->request)) {
+        return;
+    }
+    if (replica_session_rules(r, e->session)->rules_n != 0) {
+        e->user |= REPLICA_HAS_RULES; /* It may have got them meanwhile. */
+    }
+    replica_on_request(r, e);
+}
+
 static void run(struct replica *r, struct replica_waiter *w)
 {
     w->waits_again = false;
-    if (w->task != NULL) {
-        r->waiters.running = w;
-        replica_run_task(r, w->task);
-        r->waiters.running = NULL;
-        return;
-    }
-    if (!rpc_request_waits(r->rpc, w->event.request)) {
-        return;
-    }
-    if (replica_session_rules(r, w->event.session)->rules_n != 0) {
-        w->event.user |= REPLICA_HAS_RULES; /* It may have got them meanwhile. */
-    }
     r->waiters.running = w;
-    replica_on_request(r, &w->event);
+    if (w->task != NULL) {
+        replica_run_task(r, w->task);
+    } else {
+        replica_on_request_again(r, &w->event);
+    }
     r->waiters.running = NULL;
 }
 

@@ -14,6 +14,7 @@
 struct replica;
 struct replica_group;
 struct replica_waiter;
+struct scan_ask;
 struct shard_task;
 
 struct replica_waiters {
@@ -31,12 +32,16 @@ struct replica_waiters {
 bool replica_client_must_wait(const struct replica_group *g, const struct rpc_event *e,
                               const struct client_request *m);
 bool replica_member_must_wait(struct replica *r, const struct rpc_event *e);
-/* The same for a task that reads these keys, and for one that has to outwait this stage. The task
- * is run again later. */
+/* The same for a task that reads these keys or this range, and for one that has to outwait this
+ * stage. The task is run again later. */
 bool replica_task_must_wait(const struct replica_group *g, struct shard_task *t,
                             const struct bytes *keys, uint32_t n, uint32_t wait_ms);
+bool replica_task_must_wait_for_range(const struct replica_group *g, struct shard_task *t,
+                                      const struct scan_ask *ask, uint32_t wait_ms);
 bool replica_task_waits_for(const struct replica_group *g, struct shard_task *t, uint64_t holder,
                             uint32_t wait_ms);
+/* Admits a request anew that was put aside, unless its session has ended meanwhile. */
+void replica_on_request_again(struct replica *r, struct rpc_event *e);
 void replica_waiters_reset(struct replica *r);
 /* Executes those whose commits have ended, and those that have waited for too long. */
 void replica_waiters_run(struct replica *r);

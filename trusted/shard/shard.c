@@ -5,8 +5,8 @@
 #include "common/copy_in.h"
 #include "trusted/crypto/entropy.h"
 #include "trusted/mem/heap_pieces.h"
+#include "trusted/replica/clocks/replica_clocks.h"
 #include "trusted/replica/replica_access.h"
-#include "trusted/replica/replica_clocks.h"
 #include "trusted/shard/shard_internal.h"
 #include "trusted/wire/rpc_wire.h"
 

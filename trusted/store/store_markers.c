@@ -90,7 +90,8 @@ static struct bytes key_beside(const struct store *s, unsigned spaces, struct by
 
     do {
         key = owned_key(spaces, owner, id, ++number, to);
-    } while (!p->rule.uses_hash_tags && partitioning_part_of(p, key) != part);
+    } while ((!p->rule.uses_hash_tags || p->rule.shards_by_key) &&
+             partitioning_part_of(p, key) != part);
     return key;
 }
 

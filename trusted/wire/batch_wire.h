@@ -30,6 +30,8 @@
  * state and tag in its items, among which are the tombstones (TXN-9). A SCAN with PASSES ends with
  * own u64 | met_key u64, and is answered like any other (TXN-29).
  *
+ * From LEVEL_0_8 on, keys_max of a SCAN or RANGE may have the bit SCAN_ALL_SHARDS (SCAN-13).
+ *
  * A PAGE with KINDS has kind u8 before each item (KND-4).
  *
  * low, high and next are bounds: len u16 | bytes, 0 to BOUND_MAX.
@@ -138,9 +140,13 @@ enum scan_flags {
     SCAN_PASSES = 1 << 7, /* from LEVEL_0_4 on, without VERSIONS: it may pass intents (TXN-29) */
 };
 
+enum { SCAN_ALL_SHARDS = 1 << 15 };
+/* The answer to a scan across shards that has to be sent to each shard instead. */
+#define SCAN_BY_SHARD ERR_CONFLICT
+
 /* SCAN and RANGE: a piece of [low, high) in bytewise order. An empty high is above all keys. */
 struct scan_ask {
-    bool down, values, ttls, versions, records, intents, spaces, passes;
+    bool down, values, ttls, versions, records, intents, spaces, passes, spans_shards;
     uint16_t keys_max;  /* 1..BATCH_KEYS_MAX */
     uint32_t bytes_max; /* of keys and values; one key is answered whatever its size */
     struct bytes low, high;
@@ -158,6 +164,20 @@ enum { SCAN_ASK_MAX = 1 + 2 + 4 + 2 * (2 + BOUND_MAX) + 16, RANGE_ASK_MAX = SCAN
 RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret);
 /* SCAN_ASK_MAX or RANGE_ASK_MAX bytes of room; returns the length. */
 size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to);
+
+/* How many of the next `wanted` keys one of `parts_n` equal parts should be asked for. Keys are
+ * hashed to parts. Three standard deviations are added to the mean, so that few scans need a second
+ * round, and one key, which a merge reads ahead. */
+static inline uint64_t scan_share(uint64_t wanted, uint32_t parts_n)
+{
+    const uint64_t mean = wanted / parts_n + 1;
+    uint64_t margin = 1;
+
+    while (margin * margin < 9 * mean) {
+        margin++;
+    }
+    return mean + margin + 1;
+}
 
 enum page_flags {
     PAGE_MORE = 1 << 0,   /* the page ends before the range does: at `next` */

@@ -72,11 +72,48 @@ struct commit_item {
 enum {
     COMMIT_KEY_SLOT_AT = sizeof(COMMIT_KEY_PREFIX) - 1,
     COMMIT_SLOT_ALL = 's' | '.' << 8, /* in place of the slot, if the part has all slots */
+    /* GROW-25: with this bit there are two slots of six bits each, the shard's above the group's.
+     * They count in steps, of which every shard and every group has at least one. */
+    COMMIT_SLOT_PAIR = 1 << 15,
+    COMMIT_SLOT_STEPS = 64,
+    COMMIT_SLOT_STEP = SLOTS_N / COMMIT_SLOT_STEPS,
 };
+
+_Static_assert((int)GROUPS_MAX <= (int)COMMIT_SLOT_STEPS &&
+                   (int)SHARDS_MAX <= (int)COMMIT_SLOT_STEPS,
+               "every run of slots has a step");
 
 static inline uint32_t commit_slot_of(const struct slot_range *part)
 {
-    return part->end - part->first == SLOTS_N ? COMMIT_SLOT_ALL : part->first;
+    const uint32_t shard_step = (part->shard_first + COMMIT_SLOT_STEP - 1) / COMMIT_SLOT_STEP;
+    const uint32_t group_step = (part->first + COMMIT_SLOT_STEP - 1) / COMMIT_SLOT_STEP;
+
+    if (part->shard_end == 0) {
+        return slot_range_is_all(part) ? COMMIT_SLOT_ALL : part->first;
+    }
+    if (part->end - part->first ==
+        SLOTS_N) { /* One group keeps the keys that it had without tags. */
+        return part->shard_first;
+    }
+    return COMMIT_SLOT_PAIR | shard_step * COMMIT_SLOT_STEPS | group_step;
+}
+
+static inline bool commit_slot_is_pair(uint32_t slot)
+{
+    return slot - COMMIT_SLOT_PAIR < COMMIT_SLOT_STEPS * COMMIT_SLOT_STEPS;
+}
+
+static inline uint32_t commit_slot_for_group(uint32_t slot)
+{
+    return commit_slot_is_pair(slot) ? slot % COMMIT_SLOT_STEPS * COMMIT_SLOT_STEP : slot;
+}
+
+static inline uint32_t commit_slot_for_shard(uint32_t slot)
+{
+    if (!commit_slot_is_pair(slot)) {
+        return slot;
+    }
+    return slot / COMMIT_SLOT_STEPS % COMMIT_SLOT_STEPS * COMMIT_SLOT_STEP;
 }
 
 static inline struct bytes commit_key_write(uint32_t slot, uint8_t to[static TXN_RECORD_KEY_LEN])
@@ -102,7 +139,8 @@ static inline bool is_commit_key(struct bytes key)
 {
     return key.n == TXN_RECORD_KEY_LEN &&
            memcmp(key.p, COMMIT_KEY_PREFIX, COMMIT_KEY_SLOT_AT) == 0 &&
-           (commit_key_slot(key) < SLOTS_N || commit_key_slot(key) == COMMIT_SLOT_ALL);
+           (commit_key_slot(key) < SLOTS_N || commit_key_slot(key) == COMMIT_SLOT_ALL ||
+            commit_slot_is_pair(commit_key_slot(key)));
 }
 
 static inline bool commit_item_has(const struct commit_item *m, unsigned flags)

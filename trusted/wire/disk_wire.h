@@ -25,7 +25,8 @@ enum disk_record {
     DISK_DATE = 12,
 };
 
-/* From level 5 on, this byte ends a DISK_GROUPS if hash tags decide the slots (GROW-14). */
-enum { DISK_HASH_TAGS = 1 };
+/* From level 5 on, this byte ends a DISK_GROUPS if hash tags decide the slots (GROW-14). The
+ * second value is of level 7, and says that they decide only the group (GROW-25). */
+enum { DISK_HASH_TAGS = 1, DISK_GROUP_HASH_TAGS = 2 };
 
 #endif

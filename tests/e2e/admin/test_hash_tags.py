@@ -41,7 +41,14 @@ class HashTags(Case):
         return counted(c, "commits_in_one_tag") - before >= QUEUES
 
     def test_the_first_split_turns_them_on_with_the_data_in_place(self):
-        with Cluster("--durable", restart=True) as c:
+        self.split_under_load()
+
+    def test_they_can_be_turned_on_with_several_workers(self):
+        """GROW-25"""
+        self.split_under_load("--workers", 4)
+
+    def split_under_load(self, *options):
+        with Cluster("--durable", *options, restart=True) as c:
             with Gateway(c) as gateway, ThreadPoolExecutor() as pool:
                 redis, stop = gateway.connect(), threading.Event()
                 self.assertEqual([add_job(redis, queue) for queue in range(QUEUES)], [[1, 1]] * QUEUES)
@@ -76,10 +83,27 @@ class HashTags(Case):
     def test_a_divided_cluster_says_how_to_get_them(self):
         with Cluster("--workers", 2) as c:
             self.assertNotIn(b"hash tags", self.expect(c.avocado("status"), OK).stdout)
-            self.expect(grow(c, "--groups", 4, "--hash-tags"), REFUSED, "restore a backup")
             self.expect(run("avocado", "up", "--dir", c.dir, "--hash-tags"), USAGE, "restore a backup")
-            self.expect(grow(c, "--groups", 4), OK, "divided already")
+            self.expect(grow(c, "--workers", 4, "--hash-tags"), USAGE, "add --groups")
+            self.expect(grow(c, "--groups", 4), OK, "--hash-tags is recommended")
+            self.expect(grow(c, "--groups", 8, "--hash-tags"), REFUSED, "restore a backup")
             self.expect(c.avocado("status"), OK, "hash tags are ignored", "--hash-tags")
+
+    def test_a_tag_fills_all_workers_that_were_there_before_it(self):
+        """GROW-25"""
+        with Cluster("--workers", 4, "--host-memory", "64M", restart=True) as c:
+            self.expect(grow(c, "--workers", 8, "--groups", 4, "--hash-tags"), OK, "can no longer change")
+            self.expect(grow(c, "--workers", 16), REFUSED, "keeps their number")
+            with Gateway(c) as gateway, gateway.connect() as redis, gateway.connect() as worker:
+                keys = [f"{{large}}:{i}" for i in range(700)]  # 40 MiB; one worker has 8.
+                self.assertEqual([redis("SET", key, "x" * 60000) for key in keys], ["OK"] * len(keys))
+                self.eventually("commits are staged", lambda: self.is_staged(c, redis))
+                self.assertEqual(sorted(redis("KEYS", "{large}*")), sorted(key.encode() for key in keys))
+                self.assertEqual(redis("DBSIZE"), len(redis("KEYS", "*")))
+                with ThreadPoolExecutor() as pool:
+                    popped = pool.submit(worker, "BLPOP", "{large}:queue", 0)
+                    self.assertEqual(redis("LPUSH", "{large}:queue", "job"), 1)
+                    self.assertEqual(popped.result(), [b"{large}:queue", b"job"])
 
     def test_a_tag_that_outgrows_its_node_is_refused_and_named(self):
         with Cluster("--workers", 2, "--groups", 4, "--hash-tags", "--host-memory", "8M") as c, Gateway(c) as gateway:

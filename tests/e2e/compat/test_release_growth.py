@@ -89,6 +89,26 @@ class Workers(ReleaseCase):
             self.expect(c.avocado("import", table, programs=OLD), OK)
             self.expect(c.avocado("check", table, programs=OLD), OK)
 
+    @since("0.6")
+    def test_hash_tags_beside_workers_wait_for_older_clients_and_then_refuse_them(self):
+        """GROW-16, GROW-25"""
+        with OldCluster("--workers", 2, "--groups", 1) as c:
+            def split(*more):
+                return run("avocado", "grow", "--dir", c.dir, "--groups", 4, "--hash-tags", *more, timeout=3 * HANG_S)
+
+            self.expect(c.avocado("import", "-", stdin=TAGGED_ROWS, programs=OLD), OK)
+            self.expect(c.upgrade("--to", NEW), OK)
+            with Load(c, OLD, "--workload", "mix", "--rate", 100, "--timeout", 30):
+                self.await_load(c)
+                self.eventually("the CAS knows of it", lambda: b"connected: 0" not in split("--dry-run").stdout)
+                self.expect(split(), REFUSED, "before 0.8", "upgrade them first")
+            self.eventually("it has gone", lambda: b"connected: 0" in split("--dry-run").stdout)
+            self.expect(split(), OK)
+            self.expect(c.avocado("check", "-", stdin=TAGGED_ROWS), OK)
+            refused = c.avocado("get", "row/{007}/name", programs=OLD)
+            self.assertNotEqual(refused.returncode, OK)
+            self.assertIn(b"release 0.8", refused.stderr)
+
     @since("0.3")
     def test_groups_that_do_not_divide_the_workers(self):
         """GROW-24"""

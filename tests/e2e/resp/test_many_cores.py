@@ -3,7 +3,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Case, Cluster
+from cluster import OK, Case, Cluster, total
 from gateway import Error, Gateway
 
 CLIENTS, ROUNDS = 6, 8
@@ -45,3 +45,35 @@ class Durable(Load):
 class SplitMode(Load):
     def test_steps_across_workers(self):
         self.check("--io", "ring")
+
+
+class Scans(Case):
+    """SCAN-13"""
+
+    def scan_all(self, redis, count):
+        cursor, keys = b"0", []
+        while True:
+            cursor, page = redis("SCAN", cursor, "COUNT", count)
+            keys += page
+            if cursor == b"0":
+                return keys
+
+    def test_one_worker_of_each_node_gathers_a_page(self):
+        def scans():
+            return sum(total(row["report"], "scans") for row in c.status()[1]["nodes"])
+
+        keys = [b"key%05d" % i for i in range(3000)]
+        with Cluster("--workers", 8) as c, Gateway(c) as gateway, gateway.connect() as redis:
+            self.assertEqual(redis("MSET", *(word for key in keys for word in (key, 1))), "OK")
+            self.assertEqual(self.scan_all(redis, 1000), keys)
+            before = scans()
+            self.assertEqual(self.scan_all(redis, 10), keys)
+            self.assertLess(scans() - before, 2 * len(keys) // 10, "asking each worker would take eight for a page")
+
+            # These keys need their own workers: to expire, or because a listing has no room for the value.
+            self.assertEqual(redis.pipeline(*(f"PEXPIRE {key.decode()} 1" for key in keys[::7])), [1] * len(keys[::7]))
+            self.eventually("they have expired", lambda: redis("EXISTS", keys[-4]) == 0)
+            self.assertEqual(self.scan_all(redis, 10), [key for i, key in enumerate(keys) if i % 7 != 0])
+            self.assertEqual(redis("MSET", "large1", "x" * 200000, "large2", "y"), "OK")
+            rows = self.expect(c.avocado("scan", "--prefix", "large", "--values"), OK).stdout
+            self.assertEqual(rows.split(), [b"large1", b"x" * 200000, b"large2", b"y"])

@@ -102,6 +102,7 @@ struct abd_batch {
     uint64_t own, met_key;
     bool down, values, ttls, versions, records, intents, spaces, more;
     bool knows_kinds;
+    bool spans_shards;     /* SCAN-13: its keys lie in other shards too, so it can only compare. */
     bool ends_in_spaces;   /* The range that was asked has no key beyond the spaces. */
     bool is_of_access_log; /* The range that was asked lies within it (LOG-2). */
     uint8_t owner_min;     /* as in the request */
@@ -191,6 +192,13 @@ void abd_batch_finish(struct abd *a, struct abd_batch *b, struct abd_out *out);
 /* Fails a read with the status of this item. */
 void abd_batch_fail_at(struct abd *a, struct abd_batch *b, uint32_t item, struct abd_out *out);
 
+/* ---- abd_listing.c ---- */
+
+struct listed_key;
+/* A new item at the end, with this replica's vote as another shard has listed it. */
+RESULT abd_batch_add_listed(struct abd *a, struct abd_batch *b, const struct listed_key *k,
+                            struct abd_out *out);
+
 /* ---- abd_batch_lease.c ---- */
 
 /* EXP-4: keys whose lease may be over, or whose time is asked for, are read again one by one.
@@ -261,7 +269,8 @@ RESULT abd_scan_range(struct abd *a, struct abd_batch *b, struct abd_out *out);
 /* The page ends before this item. */
 void abd_scan_cut_before(struct abd_batch *b, uint32_t item);
 
-RESULT abd_scan_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out);
+RESULT abd_scan_start(struct abd *a, struct abd_batch *b, const struct abd_in *in,
+                      struct abd_out *out);
 /* False: no vote. */
 bool abd_scan_answer(struct abd *a, struct abd_batch *b, uint8_t bit, const struct peer_answer *m,
                      struct abd_out *out);

@@ -57,8 +57,8 @@ static bool choose_due(const struct abd *a, struct abd_batch *b)
 
 bool abd_batch_check_leases(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    if (!b->has_reaped && a->config.level >= LEVEL_0_3 && (a->quorum.voters & a->self_bit) != 0 &&
-        choose_due(a, b)) {
+    if (!b->has_reaped && !b->spans_shards && a->config.level >= LEVEL_0_3 &&
+        (a->quorum.voters & a->self_bit) != 0 && choose_due(a, b)) {
         abd_reap(a, b, out);
         return true;
     }
@@ -67,6 +67,10 @@ bool abd_batch_check_leases(struct abd *a, struct abd_batch *b, struct abd_out *
         struct abd_op *op;
 
         if (!needs_check(a, b, m)) {
+            continue;
+        }
+        if (b->spans_shards) { /* Only the key's own shard can check it. */
+            m->status = SCAN_BY_SHARD;
             continue;
         }
         if (b->phase != BATCH_CHECKING) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
 #include "common/siphash.h"
+#include "trusted/abd/abd_listing.h"
 #include "trusted/abd/batch/abd_batch.h"
 
 /* The answering side of batches. Nothing is kept between two questions. */
@@ -32,7 +33,8 @@ struct survey {
     bool due;  /* a stopwatch has run out, which the asker must be told (EXP-4) */
     uint16_t last_n;
     uint8_t last[KEY_MAX];
-    struct abd_buffer value; /* one at a time, to be hashed */
+    struct abd_buffer value;            /* one at a time, to be hashed */
+    const struct node_listing *listing; /* SCAN-13: it is read in place of the store. */
 };
 
 /* SYNC-2: the hash of the value that the walk stands at. */
@@ -55,6 +57,50 @@ static RESULT print_value(struct abd *a, const struct scan_ask *ask, struct stor
     return OK;
 }
 
+/* Sets survey->more if the limits leave no room for an item of `len` bytes. */
+static bool is_full(const struct scan_ask *ask, size_t len, struct survey *survey)
+{
+    survey->more =
+        survey->n == ask->keys_max ||
+        (survey->n > 0 && (survey->bytes + len > BATCH_BYTES || survey->hashed > BATCH_BYTES));
+    return survey->more;
+}
+
+static void add_item(const struct scan_ask *ask, const struct batch_item *m, bool is_tombstone,
+                     struct writer *w, struct survey *survey)
+{
+    const unsigned fields = ask->values ? BATCH_LISTED_PRINTS : BATCH_LISTED;
+
+    survey->due |= m->state == BATCH_DUE;
+    survey->digest += abd_scan_print(ask->secret, m->key, m->tag, is_tombstone, m->print);
+    survey->n++;
+    survey->last_n = (uint16_t)m->key.n;
+    memcpy(survey->last, m->key.p, m->key.n);
+    if (w != NULL) {
+        batch_item_put(w, fields, m);
+    }
+}
+
+static void survey_listing(const struct scan_ask *ask, struct writer *w, struct survey *survey)
+{
+    for (uint32_t i = 0; i < survey->listing->n; i++) {
+        const struct listed_key *k = survey->listing->keys[i];
+        struct batch_item m = {
+            .state = k->is_tombstone ? BATCH_TOMBSTONE : BATCH_LIVE, .tag = k->tag, .key = k->key};
+        const size_t len = batch_item_len(BATCH_LISTED, &m);
+
+        if (is_full(ask, len, survey)) {
+            return;
+        }
+        if (k->is_due) {
+            m.state = BATCH_DUE;
+        }
+        survey->bytes += len;
+        add_item(ask, &m, k->is_tombstone, w, survey);
+    }
+    survey->more = survey->listing->has_more;
+}
+
 /* One walk up to the limits; writes the items to `w` unless it is NULL. LOST (ABD-20). */
 static RESULT survey_range(struct abd *a, const struct scan_ask *ask, struct writer *w,
                            struct survey *ret, struct abd_out *out)
@@ -65,6 +111,10 @@ static RESULT survey_range(struct abd *a, const struct scan_ask *ask, struct wri
 
     ret->digest = ret->bytes = ret->hashed = ret->n = ret->last_n = 0;
     ret->more = false;
+    if (ret->listing != NULL) {
+        survey_listing(ask, w, ret);
+        return OK;
+    }
     store_walk_begin(ask->low, ask->high, ask->down, &walk);
     while ((err = store_walk_next(a->store, &walk)) == OK) {
         struct batch_item m = {.state = walk.entry.tombstone ? BATCH_TOMBSTONE : BATCH_LIVE,
@@ -72,25 +122,16 @@ static RESULT survey_range(struct abd *a, const struct scan_ask *ask, struct wri
                                .key = walk.key};
         size_t len = batch_item_len(fields, &m);
 
-        if (ret->n == ask->keys_max ||
-            (ret->n > 0 && (ret->bytes + len > BATCH_BYTES || ret->hashed > BATCH_BYTES))) {
-            ret->more = true;
+        if (is_full(ask, len, ret)) {
             return OK;
         }
         if (ask->values && !walk.entry.tombstone) {
             TRY(print_value(a, ask, &walk, ret, &m, out));
         } else if (abd_walk_is_due(a, &walk)) {
             m.state = BATCH_DUE;
-            ret->due = true;
         }
-        ret->digest += abd_scan_print(ask->secret, m.key, m.tag, walk.entry.tombstone, m.print);
         ret->bytes += len;
-        ret->n++;
-        ret->last_n = (uint16_t)walk.key.n;
-        memcpy(ret->last, walk.key.p, walk.key.n);
-        if (w != NULL) {
-            batch_item_put(w, fields, &m);
-        }
+        add_item(ask, &m, walk.entry.tombstone, w, ret);
     }
     return err == ERR_LOST ? err : OK;
 }
@@ -131,7 +172,13 @@ void abd_on_range(struct abd *a, const struct abd_in *in, struct abd_out *out)
         abd_refuse(out, ERR_MALFORMED);
         return;
     }
-    if (store_range_holder(a->store, range.low, range.high) != 0) {
+    if (range.spans_shards) {
+        if (in->listing == NULL || in->listing->status != OK) {
+            abd_refuse(out, ERR_BUSY);
+            return;
+        }
+        survey.listing = in->listing;
+    } else if (store_range_holder(a->store, range.low, range.high) != 0) {
         abd_refuse(out, ERR_BUSY); /* STG-4 */
         return;
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
 #include "common/siphash.h"
+#include "trusted/abd/abd_listing.h"
 #include "trusted/abd/batch/abd_batch.h"
 
 static struct bytes low(const struct abd_batch *b)
@@ -99,6 +100,17 @@ static RESULT print_value(struct abd *a, struct abd_batch *b, struct abd_item *i
     return OK;
 }
 
+/* Ends the page behind its last item if it has no room for the key that brings it to `bytes`. */
+static bool ends_if_full(struct abd_batch *b, uint32_t live_n, size_t bytes)
+{
+    if (b->items_n == BATCH_KEYS_MAX || live_n == b->keys_max ||
+        (b->items_n > 0 && bytes > b->bytes_max)) {
+        cut(b, item_key(b, &b->items[b->items_n - 1]), false);
+        return true;
+    }
+    return false;
+}
+
 /* SCAN-2: what stands here, up to so many keys and bytes. */
 static RESULT own_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
@@ -111,9 +123,7 @@ static RESULT own_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
     store_walk_begin(low(b), high(b), b->down, &w);
     while ((err = store_walk_next(a->store, &w)) == OK) {
         bytes += w.key.n + (b->values || b->prints ? w.entry.value_len : 0);
-        if (b->items_n == BATCH_KEYS_MAX || live_n == b->keys_max ||
-            (b->items_n > 0 && bytes > b->bytes_max)) {
-            cut(b, item_key(b, &b->items[b->items_n - 1]), false);
+        if (ends_if_full(b, live_n, bytes)) {
             break;
         }
         TRY(abd_batch_add(a, b, w.key, out, &i));
@@ -142,6 +152,30 @@ static RESULT own_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
     return err == ERR_LOST ? err : OK;
 }
 
+/* SCAN-13: the same for the whole node. */
+static RESULT listed_page(struct abd *a, struct abd_batch *b, const struct node_listing *listing,
+                          struct abd_out *out)
+{
+    uint32_t live_n = 0;
+    size_t bytes = 0;
+
+    for (uint32_t i = 0; i < listing->n; i++) {
+        const struct listed_key *k = listing->keys[i];
+
+        bytes += k->key.n + k->value.n;
+        if (ends_if_full(b, live_n, bytes)) {
+            break;
+        }
+        TRY(abd_batch_add_listed(a, b, k, out));
+        live_n += !k->is_tombstone;
+        if ((!b->spaces && batch_hides(b, k->key)) || (i + 1 == listing->n && listing->has_more)) {
+            cut(b, k->key, false);
+            break;
+        }
+    }
+    return OK;
+}
+
 static uint64_t digest_of(const struct abd_batch *b)
 {
     uint64_t digest = 0;
@@ -159,6 +193,7 @@ static RESULT write_question(struct abd *a, struct abd_batch *b, struct abd_out 
 {
     struct scan_ask ask = {.down = b->down,
                            .values = b->prints,
+                           .spans_shards = b->spans_shards,
                            .bytes_max = BATCH_BYTES,
                            .low = low(b),
                            .high = high(b),
@@ -174,14 +209,17 @@ static RESULT write_question(struct abd *a, struct abd_batch *b, struct abd_out 
 
 static void settle(struct abd *a, struct abd_batch *b, struct abd_out *out);
 
-RESULT abd_scan_range(struct abd *a, struct abd_batch *b, struct abd_out *out)
+static void draw_secret(struct abd *a, struct abd_batch *b)
 {
     for (size_t i = 0; i < sizeof(b->secret); i += sizeof(uint64_t)) {
         uint64_t drawn = prng_u64(&a->prng);
 
         memcpy(b->secret + i, &drawn, sizeof(drawn));
     }
-    TRY(own_page(a, b, out));
+}
+
+static RESULT compare_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
+{
     abd_batch_enter(a, b, BATCH_RANGE_ROUND, out);
     TRY(write_question(a, b, out));
     abd_batch_pursue(a, b, out);
@@ -191,16 +229,29 @@ RESULT abd_scan_range(struct abd *a, struct abd_batch *b, struct abd_out *out)
     return OK;
 }
 
-RESULT abd_scan_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out)
+RESULT abd_scan_range(struct abd *a, struct abd_batch *b, struct abd_out *out)
+{
+    CHECK(!b->spans_shards);
+    draw_secret(a, b);
+    TRY(own_page(a, b, out));
+    return compare_page(a, b, out);
+}
+
+RESULT abd_scan_start(struct abd *a, struct abd_batch *b, const struct abd_in *in,
+                      struct abd_out *out)
 {
     struct scan_ask ask;
 
-    if (scan_ask_decode(body, false, &ask) != OK) {
+    if (scan_ask_decode(in->request->value, false, &ask) != OK) {
         return ERR_USAGE;
     }
-    if (store_range_holder(a->store, ask.low, ask.high) != 0) {
+    if (ask.spans_shards && (in->listing == NULL || in->listing->status != OK)) {
+        return SCAN_BY_SHARD;
+    }
+    if (!ask.spans_shards && store_range_holder(a->store, ask.low, ask.high) != 0) {
         return ERR_BUSY; /* STG-4 */
     }
+    b->spans_shards = ask.spans_shards;
     a->counters.scans++;
     b->kind = BATCH_KIND_SCAN;
     b->down = ask.down;
@@ -225,7 +276,12 @@ RESULT abd_scan_start(struct abd *a, struct abd_batch *b, struct bytes body, str
     }
     b->ends_in_spaces = b->down ? bytes_compare(ask.low, key_spaces_begin()) >= 0
                                 : ask.high.n != 0 && bytes_compare(ask.high, key_spaces_end()) <= 0;
-    return abd_scan_range(a, b, out);
+    if (!b->spans_shards) {
+        return abd_scan_range(a, b, out);
+    }
+    draw_secret(a, b);
+    TRY(listed_page(a, b, in->listing, out));
+    return compare_page(a, b, out);
 }
 
 /* ---- what others hold ---- */
@@ -245,7 +301,8 @@ static int order(const struct abd_batch *b, struct bytes x, struct bytes y)
     return b->down ? -c : c;
 }
 
-/* In order from the near end of the range on, and tags that can be. */
+/* In order from the near end of the range on, and tags that can be. A scan across shards stores no
+ * tag, and does not know what is plausible in another shard. */
 static bool list_makes_sense(struct abd *a, const struct abd_batch *b, struct batch_list list)
 {
     struct bytes last = {0};
@@ -256,7 +313,7 @@ static bool list_makes_sense(struct abd *a, const struct abd_batch *b, struct ba
                             : bytes_compare(m.key, low(b)) >= 0;
 
         if (!near || (last.n != 0 && order(b, last, m.key) >= 0) || tag_is_zero(m.tag) ||
-            !abd_tag_plausible(a, m.key, m.tag)) {
+            (!b->spans_shards && !abd_tag_plausible(a, m.key, m.tag))) {
             return false;
         }
         last = m.key;
@@ -392,6 +449,9 @@ static void settle(struct abd *a, struct abd_batch *b, struct abd_out *out)
               ((!b->versions && !b->knows_kinds) || (m->vote.holders & a->self_bit) != 0)))) {
             m->closed = true;
             m->status = m->vote.tombstone ? ERR_NOT_FOUND : OK;
+        }
+        if (!m->closed && b->spans_shards) {
+            close_item(m, SCAN_BY_SHARD);
         }
         open = open || !m->closed;
         a->counters.sync_keys += b->kind == BATCH_KIND_SYNC && !m->closed;

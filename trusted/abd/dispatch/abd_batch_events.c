@@ -48,6 +48,8 @@ void abd_batch_on_call_ended(struct abd *a, const struct abd_in *in, struct abd_
     }
     if (b->kind == BATCH_KIND_SYNC) {
         abd_batch_fail(a, b, ERR_UNAVAILABLE, out); /* SYNC-6: there are other peers. */
+    } else if (b->spans_shards && in->kind == ABD_IN_ANSWER) {
+        abd_batch_fail(a, b, SCAN_BY_SHARD, out); /* The peer may lack the memory for a listing. */
     } else {
         abd_round_no_vote(a, &b->round, abd_bit(in->peer));
         abd_batch_pursue(a, b, out);
@@ -154,7 +156,7 @@ void abd_batch_on_request(struct abd *a, const struct abd_in *in, struct abd_out
     b->owner_min = r->owner_min;
     b->needs_flush = r->needs_flush && !abd_has_plant(a, ABD_PLANT_SCAN_UNFLUSHED);
     if (r->op == CLIENT_SCAN) {
-        err = abd_scan_start(a, b, r->value, out);
+        err = abd_scan_start(a, b, in, out);
     } else if (r->op == CLIENT_MGET) {
         err = abd_mget_start(a, b, r->value, out);
     } else {

@@ -127,7 +127,7 @@ static inline struct bytes abd_commit_key(const struct abd *a)
 
 static inline bool abd_has_all_slots(const struct abd *a)
 {
-    return a->config.slots.end - a->config.slots.first == SLOTS_N;
+    return slot_range_is_all(&a->config.slots);
 }
 
 /* STG-1 */

@@ -34,7 +34,8 @@ void abd_stage_note_key(struct bytes key, struct bytes *first_tag, struct stage_
 static void locate_key(const struct abd *a, struct bytes key, struct stage_size *size)
 {
     if (!abd_has_all_slots(a) &&
-        (size->keys_n == 0 || size->has_several_tags || !a->config.slots.rule.uses_hash_tags)) {
+        (size->keys_n == 0 || size->has_several_tags || !a->config.slots.rule.uses_hash_tags ||
+         a->config.slots.rule.shards_by_key)) {
         size->has_foreign_key |= !slot_range_has(&a->config.slots, key);
     }
 }

@@ -140,8 +140,7 @@ static enum err order_split(struct config_register *r, struct order *o, struct e
 {
     o->node = cas_number(o->body, "groups"); /* for the audit log */
     TRY(register_split(r, o->node, field_flag(o->body, "hash_tags"), why));
-    return cas_limits_check_split(o->cas, o->node, r->current.shards,
-                                  register_latest(r)->uses_hash_tags, why);
+    return cas_limits_check_split(o->cas, register_latest(r), why);
 }
 
 static enum err order_workers(struct config_register *r, struct order *o, struct explain *why)
@@ -152,8 +151,7 @@ static enum err order_workers(struct config_register *r, struct order *o, struct
     TRY(register_split_shards(r, wanted.shards, field_flag(o->body, "hash_tags"), why));
     TRY(sizes_check(&o->cas->cluster, &wanted, why));
     TRY(cas_limits_check_workers(o->cas, wanted.shards, why));
-    return cas_limits_check_split(o->cas, wanted.groups_n, wanted.shards,
-                                  register_latest(r)->uses_hash_tags, why);
+    return cas_limits_check_split(o->cas, register_latest(r), why);
 }
 
 /* An estimate of all that `avocado grow` would order, one step after the other. */
@@ -177,6 +175,8 @@ static enum err order_grow(struct config_register *r, struct order *o, struct ex
         TRY(cas_limits_check_workers(o->cas, workers, why));
         wanted.shards = workers;
     }
+    wanted.shards_by_key |=
+        field_flag(o->body, "hash_tags") && !wanted.uses_hash_tags && r->current.shards > 1;
     TRY(cas_limits_check_growth(o->cas, &wanted, why));
     /* The command waits until the cluster is healthy, and we cannot foresee its groups by then. */
     if (groups_n == r->current.groups_n ||

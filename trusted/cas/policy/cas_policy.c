@@ -513,6 +513,9 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     if (to->cluster.uses_hash_tags || strstr(raw->configuration, "hash_tags:") != NULL) {
         cas_policy_needs(to, LEVEL_0_6);
     }
+    if (strstr(raw->configuration, "group_hash_tags:") != NULL) {
+        cas_policy_needs(to, LEVEL_0_8);
+    }
     if (strstr(raw->configuration, "require_post_quantum:") != NULL) {
         cas_policy_needs(to, LEVEL_0_7);
     }

@@ -49,7 +49,7 @@ static RESULT check_configuration(const struct cluster *was, const struct cluste
         {EDITED(replication_factor), "replication_factor", "use 'avocado member factor'"},
         {!same_members(is, was) && !same_members(is, now), "members", "use 'avocado member'"},
         {!same_groups(is, was) && !same_groups(is, now), "groups", "use 'avocado grow --groups'"},
-        {EDITED(uses_hash_tags), "hash_tags",
+        {EDITED(uses_hash_tags) || EDITED(shards_by_key), "hash_tags",
          "the first split sets it, with 'avocado grow --groups G --hash-tags'"},
         {EDITED(epoch), "epoch", by_cas},
         {EDITED(level) && is->level != 0, "level", "'avocado upgrade' raises it"},

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/replica/replica_clocks.h"
+#include "trusted/replica/clocks/replica_clocks.h"
 
 #include "common/check.h"
 #include "trusted/replica/replica_internal.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_REPLICA_REPLICA_CLOCKS_H
-#define TRUSTED_REPLICA_REPLICA_CLOCKS_H
+#ifndef TRUSTED_REPLICA_CLOCKS_REPLICA_CLOCKS_H
+#define TRUSTED_REPLICA_CLOCKS_REPLICA_CLOCKS_H
 
 /*
  * A shard's own clock leaves out long pauses, suspensions and the time without power. That suits
