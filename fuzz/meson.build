@@ -46,6 +46,7 @@ fuzz_targets = {
     'socket_ring': declare_dependency(sources: '../gateway/rings/sockets.c', dependencies: host_dep),
     'rpc_frames': wire_dep,
     'rpc_session': rpc_dep,
+    'shards_wire': replica_dep,
     'shm': shm_dep,
     'text': [os_core_dep, common_dep],
     'tunnels': declare_dependency(sources: 'fakes/tunnel_clients.c', dependencies: tunnel_dep),

@@ -1,0 +1,378 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A node of two shards gets commits, reads and scans that span them, from a client and from a
+ * member who both may say anything. Each message is built correctly and then damaged, so that it
+ * gets far. Nothing may crash, and all memory must come back.
+ */
+#include "common/check.h"
+#include "trusted/replica/replica.h"
+#include "trusted/replica/replica_jobs.h"
+#include "trusted/wire/batch_wire.h"
+#include "trusted/wire/commit_wire.h"
+#include "trusted/wire/peer_wire.h"
+#include "trusted/wire/rpc_wire.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+enum {
+    SHARDS = 2,
+    MEMBER = 0, /* the two roles of the other end */
+    CLIENT = 1,
+    HEAP_BYTES = 8 << 20,
+    ARENA_BYTES = 4 << 20,
+    MESSAGES_MAX = 64,
+    MESSAGE_BYTES = 512,
+    MS = 1000000,
+};
+
+struct world {
+    uint64_t now_ns;
+    struct reader in;
+    struct replica *shards[SHARDS];
+    struct task_list inboxes[SHARDS];
+    struct rpc *other; /* It has a session with each shard in each role. */
+    uint32_t messages_n;
+    uint8_t messages[MESSAGES_MAX][MESSAGE_BYTES]; /* They are borrowed until their calls end. */
+};
+
+static uint32_t index_of(uint32_t shard, uint32_t role)
+{
+    return 1U << RPC_INDEX_SLOT_BITS | (2 * shard + role);
+}
+
+/* ---- building messages ---- */
+
+static struct bytes draw_key(struct world *w)
+{
+    static const uint8_t keys[] = "abcdefgh";
+
+    return (struct bytes){keys + get_u8(&w->in) % 8, 1};
+}
+
+static struct tag draw_tag(struct world *w)
+{
+    const uint8_t ts = get_u8(&w->in) % 4;
+
+    return (struct tag){.ts = ts, .writer = ts == 0 ? 0 : 2};
+}
+
+static struct write_name draw_name(struct world *w)
+{
+    const uint8_t choice = get_u8(&w->in);
+
+    if (choice % 4 == 0) {
+        return (struct write_name){0};
+    }
+    return (struct write_name){
+        .lane = choice % 4 * 2 + 1U, .end_ms = 2000, .number = choice / 4 % 4};
+}
+
+static void put_items(struct world *w, struct writer *to)
+{
+    static const uint8_t flags[] = {COMMIT_WRITES, COMMIT_WRITES | COMMIT_IF_ABSENT,
+                                    COMMIT_WRITES | COMMIT_IF_VERSION, COMMIT_IF_ABSENT,
+                                    COMMIT_WRITES | COMMIT_DELETES};
+
+    for (uint32_t n = 1 + get_u8(&w->in) % 4U; n > 0; n--) {
+        struct commit_item m = {.flags = flags[get_u8(&w->in) % sizeof(flags)]};
+
+        m.base = draw_tag(w);
+        m.key = draw_key(w);
+        if (commit_item_has(&m, COMMIT_WRITES) && !commit_item_has(&m, COMMIT_DELETES)) {
+            m.value = draw_key(w);
+        }
+        commit_item_put_head(to, &m);
+        put_bytes(to, m.value);
+    }
+}
+
+static void put_question(struct world *w, enum peer_ask_kind kind, struct writer *to)
+{
+    static const uint8_t stamps[4 * SHARDS];
+    struct peer_ask m = {.kind = kind,
+                         .value = {stamps, 1}}; /* The caller appends the real body. */
+
+    if (kind != PEER_RANGE) {
+        m.tag = draw_tag(w);
+        m.key = (struct bytes){stamps, sizeof(stamps)};
+        m.decides = kind == PEER_SPREAD_SHARDS && get_u8(&w->in) % 2 == 0;
+    }
+    put_u8(to, 0); /* the group */
+    to->len += peer_ask_encode_head(&m, to->to.p + to->len);
+    put_bytes(to, m.key);
+}
+
+static void put_stage(struct world *w, enum peer_ask_kind kind, struct writer *to)
+{
+    const struct write_name name = draw_name(w);
+
+    put_question(w, kind, to);
+    commit_name_put(to, &name);
+    put_items(w, to);
+}
+
+static void put_request(struct client_request m, struct writer *to)
+{
+    m.timeout_ms = 100;
+    m.knows_kinds = m.knows_intents = true;
+    to->len += client_request_encode_head(&m, to->to.p + to->len);
+    put_bytes(to, m.key);
+    put_bytes(to, m.value);
+}
+
+static void put_commit(struct world *w, uint32_t shard, struct writer *to)
+{
+    uint8_t key[TXN_RECORD_KEY_LEN], items[MESSAGE_BYTES / 2];
+    struct writer body = {.to = {items, sizeof(items)}};
+
+    put_items(w, &body);
+    put_request((struct client_request){.op = CLIENT_RMW,
+                                        .rmw = CLIENT_RMW_COMMIT,
+                                        .name = draw_name(w),
+                                        .key = commit_key_write(slot_first(shard, SHARDS), key),
+                                        .value = {items, body.len}},
+                to);
+}
+
+static void put_read(struct world *w, uint32_t role, struct writer *to)
+{
+    const uint16_t n = 1 + get_u8(&w->in) % 4;
+    uint8_t keys[MESSAGE_BYTES / 2];
+    struct writer body = {.to = {keys, sizeof(keys)}};
+
+    put_u8(&body, READ_FLAG_SHARDS | (get_u8(&w->in) & (READ_FLAG_VALUES | READ_FLAG_TIMES)));
+    put_u16(&body, n);
+    for (uint16_t i = 0; i < n; i++) {
+        put_u16(&body, 1);
+        put_bytes(&body, draw_key(w));
+    }
+    if (role == MEMBER) {
+        put_u8(to, LOOK_RELAY_MARK);
+        put_u64(&body, 1); /* the epoch */
+        put_u32(&body, 0);
+        put_u16(&body, n);
+        for (uint16_t i = 0; i < n; i++) {
+            put_u8(&body, get_u8(&w->in) % LOOK_ASK);
+            put_tag(&body, draw_tag(w));
+        }
+        put_u64(&body, 0); /* the stamps */
+    }
+    put_request((struct client_request){.op = CLIENT_READ, .value = {keys, body.len}}, to);
+}
+
+static void put_scan(struct world *w, uint32_t role, struct writer *to)
+{
+    const uint8_t choice = get_u8(&w->in);
+    const struct scan_ask ask = {.down = (choice & 1) != 0,
+                                 .values = role == CLIENT && (choice & 2) != 0,
+                                 .spans_shards = true,
+                                 .keys_max = 1 + choice / 4,
+                                 .bytes_max = get_u8(&w->in),
+                                 .low = draw_key(w)};
+    uint8_t room[RANGE_ASK_MAX];
+    const struct bytes body = {
+        room, scan_ask_encode(&ask, role == MEMBER, (struct mbytes){room, sizeof(room)})};
+
+    if (role == CLIENT) {
+        put_request((struct client_request){.op = CLIENT_SCAN, .value = body}, to);
+    } else {
+        put_question(w, PEER_RANGE, to);
+        put_bytes(to, body);
+    }
+}
+
+static void damage(struct world *w, struct writer *message)
+{
+    const uint8_t choice = get_u8(&w->in);
+
+    for (uint32_t n = choice % 8 < 4 ? 0 : choice % 4U; n > 0; n--) {
+        const size_t at = get_u8(&w->in) % message->len;
+
+        message->to.p[at] = get_u8(&w->in);
+    }
+    if (choice >= 0xf0) {
+        message->len = 1 + get_u8(&w->in) % message->len;
+    }
+}
+
+static void send_message(struct world *w, uint32_t shard, uint32_t role, uint32_t kind)
+{
+    struct writer to = {.to = {w->messages[w->messages_n++], MESSAGE_BYTES}};
+    struct rpc_call call;
+
+    if (kind == 0) {
+        put_read(w, role, &to);
+    } else if (kind == 1) {
+        put_scan(w, role, &to);
+    } else if (role == CLIENT) {
+        put_commit(w, shard, &to);
+    } else {
+        put_stage(w, kind == 2 ? PEER_STAGE_SHARDS : PEER_SPREAD_SHARDS, &to);
+    }
+    CHECK(!to.failed);
+    damage(w, &to);
+    CHECK(rpc_call(w->other, w->now_ns, index_of(shard, role),
+                   &(struct rpc_question){.value = {to.to.p, to.len}}, &call) == OK);
+}
+
+/* ---- moving datagrams and tasks ---- */
+
+static void run_tasks(struct world *w, uint32_t shard)
+{
+    struct shard_task *first;
+
+    for (uint32_t i = 0; i < SHARDS; i++) {
+        (void)shard_jobs_deliver(replica_outbox(w->shards[i]), w->inboxes);
+    }
+    first = w->inboxes[shard].first;
+    w->inboxes[shard].first = NULL;
+    replica_run_tasks(w->shards[shard], w->now_ns, first);
+}
+
+/* The member answers the node's questions with the next bytes of the input, if there are any. */
+static void answer_questions(struct world *w)
+{
+    struct rpc_event e;
+
+    while (rpc_next(w->other, &e)) {
+        struct mbytes room;
+        struct bytes answer;
+
+        if (e.kind != RPC_EVENT_REQUEST) {
+            continue;
+        }
+        answer = get_bytes(&w->in, get_u8(&w->in) % 32);
+        if (answer.n != 0 && rpc_reply_begin(w->other, e.request, answer.n, &room) == OK) {
+            bytes_copy(room.p, answer);
+            rpc_reply_send(w->other, e.request, answer.n);
+        }
+    }
+}
+
+static void exchange(struct world *w)
+{
+    uint8_t datagram[DATAGRAM_DEFAULT];
+    const struct mbytes room = {datagram, sizeof(datagram)};
+    const struct abi_addr from = {.family = 4, .port = 9};
+    struct abi_addr to;
+    size_t len;
+
+    while (rpc_transmit(w->other, w->now_ns, room, &to, &len)) {
+        run_tasks(w, to.port - 1U); /* JOB-3 */
+        replica_receive(w->shards[to.port - 1], w->now_ns, (struct bytes){datagram, len}, from);
+    }
+    for (uint16_t shard = 0; shard < SHARDS; shard++) {
+        while (replica_transmit(w->shards[shard], w->now_ns, room, &to, &len)) {
+            const struct abi_addr sender = {.family = 4, .port = (uint16_t)(1 + shard)};
+
+            if (rpc_receive(w->other, w->now_ns, (struct bytes){datagram, len}, sender) == OK) {
+                answer_questions(w);
+            }
+        }
+    }
+}
+
+static void step(struct world *w)
+{
+    const uint8_t choice = get_u8(&w->in);
+    const uint32_t shard = choice & 1, kind = choice >> 2 & 7;
+
+    if (kind < 4 && w->messages_n < MESSAGES_MAX) {
+        send_message(w, shard, choice >> 1 & 1, kind);
+    } else if (kind == 4) {
+        w->now_ns += (uint64_t)MS << (choice >> 5);
+        replica_tick(w->shards[shard], w->now_ns);
+    } else {
+        run_tasks(w, shard);
+    }
+    exchange(w);
+}
+
+/* ---- the node ---- */
+
+static void connect_shard(struct world *w, uint32_t shard, uint32_t role)
+{
+    const struct replica_peer peer = {.kind = role == MEMBER ? REPLICA_PEER_MEMBER
+                                                             : REPLICA_PEER_CLIENT,
+                                      .member = 1,
+                                      .shard = (uint8_t)shard};
+    struct rpc_session_params p = {.index = index_of(shard, role),
+                                   .peer_index = index_of(shard, role),
+                                   .send = {{1}},
+                                   .recv = {{2}},
+                                   .slots = RPC_SLOTS_CLIENT,
+                                   .replay_bits = REPLAY_BITS_CLIENT,
+                                   .addr = {.family = 4, .port = 9}};
+
+    CHECK(replica_session_open(w->shards[shard], w->now_ns, &peer, &p) == OK);
+    p.send = (struct secret){{2}};
+    p.recv = (struct secret){{1}};
+    p.addr.port = (uint16_t)(1 + shard);
+    CHECK(rpc_session_open(w->other, w->now_ns, &p) == OK);
+}
+
+static void open_shard(struct world *w, uint32_t shard, struct heap *heap, struct aead *aead)
+{
+    static _Alignas(4096) uint8_t arenas[SHARDS][ARENA_BYTES];
+    const struct replica_members members = {.epoch = 1,
+                                            .level = LEVEL_NEWEST,
+                                            .members_n = 3,
+                                            .groups_n = 1,
+                                            .groups = {{.voters = 7}}};
+    const struct replica_config config = {.heap = heap,
+                                          .aead = aead,
+                                          .shard = shard,
+                                          .shards_n = SHARDS,
+                                          .incarnation = 1,
+                                          .members = &members,
+                                          .datagram_bytes = DATAGRAM_DEFAULT,
+                                          .value_max = 4096,
+                                          .sessions_max = 16,
+                                          .hedge_ns = MS,
+                                          .clock_ns = ABD_CLOCK_NS,
+                                          .lazy_ns = REPLICA_LAZY_NS,
+                                          .arena = arenas[shard],
+                                          .arena_bytes = ARENA_BYTES};
+
+    CHECK(replica_init(&config, &w->shards[shard]) == OK);
+    connect_shard(w, shard, MEMBER);
+    connect_shard(w, shard, CLIENT);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static _Alignas(4096) uint8_t regions[SHARDS + 1][HEAP_BYTES];
+    static struct aead *aead;
+    static struct world w;
+    struct rpc_config other = {
+        .sessions_max = 16, .datagram_bytes = DATAGRAM_DEFAULT, .message_max = MESSAGE_MAX};
+    struct heap *heaps[SHARDS + 1];
+    size_t used[SHARDS + 1];
+
+    w = (struct world){.now_ns = 1, .in.rest = {data, size}};
+    other.aead = aead = aead != NULL ? aead : aead_open_impl(aead_best());
+    for (uint32_t i = 0; i <= SHARDS; i++) {
+        CHECK(heap_init(regions[i], HEAP_BYTES, &heaps[i]) == OK);
+        used[i] = heap_used(heaps[i]);
+    }
+    other.heap = heaps[SHARDS];
+    CHECK(rpc_init(&other, &w.other) == OK);
+    for (uint32_t i = 0; i < SHARDS; i++) {
+        open_shard(&w, i, heaps[i], aead);
+    }
+    while (w.in.rest.n > 0 && !w.in.failed) {
+        step(&w);
+    }
+    for (uint32_t i = 0; i < SHARDS; i++) {
+        replica_close_jobs(w.shards[i]);
+    }
+    for (uint32_t i = 0; i < SHARDS; i++) {
+        replica_fini(w.shards[i]);
+    }
+    rpc_fini(w.other);
+    for (uint32_t i = 0; i <= SHARDS; i++) {
+        CHECK(heap_used(heaps[i]) == used[i]);
+        heap_fini(heaps[i]);
+    }
+    return 0;
+}
