@@ -13,6 +13,7 @@ import subprocess
 import tempfile
 import tomllib
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster import BUILD, HANG_S, OK, ROOT, UNAVAILABLE, USAGE, Case, Cluster, free_ports, run, total
@@ -128,6 +129,25 @@ class Scenes:
             self.expect_all_enclosed(c)
             self.assertEqual(c.avocado("get", "a").stdout, b"1")
 
+    def test_gateway_and_replicas_use_several_threads(self):
+        """RING-16"""
+        keys = [f"key{i}" for i in range(10)]
+
+        def work(number):
+            with self.redis(c) as r:
+                for _ in range(20):
+                    self.assertEqual(len(set(r.pipeline("MULTI", *(f"INCR {key}" for key in keys), "EXEC")[-1])), 1)
+                    self.assertEqual(r("SET", f"own{number}", number), "OK")
+
+        with self.cluster("--workers", 2, "--gateway-options", "--threads 4 --scaling shuffle") as c:
+            self.expect_all_enclosed(c)
+            self.make_gateway_patient(c)
+            with ThreadPoolExecutor() as pool:
+                list(pool.map(work, range(4)))
+            with self.redis(c) as r:
+                self.assertEqual(r("MGET", *keys), [b"80"] * len(keys))
+                self.assertRegex(r("INFO"), rb"avocado_connections_moved:[1-9]")
+
     @unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
     def test_a_cluster_grows(self):
         with self.cluster("--host-memory", "16M") as c:
@@ -208,6 +228,11 @@ class UnderGramine(Scenes, EnclaveCase):
         self.expect(run("avocado-enclave", "build", "--enclave-memory", "3G", bundle, timeout=SLOW_S), OK)
         self.assertEqual([tomllib.loads((bundle / f"{name}.manifest").read_text())["sgx"]["enclave_size"]
                           for name in ("avocadod", "avocado-gateway", "avocado-cas")], ["4096M", "2G", "512M"])
+
+    def test_the_memory_of_the_replica_follows_its_workers(self):
+        bundle = self.folder() / "bundle"
+        self.expect(run("avocado-enclave", "build", "--workers", 8, bundle, timeout=SLOW_S), OK)
+        self.assertEqual(tomllib.loads((bundle / "avocadod.manifest").read_text())["sgx"]["enclave_size"], "2048M")
 
     def test_the_quickstart(self):
         d = self.folder()
