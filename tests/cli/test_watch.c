@@ -3,7 +3,7 @@
 #include "cli/status/watch.h"
 #include "os/json_field.h"
 #include "os/log.h"
-#include "trusted/replica/stats/hot_keys.h"
+#include "trusted/access/hot_keys.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

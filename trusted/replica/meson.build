@@ -1,5 +1,4 @@
 replica_sources = files(
-    'stats/hot_keys.c',
     'replica.c',
     'replica_absence.c',
     'replica_access.c',

@@ -14,7 +14,7 @@
 #include "common/siphash.h"
 #include "trusted/abd/abd.h"
 #include "trusted/access/access.h"
-#include "trusted/replica/stats/hot_keys.h"
+#include "trusted/access/hot_keys.h"
 #include "trusted/rpc/rpc.h"
 #include "trusted/store/store.h"
 

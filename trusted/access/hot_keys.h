@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_REPLICA_STATS_HOT_KEYS_H
-#define TRUSTED_REPLICA_STATS_HOT_KEYS_H
+#ifndef TRUSTED_ACCESS_HOT_KEYS_H
+#define TRUSTED_ACCESS_HOT_KEYS_H
 
 /*
  * The keys that a shard is asked for most, counted only while the owner looks (ACL-6). It is the

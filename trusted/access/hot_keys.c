@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/replica/stats/hot_keys.h"
+#include "trusted/access/hot_keys.h"
 
 #include "trusted/wire/key_space.h"
 
