@@ -55,8 +55,9 @@ static void add_nodes(const json_t *nodes, char *to, size_t size)
 bool node_report_parse(const char *json_text, struct node_report *ret)
 {
     /* A get that its client has judged itself (CLI-19) is counted where it had the value from. */
-    static const char *const kinds[] = {"gets", "shown", "puts",       "deletes",
-                                        "rmws", "scans", "batch_gets", "batch_puts"};
+    static const char *const kinds[] = {"gets",       "shown",      "puts",
+                                        "deletes",    "rmws",       "scans",
+                                        "batch_gets", "batch_puts", "commits_staged"};
     json_t *o = json_loads(json_text, JSON_REJECT_DUPLICATES, NULL);
     struct node_report r = {.is_up = true,
                             .json = o,

@@ -4,11 +4,14 @@
 #include "cli/status/screen.h"
 #include "cli/status/status_print.h"
 #include "cli/status/watch.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
+
+enum { WARM_UP_MS = 8000 }; /* three reports of an attested gateway */
 
 struct cell {
     char text[32];
@@ -125,6 +128,17 @@ static void print_list(struct screen *s, const char *head, const json_t *list,
     }
 }
 
+static void print_redis_load(struct screen *s, const json_t *load)
+{
+    screen_line(s, SCREEN_PLAIN, "Redis: %s commands/s, %s errors/s",
+                amount(load, "redis_commands_per_s").text, amount(load, "redis_errors_per_s").text);
+    screen_line(s, SCREEN_PLAIN, "       %s reads/s (p50 %s, p99 %s), %s writes/s (p50 %s, p99 %s)",
+                amount(load, "redis_reads_per_s").text, duration(load, "redis_read_p50_us").text,
+                duration(load, "redis_read_p99_us").text, amount(load, "redis_writes_per_s").text,
+                duration(load, "redis_write_p50_us").text,
+                duration(load, "redis_write_p99_us").text);
+}
+
 static void print_view(struct screen *s, const json_t *v)
 {
     const json_t *load = json_object_get(v, "load");
@@ -137,7 +151,11 @@ static void print_view(struct screen *s, const json_t *v)
     (void)snprintf(line, sizeof(line), "%s %s, %s: %s", clock, field_text(v, "cluster"),
                    field_text(v, "state"), field_text(v, "advice"));
     screen_paragraph(s, field_is(v, "state", "whole") ? SCREEN_GOOD : SCREEN_BAD, line);
-    screen_line(s, SCREEN_PLAIN, "%s reads/s, %s writes/s (p50 %s, p99 %s), %s failed/s, %s keys",
+    if (json_array_size(gateways) > 0) {
+        print_redis_load(s, load);
+    }
+    screen_line(s, SCREEN_PLAIN,
+                "Nodes: %s reads/s, %s writes/s (p50 %s, p99 %s), %s failed/s, %s keys",
                 amount(load, "reads_per_s").text, amount(load, "writes_per_s").text,
                 duration(load, "write_p50_us").text, duration(load, "write_p99_us").text,
                 amount(load, "failed_per_s").text, amount(v, "keys").text);
@@ -156,6 +174,18 @@ static void print_view(struct screen *s, const json_t *v)
     screen_end(s);
 }
 
+/* Gateways report only while somebody watches, and a rate takes two reports. A command that prints
+ * a few updates waits for them, or it would show no Redis commands. */
+static void await_gateways(struct screen *s, struct watch *w)
+{
+    const uint64_t until_ms = clock_now_ms() + WARM_UP_MS;
+
+    while (gateway_view_is_warming_up(&w->gateways, w->with_keys) &&
+           clock_now_ms() + w->interval_ms <= until_ms && screen_wait(s, (int)w->interval_ms)) {
+        watch_look(w);
+    }
+}
+
 /* With a count of 0 it runs until the user ends it. */
 static int run(const struct cli *c, struct watch *w, uint64_t count)
 {
@@ -170,6 +200,9 @@ static int run(const struct cli *c, struct watch *w, uint64_t count)
             break;
         }
         watch_look(w);
+        if (i == 0 && count != 0) {
+            await_gateways(&s, w);
+        }
         view = watch_view(w);
         serves = field_flag(view, "majority");
         if (c->json) {

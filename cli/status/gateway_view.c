@@ -6,6 +6,7 @@
 #include "admin/escape.h"
 #include "common/quantile.h"
 #include "os/json_field.h"
+#include "trusted/access/hot_keys.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -400,6 +401,68 @@ static void warn(json_t *view, const char *number, const char *name, const char 
     }
 }
 
+/* Adds the rate and the latency of one kind of command, "read" or "write", at all gateways. */
+static void add_kind(json_t *all, const char *kind, json_t *load)
+{
+    double buckets[LATENCY_BUCKETS] = {0};
+    const json_t *row;
+    const char *id;
+    char name[32];
+
+    (void)snprintf(name, sizeof(name), "redis_%ss_per_s", kind);
+    set(load, name, nan(""));
+    json_object_foreach(all, id, row)
+    {
+        const struct gateway g = gateway_of(row);
+
+        add(load, name,
+            add_buckets(&g, member_of(g.now, "counters", kind),
+                        member_of(g.before, "counters", kind), buckets));
+    }
+    (void)snprintf(name, sizeof(name), "redis_%s_p50_us", kind);
+    set(load, name, round(quantile_us(buckets, 0.5)));
+    (void)snprintf(name, sizeof(name), "redis_%s_p99_us", kind);
+    set(load, name, round(quantile_us(buckets, 0.99)));
+}
+
+bool gateway_view_is_warming_up(const struct gateway_reports *r, bool with_keys)
+{
+    const json_t *row;
+    const char *id;
+
+    json_object_foreach(r->all, id, row)
+    {
+        const struct gateway g = gateway_of(row);
+        const bool lacks_keys = with_keys && field_flag(g.now, "counts_keys") &&
+                                member_of(row, "keys", "hot_keys") == NULL;
+
+        if (!g.is_silent && (!isfinite(g.seconds) || lacks_keys)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+json_t *gateway_view_hot_keys(const struct gateway_reports *r)
+{
+    json_t *rates = json_object();
+    const json_t *row, *uses;
+    const char *id, *hex;
+
+    json_object_foreach(r->all, id, row)
+    {
+        const json_t *hot = gateway_of(row).is_silent ? NULL : member_of(row, "keys", "hot_keys");
+
+        json_object_foreach(json_object_get(hot, "uses"), hex, uses)
+        {
+            if (strlen(hex) <= (size_t)2 * HOT_KEY_BYTES && get(hot, "us") > 0) {
+                add(rates, hex, json_number_value(uses) * 1e6 / get(hot, "us"));
+            }
+        }
+    }
+    return rates;
+}
+
 void gateway_view_add(const struct gateway_reports *r, json_t *view)
 {
     json_t *load = json_object_get(view, "load"), *not_shown = json_object_get(view, "not_shown");
@@ -409,6 +472,8 @@ void gateway_view_add(const struct gateway_reports *r, json_t *view)
 
     set(load, "redis_commands_per_s", nan(""));
     set(load, "redis_errors_per_s", nan(""));
+    add_kind(r->all, "read", load);
+    add_kind(r->all, "write", load);
     if (r->why.text[0] != '\0') {
         (void)json_array_append_new(not_shown, json_sprintf("the Redis side: %s", r->why.text));
     }

@@ -7,12 +7,16 @@
 #include "common/slots.h"
 #include "os/clock.h"
 #include "os/json_field.h"
+#include "trusted/access/hot_keys.h"
 #include "trusted/wire/key_space.h"
 
+#include <ctype.h>
 #include <math.h>
 #include <stdlib.h>
 
 enum { SLOW_US = 2000, SLOW_FACTOR = 4, HOT_KEYS_SHOWN = 10 };
+/* A Redis command reads and commits its key, and may have to do so again. */
+enum { REQUESTS_PER_COMMAND_MAX = 4 };
 
 /* What happened between two looks, at one node or at all. */
 struct load {
@@ -82,7 +86,8 @@ static double writes_in_bucket(const struct survey_node *n, size_t bucket)
 static void add_load(struct load *to, const struct watch *w, const struct survey_node *n)
 {
     static const char *const reads[] = {"gets", "shown", "scans", "batch_gets", NULL};
-    static const char *const writes[] = {"puts", "deletes", "rmws", "batch_puts", NULL};
+    static const char *const writes[] = {"puts",       "deletes",        "rmws",
+                                         "batch_puts", "commits_staged", NULL};
     static const char *const failed[] = {"unavailable", "indeterminate", "busy", NULL};
     const struct survey_node *before = watch_before(w, n);
 
@@ -186,9 +191,12 @@ static void add_to_nodes(const struct watch *w, bool serves, json_t *nodes)
 
 /* ---- hot keys ---- */
 
-/* NULL for an internal key, which a node of release 0.3 reports too. */
-static json_t *hot_key_json(const char *hex, double per_s)
+/* The nodes' requests include those of the gateways. They stand for the key's use only if they are
+ * too many to come from Redis commands. NULL for an internal key, which a node of release 0.3
+ * reports too. */
+static json_t *hot_key_json(const char *hex, double commands_per_s, double requests_per_s)
 {
+    const bool is_native = requests_per_s > REQUESTS_PER_COMMAND_MAX * commands_per_s;
     size_t n = 0, text_n = 0;
     uint8_t *key = from_hex(hex, &n);
     char *text = NULL;
@@ -202,31 +210,56 @@ static json_t *hot_key_json(const char *hex, double per_s)
         escape_write(f, name.p, name.n, ESCAPE_FILE);
         o = fclose(f) == 0 ? json_pack("{s:s,s:i}", "key", text, "db", (int)db) : NULL;
     }
-    set(o, "per_s", fmax(1, per_s));
+    set(o, "per_s", fmax(1, is_native ? requests_per_s : commands_per_s));
+    set(o, "redis_per_s", commands_per_s > 0 ? commands_per_s : nan(""));
+    set(o, "requests_per_s", requests_per_s > 0 ? requests_per_s : nan(""));
     free(text);
     free(key);
     return o;
 }
 
-static json_t *hot_keys_json(const struct survey *look)
+static void copy_in_lower_case(const char *text, char *to, size_t size)
 {
-    json_t *rates = json_object(), *list = json_array(), *item;
-    const char *hex;
+    (void)snprintf(to, size, "%s", text);
+    for (; *to != '\0'; to++) {
+        *to = (char)tolower((unsigned char)*to);
+    }
+}
+
+/* The requests per second of all nodes, by the stored key in lower-case hex. */
+static json_t *requests_by_key(const struct survey *look)
+{
+    json_t *rates = json_object();
 
     for (size_t i = 0; i < look->nodes_n; i++) {
+        const json_t *item;
         size_t k;
 
         json_array_foreach(json_object_get(look->nodes[i].report.json, "hot_keys"), k, item)
         {
-            hex = field_text(item, "key_hex");
+            char hex[2 * HOT_KEY_BYTES + 1];
+
+            copy_in_lower_case(field_text(item, "key_hex"), hex, sizeof(hex));
             (void)json_object_set_new(rates, hex,
                                       json_real(json_number_value(json_object_get(rates, hex)) +
                                                 json_number_value(json_object_get(item, "per_s"))));
         }
     }
-    json_object_foreach(rates, hex, item)
+    return rates;
+}
+
+static json_t *hot_keys_json(const struct watch *w)
+{
+    json_t *commands = gateway_view_hot_keys(&w->gateways), *requests = requests_by_key(&w->now);
+    json_t *all = json_copy(requests), *list = json_array();
+    const json_t *unused;
+    const char *hex;
+
+    (void)json_object_update(all, commands);
+    json_object_foreach(all, hex, unused)
     {
-        json_t *key = hot_key_json(hex, json_number_value(item));
+        json_t *key = hot_key_json(hex, json_number_value(json_object_get(commands, hex)),
+                                   json_number_value(json_object_get(requests, hex)));
         size_t at = 0;
 
         while (field_number(json_array_get(list, at), "per_s") > field_number(key, "per_s") &&
@@ -236,7 +269,9 @@ static json_t *hot_keys_json(const struct survey *look)
         (void)json_array_insert_new(list, at, key);
         (void)json_array_remove(list, HOT_KEYS_SHOWN);
     }
-    json_decref(rates);
+    json_decref(all);
+    json_decref(requests);
+    json_decref(commands);
     return list;
 }
 
@@ -273,7 +308,7 @@ json_t *watch_view(const struct watch *w)
     (void)json_object_set(o, "cas_members", json_object_get(health, "cas_members"));
     set(o, "keys", view_keys_per_slot(&w->now, false) * SLOTS_N);
     if (w->with_keys) {
-        (void)json_object_set_new(o, "hot_keys", hot_keys_json(&w->now));
+        (void)json_object_set_new(o, "hot_keys", hot_keys_json(w));
     }
     gateway_view_add(&w->gateways, o);
     return o;

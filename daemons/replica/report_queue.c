@@ -66,11 +66,9 @@ static json_t *take_hottest(struct node *n)
         struct hot_keys *h = &n->shards[i].hot;
 
         for (struct hot_key *k = h->keys; k < h->keys + HOT_KEYS_N; k++) {
-            double rate =
-                (double)(k->count - k->inherited) * 1e9 / (double)(h->until_ns - h->since_ns + 1);
+            double rate = (double)hot_key_uses(k) * 1e9 / (double)(h->until_ns - h->since_ns + 1);
 
-            /* A key that inherited most of its count is merely the last that came by. */
-            if (k->count > 2 * k->inherited && rate > most) {
+            if (rate > most) {
                 hottest = k;
                 most = rate;
             }

@@ -182,6 +182,41 @@ static json_t *slowlog_json(const struct engine *e, json_t *keys)
     return list;
 }
 
+static void add_key_uses(json_t *uses, const struct hot_keys *hot)
+{
+    for (const struct hot_key *k = hot->keys; k < hot->keys + HOT_KEYS_N; k++) {
+        char hex[2 * HOT_KEY_BYTES + 1];
+
+        if (hot_key_uses(k) > 0) {
+            add_to_field(uses, hex_encode(k->key, k->n, hex), hot_key_uses(k));
+        }
+    }
+}
+
+/* Adds "hot_keys": {"us", "uses": {KEY_HEX: N}} for the time since the previous report, if the
+ * engines were counting then. */
+static void add_hot_keys(struct engine *e, json_t *keys)
+{
+    json_t *uses = json_object();
+    struct hot_keys hot;
+    uint64_t us;
+
+    stats_take_hot_keys(e, &hot);
+    us = hot.is_on ? (hot.until_ns - hot.since_ns) / 1000 : 0;
+    add_key_uses(uses, &hot);
+    for (size_t i = 1; e->group != NULL && i < GATEWAY_THREADS_MAX; i++) {
+        if (e->group->engines[i] != NULL) {
+            stats_take_hot_keys(e->group->engines[i], &hot);
+            add_key_uses(uses, &hot);
+        }
+    }
+    if (us > 0) {
+        (void)json_object_set_new(keys, "hot_keys",
+                                  json_pack("{s:o,s:O}", "us", number(us), "uses", uses));
+    }
+    json_decref(uses);
+}
+
 /* Whoever knows a member's id can act as that member, so reports have only a hash of it. */
 static const char *member_text(uint64_t id, char to[static ID_TEXT])
 {
@@ -235,11 +270,14 @@ static json_t *report_json(struct gateway *g, json_t *keys)
     const struct engine *e = &g->engine;
 
     group_pause(e);
-    return json_pack("{s:o*,s:s,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "name", report_name(g), "version",
-                     AVOCADO_VERSION, "uptime_ms", number(e->now_ms - e->began_ms), "cpu_us",
-                     number(e->cpu_clock_us()), "counters", counters_json(g), "commands",
-                     commands_json(e), "users", users_json(e), "slowlog", slowlog_json(e, keys),
-                     "pools", pools_json(e, keys));
+    if (keys != NULL) {
+        add_hot_keys(&g->engine, keys);
+    }
+    return json_pack("{s:o*,s:s,s:b,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "name", report_name(g),
+                     "version", AVOCADO_VERSION, "counts_keys", true, "uptime_ms",
+                     number(e->now_ms - e->began_ms), "cpu_us", number(e->cpu_clock_us()),
+                     "counters", counters_json(g), "commands", commands_json(e), "users",
+                     users_json(e), "slowlog", slowlog_json(e, keys), "pools", pools_json(e, keys));
 }
 
 /* The CAS passes the text on without parsing it. This takes `value` over, which may be NULL. */

@@ -125,6 +125,38 @@ static void test_rates_of_gateways_and_their_sums(void **state)
     json_decref(view);
 }
 
+static void test_hot_keys_show_commands_unless_native_clients_prevail(void **state)
+{
+    static struct watch w = {.with_keys = true};
+    /* The keys are "j", "k" and "l". The gateways have each counted for half a second. */
+    static const char gateway[] = "{\"keys\": {\"hot_keys\": {\"us\": 500000, \"uses\": "
+                                  "{\"6a\": 1500, \"6b\": 100, \"6c\": 1, \"no hex\": 9}}}}";
+    static const struct {
+        const char *key;
+        int per_s;
+    } wanted[] = {{"j", 6000}, {"l", 900}, {"k", 400}};
+    json_t *view, *keys;
+
+    (void)state;
+    add_report(&w.now, 3000, 0, false);
+    (void)json_object_set_new(w.now.nodes[0].report.json, "hot_keys",
+                              json_pack("[{s:s,s:i},{s:s,s:i},{s:s,s:i}]", "key_hex", "6A", "per_s",
+                                        60, "key_hex", "6B", "per_s", 800, "key_hex", "6C", "per_s",
+                                        900));
+    w.gateways.all = json_pack("{s:o,s:o}", "a", json_loads(gateway, 0, NULL), "b",
+                               json_loads(gateway, 0, NULL));
+    view = watch_view(&w);
+    keys = json_object_get(view, "hot_keys");
+    assert_int_equal(json_array_size(keys), 3);
+    for (size_t i = 0; i < 3; i++) {
+        assert_string_equal(field_text(json_array_get(keys, i), "key"), wanted[i].key);
+        assert_int_equal(field_number(json_array_get(keys, i), "per_s"), wanted[i].per_s);
+    }
+    node_report_free(&w.now.nodes[0].report);
+    gateway_reports_clear(&w.gateways);
+    json_decref(view);
+}
+
 /* ACL-6 */
 static void test_a_hot_key_is_found_among_many_and_forgotten(void **state)
 {
@@ -175,6 +207,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rates_the_slow_node_and_a_copy),
         cmocka_unit_test(test_rates_of_gateways_and_their_sums),
+        cmocka_unit_test(test_hot_keys_show_commands_unless_native_clients_prevail),
         cmocka_unit_test(test_a_hot_key_is_found_among_many_and_forgotten),
         cmocka_unit_test(test_a_flood_of_one_event_leaves_room_for_others),
     };

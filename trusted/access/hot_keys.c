@@ -45,7 +45,7 @@ void hot_keys_take(struct hot_keys *h, uint64_t now_ns, struct hot_keys *to)
         h->until_ns = now_ns;
         *to = *h;
     }
-    if (to != NULL || now_ns - h->since_ns > UNWATCHED_NS) {
+    if (to != NULL || now_ns > h->since_ns + UNWATCHED_NS) {
         memset(h, 0, sizeof(*h));
         h->is_on = to != NULL;
         h->since_ns = now_ns;

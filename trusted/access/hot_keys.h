@@ -3,9 +3,9 @@
 #define TRUSTED_ACCESS_HOT_KEYS_H
 
 /*
- * The keys that a shard is asked for most, counted only while the owner looks (ACL-6). It is the
- * Space-Saving algorithm of Metwally, Agrawal and El Abbadi, over a sample that thins out as more
- * requests come.
+ * The keys that a shard or a gateway is asked for most, counted only while the owner looks (ACL-6).
+ * It is the Space-Saving algorithm of Metwally, Agrawal and El Abbadi, over a sample that thins out
+ * as more requests come.
  */
 
 #include "common/bytes.h"
@@ -32,5 +32,12 @@ void hot_keys_count(struct hot_keys *h, struct bytes key);
 /* Moves the counts to *to, and counts anew. With NULL it only ends a count that nobody has fetched
  * for a while, and forgets its keys. */
 void hot_keys_take(struct hot_keys *h, uint64_t now_ns, struct hot_keys *to);
+
+/* How often the key was certainly used. It is 0 for a key that has inherited most of its count,
+ * because that is merely the last one that came by. */
+static inline uint64_t hot_key_uses(const struct hot_key *k)
+{
+    return k->count > 2 * k->inherited ? k->count - k->inherited : 0;
+}
 
 #endif

@@ -79,9 +79,15 @@ function figures(s) {
     ["Keys served", served, down],
     ["Live nodes", `${live} of ${s.nodes.length}`, down || (live < s.nodes.length ? "warning" : "")],
     ["Failed/s", amount(s.load.failed_per_s), s.load.failed_per_s > 0 ? down || "warning" : ""],
-    ["Reads/s", amount(s.load.reads_per_s), ""],
-    ["Writes/s", amount(s.load.writes_per_s), ""],
-    ["Write p99", duration(s.load.write_p99_us), ""],
+    ...(s.load.redis_reads_per_s > 0 || s.load.redis_writes_per_s > 0 ? [
+      ["Redis reads/s", amount(s.load.redis_reads_per_s), ""],
+      ["Redis writes/s", amount(s.load.redis_writes_per_s), ""],
+      ["Redis write p99", duration(s.load.redis_write_p99_us), ""],
+    ] : [
+      ["Reads/s", amount(s.load.reads_per_s), ""],
+      ["Writes/s", amount(s.load.writes_per_s), ""],
+      ["Write p99", duration(s.load.write_p99_us), ""],
+    ]),
     ["Keys", amount(s.keys), "total"],
   ].map(([name, value, style]) =>
     html("div", { class: style }, html("dt", {}, name), html("dd", {}, value)));

@@ -7,7 +7,7 @@
 #include "gateway/commands/server/audit.h"
 #include "gateway/engine/group.h"
 
-enum { ERRORS_MAX = 32, ERROR_CODE_MAX = 24, SAMPLE_MS = 1000 };
+enum { ERRORS_MAX = 32, ERROR_CODE_MAX = 24, SAMPLE_MS = 1000, NS_PER_US = 1000 };
 
 struct command_record {
     struct command_stats total; /* for the metrics and the console */
@@ -26,6 +26,7 @@ struct engine_stats {
     struct sample {
         uint64_t ms, commands, bytes_received, bytes_sent;
     } samples[2];
+    struct hot_keys *hot; /* NULL until the owner watches */
 };
 
 static bool is_in_code(uint8_t c)
@@ -117,6 +118,44 @@ static struct command_record *open_command(struct engine *e, const struct table_
     return *record;
 }
 
+/* ACL-6. Replicas cannot count this: they see a whole batch of commands as one use of its keys. */
+static NOINLINE void count_keys(struct engine *e, const struct call *c)
+{
+    struct hot_keys *hot = e->stats->hot;
+
+    hot_keys_take(hot, e->now_us * NS_PER_US, NULL);
+    for (size_t i = 0; hot->is_on && i < c->keys.n; i++) {
+        hot_keys_count(hot, call_stored_key(c, i));
+    }
+}
+
+/* Returns NULL without memory. */
+static struct hot_keys *open_hot_keys(struct engine *e)
+{
+    open_stats(e);
+    if (e->stats == NULL) {
+        return NULL;
+    }
+    if (e->stats->hot == NULL &&
+        (e->stats->hot = memory_take(&e->memory, sizeof(struct hot_keys))) != NULL) {
+        memset(e->stats->hot, 0, sizeof(struct hot_keys));
+    }
+    return e->stats->hot;
+}
+
+void stats_take_hot_keys(struct engine *e, struct hot_keys *ret)
+{
+    struct hot_keys *hot = open_hot_keys(e);
+
+    if (hot == NULL) {
+        *ret = (struct hot_keys){0};
+        return;
+    }
+    /* An idle engine has not noticed yet if its last count was left unfetched. */
+    hot_keys_take(hot, e->now_us * NS_PER_US, NULL);
+    hot_keys_take(hot, e->now_us * NS_PER_US, ret);
+}
+
 void stats_note(const struct call *c)
 {
     struct engine *e = c->session->engine;
@@ -146,6 +185,9 @@ void stats_note(const struct call *c)
     n->total.failed += has_failed;
     n->since_reset.failed += has_failed;
     slowlog_note(c, us);
+    if (e->stats->hot != NULL && e->stats->hot->is_on) {
+        count_keys(e, c);
+    }
     if (e->monitors_n > 0) {
         monitor_note(c);
     }
@@ -291,12 +333,31 @@ static void gather(struct engine *e, struct engine *extra)
     take_sample(e);
 }
 
+/* An engine that has just been added begins to count too. */
+static void share(struct engine *e, struct engine *extra)
+{
+    struct hot_keys *hot;
+
+    if (e->stats == NULL || e->stats->hot == NULL || !e->stats->hot->is_on) {
+        return;
+    }
+    hot = open_hot_keys(extra);
+    if (hot != NULL) {
+        hot->is_on = true;
+        hot->since_ns = e->stats->hot->since_ns;
+    }
+}
+
 static void end_engine(struct engine *e)
 {
     for (size_t i = 0; e->stats != NULL && i < COMMANDS_MAX; i++) {
         memory_give(&e->memory, e->stats->commands[i], sizeof(struct command_record));
     }
+    if (e->stats != NULL) {
+        memory_give(&e->memory, e->stats->hot, sizeof(struct hot_keys));
+    }
     memory_give(&e->memory, e->stats, sizeof(*e->stats));
 }
 
-const struct family stats_family = {.group = "server", .end_engine = end_engine, .gather = gather};
+const struct family stats_family = {
+    .group = "server", .end_engine = end_engine, .gather = gather, .share = share};

@@ -6,6 +6,7 @@
  * check no rights. */
 
 #include "gateway/engine/session.h"
+#include "trusted/access/hot_keys.h"
 
 /* Totals since the gateway started. CONFIG RESETSTAT does not lower them. */
 struct command_stats {
@@ -15,6 +16,10 @@ struct command_stats {
 
 /* For a row of the engine's table. NULL: no client has sent that command. */
 const struct command_stats *stats_of_command(const struct engine *e, size_t row);
+
+/* The keys that the commands of one engine have named since the last call. Counting begins with the
+ * first call, and ends when there has been none for a while. The group must be paused. */
+void stats_take_hot_keys(struct engine *e, struct hot_keys *ret);
 
 struct slow_command {
     uint64_t id;

@@ -4,6 +4,7 @@
 import contextlib
 import json
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -54,6 +55,43 @@ class FromFiles(Case):
                 self.assertEqual(({row["gateway"], row["executor"]}, row["user"], row["key"]), (names, "default", SHOWN_KEY))
                 load.until("all connections count", lambda: [(u["user"], u["connections"]) for u in update()["users"]] == [("default", 6)])
             self.eventually("the table names both", lambda: all(name.encode() in c.avocado("top").stdout for name in names))
+
+
+class KnownLoad(Case):
+    """One cycle has 41 commands: 10 reads, 29 writes, a MULTI and an EXEC."""
+    USES = {("counter", 0): 20, ("cached", 0): 10, ("account", 0): 4, ("limit", 0): 3, ("jobs", 0): 2}
+
+    @staticmethod
+    def cycle(redis: Connection, name: str) -> None:
+        redis.pipeline(*["INCR counter"] * 20, *["GET cached"] * 10)
+        redis.pipeline("MULTI", *["HINCRBY account balance 1"] * 4, "EXEC")
+        for _ in range(3):
+            redis("EVAL", "return redis.call('incr', KEYS[1])", 1, "limit")
+        redis("LPUSH", "jobs", name)
+        redis("BRPOP", "jobs", 0)
+
+    def test_top_agrees_with_what_several_gateways_receive(self) -> None:
+        def agrees() -> bool:
+            began, cycles = time.monotonic(), sum(load.cycles)
+            view = json.loads(c.avocado("top", "--json", "--keys").stdout)
+            cycles_per_s = (sum(load.cycles) - cycles) / (time.monotonic() - began)
+            rates = [view["load"][f"redis_{kind}_per_s"] or 0 for kind in ("commands", "reads", "writes")]
+            keys = {(k["key"], k["db"]): k["per_s"] for k in view["hot_keys"]}
+            seen.append([rate / (n * cycles_per_s + 1e-9) for rate, n in
+                         (*zip(rates, (41, 10, 29)), *((keys.get(key, 0), n) for key, n in self.USES.items()))])
+            return (all(0.75 < share < 1.33 for share in seen[-1]) and
+                    all(view["load"][name] for name in ("redis_read_p50_us", "redis_write_p99_us", "writes_per_s", "write_p99_us")))
+
+        seen: list[list[float]] = []
+        with (Cluster("--workers", 2) as c, Gateway(c) as one, Gateway(c, "--threads", 2, "--scaling", "all") as two,
+              Load(self, [one.connect, two.connect], self.cycle) as load):
+            load.goes_on(5)
+            try:
+                load.until("top shows each rate", agrees)
+            except AssertionError as error:
+                raise AssertionError(f"the shares of the true rates were {seen}") from error
+            self.assertNotRegex(c.avocado("top", "--json").stdout, b'"(counter|cached|account)"|hot_keys')
+            self.assertRegex(c.avocado("top").stdout, rb"Redis: \d.* commands/s")
 
 
 class Attested(UsersCase):
