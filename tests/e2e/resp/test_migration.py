@@ -162,8 +162,11 @@ class Servers(Case):
                 fill(source)
                 process = self.enterContext(self.cluster.start("import", source.url))
                 self.addCleanup(process.kill)
-                while process.poll() is None and not self.redis("exists", "stream"):
+                # The random commands are the same in each run, because Redis 7.0 does not replicate all effects of some others.
+                for _ in range(30):
                     self.write_randomly(source, rng, 5)
+                    self.redis("dbsize")  # This paces them, so that they overlap with the copy.
+                self.eventually("the import follows", lambda: source("incr", "meanwhile") and source("wait", 1, 10) == 1)
                 self.write_randomly(source, rng, 150)
                 self.assertTrue(any(b"following" in line for line in process.stderr))
                 self.assertEqual(source("wait", 1, HANG_S * 500), 1)
