@@ -313,6 +313,22 @@ static const struct primary *follow_until_switch(struct job *j)
     return lost;
 }
 
+/* The stream may lag, or not have begun yet, so the server is asked how far it has come. */
+static void count_late_writes(struct job *j, struct source *s)
+{
+    struct primary *p = &s->server;
+    const int64_t newest = primary_ask_offset(p) ? p->newest : p->received;
+
+    while (p->received < newest && p->lost[0] == '\0' && outcome_is_good(&j->outcome)) {
+        link_wait(&p->stream, WAIT_MS);
+        meanwhile(j);
+    }
+    j->late_n += follow_count_late_writes(&s->follow);
+    if (p->received < newest && j->late_n == 0) {
+        (void)outcome_fail(&j->outcome, AVO_UNAVAILABLE, "the source is lost: %s", p->lost);
+    }
+}
+
 static void write_all(struct job *j)
 {
     const uint64_t generation = avo_generation(j->child.client);
@@ -352,7 +368,7 @@ static void write_all(struct job *j)
         sources_check_slots(&j->sources);
         serve_sources_until(j, quiet_until_ms);
         for (size_t i = 0; i < j->sources.n && outcome_is_good(&j->outcome); i++) {
-            j->late_n += follow_count_late_writes(&j->sources.at[i].follow);
+            count_late_writes(j, &j->sources.at[i]);
         }
     }
 }
