@@ -17,7 +17,9 @@ enum {
     LIGHT_PERIODS = 4, /* One thread answers a light load sooner, so that change comes quickly. */
     SILENT_MS = 5000,  /* Idle threads cost nothing, and the next burst finds them ready. */
     FIRST_ENGINE_SHARE = 400,
-    SHARE_PERIODS = 8,
+    /* The division of the threads follows the work of about so long, however short periods are. */
+    SHARE_MS = 100,
+    GAIN_PERCENT_MIN = 10, /* for the busiest thread, or the division stays */
     /* Engines may be a little busier, because each further one makes the nodes work more. */
     ENGINE_WEIGHT_PERCENT = 80,
 };
@@ -72,24 +74,38 @@ static uint32_t count_threads(struct scaling *s, const struct scaling_sample *sa
 
 static void note_work(struct scaling *s, const struct scaling_sample *sample)
 {
-    s->engines_work_ns += sample->engines.work_ns - s->engines_work_ns / SHARE_PERIODS;
-    s->io_work_ns += sample->io.work_ns - s->io_work_ns / SHARE_PERIODS;
+    const uint64_t share_ns = SHARE_MS * UINT64_C(1000000);
+    const uint64_t kept = WHOLE - lesser(sample->period_ns, share_ns / 2) * WHOLE / share_ns;
+
+    s->engines_work_ns = s->engines_work_ns * kept / WHOLE + sample->engines.work_ns;
+    s->io_work_ns = s->io_work_ns * kept / WHOLE + sample->io.work_ns;
 }
 
-/* How many of n threads are engines, so that all are equally busy. */
+/* The recent work of the busiest thread, if so many of n threads had been engines. */
+static uint64_t busiest_ns(const struct scaling *s, uint32_t n, uint32_t engines_n)
+{
+    return greater(s->engines_work_ns * ENGINE_WEIGHT_PERCENT / 100 / engines_n,
+                   s->io_work_ns / (n - engines_n));
+}
+
+/* How many of n threads are engines, so that the busiest has the least work. */
 static uint32_t count_engines(const struct scaling *s, uint32_t n)
 {
-    const uint64_t engines_ns = s->engines_work_ns * ENGINE_WEIGHT_PERCENT / 100;
-    const uint64_t work_ns = engines_ns + s->io_work_ns;
-    const uint64_t ideal = n * (work_ns == 0 ? FIRST_ENGINE_SHARE : engines_ns * WHOLE / work_ns);
-    const uint64_t present = (uint64_t)s->engines_n * WHOLE;
+    uint32_t best = 1;
 
-    /* A small gain is not worth a change. */
-    if (n == s->engines_n + s->io_n &&
-        greater(ideal, present) - lesser(ideal, present) < WHOLE * 3 / 4) {
+    if (s->engines_work_ns + s->io_work_ns == 0) {
+        return (uint32_t)greater(1, (n * FIRST_ENGINE_SHARE + WHOLE / 2) / WHOLE);
+    }
+    for (uint32_t engines_n = 2; engines_n < n; engines_n++) {
+        if (busiest_ns(s, n, engines_n) < busiest_ns(s, n, best)) {
+            best = engines_n;
+        }
+    }
+    if (n > 1 && n == s->engines_n + s->io_n &&
+        busiest_ns(s, n, best) * 100 > busiest_ns(s, n, s->engines_n) * (100 - GAIN_PERCENT_MIN)) {
         return s->engines_n;
     }
-    return (uint32_t)greater(1, lesser((ideal + WHOLE / 2) / WHOLE, n - 1));
+    return best;
 }
 
 static bool decide(struct scaling *s, uint32_t n, uint32_t engines_n)
