@@ -111,6 +111,7 @@ sim_lib = static_library('sim', files(
     'swarm.c',
     'faults/splits.c',
     'faults/tamper.c',
+    'check/spans.c',
     'check/timers.c',
     'trace.c',
     'txn/txn_channels.c',

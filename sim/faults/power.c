@@ -232,8 +232,12 @@ void power_poll(struct run *r, uint8_t process)
             if (j->complete_at_ns > r->world.now_ns) {
                 break;
             }
+            spans_check_flush(r, process, s, &j->spans);
             complete(j);
         }
+    }
+    if (r->swarm.durable) {
+        spans_check_return(r, process);
     }
 }
 
@@ -277,6 +281,7 @@ void power_flush(struct run *r, uint8_t process)
         if (has_news(r, shards_at(e, s))) {
             replica_disk_flush(shards_at(e, s));
         }
+        spans_check_flush(r, process, s, &j->spans);
         persist(j);
         if (was_idle) {
             complete(j);

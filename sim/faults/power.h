@@ -5,6 +5,7 @@
 /* Durable mode: a disk for each host that keeps only what was flushed, and power cuts. Each shard
  * has a journal of its own, and each journal is cut by itself. */
 
+#include "sim/check/spans.h"
 #include "sim/run.h"
 #include "trusted/journal/journal.h"
 
@@ -21,6 +22,7 @@ struct power_journal {
     unsigned cut_file;
     size_t cut_size;
     uint64_t complete_at_ns; /* of the calls under way; 0: it is not drawn yet */
+    struct flushed_spans spans;
 };
 
 enum { POWER_SHARDS = 4 };

@@ -329,6 +329,11 @@ foreach aimed : [
     ['worker-races', 'job-posts-one-by-one'],
     ['worker-commits', 'span-own-timestamp'],
     ['worker-power', 'span-erases-early'],
+    ['worker-power', 'span-applies-early'],
+    ['worker-power', 'span-leaves-snapshot'],
+    ['worker-power', 'span-votes-unflushed'],
+    ['worker-power', 'span-resumes-alone'],
+    ['worker-power', 'job-unflushed'],
     ['worker-scans', 'scan-shows-unread-value'],
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,

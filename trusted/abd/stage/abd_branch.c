@@ -209,6 +209,8 @@ static RESULT apply(struct abd *a, const struct abd_span *s, struct abd_branch *
     } else if (is_stamp_refused(a, s, b)) { /* Nothing has held the keys since the check. */
         return ERR_EPOCH;
     }
+    /* STG-41: results from before a barrier of collection could bring a collected key back. */
+    CHECK(s->role != STAGE_OTHER || s->is_of_return || !abd_gc_refuses(a, b->asked_stamp));
     abd_note_ts(a, s->tag.ts); /* The lead has found it plausible (ABD-17). */
     rest.n = abd_stage_apply(a, rest, s->tag, age_ms, out);
     b->applied_len += rest.n;

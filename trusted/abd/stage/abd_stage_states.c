@@ -39,6 +39,8 @@ static void check_span(const struct abd_stage *s)
     CHECK(s->link.at != NULL || s->state == STAGE_APPLIED || !is_named(&s->op->name));
     /* STG-7: nothing is stored while the commit can still abort. */
     CHECK(span->is_applied ? s->state >= STAGE_APPLYING : s->state != STAGE_APPLIED);
+    /* STG-46: it counts as applied only once a return from disks would bring it back. */
+    CHECK(s->state != STAGE_APPLIED || span->record != RECORD_ACCEPTED || span->is_flushed);
 }
 
 void abd_stage_check(const struct abd_stage *s)
