@@ -23,6 +23,8 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "atomic_read.pml": ["NO_LIST", "NO_RECHECK", "UNCHECKED", "HOME_PASSES", "PARTNER_PASSES", "WITNESS"],
              "span.pml": ["ONE_BY_ONE", "RECEIVES_FIRST", "UNFLUSHED", "APPLIES_EARLY", "LEAVES_SNAPSHOT",
                           "ERASES_EARLY", "RESUMES_ALONE", "WITNESS"],
+             "commit.pml": ["ACCEPTS_FIRST", "ANSWERS_EARLY", "CLOSES_EARLY", "FETCHES_ONE", "UNFLUSHED",
+                            "APPLIES_ALONE", "COPIES_OPEN", "WITNESS"],
              "near.pml": ["UNCONFIRMED", "VALIDATES_EARLY", "WITNESS"],
              "channels.pml": ["NO_QUORUM", "NO_REPEAT", "OWES_NOTHING", "FORGETS_PAST", "HIDES_DROP",
                               "CARRIES_LATE", "WITNESS"],
@@ -65,6 +67,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
                 "patches", "unseal", "fences", "held", "readers", "restart", "revocation", "withdraw", "atomic_read",
                 "span")
+MUST_HOLD = {"commit.pml": ["DISKS", "CHANGE", "FIVE", "FIVE_END", "FIVE_DISKS"]}.get(SOURCE.name, [])
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"
 
 
@@ -81,7 +84,7 @@ def main() -> int:
     if shutil.which("spin") is None:
         print("left out: spin is not installed")
         return 77
-    for variant in ["AS_SPECIFIED", *MUST_FAIL]:
+    for variant in ["AS_SPECIFIED", *MUST_HOLD, *MUST_FAIL]:
         output = search(variant)
         expected = "assertion violated" if variant in MUST_FAIL else "errors: 0"
         if expected not in output:
