@@ -209,9 +209,6 @@ enum avo_status client_admit_blocking(struct avo_client *c);
 /* Sets the timer behind avo_fd, if anybody looks at it. */
 void client_arm(struct avo_client *c, uint64_t now_ns);
 
-/* avo_start, for a write whose name may be given. */
-enum avo_status client_start_named(struct avo_client *c, const struct avo_request *r,
-                                   const struct write_name *given, uint64_t user);
 /* What is wrong with the request; NULL if nothing is. */
 const char *client_request_fault(const struct avo_request *r);
 /* NULL, or why the cluster's level is too low for the kind or the key of this request. */

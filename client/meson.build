@@ -126,7 +126,7 @@ channels_lib = static_library('channels', channels_sources, 'channels/client_cha
 channels_dep = declare_dependency(link_with: channels_lib, dependencies: client_dep)
 
 # What gateways need to run commands for each other.
-forwarding_sources = files('forwarding/client_tunnels.c', 'forwarding/receipt.c', 'forwarding/rivals.c')
+forwarding_sources = files('forwarding/client_tunnels.c', 'forwarding/ledgers.c', 'forwarding/rivals.c')
 forwarding_lib = static_library('forwarding', forwarding_sources,
     build_by_default: false, include_directories: root, dependencies: client_dep)
 forwarding_dep = declare_dependency(link_with: forwarding_lib, dependencies: client_dep)

@@ -16,8 +16,6 @@ enum {
     /* PUT with AVO_KEEP_TTL and AVO_IF_VERSION: it ends AVO_MISMATCH unless the key has about
      * `ttl_ms` left (EXP-11). It needs level 3, as does a near read that returns such a time. */
     CLIENT_CHECK_TIME_LEFT = 1 << 9,
-    /* DELETE with AVO_IF_ABSENT: it writes and ends AVO_OK (FWD-12), from level 3 on. */
-    CLIENT_DELETE_ABSENT = 1 << 10,
     /* GET: what it finds survives a power cut (DUR-20), and absence has its proof (TXN-8), as in
      * a transaction. */
     CLIENT_READ_FLUSHED = 1 << 11,

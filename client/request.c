@@ -79,8 +79,8 @@ const char *client_request_fault(const struct avo_request *r)
 /* The same for a request that may have the flags of near.h. */
 static const char *embedded_fault_of(const struct avo_request *r)
 {
-    const uint32_t embedded = CLIENT_READ_NEAR | CLIENT_CHECK_TIME_LEFT | CLIENT_DELETE_ABSENT |
-                              CLIENT_READ_FLUSHED | CLIENT_PIPELINED | CLIENT_YIELDS;
+    const uint32_t embedded = CLIENT_READ_NEAR | CLIENT_CHECK_TIME_LEFT | CLIENT_READ_FLUSHED |
+                              CLIENT_PIPELINED | CLIENT_YIELDS;
 
     return fault_of(r, r->flags & ~embedded,
                     (r->flags & CLIENT_CHECK_TIME_LEFT) != 0 ? 0 : r->ttl_ms,
@@ -115,7 +115,7 @@ static bool is_plain(const struct avo_request *r)
 }
 
 static enum avo_status start(struct avo_client *c, const struct avo_request *r, const char *fault,
-                             const struct write_name *given, uint64_t user)
+                             uint64_t user)
 {
     uint8_t version[TAG_WIRE_LEN];
     enum avo_status status = client_admit(c, 0);
@@ -149,15 +149,12 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
     if ((r->flags & CLIENT_CHECK_TIME_LEFT) != 0) {
         q.terms.flags |= CLIENT_IF_TIME_LEFT;
     }
-    if ((r->flags & CLIENT_DELETE_ABSENT) != 0) {
-        q.terms.flags |= CLIENT_EVEN_IF_ABSENT;
-    }
     if (r->id != NULL && (r->op == AVO_GET || !client_name_of(c, r->id, q.key, &name))) {
         return client_refuse(c, AVO_USAGE,
                              "this id was not made by avo_write_id_new for a write of this key "
                              "in this cluster, or has been damaged since");
     }
-    q.name = r->id != NULL ? &name : given;
+    q.name = r->id != NULL ? &name : NULL;
     if (!is_plain(r)) {
         q.op = CLIENT_RMW;
         q.rmw = kinds[r->op];
@@ -180,23 +177,16 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
     return client_submit_expecting(c, &q, (struct bytes){r->expect, r->expect_len});
 }
 
-enum avo_status client_start_named(struct avo_client *c, const struct avo_request *r,
-                                   const struct write_name *given, uint64_t user)
-{
-    return start(c, r, embedded_fault_of(r), given, user);
-}
-
 enum avo_status client_start(struct avo_client *c, const struct avo_request *request, uint64_t user)
 {
-    return client_start_named(c, request, NULL, user);
+    return start(c, request, embedded_fault_of(request), user);
 }
 
 AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request *request,
                                   uint64_t user)
 {
     return start(c, request,
-                 request == NULL ? "the request is NULL" : client_request_fault(request), NULL,
-                 user);
+                 request == NULL ? "the request is NULL" : client_request_fault(request), user);
 }
 
 AVO_API enum avo_status avo_run(struct avo_client *c, const struct avo_request *request,

@@ -57,28 +57,7 @@ static void cancel(struct user *u, struct relay_call *owner)
     w.calls[i] = w.calls[--w.calls_n];
 }
 
-static void release_commit(struct user *u, struct receipt *r, bool may_commit)
-{
-    (void)u;
-    (void)r;
-    (void)may_commit;
-}
-
-static void close_receipt(struct receipt *r, bool is_settled)
-{
-    (void)r;
-    (void)is_settled;
-}
-
-static void note_commit(struct user *u, struct bytes receipt, struct bytes key)
-{
-    (void)u;
-    (void)receipt;
-    (void)key;
-}
-
-static const struct relay_driver driver = {view,           call,          cancel,
-                                           release_commit, close_receipt, note_commit};
+static struct relay_driver driver = {.view = view, .call = call, .cancel = cancel};
 
 static void push(const struct tunnel_request *m)
 {
@@ -137,6 +116,7 @@ static void begin(void)
     struct rig *r = rig_new();
 
     w = (struct world){.rig = r, .ids = {INCOMING_ID}};
+    rig_add_ledgers(&driver);
     r->engine.relay_driver = &driver;
     r->user.may_forward = true;
     CHECK(access_add(&r->user.access, "read,write,scan:a") == OK &&
@@ -161,6 +141,22 @@ static void pass_time(unsigned steps)
     }
 }
 
+/* Stores these entries in the first slot, as an executor would. */
+static void write_slot(const struct lease_ledger *l, struct bytes entries)
+{
+    struct buffer value = {.memory = &w.rig->store_memory};
+    uint8_t room[LEDGER_KEY_MAX];
+    struct bytes key;
+
+    if (l == NULL || ledger_slots_n(&l->ledger) == 0) {
+        return;
+    }
+    key = ledger_slot_key(&l->ledger, ledger_slot(&l->ledger, 0)->serial, room);
+    ledger_seal_slot(l->forwarding, &l->ledger, (struct slot_use){0, 1}, entries, &value);
+    rig_put_value(w.rig, key, buffer_bytes(&value));
+    buffer_clear(&value);
+}
+
 static void take_step(uint8_t kind, struct bytes body)
 {
     struct rig *r = w.rig;
@@ -181,6 +177,8 @@ static void take_step(uint8_t kind, struct bytes body)
         rig_answer(r, body.n == 0 ? AVO_OK : (enum avo_status)(AVO_USAGE + body.n % 10));
     } else if (kind == '=') {
         rig_answer_all(r);
+    } else if (kind == 'v' && LIST_FIRST(&r->user.forwarding->current) != NULL) {
+        write_slot(LIST_FIRST(&LIST_FIRST(&r->user.forwarding->current)->ledgers), body);
     } else if (kind == 'x') {
         session_end_input(&r->sessions[0]);
     }

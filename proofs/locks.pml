@@ -21,7 +21,7 @@ mtype = { OPEN, STAGED, COMMITTED, ABORTED };
 mtype record = OPEN;
 bool has_intent[2];
 bool is_changed[3];   /* The key has lost the version that the transaction read. */
-bool is_prevented[2]; /* An inquiry (FWD-7) has barred the key's PLACE. */
+bool is_prevented[2]; /* An inquiry (ONCE-7) has barred the key's PLACE. */
 bool y_is_new;
 
 bool is_staging, reads_z;

@@ -196,10 +196,8 @@ static bool answers(const struct op *o, const struct client_response *m)
         o->naming != OP_ASKS_CLOCK && o->naming != OP_REPEATS) {
         return false;
     }
-    if (m->status ==
-        ERR_NOT_FOUND) { /* FWD-7: a reserved write may get the verdict of an inquiry. */
-        return rule.may_be_absent || o->op == CLIENT_GET || o->rmw == CLIENT_RMW_COMMIT ||
-               o->reservation != OP_NOT_RESERVED;
+    if (m->status == ERR_NOT_FOUND) {
+        return rule.may_be_absent || o->op == CLIENT_GET || o->rmw == CLIENT_RMW_COMMIT;
     }
     if (m->status == ERR_MISMATCH) {
         return rule.may_mismatch;

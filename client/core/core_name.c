@@ -3,7 +3,6 @@
  * docs/internals/protocol/once.md */
 #include "client/core/core_internal.h"
 #include "client/core/core_progress.h"
-#include "client/core/core_reserve.h"
 #include "common/check.h"
 #include "trusted/wire/batch_wire.h"
 
@@ -106,51 +105,6 @@ static struct write_name next_name(struct core *c, struct lane *lane,
                                          names->read_at_ns / MS + WRITE_GRACE_MS};
 }
 
-/* ---- reserved names (FWD-7) ---- */
-
-/* ONCE-1 forbids the reuse of a lane after a write without a certain first answer. Those are rare,
- * so any one counts. */
-static uint64_t doubts_of(const struct core *c)
-{
-    return c->counters.repeated + c->counters.indeterminate;
-}
-
-RESULT core_reserve(struct core *c, uint64_t now_ns, struct bytes key, uint32_t life_ms,
-                    struct core_reservation *ret)
-{
-    const uint32_t part = core_part_of(c, key);
-    struct lanes *l = &c->names[part].lanes[0];
-    struct lane *lane = l->free;
-
-    core_hear(c, now_ns);
-    if (c->now_ns >= c->names[part].good_until_ns) {
-        return ERR_BUSY;
-    }
-    if (lane != NULL) {
-        l->free = lane->next;
-        l->n--;
-    } else if ((lane = heap_zalloc(c->config.heap, sizeof(*lane))) == NULL) {
-        return ERR_FULL;
-    }
-    *ret = (struct core_reservation){next_name(c, lane, &c->names[part], c->now_ns + life_ms * MS),
-                                     lane, part, doubts_of(c)};
-    return OK;
-}
-
-void core_unreserve(struct core *c, struct core_reservation *r, bool may_reuse)
-{
-    struct lanes *l = &c->names[r->part].lanes[0];
-
-    if (may_reuse && doubts_of(c) == r->doubts_before && l->waiting.n == 0) {
-        r->lane->next = l->free;
-        l->free = r->lane;
-        l->n++;
-    } else {
-        heap_free(c->config.heap, r->lane, sizeof(*r->lane));
-    }
-    r->lane = NULL;
-}
-
 /* ---- the items of a multi-put (ONCE-14) ---- */
 
 /* While it repeats or is split, its value is the list of statuses that it will end with. */
@@ -242,8 +196,7 @@ void core_name_begin(const struct core *c, struct op *o, const struct write_name
 {
     if (kept != NULL) {
         o->name = *kept;
-        o->reservation = kept->number != 0 && kept->claim == 0 ? OP_RESERVED : OP_NOT_RESERVED;
-        o->naming = o->reservation == OP_RESERVED ? OP_FIRST : OP_REPEATS;
+        o->naming = OP_REPEATS;
     } else if (o->rmw == CLIENT_RMW_TXN) { /* TXN-20 */
         if (core_steps_end(c) && txn_step_has_end(o->block[o->key_len + o->value_len - 1])) {
             o->naming = OP_ASKS_CLOCK;
@@ -273,14 +226,7 @@ bool core_name_request(struct core *c, struct op *o, struct client_request *m)
 {
     const struct part_names *names = names_of(c, o);
 
-    if (o->reservation == OP_RESERVED) {
-        o->reservation = OP_RESERVED_AND_SENT;
-        m->name = o->name;
-        return true;
-    }
-    if (o->naming == OP_REPEATS || o->reservation == OP_RESERVED_AND_SENT) {
-        c->counters.repeated += o->naming != OP_REPEATS;
-        o->naming = OP_REPEATS; /* A reserved write cannot take another name. */
+    if (o->naming == OP_REPEATS) {
         repetition(o, m);
         return true;
     }
@@ -444,23 +390,8 @@ static bool is_outcome_of_put(enum err status)
            status == ERR_HOST_MEMORY || status == ERR_INTEGRITY;
 }
 
-/* The first attempt of a reserved write has done nothing, and its caller can do better than a
- * repetition would. It reads the key again, and reserves another name. */
-static NOINLINE void end_reserved(struct core *c, struct op *o, const struct client_response *m)
-{
-    if (m->status == ERR_TIMEOUT) {
-        note_reading(c, o, m);
-    }
-    core_finish(c, o, ERR_CONFLICT, OK);
-}
-
 bool core_name_takes(struct core *c, struct op *o, const struct client_response *m)
 {
-    if (o->reservation != OP_NOT_RESERVED && o->naming == OP_FIRST &&
-        (m->status == ERR_INTENT || m->status == ERR_TIMEOUT)) {
-        end_reserved(c, o, m);
-        return true;
-    }
     if (o->op == CLIENT_CLOCK && m->status == OK) {
         note_reading(c, o, m);
     }
@@ -476,7 +407,6 @@ bool core_name_takes(struct core *c, struct op *o, const struct client_response 
     if (m->status == (o->naming == OP_ASKS_CLOCK ? OK : ERR_TIMEOUT)) {
         take_reading(c, o, m);
     } else if (m->status == ERR_CONFLICT && o->patch.p != NULL) { /* PCH-3: nothing was done. */
-        o->reservation = o->reservation == OP_NOT_RESERVED ? OP_NOT_RESERVED : OP_RESERVED;
         ask_same_again(c, o);
     } else if (m->status == ERR_FULL) {
         take_full(c, o);

@@ -67,9 +67,6 @@ enum op_naming {
     OP_REPEATS,    /* An attempt may have been made. */
 };
 
-/* A write whose name was reserved before it was submitted (core_reserve.h). */
-enum op_reservation { OP_NOT_RESERVED = 0, OP_RESERVED, OP_RESERVED_AND_SENT };
-
 /* The fields are ordered by who touches them, because a deep queue outgrows the processor's first
  * cache. After its submission, a get that a look answers needs only the first three lines. */
 struct op {
@@ -132,7 +129,6 @@ struct op {
     uint32_t item_at;               /* MPUT that repeats: where the item stands in its body, */
     uint16_t item;                  /* and its number */
     bool is_contended;              /* CLI-35 */
-    uint8_t reservation;            /* enum op_reservation */
     uint32_t key_hash;              /* 0 unless its key is watched for contention */
     struct op *next_settling;       /* in its bucket of core.settling */
     uint64_t met_ticket, met_at_ns; /* the last intent that it has met, and since when */

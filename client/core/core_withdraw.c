@@ -50,7 +50,7 @@ static bool may_have_left(const struct core *c, const struct op *o)
  * condition. */
 bool core_can_inquire(const struct core *c, const struct op *o)
 {
-    const bool has_own_name = o->lane != NULL || o->reservation != OP_NOT_RESERVED;
+    const bool has_own_name = o->lane != NULL;
     const bool takes_condition = o->op != CLIENT_RMW || o->rmw == CLIENT_RMW_COMMIT ||
                                  (o->rmw != CLIENT_RMW_TXN && rmw_rules[o->rmw].term_flags != 0);
 

@@ -9,14 +9,13 @@
 
 enum __attribute__((packed)) txn_fallback {
     FALLBACK_NONE,
-    FALLBACK_CLUSTER,   /* Its keys lie in several parts, or in one that stages no commits. */
-    FALLBACK_SIZE,      /* It has too many keys or bytes. */
-    FALLBACK_SCAN,      /* It has read a range. */
-    FALLBACK_LONG,      /* It has locked its keys, and is long or large (TXN-21, TXN-26). */
-    FALLBACK_LOCKED,    /* It has locked them after conflicts, or for update (TXN-14, TXN-24). */
-    FALLBACK_DECLINED,  /* A replica has declined it. */
-    FALLBACK_ABORTED,   /* Each staged attempt was aborted, or met a held key. */
-    FALLBACK_FORWARDED, /* No request id could be reserved for its receipt (FWD-7). */
+    FALLBACK_CLUSTER,  /* Its keys lie in several parts, or in one that stages no commits. */
+    FALLBACK_SIZE,     /* It has too many keys or bytes. */
+    FALLBACK_SCAN,     /* It has read a range. */
+    FALLBACK_LONG,     /* It has locked its keys, and is long or large (TXN-21, TXN-26). */
+    FALLBACK_LOCKED,   /* It has locked them after conflicts, or for update (TXN-14, TXN-24). */
+    FALLBACK_DECLINED, /* A replica has declined it. */
+    FALLBACK_ABORTED,  /* Each staged attempt was aborted, or met a held key. */
     FALLBACK_N,
 };
 

@@ -61,9 +61,6 @@ void txn_destroy(struct txn *t)
     if (t->next != NULL) {
         t->next->at = t->at;
     }
-    if (t->staged_receipt != NULL) {
-        t->staged_receipt->txn = NULL;
-    }
     txn_free_chunks(t);
     txn_record_abandon(t->txns, t->record);
     heap_free(heap, t, FIRST_BYTES);
@@ -421,6 +418,19 @@ RESULT txn_get_any_kind(struct txn *t, struct bytes key, bool wants_ttl, uint64_
 RESULT txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
 {
     return get(t, key, wants_ttl, WANTS_VERSION, user);
+}
+
+RESULT txn_expect_version(struct txn *t, struct bytes key, struct tag version)
+{
+    struct txn_key *k = NULL;
+
+    TRY(spoil_unless_ok(t, find_key(t, key, &k)));
+    if (k->is_read || k->is_written || k->gets != NULL) {
+        return spoil_unless_ok(t, ERR_USAGE);
+    }
+    k->is_read = k->is_unholdable = true;
+    k->seen = version;
+    return OK;
 }
 
 /* ---- writes ---- */

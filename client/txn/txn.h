@@ -12,7 +12,6 @@
  * The core itself deals with the intents of others, for plain operations too (core_intent.c).
  */
 
-#include "client/core/core_reserve.h"
 #include "client/core/core_withdraw.h"
 #include "client/txn/fallback.h"
 #include "common/siphash.h"
@@ -110,6 +109,8 @@ RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 RESULT txn_get_any_kind(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 /* A get that does not fetch the value (CLI-41). */
 RESULT txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
+/* Counts as a quorum read that has found this version of a key, which it has not named before. */
+RESULT txn_expect_version(struct txn *t, struct bytes key, struct tag version);
 RESULT txn_write(struct txn *t, const struct txn_write *w);
 RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user);
 /* TXN-25, for it and its later lives. The caller never stops calling, and may delay writers. */
@@ -124,26 +125,6 @@ void txn_declare_long(struct txn *t);
 void txn_keep_alive(struct txn *t);
 /* OBJ-7, before the commit: its puts may use the reserve of a full store. */
 void txn_only_remove(struct txn *t);
-/* FWD-7: what another client needs to learn the outcome of a commit. That is the name of a staged
- * commit if `reservation` has a lane, and otherwise the notice for an ABORT (TXN-5). */
-struct txn_receipt {
-    struct txn_notice notice;
-    uint64_t commit_proof;
-    uint32_t commit_slot;  /* of a staged commit */
-    struct record *record; /* It serves no other attempt until the receipt is closed; or NULL. */
-    bool is_record_idle;
-    struct txn *txn; /* It is valid while it uses the record. With a name it may be NULL. */
-    struct core_reservation reservation;
-};
-
-/* Call this directly before the commit, which then makes a single attempt. The receipt is borrowed
- * until it is closed. BUSY: a record is being opened, so call again. */
-RESULT txn_issue_receipt(struct txn *t, struct txn_receipt *r);
-/* FWD-8: the commit may place and validate, but is not decided before this call. Without
- * `may_commit` it ends CONFLICT. The call does nothing if the attempt has already failed. */
-void txn_release_commit(struct txn_receipt *r, bool may_commit);
-/* Pass `may_reuse` only if no other client will ask about the attempt any more. */
-void txn_close_receipt(struct txns *x, struct txn_receipt *r, bool may_reuse);
 /* Drops its events, now and later. Its commit has ended when it has an outcome: txn_failure. */
 void txn_mute(struct txn *t);
 bool txn_has_outcome(const struct txn *t);

@@ -475,7 +475,7 @@ static bool is_alone(const struct txn *t)
     const bool has_near_reads =
         t->keys != NULL && (t->keys->has_near_ttl || (t->keys->is_near && t->writes_n == 0));
 
-    return t->keys_n <= 1 && t->ranges == NULL && !t->has_receipt && !has_near_reads;
+    return t->keys_n <= 1 && t->ranges == NULL && !has_near_reads;
 }
 
 /* Whether one read-modify-write can commit it. */
@@ -487,9 +487,6 @@ static bool is_one_write(const struct txn *t)
 
 static bool should_stage(struct txn *t)
 {
-    if (t->has_receipt) {
-        return is_named(&t->reserved_name);
-    }
     return (!is_one_write(t) || core_stages_single_keys(t->txns->config.core)) && txn_may_stage(t);
 }
 
@@ -513,9 +510,6 @@ static void after_settling(struct txn *t)
     leave_record(t);
     if (t->is_withdrawn && !t->is_committed && t->failure == OK) {
         t->failure = ERR_UNAVAILABLE;
-    }
-    if (t->has_receipt && !t->is_committed && t->failure == OK) {
-        t->failure = ERR_CONFLICT; /* FWD-7: the receipt does not cover another attempt. */
     }
     if (t->is_committed || t->failure != OK) {
         t->state = TXN_OVER;
@@ -551,9 +545,6 @@ void txn_advance(struct txn *t)
                  : txn_validate)(t);
             break;
         case TXN_VALIDATING:
-            if (t->is_held_back) {
-                return;
-            }
             conclude_validation(t);
             break;
         case TXN_SETTLING:

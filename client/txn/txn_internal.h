@@ -63,9 +63,7 @@ struct record {
     uint64_t name;
     uint32_t number;
     uint8_t secret[SIPHASH_KEY_LEN];
-    bool awaits_intent;          /* One may come at any time, so it is left to a sweep (TXN-11). */
-    bool is_exposed;             /* Others may still ask about its last attempt (FWD-7). */
-    struct txn_receipt *receipt; /* or NULL */
+    bool awaits_intent; /* One may come at any time, so it is left to a sweep (TXN-11). */
 };
 
 /*
@@ -98,8 +96,6 @@ struct txn {
     struct record *record;
     struct txn_notice notice;
     uint64_t abort_proof, commit_proof;
-    struct txn_receipt *staged_receipt; /* or NULL */
-    struct write_name reserved_name;    /* that it names */
     struct txn_key *keys, **keys_end;
     struct txn_range *ranges;
     struct hash_table index;            /* once it has many keys */
@@ -113,8 +109,6 @@ struct txn {
     size_t written_bytes, flying_bytes, memory_bytes;
     uint32_t flying_n, attempts_n, stages_n;
     uint32_t commit_slot; /* of the part that stages it (STG-32) */
-    uint32_t lead_turn;   /* if its keys lie in several shards (CLI-52) */
-    bool has_lead_turn;
     uint32_t timeout_ms, keys_n, writes_n, jobs_n, gets_n, events_n, validations_n, side_jobs_n;
     enum txn_state state;
     enum err failure;
@@ -123,12 +117,11 @@ struct txn {
     bool is_read_only, holds, is_muted, is_freed;
     bool is_small, is_large;
     bool only_removes;
-    bool reads_near;   /* TXN-27 */
-    bool has_receipt;  /* FWD-7 */
-    bool is_held_back; /* It stays VALIDATING or STAGING until txn_release_commit. */
-    bool has_written;  /* in a former life */
-    bool lacks_proofs; /* A life has run out of validations. Only holds help then (TXN-8). */
-    bool holds_values; /* A former life has needed a value that it had held without. */
+    bool avoids_intents; /* If its staged commit is declined, it ends with a conflict. */
+    bool reads_near;     /* TXN-27 */
+    bool has_written;    /* in a former life */
+    bool lacks_proofs;   /* A life has run out of validations. Only holds help then (TXN-8). */
+    bool holds_values;   /* A former life has needed a value that it had held without. */
     bool is_for_update, reads_early; /* TXN-24 */
     bool validates_early;            /* All written keys are held, or their HOLD is under way. */
     bool owes_end;                   /* ENDED is promised */
@@ -154,8 +147,7 @@ struct txns {
     uint64_t now_ns, draws, heartbeat_ns, own_fences_made;
     uint32_t steps_max, jobs_n, promised_n;
     bool retires, owes_sweep;
-    bool has_waiting_stages;    /* They wait for a SETTLE of this client. */
-    bool avoids_staged_receipt; /* The last commit with one was declined. */
+    bool has_waiting_stages; /* They wait for a SETTLE of this client. */
     bool has_fallbacks;
     struct txn_fallbacks fallbacks;
     uint8_t digest_key[SIPHASH_KEY_LEN];
@@ -261,8 +253,6 @@ void txn_count_fallback(const struct txn *t);
 /* In STAGING: sends the commit, unless it has to wait. */
 void txn_stage(struct txn *t);
 void txns_resume_stages(struct txns *x);
-/* Fills in the receipt with the name of a staged commit. False: it has to use intents. */
-bool txn_reserve_name(struct txn *t, struct txn_receipt *r);
 
 /* ---- txn_withdraw.c ---- */
 

@@ -303,11 +303,7 @@ void txn_record_give(struct txns *x, struct record *r)
     static const struct job_kind clear = {submit_clear, cleared};
     struct record **list = x->retires || r->number == NUMBERS_MAX ? &x->clearing : &x->idle;
 
-    if (r->receipt != NULL) {
-        r->receipt->is_record_idle = true;
-        return;
-    }
-    if (r->is_exposed || (list == &x->clearing && r->awaits_intent)) {
+    if (list == &x->clearing && r->awaits_intent) {
         txn_record_abandon(x, r);
         return;
     }
@@ -320,61 +316,7 @@ void txn_record_give(struct txns *x, struct record *r)
 
 void txn_record_abandon(struct txns *x, struct record *r)
 {
-    if (r != NULL && r->receipt != NULL) {
-        r->receipt->record = NULL;
-    }
     heap_free(x->config.heap, r, sizeof(*r));
-}
-
-RESULT txn_issue_receipt(struct txn *t, struct txn_receipt *r)
-{
-    if (t->state != TXN_RUNNING || t->has_receipt) {
-        return t->failure != OK ? t->failure : ERR_USAGE;
-    }
-    if (!txn_reserve_name(t, r)) {
-        if (!txn_need_record(t)) {
-            return ERR_BUSY;
-        }
-        *r = (struct txn_receipt){
-            .notice = t->notice, .commit_proof = t->commit_proof, .record = t->record, .txn = t};
-        t->record->receipt = r;
-    }
-    t->has_receipt = t->is_held_back = true;
-    return OK;
-}
-
-void txn_release_commit(struct txn_receipt *r, bool may_commit)
-{
-    if (r->reservation.lane != NULL ? r->txn == NULL || !r->txn->is_held_back
-                                    : r->record == NULL || r->is_record_idle) {
-        return;
-    }
-    r->txn->is_held_back = false;
-    if (!may_commit) {
-        txn_fail(r->txn, ERR_CONFLICT, 0);
-    }
-    txn_advance(r->txn);
-}
-
-void txn_close_receipt(struct txns *x, struct txn_receipt *r, bool may_reuse)
-{
-    struct record *record = r->record;
-
-    if (r->reservation.lane != NULL) {
-        txn_release_commit(r, false);
-        if (r->txn != NULL) {
-            r->txn->staged_receipt = NULL;
-        }
-        core_unreserve(x->config.core, &r->reservation, may_reuse);
-    }
-    if (record != NULL) {
-        r->record = NULL;
-        record->receipt = NULL;
-        record->is_exposed = !may_reuse;
-        if (r->is_record_idle) {
-            txn_record_give(x, record);
-        }
-    }
 }
 
 void txns_retire(struct txns *x)

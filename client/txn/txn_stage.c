@@ -91,11 +91,7 @@ static bool find_lead(struct txn *t)
             return false;
         }
     }
-    if (!t->has_lead_turn) { /* A receipt names the commit key before the commit leaves. */
-        t->lead_turn = core_lead_turn(core);
-        t->has_lead_turn = true;
-    }
-    lead = partitioning_slots(&p, core_lead_shard(core, group, t->lead_turn), group);
+    lead = partitioning_slots(&p, core_lead_shard(core, group, core_lead_turn(core)), group);
     t->commit_slot = commit_slot_of(&lead);
     return true;
 }
@@ -141,8 +137,7 @@ static enum txn_fallback find_obstacle(struct txn *t)
     return FALLBACK_NONE;
 }
 
-/* The first reason stays. A receipt is asked for again once the record for its intents is open, and
- * that record is not why it needs them. */
+/* The first reason stays. */
 static void note_fallback(struct txn *t, enum txn_fallback reason)
 {
     if (t->fallback == FALLBACK_NONE) {
@@ -189,8 +184,7 @@ static enum err submit_commit(struct txns *x, struct job *j)
                              .rmw = CLIENT_RMW_COMMIT,
                              .timeout_ms = txn_time_left(t),
                              .key = commit_key_write(t->commit_slot, key),
-                             .is_pipelined = true,
-                             .name = t->has_receipt ? &t->reserved_name : NULL};
+                             .is_pipelined = true};
     struct commit_item m;
     enum err err;
 
@@ -218,6 +212,7 @@ static void was_staged(struct txns *x, struct job *j, const struct core_completi
     const bool is_conflict = done->status == ERR_MISMATCH || done->status == ERR_CONFLICT;
     const bool may_succeed = is_conflict || done->status == COMMIT_ABORTED;
 
+    (void)x;
     CHECK(!t->is_committed);
     if (done->status == OK) {
         txn_succeed(t);
@@ -225,10 +220,8 @@ static void was_staged(struct txns *x, struct job *j, const struct core_completi
         txn_fail(t, txn_has_plant(t, CORE_PLANT_TXN_DOUBT_FAILS) ? ERR_CONFLICT : done->status, 0);
     } else if (t->is_withdrawn) {
         txn_fail(t, ERR_UNAVAILABLE, 0);
-    } else if (t->has_receipt) { /* FWD-7: it covers no other attempt. */
-        x->avoids_staged_receipt = !may_succeed;
-        txn_fail(t, ERR_CONFLICT, 0);
-    } else if (has_reads(t) ? is_conflict : t->rank.is_plain && t->keys_n == 1) {
+    } else if (t->avoids_intents ||
+               (has_reads(t) ? is_conflict : t->rank.is_plain && t->keys_n == 1)) {
         txn_fail(t, ERR_CONFLICT, 0);
     } else if (!may_succeed || ++t->stages_n == ATTEMPTS_MAX) {
         note_fallback(t, may_succeed ? FALLBACK_ABORTED : FALLBACK_DECLINED);
@@ -256,12 +249,9 @@ void txn_stage(struct txn *t)
     /* One request is under way at a time, and none follows an outcome. */
     CHECK(t->state == TXN_STAGING && t->jobs_n == 0);
     CHECK(!t->is_committed && t->stages_n < ATTEMPTS_MAX);
-    /* FWD-7: a receipt covers a single attempt, under the name that it has reserved. */
-    CHECK(!t->has_receipt || (is_named(&t->reserved_name) && t->stages_n == 0));
-    CHECK(t->staged_receipt == NULL || t->staged_receipt->commit_slot == t->commit_slot);
     if (awaits_settle(t)) {
         t->txns->has_waiting_stages = true;
-    } else if (!t->is_held_back) {
+    } else {
         txn_job_start(t->txns, t, &t->job, &commit);
     }
 }
@@ -275,35 +265,4 @@ void txns_resume_stages(struct txns *x)
             txn_advance(t);
         }
     }
-}
-
-/* ---- receipts (FWD-7) ---- */
-
-bool txn_reserve_name(struct txn *t, struct txn_receipt *r)
-{
-    enum { WAIT_MS_MAX = 1000 }; /* for the senders, before the commit leaves */
-    struct txns *x = t->txns;
-    const bool is_avoided = x->avoids_staged_receipt;
-    const uint32_t wait_ms = t->timeout_ms < WAIT_MS_MAX ? t->timeout_ms : WAIT_MS_MAX;
-    uint8_t key[TXN_RECORD_KEY_LEN];
-    struct core_reservation name;
-
-    x->avoids_staged_receipt = false;
-    if (t->writes_n == 0 || !txn_may_stage(t)) {
-        return false;
-    }
-    if (is_avoided) {
-        note_fallback(t, FALLBACK_DECLINED);
-        return false;
-    }
-    if (core_reserve(x->config.core, x->now_ns, commit_key_write(t->commit_slot, key),
-                     (uint32_t)((txn_deadline_from(t, x->now_ns) - x->now_ns) / MS + wait_ms),
-                     &name) != OK) {
-        note_fallback(t, FALLBACK_FORWARDED);
-        return false;
-    }
-    *r = (struct txn_receipt){.reservation = name, .commit_slot = t->commit_slot, .txn = t};
-    t->reserved_name = name.name;
-    t->staged_receipt = r;
-    return true;
 }

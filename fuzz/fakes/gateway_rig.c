@@ -6,6 +6,7 @@
 #include "gateway/commands/connection/login.h"
 #include "gateway/commands/server/usage.h"
 #include "gateway/engine/call.h"
+#include "gateway/forward/forward.h"
 #include "trusted/wire/key_space.h"
 
 #include <stdio.h>
@@ -344,17 +345,12 @@ static void answer(struct rig *r, struct ask *a, enum avo_status fault)
         free(a->txn->handle);
         a->txn->handle = NULL;
     }
-    if (a->kind == ASK_RECEIPT) {
-        a->receipt = NULL;
-        result = (struct avo_result){.status = fault, .value = "r", .value_len = 1};
-    } else if (a->kind == ASK_MULTI_PUT) {
+    if (a->kind == ASK_MULTI_PUT) {
         serve_deletes(r, (struct multi_put *)a, fault);
         result.status = AVO_OK;
     } else if (a->kind == ASK_ATOMIC_READ) {
         serve_atomic_read(r, (struct atomic_read *)a, fault);
-    } else if (a->kind == ASK_INQUIRY) {
-        result.status = fault;
-    } else if (a->kind != ASK_REQUEST && a->kind != ASK_COMMIT && a->kind != ASK_CLAIMED_WRITE) {
+    } else if (a->kind != ASK_REQUEST && a->kind != ASK_COMMIT) {
         result.status = AVO_OK;
     } else if (fault == AVO_OK) {
         result = a->txn != NULL ? serve_in_txn(r, a) : serve_request(r, &a->request);
@@ -410,6 +406,14 @@ void rig_put_bytes(struct rig *r, struct bytes key, const char *value)
     CHECK(serve_request(r, &q).status == AVO_OK);
 }
 
+void rig_put_value(struct rig *r, struct bytes key, struct bytes value)
+{
+    (void)serve_request(
+        r,
+        &(struct avo_request){
+            .op = AVO_PUT, .key = key.p, .key_len = key.n, .value = value.p, .value_len = value.n});
+}
+
 void rig_answer_all(struct rig *r)
 {
     rig_advance(r);
@@ -428,4 +432,52 @@ void rig_pass_time(struct rig *r, uint64_t ms)
     r->engine.now_us += 1000 * ms;
     r->engine.unix_us += 1000 * (int64_t)ms;
     rig_advance(r);
+}
+
+/* ---- ledgers ---- */
+
+static uint64_t commit_proof(const struct store_txn *txn)
+{
+    (void)txn;
+    return 1;
+}
+
+static void note_commit(struct user *u, uint64_t proof, struct bytes key)
+{
+    (void)u;
+    (void)proof;
+    (void)key;
+}
+
+static void draw_secret(uint8_t ret[static LEDGER_SECRET_LEN])
+{
+    memset(ret, 1, LEDGER_SECRET_LEN);
+}
+
+static void seal_slot(struct user *u, const struct ledger_cipher *cipher, struct bytes plain,
+                      uint8_t *to)
+{
+    (void)u;
+    bytes_copy(to, plain);
+    memset(to + plain.n, 0, AEAD_TAG_LEN);
+    memcpy(to + plain.n, cipher->nonce, sizeof(cipher->nonce));
+}
+
+static bool open_slot(struct user *u, const struct ledger_cipher *cipher, struct bytes sealed,
+                      uint8_t *to)
+{
+    const size_t n = sealed.n - AEAD_TAG_LEN;
+
+    (void)u;
+    memcpy(to, sealed.p, n);
+    return memcmp(sealed.p + n, cipher->nonce, sizeof(cipher->nonce)) == 0;
+}
+
+void rig_add_ledgers(struct relay_driver *driver)
+{
+    driver->commit_proof = commit_proof;
+    driver->note_commit = note_commit;
+    driver->draw_secret = draw_secret;
+    driver->seal = seal_slot;
+    driver->open = open_slot;
 }

@@ -43,6 +43,8 @@ void rig_answer_round(struct rig *r);
 /* Puts a value as another client of the store would. */
 void rig_put(struct rig *r, const char *key, const char *value);
 void rig_put_bytes(struct rig *r, struct bytes key, const char *value);
+/* This one does nothing if the store is full. */
+void rig_put_value(struct rig *r, struct bytes key, struct bytes value);
 /* Answers until nothing is left to do. Each pause of a batch takes a millisecond. */
 void rig_answer_all(struct rig *r);
 void rig_pass_time(struct rig *r, uint64_t ms);
@@ -50,5 +52,10 @@ void rig_pass_time(struct rig *r, uint64_t ms);
 /* gateway_rig_watch.c. rig_advance delivers the events; false: there were none. */
 extern const struct watch_driver rig_watch_driver;
 bool rig_serve_watches(struct rig *r);
+
+/* Completes a relay driver with what ledgers need. Its cipher hides nothing, and checks only the
+ * nonce. The rig's store ignores the leases of ledgers, which may lie in another rig. */
+struct relay_driver;
+void rig_add_ledgers(struct relay_driver *driver);
 
 #endif

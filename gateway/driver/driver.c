@@ -3,6 +3,7 @@
 #include "client/channels/client_channels.h"
 #include "client/count.h"
 #include "client/forwarding/client_tunnels.h"
+#include "client/forwarding/ledgers.h"
 #include "client/forwarding/rivals.h"
 #include "gateway/driver/internal.h"
 #include "gateway/engine/abandon.h"
@@ -43,8 +44,9 @@ static bool is_tidying(const struct ask *ask)
 /* A transaction keeps its writes in this process until the commit. */
 static bool ends_at_once(const struct ask *ask)
 {
-    return ask->txn != NULL && (is_tidying(ask) || ask->kind == ASK_HEARTBEAT ||
-                                (ask->kind == ASK_REQUEST && ask->request.op != AVO_GET));
+    return ask->txn != NULL &&
+           (is_tidying(ask) || ask->kind == ASK_HEARTBEAT || ask->kind == ASK_EXPECT ||
+            (ask->kind == ASK_REQUEST && ask->request.op != AVO_GET));
 }
 
 static void tidy(const struct ask *ask)
@@ -112,9 +114,6 @@ static enum avo_status start_request(const struct driver_user *d, struct ask *as
     enum avo_status status;
     struct avo_txn *txn;
 
-    if (ask->kind == ASK_INQUIRY || ask->kind == ASK_CLAIMED_WRITE) {
-        return driver_start_with_receipt(d, ask, request);
-    }
     if (ask->kind == ASK_MULTI_PUT) {
         struct multi_put *put = (struct multi_put *)ask;
 
@@ -138,9 +137,16 @@ static enum avo_status start_request(const struct driver_user *d, struct ask *as
         if (ask->txn->only_removes) {
             client_txn_only_remove(txn);
         }
+        if (ask->txn->avoids_intents) {
+            client_txn_avoid_intents(txn);
+        }
         return avo_txn_start_commit(txn, (uintptr_t)ask);
     }
     ask->txn->keys_n++;
+    if (ask->kind == ASK_EXPECT) {
+        return client_txn_expect_version(txn, (struct bytes){request->key, request->key_len},
+                                         request->version);
+    }
     return ends_at_once(ask) ? client_txn_write(txn, request)
                              : avo_txn_start_get(txn, request, (uintptr_t)ask);
 }
@@ -166,11 +172,6 @@ static void start_asks(struct driver_user *d)
     while ((ask = STAILQ_FIRST(&d->user.asks)) != NULL) {
         enum avo_status status = driver_judge_wait(d, ask->since_ms);
 
-        if (ask->kind == ASK_RECEIPT) {
-            STAILQ_REMOVE_HEAD(&d->user.asks, link);
-            driver_issue_receipt(d, ask);
-            continue;
-        }
         if (is_tidying(ask)) {
             tidy(ask);
             status = AVO_OK;
@@ -201,7 +202,7 @@ static void count_fallbacks(const struct driver_user *d)
     struct engine_counters *n = &d->engine->counters;
     struct txn_fallbacks taken;
 
-    _Static_assert(FALLBACK_N == 9, "each reason has a counter below");
+    _Static_assert(FALLBACK_N == 8, "each reason has a counter below");
     if (!client_take_fallbacks(d->client, &taken)) {
         return;
     }
@@ -212,7 +213,6 @@ static void count_fallbacks(const struct driver_user *d)
     n->fallbacks_locked += taken.by_reason[FALLBACK_LOCKED];
     n->fallbacks_declined += taken.by_reason[FALLBACK_DECLINED];
     n->fallbacks_aborted += taken.by_reason[FALLBACK_ABORTED];
-    n->fallbacks_forwarded += taken.by_reason[FALLBACK_FORWARDED];
 }
 
 static void note_result(struct driver_user *d, struct ask *ask, const struct avo_result *result)
@@ -257,18 +257,14 @@ static void collect(struct driver_user *d)
         if (ask->kind == ASK_REQUEST || ask->kind == ASK_COMMIT || ask->kind == ASK_ATOMIC_READ) {
             results[i].status = window_judge_failure(d, ask->started_ms, results[i].status);
         }
-        if (ask->kind != ASK_RECEIPT) {
-            note_result(d, ask, &results[i]);
-        }
+        note_result(d, ask, &results[i]);
         if (results[i].status == AVO_UNAVAILABLE) {
             d->user.wait_text = client_wait_text(d->client);
         }
         if (ask_has_long_key(ask)) {
             driver_translate_result(&ask->request, &results[i]);
         }
-        if (ask->kind == ASK_INQUIRY || ask->kind == ASK_RECEIPT) {
-            driver_finish_with_receipt(d, ask, &results[i]);
-        } else if (ask->kind == ASK_ATOMIC_READ) {
+        if (ask->kind == ASK_ATOMIC_READ) {
             finish_atomic_read(d, (struct atomic_read *)ask, &results[i]);
         } else {
             ask_finish(ask, &results[i]);
@@ -416,9 +412,6 @@ void driver_serve(struct engine *e)
             driver_take_events(d);
             driver_serve_channels(d);
         }
-        if (!STAILQ_EMPTY(&d->awaiting_receipts)) {
-            driver_retry_receipts(d);
-        }
         if (!TAILQ_EMPTY(&d->user.scans)) {
             step_scans(d);
         }
@@ -465,8 +458,7 @@ enum backlog driver_backlog(const struct engine *e)
             return BACKLOG_NOW;
         }
         if (channels == BACKLOG_SOON || !STAILQ_EMPTY(&d->user.asks) ||
-            !TAILQ_EMPTY(&d->user.scans) || d->user.wants_usage || !STAILQ_EMPTY(&d->multi_puts) ||
-            !STAILQ_EMPTY(&d->awaiting_receipts)) {
+            !TAILQ_EMPTY(&d->user.scans) || d->user.wants_usage || !STAILQ_EMPTY(&d->multi_puts)) {
             backlog = BACKLOG_SOON;
         }
     }
@@ -480,7 +472,6 @@ void driver_add_user(struct engine *e, struct driver_user *d, const struct drive
     d->translated_value.memory = &e->memory;
     e->relay_driver = &driver_relays;
     window_init(&d->window);
-    STAILQ_INIT(&d->awaiting_receipts);
     STAILQ_INIT(&d->multi_puts);
     d->is_due = true;
     d->readiness = AVO_BUSY;

@@ -52,7 +52,6 @@ struct driver_user {
     struct client_tunnels *tunnels;   /* This is NULL until the user may forward. */
     struct window window;
     struct silent_groups quorum;
-    STAILQ_HEAD(, ask) awaiting_receipts;
     STAILQ_HEAD(, ask) multi_puts; /* These have started. */
     /* The request for a long key that is being started, and its value. */
     struct avo_request translated;

@@ -17,15 +17,6 @@ void driver_serve_channels(struct driver_user *d);
 enum backlog driver_channels_backlog(const struct driver_user *d);
 /* Tells the engine whether the user may forward, and at which key it has met a rival. */
 void driver_follow_forwarding(struct driver_user *d);
-/* Answers an ASK_RECEIPT that has left the user's queue, now or later. */
-void driver_issue_receipt(struct driver_user *d, struct ask *ask);
-void driver_retry_receipts(struct driver_user *d);
-/* For ASK_INQUIRY and ASK_CLAIMED_WRITE. */
-enum avo_status driver_start_with_receipt(const struct driver_user *d, struct ask *ask,
-                                          const struct avo_request *request);
-/* For the results of ASK_INQUIRY and ASK_RECEIPT. */
-void driver_finish_with_receipt(struct driver_user *d, struct ask *ask,
-                                const struct avo_result *result);
 /* Hands the engine the events of watches that the client has. */
 void driver_take_events(struct driver_user *d);
 
@@ -63,9 +54,7 @@ void driver_translate_result(const struct avo_request *request, struct avo_resul
 /* The other kinds of asks may have an old request, or none. */
 static inline bool ask_has_long_key(const struct ask *ask)
 {
-    return (ask->kind == ASK_REQUEST || ask->kind == ASK_CLAIMED_WRITE ||
-            (ask->kind == ASK_RECEIPT && ask->txn == NULL)) &&
-           ask->request.key_len > KEY_MAX;
+    return ask->kind == ASK_REQUEST && ask->request.key_len > KEY_MAX;
 }
 
 #endif

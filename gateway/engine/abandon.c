@@ -142,8 +142,7 @@ void abandon_refuse(struct call *c)
 void attempt_withdraw(struct batch *b)
 {
     const bool is_evaluating = b->evaluation != NULL;
-    const bool has_evaluated =
-        b->state == BATCH_WRITING || b->state == BATCH_CLAIMING || b->state == BATCH_COMMITTING;
+    const bool has_evaluated = b->state == BATCH_WRITING || b->state == BATCH_COMMITTING;
 
     if (b->attempt.is_withdrawn || (!is_evaluating && !has_evaluated) ||
         batch_has_plant(b, GATEWAY_PLANT_PURSUES_BATCHES)) {
@@ -165,7 +164,7 @@ void attempt_withdraw(struct batch *b)
 bool ask_is_withdrawn(const struct ask *a)
 {
     const bool is_write = a->kind == ASK_COMMIT || a->kind == ASK_MULTI_PUT ||
-                          a->kind == ASK_CLAIMED_WRITE ||
+
                           (a->kind == ASK_REQUEST && a->txn == NULL && a->request.op != AVO_GET);
 
     if (!is_write) {

@@ -236,6 +236,7 @@ static enum footprint footprint_after_conflict(const struct batch *b)
 
 struct plan attempt_plan(const struct batch *b)
 {
+    const bool has_remote_steps = batch_count_remote_steps(b) > 0;
     struct plan_input in = {.history = b->history,
                             .previous_holds = b->plan.holds,
                             .keys_n = b->copies_n,
@@ -243,10 +244,10 @@ struct plan attempt_plan(const struct batch *b)
                             .is_unlocked = b->reader != NULL,
                             .stages_commits = batch_may_stage(b),
                             .has_scanned = b->ranges != NULL,
-                            .can_forward =
-                                b->user->may_forward && batch_count_remote_steps(b) == 0};
+                            .can_forward = b->user->may_forward && !has_remote_steps};
     const struct call *c;
 
+    in.history.needs_transaction |= has_remote_steps && b->writes; /* FWD-16 */
     in.stages_single_keys = stages_single_keys(b->engine, b->user);
     in.stages_put = b->user->stages_puts && step_prefers_commit(TAILQ_FIRST(&b->steps));
     in.reads_first_key = b->opens || (b->copies != NULL && b->copies->need != NEED_NOTHING);
@@ -341,6 +342,19 @@ static bool needs_expire_request(const struct batch *b)
            !b->history.avoids_single_stage;
 }
 
+/* FWD-16: the store may have refused the commit only for its stored replies, as a full one does.
+ * The steps need none at their own gateways. */
+static void return_remote_steps(struct batch *b)
+{
+    const struct call *c;
+
+    TAILQ_FOREACH (c, &b->steps, step_link) {
+        c->session->is_leaving |= c->session->is_remote;
+    }
+    batch_clear_failure(b);
+    batch_interrupt(b);
+}
+
 static void conclude(struct batch *b)
 {
     const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
@@ -361,9 +375,10 @@ static void conclude(struct batch *b)
         b->engine->commands->observer.committed(b);
     }
     if (b->user->forwarding != NULL) {
-        b->engine->commands->forwarder->concluded(b->user->forwarding, b, b->attempt.claim,
+        b->engine->commands->forwarder->concluded(b->user->forwarding, b, b->attempt.ledgers,
                                                   &b->failure);
     }
+    b->attempt.ledgers = NULL;
     evaluation_conclude(b, !batch_has_failed(b));
     if (b->attempt.is_postponed && b->failure.kind == FAILURE_INTERRUPTION) {
         postpone_steps(b);
@@ -435,6 +450,7 @@ static void begin_reading(struct batch *b)
     b->txn.reads_near = b->plan.reads == READS_NEAR;
     b->txn.is_long = b->plan.holds == HOLDS_WITH_HEARTBEATS;
     b->txn.gives_way = b->plan.gives_way;
+    b->txn.avoids_intents = false;
     b->txn.is_plain = b->user->stages_single_keys && has_only_plain_steps(b);
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_RESTART);
@@ -488,10 +504,11 @@ static void advance(struct batch *b)
     case BATCH_WRITING:
         commit_begin(b);
         break;
-    case BATCH_CLAIMING:
-        commit_claimed(b);
-        break;
     case BATCH_COMMITTING:
+        if (b->attempt.ledgers != NULL && b->failure.kind == FAILURE_REFUSAL &&
+            !batch_has_plant(b, GATEWAY_PLANT_KEEPS_UNSTORABLE)) {
+            return_remote_steps(b);
+        }
         if (needs_expire_request(b)) {
             b->history.avoids_single_stage = true;
             batch_clear_failure(b);

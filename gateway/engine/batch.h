@@ -23,6 +23,10 @@ uint64_t batch_number(const struct batch *b);
 struct call *batch_first_step(const struct batch *b);
 /* Whether any of its steps may write. */
 bool batch_writes(const struct batch *b);
+/* Whether an earlier attempt has ended in a conflict. */
+bool batch_has_met_conflict(const struct batch *b);
+/* The flags for a get beside its transaction that is to be as near as the batch's own reads. */
+uint32_t batch_read_flags(const struct batch *b);
 /* For what a handler allocates, and frees before it returns. */
 struct memory *batch_memory(struct batch *b);
 /* The stored key of one of its cells. */
@@ -45,6 +49,11 @@ struct side_ask {
 };
 
 void evaluation_send(struct batch *b, struct side_ask *a);
+/* After the last step: makes the attempt a transaction, and returns that. It will be flushed, and
+ * will not use the reserve of a full store. Call evaluation_wait before adding to it. */
+struct store_txn *evaluation_need_transaction(struct batch *b);
+/* As evaluation_send, for an ASK_EXPECT or a write in that transaction. */
+void evaluation_send_in_transaction(struct batch *b, struct side_ask *a, enum ask_kind kind);
 /* Queues an ask whose `done` calls batch_note_answer. `txn` may be NULL. */
 void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store_txn *txn);
 /* Makes the batch wait for one more call of batch_note_answer. */

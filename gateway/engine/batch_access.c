@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The functions of batch.h that only stand between the layers above and a batch's members. */
+#include "client/near.h"
 #include "gateway/engine/evaluate.h"
 
 uint64_t batch_number(const struct batch *b)
@@ -15,6 +16,16 @@ struct call *batch_first_step(const struct batch *b)
 bool batch_writes(const struct batch *b)
 {
     return b->writes;
+}
+
+bool batch_has_met_conflict(const struct batch *b)
+{
+    return b->history.conflicts > 0;
+}
+
+uint32_t batch_read_flags(const struct batch *b)
+{
+    return b->history.avoids_near_reads ? 0 : CLIENT_READ_NEAR;
 }
 
 struct memory *batch_memory(struct batch *b)

@@ -119,7 +119,7 @@ struct call {
     uint8_t failure;   /* the status, if the store has failed it (GW-7) */
     uint8_t sharing;   /* enum sharing */
     bool is_skipped;   /* It has not run, and returns to its gateway. */
-    bool is_reported;  /* A claim has its reply. */
+    bool is_reported;  /* Its reply has been sent to its gateway. */
 
     struct key_use only_use;
     union {

@@ -24,10 +24,14 @@ static void on_written(struct ask *a, const struct avo_result *result)
     batch_note_answer(b, has_changed ? AVO_CONFLICT : result->status);
 }
 
-static void send_commit(struct batch *b)
+void commit_begin(struct batch *b)
 {
     const bool is_unchanged = b->copies_n > 0 && b->attempt.unchanged_n == b->copies_n; /* GW-32 */
 
+    if (b->txn.handle != NULL && b->attempt.is_validated &&
+        !batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS)) {
+        batch_fail(b, AVO_CONFLICT);
+    }
     if (!batch_has_failed(b) && b->txn.handle != NULL && !is_unchanged &&
         (b->writes || !batch_has_plant(b, GATEWAY_PLANT_READS_UNCHECKED))) {
         batch_ask_txn(b, ASK_COMMIT);
@@ -35,83 +39,20 @@ static void send_commit(struct batch *b)
     batch_await(b, BATCH_COMMITTING);
 }
 
-/* A conditional write goes on waiting, now for the claim. A transaction begins its commit. */
-static void on_receipt(struct ask *a, const struct avo_result *result)
+/* FWD-16: whether it would matter if the steps ran again. That includes a key which is absent
+ * before and after the batch, because steps can pass data through it, as LPUSH and BRPOP do. */
+static bool has_changed_keys(const struct batch *b)
 {
-    struct batch *b = (struct batch *)a;
-
-    if (result->status != AVO_OK) {
-        batch_note_answer(b, result->status);
-        return;
-    }
-    b->attempt.claim = b->engine->commands->forwarder->claim(
-        b->user->forwarding, b, a->receipt, result_value(result), b->plan.is_transaction);
-    if (b->attempt.claim == NULL) {
-        batch_note_answer(b, AVO_NO_MEMORY);
-    } else if (b->plan.is_transaction) {
-        batch_note_answer(b, AVO_OK);
-    }
-}
-
-void commit_begin(struct batch *b)
-{
-    if (b->txn.handle != NULL && b->attempt.is_validated &&
-        !batch_has_plant(b, GATEWAY_PLANT_SNAPSHOT_GROWS)) {
-        batch_fail(b, AVO_CONFLICT);
-    }
-    if (batch_has_failed(b) || !b->attempt.needs_claim) {
-        send_commit(b);
-        return;
-    }
-    b->ask.request = b->copies->ask.request;
-    b->ask.done = on_receipt;
-    batch_send(b, &b->ask, ASK_RECEIPT, batch_txn(b));
-    batch_await(b, BATCH_CLAIMING);
-}
-
-void commit_claimed(struct batch *b)
-{
-    if (!batch_has_failed(b) && !b->plan.is_transaction) {
-        if ((b->copies->ask.request.flags & CLIENT_CHECK_TIME_LEFT) != 0) {
-            /* EXP-11: the wait for the senders has used up some of that time. */
-            b->copies->ask.request.ttl_ms = reads_time_left(b->copies);
-        }
-        b->copies->ask.receipt = b->ask.receipt;
-        b->copies->ask.done = on_written;
-        batch_send(b, &b->copies->ask, ASK_CLAIMED_WRITE, NULL);
-    }
-    send_commit(b);
-}
-
-static bool has_run_remote(const struct batch *b)
-{
-    const struct call *c = b->user->forwarding == NULL ? NULL : TAILQ_FIRST(&b->steps);
-
-    while (c != NULL && (!c->session->is_remote || c->is_skipped)) {
-        c = TAILQ_NEXT(c, step_link);
-    }
-    return c != NULL;
-}
-
-/* FWD-12: steps can pass data through a key that is absent before and after their batch, as LPUSH
- * and BRPOP do. If one of them is forwarded, they need a commit that its sender can inquire about.
- * Returns the key whose deletion is to be that commit, or NULL if there is no need for one. */
-static struct copy *find_transient_key(const struct batch *b)
-{
-    struct copy *transient = NULL;
     struct avo_request unused;
 
-    if (!has_run_remote(b) || TAILQ_NEXT(TAILQ_FIRST(&b->steps), step_link) == NULL ||
-        batch_has_plant(b, GATEWAY_PLANT_HANDOFF_UNCLAIMED)) {
-        return NULL;
-    }
-    for (struct copy *k = b->copies; k != NULL; k = k->next) {
-        if (cell_write_request(&k->cell, &unused)) {
-            return NULL;
+    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+        if (cell_write_request(&k->cell, &unused) ||
+            (k->cell.has_new_value && b->steps_n > 1 &&
+             !batch_has_plant(b, GATEWAY_PLANT_HANDOFF_UNSTORED))) {
+            return true;
         }
-        transient = k->cell.has_new_value ? k : transient;
     }
-    return transient;
+    return false;
 }
 
 /* Whether the steps have used a time to live that only one replica has shown. A transaction
@@ -133,38 +74,27 @@ static bool is_pipelined(const struct batch *b)
 
 static void write_keys(struct batch *b)
 {
-    const bool has_remotes = has_run_remote(b);
-    const struct copy *transient = find_transient_key(b);
     const bool is_checked_later =
-        b->plan.is_transaction || (batch_has_plant(b, GATEWAY_PLANT_WRITES_BLIND) && !has_remotes);
+        b->plan.is_transaction || batch_has_plant(b, GATEWAY_PLANT_WRITES_BLIND);
 
     for (struct copy *k = b->copies; k != NULL && !batch_has_failed(b); k = k->next) {
         const bool has_changed = is_checked_later || k->need == NEED_NOTHING
                                      ? cell_write_request(&k->cell, &k->ask.request)
                                      : cell_commit_request(&k->cell, &k->ask.request);
 
-        if (has_changed || k == transient) {
-            if (k == transient) {
-                k->ask.request.flags = b->plan.is_transaction ? 0 : CLIENT_DELETE_ABSENT;
-            } else if (rests_on_one_timer(k)) { /* EXP-11 */
+        /* FWD-16: the deletion shows waiters at other gateways that elements pass through here. */
+        if (has_changed || (k->cell.has_new_value && b->attempt.ledgers != NULL)) {
+            if (rests_on_one_timer(k)) { /* EXP-11 */
                 k->ask.request.flags |= CLIENT_CHECK_TIME_LEFT;
                 k->ask.request.ttl_ms = reads_time_left(k);
             } else if (k->cell.keeps_date) {
                 dates_mark_write(b->engine, b->user, &k->ask.request);
             }
-            k->ask.request.flags |= is_pipelined(b) && !has_remotes ? CLIENT_PIPELINED : 0U;
-            b->attempt.needs_claim = has_remotes;
-            if (has_remotes &&
-                !b->plan.is_transaction) { /* It leaves when the claim is accepted. */
-                k->ask.request.key = k->lock->key.p;
-                k->ask.request.key_len = k->lock->key.n;
-            } else {
-                batch_ask_key(k, batch_txn(b), on_written);
-            }
+            k->ask.request.flags |= is_pipelined(b) ? CLIENT_PIPELINED : 0U;
+            batch_ask_key(k, batch_txn(b), on_written);
         }
     }
-    if (!b->plan.is_transaction && b->awaited == 0 && !b->attempt.needs_claim &&
-        !batch_has_failed(b)) {
+    if (!b->plan.is_transaction && b->awaited == 0 && !batch_has_failed(b)) {
         reads_confirm(b); /* There is no write whose condition would. */
     }
     batch_await(b, BATCH_WRITING);
@@ -309,6 +239,9 @@ void commit_evaluate(struct batch *b, struct fiber *fiber)
         return;
     }
     prepare_writes(b);
+    if (b->user->forwarding != NULL && !batch_has_failed(b) && has_changed_keys(b)) {
+        b->attempt.ledgers = b->engine->commands->forwarder->prepare(b->user->forwarding, b);
+    }
     b->evaluation = NULL;
     b->txn.is_plain &= b->objects == NULL; /* A root must not outlast its pages. */
     write_keys(b);

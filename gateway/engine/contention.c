@@ -34,9 +34,6 @@ struct key_state {
     uint64_t gather_until_us;
     uint32_t gather_n, useful_n; /* With fewer than `useful_n` the wait was in vain. */
     uint8_t gather_skips;
-    uint8_t near_skips; /* So many more batches wait for far clients too. */
-    /* Not 0: this one waits only for those of its zone, and the one after it for so many. */
-    uint32_t all_zones_n;
 };
 
 /* NULL: nothing is known of it. */
@@ -277,8 +274,12 @@ void contention_note_crowd(const struct batch *b)
 
 static void suspect(const struct batch *b, uint64_t hash)
 {
-    if (is_marked(b->engine, hash) || is_crowded(b) || keeps_conflicting(b, hash) ||
-        may_mark_quickly(b->engine)) {
+    /* Chance rarely strikes one key twice in a row, and a third attempt would begin to hold it. */
+    const bool has_lost_twice =
+        b->copies_n == 1 && b->history.conflicts > 1 && !engine_is_extra(b->engine);
+
+    if (is_marked(b->engine, hash) || is_crowded(b) || has_lost_twice ||
+        keeps_conflicting(b, hash) || may_mark_quickly(b->engine)) {
         mark(b->engine, b->user, hash);
     }
 }
@@ -430,92 +431,50 @@ void contention_forget_rivals(struct engine *e)
 
 /* ---- gathering, GW-39 ---- */
 
-static bool has_far_steps(const struct batch *b)
+/* One whose command goes on waiting sends no other. */
+static uint32_t count_answered_clients(const struct batch *b)
 {
-    const struct call *c = b->user->forwarding == NULL ? NULL : TAILQ_FIRST(&b->steps);
-
-    while (c != NULL && !c->session->is_far) {
-        c = TAILQ_NEXT(c, step_link);
-    }
-    return c != NULL;
-}
-
-/* The clients of a batch that has committed. They are counted once for all its keys. */
-struct clients {
-    bool is_counted, has_far;
-    uint32_t answered_n, near_answered_n; /* One whose command goes on waiting sends no other. */
-};
-
-static struct clients count_clients(const struct batch *b)
-{
-    struct clients all = {.is_counted = true, .has_far = has_far_steps(b)};
     const struct call *c;
+    uint32_t n = 0;
 
     TAILQ_FOREACH (c, &b->steps, step_link) {
-        if (!blocker_of(c)->is_blocked(c)) {
-            all.answered_n++;
-            all.near_answered_n += !c->session->is_far;
-        }
+        n += !blocker_of(c)->is_blocked(c);
     }
-    return all;
+    return n;
 }
 
-/* Whether the clients of this zone can have a quick commit to themselves while the replies and next
- * commands of the others travel. That fails if it serves far waiters, as a push to a queue does. */
-static bool has_time_for_near_batch(const struct batch *b, const struct clients *clients,
-                                    struct key_state *k, const struct copy *next)
-{
-    if (k->all_zones_n != 0 && clients->has_far) {
-        k->near_skips = GATHER_SKIPS;
-    } else if (k->near_skips > 0) {
-        k->near_skips--;
-    }
-    if (b->plan.is_transaction || k->all_zones_n != 0 ||
-        (next != NULL && has_far_steps(next->batch))) {
-        return false;
-    }
-    return k->near_skips == 0 || b->attempt.claim == NULL;
-}
-
-/* The clients that were just answered would miss the next batch, and have to sit it out. Waiting
- * for them pays if that batch takes several round trips. A transaction does, and so does a single
- * write that waits for a gateway in another zone (FWD-8). */
-static void await_clients(const struct batch *b, const struct clients *clients, struct key_state *k,
+/* The clients that were just answered would miss the next batch, and have to sit it out. */
+static void await_clients(const struct batch *b, uint32_t answered_n, struct key_state *k,
                           const struct lock *l)
 {
+    enum { GATHER_CLIENTS_MIN = 8 }; /* A few far clients mostly go on to other keys. */
+    const bool has_remote_steps = batch_count_remote_steps(b) > 0;
     const struct copy *next = TAILQ_FIRST(&l->waiters);
     const uint32_t waiting_n = next == NULL ? 0 : (uint32_t)next->batch->steps_n;
-    const bool is_near = has_time_for_near_batch(b, clients, k, next);
-    const uint32_t expected_n = is_near ? clients->near_answered_n : clients->answered_n;
     const uint64_t now_us = b->engine->now_us, took_us = now_us - b->attempt.began_us;
-    const uint64_t trip_us = b->user->round_trip_us;
     /* A commit of large values takes its time for their bytes, however near the replicas are. */
-    uint64_t most_us = GATHER_TRIPS_MAX * trip_us + b->attempt.bytes_read / GATHER_BYTES_PER_US;
+    const uint64_t most_us =
+        GATHER_TRIPS_MAX * b->user->round_trip_us + b->attempt.bytes_read / GATHER_BYTES_PER_US;
 
-    if (is_near) {
-        most_us = trip_us / 2;
-    }
-    /* Clients that are too slow for the short wait may still be worth the long one. */
-    if (k->gather_n != 0 && k->all_zones_n == 0 && b->steps_n < k->useful_n) {
+    if (k->gather_n != 0 && b->steps_n < k->useful_n) {
         k->gather_skips = GATHER_SKIPS;
     }
     k->gather_n = 0;
     if (k->gather_skips > 0) {
         k->gather_skips--;
-    } else if (!is_near || b->attempt.claim != NULL) {
-        k->gather_n = (uint32_t)greater(waiting_n + expected_n, k->all_zones_n);
-        k->useful_n = k->gather_n - (k->gather_n - waiting_n) / 4;
-        k->gather_until_us = now_us + (took_us < most_us ? took_us : most_us);
-    }
-    k->all_zones_n = 0;
-    if (is_near && k->gather_n != 0 && clients->has_far) {
-        k->all_zones_n = waiting_n + clients->answered_n;
+    } else if (b->plan.is_transaction && (!has_remote_steps || answered_n >= GATHER_CLIENTS_MIN)) {
+        k->gather_n = waiting_n + answered_n;
+        k->useful_n = k->gather_n - answered_n / 4;
+        k->gather_until_us = now_us + lesser(took_us, most_us);
+        if (has_remote_steps) { /* A far client needs a whole round trip, and more. */
+            k->gather_until_us += b->user->round_trip_us / 2;
+        }
     }
 }
 
 void contention_note_commit(const struct batch *b)
 {
-    struct clients clients = {0};
+    uint32_t answered_n = UINT32_MAX; /* They are counted once for all keys. */
     bool has_rival = false;
 
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
@@ -531,10 +490,10 @@ void contention_note_commit(const struct batch *b)
         if (k->quiet_left > 0) {
             has_rival |= leave_turn_to_rivals(b, k, &copy->cell);
         }
-        if (!clients.is_counted) {
-            clients = count_clients(b);
+        if (answered_n == UINT32_MAX) {
+            answered_n = count_answered_clients(b);
         }
-        await_clients(b, &clients, k, copy->lock);
+        await_clients(b, answered_n, k, copy->lock);
     }
     if (has_rival) { /* Taking turns avoids conflicts, but the rival may be the executor. */
         mark_steps(b);

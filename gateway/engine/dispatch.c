@@ -293,8 +293,7 @@ unsigned call_need(const struct call *c)
     if (c->request_bytes > VALUE_MAX_DEFAULT && c->session->user->replicas == 0) {
         need |= NEED_VERSION;
     }
-    /* FWD-7: only a conditional write can have a receipt. */
-    return need | (c->session->is_remote || needs_existence(c) ? NEED_VERSION : 0U);
+    return need | (needs_existence(c) ? NEED_VERSION : 0U);
 }
 
 bool step_init(struct call *c, size_t n)

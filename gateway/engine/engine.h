@@ -80,13 +80,13 @@ enum gateway_plant {
     GATEWAY_PLANT_END_MOVES,
     GATEWAY_PLANT_SENDS_OWN_DATE, /* GW-66, like the next */
     GATEWAY_PLANT_SLOW_READ_DATES,
-    GATEWAY_PLANT_OWN_CLOCK,         /* GW-48 */
-    GATEWAY_PLANT_COMMITS_UNCLAIMED, /* FWD-8 */
-    GATEWAY_PLANT_TRUSTS_RELAY,      /* FWD-8 */
-    GATEWAY_PLANT_RECEIPT_REUSED,    /* FWD-7 */
-    GATEWAY_PLANT_RERUNS_UNCLOSED,   /* FWD-9, like the next */
+    GATEWAY_PLANT_OWN_CLOCK,            /* GW-48 */
+    GATEWAY_PLANT_IGNORES_LEDGER_LEASE, /* FWD-16, like the next two */
+    GATEWAY_PLANT_SLOT_REUSED,
+    GATEWAY_PLANT_HANDOFF_UNSTORED,
+    GATEWAY_PLANT_RERUNS_UNCLOSED, /* FWD-9, like the next two */
     GATEWAY_PLANT_RERUNS_UNASKED,
-    GATEWAY_PLANT_HANDOFF_UNCLAIMED,  /* FWD-12 */
+    GATEWAY_PLANT_CLOSES_BY_PUT,
     GATEWAY_PLANT_RIGHTS_OF_EXECUTOR, /* FWD-2 */
     GATEWAY_PLANT_ONE_EXECUTOR,       /* FWD-13 */
     GATEWAY_PLANT_IGNORES_MIXED_TAGS, /* FWD-13 */
@@ -124,17 +124,25 @@ enum gateway_plant {
     GATEWAY_PLANT_EXTRA_UNOBSERVED,       /* GW-72 */
     GATEWAY_PLANT_WITHDRAWAL_UNMARKED,    /* GW-73 */
     GATEWAY_PLANT_DESTINATION_UNCHECKED,  /* OBJ-19 */
+    GATEWAY_PLANT_TRUSTS_EXPIRED_LEDGER,  /* FWD-9, like the next */
+    GATEWAY_PLANT_TRUSTS_ANY_SLOT,
+    GATEWAY_PLANT_RUNS_LATE_STEPS, /* FWD-14 */
+    GATEWAY_PLANT_ONE_SLOT,        /* FWD-15, like the next */
+    GATEWAY_PLANT_SLOT_IN_CLEAR,
+    GATEWAY_PLANT_KEEPS_UNSTORABLE,  /* FWD-16 */
+    GATEWAY_PLANT_WRITE_PASSES_READ, /* FWD-17 */
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
 struct store_txn {
-    void *handle;      /* for the driver */
-    size_t keys_n;     /* for the driver: its requests so far */
-    bool only_removes; /* Its puts may use the reserve of a full store (OBJ-7). */
-    bool is_long;      /* It holds the keys that it reads, and gets heartbeats (TXN-26). */
-    bool gives_way;    /* Its steps can go to an executor, so it does not contend (FWD-1). */
-    bool is_plain;     /* Each of its steps would be a plain read or write by itself (STG-30). */
-    bool reads_near;   /* The nearest replica may answer its gets alone (TXN-27). */
+    void *handle;        /* for the driver */
+    size_t keys_n;       /* for the driver: its requests so far */
+    bool only_removes;   /* Its puts may use the reserve of a full store (OBJ-7). */
+    bool is_long;        /* It holds the keys that it reads, and gets heartbeats (TXN-26). */
+    bool gives_way;      /* Its steps can go to an executor, so it does not contend (FWD-1). */
+    bool is_plain;       /* Each of its steps would be a plain read or write by itself (STG-30). */
+    bool avoids_intents; /* A staged commit that is declined counts as a conflict. */
+    bool reads_near;     /* The nearest replica may answer its gets alone (TXN-27). */
 };
 
 enum ask_kind {
@@ -143,11 +151,8 @@ enum ask_kind {
     ASK_ATOMIC_READ, /* It is the first member of a `struct atomic_read`. */
     ASK_COMMIT,
     ASK_HEARTBEAT, /* of a long transaction; ends at once, with what has spoilt that */
-    /* FWD-7. The first gives the ask a receipt for its transaction, or for the write that is its
-     * request. The value of the result is the receipt's bytes. */
-    ASK_RECEIPT,
-    ASK_CLAIMED_WRITE, /* that write, with its receipt */
-    ASK_INQUIRY, /* The request's value is such bytes. AVO_OK: committed; AVO_CONFLICT: aborted. */
+    /* The transaction commits only if the key has the request's version. This reads nothing. */
+    ASK_EXPECT,
     /* These never fail. */
     ASK_ABORT,   /* makes the gets that are under way end soon */
     ASK_RESTART, /* empties the transaction, which keeps its age */
@@ -167,7 +172,6 @@ struct ask {
     uint32_t locked_n;     /* keys, while it is withdrawn (abandon.h) */
     struct store_txn *txn; /* or NULL */
     enum ask_kind kind;
-    struct receipt *receipt; /* only of the kinds that say so */
     struct avo_request request;
 };
 

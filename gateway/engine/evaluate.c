@@ -309,6 +309,24 @@ void evaluation_send(struct batch *b, struct side_ask *a)
     b->purpose = PURPOSE_ATOMIC;
 }
 
+struct store_txn *evaluation_need_transaction(struct batch *b)
+{
+    reads_need_transaction(b, NULL);
+    b->txn.is_plain = b->txn.only_removes = false;
+    /* At a shared key, a commit is mostly declined for a competing write that is under way. Intents
+     * would make the replicas decline the commits of the others in turn. */
+    b->txn.avoids_intents = b->history.conflicts < 2;
+    return &b->txn;
+}
+
+void evaluation_send_in_transaction(struct batch *b, struct side_ask *a, enum ask_kind kind)
+{
+    CHECK(b->plan.is_transaction);
+    a->batch = b;
+    a->ask.done = on_side_answer;
+    batch_send(b, &a->ask, kind, &b->txn);
+}
+
 bool call_has_failed(const struct call *c)
 {
     return batch_has_failed(c->batch) || c->batch->memory.failed || c->session->memory.failed;

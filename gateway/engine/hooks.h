@@ -7,8 +7,8 @@
 #include "gateway/engine/call.h"
 #include "gateway/engine/failure.h"
 
-struct claim;
 struct forwarding;
+struct ledger_commit;
 
 enum audit_reason {
     AUDIT_AUTH,
@@ -126,13 +126,12 @@ struct forwarder {
     void (*woken)(struct session *s);
     /* Before and after each evaluation of a step. False: it is skipped, or must not count. */
     bool (*may_evaluate)(struct call *c);
-    /* FWD-8: takes the receipt over. Later it releases the transaction's commit, or calls
-     * batch_note_answer for a single write. NULL: out of memory. */
-    struct claim *(*claim)(struct forwarding *f, struct batch *b, struct receipt *receipt,
-                           struct bytes bytes, bool is_transaction);
-    /* An attempt has ended that may have had such steps. Its effects have not run yet.
-     * `claim` is NULL if it has made none. */
-    void (*concluded)(struct forwarding *f, const struct batch *b, struct claim *claim,
+    /* FWD-16, on the fiber of a batch that has changed a key: adds the replies of such steps to its
+     * transaction. Returns NULL if it has none that writes. This may fail the batch. */
+    struct ledger_commit *(*prepare)(struct forwarding *f, struct batch *b);
+    /* An attempt has ended that may have had such steps. Its effects have not run yet. This frees
+     * `commit`, which may be NULL. */
+    void (*concluded)(struct forwarding *f, struct batch *b, struct ledger_commit *commit,
                       const struct failure *failure);
     void (*finished)(struct call *c);
 };

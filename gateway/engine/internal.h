@@ -112,8 +112,7 @@ struct attempt {
     bool has_run_all;      /* Its last step has ended without a failure. */
     bool has_awaited_room; /* A full store has refused it, and it has waited for the sweep. */
     bool is_withdrawn;     /* It has run a step whose client has gone since (GW-58). */
-    bool needs_claim;      /* It has run a step of a remote session, and writes (FWD-8). */
-    struct claim *claim;   /* or NULL */
+    struct ledger_commit *ledgers; /* NULL unless it stores replies for other gateways (FWD-16) */
 
     struct keyspace_counts {
         uint64_t hits, misses, fields_expired;
@@ -369,7 +368,5 @@ void early_read_note_write(const struct copy *k);
 void commit_evaluate(struct batch *b, struct fiber *fiber);
 /* For a batch whose writes are answered. */
 void commit_begin(struct batch *b);
-/* For a batch whose claim is answered. */
-void commit_claimed(struct batch *b);
 
 #endif

@@ -373,7 +373,7 @@ bool step_prefers_commit(const struct call *c)
 /* A write by itself may return the old value, which could not be dropped any more (GW-53). */
 static bool may_write_alone(struct call *c)
 {
-    return !c->session->is_remote && /* FWD-8: its write needs a claim. */
+    return !c->session->is_remote && /* FWD-16: its reply has to be stored. */
            (c->company != COMPANY_ANY || (!step_prefers_commit(c) && !batch_is_ahead(c) &&
                                           !memory_is_short(c->session->engine)));
 }

@@ -163,9 +163,8 @@ struct session {
     /* A remote session has no connection, and runs steps that another gateway has forwarded. Its
      * `name` is that of their user, and its `calls` are those that have ended. */
     bool is_remote;
-    bool is_far;             /* It is remote, and its gateway is in another zone (GW-39). */
-    int64_t clock_offset_ms; /* It is remote, and that gateway's time of day is so far ahead. */
     bool is_leaving;         /* Its steps are skipped from now on (FWD-11). */
+    int64_t clock_offset_ms; /* It is remote, and that gateway's time of day is so far ahead. */
     uint64_t origin;         /* It stands for that gateway, and is 0 for other sessions. */
 };
 

@@ -31,7 +31,6 @@ enum batch_state {
     BATCH_SUSPENDED,  /* A step waits for a page, a scan or a further key. */
     BATCH_PAUSED,     /* A step lets other connections run. */
     BATCH_WRITING,    /* Its writes go to the store, or into its transaction. */
-    BATCH_CLAIMING,   /* It waits for a receipt, and a single write for its senders (FWD-8). */
     BATCH_COMMITTING, /* Its transaction commits, if it has one. */
     BATCH_RESTARTING, /* An attempt has failed. The next one keeps the locks. */
     BATCH_REQUEUING,  /* An attempt has met a conflict. The next one waits for the locks again. */

@@ -101,7 +101,7 @@ static void note_conflict(struct user *u, struct engine *e)
         f->user = u;
         f->clock_read_ms = f->clock_ms = e->now_ms;
         TAILQ_INIT(&f->due);
-        TAILQ_INIT(&f->claims);
+        TAILQ_INIT(&f->commits);
         TAILQ_INIT(&f->woken_remotes);
         u->forwarding = f;
         e->forwardings_n++;
@@ -176,7 +176,7 @@ static void serve_user(struct forwarding *f)
         }
     }
     sender_follow_pool(f);
-    claims_advance(f);
+    commits_withdraw_orphans(f);
     executor_advance_remotes(f);
 }
 
@@ -191,8 +191,7 @@ static bool needs_ticks(const struct tunnel *t)
     if (tunnel_has_work(t) || has_steps(t)) {
         return true;
     }
-    return t->is_incoming ? ((const struct incoming *)t)->claims_n > 0
-                          : ((const struct outgoing *)t)->state != OUTGOING_OPEN;
+    return !t->is_incoming && ((const struct outgoing *)t)->state != OUTGOING_OPEN;
 }
 
 static void flush_user(struct forwarding *f)
@@ -255,7 +254,7 @@ bool forwarding_has_work(const struct engine *e)
     return false;
 }
 
-/* Steps and inquiries hold references to the user, so only idle tunnels are left. */
+/* Steps hold references to the user, so only idle tunnels are left. */
 static void end_user(struct engine *e, struct user *u)
 {
     struct forwarding *f = u->forwarding;
@@ -264,10 +263,9 @@ static void end_user(struct engine *e, struct user *u)
     if (f == NULL) {
         return;
     }
-    LIST_FOREACH (t, &f->tunnels, link) {
-        tunnel_stop(t);
+    while (!LIST_EMPTY(&f->ended_ledgers)) {
+        lease_free(LIST_FIRST(&f->ended_ledgers));
     }
-    claims_advance(f);
     while ((t = LIST_FIRST(&f->tunnels)) != NULL) {
         if (t->is_incoming) {
             executor_free((struct incoming *)t);
@@ -293,8 +291,8 @@ const struct forwarder forwarder = {.conflicted = note_conflict,
                                     .withdraw = recovery_withdraw,
                                     .woken = executor_wake,
                                     .may_evaluate = executor_may_evaluate,
-                                    .claim = claims_make,
-                                    .concluded = claims_conclude,
+                                    .prepare = commits_prepare,
+                                    .concluded = commits_conclude,
                                     .finished = executor_finish_step};
 
 const struct family forwarding_family = {.tick = tick, .end_user = end_user};

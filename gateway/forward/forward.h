@@ -12,10 +12,12 @@
  *   tunnel.c     a stream of records through a replica (FWD-4)
  *   steps.c      which steps can travel, and their encoding (FWD-10)
  *   results.c    the encoding of their replies and effects
+ *   ledger.c     the keys in which replies are stored, and their encryption (FWD-15)
+ *   leases.c     how a sender creates, replaces and deletes its ledgers
  *   sender.c     steps from their departure to their replies
  *   recovery.c   what a sender does when it has lost the executor (FWD-9)
  *   executor.c   steps of other gateways, as sessions without a connection (FWD-11)
- *   claims.c     what an executor says before and after a commit (FWD-7, FWD-8)
+ *   commits.c    what an executor adds to a commit, and reports after it (FWD-16)
  */
 
 #include "common/result.h"
@@ -34,17 +36,32 @@ struct relay_view {
     uint32_t nodes[CLUSTER_MAX];
 };
 
+enum { LEDGER_SECRET_LEN = 32 };
+
+/* For AES-256-GCM. */
+struct ledger_cipher {
+    const uint8_t *secret;
+    uint8_t nonce[AEAD_IV_LEN];
+};
+
 /* How forwarding reaches the replicas. None of these calls back into the engine. */
 struct relay_driver {
     void (*view)(struct user *u, struct relay_view *ret);
     /* The request is borrowed until relay_call_end or `cancel`. ERR_BUSY: try again shortly. */
     enum err (*call)(struct user *u, uint32_t place, struct bytes request, struct relay_call *call);
     void (*cancel)(struct user *u, struct relay_call *call);
-    /* A transaction that has a receipt is not decided before this. It then commits or aborts. */
-    void (*release_commit)(struct user *u, struct receipt *r, bool may_commit);
-    void (*close_receipt)(struct receipt *r, bool is_settled);
-    /* The commit of this receipt has succeeded, and may have written the key. */
-    void (*note_commit)(struct user *u, struct bytes receipt, struct bytes key);
+    /* TXN-28: the proof of a transaction that has committed with intents; otherwise 0. */
+    uint64_t (*commit_proof)(const struct store_txn *txn);
+    /* Another gateway's transaction has committed with this proof, and may have written the key. */
+    void (*note_commit)(struct user *u, uint64_t proof, struct bytes key);
+
+    void (*draw_secret)(uint8_t ret[static LEDGER_SECRET_LEN]);
+    /* The sealed bytes are AEAD_TAG_LEN more than the plain ones. `open` returns false if they are
+     * not authentic. */
+    void (*seal)(struct user *u, const struct ledger_cipher *cipher, struct bytes plain,
+                 uint8_t *to);
+    bool (*open)(struct user *u, const struct ledger_cipher *cipher, struct bytes sealed,
+                 uint8_t *to);
 };
 
 extern const struct forwarder forwarder;

@@ -5,7 +5,7 @@
 /* What the files of this folder share. forward.h lists them. */
 
 #include "gateway/engine/batch.h"
-#include "gateway/forward/tunnel.h"
+#include "gateway/forward/ledger.h"
 
 /* A request about the pool or a whole tunnel. */
 struct control_call {
@@ -51,7 +51,6 @@ struct pool {
     uint64_t takes_tags_from_ms;
     uint64_t member_until_ms, asked_ms, ask_at_ms;
     uint64_t search_began_us;         /* when it has joined, or has reported the executor */
-    uint32_t near;                    /* the places of the voters in its zone */
     const struct pool_voter *nearest; /* or NULL */
     struct pool_voter voters[CLUSTER_MAX];
 };
@@ -72,9 +71,12 @@ struct forwarding {
     size_t last_key_n;
     uint8_t last_key[WORD_QUOTED_MAX];
 
+    LIST_HEAD(, lease_ledger) ended_ledgers; /* Their keys are being deleted. */
+    uint64_t create_at_ms; /* After a failure, no ledger is created before this. */
+
     size_t incoming_n;
-    uint64_t claims_made;
-    TAILQ_HEAD(, claim) claims;
+    uint64_t commits_made;
+    TAILQ_HEAD(, ledger_commit) commits; /* that are under way */
     TAILQ_HEAD(, session) woken_remotes;
 };
 
@@ -136,6 +138,77 @@ uint64_t tags_mixed_here(struct forwarding *f);
 /* For a shared step. It may be this user, or nobody. */
 struct pool_member tags_executor_of(struct forwarding *f, const struct call *c);
 
+/* ---- leases.c ---- */
+
+enum ledger_state {
+    LEDGER_CREATING,
+    LEDGER_OPEN,
+    /* These are the steps of recovery.c. */
+    LEDGER_CLOSING,
+    LEDGER_READING,
+    LEDGER_CHECKING,
+};
+
+/* Which steps use a ledger. */
+struct ledger_home {
+    uint32_t rule; /* of the user, under whose prefix its keys lie */
+    uint32_t part; /* of the store */
+};
+
+struct ledger_ask {
+    struct ask ask; /* first, so that the ask leads back here */
+    struct lease_ledger *ledger;
+    unsigned failures_n;
+};
+
+struct slot_ask {
+    struct ledger_ask ask; /* first */
+    struct buffer entries; /* that were found in the slot, and that the tunnel has not brought */
+    uint8_t key[LEDGER_KEY_MAX];
+};
+
+/* A ledger at its sender, which owns the lease. */
+struct lease_ledger {
+    struct reply_ledger ledger;
+    LIST_ENTRY(lease_ledger) link; /* in its tunnel, the newest first */
+    struct forwarding *forwarding;
+    struct outgoing *tunnel; /* NULL: its keys are being deleted. */
+    struct memory memory;
+    struct ledger_home home;
+    enum ledger_state state;
+    bool is_announced, has_successor;
+    bool is_in_doubt; /* It may lack the replies of a commit. */
+    size_t steps_n;   /* that are at the executor */
+    uint32_t last_serial;
+    uint64_t created_us;
+
+    size_t awaited;
+    uint64_t since_ms; /* for the timeout of its requests */
+    struct ledger_ask lease_ask;
+    struct slot_ask *slot_asks; /* one for each slot; NULL while it takes steps */
+};
+
+uint64_t lease_life_ms(const struct forwarding *f);
+/* Returns the ledger for a step, which may still be LEDGER_CREATING, and creates one if that is
+ * due. Returns NULL if there is none, for example because the store is full. */
+struct lease_ledger *leases_find_for_step(struct outgoing *o, const struct call *c);
+/* NULL: the tunnel has no such ledger. */
+struct lease_ledger *leases_find(const struct outgoing *o, uint32_t id);
+/* Writes the records that the executor needs before n further steps. */
+void lease_add_steps(struct lease_ledger *l, size_t n);
+/* Deletes the ledgers that have no steps and take no more. */
+void leases_drop_unused(struct outgoing *o);
+/* Takes a ledger without steps from its tunnel, deletes its keys, and then frees it. */
+void lease_delete(struct lease_ledger *l);
+/* Its requests must have ended, or never be answered. */
+void lease_free(struct lease_ledger *l);
+/* A request without a key is for the lease. `done` has to call lease_note_answer. */
+void lease_send(struct lease_ledger *l, struct ledger_ask *a, const struct avo_request *request,
+                void (*done)(struct ask *a, const struct avo_result *result));
+struct lease_ledger *lease_note_answer(struct ask *a);
+/* Fills in `slot_asks`. Returns false if there is no memory. */
+bool lease_take_slot_asks(struct lease_ledger *l);
+
 /* ---- sender.c and recovery.c ---- */
 
 enum { SEQUENCE_BUCKETS = 64 };
@@ -145,27 +218,18 @@ struct forwarded {
     LIST_ENTRY(forwarded) bucket_link;
     TAILQ_ENTRY(forwarded) link;
     struct outgoing *tunnel;
+    struct lease_ledger *ledger;
     struct session *session;
     uint32_t id, n, left, room;
     bool is_recalled;
     struct call **steps; /* NULL once it has its reply */
 };
 
-/* A CLAIM whose OUTCOME has not come. */
-struct open_claim {
-    struct ask inquiry; /* first, so that the ask leads back here */
-    LIST_ENTRY(open_claim) link;
-    struct outgoing *tunnel;
-    uint64_t number;
-    unsigned inquiries_n;
-    struct bytes receipt, entries; /* Their bytes follow. */
-};
-
 enum outgoing_state {
     OUTGOING_OPENING,
     OUTGOING_OPEN,
-    OUTGOING_CLOSED,    /* It acknowledges nothing more, but may have records left to read. */
-    OUTGOING_INQUIRING, /* Its open claims are being resolved. */
+    OUTGOING_CLOSED,     /* It acknowledges nothing more, but may have records left to read. */
+    OUTGOING_RECOVERING, /* Its ledgers are being closed and read. */
 };
 
 /* A tunnel to an executor. */
@@ -176,16 +240,17 @@ struct outgoing {
     bool is_current;
     LIST_ENTRY(outgoing) current_link;
     uint64_t opened_us, used_ms;
+    uint64_t answered_ms; /* when the executor was first heard */
     struct control_call control;
     uint32_t sequences_made; /* A tunnel is replaced long before this runs over. */
     TAILQ_HEAD(forwarded_list, forwarded) sequences;
     LIST_HEAD(, forwarded) buckets[SEQUENCE_BUCKETS];
-    LIST_HEAD(, open_claim) claims;
+    LIST_HEAD(, lease_ledger) ledgers;
+    uint32_t ledgers_made;
 
-    bool has_withdrawn_step; /* It is to be closed before it acknowledges anything more. */
+    bool has_withdrawn_step; /* It is to be closed in its next turn. */
     uint64_t closed_ms;
-    bool must_close;  /* The relay has yet to be told. */
-    bool is_in_doubt; /* It may lack a claim that it has acknowledged. */
+    bool must_close; /* The relay has yet to be told. */
 };
 
 void sender_free(struct outgoing *o);
@@ -201,8 +266,6 @@ struct forwarded *sender_find(const struct outgoing *o, uint32_t id);
 void sender_finish_step(struct forwarded *q, uint32_t index);
 /* Frees the sequence, and lets its steps without a reply start again. */
 void sender_take_back(struct forwarded *q, enum step_route route);
-/* Calls results_apply unless the outcome is AVO_CONFLICT, and frees the claim. */
-bool sender_end_claim(struct open_claim *claim, enum avo_status outcome);
 /* These are members of `forwarder`. */
 uint64_t sender_searches_until_us(const struct call *shared);
 bool sender_may_forward(struct call *c);
@@ -218,23 +281,32 @@ void recovery_withdraw(struct call *c);
 /* For a tunnel that is closed. False: it is to be freed. */
 bool recovery_advance(struct outgoing *o);
 
-/* ---- executor.c and claims.c ---- */
+/* ---- executor.c ---- */
+
+/* A ledger at the executor. */
+struct sender_ledger {
+    struct reply_ledger ledger;
+    LIST_ENTRY(sender_ledger) link;
+    struct incoming *tunnel;
+    size_t references; /* by remote sessions, and by the sender until it ends the ledger */
+    bool has_ended;
+};
 
 /* A tunnel from a sender. */
 struct incoming {
     struct tunnel tunnel; /* first */
     LIST_HEAD(, remote) remotes;
     uint32_t spoiled_id; /* the highest of a sequence that was returned, or has failed */
-    size_t claims_n;     /* that point to it */
+    LIST_HEAD(, sender_ledger) ledgers;
+    size_t ledgers_n;
+    /* FWD-17: by the id of a sequence, the end of its last result that no slot has. */
+    uint64_t unstored_ends[SEQUENCE_BUCKETS];
     uint64_t member_id;  /* that this user had when the tunnel was opened */
     uint64_t used_ms;    /* on the engine's clock */
     uint64_t tell_at_ms; /* It gets no further MOVED before this. */
-    /* While claims.c writes a record to several tunnels. */
-    struct incoming *next_listed;
-    bool is_listed;
-    size_t record_at;
-    bool is_silent;          /* The sender has not been heard for the patience (FWD-8). */
-    bool is_far;             /* The sender is in another zone. */
+    /* FWD-14: the sender's age of the tunnel starts at about this time of the engine's clock. */
+    uint64_t began_ms;
+    bool is_given_up;
     int64_t clock_offset_ms; /* The sender's wall clock less ours (FWD-10). */
 };
 
@@ -243,6 +315,7 @@ struct remote {
     struct session session; /* first */
     LIST_ENTRY(remote) link;
     struct incoming *tunnel;
+    struct sender_ledger *ledger;
     uint32_t id, left;     /* steps that have not ended */
     enum step_route route; /* of the steps that it returns */
     bool returns_steps, has_long_reply;
@@ -262,12 +335,19 @@ void executor_advance_remotes(struct forwarding *f);
 bool executor_may_evaluate(struct call *c);
 void executor_wake(struct session *s);
 void executor_finish_step(struct call *c);
-struct claim *claims_make(struct forwarding *f, struct batch *b, struct receipt *receipt,
-                          struct bytes bytes, bool is_transaction);
-void claims_conclude(struct forwarding *f, const struct batch *b, struct claim *claim,
-                     const struct failure *failure);
-/* Goes on with the claims that their senders have acknowledged, or never will. */
-void claims_advance(struct forwarding *f);
+/* Sends the reply of a step that no slot has. */
+void executor_send_unstored(const struct call *c);
+/* Returns all steps of the tunnel from now on, and tells the sender to open another. */
+void executor_give_up(struct incoming *in);
+
+/* ---- commits.c ---- */
+
+/* These two are members of `forwarder`. */
+struct ledger_commit *commits_prepare(struct forwarding *f, struct batch *b);
+void commits_conclude(struct forwarding *f, struct batch *b, struct ledger_commit *commit,
+                      const struct failure *failure);
+/* FWD-14: cancels the commits that have a step of a sender that has fallen silent. */
+void commits_withdraw_orphans(struct forwarding *f);
 
 /* ---- steps.c ---- */
 
@@ -284,10 +364,9 @@ bool steps_dispatch(struct remote *rs, struct reader *r, uint32_t first);
 /* These append an entry for a step of a remote session. */
 void results_encode_reply(struct buffer *to, const struct call *c);
 void results_encode_effect(struct buffer *to, const struct effect *effect, struct bytes data);
-/* With AVO_OK it runs the effects and answers the steps. With AVO_INDETERMINATE it fails the steps.
- * False: the entries are malformed. */
-bool results_apply(struct outgoing *o, struct bytes entries, enum avo_status outcome,
-                   struct bytes receipt);
+/* Runs the effects and answers the steps. `proof` is that of their commit (TXN-28), or 0. Returns
+ * false if the entries are malformed. */
+bool results_apply(struct outgoing *o, struct bytes entries, uint64_t proof);
 /* Fails a step whose commit may have happened, and ends it. */
 void results_fail_in_doubt(struct forwarded *q, uint32_t index);
 

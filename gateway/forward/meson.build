@@ -1,7 +1,9 @@
 gateway_sources += files(
-    'claims.c',
+    'commits.c',
     'executor.c',
     'forward.c',
+    'leases.c',
+    'ledger.c',
     'pool.c',
     'recovery.c',
     'results.c',

@@ -16,7 +16,7 @@ enum {
 };
 
 /* It is part of the label, because gateways of two versions would misread each other's records. */
-enum { TUNNEL_VERSION = 2 };
+enum { TUNNEL_VERSION = 3 };
 
 /* Candidates have this and more as their `joined`. */
 static const uint64_t CANDIDATE = UINT64_C(1) << 63;
@@ -221,7 +221,8 @@ static uint32_t choose_place(const struct forwarding *f, const struct relay_view
     return chosen;
 }
 
-/* The executor's nearest voter relays its tunnels, because every commit waits for that relay. */
+/* The executor's nearest voter relays its tunnels, so that a step crosses between zones only
+ * once. */
 uint32_t pool_choose_relay(const struct forwarding *f, struct pool_member executor)
 {
     struct relay_view view;
@@ -254,6 +255,17 @@ static void ask_voter(struct forwarding *f, uint32_t place)
     control_call_start(f, place, &m, &p->voters[place].find);
 }
 
+/* While slow disks hold up all writes, the replica that seems nearest changes all the time. The
+ * distance matters little then, and each new executor would need new ledgers. */
+static bool keeps_its_node(const struct forwarding *f, const struct relay_view *view)
+{
+    const struct pool *p = &f->pool;
+    const uint32_t place = choose_place(f, view, view->able, p->self.node);
+
+    return place < CLUSTER_MAX && view->nodes[place] == p->self.node &&
+           f->user->write_ms > 2 * forwarding_patience_ms(f);
+}
+
 static void ask_voters(struct forwarding *f)
 {
     const uint64_t now_ms = f->engine->now_ms;
@@ -262,8 +274,8 @@ static void ask_voters(struct forwarding *f)
     uint32_t nearest;
 
     f->engine->relay_driver->view(f->user, &view);
-    nearest = choose_place(f, &view, view.near, p->self.node);
-    p->near = view.near;
+    nearest =
+        choose_place(f, &view, keeps_its_node(f, &view) ? view.able : view.near, p->self.node);
     p->nearest = nearest < CLUSTER_MAX ? &p->voters[nearest] : NULL;
     /* A gateway without a local replica commits slowly. It joins again, so that another becomes the
      * executor. */

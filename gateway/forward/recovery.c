@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * FWD-9: a sender that has lost its executor must not run a step again that has taken effect, or
- * still could. No step commits before the sender has acknowledged its claim. So the sender stops
- * acknowledging, asks the store about the claims that it has, and runs all other steps again. It
- * needs neither the executor nor the relay for that, which may have failed together.
+ * still could. So it closes the step's ledger, which fails all later commits, and reads the replies
+ * of the earlier ones. It needs neither the executor nor the relay for that, which may have failed
+ * together. Each of these steps begins when the one before has been answered:
+ *
+ *   change the lease -> read the slots -> find the lease still there -> answer, or run again
  */
+#include "client/near.h"
 #include "gateway/forward/internal.h"
 
-enum { INQUIRIES_MAX = 8 };
+enum { ATTEMPTS_MAX = 8 }; /* of each request */
 
 static bool has_plant(const struct outgoing *o, enum gateway_plant plant)
 {
@@ -43,11 +46,6 @@ void recovery_close(struct outgoing *o)
         return;
     }
     sender_retire(o);
-    if (has_plant(o, GATEWAY_PLANT_RERUNS_UNCLOSED) && LIST_EMPTY(&o->claims) &&
-        !TAILQ_EMPTY(&o->sequences)) {
-        sender_take_back(TAILQ_FIRST(&o->sequences), ROUTE_ANY);
-        return;
-    }
     relay_call_cancel(f, &o->control.call);
     tunnel_stop(&o->tunnel);
     tunnel_wake(&o->tunnel);
@@ -63,7 +61,7 @@ void recovery_close(struct outgoing *o)
     }
 }
 
-/* FWD-14: a closed tunnel acknowledges no further claim, and its inquiries prevent the commits that
+/* FWD-14: closing a tunnel's ledgers prevents the commits that
  * have not happened. The steps of other clients then run again. A connection may have steps in
  * several tunnels, so this looks at all of them. */
 void recovery_withdraw(struct call *c)
@@ -84,53 +82,187 @@ void recovery_withdraw(struct call *c)
     }
 }
 
-/* ---- inquiries, FWD-7 ---- */
+/* ---- reading a ledger ---- */
 
-static void inquire(struct open_claim *claim);
-
-static void on_inquiry(struct ask *a, const struct avo_result *result)
+/* Returns the ledger, or NULL if the request has failed and is being repeated. */
+static struct lease_ledger *take_answer(struct ask *a, const struct avo_result *result)
 {
-    struct open_claim *claim = (struct open_claim *)a;
-    struct outgoing *o = claim->tunnel;
-    const bool is_known = result->status == AVO_OK || result->status == AVO_CONFLICT;
+    struct ledger_ask *ask = (struct ledger_ask *)a;
+    struct lease_ledger *l = lease_note_answer(a);
 
-    o->tunnel.forwarding->user->references--;
-    if (!is_known && claim->inquiries_n < INQUIRIES_MAX) {
-        inquire(claim);
+    if (result_is_failure(result) && ++ask->failures_n < ATTEMPTS_MAX) {
+        const struct avo_request request = a->request;
+
+        lease_send(l, ask, &request, a->done);
+        return NULL;
+    }
+    ask->failures_n = 0;
+    l->is_in_doubt |= result_is_failure(result);
+    return l;
+}
+
+static void on_lease_changed(struct ask *a, const struct avo_result *result)
+{
+    struct lease_ledger *l = take_answer(a, result);
+
+    if (l != NULL && result->status == AVO_NOT_FOUND) {
+        l->is_in_doubt |= !has_plant(l->tunnel, GATEWAY_PLANT_TRUSTS_EXPIRED_LEDGER);
+    }
+}
+
+/* A new time to live changes the version, leaves time for the reads, and needs no room in a full
+ * store. A plain put would bring an expired lease back, whose slots may have been swept. */
+static void change_lease(struct lease_ledger *l)
+{
+    struct avo_request request = {.op = AVO_EXPIRE, .ttl_ms = lease_life_ms(l->forwarding)};
+
+    l->state = LEDGER_CLOSING;
+    l->since_ms = l->forwarding->engine->now_ms;
+    l->forwarding->engine->counters.commits_inquired++;
+    if (has_plant(l->tunnel, GATEWAY_PLANT_CLOSES_BY_PUT)) {
+        request.op = AVO_PUT;
+    }
+    if (!has_plant(l->tunnel, GATEWAY_PLANT_RERUNS_UNCLOSED)) {
+        lease_send(l, &l->lease_ask, &request, on_lease_changed);
+    }
+}
+
+static void on_slot_read(struct ask *a, const struct avo_result *result)
+{
+    struct slot_ask *read = (struct slot_ask *)a;
+    struct lease_ledger *l = take_answer(a, result);
+    struct ledger_slot *slot;
+    uint32_t index;
+    uint64_t number = 0;
+
+    if (l == NULL || result_is_failure(result)) {
         return;
     }
-    if (!sender_end_claim(claim, is_known ? result->status : AVO_INDETERMINATE)) {
-        o->is_in_doubt = true;
+    index = (uint32_t)(read - l->slot_asks);
+    slot = ledger_slot(&l->ledger, index);
+    if (result->status == AVO_OK) {
+        number = ledger_open_slot(l->forwarding, &l->ledger, index, result_value(result),
+                                  &read->entries);
     }
-    tunnel_wake(&o->tunnel);
+    /* Somebody has forged the slot, or rolled it back. It may have had further replies. */
+    if (number < slot->number || (number == 0 && result->status == AVO_OK)) {
+        l->is_in_doubt |= !has_plant(l->tunnel, GATEWAY_PLANT_TRUSTS_ANY_SLOT);
+    }
+    if (number > slot->number) {
+        slot->number = number;
+    } else {
+        buffer_clear(&read->entries);
+    }
 }
 
-static void inquire(struct open_claim *claim)
+static void read_slots(struct lease_ledger *l)
 {
-    struct forwarding *f = claim->tunnel->tunnel.forwarding;
-
-    claim->inquiry = (struct ask){
-        .done = on_inquiry,
-        .since_ms = claim->inquiries_n++ == 0 ? f->engine->now_ms : claim->inquiry.since_ms,
-        .kind = ASK_INQUIRY,
-        .request = {.value = claim->receipt.p, .value_len = claim->receipt.n}};
-    f->user->references++;
-    f->engine->counters.commits_inquired++;
-    STAILQ_INSERT_TAIL(&f->user->asks, &claim->inquiry, link);
+    l->state = LEDGER_READING;
+    if (has_plant(l->tunnel, GATEWAY_PLANT_RERUNS_UNASKED)) {
+        return;
+    }
+    l->is_in_doubt |= !lease_take_slot_asks(l);
+    for (uint32_t i = 0; l->slot_asks != NULL && i < ledger_slots_n(&l->ledger); i++) {
+        lease_send(l, &l->slot_asks[i].ask,
+                   &(struct avo_request){.op = AVO_GET,
+                                         .flags = AVO_ANY_KIND | CLIENT_READ_FLUSHED,
+                                         .key = l->slot_asks[i].key},
+                   on_slot_read);
+    }
 }
 
-static void begin_inquiries(struct outgoing *o)
+static void on_lease_found(struct ask *a, const struct avo_result *result)
 {
-    o->state = OUTGOING_INQUIRING;
-    o->is_in_doubt = o->tunnel.memory.failed;
-    o->tunnel.forwarding->engine->counters.tunnels_recovered += !TAILQ_EMPTY(&o->sequences);
-    for (struct open_claim *claim = LIST_FIRST(&o->claims), *next; claim != NULL; claim = next) {
-        next = LIST_NEXT(claim, link);
-        if (claim->receipt.n == 0 || TAILQ_EMPTY(&o->sequences) ||
-            has_plant(o, GATEWAY_PLANT_RERUNS_UNASKED)) {
-            (void)sender_end_claim(claim, AVO_CONFLICT);
+    struct lease_ledger *l = take_answer(a, result);
+
+    if (l != NULL && (result->status != AVO_OK ||
+                      memcmp(&result->version, &l->ledger.version, sizeof(result->version)) == 0)) {
+        l->is_in_doubt = true;
+    }
+}
+
+/* The sweep frees slots only when their lease is gone (OBJ-6), and it never returns (EXP-3). */
+static void find_lease(struct lease_ledger *l)
+{
+    l->state = LEDGER_CHECKING;
+    if (!l->is_in_doubt && !has_plant(l->tunnel, GATEWAY_PLANT_RERUNS_UNCLOSED) &&
+        !has_plant(l->tunnel, GATEWAY_PLANT_TRUSTS_EXPIRED_LEDGER)) {
+        lease_send(l, &l->lease_ask, &(struct avo_request){.op = AVO_GET, .flags = AVO_NO_VALUE},
+                   on_lease_found);
+    }
+}
+
+/* The slot of the earliest commit whose replies are still to be applied, or NULL. */
+static struct slot_ask *next_commit(const struct lease_ledger *l)
+{
+    struct slot_ask *first = NULL;
+    uint64_t least = UINT64_MAX;
+
+    for (uint32_t i = 0; l->slot_asks != NULL && i < ledger_slots_n(&l->ledger); i++) {
+        if (buffer_length(&l->slot_asks[i].entries) > 0 &&
+            ledger_slot(&l->ledger, i)->number <= least) {
+            first = &l->slot_asks[i];
+            least = ledger_slot(&l->ledger, i)->number;
+        }
+    }
+    return first;
+}
+
+static void fail_in_doubt(struct forwarded *q)
+{
+    for (uint32_t i = 0, left = q->left; left > 0; i++) {
+        if (q->steps[i] != NULL) {
+            left--;
+            results_fail_in_doubt(q, i);
+        }
+    }
+}
+
+static void end_steps(struct lease_ledger *l)
+{
+    struct outgoing *o = l->tunnel;
+
+    for (struct slot_ask *slot; (slot = next_commit(l)) != NULL; buffer_clear(&slot->entries)) {
+        l->is_in_doubt |= !results_apply(o, buffer_bytes(&slot->entries), 0);
+    }
+    for (struct forwarded *q = TAILQ_FIRST(&o->sequences), *next; q != NULL; q = next) {
+        next = TAILQ_NEXT(q, link);
+        if (q->ledger != l) {
+            continue;
+        }
+        if (!l->is_in_doubt || only_reads(q)) {
+            sender_take_back(q, ROUTE_ANY);
         } else {
-            inquire(claim);
+            fail_in_doubt(q);
+        }
+    }
+}
+
+/* This may hand the ledger over to lease_delete. */
+static void advance_ledger(struct lease_ledger *l)
+{
+    while (l->awaited == 0) {
+        if (l->steps_n == 0) {
+            lease_delete(l);
+            return;
+        }
+        switch (l->state) {
+        case LEDGER_CREATING: /* It has no steps. */
+        case LEDGER_OPEN:
+            /* It may have acknowledged replies that it could not keep, whose slots were reused. */
+            l->is_in_doubt = l->tunnel->tunnel.memory.failed;
+            change_lease(l);
+            break;
+        case LEDGER_CLOSING:
+            read_slots(l);
+            break;
+        case LEDGER_READING:
+            find_lease(l);
+            break;
+        case LEDGER_CHECKING:
+            end_steps(l);
+            CHECK(l->steps_n == 0);
+            break;
         }
     }
 }
@@ -154,33 +286,17 @@ static bool tell_relay(struct outgoing *o)
            f->clock_ms - o->closed_ms <= user_short_timeout_ms(f->user);
 }
 
-static void fail_in_doubt(struct forwarded *q)
-{
-    for (uint32_t i = 0, left = q->left; left > 0; i++) {
-        if (q->steps[i] != NULL) {
-            left--;
-            results_fail_in_doubt(q, i);
-        }
-    }
-}
-
 bool recovery_advance(struct outgoing *o)
 {
     const bool awaits_relay = tell_relay(o);
-    struct forwarded *q;
 
     if (o->state == OUTGOING_CLOSED) {
-        begin_inquiries(o);
+        o->state = OUTGOING_RECOVERING;
+        o->tunnel.forwarding->engine->counters.tunnels_recovered += !TAILQ_EMPTY(&o->sequences);
     }
-    if (!LIST_EMPTY(&o->claims)) {
-        return true;
+    for (struct lease_ledger *l = LIST_FIRST(&o->ledgers), *next; l != NULL; l = next) {
+        next = LIST_NEXT(l, link);
+        advance_ledger(l);
     }
-    while ((q = TAILQ_FIRST(&o->sequences)) != NULL) {
-        if (!o->is_in_doubt || only_reads(q)) {
-            sender_take_back(q, ROUTE_ANY);
-        } else {
-            fail_in_doubt(q);
-        }
-    }
-    return awaits_relay;
+    return awaits_relay || !LIST_EMPTY(&o->ledgers);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The entries of RESULTS and CLAIM:
+ * The entries of a slot, and of RESULTS:
  *
  *   entry    kind u8 | sequence u32 | the step's index u32 | one of the following
  *   reply    failure u8 | sharing u8 | the step's reply, a field | has evaluated u8 |
@@ -93,8 +93,7 @@ static bool answer_exec(struct call *exec, bool has_evaluated, struct reader rep
 }
 
 /* `q` is NULL if the step has been answered or taken back. */
-static bool apply_reply(struct forwarded *q, uint32_t index, struct reader *r,
-                        enum avo_status outcome, struct bytes receipt)
+static bool apply_reply(struct forwarded *q, uint32_t index, struct reader *r, uint64_t proof)
 {
     const uint8_t failure = get_u8(r), sharing = get_u8(r);
     const struct bytes reply = get_field(r);
@@ -104,10 +103,6 @@ static bool apply_reply(struct forwarded *q, uint32_t index, struct reader *r,
 
     if (r->failed || c == NULL) {
         return !r->failed;
-    }
-    if (outcome != AVO_OK) {
-        results_fail_in_doubt(q, index);
-        return true;
     }
     /* BLK-7: the executor does not know that it has waited, which makes some errors no reply. */
     if (call_has_waited(c) && failure != AVO_INDETERMINATE &&
@@ -126,16 +121,15 @@ static bool apply_reply(struct forwarded *q, uint32_t index, struct reader *r,
         }
         tracking_note_forwarded(c);
     }
-    for (size_t i = 0; i < c->uses_n && c->writes && receipt.n > 0; i++) {
-        c->session->engine->relay_driver->note_commit(c->session->user, receipt, c->uses[i].key);
+    for (size_t i = 0; i < c->uses_n && c->writes && proof != 0; i++) {
+        c->session->engine->relay_driver->note_commit(c->session->user, proof, c->uses[i].key);
     }
     contention_mark(c, sharing);
     sender_finish_step(q, index);
     return true;
 }
 
-bool results_apply(struct outgoing *o, struct bytes entries, enum avo_status outcome,
-                   struct bytes receipt)
+bool results_apply(struct outgoing *o, struct bytes entries, uint64_t proof)
 {
     struct reader r = {.rest = entries};
     bool is_well_formed = true;
@@ -149,13 +143,13 @@ bool results_apply(struct outgoing *o, struct bytes entries, enum avo_status out
             return false;
         }
         if (kind == ENTRY_REPLY) {
-            is_well_formed = apply_reply(q, index, &r, outcome, receipt);
+            is_well_formed = apply_reply(q, index, &r, proof);
         } else {
             const uint8_t effect = get_u8(&r);
             const struct bytes data = get_field(&r);
 
             is_well_formed = kind == ENTRY_EFFECT && !r.failed && effect < PORTABLE_EFFECTS_N;
-            if (is_well_formed && outcome == AVO_OK && q != NULL && q->steps[index] != NULL) {
+            if (is_well_formed && q != NULL && q->steps[index] != NULL) {
                 portable_effects[effect](q->steps[index], data);
             }
         }

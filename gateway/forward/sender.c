@@ -60,8 +60,8 @@ void sender_free(struct outgoing *o)
     struct forwarding *f = o->tunnel.forwarding;
 
     CHECK(TAILQ_EMPTY(&o->sequences));
-    while (!LIST_EMPTY(&o->claims)) {
-        (void)sender_end_claim(LIST_FIRST(&o->claims), AVO_CONFLICT);
+    while (!LIST_EMPTY(&o->ledgers)) { /* Its user is being removed. */
+        lease_free(LIST_FIRST(&o->ledgers));
     }
     sender_retire(o);
     relay_call_cancel(f, &o->control.call);
@@ -114,9 +114,15 @@ void sender_follow_pool(struct forwarding *f)
 
 uint64_t sender_searches_until_us(const struct call *shared)
 {
+    enum { LEASE_WAIT_US = 15000000 };
     const struct forwarding *f = shared->session->user->forwarding;
-    const struct outgoing *o = tunnel_for(shared);
+    struct outgoing *o = tunnel_for(shared);
+    const struct lease_ledger *l = o == NULL ? NULL : leases_find_for_step(o, shared);
 
+    if (l != NULL && l->state == LEDGER_CREATING) {
+        /* Long, because in a slow store a commit of this gateway would take no less time. */
+        return lesser(f->engine->now_us + forwarding_search_us(f), l->created_us + LEASE_WAIT_US);
+    }
     if (o != NULL) {
         return o->state == OUTGOING_OPENING ? o->opened_us + forwarding_search_us(f) : 0;
     }
@@ -137,6 +143,7 @@ struct forwarded *sender_find(const struct outgoing *o, uint32_t id)
 
 static void free_sequence(struct forwarded *q)
 {
+    q->ledger->steps_n -= q->left;
     LIST_REMOVE(q, bucket_link);
     TAILQ_REMOVE(&q->tunnel->sequences, q, link);
     q->session->forwarded = q->session->forwarded == q ? NULL : q->session->forwarded;
@@ -152,33 +159,41 @@ bool sender_may_accompany(struct call *c)
 bool sender_may_forward(struct call *c)
 {
     const struct forwarding *f = c->session->user->forwarding;
-    const struct outgoing *o = f == NULL || c->session->is_remote ? NULL : tunnel_for(c);
+    struct outgoing *o = f == NULL || c->session->is_remote ? NULL : tunnel_for(c);
+    const struct lease_ledger *l;
 
-    return o != NULL && o->state == OUTGOING_OPEN && sender_may_accompany(c) && pool_is_current(f);
+    if (o == NULL || !sender_may_accompany(c) || !pool_is_current(f)) {
+        return false;
+    }
+    l = leases_find_for_step(o, c);
+    return o->state == OUTGOING_OPEN && l != NULL && l->state == LEDGER_OPEN;
 }
 
-/* Steps keep their order only within one tunnel. */
-static bool continues_through(const struct session *s, const struct outgoing *o)
+/* Steps keep their order only within one tunnel and ledger. */
+static bool continues_in(const struct session *s, const struct lease_ledger *l)
 {
     const struct forwarded *q = s->forwarded;
 
-    return q != NULL && q->left == s->running_n && q->n < BATCH_STEPS_MAX && q->tunnel == o;
+    return q != NULL && q->left == s->running_n && q->n < BATCH_STEPS_MAX && q->ledger == l;
 }
 
 bool sender_may_continue(const struct call *next)
 {
-    return continues_through(next->session, tunnel_for(next));
+    struct outgoing *o = tunnel_for(next);
+
+    return o != NULL && continues_in(next->session, leases_find_for_step(o, next));
 }
 
 /* NULL: out of memory. */
-static struct forwarded *new_sequence(struct outgoing *o, struct session *s)
+static struct forwarded *new_sequence(struct lease_ledger *l, struct session *s)
 {
+    struct outgoing *o = l->tunnel;
     struct forwarded *q = memory_take(&s->memory, sizeof(*q));
 
     if (q == NULL) {
         return NULL;
     }
-    *q = (struct forwarded){.tunnel = o, .session = s, .id = ++o->sequences_made};
+    *q = (struct forwarded){.tunnel = o, .ledger = l, .session = s, .id = ++o->sequences_made};
     if (TAILQ_EMPTY(&o->sequences)) {
         o->tunnel.heard_ms = o->tunnel.forwarding->clock_ms; /* The executor had nothing to say. */
     }
@@ -240,13 +255,16 @@ bool sender_forward(const struct call *shared, size_t n)
     struct session *s = shared->session;
     struct forwarding *f = s->user->forwarding;
     struct outgoing *o = tunnel_for(shared);
+    struct lease_ledger *l;
     struct forwarded *q;
     struct tag_set tags = {0};
     uint32_t first;
     size_t at;
 
     CHECK(o != NULL && o->state == OUTGOING_OPEN); /* sender_may_forward has said so. */
-    q = continues_through(s, o) ? s->forwarded : new_sequence(o, s);
+    l = leases_find_for_step(o, shared);
+    CHECK(l != NULL && l->state == LEDGER_OPEN);
+    q = continues_in(s, l) ? s->forwarded : new_sequence(l, s);
     first = q == NULL ? 0 : q->n;
     if (q == NULL || !make_room(q, n)) {
         if (q != NULL && first == 0) {
@@ -262,14 +280,16 @@ bool sender_forward(const struct call *shared, size_t n)
     }
     tags_note_use(f, &tags);
     o->used_ms = f->engine->now_ms;
+    lease_add_steps(l, n);
     at = tunnel_begin_record(&o->tunnel, RECORD_SENDER);
     append_u64(&o->tunnel.log, (uint64_t)dates_now_ms(f->engine));
     append_u64(&o->tunnel.log, (uint64_t)dates_cluster_ms(f->engine, f->user));
-    append_u8(&o->tunnel.log, (f->pool.near >> o->tunnel.place & 1) == 0);
+    append_u64(&o->tunnel.log, f->engine->now_ms - o->answered_ms);
     tunnel_end_record(&o->tunnel, at);
     at = tunnel_begin_record(&o->tunnel, RECORD_STEPS);
     append_u32(&o->tunnel.log, q->id);
     append_u32(&o->tunnel.log, first);
+    append_u32(&o->tunnel.log, l->ledger.id);
     steps_encode(&o->tunnel.log, q, first);
     tunnel_end_record(&o->tunnel, at);
     f->engine->counters.commands_forwarded += n;
@@ -312,6 +332,7 @@ void sender_finish_step(struct forwarded *q, uint32_t index)
     struct call *c = q->steps[index];
 
     q->steps[index] = NULL;
+    q->ledger->steps_n--;
     if (--q->left == 0) {
         free_sequence(q);
     }
@@ -354,57 +375,17 @@ void sender_take_back(struct forwarded *q, enum step_route route)
 
 /* ---- records of the executor ---- */
 
-static size_t size_of_claim(const struct open_claim *claim)
+static bool take_committed(struct outgoing *o, struct reader *r)
 {
-    return sizeof(*claim) + claim->receipt.n + claim->entries.n;
-}
+    const struct lease_ledger *l = leases_find(o, get_u32(r));
+    const uint32_t index = get_u32(r);
+    const uint64_t number = get_u64(r), proof = get_u64(r);
 
-static bool take_claim(struct outgoing *o, struct reader *r)
-{
-    struct open_claim head = {.tunnel = o, .number = get_u64(r)}, *claim;
-    uint8_t *bytes;
-
-    head.receipt = get_field(r);
-    head.entries = get_rest(r);
-    claim = r->failed ? NULL : memory_take(&o->tunnel.memory, size_of_claim(&head));
-    if (claim == NULL) {
+    if (r->failed || l == NULL || index >= ledger_slots_n(&l->ledger)) {
         return false;
     }
-    bytes = (uint8_t *)(claim + 1);
-    bytes_copy(bytes, head.receipt);
-    bytes_copy(bytes + head.receipt.n, head.entries);
-    *claim = head;
-    claim->receipt.p = bytes;
-    claim->entries.p = bytes + head.receipt.n;
-    LIST_INSERT_HEAD(&o->claims, claim, link);
-    o->tunnel.owes_heartbeat |= head.receipt.n > 0; /* The commit waits for this (FWD-8). */
-    return true;
-}
-
-bool sender_end_claim(struct open_claim *claim, enum avo_status outcome)
-{
-    struct outgoing *o = claim->tunnel;
-    const bool is_well_formed =
-        outcome == AVO_CONFLICT || results_apply(o, claim->entries, outcome, claim->receipt);
-
-    LIST_REMOVE(claim, link);
-    memory_give(&o->tunnel.memory, claim, size_of_claim(claim));
-    return is_well_formed;
-}
-
-static bool take_outcome(struct outgoing *o, struct reader *r)
-{
-    const uint64_t number = get_u64(r);
-    const uint8_t outcome = get_u8(r);
-    struct open_claim *claim = LIST_FIRST(&o->claims);
-
-    while (claim != NULL && claim->number != number) {
-        claim = LIST_NEXT(claim, link);
-    }
-    return reader_done(r) && claim != NULL && outcome <= OUTCOME_UNKNOWN &&
-           sender_end_claim(claim, outcome == OUTCOME_COMMITTED ? AVO_OK
-                                   : outcome == OUTCOME_ABORTED ? AVO_CONFLICT
-                                                                : AVO_INDETERMINATE);
+    ledger_slot(&l->ledger, index)->number = number;
+    return results_apply(o, r->rest, proof);
 }
 
 static bool take_return(struct outgoing *o, struct reader *r)
@@ -425,17 +406,21 @@ static bool take_record(struct tunnel *t, enum record_kind kind, struct reader *
 
     switch (kind) {
     case RECORD_RESULTS:
-        return results_apply(o, body->rest, AVO_OK, (struct bytes){0});
-    case RECORD_CLAIM:
-        return take_claim(o, body);
-    case RECORD_OUTCOME:
-        return take_outcome(o, body);
+        return results_apply(o, body->rest, 0);
+    case RECORD_COMMITTED:
+        return take_committed(o, body);
     case RECORD_RETURN:
         return take_return(o, body);
     case RECORD_MOVED:
         pool_refresh(t->forwarding);
         return true;
+    case RECORD_GIVEN_UP:
+        sender_retire(o);
+        return true;
     case RECORD_SENDER:
+    case RECORD_LEDGER:
+    case RECORD_SLOTS:
+    case RECORD_LEDGER_END:
     case RECORD_STEPS:
     case RECORD_RECALL:
         break;
@@ -471,15 +456,17 @@ bool sender_serve(struct outgoing *o)
 {
     if (o->state == OUTGOING_OPENING && o->tunnel.was_heard) { /* FWD-5 */
         o->state = OUTGOING_OPEN;
+        o->answered_ms = o->tunnel.forwarding->engine->now_ms;
         blocking_note_executor(o->tunnel.forwarding->engine);
     }
     if (o->has_withdrawn_step) {
         recovery_close(o);
     }
-    if (o->state != OUTGOING_INQUIRING) {
+    if (o->state != OUTGOING_RECOVERING) {
         tunnel_read(&o->tunnel, take_record);
     }
     if (o->state <= OUTGOING_OPEN) {
+        leases_drop_unused(o);
         check_executor(o);
     }
     return o->state <= OUTGOING_OPEN || recovery_advance(o);

@@ -95,7 +95,8 @@ void tunnel_end_record(struct tunnel *t, size_t at)
     tunnel_wake(t);
 }
 
-uint64_t tunnel_accepted(const struct tunnel *t)
+/* The relay has accepted everything below this offset. */
+static uint64_t tunnel_accepted(const struct tunnel *t)
 {
     const struct tunnel_message *m;
     uint64_t offset = t->sent;
@@ -274,7 +275,7 @@ void tunnel_read(struct tunnel *t,
         if (r.failed) {
             return;
         }
-        if (kind < RECORD_STEPS || kind > RECORD_SENDER ||
+        if (kind < RECORD_STEPS || kind > RECORD_GIVEN_UP ||
             !take(t, (enum record_kind)kind, &body)) {
             t->memory.failed = true;
         }

@@ -17,19 +17,20 @@
 /* The bodies. A "field" is a length u32 and so many bytes. */
 enum record_kind {
     /* From the sender. */
-    RECORD_STEPS = 1, /* sequence u32 | the position of the first u32 | steps (steps.c) */
-    RECORD_RECALL,    /* sequence u32 */
+    RECORD_STEPS =
+        1,         /* sequence u32 | the position of the first u32 | ledger u32 | steps (steps.c) */
+    RECORD_RECALL, /* sequence u32 */
+    RECORD_SENDER, /* before steps: its Unix time, the cluster's date, the tunnel's age; u64 ms */
+    RECORD_LEDGER, /* ledger u32 | the lease's key, a field | its version 16 | secret 32 */
+    RECORD_SLOTS,  /* ledger u32 | the serial number u32 of each further slot */
+    RECORD_LEDGER_END, /* ledger u32 */
     /* From the executor. */
-    RECORD_RESULTS, /* entries (results.c), which are final */
-    RECORD_CLAIM,   /* number u64 | receipt, a field | entries, which count if it commits */
-    RECORD_OUTCOME, /* number u64 | enum outcome u8 */
-    RECORD_RETURN,  /* sequence u32 | where they run next, an enum step_route u8 */
-    RECORD_MOVED,   /* Empty. The executor believes that another gateway is the executor. */
-    /* From the sender, before its steps. */
-    RECORD_SENDER, /* its Unix time u64 | the cluster's date u64, both in ms | is far u8 */
+    RECORD_RESULTS,   /* entries (results.c) that no slot has */
+    RECORD_COMMITTED, /* ledger u32 | slot u32 | number u64 | proof u64 | the slot's entries */
+    RECORD_RETURN,    /* sequence u32 | where they run next, an enum step_route u8 */
+    RECORD_MOVED,     /* Empty. The executor believes that another gateway is the executor. */
+    RECORD_GIVEN_UP,  /* Empty. The executor returns all further steps of this tunnel. */
 };
-
-enum outcome { OUTCOME_ABORTED, OUTCOME_COMMITTED, OUTCOME_UNKNOWN };
 
 struct forwarding;
 
@@ -77,8 +78,6 @@ void tunnel_stop(struct tunnel *t);
 /* Call this at least every few milliseconds while tunnel_has_work. */
 void tunnel_tick(struct tunnel *t, bool has_steps);
 bool tunnel_has_work(const struct tunnel *t);
-/* The relay has accepted everything below this offset. */
-uint64_t tunnel_accepted(const struct tunnel *t);
 
 static inline uint64_t tunnel_written(const struct tunnel *t)
 {

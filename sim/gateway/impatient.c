@@ -231,11 +231,7 @@ static void give_up(struct impatient *s, struct client *c)
     if (!q->has_unread_close) {
         proxy_hang_up(s->gateways[q->gateway], q->session);
     }
-    /* An executor places intents before it knows whether it may commit. Those of an attempt that
-     * has failed are still sent, but nothing can commit them. */
-    if (!q->form->counts || s->run->swarm.intent_clients == INTENTS_NO_CLIENT) {
-        q->silent_ns = greater(now_ns(s), q->sent_ns + NOTICE_MS * MS) + SLACK_MS * MS;
-    }
+    q->silent_ns = greater(now_ns(s), q->sent_ns + NOTICE_MS * MS) + SLACK_MS * MS;
     s->result.given_up_n++;
     c->request = NULL;
     c->gateway = c->moves ? 1 + (uint32_t)prng_below(&s->prng, ZONES - 1) : c->gateway;

@@ -44,6 +44,7 @@ struct proxy *pipelines_open_gateway(struct run *r, uint32_t index, uint64_t see
         .large_bytes = t->large_bytes,
         .lease_ms = OBJECTS_LEASE_MS,
         .skips_scrub = t->skips_scrub,
+        .never_forwards = t->skips_scrub, /* Only the scrub frees the ledgers of a dead gateway. */
         .sessions_n = t->workers_n,
         .plants = r->client_plants,
         .faults = {t->stall_chance, t->cut_chance, t->stall_ns, t->pause_chance, PAUSE_NS,

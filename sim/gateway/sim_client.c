@@ -49,6 +49,7 @@ struct avo_client *sim_client_open(struct run *r, uint8_t end, uint32_t timeout_
     c->options.timeout_ms = timeout_ms;
     c->core = e->core;
     c->heap = e->heap;
+    c->aead = replicas_of(r)->aead;
     c->profile.eviction = r->swarm.eviction;
     c->profile.host_memory = r->swarm.arena_bytes;
     c->profile.members_n = r->swarm.hosts_n;

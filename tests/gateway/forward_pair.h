@@ -48,26 +48,6 @@ static void relay_cancel(struct user *u, struct relay_call *call)
     memmove(relay.calls + i, relay.calls + i + 1, (--relay.n - i) * sizeof(relay.calls[0]));
 }
 
-static void relay_note_commit(struct user *u, struct bytes receipt, struct bytes key)
-{
-    (void)u;
-    (void)receipt;
-    (void)key;
-}
-
-static void relay_release_commit(struct user *u, struct receipt *r, bool may_commit)
-{
-    (void)u;
-    (void)r;
-    (void)may_commit;
-}
-
-static void relay_close_receipt(struct receipt *r, bool is_settled)
-{
-    (void)r;
-    (void)is_settled;
-}
-
 /* Answers the oldest call. */
 static void relay_serve(void)
 {
@@ -114,10 +94,10 @@ static void share(const char *key)
 
 static int set_up_pair(void **state)
 {
-    static const struct relay_driver driver = {relay_view,          relay_take,
-                                               relay_cancel,        relay_release_commit,
-                                               relay_close_receipt, relay_note_commit};
+    static struct relay_driver driver = {
+        .view = relay_view, .call = relay_take, .cancel = relay_cancel};
 
+    rig_add_ledgers(&driver);
     (void)set_up(state);
     session_vouch(other, &rig->user, &rig->user.access);
     executor = rig_new();
@@ -132,6 +112,10 @@ static int set_up_pair(void **state)
     share("a");
     share("b");
     relay_all();
+    say(me, "del a"); /* The first step on a shared key creates the ledger. */
+    rig_answer_all(rig);
+    run_executor();
+    HEARS(me, ":0");
     return 0;
 }
 

@@ -51,7 +51,7 @@ test('blocking', executable('test_blocking', 'test_blocking.c', include_director
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('round-trips', executable('test_round_trips', 'test_round_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
-test('receipts', executable('test_receipts', 'test_receipts.c', include_directories: root,
+test('ledgers', executable('test_ledgers', 'test_ledgers.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('turns', executable('test_turns', 'test_turns.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
@@ -415,15 +415,12 @@ endforeach
 test('sim-aim-watched-streams-finds-watch-ignores-stream', python, suite: 'plants', timeout: 600,
     args: [find_bug, avocado_sim, '--aim', 'watched-streams', '--plant', 'gateway-watch-ignores-stream',
         '--ops', '40', '--seeds', '1000'])
-# The other bugs of forwarding take hundreds of seeds, so test_shared_keys.c finds them.
-foreach plant : ['reruns-unclosed', 'reruns-unasked']
+# The other bugs of forwarding take hundreds of seeds, so test_ledgers.c and test_shared_keys.c find them.
+foreach plant : ['ignores-lease', 'reruns-unclosed', 'reruns-unasked']
     test('sim-aim-forwarding-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', 'forwarding', '--plant', 'forwarding-' + plant,
             '--seeds', '2000'])
 endforeach
-test('sim-aim-machines-finds-trusts-relay', python, suite: 'plants', timeout: 600,
-    args: [find_bug, avocado_sim, '--aim', 'machines', '--plant', 'forwarding-trusts-relay',
-        '--seeds', '2000'])
 # test_absent_watches.c finds watch-forgets-tombstone.
 foreach plant : ['loses-wake-up', 'no-probe', 'hides-gap']
     test('sim-aim-watches-finds-' + plant, python, suite: 'plants', timeout: 600,

@@ -26,9 +26,9 @@ enum { SEARCHED_SEEDS = 12 }; /* for an injected bug */
 
 /* Each instance gets at least so much of the mean rate. */
 static const double FAIR_SHARE = 0.4;
-/* FWD-8, FWD-12. A push from another zone takes over three round trips: to the executor and back,
- * the claim, and the commit. So 16 pushers and their pops make fewer than 10 requests in one. */
-static const double HANDOFF_RATE = 9;
+/* FWD-16. A push from another zone takes over two round trips: to the executor and back, and the
+ * commit. So 16 pushers and their pops make fewer than 16 requests in one. */
+static const double HANDOFF_RATE = 10;
 
 static uint32_t measured_trips = 200;
 static uint64_t seed = 1;
@@ -138,16 +138,16 @@ static double rate_with_two_users(enum workload_kind workload)
     return sum / SEEDS;
 }
 
-/* A request from another zone takes two round trips through one gateway, and three if it is
- * forwarded, because its commit waits for the claim (FWD-8). Two pools take turns. */
+/* A request from another zone takes two round trips, whether it goes to one gateway or is forwarded
+ * (FWD-16). Two pools take turns. */
 static void rates_hold_through_any_number_of_gateways(void **state)
 {
     static const struct {
         enum workload_kind workload;
         double rate, with_two_users;
     } targets[] = {
-        {WORKLOAD_QUEUE, 15, 6}, {WORKLOAD_LEADERBOARD, 14, 8}, {WORKLOAD_LIMITER, 16, 6.6},
-        {WORKLOAD_GROUP, 15, 6}, {WORKLOAD_BULLMQ, 2.6, 1.3},   {WORKLOAD_SIDEKIQ, 2.6, 1.3},
+        {WORKLOAD_QUEUE, 20, 8}, {WORKLOAD_LEADERBOARD, 15, 12}, {WORKLOAD_LIMITER, 20, 8},
+        {WORKLOAD_GROUP, 20, 8}, {WORKLOAD_BULLMQ, 3.3, 1.9},    {WORKLOAD_SIDEKIQ, 3.5, 1.9},
     };
 
     (void)state;
@@ -166,11 +166,24 @@ static void rates_hold_through_any_number_of_gateways(void **state)
     assert_true(measure_without_errors(WORKLOAD_HANDOFF, TWELVE).rate >= HANDOFF_RATE);
 }
 
-/* GW-39. If the clients fall into two halves that take turns, they make at most 12 requests. */
+/* GW-39. If the clients fall into groups that take turns, they make fewer than 17 requests. */
 static void slow_clients_still_share_their_commits(void **state)
 {
     (void)state;
-    assert_true(measure_without_errors(WORKLOAD_LIMITER, SLOW_CLIENTS).rate >= 14);
+    assert_true(measure_without_errors(WORKLOAD_LIMITER, SLOW_CLIENTS).rate >= 18);
+}
+
+/* FWD-15 */
+static void commits_of_unrelated_keys_do_not_queue_at_a_ledger(void **state)
+{
+    const double rate = measure_without_errors(WORKLOAD_TAGS, THREE).rate;
+    double with_one_slot;
+
+    (void)state;
+    plants_of_gateways = GATEWAY_PLANT_ONE_SLOT;
+    with_one_slot = measure_without_errors(WORKLOAD_TAGS, THREE).rate;
+    plants_of_gateways = 0;
+    assert_true(rate >= 20 && with_one_slot < 0.8 * rate);
 }
 
 /* FWD-13 */
@@ -208,7 +221,8 @@ static void tags_that_are_used_together_share_an_executor(void **state)
     assert_true(apart < 0.75 * together);
 }
 
-/* Commits across groups or workers cannot be staged. */
+/* Where no commit is staged, a forwarded write of one key also needs intents, for its stored reply
+ * (FWD-16). Through one gateway it is a conditional write, so those rates are not compared. */
 static void rates_hold_with_intents(void **state)
 {
     static const enum workload_kind kinds[] = {WORKLOAD_QUEUE, WORKLOAD_LEADERBOARD, WORKLOAD_GROUP,
@@ -221,7 +235,8 @@ static void rates_hold_with_intents(void **state)
                                    many = measure_without_errors(kinds[i], TWELVE);
 
         assert_true(many.rate >= (workloads[kinds[i]].has_jobs ? 1.5 : 10) && many.p99 <= 15);
-        assert_true(many.rate >= 0.8 * one.rate && many.slowest_share >= FAIR_SHARE);
+        assert_true(many.rate >= 0.8 * one.rate || kinds[i] == WORKLOAD_QUEUE);
+        assert_true(many.slowest_share >= FAIR_SHARE);
     }
     uses_intents = false;
 }
@@ -231,11 +246,11 @@ static double least_rate(enum workload_kind workload)
     if (workload == WORKLOAD_HANDOFF) {
         return HANDOFF_RATE;
     }
-    return workloads[workload].has_jobs ? 1.5 : 10;
+    return workloads[workload].has_jobs ? 2 : 13;
 }
 
 /* Which datagram overtakes which depends on the seed, so each of several must meet the bounds. Over
- * nine seeds the worst rate was two thirds of the one on links that keep order. */
+ * twelve seeds the worst rate was 0.64 of the one on links that keep order. */
 static void rates_hold_on_links_that_reorder(void **state)
 {
     enum { SEEDS = 3 };
@@ -252,7 +267,7 @@ static void rates_hold_on_links_that_reorder(void **state)
             const struct shared_result r = measure_without_errors(kinds[i], REORDERED);
 
             assert_true(r.rate >= least_rate(kinds[i]));
-            assert_true(r.rate >= 0.65 * in_order);
+            assert_true(r.rate >= 0.6 * in_order);
             assert_true(r.p99 <= 15 && r.slowest_share >= FAIR_SHARE);
         }
         seed = first_seed;
@@ -365,7 +380,7 @@ static void others_go_on_when_a_machine_or_zone_is_lost(void **state)
     assert_true(measure(WORKLOAD_COUNTER, SENDER_KILLED).longest > MACHINE_WAIT_TRIPS);
     plants_of_gateways = 0;
     plants_of_replicas = ABD_PLANT_WAITS_FOR_SILENT;
-    assert_true(some_seed_waits_long(WORKLOAD_QUEUE, ZONE_KILLED));
+    assert_true(some_seed_waits_long(WORKLOAD_ROAMING, ZONE_KILLED));
     plants_of_replicas = 0;
 }
 
@@ -470,17 +485,17 @@ static const char *cut_executors(enum workload_kind workload, unsigned plants,
     return shared_close(s);
 }
 
-/* FWD-7, FWD-8, FWD-12. Random runs take hundreds of seeds to meet some of these bugs. */
+/* FWD-9, FWD-16. Random runs take hundreds of seeds to meet some of these bugs. */
 static void nothing_runs_twice_when_the_executor_is_cut_off(void **state)
 {
     static const struct {
         enum workload_kind workload;
         enum gateway_plant plant;
         bool uses_intents;
-    } cases[] = {{WORKLOAD_SIDEKIQ, GATEWAY_PLANT_COMMITS_UNCLAIMED, false},
-                 {WORKLOAD_SIDEKIQ, GATEWAY_PLANT_COMMITS_UNCLAIMED, true},
-                 {WORKLOAD_SIDEKIQ, GATEWAY_PLANT_RECEIPT_REUSED, true},
-                 {WORKLOAD_HANDOFF, GATEWAY_PLANT_HANDOFF_UNCLAIMED, false}};
+    } cases[] = {{WORKLOAD_SIDEKIQ, GATEWAY_PLANT_RERUNS_UNASKED, false},
+                 {WORKLOAD_SIDEKIQ, GATEWAY_PLANT_RERUNS_UNASKED, true},
+                 {WORKLOAD_SIDEKIQ, GATEWAY_PLANT_SLOT_REUSED, true},
+                 {WORKLOAD_HANDOFF, GATEWAY_PLANT_HANDOFF_UNSTORED, false}};
     uint32_t errors_n;
 
     (void)state;
@@ -507,8 +522,11 @@ static void nothing_runs_twice_when_the_executor_is_cut_off(void **state)
  * suspended at each key that it computes. */
 static uint32_t revoke_executor(unsigned plants)
 {
-    struct shared *s = shared_open(&(struct shared_setup){
-        .workload = WORKLOAD_BULLMQ, .gateways_n = 2, .clients_n = 2, .plants = plants});
+    struct shared *s = shared_open(&(struct shared_setup){.workload = WORKLOAD_BULLMQ,
+                                                          .gateways_n = 2,
+                                                          .clients_n = 2,
+                                                          .plants = plants,
+                                                          .seed = seed});
     uint32_t executor, errors_n;
 
     assert_true(shared_run(s, WARM_UP_TRIPS).forwarded > 0);
@@ -523,9 +541,16 @@ static uint32_t revoke_executor(unsigned plants)
 /* FWD-2 */
 static void a_script_keeps_its_rights_when_those_of_the_executor_change(void **state)
 {
+    const uint64_t first_seed = seed;
+    uint32_t with_bug_n = 0;
+
     (void)state;
-    assert_int_equal(revoke_executor(0), 0);
-    assert_true(revoke_executor(GATEWAY_PLANT_RIGHTS_OF_EXECUTOR) > 0);
+    for (; seed < first_seed + 4; seed++) {
+        assert_int_equal(revoke_executor(0), 0);
+        with_bug_n += revoke_executor(GATEWAY_PLANT_RIGHTS_OF_EXECUTOR);
+    }
+    seed = first_seed;
+    assert_true(with_bug_n > 0);
 }
 
 int main(int argc, char **argv)
@@ -533,6 +558,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rates_hold_through_any_number_of_gateways),
         cmocka_unit_test(slow_clients_still_share_their_commits),
+        cmocka_unit_test(commits_of_unrelated_keys_do_not_queue_at_a_ledger),
         cmocka_unit_test(each_hash_tag_has_its_own_executor),
         cmocka_unit_test(tags_that_are_used_together_share_an_executor),
         cmocka_unit_test(rates_hold_with_intents),

@@ -10,7 +10,8 @@
 
 #include "trusted/wire/client_wire.h"
 
-/* The greatest timestamp, and the writer 2. Inquiries of FWD-7 name the writer 1. */
+/* The greatest timestamp, and the writer 2. Inquiries of gateways up to release 0.7 name the writer
+ * 1. */
 static const uint8_t withdrawal_version[TAG_WIRE_LEN] = {0xff, 0xff, 0xff, 0xff, 0xff,
                                                          0xff, 0xff, 0xff, 2};
 
