@@ -472,10 +472,50 @@ static void await_clients(const struct batch *b, uint32_t answered_n, struct key
     }
 }
 
+static bool names_key(const struct call *step, struct bytes key)
+{
+    enum { KEYS_COMPARED = 8 };
+
+    for (size_t i = 0; i < lesser(step->uses_n, KEYS_COMPARED); i++) {
+        if (bytes_equal(step->uses[i].key, key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* FWD-1: where commits need intents, the busiest gateway may win every conflict, and starve the
+ * others. So it also looks for their commits, at a key that its own connections share. */
+static bool finds_foreign_commit(const struct batch *b)
+{
+    const struct call *first = TAILQ_FIRST(&b->steps), *last = TAILQ_LAST(&b->steps, steps);
+    const struct copy *copy = b->copies;
+    struct key_state *k;
+    bool has_found;
+
+    if (!b->writes || !b->plan.is_transaction || batch_may_stage(b) || engine_is_extra(b->engine) ||
+        b->purpose != PURPOSE_ATOMIC || b->steps_n < CROWD_STEPS ||
+        first->session == last->session || batch_count_remote_steps(b) > 0) {
+        return false;
+    }
+    while (copy != NULL && !(copy->cell.has_new_value && names_key(first, copy->lock->key) &&
+                             names_key(last, copy->lock->key))) {
+        copy = copy->next;
+    }
+    k = copy == NULL ? NULL : keep(b->engine, copy->lock->node.hash);
+    if (k == NULL || k->quiet_left > 0) {
+        return false;
+    }
+    has_found = foreign_commits(k, &copy->cell) > 0;
+    k->version = copy->cell.version;
+    k->own_versions = copy->cell.existed ? 2 : 0;
+    return has_found;
+}
+
 void contention_note_commit(const struct batch *b)
 {
     uint32_t answered_n = UINT32_MAX; /* They are counted once for all keys. */
-    bool has_rival = false;
+    bool has_rival = finds_foreign_commit(b);
 
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
         const bool is_awaited = b->plan.is_transaction && !TAILQ_EMPTY(&copy->lock->waiters);

@@ -46,6 +46,8 @@ static inline uint64_t now_ns(void)
     return trips_run(w.trips)->world.now_ns;
 }
 
+static bool never_forwards;
+
 static inline void open_gateways_at(struct swarm s, uint8_t n, unsigned plants)
 {
     s.clients_n = n;
@@ -56,6 +58,7 @@ static inline void open_gateways_at(struct swarm s, uint8_t n, unsigned plants)
         w.gateways[i] = trips_gateway(w.trips, i,
                                       (struct proxy_config){.habits.timeout_ms = 900,
                                                             .sessions_n = CONNECTIONS_MAX,
+                                                            .never_forwards = never_forwards,
                                                             .plants = plants});
         core_plant(replicas_of(trips_run(w.trips))->ends[FIRST_CLIENT + i].core, plants);
     }

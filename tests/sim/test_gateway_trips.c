@@ -189,10 +189,13 @@ static void shared_keys_commit_together(void **state)
     assert_true(first.done_n >= 3000 && last.done_n >= 3000);
     assert_true(transactions_through(GATEWAYS_MAX, "job", false, 0).least_n >= 3);
     assert_true(transactions_through(GATEWAYS_MAX, "job", true, 0).least_n >= 3);
-    /* TXN-13 */
+    /* TXN-13. With forwarding, the gateways soon stop competing. */
+    never_forwards = true;
+    assert_true(transactions_through(GATEWAYS_MAX, "job", true, 0).least_n >= 3 || !uses_intents);
     assert_true(
         !uses_intents ||
         transactions_through(GATEWAYS_MAX, "job", true, CORE_PLANT_TXN_BIRTHS_ONLY).least_n < 3);
+    never_forwards = false;
 }
 
 /* ---- single commands ---- */
