@@ -117,8 +117,15 @@ static void default_workers_follow_cores_and_memory(void **state)
     c.uses_hash_tags = true;
     expect_workers(c, 16, 9000, 1, 94);
     c = usual;
+    c.replication_factor = 3;
+    c.members_n = 6;
     c.groups_n = 16;
-    expect_workers(c, 16, 9000, 1, 94);
+    expect_workers(c, 16, 9000, 8, 752);
+    c.groups_n = 20;
+    expect_workers(c, 16, 9000, 4, 376);
+    c.members_n = 24;
+    c.groups_n = 8; /* Each node has one group. */
+    expect_workers(c, 16, 9000, 2, 188);
 }
 
 int main(void)

@@ -297,6 +297,33 @@ static void test_no_group_waits_for_another_for_ever(void **state)
     }
 }
 
+/* A cluster of three grows, either node by node or at once. A worker can use twice its share. */
+static void growth_fills_the_workers_of_each_node_evenly(void **state)
+{
+    static const uint32_t shapes[][2] = {{16, 8}, {16, 12}, {32, 16}, {48, 16}, {64, 24}};
+
+    (void)state;
+    for (size_t i = 0; i < 2 * sizeof(shapes) / sizeof(shapes[0]); i++) {
+        struct placement p = {
+            .nodes_n = 3, .factor = 3, .groups_n = shapes[i / 2][0], .shards_n = 8};
+        const uint32_t nodes_n = shapes[i / 2][1], groups_in_shard = p.groups_n / p.shards_n;
+        const uint32_t groups_of_node = (p.groups_n * p.factor + nodes_n - 1) / nodes_n;
+
+        placement_plan(&p);
+        for (p.nodes_n = i % 2 == 0 ? 4 : nodes_n; p.nodes_n <= nodes_n; p.nodes_n++) {
+            placement_plan(&p);
+        }
+        for (uint32_t node = 0; node < nodes_n; node++) {
+            uint32_t held[8] = {0};
+
+            for (uint32_t g = 0; g < p.groups_n; g++) {
+                held[g / groups_in_shard] += p.at[g] >> node & 1;
+                assert_in_range(held[g / groups_in_shard] * p.shards_n, 0, 2 * groups_of_node);
+            }
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -306,6 +333,7 @@ int main(void)
         cmocka_unit_test(test_placement),
         cmocka_unit_test(test_a_voter_is_spared_only_if_the_others_suffice),
         cmocka_unit_test(test_no_group_waits_for_another_for_ever),
+        cmocka_unit_test(growth_fills_the_workers_of_each_node_evenly),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -18,8 +18,8 @@ struct machine_size {
     uint64_t memory; /* 0: its enclave memory cannot grow, or nobody knows */
 };
 
-/* Whether the other settings leave the number open. The keys of a hash tag must fit one worker, and
- * the groups of a node would fill its workers unevenly, so both keep one worker. */
+/* Whether the other settings leave the number open. The keys of a hash tag must fit one worker, so
+ * a cluster with hash tags keeps one. */
 bool default_workers_may_rise(const struct cluster *c);
 /* Gives `c` the most workers, up to `most`, that suit this machine. The default enclave memory
  * grows with them, and any other is divided among them. */

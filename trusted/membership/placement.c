@@ -2,6 +2,7 @@
 #include "trusted/membership/placement.h"
 
 #include "common/check.h"
+#include "common/slots.h"
 
 #include <stdbool.h>
 #include <string.h>
@@ -145,8 +146,44 @@ struct paths {
     uint8_t giver[CLUSTER_MAX], group[CLUSTER_MAX];
 };
 
+/* The nodes to which `giver` can pass this group. `open` is may_join of each group. */
+static uint32_t takers_of(const struct placement *p, const uint32_t *open, uint32_t giver,
+                          uint32_t group)
+{
+    if ((p->at[group] & bit(giver)) == 0) {
+        return 0;
+    }
+    return open[group] | (p->zones.others[giver] & ~p->at[group]);
+}
+
+static uint32_t shard_of(const struct placement *p, uint32_t group)
+{
+    return slot_run(slot_first(group, p->groups_n), p->shards_n);
+}
+
+/* Of the groups that `giver` can pass to `taker`, the one that leaves their shards most even. A
+ * shard can use only about twice its share of a node's memory (STORE-36). */
+static uint32_t choose_group(const struct placement *p, const uint32_t *open, uint32_t giver,
+                             uint32_t taker)
+{
+    int32_t gain[SHARDS_MAX] = {0};
+    uint32_t best = GROUPS_MAX;
+
+    for (uint32_t g = 0; g < p->groups_n; g++) {
+        gain[shard_of(p, g)] += (int32_t)(p->at[g] >> giver & 1) - (int32_t)(p->at[g] >> taker & 1);
+    }
+    for (uint32_t g = 0; g < p->groups_n; g++) {
+        if ((takers_of(p, open, giver, g) & bit(taker)) != 0 &&
+            (best == GROUPS_MAX || gain[shard_of(p, g)] > gain[shard_of(p, best)])) {
+            best = g;
+        }
+    }
+    CHECK(best != GROUPS_MAX);
+    return best;
+}
+
 /* Breadth first, because the moves of a shortest path keep the zone limit also when several of them
- * are in one group. `open` is may_join of each group. */
+ * are in one group. */
 static struct paths search(const struct placement *p, const uint32_t *open, uint32_t from)
 {
     struct paths paths = {.reached = bit(from)};
@@ -156,9 +193,9 @@ static struct paths search(const struct placement *p, const uint32_t *open, uint
         uint32_t giver = queue[i];
 
         for (uint32_t g = 0; g < p->groups_n; g++) {
-            uint32_t takers = (open[g] | (p->zones.others[giver] & ~p->at[g])) & ~paths.reached;
+            uint32_t takers = takers_of(p, open, giver, g) & ~paths.reached;
 
-            for (; (p->at[g] & bit(giver)) != 0 && takers != 0; takers &= takers - 1) {
+            for (; takers != 0; takers &= takers - 1) {
                 uint32_t taker = (uint32_t)__builtin_ctz(takers);
 
                 paths.reached |= bit(taker);
@@ -182,12 +219,15 @@ static bool pass_one_on(struct planner *k)
     }
     for (uint32_t untried = k->all; untried != 0;) {
         uint32_t from = pick(p, &k->loads, untried, true);
-        const struct paths paths = search(p, open, from);
+        struct paths paths = search(p, open, from);
         uint32_t to = pick(p, &k->loads, paths.reached, false);
 
         if (k->loads.of[from] > k->loads.of[to] + 1) {
             k->loads.of[from]--;
             k->loads.of[to]++;
+            for (uint32_t at = to; p->shards_n > 1 && at != from; at = paths.giver[at]) {
+                paths.group[at] = (uint8_t)choose_group(p, open, paths.giver[at], at);
+            }
             for (; to != from; to = paths.giver[to]) {
                 p->at[paths.group[to]] ^= bit(to) | bit(paths.giver[to]);
             }

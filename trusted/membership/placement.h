@@ -25,6 +25,7 @@ struct placement {
     uint32_t nodes_n;        /* 1..CLUSTER_MAX */
     uint32_t factor;         /* nodes that each group wants; as many as there are if that is less */
     uint32_t groups_n;       /* 1..GROUPS_MAX */
+    uint32_t shards_n;       /* If above 1, the groups lie in different shards (common/slots.h). */
     uint32_t at[GROUPS_MAX]; /* in: who holds the group (bit = node); out: who is to hold it */
     struct placement_zones zones;
 };

@@ -120,6 +120,7 @@ void register_plan(struct config_register *r)
         .nodes_n = r->wishes_n, .factor = r->replication_factor, .groups_n = r->current.groups_n};
 
     p.zones = register_wish_zones(r);
+    p.shards_n = r->current.shards_by_key ? 1 : r->current.shards;
     for (uint32_t g = 0; g < p.groups_n; g++) {
         p.at[g] = r->groups[g].target;
     }

@@ -45,6 +45,11 @@ class DefaultWorkers(Case):
                 self.expect(self.join(m, node, 16, "--port", port + node - 1), OK)
             self.assertEqual(self.sizes(m), (1, 94))
 
+    def test_a_cluster_with_several_groups_gets_workers_too(self):
+        with Cluster(nodes=4, env={"AVOCADO_CORES": "16"}) as c:
+            self.assertEqual(len(c.shards(1)), 2)
+            self.expect(c.avocado("put", "a", "1"), OK)
+
     def test_up_divides_the_machine_among_its_nodes(self):
         for options, workers in ((), 2), (("--workers", 1), 1):
             with Cluster("--enclave-memory", "400M", *options, env={"AVOCADO_CORES": "16"}) as c:
