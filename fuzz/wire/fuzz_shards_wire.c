@@ -261,7 +261,7 @@ static void exchange(struct world *w)
         run_tasks(w, to.port - 1U); /* JOB-3 */
         replica_receive(w->shards[to.port - 1], w->now_ns, (struct bytes){datagram, len}, from);
     }
-    for (uint16_t shard = 0; shard < SHARDS; shard++) {
+    for (uint32_t shard = 0; shard < SHARDS; shard++) {
         while (replica_transmit(w->shards[shard], w->now_ns, room, &to, &len)) {
             const struct abi_addr sender = {.family = 4, .port = (uint16_t)(1 + shard)};
 
