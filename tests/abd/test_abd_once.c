@@ -192,6 +192,36 @@ static void a_write_that_a_withdrawal_has_refused_never_happens(void **state)
     assert_true(refused_write_happens(ABD_PLANT_CLAIM_KEEPS_PROMISES));
 }
 
+/* ONCE-22. The multi-put has been answered, and only waits for the third replica. */
+static void a_withdrawal_behind_a_finished_multi_put_changes_nothing(void **state)
+{
+    static const uint8_t body[] = "\x01\0\0\x01\0k\x01\0\0\0c";
+    struct client_request first = named(0, 0), withdrawal = named(CLIENT_RMW_SET, 1);
+    struct world *w = open_with((struct world_options){.n = 3, .level = LEVEL_NEWEST}, 0);
+    uint32_t put, user;
+
+    (void)state;
+    first.op = CLIENT_MPUT;
+    first.key = (struct bytes){NULL, 0};
+    first.value = (struct bytes){body, sizeof(body) - 1};
+    withdrawal.terms.when = CLIENT_IF_VERSION;
+    withdrawal.value = (struct bytes){withdrawal_version, sizeof(withdrawal_version)};
+    withdrawal.expect_len = sizeof(withdrawal_version);
+    put = world_request(w, 0, &first);
+    for (int i = 0; i < 500 && !w->replies[put].have; i++) {
+        world_tick(w, 0, 1000000);
+        (void)world_exchange(w, 0, 1);
+    }
+    assert_true(w->replies[put].have);
+    assert_non_null(world_call(w, 0, 2));
+    user = ask(w, 0, withdrawal, NOBODY);
+    assert_true(w->replies[user].have);
+    for (uint8_t node = 0; node < w->n; node++) {
+        assert_true(world_holds(w, node, "k", "c"));
+    }
+    world_close(w);
+}
+
 /* ONCE-2, ONCE-8, ONCE-9, ONCE-10, ONCE-11 */
 static void what_has_slept_past_its_end_does_nothing(void **state)
 {
@@ -433,6 +463,7 @@ int main(void)
         cmocka_unit_test(a_repetition_does_not_bring_a_collected_key_back),
         cmocka_unit_test(versions_rise_across_the_lives_of_a_key),
         cmocka_unit_test(a_write_that_a_withdrawal_has_refused_never_happens),
+        cmocka_unit_test(a_withdrawal_behind_a_finished_multi_put_changes_nothing),
         cmocka_unit_test(a_lane_has_one_note_and_lanes_are_bounded),
         cmocka_unit_test(a_repetition_that_times_out_wakes_the_next_on_its_key),
     };

@@ -58,9 +58,10 @@ static const struct aim evictors = {"evictors", "", true, draw_evictors};
 
 /* Trial 0 is a store alone; the others take these aims in turn. */
 static const char *const WORLDS[] = {
-    "allocations", "long-reads", "evictors",    "greed",      "splits", "allocations",
-    "caches",      "rights",     "allocations", "answers",    "power",  "snapshots",
-    "watches",     "channels",   "patches",     "forwarding", "pages",  "restarts"};
+    "allocations", "long-reads",     "evictors",     "greed",       "splits", "allocations",
+    "caches",      "rights",         "allocations",  "answers",     "power",  "snapshots",
+    "watches",     "channels",       "patches",      "forwarding",  "pages",  "restarts",
+    "workers",     "worker-commits", "worker-reads", "worker-scans"};
 
 enum { WORLDS_N = sizeof(WORLDS) / sizeof(WORLDS[0]) };
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Gateways forward commands on shared keys to one executor. FWD-1 to FWD-11"""
+"""Gateways forward commands on shared keys to one executor. FWD-1 to FWD-6, FWD-8 to FWD-11"""
 
 import hashlib
 import signal

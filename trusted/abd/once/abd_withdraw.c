@@ -44,6 +44,9 @@ static void end_multi_put(struct abd *a, const struct write_name *name)
             continue;
         }
         b->expires_at_ns = lesser(b->expires_at_ns, a->now_ns);
+        if (abd_round_is_tail(&b->round)) {
+            continue; /* It has been answered, and has freed its keys. */
+        }
         for (uint32_t k = 0; k < b->items_n; k++) {
             const struct write_name of_item = name_of_item(b->name, k);
             struct abd_note *n = notes_find(&a->once.notes, &of_item, item_key(b, &b->items[k]));
