@@ -17,8 +17,11 @@ enum {
     LIGHT_PERIODS = 4, /* One thread answers a light load sooner, so that change comes quickly. */
     SILENT_MS = 5000,  /* Idle threads cost nothing, and the next burst finds them ready. */
     FIRST_ENGINE_SHARE = 400,
-    /* The division of the threads follows the work of about so long, however short periods are. */
+    /* The division of the threads follows about so much recent work. Nearly idle periods consist of
+     * the engines' background work, and so count for little. */
     SHARE_MS = 100,
+    /* A missing I/O thread can halve the rate, while one engine more gains little. */
+    ENGINES_PERCENT_MAX = 75,
     GAIN_PERCENT_MIN = 10, /* for the busiest thread, or the division stays */
     /* Engines may be a little busier, because each further one makes the nodes work more. */
     ENGINE_WEIGHT_PERCENT = 80,
@@ -75,7 +78,8 @@ static uint32_t count_threads(struct scaling *s, const struct scaling_sample *sa
 static void note_work(struct scaling *s, const struct scaling_sample *sample)
 {
     const uint64_t share_ns = SHARE_MS * UINT64_C(1000000);
-    const uint64_t kept = WHOLE - lesser(sample->period_ns, share_ns / 2) * WHOLE / share_ns;
+    const uint64_t work_ns = sample->engines.work_ns + sample->io.work_ns;
+    const uint64_t kept = WHOLE - lesser(work_ns, share_ns / 2) * WHOLE / share_ns;
 
     s->engines_work_ns = s->engines_work_ns * kept / WHOLE + sample->engines.work_ns;
     s->io_work_ns = s->io_work_ns * kept / WHOLE + sample->io.work_ns;
@@ -96,7 +100,7 @@ static uint32_t count_engines(const struct scaling *s, uint32_t n)
     if (s->engines_work_ns + s->io_work_ns == 0) {
         return (uint32_t)greater(1, (n * FIRST_ENGINE_SHARE + WHOLE / 2) / WHOLE);
     }
-    for (uint32_t engines_n = 2; engines_n < n; engines_n++) {
+    for (uint32_t engines_n = 2; engines_n * 100 <= n * ENGINES_PERCENT_MAX; engines_n++) {
         if (busiest_ns(s, n, engines_n) < busiest_ns(s, n, best)) {
             best = engines_n;
         }

@@ -87,13 +87,20 @@ static void a_steady_load_gets_enough_threads_and_keeps_them(void **state)
     assert_int_equal(run(offer, 10 * SECOND), 0);
 }
 
+static void background_work_between_bursts_changes_no_role(void **state)
+{
+    (void)state;
+    (void)run((struct offer){900, 900, 400, 0, false}, SECOND);
+    assert_int_equal(run((struct offer){5, 0, 400, 100, false}, SECOND / 2), 0);
+}
+
 static void the_threads_change_their_roles_with_the_load(void **state)
 {
     (void)state;
     (void)run((struct offer){300, 900, 400, 0, false}, SECOND);
     assert_int_equal(s.io_n, 6);
     (void)run((struct offer){2000, 200, 400, 0, false}, SECOND);
-    assert_int_equal(s.engines_n, 7);
+    assert_int_equal(s.engines_n, 6); /* A quarter of the threads stays with I/O. */
     (void)run((struct offer){2000, 200, 400, 0, true}, 1);
     assert_int_equal(s.engines_n, 1);
 }
@@ -129,6 +136,7 @@ int main(void)
         cmocka_unit_test_setup(io_threads_come_first, set_up),
         cmocka_unit_test_setup(a_steady_load_gets_enough_threads_and_keeps_them, set_up),
         cmocka_unit_test_setup(the_threads_change_their_roles_with_the_load, set_up),
+        cmocka_unit_test_setup(background_work_between_bursts_changes_no_role, set_up),
         cmocka_unit_test_setup(a_backlog_counts_while_threads_lack_a_core, set_up),
         cmocka_unit_test_setup(threads_are_given_back, set_up),
     };
