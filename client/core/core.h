@@ -167,7 +167,7 @@ bool core_spans_shards(const struct core *c);
 /* The parts within which one such request has to stay. */
 struct partitioning core_commit_partitioning(const struct core *c);
 /* Each such request takes a turn once, which decides the shard that it is sent to. */
-uint32_t core_lead_turn(struct core *c);
+uint32_t core_lead_turn(struct core *c, uint32_t commit_keys_n);
 uint32_t core_lead_shard(const struct core *c, uint32_t group, uint32_t turn);
 struct partitioning core_partitioning(const struct core *c);
 /* STG-19: whether that is also the fastest way to update one key. */

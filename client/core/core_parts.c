@@ -67,12 +67,17 @@ struct partitioning core_commit_partitioning(const struct core *c)
 }
 
 /* CLI-52. A run of requests shares datagrams, and a client with few requests stays where the
- * replicas' caches are warm. */
-uint32_t core_lead_turn(struct core *c)
+ * replicas' caches are warm. A commit with many keys fills datagrams by itself, and so counts as
+ * several. */
+uint32_t core_lead_turn(struct core *c, uint32_t commit_keys_n)
 {
-    enum { RUN = 32, BUSY_OPS = 8 };
+    enum { RUN = 32, BUSY_OPS = 8, KEYS_PER_OP = 4 };
+    const uint32_t extra_n = commit_keys_n / KEYS_PER_OP;
 
-    if (c->in_flight + c->inner_n >= BUSY_OPS && ++c->lead_run_n == RUN) {
+    if (c->in_flight + c->inner_n + extra_n >= BUSY_OPS) {
+        c->lead_run_n += 1 + extra_n;
+    }
+    if (c->lead_run_n >= RUN) {
         c->lead_run_n = 0;
         c->lead_turn++;
     }

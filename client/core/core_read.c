@@ -70,7 +70,7 @@ uint64_t core_read_prepare(struct core *c, const struct core_read *read, struct 
     (void)core_part(c, part, &q->shard, &q->group);
     if (spans_shards(c, read, part)) {
         flags |= READ_FLAG_SHARDS;
-        q->shard = core_lead_shard(c, q->group, core_lead_turn(c));
+        q->shard = core_lead_shard(c, q->group, core_lead_turn(c, 0));
     }
     put_u8(&head, (uint8_t)flags);
     put_u16(&head, (uint16_t)read->n);

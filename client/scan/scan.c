@@ -207,7 +207,7 @@ static bool address_stream(struct stream *t, uint32_t i)
         return core_part(core, i, &t->shard, &t->group);
     }
     t->group = i;
-    t->shard = core_lead_shard(core, i, core_lead_turn(core));
+    t->shard = core_lead_shard(core, i, core_lead_turn(core, 0));
     t->spans_shards = partitioning_shards_of(&parts, i).n > 1;
     return true;
 }

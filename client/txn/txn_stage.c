@@ -85,13 +85,15 @@ static bool find_lead(struct txn *t)
     const uint32_t group =
         p.groups_n == 1 ? 0 : partitioning_place_of(&p, t->keys->write.key).group;
     struct slot_range lead;
+    uint32_t shard;
 
     for (const struct txn_key *k = t->keys->next; k != NULL && p.groups_n > 1; k = k->next) {
         if (partitioning_place_of(&p, k->write.key).group != group) {
             return false;
         }
     }
-    lead = partitioning_slots(&p, core_lead_shard(core, group, core_lead_turn(core)), group);
+    shard = core_lead_shard(core, group, core_lead_turn(core, t->keys_n));
+    lead = partitioning_slots(&p, shard, group);
     t->commit_slot = commit_slot_of(&lead);
     return true;
 }
