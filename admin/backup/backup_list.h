@@ -20,7 +20,7 @@ struct backup_entry {
     char *name;
     char *version; /* of a deleted or overwritten object in a bucket; else empty */
     uint64_t bytes;
-    size_t place;   /* in the order of addition */
+    size_t place;   /* orders entries of the same time; at first that of addition */
     uint64_t at_ms; /* Unix time, by its name; 0 if that has none */
 };
 

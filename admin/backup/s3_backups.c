@@ -274,7 +274,12 @@ static enum err add_item(const struct listing *l, const char *xml, struct explai
         (l->hidden && (version[0] == '\0' || strstr(xml, format_of(l)->is_current) != NULL))) {
         return OK;
     }
-    return backup_list_add(l->to, key + skipped, version, bytes, why);
+    TRY(backup_list_add(l->to, key + skipped, version, bytes, why));
+    /* S3 lists the newest version of a name first, but Azure and Google the oldest. */
+    if (l->hidden && (l->api == S3_API_AZURE || l->api == S3_API_GOOGLE)) {
+        l->to->entry[l->to->n - 1].place = SIZE_MAX - l->to->n;
+    }
+    return OK;
 }
 
 /* Servers differ in the order of an item's elements. */

@@ -72,6 +72,10 @@ class CloudBuckets(Case):
         self.expect(as_owner("restore", "--rehearse", URL, token=ACCESS_TOKEN), REFUSED, "renew AVOCADO_S3_TOKEN")
         self.expect(as_owner("restore", "--rehearse", "s3://other"), USAGE, "correct its name")
         self.expect(as_owner("restore", "--rehearse", URL), OK, "17 records")
+        newest, data = max(bucket.objects().items())
+        bucket.versions = [v for v in bucket.versions if v.key != newest]
+        for content in bucket.versions[0].data, data:  # Of two versions, the later one counts.
+            bucket.store(newest, content)
         for key in bucket.objects():
             bucket.hide(key)
         self.expect(c.avocado("del", "--prefix", "", "--yes"), OK)
