@@ -8,7 +8,7 @@ from cluster import OK, UNAVAILABLE, USAGE, Case, Cluster, run
 
 # Names, sets of groups and settings.
 NO_AMOUNTS = ("node", "shard", "groups_copied", "groups_lacking", "groups_returning", "replication_factor",
-              "finished_keys")
+              "finished_keys", "workers_by_key")
 
 
 def numbers(report):
