@@ -26,6 +26,12 @@ static bool has_stored_anything(const struct abd_span *s)
     return false;
 }
 
+static bool votes_before_its_flush(const struct abd_span *s)
+{
+    return s->op != NULL && s->op->stage != NULL && s->op->stage->state == STAGE_APPLIED &&
+           s->record == RECORD_ACCEPTED && !s->is_flushed;
+}
+
 void spans_check_flush(struct run *r, uint8_t process, uint32_t shard, struct flushed_spans *seen)
 {
     const struct replica *lead = shards_at(&replicas_of(r)->ends[process], shard);
@@ -42,6 +48,11 @@ void spans_check_flush(struct run *r, uint8_t process, uint32_t shard, struct fl
             if (has_stored_anything(s) && !was_flushed(seen, s)) {
                 run_fault(r, VERDICT_WRONG,
                           "process %u has stored a part of a commit that no disk of it has whole",
+                          process);
+            }
+            if (votes_before_its_flush(s)) {
+                run_fault(r, VERDICT_WRONG,
+                          "process %u counts a commit as applied that a power cut would undo",
                           process);
             }
             if (now.n < SPANS_FLUSHED_MAX) {

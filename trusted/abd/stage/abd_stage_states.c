@@ -40,7 +40,8 @@ static void check_span(const struct abd_stage *s)
     /* STG-7: nothing is stored while the commit can still abort. */
     CHECK(span->is_applied ? s->state >= STAGE_APPLYING : s->state != STAGE_APPLIED);
     /* STG-46: it counts as applied only once a return from disks would bring it back. */
-    CHECK(s->state != STAGE_APPLIED || span->record != RECORD_ACCEPTED || span->is_flushed);
+    CHECK(s->state != STAGE_APPLIED || span->record != RECORD_ACCEPTED || span->is_flushed ||
+          abd_has_plant(span->lead, ABD_PLANT_SPAN_VOTES_UNFLUSHED));
 }
 
 void abd_stage_check(const struct abd_stage *s)
