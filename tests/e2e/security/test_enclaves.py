@@ -139,14 +139,17 @@ class Scenes:
                     self.assertEqual(len(set(r.pipeline("MULTI", *(f"INCR {key}" for key in keys), "EXEC")[-1])), 1)
                     self.assertEqual(r("SET", f"own{number}", number), "OK")
 
+        def work_and_look_for_moves():  # One round can end before another engine has connected.
+            with self.redis(c) as r, ThreadPoolExecutor() as pool:
+                before = int(r("GET", keys[0]) or 0)
+                list(pool.map(work, range(4)))
+                self.assertEqual(r("MGET", *keys), [b"%d" % (before + 80)] * len(keys))
+                return int(r("INFO").split(b"avocado_connections_moved:")[1].split()[0]) > 0
+
         with self.cluster("--workers", 2, "--gateway-options", "--threads 4 --scaling shuffle") as c:
             self.expect_all_enclosed(c)
             self.make_gateway_patient(c)
-            with ThreadPoolExecutor() as pool:
-                list(pool.map(work, range(4)))
-            with self.redis(c) as r:
-                self.assertEqual(r("MGET", *keys), [b"80"] * len(keys))
-                self.assertRegex(r("INFO"), rb"avocado_connections_moved:[1-9]")
+            self.eventually("a connection moves to another engine", work_and_look_for_moves)
 
     @unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
     def test_a_cluster_grows(self):
