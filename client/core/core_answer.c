@@ -75,10 +75,14 @@ static bool may_repeat(const struct core *c, const struct op *o)
            planted(c->plants, CORE_PLANT_RETRY_TWICE);
 }
 
-/* TXN-6: a replica that had no room for an intent cannot settle it, but one that holds it can. */
+/* TXN-6: a replica that had no room for an intent cannot settle it, but one that holds it can.
+ * STORE-24: a put may have been refused because one host withholds memory. */
 static void on_no_room(struct core *c, struct op *o, enum err status)
 {
-    if (o->inner != NULL && o->inner->is_repeatable && core_has_other(c, o)) {
+    const bool is_step = o->inner != NULL && o->inner->is_repeatable;
+    const bool is_put = o->op == CLIENT_PUT && status == ERR_HOST_MEMORY && !c->are_disks_full;
+
+    if ((is_step || is_put) && core_has_other(c, o)) {
         core_try_again(c, o, status, true);
     } else {
         core_finish(c, o, status, OK);

@@ -397,7 +397,7 @@ static void test_final_answers(void **state)
         assert_int_equal(world_one(w, 300).status, cases[i].get);
         world_put(w, "k", "v", 300);
         assert_int_equal(world_one(w, 300).status, cases[i].put);
-        assert_int_equal(writes(w), 1);
+        assert_int_equal(writes(w), cases[i].says == ERR_HOST_MEMORY ? 3 : 1);
         world_close(w);
     }
 }
