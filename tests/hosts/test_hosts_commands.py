@@ -102,7 +102,8 @@ class Commands(HostsCase):
         self.expect(a.avocado("login", f"{other.ip}:7000", "--invite", self.invite), REFUSED, "not the CAS that made")
         self.expect(other.avocado("member", "list", "--dir", "second", "--cluster", a.dir / "one/client.yaml"), USAGE,
                     "not of the cluster in second")
-        self.expect(owner.avocado("member", "list", "--cluster", a.dir / "one/client.yaml"), OK)
+        self.eventually("the restarted CAS has heard the node",
+                        lambda: owner.avocado("member", "list", "--cluster", a.dir / "one/client.yaml").returncode == OK)
         self.expect(self.join(a, "--cluster", "one/client.yaml"), USAGE, "--cluster")
         self.expect(a.avocado("down"), REFUSED, "stopping it could lose data")
         self.expect(a.avocado("down", "--accept-data-loss"), OK)

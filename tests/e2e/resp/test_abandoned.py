@@ -129,12 +129,16 @@ class Abandoned(ClusterCase):
                 await s.put("warm", "x")
                 with paused(self.cluster, 1, 2, 3):
                     waiting = asyncio.create_task(s.incr("patient"))
-                    await asyncio.sleep(3)  # The client now counts all nodes as silent, and holds new writes back.
+                    # The client holds new writes back once it counts all nodes as silent. When it is no longer ready,
+                    # two are, and the third follows within a second. Its timers run in this loop, before ours.
+                    while await s.ready():
+                        await asyncio.sleep(0.05)
+                    await asyncio.sleep(2.5)
                     for write in s.put("a", "late"), s.incr("b"), s.transact(commit), s.put_many({"e": "late"}):
                         with contextlib.suppress(TimeoutError):
                             await asyncio.wait_for(write, 0.1)
                 self.assertEqual(await waiting, 1)
                 for key in "abcde":  # These wait behind any write of the key that is still under way.
-                    self.assertEqual(await s.append(key, "new"), 3)
+                    self.assertEqual(await s.append(key, "new"), 3, key)
                 self.assertEqual(await s.get_many(list("abcde")), [b"new"] * 5)
         asyncio.run(main())
