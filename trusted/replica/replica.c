@@ -377,7 +377,8 @@ static RESULT init_parts(struct replica *r, const struct replica_config *c)
                                  .master = c->store_master,
                                  .arena = c->arena,
                                  .arena_bytes = c->arena_bytes,
-                                 .reserve = heap_limit(c->heap) / 32};
+                                 .reserve = heap_limit(c->heap) / 32,
+                                 .shards_n = c->shards_n};
     const struct rpc_config rpc = {
         .heap = c->heap,
         .aead = c->aead,

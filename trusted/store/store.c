@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/store/store.h"
 
+#include "common/arithmetic.h"
 #include "common/check.h"
 #include "common/limits.h"
 #include "trusted/crypto/kdf.h"
@@ -59,6 +60,7 @@ RESULT store_init(const struct store_config *c, struct store **ret)
                          cache_key.b) != OK) {
         goto no_index;
     }
+    core->index.near_bytes /= greater(1, c->shards_n);
     store_seal_init(&core->sealer, c->aead, c->shard, &c->master);
     *ret = s;
     return OK;

@@ -10,7 +10,8 @@ bool store_burst_pays(const struct store *s, uint32_t n)
 {
     enum { MANY_KEYS = 32 };
 
-    return store_index_is_far(s->index) || (n >= MANY_KEYS && s->index->bytes > STORE_NEAR / 4);
+    return store_index_is_far(s->index) ||
+           (n >= MANY_KEYS && s->index->bytes > s->index->near_bytes / 4);
 }
 
 /* STORE-21: returns how many of the keys had room for a copy behind the byte of their part. */

@@ -278,6 +278,7 @@ RESULT store_index_init(struct store_index *x, struct heap *heap, struct store_a
     x->heap = heap;
     x->root = x->depth = x->inserted_at = x->longest = 0;
     x->bytes = 0;
+    x->near_bytes = STORE_NEAR;
     x->pager =
         (struct store_pager){.arena = arena, .sealer = sealer, .reserve = reserve, .period = 1};
     x->pager.copies[0] = (void *)x->pager.scratch;

@@ -96,6 +96,7 @@ struct store_index {
     uint32_t root;
     uint32_t depth;         /* inner levels above the leaves */
     uint64_t bytes;         /* of heap that nodes and descriptors of cold leaves take */
+    uint64_t near_bytes;    /* its share of STORE_NEAR */
     uint64_t reshapes;      /* It rises whenever a key comes or goes, or a node goes. */
     uint64_t saves;         /* It rises whenever a record changes. */
     struct store_path path; /* of the last seek; here, for on the stack it would be cleared first */
@@ -110,7 +111,7 @@ struct store_index {
 /* It is larger than what a processor keeps near, in its second-level cache. */
 static inline bool store_index_is_far(const struct store_index *x)
 {
-    return x->bytes > STORE_NEAR || x->pager.cold > 0;
+    return x->bytes > x->near_bytes || x->pager.cold > 0;
 }
 
 /*
@@ -137,7 +138,7 @@ static inline bool store_index_is_inside(const struct store_index *x)
 /* A small index that has neither cold nor lost leaves takes a shortcut. */
 static inline bool store_index_is_near(const struct store_index *x)
 {
-    return x->bytes <= STORE_NEAR && store_index_is_inside(x);
+    return x->bytes <= x->near_bytes && store_index_is_inside(x);
 }
 
 /* The two halves of each of the next two functions. */
