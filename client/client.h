@@ -107,6 +107,7 @@ struct avo_client {
     uint64_t timer_at_ns;      /* when the timer is set to ring; UINT64_MAX: it is not */
     uint64_t links_at_ns;      /* when links were last looked at */
     uint64_t clogged_at_ns;    /* when the kernel took no more datagrams; 0: it does */
+    uint32_t empty_turns_n;    /* of an event loop, since a datagram or a look at the links */
     uint32_t unsent;           /* submitted since the last transmission */
     struct client_call *calls; /* batches under way (calls.h) */
     struct client_tie *ties;   /* who holds a pointer to us (calls.h) */

@@ -22,6 +22,7 @@ enum {
     RECEIVE_ROUNDS = 8,  /* bursts taken before we look at the clock and at completions again */
     CLOGGED_WAIT_MS = 1, /* when the kernel takes no more datagrams */
     PASSED_OVER_MAX = 64,
+    EMPTY_TURNS_MAX = 3,
     REMIND_MS = 10,
     BUSY_OPS = 8, /* that have ended between two rings of the timer */
     BUSY_GRAIN_MS = 4,
@@ -206,6 +207,7 @@ static void serve_links(struct avo_client *c, uint64_t now_ns)
 
     c->links_ready = 0;
     c->links_at_ns = now_ns;
+    c->empty_turns_n = 0;
     for (uint32_t place = 0; place < c->profile.members_n; place++) {
         struct link *l = &c->links[place];
 
@@ -270,6 +272,7 @@ static void receive(struct avo_client *c, uint64_t now_ns)
 
             if (net_received(c->net, i, &datagram, &from)) {
                 core_receive(c->core, now_ns, datagram, from);
+                c->empty_turns_n = 0;
             }
         }
     }
@@ -285,6 +288,7 @@ void client_transmit(struct avo_client *c, uint64_t now_ns)
         if (room.p == NULL || !core_transmit(c->core, now_ns, room, &to, &len)) {
             break;
         }
+        c->empty_turns_n = 0;
         if (sends_through_loop(c)) {
             c->env.tenant->send(c->env.tenant, &to, (struct bytes){room.p, len});
         } else {
@@ -317,8 +321,11 @@ void client_serve(struct avo_client *c, uint64_t now_ns)
     uint64_t unseen_ns = now_ns - c->links_at_ns;
     bool expects;
 
+    /* An event loop that calls again and again without a datagram was probably woken by a link.
+     * It would spin, because avo_fd stays readable until that link is served. */
+    c->empty_turns_n += c->watch->external;
     if ((unseen_ns >= CLIENT_LINKS_EVERY_MS * MS && unseen_ns >= c->timer_grain_ns) ||
-        links_deadline(c) <= now_ns) {
+        c->empty_turns_n > EMPTY_TURNS_MAX || links_deadline(c) <= now_ns) {
         serve_links(c, now_ns);
     }
     if (c->core == NULL) {

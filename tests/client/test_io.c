@@ -182,6 +182,25 @@ static void test_event_loop(void **state)
     avo_close(c);
 }
 
+/* Each step of a handshake makes avo_fd readable until the client has read it. */
+static void test_an_event_loop_does_not_spin_during_handshakes(void **state)
+{
+    enum { TURNS_MAX = 500 };
+    struct avo_client *c = client(&(struct avo_options){.no_wait = 1});
+    struct pollfd p = {.fd = avo_fd(c), .events = POLLIN};
+    struct avo_completion done;
+    unsigned turns_n = 0;
+
+    (void)state;
+    while (avo_generation(c) == 0) {
+        (void)poll(&p, 1, avo_next_ms(c));
+        assert_int_equal(avo_poll(c, &done, 1, 0), 0);
+        turns_n++;
+    }
+    assert_in_range(turns_n, 1, TURNS_MAX);
+    avo_close(c);
+}
+
 static void test_in_flight_and_blocking_do_not_mix(void **state)
 {
     struct avo_client *c = client(NULL);
@@ -454,6 +473,8 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(test_sizes, open_servers, close_servers),
         cmocka_unit_test_setup_teardown(test_many_at_once, open_servers, close_servers),
         cmocka_unit_test_setup_teardown(test_event_loop, open_servers, close_servers),
+        cmocka_unit_test_setup_teardown(test_an_event_loop_does_not_spin_during_handshakes,
+                                        open_servers, close_servers),
         cmocka_unit_test_setup_teardown(test_in_flight_and_blocking_do_not_mix, open_servers,
                                         close_servers),
         cmocka_unit_test_setup_teardown(test_arguments, open_servers, close_servers),
