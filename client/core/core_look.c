@@ -227,6 +227,16 @@ static uint64_t expected_at(const struct core *c, const struct look *l)
            (l->is_near ? c->speed.near[l->group].majority_ns / 2 : 0);
 }
 
+static bool are_of_one_shard(const struct op *first, uint32_t n)
+{
+    const struct op *o = first;
+
+    for (uint32_t i = 1; i < n && o->shard == first->shard; i++) {
+        o = o->next;
+    }
+    return o->shard == first->shard;
+}
+
 bool core_look_begin(struct core *c, struct op_list *from, bool spans_groups)
 {
     struct looks *k = &c->looks;
@@ -237,9 +247,13 @@ bool core_look_begin(struct core *c, struct op_list *from, bool spans_groups)
     uint8_t *body;
     bool has_proofs = false;
     uint32_t keys_n = count(c, from, &body_n, &has_proofs);
+    const bool spans_shards = spans_groups && !are_of_one_shard(from->head, keys_n);
 
     if (l == NULL) {
         return false;
+    }
+    if (spans_shards) { /* ABD-29 */
+        shard = core_lead_shard(c, group, core_lead_turn(c, keys_n));
     }
     calls_n = from->head->is_near ? core_has_room(core_session(c, places[0], shard))
                                   : core_look_choose(c, shard, group, places);
@@ -263,7 +277,7 @@ bool core_look_begin(struct core *c, struct op_list *from, bool spans_groups)
     l->has_proofs = has_proofs;
     l->spans_groups = spans_groups && keys_n > 1;
     l->is_near = from->head->is_near;
-    l->is_relayed = calls_n == 2 && core_look_relays(c, shard, places);
+    l->is_relayed = calls_n == 2 && !spans_shards && core_look_relays(c, shard, places);
     l->body = body;
     l->body_n = body_n;
     l->began_ns = core_speed_clock(c);

@@ -127,7 +127,8 @@ void core_look_fini(struct core *c);
 
 /* Takes a get that was just submitted, if it is one to look for. */
 bool core_look_gather(struct core *c, struct op *o, bool may_be_near);
-/* Asks for the first gets of a list, which all go to the same replicas and shard.
+/* Asks for the first gets of a list, which all go to the same replicas. With `spans_groups` they
+ * are either of one shard or of one group.
  * False: they cannot be asked now. */
 bool core_look_begin(struct core *c, struct op_list *from, bool spans_groups);
 /* Asks for all that were gathered. */

@@ -5,6 +5,9 @@
 enum {
     LOOK_POOR = LOOK_ALL / 5 * 2, /* more fail: only some gets look, to see whether it got better */
     LOOK_SOME = 16,
+    /* The gets of one shard fill a datagram with so many keys, or with values of this length. */
+    MANY_KEYS = 16,
+    LONG_VALUE = 256,
 };
 
 bool core_look_gather(struct core *c, struct op *o, bool may_be_near)
@@ -104,6 +107,27 @@ static NOINLINE bool merge_later_parts(struct core *c, struct op_list *to)
     return to->n != before_n;
 }
 
+/* ABD-29: the same for the gets of later shards of the group, where each shard has only a few. */
+static NOINLINE bool merge_later_shards(struct core *c, struct op_list *to)
+{
+    const struct op_list *end = c->looks.gathered + core_parts(c);
+    const uint32_t before_n = to->n;
+
+    if (!core_spans_shards(c) || to->n >= MANY_KEYS || c->looks.value_bytes >= LONG_VALUE) {
+        return false;
+    }
+    for (struct op_list *from = to + 1; from < end; from++) {
+        if (from->head == NULL || from->head->group != to->head->group || from->n >= MANY_KEYS ||
+            to->n + from->n > LOOK_KEYS_MAX) {
+            continue;
+        }
+        while (from->head != NULL) {
+            op_list_push(to, op_list_pop(from));
+        }
+    }
+    return to->n != before_n;
+}
+
 void core_look_flush(struct core *c)
 {
     struct looks *k = &c->looks;
@@ -116,7 +140,8 @@ void core_look_flush(struct core *c)
         struct op_list *l = &k->gathered[part];
 
         if (l->head != NULL) {
-            flush(c, l, l->n < k->gathered_n && merge_later_parts(c, l));
+            flush(c, l,
+                  l->n < k->gathered_n && (merge_later_parts(c, l) || merge_later_shards(c, l)));
         }
     }
     k->gathered_due_ns = UINT64_MAX;

@@ -160,6 +160,32 @@ static void put_read(struct world *w, uint32_t role, struct writer *to)
     put_request((struct client_request){.op = CLIENT_READ, .value = {keys, body.len}}, to);
 }
 
+static void put_look(struct world *w, uint32_t role, struct writer *to)
+{
+    const uint16_t n = 2 + get_u8(&w->in) % 4;
+    const uint8_t flags = get_u8(&w->in) & (LOOK_FLAG_VALUES | LOOK_FLAG_RELAY | LOOK_FLAG_TIMES |
+                                            LOOK_FLAG_PROOFS | LOOK_FLAG_KNOWN);
+    uint8_t keys[MESSAGE_BYTES / 2];
+    struct writer body = {.to = {keys, sizeof(keys)}};
+
+    put_u8(&body, flags | LOOK_FLAG_GROUPS);
+    put_u16(&body, n);
+    for (uint16_t i = 0; i < n; i++) {
+        put_u16(&body, 1);
+        put_bytes(&body, draw_key(w));
+    }
+    for (uint16_t i = 0; i < n && (flags & LOOK_FLAG_PROOFS) != 0; i++) {
+        put_u64(&body, get_u8(&w->in));
+    }
+    for (uint16_t i = 0; i < n && (flags & LOOK_FLAG_KNOWN) != 0; i++) {
+        put_tag(&body, draw_tag(w));
+    }
+    if (role == MEMBER) {
+        put_u8(to, LOOK_RELAY_MARK);
+    }
+    put_request((struct client_request){.op = CLIENT_LOOK, .value = {keys, body.len}}, to);
+}
+
 static void put_scan(struct world *w, uint32_t role, struct writer *to)
 {
     const uint8_t choice = get_u8(&w->in);
@@ -204,6 +230,8 @@ static void send_message(struct world *w, uint32_t shard, uint32_t role, uint32_
         put_read(w, role, &to);
     } else if (kind == 1) {
         put_scan(w, role, &to);
+    } else if (kind == 5) {
+        put_look(w, role, &to);
     } else if (role == CLIENT) {
         put_commit(w, shard, &to);
     } else {
@@ -277,7 +305,7 @@ static void step(struct world *w)
     const uint8_t choice = get_u8(&w->in);
     const uint32_t shard = choice & 1, kind = choice >> 2 & 7;
 
-    if (kind < 4 && w->messages_n < MESSAGES_MAX) {
+    if ((kind < 4 || kind == 5) && w->messages_n < MESSAGES_MAX) {
         send_message(w, shard, choice >> 1 & 1, kind);
     } else if (kind == 4) {
         w->now_ns += (uint64_t)MS << (choice >> 5);

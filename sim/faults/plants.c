@@ -523,6 +523,8 @@ const struct plant plants[] = {
      REPLICA_PLANT_RECEIVES_BEFORE_TASKS, 0, false, true},
     {"job-posts-one-by-one", "the tasks of one step reach their shards at different times",
      REPLICA_PLANT_POSTS_ONE_BY_ONE, 0, false, true},
+    {"look-branch-passes-holds", "a quorum read across shards reads keys that a commit holds",
+     REPLICA_PLANT_BRANCH_PASSES_HOLDS, 0, false, true},
     {"job-unflushed", "a task returns before the records that it rests on are flushed",
      REPLICA_PLANT_TASK_UNFLUSHED, 0, false, true},
     {"span-one-stamp", "a branch ignores the barriers of collection in its shard",

@@ -203,6 +203,7 @@ enum replica_plant {
     REPLICA_PLANT_POSTS_ONE_BY_ONE,      /* JOB-2 */
     REPLICA_PLANT_TASK_UNFLUSHED,        /* JOB-5 */
     REPLICA_PLANT_RESUMES_ALONE,         /* STG-47 */
+    REPLICA_PLANT_BRANCH_PASSES_HOLDS,   /* ABD-29 */
 };
 
 enum store_plant {

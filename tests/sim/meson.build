@@ -11,6 +11,8 @@ test('gateway-engines', executable('test_engines', 'engines/test_engines.c', inc
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('pipeline-round-trips', executable('test_pipeline_trips', 'test_pipeline_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('worker-gets', executable('test_worker_gets', 'workers/test_worker_gets.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('part-round-trips', executable('test_part_trips', 'test_part_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include_directories: root,
@@ -344,7 +346,7 @@ foreach seed : ['7000165', '7000326']
     test('sim-read-beside-stalled-disk-' + seed, avocado_sim, suite: 'sim', timeout: 600,
         args: ['--level', 'replica', '--aim', 'slow-disks', '--seed', seed])
 endforeach
-# test_part_trips.c finds stage-passed-by-look.
+# test_part_trips.c finds stage-passed-by-look, and test_worker_gets.c look-branch-passes-holds.
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
 # tests/replica/test_replica_flushes.c finds stage-votes-unflushed and stage-plain-unnoted.
 foreach aimed : [

@@ -29,6 +29,7 @@ replica_sources = files(
     'stats/replica_inspect.c',
     'replica_lazy.c',
     'replica_look.c',
+    'look/replica_look_span.c',
     'replica_members.c',
     'replica_peer.c',
     'stats/replica_pinned.c',

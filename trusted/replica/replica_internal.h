@@ -406,6 +406,9 @@ bool replica_access_may_read(const struct replica *r, uint64_t user, uint32_t se
 uint64_t replica_bond(const struct secret *send, const struct secret *recv);
 /* Who we are in the group, and whom we know: a witness. Returns its length. */
 size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_WITNESS_MAX]);
+/* Writes the items and times of r->look_ask to r->look, and returns their length. `allowed` is the
+ * set of the keys that may be read. The caller has to end the hold for flushes that this sets. */
+size_t replica_look_show(struct replica_group *g, const struct client_request *m, uint64_t allowed);
 void replica_on_look(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m);
 

@@ -275,6 +275,9 @@ void replica_run_task(struct replica *r, struct shard_task *t)
     case JOB_READ:
         replica_span_read_run_task(r, t);
         break;
+    case JOB_LOOK:
+        replica_span_look_run_task(r, t);
+        break;
     case JOB_SCAN:
         replica_span_scan_run_task(r, t);
         break;
@@ -296,6 +299,9 @@ static void take_back(struct replica *r, struct shard_job *job)
         break;
     case JOB_READ:
         replica_span_read_continue(r, job);
+        break;
+    case JOB_LOOK:
+        replica_span_look_continue(r, job);
         break;
     case JOB_SCAN:
         replica_span_scan_continue(r, job);

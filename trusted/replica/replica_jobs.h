@@ -82,6 +82,15 @@ void replica_span_read_continue(struct replica *r, struct shard_job *job);
 /* replica_read_branch.c */
 void replica_span_read_run_task(struct replica *r, struct shard_task *t);
 
+/* ---- look/replica_look_span.c: quorum reads across shards (ABD-29) ---- */
+
+/* Takes the request that r->look_ask shows. USAGE: it may not span shards. UNAVAILABLE: there is no
+ * memory. The caller answers in these cases. */
+RESULT replica_span_look_begin(struct replica_group *g, const struct rpc_event *e,
+                               const struct client_request *m);
+void replica_span_look_run_task(struct replica *r, struct shard_task *t);
+void replica_span_look_continue(struct replica *r, struct shard_job *job);
+
 /* ---- replica_scan_span.c: scans across shards (SCAN-13) ---- */
 
 /* `body` is that of a SCAN or a RANGE, and lies within the event. Returns true if its listing is

@@ -94,15 +94,15 @@ static NOINLINE void show_more(struct replica_group *g, uint32_t i, struct mbyte
     }
 }
 
-/* Puts the items one behind the other, room kept for what must be said of those to come. */
-static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event *e,
-                                 const struct client_request *m, struct mbytes to,
-                                 enum look_state *ret_last)
+/* Puts the items one behind the other from `at` on, room kept for what must be said of those to
+ * come. Without a request `e`, `allowed` is the set of the keys that may be read. */
+static ALWAYS_INLINE size_t put_items(struct replica_group *g, const struct rpc_event *e,
+                                      uint64_t allowed, const struct client_request *m,
+                                      struct mbytes to, size_t at, enum look_state *ret_last)
 {
     struct replica *r = g->replica;
     const struct look_ask *ask = &r->look_ask;
     size_t head = ask->values ? LOOK_VALUE_ITEM_LEN : LOOK_ITEM_LEN;
-    size_t at = r->relayed.n == 0 ? 0 : look_relayed_encode(r->relayed, to.p);
     const size_t times_len = ask->times ? ask->n * LOOK_TIME_LEN : 0;
     const bool asks_more = times_len + ask->proofs.n + ask->known.n != 0;
     uint8_t *times = to.p + to.n - times_len;
@@ -110,21 +110,13 @@ static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event
     if (times_len != 0) {
         memset(times, 0, times_len); /* for the keys that the client may not read */
     }
-    at += replica_introduce(g, to.p + at);
-    store_burst_begin(g->store, &r->look_burst, ask->keys, ask->n, ask->values);
-    if (ask->spans_groups) {
-        r->look_burst.stores = r->look_stores;
-        for (uint32_t i = 0; i < ask->n; i++, at += LOOK_GC_LEN) {
-            put_u32(&(struct writer){.to = {to.p + at, LOOK_GC_LEN}},
-                    abd_gc_epoch(r->look_groups[i]->abd));
-        }
-    }
     for (uint32_t i = 0; i < ask->n; i++) {
         size_t later = (ask->n - i) * head + times_len; /* this one's head included */
         struct look_item item = {.state = LOOK_ASK};
         uint32_t value_len = 0;
 
-        if (replica_access_may_read(r, e->user, e->session, ask->keys[i])) {
+        if (e != NULL ? replica_access_may_read(r, e->user, e->session, ask->keys[i])
+                      : (allowed >> i & 1) != 0) {
             struct mbytes room = {.p = to.p + at + head, .n = to.n - at - later};
 
             if (asks_more) {
@@ -145,6 +137,26 @@ static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event
         memmove(to.p + at, times, times_len);
     }
     return at + times_len;
+}
+
+static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event *e,
+                                 const struct client_request *m, struct mbytes to,
+                                 enum look_state *ret_last)
+{
+    struct replica *r = g->replica;
+    const struct look_ask *ask = &r->look_ask;
+    size_t at = r->relayed.n == 0 ? 0 : look_relayed_encode(r->relayed, to.p);
+
+    at += replica_introduce(g, to.p + at);
+    store_burst_begin(g->store, &r->look_burst, ask->keys, ask->n, ask->values);
+    if (ask->spans_groups) {
+        r->look_burst.stores = r->look_stores;
+        for (uint32_t i = 0; i < ask->n; i++, at += LOOK_GC_LEN) {
+            put_u32(&(struct writer){.to = {to.p + at, LOOK_GC_LEN}},
+                    abd_gc_epoch(r->look_groups[i]->abd));
+        }
+    }
+    return put_items(g, e, 0, m, to, at, ret_last);
 }
 
 /* ABD-27: answers a look whose one value did not fit. False: that is not why it is missing, or
@@ -197,6 +209,46 @@ static NOINLINE void hold_answer(struct replica_group *g, const struct client_re
     replica_hold_for_look(r, !m->needs_flush);
 }
 
+static ALWAYS_INLINE void prepare(struct replica_group *g, const struct client_request *m)
+{
+    struct replica *r = g->replica;
+
+    abd_set_time(g->abd, r->now_ns);
+    /* A get is counted where its value comes from, as it asks several replicas. */
+    for (uint32_t i = 0; r->hot.is_on && r->look_ask.values && i < r->look_ask.n; i++) {
+        hot_keys_count(&r->hot, r->look_ask.keys[i]);
+    }
+    if (r->disk != NULL) {
+        hold_answer(g, m);
+    }
+}
+
+size_t replica_look_show(struct replica_group *g, const struct client_request *m, uint64_t allowed)
+{
+    struct replica *r = g->replica;
+    enum look_state last;
+
+    prepare(g, m);
+    store_burst_begin(g->store, &r->look_burst, r->look_ask.keys, r->look_ask.n,
+                      r->look_ask.values);
+    return put_items(g, NULL, allowed, m, (struct mbytes){r->look, sizeof(r->look)}, 0, &last);
+}
+
+/* ABD-29: a request that is not for this shard alone may be for all shards of its group. */
+static NOINLINE void span_or_refuse(struct replica_group *g, const struct rpc_event *e,
+                                    const struct client_request *m, enum err err)
+{
+    struct replica *r = g->replica;
+
+    if (err == ERR_USAGE) {
+        err = replica_span_look_begin(g, e, m);
+    }
+    if (err != OK) {
+        r->requests_refused += err == ERR_USAGE;
+        replica_respond(r, e->request, &(struct client_response){.status = err});
+    }
+}
+
 void replica_on_look(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m)
 {
@@ -210,8 +262,7 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
     }
     if ((r->members.groups_n > 1 || r->look_ask.spans_groups) &&
         (answer.status = find_groups(g)) != OK) {
-        r->requests_refused += answer.status == ERR_USAGE;
-        replica_respond(r, e->request, &answer);
+        span_or_refuse(g, e, m, answer.status);
         return;
     }
     if (replica_is_member(e->user)) {
@@ -228,14 +279,7 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
         replica_respond(r, e->request, &(struct client_response){.status = ERR_UNAVAILABLE});
         return;
     }
-    abd_set_time(g->abd, r->now_ns);
-    /* A get is counted where its value comes from, as it asks several replicas. */
-    for (uint32_t i = 0; r->hot.is_on && r->look_ask.values && i < r->look_ask.n; i++) {
-        hot_keys_count(&r->hot, r->look_ask.keys[i]);
-    }
-    if (r->disk != NULL) {
-        hold_answer(g, m);
-    }
+    prepare(g, m);
     if (r->crowd.mean > LOOK_CROWD_ONE + LOOK_CROWD_ONE / 8) {
         answer.tag.rmwc = replica_relay_crowd(g);
     }
