@@ -4,41 +4,12 @@
  * member who both may say anything. Each message is built correctly and then damaged, so that it
  * gets far. Nothing may crash, and all memory must come back.
  */
-#include "common/check.h"
-#include "trusted/replica/replica.h"
-#include "trusted/replica/replica_jobs.h"
+#include "fuzz/fakes/two_shards.h"
 #include "trusted/wire/batch_wire.h"
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/peer_wire.h"
-#include "trusted/wire/rpc_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-enum {
-    SHARDS = 2,
-    MEMBER = 0, /* the two roles of the other end */
-    CLIENT = 1,
-    HEAP_BYTES = 8 << 20,
-    ARENA_BYTES = 4 << 20,
-    MESSAGES_MAX = 64,
-    MESSAGE_BYTES = 512,
-    MS = 1000000,
-};
-
-struct world {
-    uint64_t now_ns;
-    struct reader in;
-    struct replica *shards[SHARDS];
-    struct task_list inboxes[SHARDS];
-    struct rpc *other; /* It has a session with each shard in each role. */
-    uint32_t messages_n;
-    uint8_t messages[MESSAGES_MAX][MESSAGE_BYTES]; /* They are borrowed until their calls end. */
-};
-
-static uint32_t index_of(uint32_t shard, uint32_t role)
-{
-    return 1U << RPC_INDEX_SLOT_BITS | (2 * shard + role);
-}
 
 /* ---- building messages ---- */
 
@@ -64,7 +35,7 @@ static struct write_name draw_name(struct world *w)
         return (struct write_name){0};
     }
     return (struct write_name){
-        .lane = choice % 4 * 2 + 1U, .end_ms = 2000, .number = choice / 4 % 4};
+        .lane = choice % 4 * 2 + 1U, .end_ms = end_of_write_ms(w), .number = choice / 4 % 4};
 }
 
 static void put_items(struct world *w, struct writer *to)
@@ -243,63 +214,6 @@ static void send_message(struct world *w, uint32_t shard, uint32_t role, uint32_
                    &(struct rpc_question){.value = {to.to.p, to.len}}, &call) == OK);
 }
 
-/* ---- moving datagrams and tasks ---- */
-
-static void run_tasks(struct world *w, uint32_t shard)
-{
-    struct shard_task *first;
-
-    for (uint32_t i = 0; i < SHARDS; i++) {
-        (void)shard_jobs_deliver(replica_outbox(w->shards[i]), w->inboxes);
-    }
-    first = w->inboxes[shard].first;
-    w->inboxes[shard].first = NULL;
-    replica_run_tasks(w->shards[shard], w->now_ns, first);
-}
-
-/* The member answers the node's questions with the next bytes of the input, if there are any. */
-static void answer_questions(struct world *w)
-{
-    struct rpc_event e;
-
-    while (rpc_next(w->other, &e)) {
-        struct mbytes room;
-        struct bytes answer;
-
-        if (e.kind != RPC_EVENT_REQUEST) {
-            continue;
-        }
-        answer = get_bytes(&w->in, get_u8(&w->in) % 32);
-        if (answer.n != 0 && rpc_reply_begin(w->other, e.request, answer.n, &room) == OK) {
-            bytes_copy(room.p, answer);
-            rpc_reply_send(w->other, e.request, answer.n);
-        }
-    }
-}
-
-static void exchange(struct world *w)
-{
-    uint8_t datagram[DATAGRAM_DEFAULT];
-    const struct mbytes room = {datagram, sizeof(datagram)};
-    const struct abi_addr from = {.family = 4, .port = 9};
-    struct abi_addr to;
-    size_t len;
-
-    while (rpc_transmit(w->other, w->now_ns, room, &to, &len)) {
-        run_tasks(w, to.port - 1U); /* JOB-3 */
-        replica_receive(w->shards[to.port - 1], w->now_ns, (struct bytes){datagram, len}, from);
-    }
-    for (uint32_t shard = 0; shard < SHARDS; shard++) {
-        while (replica_transmit(w->shards[shard], w->now_ns, room, &to, &len)) {
-            const struct abi_addr sender = {.family = 4, .port = (uint16_t)(1 + shard)};
-
-            if (rpc_receive(w->other, w->now_ns, (struct bytes){datagram, len}, sender) == OK) {
-                answer_questions(w);
-            }
-        }
-    }
-}
-
 static void step(struct world *w)
 {
     const uint8_t choice = get_u8(&w->in);
@@ -316,91 +230,14 @@ static void step(struct world *w)
     exchange(w);
 }
 
-/* ---- the node ---- */
-
-static void connect_shard(struct world *w, uint32_t shard, uint32_t role)
-{
-    const struct replica_peer peer = {.kind = role == MEMBER ? REPLICA_PEER_MEMBER
-                                                             : REPLICA_PEER_CLIENT,
-                                      .member = 1,
-                                      .shard = (uint8_t)shard};
-    struct rpc_session_params p = {.index = index_of(shard, role),
-                                   .peer_index = index_of(shard, role),
-                                   .send = {{1}},
-                                   .recv = {{2}},
-                                   .slots = RPC_SLOTS_CLIENT,
-                                   .replay_bits = REPLAY_BITS_CLIENT,
-                                   .addr = {.family = 4, .port = 9}};
-
-    CHECK(replica_session_open(w->shards[shard], w->now_ns, &peer, &p) == OK);
-    p.send = (struct secret){{2}};
-    p.recv = (struct secret){{1}};
-    p.addr.port = (uint16_t)(1 + shard);
-    CHECK(rpc_session_open(w->other, w->now_ns, &p) == OK);
-}
-
-static void open_shard(struct world *w, uint32_t shard, struct heap *heap, struct aead *aead)
-{
-    static _Alignas(4096) uint8_t arenas[SHARDS][ARENA_BYTES];
-    const struct replica_members members = {.epoch = 1,
-                                            .level = LEVEL_NEWEST,
-                                            .members_n = 3,
-                                            .groups_n = 1,
-                                            .groups = {{.voters = 7}}};
-    const struct replica_config config = {.heap = heap,
-                                          .aead = aead,
-                                          .shard = shard,
-                                          .shards_n = SHARDS,
-                                          .incarnation = 1,
-                                          .members = &members,
-                                          .datagram_bytes = DATAGRAM_DEFAULT,
-                                          .value_max = 4096,
-                                          .sessions_max = 16,
-                                          .hedge_ns = MS,
-                                          .clock_ns = ABD_CLOCK_NS,
-                                          .lazy_ns = REPLICA_LAZY_NS,
-                                          .arena = arenas[shard],
-                                          .arena_bytes = ARENA_BYTES};
-
-    CHECK(replica_init(&config, &w->shards[shard]) == OK);
-    connect_shard(w, shard, MEMBER);
-    connect_shard(w, shard, CLIENT);
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static _Alignas(4096) uint8_t regions[SHARDS + 1][HEAP_BYTES];
-    static struct aead *aead;
     static struct world w;
-    struct rpc_config other = {
-        .sessions_max = 16, .datagram_bytes = DATAGRAM_DEFAULT, .message_max = MESSAGE_MAX};
-    struct heap *heaps[SHARDS + 1];
-    size_t used[SHARDS + 1];
 
-    w = (struct world){.now_ns = 1, .in.rest = {data, size}};
-    other.aead = aead = aead != NULL ? aead : aead_open_impl(aead_best());
-    for (uint32_t i = 0; i <= SHARDS; i++) {
-        CHECK(heap_init(regions[i], HEAP_BYTES, &heaps[i]) == OK);
-        used[i] = heap_used(heaps[i]);
-    }
-    other.heap = heaps[SHARDS];
-    CHECK(rpc_init(&other, &w.other) == OK);
-    for (uint32_t i = 0; i < SHARDS; i++) {
-        open_shard(&w, i, heaps[i], aead);
-    }
+    open_world(&w, (struct bytes){data, size});
     while (w.in.rest.n > 0 && !w.in.failed) {
         step(&w);
     }
-    for (uint32_t i = 0; i < SHARDS; i++) {
-        replica_close_jobs(w.shards[i]);
-    }
-    for (uint32_t i = 0; i < SHARDS; i++) {
-        replica_fini(w.shards[i]);
-    }
-    rpc_fini(w.other);
-    for (uint32_t i = 0; i <= SHARDS; i++) {
-        CHECK(heap_used(heaps[i]) == used[i]);
-        heap_fini(heaps[i]);
-    }
+    close_world(&w);
     return 0;
 }

@@ -35,6 +35,8 @@ test('replica-access-log', executable('test_replica_access_log', 'test_replica_a
     dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-space', executable('test_replica_space', 'test_replica_space.c', include_directories: root,
     dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
+test('replica-spans', executable('test_replica_spans', 'test_replica_spans.c', include_directories: root,
+    dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-flushes', executable('test_replica_flushes', 'test_replica_flushes.c', include_directories: root,
     dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
 replica_slow = executable('test_replica_slow', 'test_replica_slow.c', include_directories: root,

@@ -348,6 +348,7 @@ foreach seed : ['7000165', '7000326']
 endforeach
 # test_part_trips.c finds stage-passed-by-look, and test_worker_gets.c look-branch-passes-holds.
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
+# tests/replica/test_replica_spans.c finds span-one-stamp and span-ends-early.
 # tests/replica/test_replica_flushes.c finds stage-votes-unflushed and stage-plain-unnoted.
 foreach aimed : [
     ['races', ['held-read', 'held-written', 'reads-unchecked', 'reads-unheld', 'ignores-proposals']],

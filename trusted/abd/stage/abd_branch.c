@@ -210,7 +210,8 @@ static RESULT apply(struct abd *a, const struct abd_span *s, struct abd_branch *
         return ERR_EPOCH;
     }
     /* STG-41: results from before a barrier of collection could bring a collected key back. */
-    CHECK(s->role != STAGE_OTHER || s->is_of_return || !abd_gc_refuses(a, b->asked_stamp));
+    CHECK(s->role != STAGE_OTHER || s->is_of_return || !abd_gc_refuses(a, b->asked_stamp) ||
+          abd_has_plant(a, ABD_PLANT_SPAN_ONE_STAMP));
     abd_note_ts(a, s->tag.ts); /* The lead has found it plausible (ABD-17). */
     rest.n = abd_stage_apply(a, rest, s->tag, age_ms, out);
     b->applied_len += rest.n;
