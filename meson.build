@@ -72,7 +72,9 @@ hot_args = pure_args + (cc.get_id() == 'gcc' ? ['--param=max-inline-insns-auto=5
 cold_args = sanitized and not get_option('fuzz') ? ['-O0'] : []
 
 openssl = dependency('openssl', version: '>= 3.0')
-ipsec_mb = cc.find_library('IPSec_MB', has_headers: 'intel-ipsec-mb.h', required: get_option('ipsec_mb'))
+ipsec_mb = cc.find_library('IPSec_MB', has_headers: 'intel-ipsec-mb.h', required: get_option('ipsec_mb'),
+    static: get_option('ipsec_mb_static'))
+is_ipsec_mb_static = ipsec_mb.found() and get_option('ipsec_mb_static')
 if not ipsec_mb.found() and get_option('ipsec_mb').auto() and host_machine.cpu_family() == 'x86_64'
     warning('intel-ipsec-mb (libipsec-mb-dev) is missing, so OpenSSL encrypts, which is slower for small messages')
 endif

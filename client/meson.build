@@ -166,7 +166,7 @@ avocado_shared = shared_library('avocado', 'compat.c', kwargs: shared_parts,
 avocado_static = custom_target('libavocado.a', output: 'libavocado.a', input: login_parts + static_parts,
     command: [find_program('bundle.sh'), ' '.join(cc.cmd_array()),
         ' '.join(lto ? lto_link + ['-flinker-output=nolto-rel'] : ['-fno-lto']), '@OUTPUT@', '@PRIVATE_DIR@',
-        login_parts.length().to_string(), '@INPUT@'],
+        is_ipsec_mb_static ? '-l:libIPSec_MB.a' : '', login_parts.length().to_string(), '@INPUT@'],
     build_by_default: true, install: true, install_dir: get_option('libdir'))
 
 if meson.is_subproject()
@@ -184,7 +184,7 @@ import('pkgconfig').generate(name: 'libavocado', filebase: 'libavocado',
     description: 'Client of Avocado, a secure replicated key-value store',
     libraries: avocado_shared, version: meson.project_version(),
     requires_private: ['openssl', 'libcyaml', 'yaml-0.1'] + (login ? ['jansson'] : []),
-    libraries_private: ipsec_mb.found() ? ['-lIPSec_MB'] : [])
+    libraries_private: ipsec_mb.found() and not is_ipsec_mb_static ? ['-lIPSec_MB'] : [])
 
 if not tests
     subdir_done()

@@ -35,9 +35,9 @@ def control_group():
 
 
 class System:
-    def __init__(self, root):
+    def __init__(self, root, suite=None):
         self.root = root
-        made = attempt(ROOT / "scripts/fresh", "--into", root, platform.freedesktop_os_release()["VERSION_CODENAME"])
+        made = attempt(ROOT / "scripts/fresh", "--into", root, suite or platform.freedesktop_os_release()["VERSION_CODENAME"])
         if made.returncode == 77:
             raise unittest.SkipTest(made.stderr.strip())
         assert made.returncode == 0, made.stderr

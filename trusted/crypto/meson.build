@@ -1,6 +1,11 @@
 crypto_args = ipsec_mb.found() ? ['-DHAVE_IPSEC_MB'] : []
+gcm_code = 'gcm_code_shared.c'
+if is_ipsec_mb_static
+    crypto_args += '-DHAVE_IPSEC_MB_STATIC'
+    gcm_code = 'gcm_code_static.c'
+endif
 crypto_lib = static_library('crypto', 'key.c', 'entropy.c', 'kdf.c', 'aead.c', 'aead_openssl.c',
-    'aead_ipsec_mb.c', 'gcm_code_shared.c', build_by_default: server, include_directories: root, dependencies: openssl, c_args: pure_args + crypto_args)
+    'aead_ipsec_mb.c', gcm_code, build_by_default: server, include_directories: root, dependencies: openssl, c_args: pure_args + crypto_args)
 crypto_dep = declare_dependency(link_with: crypto_lib, include_directories: root,
     dependencies: [common_dep, openssl, ipsec_mb])
 
