@@ -2,6 +2,7 @@
 """Builds the wheel (PEP 517): the package, libavocado, and what that needs besides libc and OpenSSL.
 
 $AVOCADO_LIBRARY names a libavocado.so to take instead of building one, or is `system` for a wheel without any.
+$AVOCADO_STATIC_LICENSE names the licence file of other code that is linked into that library.
 """
 
 import base64
@@ -56,6 +57,8 @@ def libraries(libavocado: Path, info: str) -> dict[str, bytes]:
     if listed.returncode != 0 or "not found" in listed.stdout:
         sys.exit(f"{libavocado} is no shared library that this machine can load:\n{listed.stdout}{listed.stderr}")
     files = {"avocado_kv/lib/libavocado.so.0": libavocado.read_bytes()}
+    if static_licence := os.environ.get("AVOCADO_STATIC_LICENSE"):
+        files[f"{info}/licenses/libavocado-static"] = Path(static_licence).read_bytes()
     for name, path in re.findall(r"(?m)^\s*(\S+) => (.*) \(0x", listed.stdout):
         if not FROM_THE_SYSTEM.match(name):
             files[f"avocado_kv/lib/{name}"] = Path(path).read_bytes()

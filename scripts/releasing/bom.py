@@ -40,9 +40,9 @@ def debian_package(name: str, description: str | None = None) -> dict[str, Any]:
 
 
 def software(r: Release) -> None:
-    """Every program and library of ours, the images, and the Debian packages that each of them loads."""
+    """Every program and library of ours, the images, and the Debian packages that each of them loads or contains."""
     files = sorted(f for f in [*r.installed.glob("usr/bin/*"), *r.installed.rglob("*.so*")] if not f.is_symlink())
-    needs = {f.name: packages_of(libraries_of([f])) for f in files}
+    needs = {f.name: packages_of(libraries_of([f])) + r.static_packages_of(f) for f in files}
     kinds = {f: "library" if ".so" in f.suffixes else "application" for f in files}
     if (image := r.file("-image.tar")).exists():
         kinds[image] = "container"

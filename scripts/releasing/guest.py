@@ -5,7 +5,7 @@ import shutil
 from pathlib import Path
 
 from . import openssl
-from .release import Release, libraries_of, packages_of, run
+from .release import STATIC_PACKAGES, Release, libraries_of, packages_of, run
 
 IMAGE_ENDINGS = ["-guest-azure.vhd", "-guest-google.tar.gz", "-guest-aws.raw"]
 UNPACKAGED_PROGRAMS = ["avocado-confine", "avocado-disk", "avocado-launcher", "avocado-lease"]
@@ -29,7 +29,7 @@ def build(r: Release) -> None:
 def installed_packages(r: Release) -> list[str]:
     in_root = run("unsquashfs", "-lc", "-d", "", r.work / "guest/root.img").splitlines()
     in_initrd = libraries_of([Path("/sbin/dmsetup")])
-    return [*packages_of({Path(name) for name in in_root if ".so" in name} | in_initrd), *TOOL_PACKAGES]
+    return [*packages_of({Path(name) for name in in_root if ".so" in name} | in_initrd), *TOOL_PACKAGES, *STATIC_PACKAGES]
 
 
 def unpacked_packages(kernel: Path) -> dict[str, str]:

@@ -14,6 +14,14 @@ LOCAL_REGISTRY = "localhost"
 LIBCURL = Path("/usr/lib/x86_64-linux-gnu/libcurl.so.4")
 # `kubectl cp` needs tar, and the others are for keys and backups. With their Debian packages.
 IMAGE_TOOLS = {Path("/bin/tar"): "tar", Path("/bin/ls"): "coreutils", Path("/bin/rm"): "coreutils"}
+# The Debian packages whose code is copied into programs, and what the linker's map then has. xxhash is only a header.
+# debian/rules installs their licences.
+STATIC_PACKAGES = {"libipsec-mb-dev": "/libIPSec_MB.a(", "liblua5.1-0-dev": "/liblua5.1.a(",
+                   "libxxhash-dev": "/resp_digest.c.o"}
+
+
+class MissingInput(Exception):
+    """A step cannot run, but the later steps can do without its result. The text says what to do."""
 
 
 def run(*words: str | Path, cwd: Path | None = None) -> str:
@@ -58,6 +66,7 @@ class Release:
     registry: str
     kernel: Path | None = None  # The package for the guest images.
     openssl: Path | None = None  # The .dsc file of the OpenSSL for all images and enclaves.
+    local_sources: Path | None = None  # A folder with source packages, which then need not be downloaded.
 
     @property
     def openssl_folder(self) -> Path:
@@ -83,7 +92,13 @@ class Release:
         return libraries_of([*self.installed.glob("usr/bin/*"), LIBCURL, *IMAGE_TOOLS]) | {LIBCURL}
 
     def image_packages(self) -> list[str]:
-        return [*packages_of(self.image_libraries()), *sorted(set(IMAGE_TOOLS.values())), "ca-certificates"]
+        return [*packages_of(self.image_libraries()), *sorted(set(IMAGE_TOOLS.values())), *STATIC_PACKAGES, "ca-certificates"]
+
+    def static_packages_of(self, file: Path) -> list[str]:
+        """The packages whose code an installed program or library contains, by the linker's map."""
+        link_map = self.source / "build-debian" / f"{file.name.partition('.so')[0]}.map"
+        text = link_map.read_text() if link_map.exists() else ""
+        return [package for package, trace in STATIC_PACKAGES.items() if trace in text]
 
     def pack(self, folder: Path, archive: Path, owner: int = 0) -> None:
         """Appends a folder's contents to a tar file, without a trace of when or by whom they were made."""

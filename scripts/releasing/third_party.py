@@ -5,11 +5,10 @@ Linux, BusyBox, chrony and others are under the GPL, so whoever distributes an i
 """
 
 import re
-import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import guest, openssl
+from . import guest, openssl, source_packages
 from .release import Release, run
 
 SOURCE_FIELDS = "--showformat=${source:Package} (= ${source:Version}), ${Built-Using}\n"
@@ -84,10 +83,9 @@ def source_names(packages: dict[str, Package]) -> list[str]:
 def write_sources(r: Release) -> None:
     folder = r.work / "sources" / f"avocado-{r.version}-sources"
     folder.mkdir(parents=True)
-    run(r.source / "scripts/debian-source", *source_names(packages_in_images(r)), cwd=folder)
+    source_packages.collect(source_names(packages_in_images(r)), folder, r.local_sources, r.source / "scripts/debian-source")
     if r.openssl is not None:
-        for name in r.openssl.name, *re.findall(r"^ [0-9a-f]{64} \d+ (\S+)$", r.openssl.read_text(), re.M):
-            shutil.copyfile(r.openssl.with_name(name), folder / name)
+        source_packages.copy(r.openssl, folder)
     r.pack(folder.parent, r.file("-sources.tar"))
 
 

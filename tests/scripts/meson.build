@@ -4,6 +4,7 @@ test('evaluation-page', python, args: files('test_evaluation.py'), suite: 'tidy'
 test('calls-guard', python, args: [files('test_calls.py'), cc.cmd_array()], suite: 'tidy')
 test('dataset', python, args: files('test_dataset.py'), suite: 'tidy')
 test('packages', python, args: files('test_packages.py'), suite: 'tidy')
+test('source-packages', python, args: files('test_source_packages.py'), suite: 'tidy')
 test('skips', python, args: files('test_skips.py'), suite: 'tidy')
 test('instructions-guard', python, args: files('test_instructions.py'), suite: 'tidy')
 test('line-count', python, args: files('test_line_count.py'), suite: 'tidy')
