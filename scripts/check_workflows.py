@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The workflows of GitHub Actions run each stage of `scripts/test --ci` once, and pass actionlint.
+"""The workflows of GitHub Actions run each stage of `scripts/test --ci` and of `--full` once, and pass actionlint.
 
 usage: check_workflows.py ROOT
 """
@@ -17,17 +17,20 @@ import tree
 from testing.runner import Size
 from testing.stages import STAGES
 
+NOT_ON_GITHUB = {"kubernetes"}  # ci.yml says why.
+
 
 def main() -> int:
     root = Path(sys.argv[1])
     folder = root / ".github/workflows"
     text = (folder / "ci.yml").read_text()
-    first_job = re.findall(r"^ +options: --ci --only ([\w .-]+)$", text, re.M)
-    matrix = re.findall(r"^ +stages:\n((?: +- .*\n)+)", text, re.M)
-    named = sorted(word for word in " ".join(first_job + matrix).split() if word != "-")
-    wanted = sorted(stage.name for stage in STAGES if stage.size <= Size.CI)
-    if named != wanted:
-        return tree.finish("workflows", [f"ci.yml runs {' '.join(named)}", f"and should run {' '.join(wanted)}"])
+    [checks] = re.findall(r"^ +options: --ci --only ([\w .-]+)$", text, re.M)
+    each_change, each_night = re.findall(r"^ +stages:\n((?: +- .*\n)+)", text, re.M)
+    for size, listing in (Size.CI, f"{checks} {each_change}"), (Size.FULL, each_night):
+        named = sorted(word for word in listing.split() if word != "-")
+        wanted = sorted(stage.name for stage in STAGES if stage.size <= size and stage.name not in NOT_ON_GITHUB)
+        if named != wanted:
+            return tree.finish("workflows", [f"ci.yml runs {' '.join(named)}", f"and should run {' '.join(wanted)}"])
     from_conda = runpy.run_path(str(root / "tests/e2e/conda.py"))["programs"]
     try:
         program = shutil.which("actionlint") or from_conda("actionlint=1.7.12") / "actionlint"

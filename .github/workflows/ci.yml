@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-# The stages of `scripts/test --ci`, side by side, and `scripts/test --full` each night.
+# The stages of `scripts/test --ci`, side by side, and those of `scripts/test --full` each night.
+# docs/internals/testing.md has the times from which the limits follow.
 name: CI
 
 on:
@@ -45,7 +46,7 @@ jobs:
     uses: ./.github/workflows/test.yml
     with:
       options: --ci --only ${{ matrix.stages }}
-      minutes: 45
+      minutes: 120
 
   # The quick size has the check of what each program links. It needs no linters, and allows new compiler warnings.
   ubuntu:
@@ -64,9 +65,27 @@ jobs:
   full:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     needs: checks
+    strategy:
+      fail-fast: false
+      matrix:
+        # GitHub ends a job after six hours, and all stages together may take as long. The stage kubernetes is
+        # missing, because it needs control groups of version 1, which GitHub's machines do not have.
+        stages:
+          - lint tidy limits
+          - build unit sim bugs seeds instructions slow models
+          - e2e
+          - upgrade upgrade-0.6 upgrade-0.5 upgrade-0.4 upgrade-0.3 upgrade-0.2 upgrade-0.1
+          - asan asan-sim tsan fuzz
+          - readme readme-12 npm dpdk arm64 soak
+          - release
+          - guest
+        include:
+          - stages: e2e
+            required-tests: 'e2e: *test_enclaves.*, e2e: *test_enclave_host.UnderGramine*'
+    name: full ${{ matrix.stages }}
     uses: ./.github/workflows/test.yml
     with:
-      options: --full
-      gramine: true
-      required-tests: 'e2e: *test_enclaves.*, e2e: *test_enclave_host.UnderGramine*'
+      options: --full --only ${{ matrix.stages }}
+      full: true
+      required-tests: ${{ matrix.required-tests || '' }}
       minutes: 300

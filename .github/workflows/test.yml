@@ -17,8 +17,8 @@ on:
         description: Further options for build-dev/
         type: string
         default: ''
-      gramine:
-        description: Whether to install Gramine
+      full:
+        description: Whether to get Gramine, Node.js and a kernel for the guests, which --full needs
         type: boolean
         default: false
       required-tests:
@@ -73,8 +73,19 @@ jobs:
           restore-keys: |
             ${{ env.CACHE }}
             ${{ inputs.image }}/
-      - if: inputs.gramine
-        run: scripts/packages gramine
+      - if: inputs.full
+        uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - if: inputs.full
+        name: Install Gramine, and download the current kernel for the guests
+        run: |
+          scripts/packages gramine
+          mkdir /var/tmp/kernel
+          cd /var/tmp/kernel
+          package=$(apt-cache depends linux-image-6.12-cloud-amd64 | awk '$1 == "Depends:" { print $2; exit }')
+          apt-get -qq download "$package"
+          echo "AVOCADO_GUEST_KERNEL=$(realpath ./*.deb)" >>"$GITHUB_ENV"
       - if: inputs.meson-options != ''
         name: Configure with ${{ inputs.meson-options }}
         env:

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Installs the packages that are missing, builds, and runs the tests. What needs rights or tools that are not
-there is skipped, with the reason; with $CI set, --ci and --full fail on a skip that is not in
+there is skipped, with the reason; with $CI set, --ci and --full fail on a skipped stage, and on a skip that is not in
 scripts/testing/expected_skips.toml. The last line is 'N passed, N failed'; the exit code is 0 only if nothing failed."""
 
 import argparse

@@ -35,11 +35,16 @@ def fail_required(jobs: Sequence[Job]) -> None:
 
 
 def fail_unexpected(jobs: Sequence[Job]) -> None:
+    """Nothing excuses a stage that has run no test."""
     entries = tomllib.loads(EXPECTED.read_text())["skip"]
     for job in jobs:
+        is_stage_skipped = all(result.outcome == "skipped" for result in job.results)
         for result in job.results:
             name = f"{job.stage.name}: {result.name}"
-            if result.outcome == "skipped" and not any(
+            if is_stage_skipped:
+                result.outcome = "failed"
+                result.output = f"the stage was skipped; supply what it lacks, or give --skip {job.stage.name}: {result.reason}"
+            elif result.outcome == "skipped" and not any(
                     any(part in result.reason for part in entry["reasons"])
                     and any(fnmatchcase(name, pattern) for pattern in entry["tests"]) for entry in entries):
                 result.outcome = "failed"

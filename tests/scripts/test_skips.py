@@ -19,8 +19,8 @@ NIGHTLY = re.search(r"required-tests: '(.*)'", (ROOT / ".github/workflows/ci.yml
 ENCLAVE_TESTS = ["test_enclaves.UnderGramine.test_a", "test_enclave_host.UnderGramine.test_b"]
 
 
-def failures(required, results):
-    job = SimpleNamespace(stage=SimpleNamespace(name="e2e"), results=results)
+def failures(required, results, stage="e2e", others=(Result("test_that_ran", "passed"),)):
+    job = SimpleNamespace(stage=SimpleNamespace(name=stage), results=[*others, *results])
     with mock.patch.dict(os.environ, AVOCADO_REQUIRED_TESTS=required):
         skips.fail_unexpected([job])
         skips.fail_required([job])
@@ -35,6 +35,14 @@ class Skips(unittest.TestCase):
     def test_only_listed_skips_are_excused(self):
         self.assertEqual(failures("", enclave_tests("skipped", "Gramine is not in PATH")), [])
         self.assertEqual(failures("", enclave_tests("skipped", "a new reason")), ENCLAVE_TESTS)
+
+    def test_a_skipped_stage_fails(self):
+        for stage in "release", "guest", "npm":
+            self.assertEqual(failures("", [Result("all", "skipped", "it takes root")], stage, others=()), ["all"])
+        self.assertEqual(failures("", enclave_tests("skipped", "Gramine is not in PATH"), others=()), ENCLAVE_TESTS)
+
+    def test_the_stage_release_may_not_skip_the_installation(self):
+        self.assertEqual(failures("", [Result("test_installed", "skipped", "containers take root")], "release"), ["test_installed"])
 
     def test_the_nightly_job_excuses_no_skip_of_an_enclave_test(self):
         for reason in "Gramine is not in PATH", "no IPv6":
