@@ -65,6 +65,7 @@ abd_sources = files(
     'stage/abd_stage.c',
     'stage/abd_stage_check.c',
     'stage/abd_stage_disk.c',
+    'stage/abd_stage_follow.c',
     'stage/abd_stage_holds.c',
     'stage/abd_stage_items.c',
     'stage/abd_stage_patience.c',

@@ -71,7 +71,7 @@ static void apply_here(struct abd *a, struct abd_op *op, struct abd_out *out)
 }
 
 /* The client need not wait for the branches, whose holds stop every read until they have stored. */
-static void apply(struct abd *a, struct abd_op *op, struct abd_out *out)
+void abd_stage_apply_decided(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     CHECK(op->stage->state == STAGE_APPLYING);
     if (op->stage->span != NULL) {
@@ -111,7 +111,7 @@ static void ask_to_apply(struct abd *a, struct abd_op *op, uint8_t members, stru
 }
 
 /* STG-8: the stage stays open until a majority has applied the commit. */
-static void spread(struct abd *a, struct abd_op *op, struct abd_out *out)
+void abd_stage_spread(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_stage *s = op->stage;
 
@@ -119,7 +119,7 @@ static void spread(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_stage_enter(s, STAGE_APPLYING);
     }
     if (s->state == STAGE_APPLYING && op->round.alarm != ABD_ALARM_RETRY) {
-        apply(a, op, out);
+        abd_stage_apply_decided(a, op, out);
     }
     if (s->state == STAGE_APPLYING && s->span != NULL && abd_span_is_running(s->span)) {
         return; /* abd_stage_on_branches goes on. */
@@ -146,7 +146,7 @@ void abd_stage_on_branches(struct abd *a, struct abd_op *op, bool are_applied, s
     } else {
         abd_round_set_alarm(a, &op->round, ABD_ALARM_RETRY, ABD_RETRY_NS);
     }
-    spread(a, op, out);
+    abd_stage_spread(a, op, out);
 }
 
 static void begin_spreading(struct abd *a, struct abd_op *op, struct abd_out *out)
@@ -156,8 +156,7 @@ static void begin_spreading(struct abd *a, struct abd_op *op, struct abd_out *ou
     op->vote.holders = 0;
 }
 
-/* This replica has learnt that the commit has happened, under this tag. */
-static void decide(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
+void abd_stage_decide(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
 {
     op->stage->tag = tag;
     begin_spreading(a, op, out);
@@ -179,7 +178,7 @@ static void on_spread_answer(struct abd *a, struct abd_op *op, uint8_t bit,
         abd_round_no_vote(a, &op->round, bit);
     }
     if (!abd_round_is_tail(&op->round)) {
-        spread(a, op, out);
+        abd_stage_spread(a, op, out);
     } else if (op->round.outstanding == 0) {
         abd_op_give(a, op);
     }
@@ -196,7 +195,7 @@ static void conclude(struct abd *a, struct abd_op *op, struct tag tag, struct ab
         return;
     }
     op->stage->partner = 0;
-    decide(a, op, tag, out);
+    abd_stage_decide(a, op, tag, out);
     /* It is recorded again, as decided (STG-14). */
     if (op->stage->span != NULL) {
         abd_span_set_tag(op->stage->span, tag);
@@ -205,7 +204,7 @@ static void conclude(struct abd *a, struct abd_op *op, struct tag tag, struct ab
         abd_stage_enter_log(op->stage, STAGE_LOG_NONE);
         abd_stage_log_accepted(a, op->stage);
     }
-    spread(a, op, out);
+    abd_stage_spread(a, op, out);
 }
 
 /* STG-8: the verdict is forgotten, so the stage fetches one key after another from any peer. */
@@ -376,148 +375,13 @@ static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_
         a->counters.txn_commits += has_several_keys;
         a->counters.commits_in_one_tag += has_several_keys && !op->stage->has_several_tags;
         a->counters.commits_across_tags += op->stage->has_several_tags;
-        decide(a, op, m->tag, out);
+        abd_stage_decide(a, op, m->tag, out);
         abd_stage_enter(op->stage, STAGE_APPLYING);
-        spread(a, op, out);
+        abd_stage_spread(a, op, out);
     } else {
         op->stage->tag = is_yes ? m->tag : op->stage->tag;
         seek_verdict(a, op, out);
     }
-}
-
-/* ---- the other members ---- */
-
-static RESULT apply_unstaged(struct abd *a, const struct write_name *name, struct tag tag,
-                             struct bytes items, struct abd_out *out)
-{
-    struct stage_size size;
-    struct writer w = {0};
-    enum err err;
-
-    TRY(abd_stage_measure(a, items, STAGE_OTHER, &size));
-    TRY(abd_stage_check_space(a, size.result_bytes, size.deletes_n == size.writes_n));
-    w.to = (struct mbytes){abd_alloc(a, size.result_bytes, out), size.result_bytes};
-    err = w.to.p == NULL ? ERR_ENCLAVE_MEMORY : abd_stage_evaluate(a, items, STAGE_OTHER, &w, NULL);
-    if (err == OK) {
-        const size_t n = abd_stage_apply(a, (struct bytes){w.to.p, w.len}, tag, 0, out);
-
-        abd_stage_log_applied(a, &(struct write_name){0}, tag, (struct bytes){w.to.p, n});
-        err = n == w.len ? OK : ERR_HOST_MEMORY;
-    }
-    if (err == OK) {
-        abd_stage_note_durable(a, name);
-    }
-    heap_free(a->heap, w.to.p, w.to.n);
-    return err;
-}
-
-/* Another voter has the decided commit on disk, so this replica may apply its stage (STG-13). */
-static RESULT apply_staged(struct abd *a, struct abd_stage *s, const struct abd_in *in,
-                           struct abd_out *out)
-{
-    const bool is_confirmation = in->ask->decides && in->ask->value.n == COMMIT_NAME_LEN;
-    bool is_vote = true;
-
-    abd_stage_check(s);
-    if (!abd_stage_is_decided(s)) {
-        s->partner = 0;
-        decide(a, s->op, in->ask->tag, out);
-    }
-    if (s->state == STAGE_DECIDED) {
-        abd_stage_enter(s, STAGE_APPLYING);
-    }
-    s->op->vote.holders |= in->ask->decides ? abd_bit(in->peer) : 0;
-    if (abd_stage_is_logged_as_accepted(s)) {
-        abd_stage_enter_log(s, is_confirmation ? STAGE_LOG_CONFIRMED : STAGE_LOG_ACCEPTED);
-        /* STG-18: without a flush this is no vote. The home asks again if it needs one. */
-        is_vote = !is_confirmation || abd_stage_is_plain(a, abd_stage_results(s->op));
-    }
-    if (s->state == STAGE_APPLYING) {
-        apply(a, s->op, out);
-    }
-    is_vote = is_vote && s->state == STAGE_APPLIED;
-    spread(a, s->op, out); /* This may free the stage. */
-    return is_vote ? OK : ERR_BUSY;
-}
-
-/* The same for a stage with a span. It answers once its branches have applied the commit. */
-static RESULT apply_branches(struct abd *a, struct abd_stage *s, const struct abd_in *in,
-                             struct abd_out *out)
-{
-    const bool is_confirmation = in->ask->decides && in->ask->value.n == COMMIT_NAME_LEN;
-    struct abd_span *span = s->span;
-    const bool is_vote = s->state == STAGE_APPLIED;
-
-    abd_stage_check(s);
-    if (s->state == STAGE_CHECKING || s->state == STAGE_FETCHING) {
-        return ERR_BUSY;
-    }
-    if (!abd_stage_is_decided(s)) {
-        s->partner = 0;
-        decide(a, s->op, in->ask->tag, out);
-    }
-    if (s->state == STAGE_DECIDED) {
-        abd_stage_enter(s, STAGE_APPLYING);
-    }
-    s->op->vote.holders |= in->ask->decides ? abd_bit(in->peer) : 0;
-    if (!is_vote && !abd_span_is_running(span)) {
-        abd_span_set_tag(span, s->tag);
-        if (!is_confirmation) { /* STG-18: the home asks again if it needs this vote. */
-            abd_span_record_unless_plain(a, span, RECORD_DECIDED);
-        }
-        apply(a, s->op, out);
-        span->asker = *in->asker;
-        span->has_asker = true;
-        out->have_answer = false;
-    }
-    spread(a, s->op, out); /* This may free the stage. */
-    return is_vote ? OK : ERR_BUSY;
-}
-
-/* For a commit that this replica has not staged. A span gives the answer later. */
-static RESULT follow(struct abd *a, const struct abd_in *in, const struct write_name *name,
-                     struct bytes items, bool is_plain, struct abd_out *out)
-{
-    struct abd_span *span = NULL;
-
-    if (in->ask->kind == PEER_SPREAD_SHARDS) {
-        TRY(abd_may_span(a) ? OK : ERR_MALFORMED);
-        TRY(abd_span_open(a, (struct span_commit){STAGE_OTHER, name, items, in->ask->key}, out,
-                          &span));
-    }
-    if (span == NULL) {
-        return apply_unstaged(a, name, in->ask->tag, items, out);
-    }
-    span->peer = in->peer;
-    span->asker = *in->asker;
-    span->has_asker = true;
-    out->have_answer = false;
-    abd_span_follow(a, span, in->ask->tag, a->disk != NULL && !is_plain);
-    return OK;
-}
-
-void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out)
-{
-    struct reader r = {.rest = in->ask->value};
-    const struct write_name name = commit_name_get(&r);
-    struct abd_stage *s = abd_stage_find(a, &name);
-    const bool has_results = s != NULL && s->state != STAGE_CHECKING;
-    const bool is_plain = abd_stage_is_plain(a, has_results ? abd_stage_results(s->op) : r.rest);
-    enum err err = OK;
-
-    if (r.failed || tag_is_zero(in->ask->tag) ||
-        !abd_tag_plausible(a, abd_commit_key(a), in->ask->tag)) {
-        err = ERR_MALFORMED;
-    } else if (s != NULL) {
-        err = (s->span != NULL ? apply_branches : apply_staged)(a, s, in, out);
-    } else if (r.rest.n != 0) { /* A partner without its stage knows a majority to have applied. */
-        err = follow(a, in, &name, r.rest, is_plain, out);
-    }
-    if (err == OK && out->have_answer && !is_plain &&
-        !abd_has_plant(a, ABD_PLANT_STAGE_VOTES_UNFLUSHED)) {
-        abd_need_flush(a, commit_key());
-    }
-    out->answer = (struct peer_answer){.kind = err == OK ? PEER_APPLIED : PEER_REFUSED, .err = err};
 }
 
 /* ---- events ---- */
@@ -548,7 +412,7 @@ void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
     abd_stage_check(op->stage);
     if (abd_stage_is_decided(op->stage)) {
         abd_round_on_alarm(a, &op->round, 0);
-        spread(a, op, out);
+        abd_stage_spread(a, op, out);
         return;
     }
     if (op->round.alarm == ABD_ALARM_STUCK && abd_stage_is_late_for_disks(a, op)) {
@@ -591,6 +455,6 @@ void abd_stage_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
         s->partner = s->needs_results = 0;
         begin_spreading(a, op, out);
         op->vote.holders = s->state == STAGE_APPLIED ? a->self_bit : 0;
-        spread(a, op, out);
+        abd_stage_spread(a, op, out);
     }
 }

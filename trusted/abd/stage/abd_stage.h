@@ -187,7 +187,12 @@ RESULT abd_stage_open_for_fetch(struct abd *a, struct bytes results, uint32_t wr
                                 struct abd_out *out, struct abd_op **ret);
 void abd_stage_begin_fetch(struct abd *a, struct abd_op *op, struct abd_out *out);
 
-void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out);
+/* This replica has learnt that the commit has happened, under this tag. */
+void abd_stage_decide(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out);
+void abd_stage_apply_decided(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* Takes a decided stage as far as it can go now. This may free the stage. */
+void abd_stage_spread(struct abd *a, struct abd_op *op, struct abd_out *out);
+
 void abd_on_fetch(struct abd *a, const struct abd_in *in, struct abd_out *out);
 /* A call has ended; `m` is NULL if it has failed. */
 void abd_stage_on_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
@@ -197,6 +202,10 @@ void abd_stage_pursue(struct abd *a, struct abd_op *op, struct abd_out *out);
 void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* Another configuration is in force. */
 void abd_stage_restart(struct abd *a, struct abd_op *op, struct abd_out *out);
+
+/* ---- abd_stage_follow.c ---- */
+
+void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out);
 
 /* ---- abd_stage_holds.c: the keys of a stage, and who waits for them ---- */
 
