@@ -5,7 +5,8 @@
  * answered at most once, and in the end all memory is back.
  *
  * After a first byte STAGES, the replica has a clock and stages commits, and the input begins with
- * the records of its journal. Requests are then in their wire format.
+ * the records of its journal. Requests are then in their wire format. After FIVE the same holds for
+ * one of five replicas with a disk, whose commits take long paths.
  *
  * A request to copy a range, with its list of held keys or fingerprints, gets a page that parses.
  */
@@ -28,19 +29,70 @@ enum {
     CALLS = 16,
     REQUESTS = 256,
     STAGES = 0xff,
+    FIVE = 0xfe,
 };
 
 struct fuzz {
     struct abd *abd;
     struct copy_member member;
     bool stages;
+    uint8_t peers_n;
     uint64_t now_ns;
     struct abd_call calls[CALLS]; /* the last ones made */
     uint32_t calls_n;
     uint32_t requests_n;
     bool answered[REQUESTS];
+    uint32_t asks_n;
+    bool is_owed[REQUESTS + 1]; /* by question; the last one stands for all further ones */
     struct abd_out out;
 };
+
+/* ---- a disk that keeps nothing ---- */
+
+static void ignore_item(void *ctx, const struct abd_rmw_item *item)
+{
+    (void)ctx, (void)item;
+}
+
+static void ignore_key(void *ctx, struct bytes key)
+{
+    (void)ctx, (void)key;
+}
+
+static void ignore_timer(void *ctx, const struct copy_entry *e)
+{
+    (void)ctx, (void)e;
+}
+
+static void ignore_commit(void *ctx, enum disk_record kind, struct bytes head, struct bytes rest,
+                          bool may_wait)
+{
+    (void)ctx, (void)kind, (void)head, (void)rest, (void)may_wait;
+}
+
+static void ignore_hint(void *ctx, uint8_t home, struct tag tag, const struct write_name *name)
+{
+    (void)ctx, (void)tag, (void)name;
+    CHECK(home >= 1 && home <= 4);
+}
+
+static bool is_synchronous(const void *ctx)
+{
+    (void)ctx;
+    return true;
+}
+
+static struct abd_disk_speed no_speed(const void *ctx)
+{
+    (void)ctx;
+    return (struct abd_disk_speed){0};
+}
+
+static const struct abd_disk_calls forgetful_disk = {ignore_item,   ignore_key,  ignore_timer,
+                                                     ignore_commit, ignore_hint, is_synchronous,
+                                                     ignore_key,    no_speed};
+
+/* ---- events ---- */
 
 static void step(struct fuzz *f, struct abd_in *in)
 {
@@ -48,7 +100,19 @@ static void step(struct fuzz *f, struct abd_in *in)
 
     do {
         in->now_ns = f->now_ns;
+        in->asker = &(struct abd_question_id){{f->asks_n}};
         abd_step(f->abd, in, &f->out);
+        if (in->kind == ABD_IN_ASK && f->asks_n < REQUESTS) {
+            f->is_owed[f->asks_n++] = !f->out.have_answer;
+        }
+        if (f->out.have_late_answer) { /* STG-52: the middle answers at most once. */
+            const uint32_t asker = f->out.late.asker.words[0];
+
+            CHECK(asker == REQUESTS || f->is_owed[asker]);
+            f->is_owed[asker] = false;
+            CHECK(peer_answer_encode(&f->out.late.answer, (struct mbytes){(uint8_t[32]){0}, 32},
+                                     &(size_t){0}) == OK);
+        }
         for (uint32_t i = 0; i < f->out.calls_n; i++) {
             f->calls[f->calls_n++ % CALLS] = f->out.calls[i];
         }
@@ -160,7 +224,7 @@ static void answer(struct fuzz *f, struct reader *r, uint8_t peer, bool failed)
 static void event(struct fuzz *f, struct reader *r)
 {
     uint8_t kind = get_u8(r);
-    uint8_t peer = (uint8_t)(1 + kind / 16 % 2);
+    uint8_t peer = (uint8_t)(1 + kind / 16 % f->peers_n);
 
     switch (kind % 8) {
     case 0:
@@ -194,11 +258,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
     static _Alignas(64) uint8_t region[REGION];
     static _Alignas(64) uint8_t arena[STAGES_ARENA];
     static struct aead *aead;
-    struct fuzz f = {.now_ns = 1, .stages = n > 0 && data[0] == STAGES};
+    const bool is_of_five = n > 0 && data[0] == FIVE;
+    struct fuzz f = {.now_ns = 1,
+                     .stages = is_of_five || (n > 0 && data[0] == STAGES),
+                     .peers_n = is_of_five ? 4 : 2};
     struct reader r = {.rest = {.p = data + f.stages, .n = n - f.stages}};
     struct store_config sc = {.arena = arena, .arena_bytes = f.stages ? STAGES_ARENA : ARENA};
     struct abd_config ac = {.incarnation = 5,
-                            .members_n = 3,
+                            .members_n = (uint8_t)(1 + f.peers_n),
                             .value_max = f.stages ? 512 : 128,
                             .ops_max = 8,
                             .level = LEVEL_NEWEST,
@@ -222,10 +289,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
     if (f.stages) {
         replay(&f, &r);
     }
+    if (is_of_five) {
+        abd_disk_watch(f.abd, &forgetful_disk, NULL);
+    }
     while (r.rest.n > 0 && !r.failed) {
         event(&f, &r);
     }
-    for (uint8_t peer = 1; peer <= 2; peer++) { /* anti-entropy would go on for ever */
+    for (uint8_t peer = 1; peer <= f.peers_n; peer++) { /* anti-entropy would go on for ever */
         step(&f, &(struct abd_in){.kind = ABD_IN_PEER_DOWN, .peer = peer});
     }
     for (int i = 0; i < 2; i++) { /* every deadline, then every tail */

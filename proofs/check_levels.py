@@ -20,7 +20,8 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "withdraw.pml": ["NO_INQUIRY", "NO_PROMISE", "ONE_SUFFICES", "FIRST_QUORUM", "WITNESS"],
              "early_read.pml": ["TRUSTED", "WITNESS"],
              "revocation.pml": ["NO_DEADLINE", "AFTER_HELLO", "COUNTS_OUTAGE", "WITNESS"],
-             "atomic_read.pml": ["NO_LIST", "NO_RECHECK", "UNCHECKED", "HOME_PASSES", "PARTNER_PASSES", "WITNESS"],
+             "atomic_read.pml": ["NO_LIST", "NO_RECHECK", "UNCHECKED", "HOME_PASSES", "PARTNER_PASSES",
+                                 "MIDDLE_ONCE", "MIDDLE_LATE", "WITNESS"],
              "span.pml": ["ONE_BY_ONE", "RECEIVES_FIRST", "UNFLUSHED", "APPLIES_EARLY", "LEAVES_SNAPSHOT",
                           "ERASES_EARLY", "RESUMES_ALONE", "WITNESS"],
              "commit.pml": ["ACCEPTS_FIRST", "ANSWERS_EARLY", "CLOSES_EARLY", "FETCHES_ONE", "UNFLUSHED",
@@ -67,7 +68,8 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
                 "patches", "unseal", "fences", "held", "readers", "restart", "revocation", "withdraw", "atomic_read",
                 "span")
-MUST_HOLD = {"commit.pml": ["DISKS", "CHANGE", "FIVE", "FIVE_END", "FIVE_DISKS"]}.get(SOURCE.name, [])
+MUST_HOLD = {"commit.pml": ["DISKS", "CHANGE", "FIVE", "FIVE_END", "FIVE_DISKS"],
+             "atomic_read.pml": ["FIVE"]}.get(SOURCE.name, [])
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"
 
 

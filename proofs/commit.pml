@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The general form of the staged commit, as ADR 200 specifies it: a chain of links that travels along
- * a path of a majority of the replicas. The product implements the case of one link and three
- * replicas. Each step of a replica stands for all its shards, which span.pml justifies.
+ * a path of a majority of the replicas. The product implements the case of one link.
+ * Each step of a replica stands for all its shards, which span.pml justifies.
  *
  * Replica 0 is the home, and the path is 0 to NEED - 1. Link n writes the value n to one key. A
  * message that was sent may arrive at any time or never, so a crash needs no step of its own. Beside

@@ -379,9 +379,9 @@ void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m)
     core_hear(c, now_ns);
     c->map = *m;
     c->has_map = true;
-    c->has_staging_group = false;
+    c->majorities = 0;
     for (uint32_t group = 0; group < m->groups_n; group++) {
-        c->has_staging_group |= core_majority(c, group) == 2;
+        c->majorities |= UINT32_C(1) << core_majority(c, group);
     }
     core_find_near(c);
     if (m->groups_n != groups_before || has_new_rule) {

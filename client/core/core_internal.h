@@ -85,7 +85,7 @@ struct core {
     uint32_t lost;  /* places */
     uint32_t level;
     bool has_map, has_names;
-    bool has_staging_group; /* The majority of some group is two voters. */
+    uint32_t majorities; /* Bit n is set if the majority of some group is n voters. */
     bool knows_kinds, disowns_kinds;
     bool is_durable;       /* The replica that last told the time has a journal. */
     bool has_probed_disk;  /* So has the one that last told a probe. */
@@ -236,6 +236,12 @@ void core_rotate(struct core *c);
 static inline uint32_t core_majority(const struct core *c, uint32_t group)
 {
     return (uint32_t)__builtin_popcount(c->map.at[group]) / 2 + 1;
+}
+
+/* STG-1: whether commits and reads can travel along a path of so many voters. */
+static inline bool core_has_path_of(const struct core *c, uint32_t majority)
+{
+    return majority == 2 || (majority > 2 && c->level >= LEVEL_0_8);
 }
 
 /* Finds the part of the operation's key, and the place to ask first. */

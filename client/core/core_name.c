@@ -30,17 +30,24 @@ bool core_has_kinds(const struct core *c)
     return c->names_all;
 }
 
+/* The least majority of a group that is at least `n` voters, or 0. */
+static uint32_t least_majority(const struct core *c, uint32_t n)
+{
+    return c->majorities >> n == 0 ? 0 : n + (uint32_t)__builtin_ctz(c->majorities >> n);
+}
+
 bool core_stages_commits(const struct core *c)
 {
     const bool is_divided = c->config.shards_n > 1 || c->map.groups_n > 1;
 
     return c->level >= (is_divided ? LEVEL_0_6 : LEVEL_0_5) && c->knows_kinds &&
-           c->has_staging_group && !c->config.avoids_stages;
+           core_has_path_of(c, least_majority(c, 2)) && !c->config.avoids_stages;
 }
 
+/* Direct proposals need a majority of two (RMW-20), and Paxos takes several round trips. */
 bool core_stages_single_keys(const struct core *c)
 {
-    return c->is_durable && core_stages_commits(c);
+    return (c->is_durable || least_majority(c, 1) > 2) && core_stages_commits(c);
 }
 
 bool core_stages_puts(const struct core *c)
@@ -50,7 +57,8 @@ bool core_stages_puts(const struct core *c)
 
 bool core_has_plain_commits(const struct core *c)
 {
-    return c->level >= LEVEL_0_6 && !c->is_synchronous && core_stages_single_keys(c);
+    return c->level >= LEVEL_0_6 && c->is_durable && !c->is_synchronous &&
+           core_stages_single_keys(c);
 }
 
 bool core_steps_end(const struct core *c)

@@ -48,7 +48,7 @@ bool core_staging_part(const struct core *c, struct bytes key, struct slot_range
         partitioning_is_divided(&p) ? partitioning_place_of(&p, key) : (struct key_place){0};
 
     *ret = partitioning_slots(&p, place.shard, place.group);
-    return core_stages_commits(c) && core_majority(c, place.group) == 2;
+    return core_stages_commits(c) && core_has_path_of(c, core_majority(c, place.group));
 }
 
 bool core_spans_shards(const struct core *c)

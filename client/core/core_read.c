@@ -110,11 +110,19 @@ bool core_read_next(struct core *c, const struct core_read *read, uint64_t began
  * A read needs both its home and that replica's partner, and a late one does not tell which of them
  * is slow. The usual partner is the next voter, unless the home avoids that one. The other partner
  * is always the previous voter, so three requests for it cover all pairs.
+ *
+ * A longer path is chosen by its replicas (ATR-7), so the client cannot know who was left out. It
+ * only asks further homes, and tells them to avoid their usual next replica.
  */
 
 static uint32_t bit(uint32_t place)
 {
     return UINT32_C(1) << place;
+}
+
+static bool reads_at_pairs(const struct core *c, const struct op *o)
+{
+    return core_majority(c, o->group) <= 2;
 }
 
 static uint32_t other_partner(uint32_t able, uint32_t home)
@@ -139,7 +147,7 @@ void core_read_route(const struct core *c, struct op *o)
     const uint32_t able = core_places_able(c, o->shard, o->group);
     const uint32_t stalled = core_stalled(c) & able;
 
-    if (stalled != 0 && __builtin_popcount(able) == 3) {
+    if (stalled != 0 && reads_at_pairs(c, o) && __builtin_popcount(able) == 3) {
         o->start = (uint8_t)other_partner(able, (uint32_t)__builtin_ctz(stalled));
     }
 }
@@ -150,8 +158,9 @@ void core_read_put_flags(const struct core *c, struct op *o, uint32_t home, stru
     uint8_t flags = o->block[0];
 
     CHECK(q->value.p == o->block && q->head_len < sizeof(q->head));
-    if ((o->paired & bit(home)) != 0 || suspicion(c, o, bit(core_next_place(able, home + 1))) >
-                                            suspicion(c, o, bit(other_partner(able, home)))) {
+    if ((o->paired & bit(home)) != 0 ||
+        (reads_at_pairs(c, o) && suspicion(c, o, bit(core_next_place(able, home + 1))) >
+                                     suspicion(c, o, bit(other_partner(able, home))))) {
         flags |= READ_FLAG_OTHER_PARTNER;
         o->paired |= bit(home);
     }
@@ -165,14 +174,17 @@ bool core_read_next_home(const struct core *c, const struct op *o, uint32_t *ret
     uint32_t home = o->calls[0].place;
     unsigned least = UINT_MAX;
 
+    if (!reads_at_pairs(c, o) && o->calls_n == CORE_CALLS_MAX) {
+        return false; /* The first request may be the only one that can succeed. */
+    }
     /* The home behind the first one comes last, because its pair has probably been asked. */
     for (int i = __builtin_popcount(able); i > 0; i--) {
         home = core_next_place(able, home + 1);
         if ((o->paired & bit(home)) == 0 && core_has_room(core_session(c, home, o->shard))) {
             const bool is_repetition = i == __builtin_popcount(able) && o->calls[0].live &&
                                        (o->paired & bit(o->calls[0].place)) == 0;
-            const unsigned cost =
-                2 * suspicion(c, o, bit(home) | bit(other_partner(able, home))) + is_repetition;
+            const uint32_t partner = reads_at_pairs(c, o) ? bit(other_partner(able, home)) : 0;
+            const unsigned cost = 2 * suspicion(c, o, bit(home) | partner) + is_repetition;
 
             if (cost < least) {
                 least = cost;
@@ -193,7 +205,7 @@ void core_read_note_answer(struct core *c, const struct op *o, const struct op_c
     for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
         first_ns = o->calls[i].live ? lesser(first_ns, o->calls[i].began_ns) : first_ns;
     }
-    if (first_ns < call->began_ns && __builtin_popcount(able) == 3) {
+    if (first_ns < call->began_ns && reads_at_pairs(c, o) && __builtin_popcount(able) == 3) {
         const uint32_t place = (uint32_t)__builtin_ctz(left_out);
 
         core_speed_note(c, (struct timed){SPEED_READ, place, o->shard, o->group},
@@ -201,12 +213,13 @@ void core_read_note_answer(struct core *c, const struct op *o, const struct op_c
     }
 }
 
-/* The read has two round trips in a row, and each key adds some work at both replicas. */
+/* The read has a round trip for each replica of its path, and each key adds some work there. */
 uint64_t core_read_hedge_ns(const struct core *c, const struct op *o)
 {
     enum { BYTES_PER_DELAY = 256 };
-    const uint64_t delay_ns = c->looks.hedge.delay_ns * (2 + o->value_len / BYTES_PER_DELAY);
+    const uint64_t trips = greater(core_majority(c, o->group), 2);
+    const uint64_t delay_ns = c->looks.hedge.delay_ns * (trips + o->value_len / BYTES_PER_DELAY);
 
-    return hedge_floor_ns(2 * c->speed.near[o->group].majority_ns) +
+    return hedge_floor_ns(trips * c->speed.near[o->group].majority_ns) +
            lesser(delay_ns, 2 * HEDGE_MAX_NS);
 }

@@ -11,8 +11,9 @@
 
 enum {
     SHARDS = 2,
-    MEMBER = 0, /* the two roles of the other end */
+    MEMBER = 0, /* the roles of the other end */
     CLIENT = 1,
+    SECOND_MEMBER = 2, /* only in a group of five */
     HEAP_BYTES = 8 << 20,
     ARENA_BYTES = 4 << 20,
     MESSAGES_MAX = 64,
@@ -23,6 +24,7 @@ enum {
 struct world {
     uint64_t now_ns;
     struct reader in;
+    const struct replica_members *members;
     struct replica *shards[SHARDS];
     struct task_list inboxes[SHARDS];
     struct rpc *other; /* It has a session with each shard in each role. */
@@ -34,7 +36,7 @@ struct world {
 
 static inline uint32_t index_of(uint32_t shard, uint32_t role)
 {
-    return 1U << RPC_INDEX_SLOT_BITS | (2 * shard + role);
+    return 1U << RPC_INDEX_SLOT_BITS | (3 * shard + role);
 }
 
 /* The end of a named write that the node does not find late. */
@@ -107,9 +109,9 @@ static const struct replica_members FIRST_MEMBERS = {
 
 static inline void connect_shard(struct world *w, uint32_t shard, uint32_t role)
 {
-    const struct replica_peer peer = {.kind = role == MEMBER ? REPLICA_PEER_MEMBER
-                                                             : REPLICA_PEER_CLIENT,
-                                      .member = 1,
+    const struct replica_peer peer = {.kind = role == CLIENT ? REPLICA_PEER_CLIENT
+                                                             : REPLICA_PEER_MEMBER,
+                                      .member = role == SECOND_MEMBER ? 2 : 1,
                                       .shard = (uint8_t)shard};
     struct rpc_session_params p = {.index = index_of(shard, role),
                                    .peer_index = index_of(shard, role),
@@ -134,7 +136,7 @@ static inline void open_shard(struct world *w, uint32_t shard, struct heap *heap
                                           .shard = shard,
                                           .shards_n = SHARDS,
                                           .incarnation = 1,
-                                          .members = &FIRST_MEMBERS,
+                                          .members = w->members,
                                           .datagram_bytes = DATAGRAM_DEFAULT,
                                           .value_max = 4096,
                                           .sessions_max = 16,
@@ -147,16 +149,20 @@ static inline void open_shard(struct world *w, uint32_t shard, struct heap *heap
     CHECK(replica_init(&config, &w->shards[shard]) == OK);
     connect_shard(w, shard, MEMBER);
     connect_shard(w, shard, CLIENT);
+    if (w->members->members_n == 5) {
+        connect_shard(w, shard, SECOND_MEMBER);
+    }
 }
 
-static inline void open_world(struct world *w, struct bytes input)
+static inline void open_world(struct world *w, struct bytes input,
+                              const struct replica_members *members)
 {
     static _Alignas(4096) uint8_t regions[SHARDS + 1][HEAP_BYTES];
     static struct aead *aead;
     struct rpc_config other = {
         .sessions_max = 16, .datagram_bytes = DATAGRAM_DEFAULT, .message_max = MESSAGE_MAX};
 
-    *w = (struct world){.now_ns = 1, .in.rest = input};
+    *w = (struct world){.now_ns = 1, .in.rest = input, .members = members};
     other.aead = aead = aead != NULL ? aead : aead_open_impl(aead_best());
     for (uint32_t i = 0; i <= SHARDS; i++) {
         CHECK(heap_init(regions[i], HEAP_BYTES, &w->heaps[i]) == OK);

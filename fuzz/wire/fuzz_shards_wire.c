@@ -3,6 +3,9 @@
  * A node of two shards gets commits, reads and scans that span them, from a client and from a
  * member who both may say anything. Each message is built correctly and then damaged, so that it
  * gets far. Nothing may crash, and all memory must come back.
+ *
+ * After a first byte FIVE the group has five members, so that the node is the middle of the
+ * member's paths, and a second member answers it.
  */
 #include "fuzz/fakes/two_shards.h"
 #include "trusted/wire/batch_wire.h"
@@ -10,6 +13,11 @@
 #include "trusted/wire/peer_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+enum { FIVE = 0xfe };
+
+static const struct replica_members FIVE_MEMBERS = {
+    .epoch = 1, .level = LEVEL_NEWEST, .members_n = 5, .groups_n = 1, .groups = {{.voters = 31}}};
 
 /* ---- building messages ---- */
 
@@ -68,6 +76,11 @@ static void put_question(struct world *w, enum peer_ask_kind kind, struct writer
         m.key = (struct bytes){stamps, sizeof(stamps)};
         m.decides = kind == PEER_SPREAD_SHARDS && get_u8(&w->in) % 2 == 0;
     }
+    if (kind == PEER_STAGE_SHARDS && w->members == &FIVE_MEMBERS && get_u8(&w->in) % 2 == 0) {
+        m.kind = PEER_STAGE_ON;
+        m.home = 2;
+        m.path = 1 << 2 | 1 << 1;
+    }
     put_u8(to, 0); /* the group */
     to->len += peer_ask_encode_head(&m, to->to.p + to->len);
     put_bytes(to, m.key);
@@ -119,9 +132,7 @@ static void put_read(struct world *w, uint32_t role, struct writer *to)
     }
     if (role == MEMBER) {
         put_u8(to, LOOK_RELAY_MARK);
-        put_u64(&body, 1); /* the epoch */
-        put_u32(&body, 0);
-        put_u16(&body, n);
+        read_check_put_head(&body, 1, 0, n, w->members == &FIVE_MEMBERS ? get_u8(&w->in) % 32 : 0);
         for (uint16_t i = 0; i < n; i++) {
             put_u8(&body, get_u8(&w->in) % LOOK_ASK);
             put_tag(&body, draw_tag(w));
@@ -234,7 +245,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct world w;
 
-    open_world(&w, (struct bytes){data, size});
+    if (size > 0 && data[0] == FIVE) {
+        open_world(&w, (struct bytes){data + 1, size - 1}, &FIVE_MEMBERS);
+    } else {
+        open_world(&w, (struct bytes){data, size}, &FIRST_MEMBERS);
+    }
     while (w.in.rest.n > 0 && !w.in.failed) {
         step(&w);
     }

@@ -31,6 +31,7 @@ static uint32_t level_of(const struct run *r, enum peer_ask_kind kind)
         return LEVEL_0_4;
     case PEER_STAGE_SHARDS:
     case PEER_SPREAD_SHARDS:
+    case PEER_STAGE_ON:
         return LEVEL_0_8;
     case PEER_STAGE:
     case PEER_SPREAD:

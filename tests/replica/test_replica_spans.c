@@ -42,7 +42,7 @@ static void run_all_tasks(void)
 
 static void open_planted(uint64_t bug)
 {
-    open_world(&w, (struct bytes){0});
+    open_world(&w, (struct bytes){0}, &FIRST_MEMBERS);
     replica_plant(w.shards[LEAD], bug);
     replica_plant(w.shards[BRANCH], bug);
 }

@@ -5,6 +5,7 @@
 #include "trusted/wire/commit_wire.h"
 #include "trusted/wire/disk_wire.h"
 #include "trusted/wire/peer_wire.h"
+#include "trusted/wire/read_wire.h"
 
 #define TAG "\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\0\0\0"
 #define GC "\x04\0\0\0"
@@ -165,6 +166,89 @@ static void test_golden_questions_and_records(void **state)
     assert_int_equal(DISK_COMMIT, 11);
 }
 
+/* STG-50, STG-54 */
+static void test_golden_questions_of_a_path(void **state)
+{
+    const struct bytes with_stamps = LITERAL("\x21" GC TAG "\x04\x12\x04\0" GC NAME BLIND);
+    const struct bytes release = LITERAL("\x1c" GC "\x30" TAG NAME BLIND);
+    struct peer_ask m;
+
+    (void)state;
+    check_question(LITERAL("\x21" GC TAG "\x04\x12\0\0" NAME BLIND), PEER_STAGE_ON, false);
+    assert_int_equal(peer_ask_decode(with_stamps, &m), OK);
+    assert_true(m.home == 4 && m.path == 0x12 && !m.is_spread);
+    assert_bytes(m.key, LITERAL(GC));
+    assert_bytes(m.value, LITERAL(NAME BLIND));
+    for (size_t n = 0; n <= with_stamps.n - LITERAL(NAME BLIND).n; n++) {
+        assert_int_equal(peer_ask_decode((struct bytes){with_stamps.p, n}, &m), ERR_MALFORMED);
+    }
+    check_question(release, PEER_SPREAD, true);
+    assert_int_equal(peer_ask_decode(release, &m), OK);
+    assert_true(m.is_spread);
+}
+
+static void test_a_path_has_its_home_and_a_further_member(void **state)
+{
+    const struct bytes bad[] = {LITERAL("\x21" GC TAG "\x04\x10\0\0" NAME BLIND),
+                                LITERAL("\x21" GC TAG "\x04\x03\0\0" NAME BLIND),
+                                LITERAL("\x21" GC TAG "\x07\x81\0\0" NAME BLIND),
+                                LITERAL("\x21" GC TAG "\x01\x82\0\0" NAME BLIND),
+                                LITERAL("\x21" GC TAG "\xff\x03\0\0" NAME BLIND)};
+    struct peer_ask m;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+        assert_int_equal(peer_ask_decode(bad[i], &m), ERR_MALFORMED);
+    }
+}
+
+/* STG-52 */
+static void test_golden_answer_of_the_middle(void **state)
+{
+    const struct bytes golden = LITERAL("\x11\x06" TAG);
+    struct peer_answer m;
+    uint8_t again[32];
+    size_t len;
+
+    (void)state;
+    assert_int_equal(peer_answer_decode(golden, &m), OK);
+    assert_true(m.kind == PEER_STAGED && m.path == 6 && tag_compare(m.tag, tag) == 0);
+    assert_int_equal(peer_answer_encode(&m, (struct mbytes){again, sizeof(again)}, &len), OK);
+    assert_bytes((struct bytes){again, len}, golden);
+    for (size_t n = 0; n < golden.n; n++) {
+        assert_int_equal(peer_answer_decode((struct bytes){golden.p, n}, &m), ERR_MALFORMED);
+    }
+    assert_int_equal(peer_answer_decode(LITERAL("\x11\0" TAG), &m), ERR_MALFORMED);
+    assert_int_equal(peer_answer_decode(LITERAL("\x11\x86" TAG), &m), ERR_MALFORMED);
+}
+
+#define READ_OF_K "\x01\x01\0\x01\0k"
+#define EPOCHS "\x09\0\0\0\0\0\0\0" GC
+
+/* ATR-7 */
+static void test_golden_check_of_a_path(void **state)
+{
+    const struct bytes golden = LITERAL(READ_OF_K EPOCHS "\x01\x80\x05\x01" TAG);
+    uint8_t head[READ_CHECK_HEAD_LEN + 1];
+    struct writer w = {.to = {head, sizeof(head)}};
+    struct read_request m;
+
+    (void)state;
+    assert_int_equal(read_request_decode(golden, true, &m), OK);
+    assert_true(m.epoch == 9 && m.gc == 4 && m.versions_n == 1 && m.path == 5);
+    assert_int_equal(m.check_len, golden.n - LITERAL(READ_OF_K).n);
+    assert_bytes(m.versions, LITERAL("\x01" TAG));
+    read_check_put_head(&w, 9, 4, 1, 5);
+    assert_bytes((struct bytes){head, w.len}, LITERAL(EPOCHS "\x01\x80\x05"));
+    for (size_t n = 0; n < golden.n; n++) {
+        assert_int_equal(read_request_decode((struct bytes){golden.p, n}, true, &m), ERR_MALFORMED);
+    }
+    assert_int_equal(read_request_decode(LITERAL(READ_OF_K EPOCHS "\x01\x80\0\x01" TAG), true, &m),
+                     ERR_MALFORMED);
+    assert_int_equal(read_request_decode(LITERAL(READ_OF_K EPOCHS "\x01\0\x01" TAG), true, &m), OK);
+    assert_int_equal(m.path, 0);
+}
+
 static void test_a_request_has_only_the_key_of_commits(void **state)
 {
     const struct client_request good = {.op = CLIENT_RMW,
@@ -194,6 +278,10 @@ int main(void)
         cmocka_unit_test(test_golden_name),
         cmocka_unit_test(test_the_tag_of_a_result),
         cmocka_unit_test(test_golden_questions_and_records),
+        cmocka_unit_test(test_golden_questions_of_a_path),
+        cmocka_unit_test(test_a_path_has_its_home_and_a_further_member),
+        cmocka_unit_test(test_golden_answer_of_the_middle),
+        cmocka_unit_test(test_golden_check_of_a_path),
         cmocka_unit_test(test_a_request_has_only_the_key_of_commits),
     };
 

@@ -131,7 +131,7 @@ struct abd_in {
     uint64_t user;       /* REQUEST: comes back in the reply */
     const struct client_request *request; /* REQUEST */
     const struct peer_ask *ask;           /* ASK */
-    const struct abd_question_id *asker;  /* ASK; needed only if the group spans shards */
+    const struct abd_question_id *asker;  /* ASK; needed only for staged commits */
     const struct node_listing *listing;   /* REQUEST, ASK: for a scan across shards (SCAN-13) */
     const struct peer_answer *answer;     /* ANSWER */
     const struct abd_members *members;    /* RECONFIGURE */
@@ -181,19 +181,35 @@ struct abd_lazy {
     uint8_t bytes[PEER_ASK_HEAD_MAX + ABD_LAZY_MAX];
 };
 
+/* STG-50: the answer to a STAGE that this replica has passed on in an earlier step. It rests on the
+ * records of the commit `name`. */
+struct abd_late_answer {
+    struct abd_question_id asker;
+    struct write_name name;
+    struct peer_answer answer;
+};
+
 struct abd_out {
     uint32_t calls_n, cancels_n;
-    bool have_reply, have_answer, have_lazy;
+    bool have_reply, have_answer, have_lazy, have_late_answer;
     bool again;   /* more is due now: step with ABD_IN_TIMER and the same time */
     bool starved; /* memory for the work itself was wanting; less work at once may do */
     struct abd_call calls[ABD_CALLS_MAX];
     struct abd_cancel cancels[ABD_CANCELS_MAX]; /* take these before the calls */
     struct abd_reply reply;
-    /* To ASK; its value is valid until the next step. Without have_answer, abd_span_continue gives
-     * the answer later. */
+    /* To ASK; its value is valid until the next step. Without have_answer, the answer comes later,
+     * from abd_span_continue or as a late answer. */
     struct peer_answer answer;
     struct abd_lazy lazy;
+    struct abd_late_answer late;
 };
+
+static inline void abd_out_clear(struct abd_out *out)
+{
+    out->calls_n = out->cancels_n = 0;
+    out->have_reply = out->have_answer = out->have_lazy = out->have_late_answer = false;
+    out->again = out->starved = false;
+}
 
 struct abd_counters {
 #define ABD_COUNTER(name, ...) uint64_t name;
@@ -270,10 +286,22 @@ void abd_log_timer(struct abd *a, struct bytes key);
 struct look_item abd_show_version(struct abd *a, struct bytes key, uint64_t *ret_ttl_ms);
 /* ABD-24: the peer to ask first. Returns false if none is up. */
 bool abd_partner(struct abd *a, uint8_t *ret_place);
-/* ATR-4: the same, but not the next voter in the ring if another one is up. */
-bool abd_other_partner(struct abd *a, uint8_t *ret_place);
 /* How many of the voters make a majority. */
 uint8_t abd_majority(const struct abd *a);
+/* STG-1, ATR-4: whether commits and reads can travel along a path of a majority. Below, a path is
+ * the set of the places that it has passed before this replica. */
+bool abd_has_paths(const struct abd *a);
+/* Whether such paths have more than two replicas (STG-50). */
+bool abd_has_long_paths(const struct abd *a);
+/* Whether this replica can be the next one of a path that `sender` has passed on. */
+bool abd_path_is_valid(const struct abd *a, uint8_t path, uint8_t sender);
+/* How many replicas the path still needs after this one. */
+uint8_t abd_hops_left(const struct abd *a, uint8_t path);
+/* STG-51: the replica to ask next. With `wants_other` it is not the usual one, if there is a choice
+ * (ATR-5). Returns false if too few are up. */
+bool abd_next_hop(struct abd *a, uint8_t path, bool wants_other, uint8_t *ret_place);
+/* The round trip to the nearest majority, or 0 if it is unknown. */
+uint64_t abd_majority_ns(const struct abd *a);
 /* For the next life in this group, when this one ends. */
 struct abd_past abd_past(const struct abd *a);
 

@@ -2,6 +2,7 @@
 abd_sources = files(
     'core/abd_core.c',
     'core/abd_pace.c',
+    'core/abd_path.c',
     'core/abd_pool.c',
     'core/abd_round.c',
     'gc/abd_dropped.c',

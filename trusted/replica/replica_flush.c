@@ -251,7 +251,7 @@ void replica_hold_for_question(struct replica *r, const struct peer_ask *ask)
 {
     if (concerns_one_key(ask)) {
         hold_for_key_and_collection(r, key_hash(ask->key));
-    } else if (ask->kind == PEER_STAGE || ask->kind == PEER_STAGE_SHARDS) {
+    } else if (peer_ask_is_stage(ask->kind)) {
         struct reader body = {.rest = ask->value};
         const struct write_name name = commit_name_get(&body);
 
@@ -266,7 +266,7 @@ void replica_hold_for_question(struct replica *r, const struct peer_ask *ask)
 void replica_hold_for_answer(struct replica *r, const struct peer_ask *ask,
                              const struct peer_answer *answer)
 {
-    if (concerns_one_key(ask) || (ask->kind == PEER_STAGE && answer->kind == PEER_TAG)) {
+    if (concerns_one_key(ask) || (peer_ask_is_stage(ask->kind) && answer->kind == PEER_TAG)) {
         replica_hold_for_question(r, ask);
     }
 }

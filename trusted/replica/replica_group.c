@@ -77,6 +77,17 @@ static void ask(struct replica_group *g, const struct abd_call *c)
 
 /* ---- steps ---- */
 
+static NOINLINE void answer_late(struct replica *r, const struct abd_late_answer *late)
+{
+    const struct replica_asker to = {.request = replica_request_of(&late->asker)};
+
+    if (r->disk != NULL && late->answer.kind != PEER_REFUSED) {
+        replica_hold_for_commit(r, &late->name, (struct bytes){0});
+    }
+    replica_answer(r, &to, &late->answer);
+    replica_hold_for_all(r);
+}
+
 /* Cancels before calls: both may name the same place of an operation. Who waits for an answer comes
  * before those who only have to know, too. */
 static inline void carry_out(struct replica_group *g, const struct abd_out *out)
@@ -86,6 +97,9 @@ static inline void carry_out(struct replica_group *g, const struct abd_out *out)
     }
     if (out->have_reply) {
         replica_respond_pending(g->replica, out);
+    }
+    if (out->have_late_answer) {
+        answer_late(g->replica, &out->late);
     }
     for (uint32_t i = 0; i < out->calls_n; i++) {
         ask(g, &out->calls[i]);

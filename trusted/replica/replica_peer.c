@@ -92,7 +92,7 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
         in.asker = &asker;
     }
     abd_step(g->abd, &in, &r->out);
-    if (!out->have_answer) { /* It follows when the branches of a commit are done. */
+    if (!out->have_answer) { /* It waits for the branches of a commit, or for its path. */
         CHECK(in.asker != NULL && to->bundle == NULL);
     } else if (to->bundle == NULL && r->disk != NULL) {
         replica_hold_for_answer(r, m, &out->answer);
@@ -102,8 +102,8 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
         replica_answer(r, to, &out->answer);
     }
     /* Nearly always the answer is all. */
-    if ((out->calls_n | out->cancels_n) != 0 || out->have_reply || out->have_lazy || out->again ||
-        r->hosted_n > 1) {
+    if ((out->calls_n | out->cancels_n) != 0 || out->have_reply || out->have_lazy ||
+        out->have_late_answer || out->again || r->hosted_n > 1) {
         replica_carry_out(g);
     }
 }

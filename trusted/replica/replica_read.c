@@ -7,6 +7,9 @@
  *   2. The partner checks that it stores the same versions. That is the instant of the read.
  *   3. This replica checks that its own versions have not changed, and answers with the values.
  *
+ * Where a majority is more than two, the replicas in the middle of the path compare the versions
+ * before they pass them on, and again before they pass the answer back (ATR-7).
+ *
  * Each phase stops at the first key that does not pass, so the answer covers a prefix of the keys.
  * The read changes nothing, and makes nobody wait.
  */
@@ -126,22 +129,21 @@ static void list_versions(struct replica_group *g, const struct rpc_event *e,
                           const struct read_request *request)
 {
     struct replica *r = g->replica;
-    const size_t room = READ_CHECK_HEAD_LEN + (size_t)request->n * LOOK_ITEM_LEN;
     struct pass pass = begin_pass(g, e, request, false);
     struct replica_errand *errand = NULL;
-    struct writer head, versions;
+    struct writer versions;
     uint16_t n = 0;
 
-    if (r->members.level >= LEVEL_0_7 && abd_majority(g->abd) == 2 &&
+    if (r->members.level >= LEVEL_0_7 && replica_read_has_path(g, e, request) &&
         request->keys.n <= read_key_bytes_max(r->value_max)) {
-        errand = replica_relay_new(g, e, room, request->wants_other_partner);
+        errand = replica_relay_check(g, e, request, request->n, 0);
     }
     if (errand == NULL) {
         replica_respond(r, e->request, &(struct client_response){.status = ERR_UNAVAILABLE});
         return;
     }
-    head = (struct writer){.to = {errand->body + errand->len, READ_CHECK_HEAD_LEN}};
-    versions = (struct writer){.to = {head.to.p + head.to.n, room - head.to.n}};
+    versions =
+        (struct writer){.to = {errand->body + errand->len, (size_t)request->n * LOOK_ITEM_LEN}};
     for (; n < request->n; n++) {
         const struct look_item item = read_next_version(&pass);
 
@@ -151,11 +153,10 @@ static void list_versions(struct replica_group *g, const struct rpc_event *e,
         put_u8(&versions, (uint8_t)item.state);
         put_tag(&versions, item.tag);
     }
-    put_u64(&head, r->members.epoch);
-    put_u32(&head, abd_gc_epoch(g->abd));
-    put_u16(&head, n);
-    CHECK(!head.failed && !versions.failed);
-    errand->len += (uint32_t)(head.len + versions.len);
+    CHECK(!versions.failed);
+    /* Without a path, the number of versions lies just before them. */
+    put_u16(&(struct writer){.to = {versions.to.p - READ_COUNT_LEN, READ_COUNT_LEN}}, n);
+    errand->len += (uint32_t)versions.len;
     replica_hold_for_nothing(r);
     if (n == 0) { /* The partner could confirm nothing, so the client need not wait for it. */
         replica_errand_fail(r, errand);
@@ -167,30 +168,121 @@ static void list_versions(struct replica_group *g, const struct rpc_event *e,
 
 /* ---- phase 2 ---- */
 
+/* EXP-10: the time left is the longer one of two timers that agree. */
+static bool put_time_left(struct replica_group *g, struct bytes key, struct reader *partner,
+                          struct writer *w)
+{
+    const uint64_t own_ms = abd_show_time_left(g->abd, key), other_ms = get_u64(partner);
+
+    if (own_ms > TTL_MS_MAX || other_ms > TTL_MS_MAX ||
+        !time_left_agrees(own_ms, other_ms, replica_read_trip_ns(g, g->replica->relayed_by))) {
+        return false;
+    }
+    put_u64(w, greater(own_ms, other_ms));
+    return true;
+}
+
+/* How many keys the partner has confirmed. `partner` is left at their times to live. */
+static uint32_t count_confirmed(const struct replica_group *g, const struct read_request *request,
+                                struct reader *partner)
+{
+    uint32_t n;
+
+    (void)get_bytes(partner, CLIENT_RESPONSE_HEAD_LEN);
+    n = get_u16(partner);
+    if (partner->failed || n > request->versions_n || !has_same_epochs(g, request) ||
+        partner->rest.n != (request->times ? (size_t)n * LOOK_TIME_LEN : 0)) {
+        return 0;
+    }
+    return n;
+}
+
+/* How many of the first `most` listed versions this replica stores. */
+static uint32_t count_stored(struct replica_group *g, const struct rpc_event *e,
+                             const struct read_request *request, uint32_t most)
+{
+    struct pass pass = begin_pass(g, e, request, false);
+    uint32_t n = 0;
+
+    for (; n < most; n++) {
+        const struct look_item item = read_next_version(&pass);
+
+        if (!is_listed(request, n, &item) &&
+            !planted(g->replica->plants, REPLICA_PLANT_READ_UNCHECKED)) {
+            break;
+        }
+    }
+    return n;
+}
+
+/* Confirms the first `most` keys. `partner` has the times of the rest of the path, or is NULL at
+ * its end. */
+static void confirm(struct replica_group *g, const struct rpc_event *e,
+                    const struct client_request *m, const struct read_request *request,
+                    uint32_t most, struct reader *partner)
+{
+    struct replica *r = g->replica;
+    struct writer w = {.to = {r->look, sizeof(r->look)}, .len = READ_COUNT_LEN};
+    struct reader keys = {.rest = request->keys};
+    uint32_t n = request->times ? 0 : most;
+
+    _Static_assert(READ_COUNT_LEN + READ_KEYS_MAX * LOOK_TIME_LEN <= sizeof(r->look), "fits");
+    for (; n < most; n++) {
+        const struct bytes key = read_key_next(&keys);
+
+        if (partner == NULL) {
+            put_u64(&w, abd_show_time_left(g->abd, key));
+        } else if (!put_time_left(g, key, partner, &w)) {
+            break;
+        }
+    }
+    put_u16(&(struct writer){.to = w.to}, (uint16_t)n);
+    CHECK(!w.failed);
+    respond(g, e, m, request, (struct bytes){w.to.p, w.len});
+}
+
+/* ATR-7: the middle passes on the first n versions, which it stores too. */
+static void ask_next(struct replica_group *g, const struct rpc_event *e,
+                     const struct read_request *request, uint32_t n)
+{
+    struct replica *r = g->replica;
+    struct replica_errand *errand = replica_relay_check(g, e, request, n, 0);
+
+    replica_hold_for_nothing(r);
+    if (errand == NULL) {
+        replica_respond(r, e->request, &(struct client_response){.status = ERR_UNAVAILABLE});
+    } else {
+        memcpy(errand->body + errand->len, request->versions.p, (size_t)n * LOOK_ITEM_LEN);
+        errand->len += n * LOOK_ITEM_LEN;
+        replica_errand_send(r, errand);
+    }
+    replica_hold_for_all(r);
+}
+
 static void check_versions(struct replica_group *g, const struct rpc_event *e,
                            const struct client_request *m, const struct read_request *request)
 {
-    struct replica *r = g->replica;
-    struct pass pass = begin_pass(g, e, request, false);
-    struct writer w = {.to = {r->look, sizeof(r->look)}};
-    uint16_t n = 0;
+    const bool can_compare = has_same_epochs(g, request) && replica_read_has_path(g, e, request);
+    const uint32_t n = can_compare ? count_stored(g, e, request, request->versions_n) : 0;
 
-    _Static_assert(READ_COUNT_LEN + READ_KEYS_MAX * LOOK_TIME_LEN <= sizeof(r->look), "fits");
-    while (n < request->versions_n && has_same_epochs(g, request)) {
-        const struct look_item item = read_next_version(&pass);
+    if (n != 0 && replica_read_goes_on(g, e, request)) {
+        ask_next(g, e, request, n);
+    } else {
+        confirm(g, e, m, request, n, NULL);
+    }
+}
 
-        if (!is_listed(request, n, &item) && !planted(r->plants, REPLICA_PLANT_READ_UNCHECKED)) {
-            break;
-        }
-        n++;
+/* ATR-7: the rest of the path has answered, and the middle compares the versions again. */
+static void check_again(struct replica_group *g, const struct rpc_event *e,
+                        const struct client_request *m, const struct read_request *request)
+{
+    struct reader partner = {.rest = g->replica->relayed};
+    uint32_t n = count_confirmed(g, request, &partner);
+
+    if (!planted(g->replica->plants, REPLICA_PLANT_READ_MIDDLE_ONCE)) {
+        n = count_stored(g, e, request, n);
     }
-    put_u16(&w, n);
-    pass = begin_pass(g, e, request, false);
-    for (uint32_t i = 0; i < n && request->times; i++) {
-        put_u64(&w, abd_show_time_left(g->abd, read_key_next(&pass.keys)));
-    }
-    CHECK(!w.failed);
-    respond(g, e, m, request, (struct bytes){w.to.p, w.len});
+    confirm(g, e, m, request, n, &partner);
 }
 
 /* ---- phase 3 ---- */
@@ -252,22 +344,6 @@ static struct look_item read_next_value(struct pass *p, const struct read_reques
     return read_next(p, known, room_for_value(all), ret_len);
 }
 
-/* EXP-10: the time left is the longer one of two timers that agree. */
-static bool put_time_left(const struct pass *p, struct reader *partner, struct writer *w)
-{
-    const struct replica *r = p->group->replica;
-    const uint64_t own_ms = abd_show_time_left(p->group->abd, p->key), other_ms = get_u64(partner);
-    const uint64_t trip_ns =
-        rpc_base_rtt_ns(r->rpc, p->group->peers->member_session[r->relayed_by]);
-
-    if (own_ms > TTL_MS_MAX || other_ms > TTL_MS_MAX ||
-        !time_left_agrees(own_ms, other_ms, trip_ns)) {
-        return false;
-    }
-    put_u64(w, greater(own_ms, other_ms));
-    return true;
-}
-
 /* PCH-4: the version of key i that the client has cached, or zero. */
 static struct tag known_version(const struct read_request *request, uint32_t i)
 {
@@ -296,7 +372,7 @@ static bool put_result(struct pass *p, const struct read_request *request, uint3
     } else {
         w.len += look_item_encode_head(&item, true, len, w.to.p + w.len) + len;
     }
-    if (request->times && !put_time_left(p, partner, &w)) {
+    if (request->times && !put_time_left(p->group, p->key, partner, &w)) {
         return false;
     }
     CHECK(!w.failed && w.len <= w.to.n);
@@ -306,21 +382,6 @@ static bool put_result(struct pass *p, const struct read_request *request, uint3
         hot_keys_count(&all->replica->hot, p->key);
     }
     return true;
-}
-
-/* How many keys the partner has confirmed. `partner` is left at their times to live. */
-static uint32_t count_confirmed(const struct replica_group *g, const struct read_request *request,
-                                struct reader *partner)
-{
-    uint32_t n;
-
-    (void)get_bytes(partner, CLIENT_RESPONSE_HEAD_LEN);
-    n = get_u16(partner);
-    if (partner->failed || n > request->versions_n || !has_same_epochs(g, request) ||
-        partner->rest.n != (request->times ? (size_t)n * LOOK_TIME_LEN : 0)) {
-        return 0;
-    }
-    return n;
 }
 
 static void answer_client(struct replica_group *g, const struct rpc_event *e,
@@ -375,9 +436,11 @@ void replica_on_read(struct replica_group *g, const struct rpc_event *e,
     if (!planted(r->plants, REPLICA_PLANT_READ_PASSES_HOLDS)) {
         replica_waiters_reset(r);
     }
-    if (replica_is_member(e->user)) {
+    if (!replica_is_member(e->user)) {
+        answer_client(g, e, m, &request);
+    } else if (r->relayed.n == 0) {
         check_versions(g, e, m, &request);
     } else {
-        answer_client(g, e, m, &request);
+        check_again(g, e, m, &request);
     }
 }

@@ -180,9 +180,9 @@ static void ask_partner(struct replica_group *g, struct span_read *read)
 {
     struct replica *r = g->replica;
     const size_t stamps_len = (size_t)r->shards_n * READ_STAMP_LEN;
-    const size_t room = READ_CHECK_HEAD_LEN + (size_t)read->n * LOOK_ITEM_LEN + stamps_len;
+    const size_t room = (size_t)read->n * LOOK_ITEM_LEN + stamps_len;
     struct replica_errand *errand =
-        replica_relay_new(g, &read->event, room, read->request.wants_other_partner);
+        replica_relay_check(g, &read->event, &read->request, read->n, stamps_len);
     struct writer w;
 
     if (errand == NULL) {
@@ -190,9 +190,6 @@ static void ask_partner(struct replica_group *g, struct span_read *read)
         return;
     }
     w = (struct writer){.to = {errand->body + errand->len, room}};
-    put_u64(&w, read->epoch);
-    put_u32(&w, 0);
-    put_u16(&w, (uint16_t)read->n);
     for (uint32_t i = 0; i < read->n; i++) {
         put_u8(&w, (uint8_t)state_of(read, i)->item.state);
         put_tag(&w, state_of(read, i)->item.tag);
@@ -206,7 +203,7 @@ static void ask_partner(struct replica_group *g, struct span_read *read)
     CHECK(!w.failed && w.len + stamps_len == room);
     errand->len += (uint32_t)room;
     errand->read = read;
-    read->partner = errand->member;
+    read->trip_ns = replica_read_trip_ns(g, errand->member);
     replica_hold_for_nothing(r);
     replica_errand_send(r, errand);
     replica_hold_for_all(r);
@@ -214,10 +211,28 @@ static void ask_partner(struct replica_group *g, struct span_read *read)
 
 /* ---- phase 2 ---- */
 
+/* EXP-10: the time left is the longer one of two timers that agree. */
+static void agree_on_times(struct span_read *read)
+{
+    for (uint32_t i = 0; i < read->n; i++) {
+        struct read_key *k = state_of(read, i);
+        const uint64_t other_ms = read->partner_left_ms[i];
+
+        if (k->left_ms > TTL_MS_MAX || other_ms > TTL_MS_MAX ||
+            !time_left_agrees(k->left_ms, other_ms, read->trip_ns)) {
+            read->n = i;
+        }
+        k->left_ms = greater(k->left_ms, other_ms);
+    }
+}
+
 static void confirm(struct replica *r, struct span_read *read)
 {
     struct writer w = {.to = {r->look, sizeof(r->look)}};
 
+    if (read->is_checked && read->request.times) {
+        agree_on_times(read);
+    }
     put_u16(&w, (uint16_t)read->n);
     for (uint32_t i = 0; i < read->n && read->request.times; i++) {
         put_u64(&w, state_of(read, i)->left_ms);
@@ -293,7 +308,6 @@ static void read_values(struct replica *r, struct span_read *read)
         k->item.value.p = at + LOOK_VALUE_ITEM_LEN;
         at += LOOK_VALUE_ITEM_LEN + k->room + (read->request.times ? LOOK_TIME_LEN : 0U);
     }
-    read->wait_ms = 0;
     post(r, read, PHASE_ANSWER);
 }
 
@@ -318,24 +332,15 @@ void replica_span_read_checked(struct replica *r, const struct replica_errand *e
         read->partner_left_ms[i] = get_u64(&partner);
     }
     read->n = n;
-    read_values(r, read);
-}
-
-/* EXP-10: the time left is the longer one of two timers that agree. */
-static void agree_on_times(const struct replica *r, struct span_read *read)
-{
-    const uint64_t trip_ns =
-        rpc_base_rtt_ns(r->rpc, r->shards.peers[0].member_session[read->partner]);
-
-    for (uint32_t i = 0; i < read->n; i++) {
-        struct read_key *k = state_of(read, i);
-        const uint64_t other_ms = read->partner_left_ms[i];
-
-        if (k->left_ms > TTL_MS_MAX || other_ms > TTL_MS_MAX ||
-            !time_left_agrees(k->left_ms, other_ms, trip_ns)) {
-            read->n = i;
-        }
-        k->left_ms = greater(k->left_ms, other_ms);
+    read->goes_on = false;
+    read->is_checked = true;
+    read->wait_ms = 0;
+    if (!replica_is_member(read->event.user)) {
+        read_values(r, read);
+    } else if (n == 0 || planted(r->plants, REPLICA_PLANT_READ_MIDDLE_ONCE)) {
+        confirm(r, read);
+    } else {
+        post(r, read, PHASE_COMPARE); /* ATR-7 */
     }
 }
 
@@ -353,7 +358,7 @@ static void answer_client(struct replica *r, struct span_read *read)
         apply_rights(r, read);
     }
     if (read->request.times) {
-        agree_on_times(r, read);
+        agree_on_times(read);
     }
     for (uint32_t i = 0; i < read->n; i++) {
         const struct read_key *k = state_of(read, i);
@@ -389,10 +394,10 @@ void replica_span_read_continue(struct replica *r, struct shard_job *job)
     for (const struct read_branch *b = read->branches; b < read->branches + read->branches_n; b++) {
         read->n = (uint32_t)lesser(read->n, b->stop);
     }
-    if (read->phase == PHASE_COMPARE) {
-        confirm(r, read);
-    } else if (read->phase == PHASE_ANSWER) {
+    if (read->phase == PHASE_ANSWER) {
         answer_client(r, read);
+    } else if (read->phase == PHASE_COMPARE && (read->n == 0 || !read->goes_on)) {
+        confirm(r, read);
     } else if (read->n == 0 || g == NULL || read->epoch != r->members.epoch) {
         decline(r, read);
     } else {
@@ -408,7 +413,7 @@ static RESULT check_request(const struct replica_group *g, const struct rpc_even
     if (replica_is_member(e->user) && request->stamps.n != (size_t)r->shards_n * READ_STAMP_LEN) {
         return ERR_MALFORMED;
     }
-    if (!replica_spans_shards(g) || abd_majority(g->abd) != 2 ||
+    if (!replica_spans_shards(g) || !replica_read_has_path(g, e, request) ||
         request->keys.n + (size_t)SHARDS_MAX * READ_STAMP_LEN > read_key_bytes_max(r->value_max)) {
         return ERR_UNAVAILABLE;
     }
@@ -436,6 +441,7 @@ void replica_span_read_begin(struct replica_group *g, const struct rpc_event *e,
     make_branches(read, &d, r->shards_n);
     place_keys(read, &d);
     read->needs_flush = m->needs_flush;
+    read->goes_on = is_check && replica_read_goes_on(g, e, request);
     read->wait_ms = is_check ? WAIT_MS_MAX : (uint32_t)lesser(m->timeout_ms / 2, WAIT_MS_MAX);
     read->n = is_check ? request->versions_n : request->n;
     read->epoch = is_check ? request->epoch : read->epoch;

@@ -36,7 +36,9 @@ struct span_read {
     uint32_t wait_ms;
     enum read_phase phase;
     bool needs_flush;
-    uint8_t partner;
+    bool goes_on;     /* In the middle of its path, it has yet to ask the next replica. */
+    bool is_checked;  /* The rest of the path has answered (ATR-7). */
+    uint64_t trip_ns; /* within which the rest of the path reads its timers */
     uint8_t branches_n;
     struct mbytes answer; /* in phase 3 */
     /* These two are sorted by shard, and `places` leads there from the order of the request. */

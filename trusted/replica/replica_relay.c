@@ -9,25 +9,18 @@
 /* A longer round trip to the partner costs a get more than shared datagrams save. */
 static const uint64_t NEAR_NS = 300000;
 
-static bool can_relay(struct replica_group *g, bool wants_other_partner, uint8_t *ret_member)
+static bool can_relay(const struct replica *r)
 {
-    uint8_t place;
-
-    if (g->replica->members.level < LEVEL_0_2 || !replica_errands_have_room(g->replica) ||
-        !(wants_other_partner ? abd_other_partner(g->abd, &place) : abd_partner(g->abd, &place))) {
-        return false;
-    }
-    *ret_member = g->member_at[place];
-    return true;
+    return r->members.level >= LEVEL_0_2 && replica_errands_have_room(r);
 }
 
 uint32_t replica_relay_crowd(struct replica_group *g)
 {
     const struct replica *r = g->replica;
-    uint8_t member;
+    uint8_t place;
 
-    return can_relay(g, false, &member) &&
-                   rpc_base_rtt_ns(r->rpc, g->peers->member_session[member]) < NEAR_NS
+    return can_relay(r) && abd_partner(g->abd, &place) &&
+                   rpc_base_rtt_ns(r->rpc, g->peers->member_session[g->member_at[place]]) < NEAR_NS
                ? r->crowd.mean
                : 0;
 }
@@ -48,22 +41,23 @@ static void decline(struct replica *r, struct rpc_request request)
     replica_respond(r, request, &(struct client_response){.status = ERR_UNAVAILABLE});
 }
 
-struct replica_errand *replica_relay_new(struct replica_group *g, const struct rpc_event *e,
-                                         size_t further_bytes, bool wants_other_partner)
+/* An errand that carries `body` to this place, with room to append to it, or NULL. */
+static struct replica_errand *new_errand(struct replica_group *g, const struct rpc_event *e,
+                                         uint8_t place, struct bytes body, size_t further_bytes)
 {
     struct replica_errand *errand = NULL;
-    uint8_t member;
 
     /* The partner would take the group that an older client names for the real one (GROW-10). */
-    if (can_relay(g, wants_other_partner, &member) && replica_only_group(e->user) == 0) {
-        errand = replica_errand_new(g->replica, g->shard, member, 1 + e->body.n + further_bytes);
+    if (replica_only_group(e->user) == 0) {
+        errand = replica_errand_new(g->replica, g->shard, g->member_at[place],
+                                    1 + body.n + further_bytes);
     }
     if (errand != NULL) {
         errand->user = e->user;
         errand->request = e->request;
-        errand->len = (uint32_t)(1 + e->body.n);
+        errand->len = (uint32_t)(1 + body.n);
         errand->body[0] = LOOK_RELAY_MARK;
-        memcpy(errand->body + 1, e->body.p, e->body.n);
+        memcpy(errand->body + 1, body.p, body.n);
     }
     return errand;
 }
@@ -71,14 +65,88 @@ struct replica_errand *replica_relay_new(struct replica_group *g, const struct r
 void replica_relay(struct replica_group *g, const struct rpc_event *e)
 {
     struct replica *r = g->replica;
-    struct replica_errand *errand = may_read_all(r, e) ? replica_relay_new(g, e, 0, false) : NULL;
+    struct replica_errand *errand = NULL;
+    uint8_t place;
 
+    if (may_read_all(r, e) && can_relay(r) && abd_partner(g->abd, &place)) {
+        errand = new_errand(g, e, place, e->body, 0);
+    }
     if (errand == NULL) {
         decline(r, e->request);
     } else {
         replica_errand_send(r, errand);
     }
 }
+
+/* ---- the path of an atomic read (ATR-7) ---- */
+
+/* The places that a READ or a CHECK has passed before this replica. */
+static uint8_t path_of(const struct replica_group *g, const struct rpc_event *e,
+                       const struct read_request *request)
+{
+    uint8_t sender;
+
+    if (!replica_is_member(e->user)) {
+        return 0;
+    }
+    sender = g->place_of[replica_member_of(e->user)];
+    CHECK(sender < NODES_MAX); /* replica_read_has_path has said so. */
+    return request->path != 0 ? request->path : (uint8_t)(1U << sender);
+}
+
+bool replica_read_has_path(const struct replica_group *g, const struct rpc_event *e,
+                           const struct read_request *request)
+{
+    uint8_t sender;
+
+    if (!replica_is_member(e->user)) {
+        return abd_has_paths(g->abd);
+    }
+    sender = g->place_of[replica_member_of(e->user)];
+    return abd_has_paths(g->abd) && sender != REPLICA_NOWHERE &&
+           abd_path_is_valid(g->abd, path_of(g, e, request), sender);
+}
+
+bool replica_read_goes_on(const struct replica_group *g, const struct rpc_event *e,
+                          const struct read_request *request)
+{
+    return abd_hops_left(g->abd, path_of(g, e, request)) != 0 &&
+           !planted(g->replica->plants, REPLICA_PLANT_READ_ENDS_AT_MIDDLE);
+}
+
+struct replica_errand *replica_relay_check(struct replica_group *g, const struct rpc_event *e,
+                                           const struct read_request *request, uint32_t n,
+                                           size_t further_bytes)
+{
+    const uint8_t before = path_of(g, e, request);
+    const uint8_t path = before == 0 ? 0 : (uint8_t)(before | 1U << g->self);
+    const size_t head_len = read_check_head_len(path);
+    struct replica_errand *errand = NULL;
+    uint8_t place;
+
+    if (can_relay(g->replica) &&
+        abd_next_hop(g->abd, before, before == 0 && request->wants_other_partner, &place)) {
+        errand = new_errand(g, e, place, (struct bytes){e->body.p, e->body.n - request->check_len},
+                            head_len + (size_t)n * LOOK_ITEM_LEN + further_bytes);
+    }
+    if (errand != NULL) {
+        struct writer w = {.to = {errand->body + errand->len, head_len}};
+
+        read_check_put_head(&w, g->replica->members.epoch,
+                            request->spans_shards ? 0 : abd_gc_epoch(g->abd), (uint16_t)n, path);
+        errand->len += (uint32_t)w.len;
+    }
+    return errand;
+}
+
+uint64_t replica_read_trip_ns(const struct replica_group *g, uint8_t member)
+{
+    const uint64_t trip_ns = rpc_base_rtt_ns(g->replica->rpc, g->peers->member_session[member]);
+
+    return abd_has_long_paths(g->abd) ? greater(trip_ns, abd_majority_ns(g->abd)) : trip_ns;
+}
+
+/* ---- the answer ---- */
 
 /* The request is admitted anew, because anything may have changed meanwhile. */
 void replica_relay_ended(struct replica *r, const struct replica_errand *errand,

@@ -5,7 +5,7 @@
 /* Looks and reads that a replica passes on to its partner. */
 
 #include "trusted/replica/replica_errand.h"
-#include "trusted/wire/look_wire.h"
+#include "trusted/wire/read_wire.h"
 
 struct replica_group;
 
@@ -32,9 +32,19 @@ static inline void replica_crowd_count(struct replica_crowd *c, uint64_t now_ns,
 
 /* The crowd that clients are told of; 0 if they are not to ask for relays. */
 uint32_t replica_relay_crowd(struct replica_group *g);
-/* An errand that carries the request to the partner, with room to append to it. NULL: it cannot. */
-struct replica_errand *replica_relay_new(struct replica_group *g, const struct rpc_event *e,
-                                         size_t further_bytes, bool wants_other_partner);
+/* An errand that carries a READ to the next replica of its path (ATR-7). It has the head of a
+ * CHECK, and room for n versions and `further_bytes`. Returns NULL if it cannot be passed on. */
+struct replica_errand *replica_relay_check(struct replica_group *g, const struct rpc_event *e,
+                                           const struct read_request *request, uint32_t n,
+                                           size_t further_bytes);
+/* Whether this replica can take part in the read, as the first or as the next one of its path. */
+bool replica_read_has_path(const struct replica_group *g, const struct rpc_event *e,
+                           const struct read_request *request);
+/* For a CHECK that has a path: whether a further replica has to compare its versions. */
+bool replica_read_goes_on(const struct replica_group *g, const struct rpc_event *e,
+                          const struct read_request *request);
+/* EXP-10: the round trip within which the timers of `member` and the rest of its path were read. */
+uint64_t replica_read_trip_ns(const struct replica_group *g, uint8_t member);
 void replica_relay(struct replica_group *g, const struct rpc_event *e);
 void replica_relay_ended(struct replica *r, const struct replica_errand *errand,
                          struct bytes answer);

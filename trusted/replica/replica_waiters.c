@@ -126,7 +126,7 @@ static void look_at_request(struct search *s, const struct client_request *m)
 
 static void look_at_question(struct search *s, uint8_t peer, const struct peer_ask *m)
 {
-    if (m->kind == PEER_STAGE) {
+    if (peer_ask_is_stage(m->kind) && m->key.n == 0) { /* Branches wait by themselves. */
         s->found = abd_stage_ask_blocker(s->group->abd, peer, m);
     } else if (m->kind == PEER_RANGE) {
         look_at_range(s, m->value, true);

@@ -11,7 +11,7 @@ _Static_assert((int)PEER_INSTANCE_HEAD_LEN <= (int)MESSAGE_HEAD_MAX, "fits an an
 
 /* The fields that a message may have behind its kind (and a question's stamp), in their order. */
 enum field {
-    STATE = 1 << 0,    /* u8: enum peer_holds, enum peer_instance or enum err */
+    STATE = 1 << 0,    /* u8: enum peer_holds, enum peer_instance, enum err or a path */
     FLAGS = 1 << 1,    /* u8 */
     TAG = 1 << 2,      /* 16 bytes */
     PROPOSAL = 1 << 3, /* ballot u64 | op 13 */
@@ -21,6 +21,7 @@ enum field {
     ENTRIES = 1 << 7,  /* the rest, possibly empty: copy_wire.h or note_wire.h decodes it */
     TIME = 1 << 8,     /* u64, alone */
     NAME = 1 << 9,     /* before all of these, if the kind says so */
+    PATH = 1 << 10,    /* home u8 | path u8, before the key */
 };
 
 struct layout {
@@ -60,9 +61,10 @@ enum {
     ROW(PEER_COLLECT, BODY, 0, 0)                                                                  \
     ROW(PEER_REAP, BODY, 0, 0)                                                                     \
     ROW(PEER_STAGE, TAG | BODY, 0, 0)                                                              \
-    ROW(PEER_SPREAD, FLAGS | TAG | BODY, PEER_FLAG_DECIDES, 0)                                     \
+    ROW(PEER_SPREAD, FLAGS | TAG | BODY, PEER_FLAG_DECIDES | PEER_FLAG_SPREAD, 0)                  \
     ROW(PEER_STAGE_SHARDS, TAG | KEY | BODY, 0, 0)                                                 \
     ROW(PEER_SPREAD_SHARDS, FLAGS | TAG | KEY | BODY, PEER_FLAG_DECIDES, 0)                        \
+    ROW(PEER_STAGE_ON, TAG | PATH | KEY | BODY, 0, 0)                                              \
     ROW(PEER_FETCH, TAG | KEY, 0, 0)                                                               \
     ROW(PEER_LEASE, TAG | KEY, 0, 0)                                                               \
     ROW(PEER_CLAIM, NAME | KEY, 0, 0)                                                              \
@@ -91,6 +93,7 @@ enum {
     ROW(PEER_LOOKED, BODY, 0, 0)                                                                   \
     ROW(PEER_PUSHED, BODY, 0, 0)                                                                   \
     ROW(PEER_REAPED, BODY, 0, 0)                                                                   \
+    ROW(PEER_STAGED, STATE | TAG, 0, (1 << NODES_MAX) - 1)                                         \
     ROW(PEER_COLLECTED, BODY, 0, 0)                                                                \
     ROW(PEER_PAGE, FLAGS | ENTRIES, PEER_FLAG_LAST, 0)
 
@@ -142,8 +145,18 @@ static bool cursor_is_legal(const struct peer_ask *m)
            (m->kind == PEER_COPY_ABSENT && tag_is_zero(m->tag));
 }
 
+/* The home and at least one further member have checked the commit. */
+static bool path_is_legal(const struct peer_ask *m)
+{
+    return m->home < NODES_MAX && m->path < 1 << NODES_MAX && (m->path >> m->home & 1) != 0 &&
+           m->path != 1 << m->home;
+}
+
 static bool ask_is_legal(const struct peer_ask *m, struct layout l, uint8_t flags)
 {
+    if (has(l, PATH)) {
+        return rest_is_legal(l, flags, m->value.n) && m->key.n <= KEY_MAX && path_is_legal(m);
+    }
     return rest_is_legal(l, flags, m->value.n) && m->key.n <= KEY_MAX &&
            (l.kind != PEER_PREPARE || m->value.n == 0 || is_convoy(&m->name)) &&
            (l.kind != PEER_CLAIM || is_named(&m->name)) &&
@@ -153,7 +166,8 @@ static bool ask_is_legal(const struct peer_ask *m, struct layout l, uint8_t flag
 static uint8_t ask_flags(const struct peer_ask *m)
 {
     return (uint8_t)((m->tombstone ? PEER_FLAG_TOMBSTONE : 0) | (m->headed ? PEER_FLAG_HEADED : 0) |
-                     (m->value_given ? PEER_FLAG_VALUE : 0) | (m->decides ? PEER_FLAG_DECIDES : 0));
+                     (m->value_given ? PEER_FLAG_VALUE : 0) | (m->decides ? PEER_FLAG_DECIDES : 0) |
+                     (m->is_spread ? PEER_FLAG_SPREAD : 0));
 }
 
 static size_t encode_ask(const struct peer_ask *m, struct layout l, uint8_t *to)
@@ -178,6 +192,10 @@ static size_t encode_ask(const struct peer_ask *m, struct layout l, uint8_t *to)
     if (has(l, PROPOSAL)) {
         put_u64(&w, m->ballot);
         put_rmw_id(&w, m->op);
+    }
+    if (has(l, PATH)) {
+        put_u8(&w, m->home);
+        put_u8(&w, m->path);
     }
     if (has(l, KEY)) {
         put_u16(&w, (uint16_t)m->key.n);
@@ -211,6 +229,7 @@ static RESULT decode_ask(struct reader r, uint8_t first, struct layout l, struct
         ret->headed = (flags & PEER_FLAG_HEADED) != 0;
         ret->value_given = (flags & PEER_FLAG_VALUE) != 0;
         ret->decides = (flags & PEER_FLAG_DECIDES) != 0;
+        ret->is_spread = (flags & l.flags & PEER_FLAG_SPREAD) != 0;
     }
     if (has(l, TAG)) {
         ret->tag = get_tag(&r);
@@ -218,6 +237,10 @@ static RESULT decode_ask(struct reader r, uint8_t first, struct layout l, struct
     if (has(l, PROPOSAL)) {
         ret->ballot = get_u64(&r);
         ret->op = get_rmw_id(&r);
+    }
+    if (has(l, PATH)) {
+        ret->home = get_u8(&r);
+        ret->path = get_u8(&r);
     }
     if (has(l, KEY)) {
         ret->key = get_bytes(&r, get_u16(&r));
@@ -236,6 +259,9 @@ static unsigned answer_state(const struct peer_answer *m)
     if (m->kind == PEER_HOLDS) {
         return m->holds;
     }
+    if (m->kind == PEER_STAGED) {
+        return m->path;
+    }
     return m->kind == PEER_INSTANCE ? (unsigned)m->instance : (unsigned)m->err;
 }
 
@@ -243,6 +269,8 @@ static void set_answer_state(struct peer_answer *m, uint8_t state)
 {
     if (m->kind == PEER_HOLDS) {
         m->holds = (enum peer_holds)state;
+    } else if (m->kind == PEER_STAGED) {
+        m->path = state;
     } else if (m->kind == PEER_INSTANCE) {
         m->instance = (enum peer_instance)state;
     } else {

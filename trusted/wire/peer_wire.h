@@ -39,12 +39,16 @@
  *   DIRECT_PATCH kind 25 | as DIRECT, with a patch for the value    PCH-2
  *   APPLY_PATCH kind 26 | the same: an APPLY of the operation's result
  *   STAGE    kind 27 | tag 16 | body (commit_wire.h)    STG-2; the commit's tag must be above this
- *   SPREAD   kind 28 | flags u8 | tag 16 | body         STG-8; DECIDES: the asker has applied it
+ *   SPREAD   kind 28 | flags u8 | tag 16 | body         STG-8; DECIDES: the asker has applied it;
+ *                                                       SPREAD: a majority has (STG-54)
  *   FETCH    kind 29 | the same as READ
  *   COPY_DIFF kind 30 | as COPY_RANGE, with fingerprints for its list (copy_wire.h)
  *   STAGE_SHARDS kind 31 | tag 16 | len u16 | stamps | body    STAGE across shards (STG-40), with a
  *                                                              stamp u32 for each shard of the node
  *   SPREAD_SHARDS kind 32 | flags u8 | tag 16 | len u16 | stamps | body          likewise, SPREAD
+ *   STAGE_ON kind 33 | tag 16 | home u8 | path u8 | len u16 | stamps | body
+ *            A STAGE from the middle of a path (STG-50). `path` is the set of places that have
+ *            checked the commit. There are stamps only if its keys lie in several shards.
  *
  *   answers
  *   TAG      kind 1 | tag 16                                        to QUERY; to OFFER: no, this
@@ -58,9 +62,12 @@
  *                                                                   to PREPARE and ACCEPT
  *   LEFT     kind 6 | left_ms u64                                   to LEASE
  *   NOTE     kind 7 | tag 16 | note             to CLAIM; if it is outbid, INSTANCE says so
- *   MARKS    kind 14 | clock                                        to CLOCK
- *   DECIDED  kind 15                                                to DIRECT
+ *   MARKS    kind 14 | clock | [trips]      to CLOCK. From level 7 on, if a majority is more than
+ *                                           two: the round trip u16 to each member (abd_path.c)
+ *   DECIDED  kind 15                        to DIRECT; to SPREAD: recorded, not applied (STG-55)
  *   REAPED   kind 16 | body                                         reap_wire.h
+ *   STAGED   kind 17 | path u8 | tag 16     to a STAGE, from the middle of a path: the set of
+ *                                           places that have accepted the commit, and its tag
  *   batch    kind 8 to 12 | body                                    batch_wire.h
  *   COLLECTED kind 13 | body                                        collect_wire.h
  *   PAGE     kind 20 | flags u8 | entries (copy_wire.h)             to COPY, _ABSENT and _RANGE;
@@ -105,8 +112,9 @@ enum peer_ask_kind {
     PEER_SPREAD,
     PEER_FETCH,        /* Like READ, but it passes holds and is no vote (STG-8). */
     PEER_COPY_DIFF,    /* from LEVEL_0_6 on */
-    PEER_STAGE_SHARDS, /* This and the next: from LEVEL_0_8 on. The stamps are their key. */
+    PEER_STAGE_SHARDS, /* This and the next two: from LEVEL_0_8 on. The stamps are their key. */
     PEER_SPREAD_SHARDS,
+    PEER_STAGE_ON,
 };
 
 enum peer_answer_kind {
@@ -127,12 +135,18 @@ enum peer_answer_kind {
     PEER_MARKS,
     PEER_DECIDED,
     PEER_REAPED,
+    PEER_STAGED, /* from LEVEL_0_8 on */
     PEER_PAGE = 20,
 };
 
 static inline bool peer_ask_is_write(enum peer_ask_kind kind)
 {
     return kind == PEER_APPLY || kind == PEER_OFFER;
+}
+
+static inline bool peer_ask_is_stage(enum peer_ask_kind kind)
+{
+    return kind == PEER_STAGE || kind == PEER_STAGE_SHARDS || kind == PEER_STAGE_ON;
 }
 
 static inline bool peer_ask_is_batch(enum peer_ask_kind kind)
@@ -159,6 +173,8 @@ enum {
     PEER_FLAG_HOLDS_BASE = 4,
     PEER_FLAG_HELPED = 8,
     PEER_FLAG_COMMITTED = 16,
+    /* SPREAD, from LEVEL_0_8 on: a majority has applied the commit. */
+    PEER_FLAG_SPREAD = 16,
     /* ACCEPT: the asker has accepted it, and one more voice decides (RMW-18). */
     PEER_FLAG_DECIDES = 32,
     /* From LEVEL_0_2 on. The value begins with a head (value_head.h). */
@@ -194,6 +210,8 @@ struct peer_ask {
     bool value_given;   /* COMMIT: else the peer has it */
     bool decides;       /* ACCEPT */
     bool needs_flush;   /* PEER_NEEDS_FLUSH */
+    bool is_spread;     /* SPREAD */
+    uint8_t home, path; /* STAGE_ON */
     struct tag tag;     /* READ, APPLY, OFFER, COPY; PREPARE, ACCEPT, COMMIT: the base */
     struct bytes key;   /* 1..KEY_MAX bytes, any values; a batch has none; COPY*: may be empty */
     struct bytes value; /* APPLY, OFFER, ACCEPT, COMMIT; empty for a tombstone. Batch: its body */
@@ -211,6 +229,7 @@ struct peer_answer {
     struct tag tag;              /* TAG, HOLDS; CLOSED: what is above the base, else zero */
     struct bytes value;          /* HOLDS NEWER; INSTANCE; batch: its body; PAGE: the entries */
     bool last;                   /* PAGE */
+    uint8_t path;                /* STAGED */
     enum err err;                /* REFUSED */
     enum peer_instance instance; /* INSTANCE, and what follows */
     bool value_given, holds_base, helped, committed;

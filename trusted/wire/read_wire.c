@@ -27,9 +27,15 @@ RESULT read_request_decode(struct bytes from, bool is_check, struct read_request
         m.known = get_bytes(&r, (size_t)m.n * TAG_WIRE_LEN);
     }
     if (is_check) {
+        m.check_len = r.rest.n;
         m.epoch = get_u64(&r);
         m.gc = get_u32(&r);
         m.versions_n = get_u16(&r);
+        if ((m.versions_n & READ_CHECK_HAS_PATH) != 0) {
+            m.versions_n -= READ_CHECK_HAS_PATH;
+            m.path = get_u8(&r);
+            r.failed = r.failed || m.path == 0;
+        }
         m.versions = get_bytes(&r, (size_t)m.versions_n * LOOK_ITEM_LEN);
         m.stamps = m.spans_shards ? get_rest(&r) : m.stamps;
     }
@@ -38,4 +44,14 @@ RESULT read_request_decode(struct bytes from, bool is_check, struct read_request
     }
     *ret = m;
     return OK;
+}
+
+void read_check_put_head(struct writer *w, uint64_t epoch, uint32_t gc, uint16_t n, uint8_t path)
+{
+    put_u64(w, epoch);
+    put_u32(w, gc);
+    put_u16(w, path != 0 ? n | READ_CHECK_HAS_PATH : n);
+    if (path != 0) {
+        put_u8(w, path);
+    }
 }

@@ -17,7 +17,9 @@
  *
  * The replica that gets a READ appends what it stores, and sends the request on to its partner:
  *
- *   CHECK    READ | epoch u64 | gc u32 | n u16 | n times: state u8 | tag 16
+ *   CHECK    READ | epoch u64 | gc u32 | n u16 | [path u8] | n times: state u8 | tag 16
+ *            From LEVEL_0_8 on, the highest bit of n says that `path` follows (ATR-7). That is the
+ *            set of the places that store these versions. Without it, that is only the sender.
  *            across shards `gc` is 0, and the gc u32 of each shard of the node follows
  *   CHECKED  n u16: the partner stores the same for so many keys; with times, n times: left_ms u64
  */
@@ -29,7 +31,8 @@ enum {
     READ_KEYS_MAX = 1024,
     READ_RESULTS_MAX = 512 << 10,
     READ_HEAD_LEN = 1 + 2,
-    READ_CHECK_HEAD_LEN = 8 + 4 + 2,
+    READ_CHECK_HEAD_LEN = 8 + 4 + 2, /* without a path */
+    READ_CHECK_HAS_PATH = 1 << 15,
     READ_COUNT_LEN = 2,
     READ_STAMP_LEN = 4,
 };
@@ -65,6 +68,8 @@ struct read_request {
     /* Only in a CHECK. */
     uint64_t epoch;
     uint32_t gc;
+    uint8_t path;          /* 0: the sender is the first replica */
+    size_t check_len;      /* of all that follows the READ */
     uint32_t versions_n;   /* at most n */
     struct bytes versions; /* LOOK_ITEM_LEN for each */
     struct bytes stamps;   /* across shards: READ_STAMP_LEN for each shard */
@@ -78,6 +83,15 @@ struct read_result {
 
 /* MALFORMED. */
 RESULT read_request_decode(struct bytes from, bool is_check, struct read_request *ret);
+
+/* Writes what a CHECK has before its versions: READ_CHECK_HEAD_LEN bytes, and the path unless that
+ * is 0. */
+void read_check_put_head(struct writer *w, uint64_t epoch, uint32_t gc, uint16_t n, uint8_t path);
+
+static inline size_t read_check_head_len(uint8_t path)
+{
+    return READ_CHECK_HEAD_LEN + (path != 0 ? 1U : 0U);
+}
 
 static inline struct bytes read_key_next(struct reader *keys)
 {

@@ -36,8 +36,7 @@ void abd_begin_step(struct abd *a, uint64_t now_ns, struct abd_out *out)
     CHECK(now_ns >= a->now_ns);
     a->now_ns = now_ns;
     a->takes_lazy = false;
-    out->calls_n = out->cancels_n = 0;
-    out->have_reply = out->have_answer = out->have_lazy = out->again = out->starved = false;
+    abd_out_clear(out);
     if (a->limbo != NULL) {
         heap_free(a->heap, a->limbo, a->limbo_n);
         a->limbo = NULL;

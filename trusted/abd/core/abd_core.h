@@ -125,7 +125,9 @@ struct abd_pace {
     uint8_t far;            /* voters that are not needed for that */
     uint8_t full;           /* members that lack space (SPC-8) */
     uint8_t stalled;        /* the member whose disk has stalled last (SPC-9) */
+    uint8_t silent; /* voters that have missed a round of the clock, and not answered one since */
     uint64_t full_until_ns[NODES_MAX];
+    uint16_t trips_of[NODES_MAX][NODES_MAX]; /* from a peer to each member (abd_path.c) */
 };
 
 /* COL-3: the work that a barrier of collection waits for. */
@@ -392,5 +394,11 @@ static inline uint64_t abd_pace_pause_bound(const struct abd *a, uint64_t first_
 uint64_t abd_pace_patience(const struct abd *a, uint8_t chosen);
 /* The voters that are up, near, not full and not ejected; others too if those are too few. */
 uint8_t abd_pace_preferred(struct abd *a);
+
+/* ---- abd_path.c ---- */
+
+/* STG-51: the round trips that follow the marks of a clock. There are none without long paths. */
+void abd_path_put_trips(struct abd *a, struct writer *w);
+void abd_path_get_trips(struct abd *a, uint8_t from, struct reader *r);
 
 #endif

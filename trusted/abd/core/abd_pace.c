@@ -49,6 +49,7 @@ void abd_pace_probed(struct abd *a, uint8_t peer, uint64_t took_ns)
     struct abd_pace *p = &a->pace;
     const uint32_t peers = a->quorum.voters & ~(unsigned)a->self_bit;
 
+    p->silent &= (uint8_t)~abd_bit(peer);
     round_trip_add(&p->peers[peer].round_trip, took_ns, a->now_ns);
     if (!abd_has_plant(a, ABD_PLANT_SHORT_PAUSES)) { /* Pauses grow with it (RMW-14). */
         p->round_trip_ns = outliers_round_trip(p->peers, peers, a->quorum.need - 1U);

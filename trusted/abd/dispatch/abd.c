@@ -72,7 +72,7 @@ static bool has_room(const struct abd *a, const struct abd_out *out)
 {
     uint32_t peers_n = a->config.members_n - 1U;
 
-    return !out->have_reply && out->calls_n + peers_n <= ABD_CALLS_MAX &&
+    return !out->have_reply && !out->have_late_answer && out->calls_n + peers_n <= ABD_CALLS_MAX &&
            out->cancels_n + peers_n <= ABD_CANCELS_MAX;
 }
 
@@ -340,8 +340,7 @@ void abd_step(struct abd *a, const struct abd_in *in, struct abd_out *out)
     CHECK(in->now_ns >= a->now_ns);
     a->now_ns = in->now_ns;
     a->takes_lazy = in->takes_lazy;
-    out->calls_n = out->cancels_n = 0;
-    out->have_reply = out->have_answer = out->have_lazy = out->again = out->starved = false;
+    abd_out_clear(out);
     if (in->kind == ABD_IN_REQUEST) {
         (a->limbo == NULL && is_of_one_key(in) ? abd_on_request : step_any)(a, in, out);
         return;

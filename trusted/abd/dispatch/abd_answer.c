@@ -62,6 +62,7 @@ static const struct question {
     [PEER_SPREAD] = {abd_on_spread, .has_key = false},
     [PEER_STAGE_SHARDS] = {abd_on_stage, .has_key = false},
     [PEER_SPREAD_SHARDS] = {abd_on_spread, .has_key = false},
+    [PEER_STAGE_ON] = {abd_on_stage, .has_key = false},
     [PEER_FETCH] = {abd_on_fetch, .has_key = true},
     [PEER_COLLECT] = {abd_gc_on_ask, .passes_barriers = true},
 };

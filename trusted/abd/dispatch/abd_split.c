@@ -7,8 +7,7 @@ static void clear(struct abd *a, struct abd_out *out)
     heap_free(a->heap, a->limbo, a->limbo_n);
     a->limbo = NULL;
     a->limbo_n = 0;
-    out->calls_n = out->cancels_n = 0;
-    out->have_reply = out->have_answer = out->have_lazy = out->again = out->starved = false;
+    abd_out_clear(out);
 }
 
 void abd_split_retire(struct abd *parent, uint64_t now_ns, struct abd_out *scratch)

@@ -92,6 +92,7 @@ void abd_on_clock(struct abd *a, const struct abd_in *in, struct abd_out *out)
     marks = abd_clock_marks(a);
     marks.leftovers = abd_direct_report(a);
     put_clock_marks(&w, &marks);
+    abd_path_put_trips(a, &w);
     out->answer = (struct peer_answer){.kind = PEER_MARKS, .value = {w.to.p, w.len}};
 }
 
@@ -126,6 +127,7 @@ void abd_clock_on_marks(struct abd *a, struct abd_op *op, uint8_t bit, const str
     int peer = __builtin_ctz(bit);
 
     get_clock_marks(&r, &marks);
+    abd_path_get_trips(a, (uint8_t)peer, &r);
     if (!reader_done(&r)) {
         abd_no_vote(a, op, bit, out);
         return;
@@ -156,6 +158,7 @@ static void begin_round(struct abd *a, struct abd_out *out)
         return; /* The links are slow, and the round before goes on. */
     }
     if (op != NULL) {
+        a->pace.silent |= op->round.outstanding;
         abd_finish(a, op, OK, out);
     }
     if (!abd_is_quorum(a->quorum, a->up | a->self_bit)) {

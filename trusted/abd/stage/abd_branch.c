@@ -50,6 +50,7 @@ static RESULT open_branch(struct abd *a, struct abd_branch *b, struct abd_out *o
     b->is_open = true;
     b->has_waiters = false;
     b->role = span_of(&b->task)->role;
+    b->home = span_of(&b->task)->route.home;
     b->epoch = a->config.epoch;
     b->staged_ns = a->now_ns;
     b->skipped_ms = a->expiry.skipped_ms;
@@ -125,7 +126,7 @@ bool abd_branches_stop_copy(const struct abd *a, uint8_t copier)
 static bool is_stamp_refused(struct abd *a, const struct abd_span *s, const struct abd_branch *b)
 {
     if (s->role == STAGE_HOME || s->is_of_return || abd_has_plant(a, ABD_PLANT_SPAN_ONE_STAMP) ||
-        !((a->gc.worn & abd_bit(s->peer)) != 0 || abd_gc_refuses(a, b->asked_stamp))) {
+        !((a->gc.worn & abd_bit(s->route.sender)) != 0 || abd_gc_refuses(a, b->asked_stamp))) {
         return false;
     }
     a->counters.gc_refused++;
@@ -138,7 +139,7 @@ static RESULT evaluate(struct abd *a, const struct abd_span *s, struct abd_branc
     struct writer request = {.to = {b->request, b->items.n}};
 
     TRY(abd_stage_evaluate(a, b->items, s->role, &results,
-                           s->role == STAGE_HOME ? &request : NULL));
+                           stage_role_asks(s->role) ? &request : NULL));
     b->results.n = results.len;
     if (results.len == 0) {
         return OK;
@@ -152,8 +153,7 @@ static RESULT evaluate(struct abd *a, const struct abd_span *s, struct abd_branc
 
 /* STG-42: a branch that meets another commit only reports it, because the other branches must not
  * keep their keys while it waits. */
-static RESULT check_for_stage(struct abd *a, const struct abd_span *s, struct abd_branch *b,
-                              struct abd_out *out)
+static RESULT admit(struct abd *a, const struct abd_span *s, struct abd_branch *b)
 {
     if (!abd_may_stage(a, s->writes_n != 0)) {
         return abd_stage_decline(&a->counters.declined_paused);
@@ -161,12 +161,18 @@ static RESULT check_for_stage(struct abd *a, const struct abd_span *s, struct ab
     if (s->wait_ms != 0 && store_has_holds(a->store)) {
         b->blocker = s->role == STAGE_HOME
                          ? abd_commit_blocker(a, b->items)
-                         : abd_stage_items_blocker(a, s->peer, is_named(&s->name), b->items);
+                         : abd_stage_items_blocker(a, s->route.home, is_named(&s->name), b->items);
     }
     if (b->blocker != 0) {
         return ERR_HELD;
     }
-    TRY(abd_stage_check_headroom(a, &b->size, s->writes_n));
+    return abd_stage_check_headroom(a, &b->size, s->writes_n);
+}
+
+static RESULT check_for_stage(struct abd *a, const struct abd_span *s, struct abd_branch *b,
+                              struct abd_out *out)
+{
+    TRY(s->role == STAGE_HELPER ? OK : admit(a, s, b));
     TRY(evaluate(a, s, b));
     b->seen_ts = greater(a->greatest_ts, abd_gc_floor(a));
     TRY(open_branch(a, b, out));

@@ -127,7 +127,7 @@ RESULT abd_span_stage(struct abd *a, struct abd_span *s, struct abd_op *op, uint
                       struct abd_out *out)
 {
     const struct stage_size nothing = {.has_several_tags = s->has_several_tags};
-    enum err err = abd_stage_check_name(a, op, s->writes_n);
+    enum err err = s->role == STAGE_HELPER ? OK : abd_stage_check_name(a, op, s->writes_n);
 
     if (err == OK && s->writes_n != 0) {
         err = abd_stage_check_space(a, STAGE_RECORDS_MAX * s->results.n, false);
@@ -184,7 +184,11 @@ static void end_check_of_stage(struct abd *a, struct abd_span *s, struct abd_out
     } else {
         s->has_asker = false;
         out->have_answer = true;
-        abd_stage_checked_at_partner(a, op, s->peer, op->vote.tag, status, out);
+        if (s->role == STAGE_HELPER) {
+            abd_stage_checked_at_helper(a, op, status, out);
+        } else {
+            abd_stage_checked_on_path(a, op, status, out);
+        }
         out->answer.err = abd_status_for_peer(out->answer.err);
     }
 }

@@ -38,7 +38,7 @@ struct abd_branch {
     struct shard_task task; /* first, so that it leads back to the branch */
     struct stage_size size;
     struct bytes items;
-    uint8_t *request; /* At the home, the items as the others get them. It has their length. */
+    uint8_t *request; /* If its role asks: the items as the others get them, of that length. */
     struct mbytes results;
     struct store_hold *holds;
     uint32_t asked_stamp; /* of the member that has sent the commit (COL-2) */
@@ -59,6 +59,7 @@ struct abd_branch {
     size_t held_bytes;
     uint32_t holds_n;
     enum stage_role role;
+    uint8_t home;
     bool has_waiters, is_applied;
     uint8_t appliers;        /* The members that were known to have applied the commit, */
     uint64_t appliers_epoch; /* and the configuration of which those are places. */
@@ -71,7 +72,7 @@ struct abd_span {
     struct abd_op *op;             /* of its stage, or NULL */
     struct write_name name;
     struct tag tag;
-    struct bytes request;  /* At the home: the name and the items, sorted by shard. */
+    struct bytes request;  /* If its role asks: the name and the items, sorted by shard. */
     struct mbytes results; /* the name and the results */
     struct mbytes stamps;  /* of all shards, for the questions of this replica */
     uint64_t waits_until_ns;
@@ -82,7 +83,7 @@ struct abd_span {
     enum stage_role role;
     enum span_step step;
     enum span_record record;
-    uint8_t peer;     /* that has sent the commit */
+    struct stage_route route;
     uint8_t appliers; /* as in a branch */
     bool has_asker;   /* A peer's question waits for the end of a step. */
     bool has_several_tags;
@@ -117,6 +118,15 @@ static inline void abd_span_set_tag(struct abd_span *s, struct tag tag)
     if (tag_compare(s->tag, tag) != 0) {
         s->tag = tag;
     }
+}
+
+/* The question of this step is answered when the span's next step has ended. */
+static inline void abd_span_answer_later(struct abd_span *s, const struct abd_in *in,
+                                         struct abd_out *out)
+{
+    s->asker = *in->asker;
+    s->has_asker = true;
+    out->have_answer = false;
 }
 
 static inline struct bytes abd_span_results(const struct abd_span *s)

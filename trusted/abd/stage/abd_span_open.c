@@ -95,7 +95,7 @@ static void init_branches(struct abd_span *s, struct abd_span_tables *t, uint64_
         }
         at.items += size->item_bytes;
         at.results += size->result_bytes;
-        if (s->role == STAGE_HOME) {
+        if (stage_role_asks(s->role)) {
             at.request += size->item_bytes;
         }
         if (s->role != STAGE_OTHER) {
@@ -147,7 +147,7 @@ static struct abd_span *make_span(struct abd *a, enum stage_role role, const str
     const struct abd_shards *shards = &a->config.shards;
     const size_t branches_n = (size_t)__builtin_popcountll(d->shards);
     const size_t holds_n = role == STAGE_OTHER ? 0 : d->whole.keys_n;
-    const size_t request_len = role == STAGE_HOME ? COMMIT_NAME_LEN + items.n : 0;
+    const size_t request_len = stage_role_asks(role) ? COMMIT_NAME_LEN + items.n : 0;
     const size_t stamps_len = (size_t)shards->parts.shards_n * SPAN_STAMP_LEN;
     const size_t bytes = sizeof(struct abd_span) + branches_n * sizeof(struct abd_branch) +
                          holds_n * sizeof(struct store_hold) + stamps_len + items.n + request_len +
@@ -173,7 +173,7 @@ static struct abd_span *make_span(struct abd *a, enum stage_role role, const str
     at.items = next + stamps_len;
     s->request = (struct bytes){at.items + items.n, request_len};
     s->results = (struct mbytes){at.items + items.n + request_len, d->whole.result_bytes};
-    at.request = role == STAGE_HOME ? at.items + items.n + COMMIT_NAME_LEN : NULL;
+    at.request = stage_role_asks(role) ? at.items + items.n + COMMIT_NAME_LEN : NULL;
     at.results = s->results.p + COMMIT_NAME_LEN;
     init_branches(s, a->once.stages.tables, d->shards, stamps, at);
     if (d->is_sorted) {

@@ -10,9 +10,30 @@ enum {
 
 /* ---- the end ---- */
 
+/* STG-52: the middle answers the replica before it. With OK, it names the tag and those that have
+ * accepted it. INDETERMINATE leaves the outcome open, and any other status is a refusal. */
+static void answer_sender(struct abd_op *op, enum err status, struct abd_out *out)
+{
+    struct abd_stage *s = op->stage;
+
+    CHECK(s->role == STAGE_MIDDLE && !out->have_late_answer);
+    s->client = STAGE_CLIENT_ANSWERED;
+    out->have_late_answer = true;
+    out->late = (struct abd_late_answer){.asker = s->asker, .name = op->name};
+    if (status == OK) {
+        out->late.answer =
+            (struct peer_answer){.kind = PEER_STAGED, .path = s->checkers, .tag = s->tag};
+    } else {
+        out->late.answer =
+            (struct peer_answer){.kind = PEER_REFUSED, .err = abd_status_for_peer(status)};
+    }
+}
+
 static void answer_client(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
 {
-    if (op->stage->client == STAGE_CLIENT_WAITING) {
+    if (op->stage->client == STAGE_CLIENT_WAITING && op->stage->role == STAGE_MIDDLE) {
+        answer_sender(op, status, out);
+    } else if (op->stage->client == STAGE_CLIENT_WAITING) {
         /* STG-13: a write is acknowledged only when it will outlast a return from disks. */
         CHECK(status != OK || op->stage->state == STAGE_READ_ONLY ||
               op->stage->state >= STAGE_APPLYING);
@@ -85,18 +106,23 @@ void abd_stage_apply_decided(struct abd *a, struct abd_op *op, struct abd_out *o
 
 static void ask_to_apply(struct abd *a, struct abd_op *op, uint8_t members, struct abd_out *out)
 {
-    const struct abd_stage *s = op->stage;
+    struct abd_stage *s = op->stage;
 
     /* The members store it without any check. */
     CHECK(abd_stage_is_decided(s));
     for (struct abd_call *c = abd_round_call(a, &op->round, members, out);
          c != out->calls + out->calls_n; c++) {
+        if (s->is_unflushed && !abd_has_plant(a, ABD_PLANT_PATH_SPREADS_UNFLUSHED)) {
+            /* STG-18: the receiver counts this replica, and so the message waits for a record. */
+            abd_stage_log_end(a, &op->name, false);
+            s->is_unflushed = false;
+        }
         c->ask = (struct peer_ask){.kind = PEER_SPREAD,
                                    .gc = op->gc,
                                    .decides = s->state == STAGE_APPLIED,
                                    .tag = s->tag,
                                    .value = abd_value(op)};
-        if ((s->partner & abd_bit(c->peer)) != 0) {
+        if ((s->partners & abd_bit(c->peer)) != 0) {
             c->ask.value.n = COMMIT_NAME_LEN;
             continue;
         }
@@ -107,6 +133,28 @@ static void ask_to_apply(struct abd *a, struct abd_op *op, uint8_t members, stru
             c->ask.kind = PEER_SPREAD_SHARDS;
             c->ask.key = (struct bytes){s->span->stamps.p, s->span->stamps.n};
         }
+    }
+}
+
+/* STG-54: tells the rest of a long path that a majority has applied the commit. A member whose
+ * answer is still outstanding is told when that has come. */
+static void release_path(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    struct abd_stage *s = op->stage;
+
+    if (s->route.hops_left < 2) {
+        return;
+    }
+    op->round.failed = 0;
+    for (struct abd_call *c = abd_round_call(a, &op->round, s->partners, out);
+         c != out->calls + out->calls_n; c++) {
+        c->ask = (struct peer_ask){.kind = PEER_SPREAD,
+                                   .gc = op->gc,
+                                   .decides = true,
+                                   .is_spread = true,
+                                   .tag = s->tag,
+                                   .value = {op->value, COMMIT_NAME_LEN}};
+        s->partners &= (uint8_t)~abd_bit(c->peer);
     }
 }
 
@@ -125,10 +173,17 @@ void abd_stage_spread(struct abd *a, struct abd_op *op, struct abd_out *out)
         return; /* abd_stage_on_branches goes on. */
     }
     if (!abd_vote_is_held(&op->vote, a->quorum)) {
-        ask_to_apply(a, op, a->all & (uint8_t)~op->vote.holders, out);
+        if (!s->is_passive) {
+            ask_to_apply(a, op, a->all & (uint8_t)~op->vote.holders, out);
+        } else if (op->round.alarm == ABD_ALARM_NONE) {
+            abd_stage_await_other_replica(a, op);
+        }
         if (!abd_has_plant(a, ABD_PLANT_STAGE_ENDS_UNSPREAD)) {
             return;
         }
+    }
+    if (s->state == STAGE_APPLIED) {
+        release_path(a, op, out);
     }
     if (s->state == STAGE_APPLIED && op->round.outstanding == 0) {
         drop(a, op, OK, out);
@@ -158,9 +213,30 @@ static void begin_spreading(struct abd *a, struct abd_op *op, struct abd_out *ou
 
 void abd_stage_decide(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
 {
-    op->stage->tag = tag;
+    struct abd_stage *s = op->stage;
+
+    /* STG-53: after OK the client uses its lane again, and the middle may not know the tag. */
+    if (s->role == STAGE_MIDDLE || (s->route.hops_left > 1 && tag_is_zero(s->tag) &&
+                                    !abd_has_plant(a, ABD_PLANT_PATH_FREES_LANE))) {
+        answer_client(a, op, ERR_INDETERMINATE, out);
+    }
+    s->tag = tag;
     begin_spreading(a, op, out);
-    abd_stage_enter(op->stage, STAGE_DECIDED);
+    abd_stage_enter(s, STAGE_DECIDED);
+}
+
+void abd_stage_record_decision(struct abd *a, struct abd_op *op, struct tag tag,
+                               struct abd_out *out)
+{
+    abd_stage_decide(a, op, tag, out);
+    /* It is recorded again, as decided (STG-14). */
+    if (op->stage->span != NULL) {
+        abd_span_set_tag(op->stage->span, tag);
+        abd_span_record(a, op->stage->span, RECORD_DECIDED);
+    } else {
+        abd_stage_enter_log(op->stage, STAGE_LOG_NONE);
+        abd_stage_log_accepted(a, op->stage);
+    }
 }
 
 static void on_spread_answer(struct abd *a, struct abd_op *op, uint8_t bit,
@@ -170,6 +246,9 @@ static void on_spread_answer(struct abd *a, struct abd_op *op, uint8_t bit,
 
     if (m != NULL && m->kind == PEER_APPLIED) {
         op->vote.holders |= bit;
+    } else if (m != NULL && m->kind == PEER_DECIDED && !abd_round_is_tail(&op->round)) {
+        s->recorders |= bit; /* It is asked again until it has applied the commit. */
+        abd_round_no_vote(a, &op->round, bit);
     } else if (m != NULL && m->kind == PEER_REFUSED && m->err == ERR_MISMATCH &&
                (s->needs_results & bit) == 0) {
         s->needs_results |= bit;
@@ -179,7 +258,10 @@ static void on_spread_answer(struct abd *a, struct abd_op *op, uint8_t bit,
     }
     if (!abd_round_is_tail(&op->round)) {
         abd_stage_spread(a, op, out);
-    } else if (op->round.outstanding == 0) {
+        return;
+    }
+    release_path(a, op, out);
+    if (op->round.outstanding == 0) {
         abd_op_give(a, op);
     }
 }
@@ -194,20 +276,12 @@ static void conclude(struct abd *a, struct abd_op *op, struct tag tag, struct ab
         drop(a, op, ERR_INDETERMINATE, out);
         return;
     }
-    op->stage->partner = 0;
-    abd_stage_decide(a, op, tag, out);
-    /* It is recorded again, as decided (STG-14). */
-    if (op->stage->span != NULL) {
-        abd_span_set_tag(op->stage->span, tag);
-        abd_span_record(a, op->stage->span, RECORD_DECIDED);
-    } else {
-        abd_stage_enter_log(op->stage, STAGE_LOG_NONE);
-        abd_stage_log_accepted(a, op->stage);
-    }
+    abd_stage_record_decision(a, op, tag, out);
     abd_stage_spread(a, op, out);
 }
 
-/* STG-8: the verdict is forgotten, so the stage fetches one key after another from any peer. */
+/* STG-8: the verdict is forgotten, so the stage fetches one key after another, each from enough
+ * peers to make a majority with this replica. */
 static void fetch_next(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct reader r = {.rest = abd_stage_unapplied(op)};
@@ -220,6 +294,7 @@ static void fetch_next(struct abd *a, struct abd_op *op, struct abd_out *out)
     answer_client(a, op, ERR_INDETERMINATE, out);
     abd_op_enter(a, op, ABD_PHASE_STAGED, out);
     op->round.began_ns = ABD_NEVER;
+    op->vote.voted = a->self_bit;
     abd_stage_enter(op->stage, STAGE_FETCHING);
     if (op->stage->span != NULL) { /* STG-44 */
         if (!abd_span_is_running(op->stage->span)) {
@@ -256,7 +331,7 @@ void abd_on_fetch(struct abd *a, const struct abd_in *in, struct abd_out *out)
     abd_on_read(a, in, HOLDS_BYPASSED, out);
 }
 
-static void on_fetched(struct abd *a, struct abd_op *op, const struct peer_answer *m,
+static void on_fetched(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
                        struct abd_out *out)
 {
     struct reader r = {.rest = abd_stage_unapplied(op)};
@@ -279,6 +354,9 @@ static void on_fetched(struct abd *a, struct abd_op *op, const struct peer_answe
         err = abd_apply(a, &write, HOLDS_BYPASSED, out);
     }
     if (err == OK || err == ERR_REPLAY) { /* ONCE-6: this replica has something newer. */
+        op->vote.voted |= abd_has_plant(a, ABD_PLANT_PATH_FETCHES_ONE) ? a->all : bit;
+    }
+    if (abd_is_quorum(a->quorum, op->vote.voted)) {
         op->stage->applied_len = abd_stage_results(op).n - r.rest.n;
         abd_need_flush(a, item.key);
         fetch_next(a, op, out);
@@ -326,26 +404,45 @@ static void seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out)
         n->fate = FATE_WANTED;
         abd_clock_settle(a, n, out);
     }
-    if (a->now_ns >= op->expires_at_ns) {
+    if (a->now_ns >= op->expires_at_ns || s->role == STAGE_MIDDLE) {
         answer_client(a, op, ERR_INDETERMINATE, out);
     }
     abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, pause_ns);
 }
 
-/* ---- the partner's answer ---- */
+/* ---- the answer of the next replica ---- */
+
+/* Ends a stage that this replica or a later one has refused. The middle passes the reason on, but
+ * not so that it would seem to be full or leaving itself. */
+static void refuse(struct abd *a, struct abd_op *op, enum err why, struct abd_out *out)
+{
+    if (op->stage->role == STAGE_HOME) {
+        why = abd_stage_refusal(a, why);
+    } else if (why == ERR_HOST_MEMORY || why == ERR_ENCLAVE_MEMORY) {
+        why = ERR_FULL;
+    } else if (why == ERR_CLOSED) {
+        why = ERR_BUSY;
+    }
+    drop(a, op, why, out);
+}
 
 void abd_stage_end_read_only(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
 {
-    drop(a, op, status == OK ? OK : abd_stage_refusal(a, status), out);
+    if (status == OK) {
+        drop(a, op, OK, out);
+    } else {
+        refuse(a, op, status, out);
+    }
 }
 
-/* STG-11: a commit that only reads has held nothing, so the home checks its keys once more. */
+/* STG-11: a commit that only reads has held nothing, so its keys are checked once more. */
 static void check_again(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     const struct bytes request = op->stage->request;
     const struct bytes items = {request.p + COMMIT_NAME_LEN, request.n - COMMIT_NAME_LEN};
 
-    if (abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD)) {
+    if (abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD) ||
+        (op->stage->role == STAGE_MIDDLE && abd_has_plant(a, ABD_PLANT_PATH_READS_UNHELD))) {
         abd_stage_end_read_only(a, op, OK, out);
     } else if (op->stage->span != NULL) {
         CHECK(abd_span_post(op->stage->span, a->config.shards.jobs, SPAN_RECHECK));
@@ -355,31 +452,74 @@ static void check_again(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
 }
 
+/* The set of those that this answer says to have checked the commit, or 0 unless they complete a
+ * majority. */
+static uint8_t checkers_of(const struct abd *a, const struct abd_stage *s,
+                           const struct peer_answer *m)
+{
+    const uint8_t before = s->route.path | a->self_bit;
+
+    if (m != NULL && m->kind == PEER_TAG && s->route.hops_left == 1) {
+        return abd_bit(s->other);
+    }
+    if (m != NULL && m->kind == PEER_STAGED && abd_set_n(m->path) == s->route.hops_left &&
+        abd_is_quorum(a->quorum, m->path | before)) {
+        return m->path;
+    }
+    return 0;
+}
+
+/* The whole path has accepted the commit. */
+static void commit(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
+{
+    struct abd_stage *s = op->stage;
+    const bool has_several_keys = (s->span != NULL ? s->span->keys_n : s->holds_n) > 1;
+
+    CHECK(s->role == STAGE_HOME && abd_is_quorum(a->quorum, s->checkers));
+    a->counters.commits_staged++;
+    a->counters.txn_commits += has_several_keys;
+    a->counters.commits_in_one_tag += has_several_keys && !s->has_several_tags;
+    a->counters.commits_across_tags += s->has_several_tags;
+    s->tag = tag;
+    s->partners = s->checkers & (uint8_t)~a->self_bit;
+    abd_stage_decide(a, op, tag, out);
+    abd_stage_enter(s, STAGE_APPLYING);
+    abd_stage_spread(a, op, out);
+}
+
+/* STG-52: the middle has accepted the commit, unless a hint has made it do that before. */
+static void pass_back(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
+{
+    if (tag_is_zero(op->stage->tag)) {
+        abd_stage_record_acceptance(a, op->stage, tag);
+    }
+    answer_client(a, op, OK, out);
+    abd_stage_await_other_replica(a, op);
+}
+
 static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_answer *m,
                             struct abd_out *out)
 {
-    const bool is_yes = m != NULL && m->kind == PEER_TAG && abd_stage_tag_is_valid(a, op, m->tag);
+    struct abd_stage *s = op->stage;
+    const uint8_t checkers = checkers_of(a, s, m);
+    const bool is_yes = checkers != 0 && abd_stage_tag_is_valid(a, op, m->tag);
+    const bool skips_accepting =
+        s->role == STAGE_MIDDLE && abd_has_plant(a, ABD_PLANT_PATH_MIDDLE_ABSTAINS);
 
-    CHECK(op->stage->role == STAGE_HOME);
-    if (m != NULL && m->kind == PEER_REFUSED) {
-        drop(a, op, abd_stage_refusal(a, m->err), out); /* The question was asked once (RPC-1). */
+    CHECK(stage_role_asks(s->role));
+    s->checkers = checkers | a->self_bit;
+    if (m != NULL && m->kind == PEER_REFUSED &&
+        (m->err != ERR_INDETERMINATE || abd_has_plant(a, ABD_PLANT_PATH_DOUBT_REFUSES))) {
+        refuse(a, op, m->err, out); /* The question was asked once (RPC-1). */
     } else if (!is_named(&op->name) && is_yes) {
+        s->tag = s->role == STAGE_MIDDLE ? m->tag : s->tag; /* for its answer */
         check_again(a, op, out);
     } else if (!is_named(&op->name)) {
         abd_stage_end_read_only(a, op, ERR_BUSY, out);
-    } else if (is_yes && abd_stage_accept(a, &op->name, m->tag) == OK) {
-        const struct abd_span *span = op->stage->span;
-        const bool has_several_keys = (span != NULL ? span->keys_n : op->stage->holds_n) > 1;
-
-        a->counters.commits_staged++;
-        a->counters.txn_commits += has_several_keys;
-        a->counters.commits_in_one_tag += has_several_keys && !op->stage->has_several_tags;
-        a->counters.commits_across_tags += op->stage->has_several_tags;
-        abd_stage_decide(a, op, m->tag, out);
-        abd_stage_enter(op->stage, STAGE_APPLYING);
-        abd_stage_spread(a, op, out);
+    } else if (is_yes && (skips_accepting || abd_stage_accept(a, &op->name, m->tag) == OK)) {
+        (s->role == STAGE_HOME ? commit : pass_back)(a, op, m->tag, out);
     } else {
-        op->stage->tag = is_yes ? m->tag : op->stage->tag;
+        s->tag = is_yes ? m->tag : s->tag;
         seek_verdict(a, op, out);
     }
 }
@@ -393,7 +533,7 @@ void abd_stage_on_answer(struct abd *a, struct abd_op *op, uint8_t bit, const st
     if (abd_stage_is_decided(op->stage)) {
         on_spread_answer(a, op, bit, m, out);
     } else if (op->stage->state == STAGE_FETCHING) {
-        on_fetched(a, op, m, out);
+        on_fetched(a, op, bit, m, out);
     } else {
         on_stage_answer(a, op, m, out);
     }
@@ -402,7 +542,7 @@ void abd_stage_on_answer(struct abd *a, struct abd_op *op, uint8_t bit, const st
 void abd_stage_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     abd_stage_check(op->stage);
-    if (abd_stage_is_decided(op->stage)) {
+    if (abd_stage_is_decided(op->stage) && !op->stage->is_passive) {
         ask_to_apply(a, op, a->all & (uint8_t)~op->vote.holders, out);
     }
 }
@@ -411,6 +551,7 @@ void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     abd_stage_check(op->stage);
     if (abd_stage_is_decided(op->stage)) {
+        op->stage->is_passive &= op->round.alarm != ABD_ALARM_STUCK;
         abd_round_on_alarm(a, &op->round, 0);
         abd_stage_spread(a, op, out);
         return;
@@ -422,7 +563,8 @@ void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
     if (op->round.alarm == ABD_ALARM_STUCK) {
         op->stage->timed_out_ns = a->now_ns;
     }
-    if (op->round.alarm == ABD_ALARM_STUCK && op->stage->role == STAGE_HOME) {
+    if (op->round.alarm == ABD_ALARM_STUCK && stage_role_asks(op->stage->role)) {
+        op->round.first = op->round.asked;
         abd_pace_late(a, &op->round, 0);
         abd_pace_note_stall(a, &op->round);
     }
@@ -452,7 +594,8 @@ void abd_stage_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
     } else if (!abd_stage_is_decided(s)) {
         seek_verdict(a, op, out);
     } else {
-        s->partner = s->needs_results = 0;
+        s->partners = s->needs_results = s->recorders = 0;
+        s->is_passive = s->is_unflushed = false; /* STG-18: a new configuration is flushed. */
         begin_spreading(a, op, out);
         op->vote.holders = s->state == STAGE_APPLIED ? a->self_bit : 0;
         abd_stage_spread(a, op, out);

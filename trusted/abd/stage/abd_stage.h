@@ -11,6 +11,9 @@
  *   accepts "done", applies  <-  TAG
  *   answers the client       SPREAD ->   applies; so do the other members
  *
+ * Where a majority is more than two, the STAGE passes through replicas in the middle. Each is a
+ * partner to the one before it, and a home to the one behind it (STG-50).
+ *
  * Each stage has an operation, whose `value` is the commit's name and its results. The operation is
  * in the phase STAGED until it knows the verdict, and then in SPREAD until a majority has applied.
  */
@@ -21,7 +24,19 @@
 
 /* ---- abd_stage_items.c: what a commit makes of the keys that stand here ---- */
 
-enum __attribute__((packed)) stage_role { STAGE_HOME, STAGE_PARTNER, STAGE_OTHER };
+enum __attribute__((packed)) stage_role {
+    STAGE_HOME,
+    STAGE_MIDDLE,
+    STAGE_PARTNER, /* the last replica of the path */
+    STAGE_OTHER,   /* It applies a decided commit, and has no stage. */
+    STAGE_HELPER,  /* It keeps a decided commit until a majority has it on disk (STG-55). */
+};
+
+/* Whether it asks a further replica to check the commit. */
+static inline bool stage_role_asks(enum stage_role role)
+{
+    return role == STAGE_HOME || role == STAGE_MIDDLE;
+}
 
 struct stage_size {
     uint32_t keys_n, writes_n, deletes_n;
@@ -51,8 +66,8 @@ RESULT abd_stage_check_headroom(const struct abd *a, const struct stage_size *si
                                 uint32_t writes_n);
 /* Whether the commit belongs to this part, and the store has room for all its results. */
 RESULT abd_stage_admit(struct abd *a, const struct stage_size *size);
-/* STG-2: checks the items, and appends the result of each one that writes. The home also appends
- * the items as the other replicas are to get them to `request`. MISMATCH: a key has a later
+/* STG-2: checks the items, and appends the result of each one that writes. If there is a
+ * `request`, it gets the items as the other replicas are to get them. MISMATCH: a key has a later
  * version. HELD: another commit holds a key. BUSY: ask again soon. */
 RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role,
                           struct writer *results, struct writer *request);
@@ -93,10 +108,18 @@ enum __attribute__((packed)) stage_log {
     STAGE_LOG_FINISHED,
 };
 
+/* Whoever has asked for the commit: a client at the home, the replica before it in the middle. */
 enum __attribute__((packed)) stage_client {
     STAGE_CLIENT_NONE,
     STAGE_CLIENT_WAITING,
     STAGE_CLIENT_ANSWERED,
+};
+
+/* How a commit has come to this replica. The places are those of the stage's first epoch. */
+struct stage_route {
+    uint8_t home, sender;
+    uint8_t path;      /* the set of those that have checked it before */
+    uint8_t hops_left; /* So many have to check it afterwards. */
 };
 
 struct abd_stage {
@@ -109,12 +132,16 @@ struct abd_stage {
     uint64_t timed_out_ns; /* when it stopped waiting for the other replica, or 0 */
     uint64_t skipped_ms;   /* of the timers when it was staged (EXP-12) */
     struct tag tag;        /* Zero until the partner is known to have accepted the commit. */
-    struct bytes request;  /* Only the home has it. It lies behind the holds. */
+    struct bytes request;  /* Only a role that asks has it. It lies behind the holds. */
     size_t bytes;          /* of this block */
     size_t applied_len;    /* of the results */
     uint32_t holds_n;
-    uint8_t partner; /* a set; it has the results, and needs only the name */
-    uint8_t other;   /* the place of the partner at the home, and of the home at the partner */
+    struct abd_question_id asker; /* in the middle: of the replica before it */
+    struct stage_route route;
+    uint8_t checkers;      /* This replica and the rest of the path, once that has answered. */
+    uint8_t partners;      /* At the home: these have the results, and need only the name. */
+    uint8_t other;         /* the place that it waits for: the next one if it asks, or its sender */
+    uint8_t recorders;     /* These have said that they have the decided commit on disk (STG-13). */
     uint8_t needs_results; /* These members lack a base. */
     uint8_t voters_n;      /* when it began; 0: that number has changed since (STG-20) */
     enum stage_role role;
@@ -122,7 +149,9 @@ struct abd_stage {
     enum stage_log log;
     enum stage_client client;
     bool has_several_tags;
-    bool has_waiters; /* STG-5: requests wait for its keys. */
+    bool has_waiters;  /* STG-5: requests wait for its keys. */
+    bool is_passive;   /* Until its alarm rings, it leaves the spreading to another (STG-54). */
+    bool is_unflushed; /* It has applied the commit without a flush (STG-18). */
     struct store_hold holds[];
 };
 
@@ -154,22 +183,31 @@ static inline struct bytes abd_stage_unapplied(const struct abd_op *op)
     return (struct bytes){all.p + op->stage->applied_len, all.n - op->stage->applied_len};
 }
 
-/* ---- abd_stage_check.c: from the request until both replicas have checked it ---- */
+/* ---- abd_stage_check.c: from the request until the whole path has checked it ---- */
 
 bool abd_may_stage(const struct abd *a, bool writes);
 /* USAGE, COMMIT_DECLINED: the operation cannot stage a commit with so many writes. */
 RESULT abd_stage_check_name(struct abd *a, const struct abd_op *op, uint32_t writes_n);
 /* Accepts "done" under the claim 0, unless a claim or the end of the name has come first. */
 RESULT abd_stage_accept(struct abd *a, const struct write_name *name, struct tag tag);
+/* The partner, or a replica in the middle, has accepted the commit. It records that, and sends the
+ * hint of STG-17 to the replica before it. */
+void abd_stage_record_acceptance(struct abd *a, struct abd_stage *s, struct tag tag);
 /* Whether the partner may have chosen this tag for the commit of this home. */
 bool abd_stage_tag_is_valid(struct abd *a, const struct abd_op *op, struct tag tag);
 void abd_on_stage(struct abd *a, const struct abd_in *in, struct abd_out *out);
-/* The branches of a span have been checked. The partner's tag must be above `above`, and it writes
- * its answer to `out`. */
+/* The branches of a span have been checked. Behind the home, the answer is written to `out`, unless
+ * the commit is passed on. */
 void abd_stage_checked_at_home(struct abd *a, struct abd_op *op, enum err status,
                                struct abd_out *out);
-void abd_stage_checked_at_partner(struct abd *a, struct abd_op *op, uint8_t home, struct tag above,
-                                  enum err status, struct abd_out *out);
+void abd_stage_checked_on_path(struct abd *a, struct abd_op *op, enum err status,
+                               struct abd_out *out);
+/* Evaluates items of this shard into a new stage of the operation, and holds their keys. */
+RESULT abd_stage_here(struct abd *a, struct abd_op *op, struct bytes items, enum stage_role role,
+                      struct abd_out *out);
+/* The route of a STAGE that `peer` has sent. */
+struct stage_route abd_stage_route_of(const struct abd *a, uint8_t peer,
+                                      const struct peer_ask *ask);
 
 /* ---- abd_stage.c: from then on ---- */
 
@@ -189,6 +227,9 @@ void abd_stage_begin_fetch(struct abd *a, struct abd_op *op, struct abd_out *out
 
 /* This replica has learnt that the commit has happened, under this tag. */
 void abd_stage_decide(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out);
+/* The same, if it is not known to be on the disks of a majority. The stage records it. */
+void abd_stage_record_decision(struct abd *a, struct abd_op *op, struct tag tag,
+                               struct abd_out *out);
 void abd_stage_apply_decided(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* Takes a decided stage as far as it can go now. This may free the stage. */
 void abd_stage_spread(struct abd *a, struct abd_op *op, struct abd_out *out);
@@ -206,6 +247,10 @@ void abd_stage_restart(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* ---- abd_stage_follow.c ---- */
 
 void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out);
+/* STG-55: the stage of a helper has its results, or has failed to get them. Its answer is
+ * written to `out`. */
+void abd_stage_checked_at_helper(struct abd *a, struct abd_op *op, enum err status,
+                                 struct abd_out *out);
 
 /* ---- abd_stage_holds.c: the keys of a stage, and who waits for them ---- */
 
@@ -223,14 +268,14 @@ struct stage_holder {
     enum stage_role role;
 };
 
-/* Fills `holds` from *n on with the keys of the items, which must outlast the holds. Only the home
- * holds keys that are not written. USAGE: a key is named twice. */
+/* Fills `holds` from *n on with the keys of the items, which must outlast the holds. Only a role
+ * that asks holds keys that are not written. USAGE: a key is named twice. */
 RESULT abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, struct bytes items,
                       struct stage_holder holder);
 void abd_holds_release(struct abd *a, struct store_hold *holds, uint32_t n, size_t result_bytes,
                        bool has_waiters);
 /* As abd_stage_ask_blocker. */
-uint64_t abd_stage_items_blocker(const struct abd *a, uint8_t peer, bool writes,
+uint64_t abd_stage_items_blocker(const struct abd *a, uint8_t home, bool writes,
                                  struct bytes items);
 /* STG-20 */
 bool abd_has_two_voters(const struct abd *a);

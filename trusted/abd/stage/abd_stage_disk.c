@@ -145,13 +145,15 @@ void abd_stage_log_branch(struct abd *a, struct tag tag, struct bytes results)
 void abd_stage_log_finished(struct abd *a, struct abd_stage *s, struct bytes results)
 {
     if (s->log != STAGE_LOG_AHEAD) {
-        log_results(a, &s->op->name, s->tag, results, s->log == STAGE_LOG_CONFIRMED);
+        s->is_unflushed = s->log == STAGE_LOG_CONFIRMED;
+        log_results(a, &s->op->name, s->tag, results, s->is_unflushed);
     }
     log_shortened_timers(a, results);
     abd_stage_enter_log(s, STAGE_LOG_FINISHED);
 }
 
-/* The commit is decided now, but the home shows nothing of it until the partner has flushed. */
+/* The middle accepts the commit, and passes the hint on. When the home accepts it, it is decided,
+ * but the home shows nothing of it until the whole path has flushed. */
 void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
 {
     struct reader r = {.rest = hint};
@@ -159,9 +161,13 @@ void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
     const struct write_name name = commit_name_get(&r);
     struct abd_stage *s = r.failed ? NULL : abd_stage_find(a, &name);
 
-    if (s == NULL || s->partner != abd_bit(peer) || s->epoch != a->config.epoch ||
-        !tag_is_zero(s->tag) || !abd_stage_tag_is_valid(a, s->op, tag) ||
-        abd_stage_accept(a, &name, tag) != OK) {
+    if (s == NULL || s->state != STAGE_UNDECIDED || !stage_role_asks(s->role) || s->other != peer ||
+        s->epoch != a->config.epoch || !tag_is_zero(s->tag) ||
+        !abd_stage_tag_is_valid(a, s->op, tag) || abd_stage_accept(a, &name, tag) != OK) {
+        return;
+    }
+    if (s->role == STAGE_MIDDLE) {
+        abd_stage_record_acceptance(a, s, tag);
         return;
     }
     s->tag = tag;

@@ -59,6 +59,9 @@ RESULT abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, stru
                       struct stage_holder holder)
 {
     struct store_holders *holders = a->once.stages.holders;
+    const bool holds_reads =
+        stage_role_asks(holder.role) && !abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD) &&
+        !(holder.role == STAGE_MIDDLE && abd_has_plant(a, ABD_PLANT_PATH_READS_UNHELD));
     struct reader r = {.rest = items};
     struct commit_item m;
 
@@ -67,8 +70,7 @@ RESULT abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, stru
         const bool writes = commit_item_has(&m, COMMIT_WRITES);
         uint64_t earlier;
 
-        if (!writes &&
-            (holder.role != STAGE_HOME || abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD))) {
+        if (!writes && !holds_reads) {
             continue;
         }
         if (*n == 0) {
@@ -177,7 +179,7 @@ bool abd_stage_is_durable(const struct abd *a, const struct abd_stage *s)
 {
     CHECK(s->state == STAGE_DECIDED && (a->quorum.voters & a->self_bit) != 0);
     CHECK(s->voters_n != 0 || s->epoch != a->config.epoch);
-    return abd_is_quorum(a->quorum, s->op->vote.holders | a->self_bit) ||
+    return abd_is_quorum(a->quorum, s->op->vote.holders | s->recorders | a->self_bit) ||
            (abd_has_two_voters(a) && s->voters_n == 0) ||
            abd_has_plant(a, ABD_PLANT_STAGE_APPLIES_ALONE);
 }
@@ -239,6 +241,7 @@ bool abd_stages_stop_copy(const struct abd *a, uint8_t copier)
 struct holding {
     bool *has_waiters; /* NULL: it holds nothing any more. */
     enum stage_role role;
+    uint8_t home;
 };
 
 static struct holding holding_of(const struct abd *a, uint64_t number)
@@ -248,10 +251,10 @@ static struct holding holding_of(const struct abd *a, uint64_t number)
     struct abd_branch *b;
 
     if (s != NULL && s->number == number && s->holds_n != 0) {
-        return (struct holding){&s->has_waiters, s->role};
+        return (struct holding){&s->has_waiters, s->role, s->route.home};
     }
     b = abd_branch_find(a, number);
-    return b == NULL ? (struct holding){0} : (struct holding){&b->has_waiters, b->role};
+    return b == NULL ? (struct holding){0} : (struct holding){&b->has_waiters, b->role, b->home};
 }
 
 bool abd_stage_await(struct abd *a, uint64_t number)
@@ -282,14 +285,17 @@ uint64_t abd_commit_blocker(const struct abd *a, struct bytes items)
     return 0;
 }
 
-/* STG-6: homes that waited for each other in a circle would never end. */
-uint64_t abd_stage_items_blocker(const struct abd *a, uint8_t peer, bool writes, struct bytes items)
+/* STG-6: commits that waited for each other in a circle would never end. */
+uint64_t abd_stage_items_blocker(const struct abd *a, uint8_t home, bool writes, struct bytes items)
 {
     const uint64_t holder = abd_commit_blocker(a, items);
 
-    if (holder != 0 && writes && holding_of(a, holder).role == STAGE_HOME &&
-        peer > a->config.self) {
-        return 0;
+    if (holder != 0 && writes) {
+        const struct holding h = holding_of(a, holder);
+
+        if (stage_role_asks(h.role) && home > (h.role == STAGE_HOME ? a->config.self : h.home)) {
+            return 0;
+        }
     }
     return holder;
 }
@@ -299,5 +305,6 @@ uint64_t abd_stage_ask_blocker(const struct abd *a, uint8_t peer, const struct p
     struct reader r = {.rest = ask->value};
     const struct write_name name = commit_name_get(&r);
 
-    return abd_stage_items_blocker(a, peer, is_named(&name), r.rest);
+    return abd_stage_items_blocker(a, abd_stage_route_of(a, peer, ask).home, is_named(&name),
+                                   r.rest);
 }

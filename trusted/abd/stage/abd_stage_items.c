@@ -19,6 +19,15 @@ static size_t body_len(const struct commit_item *m)
     return commit_item_has(m, COMMIT_IS_PATCH) ? patch_result_len(m->value) : m->value.n;
 }
 
+/* Items are treated in only three ways. */
+static enum stage_role role_for_items(enum stage_role role)
+{
+    if (role == STAGE_MIDDLE) {
+        return STAGE_PARTNER;
+    }
+    return role == STAGE_HELPER ? STAGE_OTHER : role;
+}
+
 void abd_stage_note_key(struct bytes key, struct bytes *first_tag, struct stage_size *whole)
 {
     if (whole->keys_n == 0) {
@@ -46,7 +55,7 @@ RESULT abd_stage_measure_item(const struct abd *a, const struct commit_item *m,
     const unsigned plain_bit = a->config.level >= LEVEL_0_6 ? COMMIT_IS_PLAIN : 0U;
     const bool is_result = (m->form & COMMIT_IS_RESULT) != 0;
 
-    if (is_result ? role != STAGE_OTHER || (m->flags & ~RESULT_FLAGS) != 0
+    if (is_result ? role_for_items(role) != STAGE_OTHER || (m->flags & ~RESULT_FLAGS) != 0
                   : (m->form & ~plain_bit) > VALUE_KIND_MAX) {
         return ERR_MALFORMED;
     }
@@ -167,7 +176,7 @@ static RESULT compare_version(struct abd *a, struct commit_item *m, const struct
     return OK;
 }
 
-/* STG-9: the timers of home and partner are a majority. */
+/* STG-9: the timers of the path are a majority. */
 static bool confirms_lease(const struct abd *a, const struct commit_item *m, const struct base *b)
 {
     const uint64_t left_ms =
@@ -363,6 +372,7 @@ RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role rol
     struct reader r = {.rest = items};
     struct commit_item m;
 
+    role = role_for_items(role);
     if (role != STAGE_OTHER && (a->disk != NULL || is_in_every_majority(a))) {
         TRY(yield_key(a, items));
     }

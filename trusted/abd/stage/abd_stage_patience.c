@@ -43,10 +43,15 @@ void abd_stage_note_duration(struct abd *a, const struct abd_stage *s)
     raise_to(longest_ns, lesser(took_ns, LONGEST_NS_MAX));
 }
 
+/* Along a path, the replica that is nearest to a silent one gives up first. It then avoids that
+ * one, and those before it get an answer, and so blame nobody. */
 void abd_stage_await_other_replica(struct abd *a, struct abd_op *op)
 {
+    const uint64_t further_hops = greater(op->stage->route.hops_left, 1) - 1;
+
     abd_round_set_alarm(a, &op->round, ABD_ALARM_STUCK,
-                        abd_stuck_ns(a) + 2 * *longest_ns_of(a, op->stage) +
+                        abd_stuck_ns(a) + further_hops * abd_stuck_ns(a) / 2 +
+                            2 * *longest_ns_of(a, op->stage) +
                             (uint64_t)PATIENCE_NS_PER_BYTE * op->vote.value_len);
 }
 

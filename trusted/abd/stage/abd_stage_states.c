@@ -50,7 +50,14 @@ void abd_stage_check(const struct abd_stage *s)
 
     CHECK(op->stage == s && (s->state != STAGE_CHECKING || s->span != NULL));
     CHECK(op->phase == (abd_stage_is_decided(s) ? ABD_PHASE_SPREAD : ABD_PHASE_STAGED));
-    CHECK(s->role == STAGE_HOME || (s->client == STAGE_CLIENT_NONE && s->partner == 0));
+    CHECK(stage_role_asks(s->role) || s->client == STAGE_CLIENT_NONE);
+    CHECK(s->role == STAGE_HOME || s->partners == 0);
+    /* STG-52: the middle has answered by the time that it knows the decision. */
+    CHECK(s->role != STAGE_MIDDLE || s->client != STAGE_CLIENT_WAITING ||
+          s->state <= STAGE_UNDECIDED);
+    /* STG-54, STG-55: only a decided commit is spread. */
+    CHECK(abd_stage_is_decided(s) || (!s->is_passive && s->recorders == 0));
+    CHECK(s->role != STAGE_HELPER || (s->state != STAGE_READ_ONLY && s->state != STAGE_FETCHING));
     /* STG-1: exactly the commits that write have a name. */
     CHECK(s->state == STAGE_CHECKING || is_named(&op->name) == (s->state != STAGE_READ_ONLY));
     /* STG-3: a commit is neither decided nor recorded without its tag. */

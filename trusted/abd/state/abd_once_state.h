@@ -43,7 +43,7 @@ struct abd_stage_link {
     uint64_t end_ms;
 };
 
-enum { STAGE_ROLES_N = 3 }; /* enum stage_role */
+enum { STAGE_ROLES_N = 5 }; /* enum stage_role */
 
 struct abd_stages {
     struct abd_stage_link *oldest, **end;
