@@ -329,7 +329,7 @@ void registrar_open(struct run *r, uint8_t nodes_n)
 {
     struct registrar *k = keeper_of(r);
     struct cluster first = {.name = "simulated",
-                            .replication_factor = r->swarm.groups_n == 0 ? nodes_n : GROUP_FACTOR,
+                            .replication_factor = run_factor(r, nodes_n),
                             .groups_n = r->swarm.groups_first != 0 ? r->swarm.groups_first
                                                                    : r->swarm.groups_n,
                             .level = releases_open(r),

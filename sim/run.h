@@ -145,6 +145,7 @@ struct swarm {
     /* Unless this is 0, the cluster has one group in so many shards, which commits span.
      * Workloads and checkers call each shard a group, as with keeps_groups. */
     uint8_t workers_n;
+    bool has_groups_of_five; /* in place of GROUP_FACTOR */
     /* The cluster has two workers, and is split into two groups with new hash tags (GROW-25).
      * Workloads and checkers call each of the four parts a group. */
     bool tags_late;
@@ -316,6 +317,15 @@ void run_end(struct run *r);
 static inline uint32_t run_groups(const struct run *r)
 {
     return r->swarm.groups_n == 0 ? 1 : r->swarm.groups_n;
+}
+
+/* The replication factor with which the cluster begins. */
+static inline uint8_t run_factor(const struct run *r, uint8_t nodes_n)
+{
+    if (r->swarm.groups_n == 0) {
+        return nodes_n;
+    }
+    return r->swarm.has_groups_of_five ? 5 : GROUP_FACTOR;
 }
 uint32_t run_group_of(const struct run *r, struct bytes key);
 uint32_t run_key_group(const struct run *r, uint32_t key);

@@ -488,6 +488,11 @@ const struct aim aims[] = {
     {"busy-disks", "clients share a counter while each flush takes 10 ms", true, aim_busy_disks},
     {"access-log", "recording gateways stop and crash while the store fills", true, aim_access_log},
     {"engines", "connections keep moving between the engines of a gateway", true, aim_engines},
+    {"five-commits", "commits are staged along three of five replicas", true, aim_five_commits},
+    {"five-races", "plain operations race with commits among five replicas", true, aim_five_races},
+    {"five-doubts", "replicas of a path of three are cut off or lost", true, aim_five_doubts},
+    {"five-power", "the power fails during commits among five replicas", true, aim_five_power},
+    {"five-reads", "atomic reads pass three of five replicas", true, aim_five_reads},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -354,3 +354,60 @@ void aim_worker_scans(struct swarm *s, struct prng *p, enum level level)
         s->keys_n = (uint32_t)greater(s->keys_n, 4);
     }
 }
+
+/* ---- paths of three replicas (STG-50, ATR-7) ---- */
+
+/* Draws one of the aims, and gives each of its groups five voters. */
+static void draw_with_five(struct swarm *s, struct prng *p, enum level level,
+                           const char *const *names, size_t n)
+{
+    const struct swarm ordinary = *s;
+
+    do {
+        *s = ordinary;
+        aim_find(names[prng_below(p, n)])->draw(s, p, level);
+    } while (s->nodes_n != 3);
+    s->hosts_n = (uint8_t)lesser(s->hosts_n + 2U, NODES_MAX);
+    if (s->true_clocks_n != 0) { /* Its judges count on a majority of true clocks. */
+        s->true_clocks_n = (uint8_t)lesser(s->true_clocks_n + 2U, s->hosts_n);
+    }
+    s->nodes_n = 5;
+    s->has_groups_of_five = true;
+}
+
+void aim_five_commits(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"commits",       "commits",          "worker-commits",
+                                        "commit-timers", "commit-snapshots", "commit-splits",
+                                        "commit-parts"};
+
+    draw_with_five(s, p, level, names, sizeof(names) / sizeof(names[0]));
+}
+
+void aim_five_races(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"commit-races", "commit-races", "worker-races"};
+
+    draw_with_five(s, p, level, names, sizeof(names) / sizeof(names[0]));
+}
+
+void aim_five_doubts(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"commit-doubts"};
+
+    draw_with_five(s, p, level, names, 1);
+}
+
+void aim_five_power(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"commit-power", "worker-power"};
+
+    draw_with_five(s, p, level, names, 2);
+}
+
+void aim_five_reads(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const names[] = {"gateways", "gateways", "worker-reads"};
+
+    draw_with_five(s, p, level, names, sizeof(names) / sizeof(names[0]));
+}

@@ -77,6 +77,11 @@ void aim_commit_snapshots(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_commits(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_races(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_power(struct swarm *s, struct prng *p, enum level level);
+void aim_five_commits(struct swarm *s, struct prng *p, enum level level);
+void aim_five_races(struct swarm *s, struct prng *p, enum level level);
+void aim_five_doubts(struct swarm *s, struct prng *p, enum level level);
+void aim_five_power(struct swarm *s, struct prng *p, enum level level);
+void aim_five_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_scans(struct swarm *s, struct prng *p, enum level level);
 

@@ -43,11 +43,16 @@ static void cut_links(struct run *r, uint64_t cuts)
     }
 }
 
+static void end_phase_within(struct run *r, uint64_t most_ns)
+{
+    world_push(&r->world, r->world.now_ns + 1 + prng_below(&r->faults, most_ns), EVENT_AMBUSH, 0, 0,
+               NULL);
+}
+
 static void begin_phase(struct run *r, uint64_t cuts, uint64_t most_ns)
 {
     cut_links(r, cuts);
-    world_push(&r->world, r->world.now_ns + 1 + prng_below(&r->faults, most_ns), EVENT_AMBUSH, 0, 0,
-               NULL);
+    end_phase_within(r, most_ns);
 }
 
 /* The sessions of a host with its clients begin anew, so these ask others for the verdicts. */
@@ -61,7 +66,68 @@ static void unsettle_clients(struct run *r, uint8_t host)
     }
 }
 
-static void draw_phase(struct run *r)
+/* A host that runs a voter, unless there is no further one. */
+static uint8_t draw_host(struct run *r, uint8_t not_this, uint8_t nor_this)
+{
+    const uint8_t n = r->swarm.hosts_n, first = (uint8_t)prng_below(&r->faults, n);
+
+    for (uint8_t i = 0; i < n; i++) {
+        const uint8_t host = (uint8_t)((first + i) % n);
+
+        if (host != not_this && host != nor_this &&
+            members_serve(r, host, replicas_of(r)->ambush.group)) {
+            return host;
+        }
+    }
+    return first;
+}
+
+/* ---- paths of three replicas (STG-50) ---- */
+
+/* The set of hosts that a phase singles out. The stager is mostly the last one of its path. */
+static unsigned draw_side(struct run *r)
+{
+    const struct ambush *a = &replicas_of(r)->ambush;
+    const unsigned stager = 1U << a->stager, other = 1U << a->other, third = 1U << a->third;
+    unsigned holders = 0;
+
+    for (uint8_t host = 0; host < r->swarm.hosts_n; host++) {
+        holders |= (unsigned)a->holds[host] << host;
+    }
+    return (unsigned)PICK(&r->faults, stager, other, other, stager | other, stager | third,
+                          other | third, holders, holders & ~stager, holders & ~other,
+                          holders & ~(stager | other));
+}
+
+/* Cuts the links out of a side, into it, or both. A single link may be left or cut besides. */
+static void draw_path_phase(struct run *r)
+{
+    struct ambush *a = &replicas_of(r)->ambush;
+    const unsigned side = draw_side(r);
+    const uint64_t way = prng_below(&r->faults, 4);
+    const uint8_t odd_from = draw_host(r, NOBODY, NOBODY), odd_to = draw_host(r, odd_from, NOBODY);
+    const uint64_t most_ms =
+        prng_chance(&r->faults, 1, 3) ? r->swarm.ambush_ms : PICK(&r->faults, 1, 5, 20, 60, 60);
+
+    for (uint8_t from = 0; from < r->swarm.hosts_n; from++) {
+        for (uint8_t to = 0; to < r->swarm.hosts_n; to++) {
+            const bool is_from_side = (side >> from & 1) != 0, is_to_side = (side >> to & 1) != 0;
+            const bool is_cut = is_from_side != is_to_side && way != (is_from_side ? 0 : 1);
+
+            faults_set_blocked(r, from, to, is_cut != (from == odd_from && to == odd_to));
+        }
+    }
+    a->victim = side != 0 ? (uint8_t)__builtin_ctz(side) : a->stager;
+    a->second_victim = side != 0 ? (uint8_t)(31 - __builtin_clz(side)) : a->other;
+    if (prng_chance(&r->faults, 1, 4)) {
+        unsettle_clients(r, a->victim);
+    }
+    end_phase_within(r, lesser(most_ms, r->swarm.ambush_ms) * ms);
+}
+
+/* ---- any path ---- */
+
+static void draw_pair_phase(struct run *r)
 {
     struct ambush *a = &replicas_of(r)->ambush;
     const uint64_t cuts =
@@ -81,28 +147,18 @@ static void draw_phase(struct run *r)
     begin_phase(r, cuts, lesser(most_ms, r->swarm.ambush_ms) * ms);
 }
 
+static void draw_phase(struct run *r)
+{
+    (r->swarm.has_groups_of_five ? draw_path_phase : draw_pair_phase)(r);
+}
+
 /* The home's question is late, but not so late that the home gives up. Meanwhile
  * clients work on the commit's keys without the partner hearing of it. */
 static void delay_question(struct run *r)
 {
     replicas_of(r)->ambush.victim = replicas_of(r)->ambush.stager;
+    replicas_of(r)->ambush.second_victim = replicas_of(r)->ambush.stager;
     begin_phase(r, DEAFEN_OTHER, 20 * ms);
-}
-
-/* A host that runs a voter, unless there is no further one. */
-static uint8_t draw_host(struct run *r, uint8_t not_this, uint8_t nor_this)
-{
-    const uint8_t n = r->swarm.hosts_n, first = (uint8_t)prng_below(&r->faults, n);
-
-    for (uint8_t i = 0; i < n; i++) {
-        const uint8_t host = (uint8_t)((first + i) % n);
-
-        if (host != not_this && host != nor_this &&
-            members_serve(r, host, replicas_of(r)->ambush.group)) {
-            return host;
-        }
-    }
-    return first;
 }
 
 /* The next ambush lies in wait at any group that holds keys here. */
@@ -138,6 +194,16 @@ static void check_holds(struct run *r, uint8_t host)
     }
 }
 
+static unsigned holders_n(const struct run *r)
+{
+    unsigned n = 0;
+
+    for (uint8_t host = 0; host < r->swarm.hosts_n; host++) {
+        n += replicas_of(r)->ambush.holds[host];
+    }
+    return n;
+}
+
 void ambush_watch(struct run *r, uint8_t process, uint8_t from)
 {
     struct replicas *c = replicas_of(r);
@@ -164,8 +230,12 @@ void ambush_watch(struct run *r, uint8_t process, uint8_t from)
                      1000)) {
         return;
     }
+    if (r->swarm.has_groups_of_five && is_process(from) && holders_n(r) < 3 &&
+        prng_chance(&r->faults, 3, 4)) {
+        return; /* It mostly waits for the end of the path. */
+    }
     a->is_on = true;
-    a->phases_left = (uint8_t)prng_below(&r->faults, 3);
+    a->phases_left = (uint8_t)prng_below(&r->faults, r->swarm.has_groups_of_five ? 5 : 3);
     a->stager = host;
     a->other = is_process(from) ? c->host_of[from] : draw_host(r, host, host);
     a->third = draw_host(r, a->stager, a->other);
@@ -182,6 +252,9 @@ void ambush_end_phase(struct run *r)
 
     if (strikes) {
         members_restart(r, a->victim);
+    }
+    if (strikes && r->swarm.has_groups_of_five && a->second_victim != a->victim) {
+        members_restart(r, a->second_victim);
     }
     a->awaits_successor = strikes && !r->swarm.durable && a->victim == a->other;
     if (a->awaits_successor) {

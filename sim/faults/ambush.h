@@ -15,6 +15,7 @@ struct ambush {
     bool awaits_successor; /* of `other`. Once that votes, the stager is cut off. */
     uint8_t phases_left;
     uint8_t stager, other, third, victim; /* hosts */
+    uint8_t second_victim; /* On a long path, this host may be lost together with the victim. */
     uint32_t group;
     uint64_t rests_until_ns;
     bool holds[NODES_MAX]; /* by host: its store held keys when it was last seen */

@@ -82,7 +82,7 @@ void sim_client_follow(struct avo_client *c, struct run *r, uint8_t end)
         return; /* The core has no map yet. */
     }
     c->map_epoch = 1 + replicas_of(r)->keeper.reg.current.epoch;
-    c->factor = r->swarm.groups_n != 0 ? GROUP_FACTOR : r->swarm.nodes_n;
+    c->factor = run_factor(r, r->swarm.nodes_n);
     c->level = replicas_of(r)->keeper.reg.current.level;
     c->profile.eviction = r->swarm.eviction;
     core_set_level(c->core, c->level);

@@ -15,6 +15,10 @@ test('worker-gets', executable('test_worker_gets', 'workers/test_worker_gets.c',
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('part-round-trips', executable('test_part_trips', 'test_part_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('five-replicas', executable('test_five_replicas', 'five/test_five_replicas.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('path-faults', executable('test_path_faults', 'five/test_path_faults.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 600)
 test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: root,
@@ -309,6 +313,11 @@ foreach aimed : [
     ['worker-reads', '4', []],
     ['worker-scans', '15', []],
     ['worker-tags', '15', []],
+    ['five-commits', '15', []],
+    ['five-races', '15', []],
+    ['five-doubts', '30', []],
+    ['five-power', '20', []],
+    ['five-reads', '4', []],
     ['slow-disks', '6', []],
     ['full-disk', '5', []],
     ['busy-disks', '10', []],
@@ -337,6 +346,8 @@ foreach aimed : [
     ['worker-power', 'span-resumes-alone'],
     ['worker-power', 'job-unflushed'],
     ['worker-scans', 'scan-shows-unread-value'],
+    ['five-doubts', 'path-middle-abstains'],
+    ['five-doubts', 'path-doubt-refuses'],
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1], '--seeds', '300'])
@@ -347,6 +358,7 @@ foreach seed : ['7000165', '7000326']
         args: ['--level', 'replica', '--aim', 'slow-disks', '--seed', seed])
 endforeach
 # test_part_trips.c finds stage-passed-by-look, and test_worker_gets.c look-branch-passes-holds.
+# The tests in five/ find the other bugs of long paths.
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
 # tests/replica/test_replica_spans.c finds span-one-stamp and span-ends-early.
 # tests/replica/test_replica_flushes.c finds stage-votes-unflushed and stage-plain-unnoted.

@@ -188,6 +188,40 @@ class Durable(Case):
                 self.cut_under_transfers(c)
 
 
+class Five(Case):
+    """STG-50, ATR-7"""
+
+    def expect_staged(self, c, redis):
+        for name, write in writes_of_several_keys(redis):
+            before = staged(c)
+            self.eventually("it is staged", lambda: write() and staged(c) > before)
+            self.assertEqual(redis("MGET", "a", "b"), [name.encode()] * 2)
+        before = staged(c)
+        self.eventually("one key is staged too", lambda: redis("INCR", "n") and staged(c) > before)
+
+    def serve_with_two_down(self, *options):
+        with Cluster("--rf", 5, *options, nodes=5) as c, Gateway(c) as one, Gateway(c) as two, one.connect() as redis:
+            self.expect_staged(c, redis)
+            with Transfers(self, one, two) as transfers:
+                transfers.go_on()
+                for node in 1, 2:
+                    c.kill(node)
+                    transfers.go_on()
+            transfers.check(c)
+            self.expect_staged(c, redis)
+
+    def test_commits_are_staged_with_two_replicas_down(self):
+        self.serve_with_two_down()
+
+    def test_the_same_with_disks_and_workers(self):
+        self.serve_with_two_down("--flush-interval", 0, "--workers", 2)
+
+    def test_acknowledged_transfers_survive_a_power_cut(self):
+        with Cluster("--rf", 5, "--flush-interval", 0, "--workers", 2, nodes=5) as c:
+            for _ in range(2):
+                Durable.cut_under_transfers(self, c)
+
+
 class OneKeyOnDisks(Case):
     """STG-19"""
 
