@@ -1,13 +1,15 @@
 /*
- * The wait queue of one list at one gateway (BLK-2 to BLK-4), over an atomic store. Other gateways
- * push and pop. Local batches of the key run one at a time: a waiter's attempt, or any other command
- * that reads the list. A watch reports, at any later time, that the version has changed.
+ * The wait queue of one list at one gateway (BLK-2 to BLK-4, BLK-9), over an atomic store. Other
+ * gateways push and pop. Local batches of the key run one at a time: a waiter's attempt, or any other
+ * command that reads the list. A watch reports, at any later time, that the version has changed, and
+ * whether the key is absent. A near replica may still have a version that was read earlier.
  *
  * Broken on purpose:
  *   ANY_READ_COUNTS   a read that began before the last notification ends the due state
  *   WATCH_FROM_NOW    the watch begins at the version that the key has when it is opened
  *   SERVED_ENDS_DUE   a waiter that is served ends the due state although elements are left
  *   WRITES_BLIND      a pop commits without its condition
+ *   ANY_NEAR_READ     a near read counts although the watch has reported another version
  *   WITNESS           fails if all waiters can be served after they have waited
  */
 
@@ -17,7 +19,7 @@
 byte length, version, pushed, taken;
 byte arrived, waiting, served_after_waiting;
 bool is_due, has_watch, has_changed_since_read, is_running;
-byte watched;
+byte watched, near_version; /* The list was empty at `near_version`. */
 
 active proctype others()
 {
@@ -34,14 +36,15 @@ end:
     do
     :: atomic { has_watch && watched != version ->
            watched = version;
-           is_due = true;
-           has_changed_since_read = true
+           is_due = is_due || length > 0;
+           has_changed_since_read = has_changed_since_read || length > 0
        }
     od
 }
 
 inline note_empty()
 {
+    near_version = seen_version;
     if
     :: !has_watch ->
        has_watch = true;
@@ -75,7 +78,14 @@ end:
            is_running = true;
            has_changed_since_read = false
        }
-       atomic { seen_length = length; seen_version = version }
+       if
+       :: atomic { seen_length = length; seen_version = version }
+#ifdef ANY_NEAR_READ
+       :: atomic { has_watch -> seen_version = near_version }
+#else
+       :: atomic { has_watch && near_version == watched -> seen_version = near_version }
+#endif
+       fi;
        if
 #ifdef WRITES_BLIND
        :: atomic { pops && seen_length > 0 ->

@@ -13,7 +13,8 @@ import tempfile
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().with_name(sys.argv[1] if len(sys.argv) > 1 else "levels.pml")
-MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_DUE", "WRITES_BLIND", "WITNESS"],
+MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_DUE", "WRITES_BLIND",
+                              "ANY_NEAR_READ", "WITNESS"],
              "busy.pml": ["ANY_PROOF", "LEFT_TO_FAILED", "PASSES_FIRST", "PASSES_OTHER_KEY", "WITNESS"],
              "held.pml": ["RELEASES_ALL", "READS_EARLY", "ONE_FILTER", "SKIPS_RUNNING", "WITNESS"],
              "fences.pml": ["NO_FENCE", "TRUSTS_FENCE", "OWNERS_WAIT", "NEVER_ENDS", "WITNESS"],

@@ -33,6 +33,7 @@ struct watch_event {
     /* CHANGED: the result of a get, or OK and the tag if only keys are wanted.
      * ENDED: `status` is POLICY, ENCLAVE_MEMORY, or FULL for our own heap. */
     struct core_completion result;
+    bool is_absent; /* With keys only: a majority has been without the key. */
 };
 
 /* The key is copied, and of a legal length. FULL */

@@ -572,6 +572,7 @@ bool watch_key_take(struct watch_key *k, struct watch_event *ret)
     *ret = (struct watch_event){.kind = WATCH_CHANGED, .user = w->options.user, .key = key_of(k)};
     if (w->options.is_keys_only) {
         k->may_have_been_read = true;
+        ret->is_absent = k->shown.is_known && k->shown.is_absent;
         ret->result.tag = k->shown.is_known && !k->shown.is_absent ? k->shown.tag : (struct tag){0};
     } else if (!take_fetch(k, ret)) {
         return false;

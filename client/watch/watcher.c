@@ -157,6 +157,9 @@ bool client_take_event(struct avo_client *c, struct avo_event *ret)
         .version = {e.result.tag.ts, e.result.tag.writer, e.result.tag.rmwc},
         .kind = (enum avo_kind)e.result.kind,
     };
+    if (e.is_absent && c->shows_tombstones) { /* Applications get the key alone. */
+        ret->status = AVO_NOT_FOUND;
+    }
     explain(c, ret);
     return true;
 }

@@ -248,6 +248,7 @@ struct plan attempt_plan(const struct batch *b)
     const struct call *c;
 
     in.history.needs_transaction |= has_remote_steps && b->writes; /* FWD-16 */
+    in.has_watch = reads_may_rest_on_watch(b);
     in.stages_single_keys = stages_single_keys(b->engine, b->user);
     in.stages_put = b->user->stages_puts && step_prefers_commit(TAILQ_FIRST(&b->steps));
     in.reads_first_key = b->opens || (b->copies != NULL && b->copies->need != NEED_NOTHING);

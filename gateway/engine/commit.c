@@ -94,7 +94,9 @@ static void write_keys(struct batch *b)
             batch_ask_key(k, batch_txn(b), on_written);
         }
     }
-    if (!b->plan.is_transaction && b->awaited == 0 && !batch_has_failed(b)) {
+    if (b->awaited == 0 && reads_rest_on_watch(b)) {
+        b->attempt.unchanged_n = b->copies_n;
+    } else if (!b->plan.is_transaction && b->awaited == 0 && !batch_has_failed(b)) {
         reads_confirm(b); /* There is no write whose condition would. */
     }
     batch_await(b, BATCH_WRITING);

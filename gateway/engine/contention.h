@@ -32,6 +32,8 @@ uint64_t contention_resume_us(const struct batch *b);
 /* At the sender: marks the keys of a step as the executor has said. */
 void contention_mark(const struct call *step, unsigned sharing);
 bool contention_is_shared(const struct call *step);
+/* Whether the step has a shared key, and can be forwarded now. */
+bool step_goes_to_executor(struct call *c);
 /* STG-19: whether commits of its key have lately lost to other writers. */
 bool contention_prefers_requests(const struct call *step);
 /* At the executor: a command is about to run on copies. This may add to its step's `sharing`. */

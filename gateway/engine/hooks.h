@@ -61,6 +61,10 @@ struct blocker {
     struct call *(*next_step)(struct call *c, bool has_room);
     /* Whether the last evaluation of a step has found nothing, so that it goes on waiting. */
     bool (*is_blocked)(const struct call *c);
+    /* BLK-9, for a step that has a waiter: whether a watch may spare it a quorum read, and whether
+     * it does so for the version that the batch has read. */
+    bool (*may_be_confirmed)(const struct call *c);
+    bool (*is_confirmed)(const struct call *c);
     /* When a batch ends, for each step that may block. True: the step is parked. */
     bool (*attempt_ended)(struct call *c, const struct attempt_result *a);
     /* For each key of a batch that has committed, after its steps. */

@@ -104,7 +104,7 @@ struct attempt {
     bool is_postponed;   /* GW-53: its steps are to wait for so much of this resource. */
     enum resource lacked;
     size_t bytes_wanted;
-    size_t unchanged_n;    /* keys that have the version that was seen before (GW-32) */
+    size_t unchanged_n;    /* keys that have the version that was seen before (GW-32, BLK-9) */
     bool has_early_read;   /* It rests on one (GW-42). */
     bool has_news;         /* It has read something else than the attempt before. */
     bool has_local_rival;  /* It and another batch of this gateway have used a key together. */
@@ -248,8 +248,6 @@ void pipeline_note_transaction(const struct batch *b);
 bool stages_single_keys(const struct engine *e, const struct user *u);
 /* The same for a step that could go to the store as one request. */
 bool step_prefers_commit(const struct call *c);
-/* FWD-1: whether the step has a shared key, and can be forwarded now. */
-bool step_goes_to_executor(struct call *c);
 
 /* ---- batch.c ---- */
 
@@ -347,7 +345,11 @@ void reads_check_versions(struct batch *b);
 void reads_confirm(struct batch *b);
 /* OBJ-19: makes a holding attempt hold its destinations too, directly before it commits. */
 void reads_hold_destinations(struct batch *b);
-/* Whether a repeated attempt has read near, and found only what has just failed. */
+/* BLK-9: whether all steps are waiters whose watch may confirm a near read, and whether it has. */
+bool reads_may_rest_on_watch(const struct batch *b);
+bool reads_rest_on_watch(const struct batch *b);
+/* Whether the attempt has read near in vain: it is a repeated one that has found only what has just
+ * failed, or it only reads and no watch confirms that. */
 bool reads_are_stuck(const struct batch *b);
 /* What the key should have left by now of the time to live that was read; at least 1. */
 uint64_t reads_time_left(const struct copy *k);

@@ -17,6 +17,7 @@ struct key_watch {
     void *handle; /* the driver's; NULL: the store has refused it, and is asked again */
     uint64_t reopen_ms;
     struct avo_tag version; /* of the last event */
+    bool reports_absence;   /* The last event was a deletion. */
     bool has_stood;         /* A prefix reports nothing before. */
     struct avo_watch_options options;
     uint8_t key[];
@@ -98,6 +99,11 @@ struct avo_tag key_watch_version(const struct key_watch *w)
     return w->version;
 }
 
+bool key_watch_reports_absence(const struct key_watch *w)
+{
+    return w->reports_absence;
+}
+
 void key_watch_stop(struct key_watch *w)
 {
     if (w == NULL) {
@@ -117,6 +123,7 @@ void key_watch_deliver(const struct avo_event *event)
     const bool is_change = event->type == AVO_EVENT_CHANGED;
 
     w->version = event->status == AVO_OK ? event->version : (struct avo_tag){0};
+    w->reports_absence = is_change && event->status == AVO_NOT_FOUND;
     w->has_stood = w->has_stood || event->type == AVO_EVENT_RESCAN;
     if (event->type == AVO_EVENT_ENDED) {
         w->engine->watch_driver.close(w->user, w->handle);

@@ -22,8 +22,10 @@ struct key_watch *key_watch_start_absent(struct engine *e, struct user *u, struc
  * stands. */
 struct key_watch *key_watch_start_prefix(struct engine *e, struct user *u, struct bytes prefix,
                                          key_watch_fn *changed, void *arg);
-/* Within `changed`, for a key that is not empty: the version that it has had. Zero: absent. */
+/* The version in the last change that was reported, which a majority has had. Zero: absent. */
 struct avo_tag key_watch_version(const struct key_watch *w);
+/* Whether the last event was the deletion of the key. */
+bool key_watch_reports_absence(const struct key_watch *w);
 /* Allowed within `changed`. NULL is allowed. */
 void key_watch_stop(struct key_watch *w);
 

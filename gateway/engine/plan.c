@@ -60,7 +60,8 @@ struct plan plan_choose(const struct plan_input *in)
     if (is_starving && p.holds != HOLDS_WITH_HEARTBEATS) {
         p.reads = READS_SNAPSHOT;
     } else if (p.holds == HOLDS_NOTHING && !in->watches_absent_key && !h->avoids_near_reads &&
-               (in->writes || (in->stages_commits && in->keys_n > 1 && !in->has_scanned))) {
+               (in->writes || in->has_watch ||
+                (in->stages_commits && in->keys_n > 1 && !in->has_scanned))) {
         p.reads = READS_NEAR;
     }
 

@@ -69,6 +69,7 @@ struct plan_input {
     bool reads_first_key; /* Its steps need that key's value or version. */
     bool has_scanned;
     bool watches_absent_key; /* GW-33 */
+    bool has_watch; /* Its steps are waiters, whose watch may confirm a near read (BLK-9). */
     bool can_forward;
     bool stages_commits;     /* STG-1 */
     bool stages_single_keys; /* STG-19 */

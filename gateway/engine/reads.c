@@ -5,6 +5,7 @@
 #include "common/prefetch.h"
 #include "gateway/engine/admission.h"
 #include "gateway/engine/evaluate.h"
+#include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"
 #include "gateway/engine/zone_reads.h"
 #include "gateway/objects/key_cache.h"
@@ -250,6 +251,29 @@ static bool load_early_read(struct copy *k)
     return result != NULL;
 }
 
+/* ---- attempts of waiters, BLK-9 ---- */
+
+static bool holds_for_waiters(const struct batch *b, bool (*test)(const struct call *c))
+{
+    const struct call *c = TAILQ_FIRST(&b->steps);
+
+    while (c != NULL && c->waiter != NULL && test(c)) {
+        c = TAILQ_NEXT(c, step_link);
+    }
+    return c == NULL && b->copies_n == 1;
+}
+
+bool reads_may_rest_on_watch(const struct batch *b)
+{
+    return holds_for_waiters(b, b->engine->commands->blocker->may_be_confirmed);
+}
+
+bool reads_rest_on_watch(const struct batch *b)
+{
+    return b->plan.reads == READS_NEAR && !batch_has_failed(b) &&
+           holds_for_waiters(b, b->engine->commands->blocker->is_confirmed);
+}
+
 void reads_begin(struct batch *b)
 {
     zone_reads_plan(b);
@@ -275,7 +299,11 @@ void reads_begin(struct batch *b)
 
 bool reads_are_stuck(const struct batch *b)
 {
-    const struct copy *k = b->history.conflicts > 0 && !b->attempt.has_news ? b->copies : NULL;
+    /* A quorum read costs no more than to confirm a near one, and cannot conflict. */
+    const bool needs_watch = !b->writes && !b->plan.is_transaction && b->plan.reads == READS_NEAR;
+    const bool is_in_vain =
+        needs_watch ? !reads_rest_on_watch(b) : b->history.conflicts > 0 && !b->attempt.has_news;
+    const struct copy *k = is_in_vain ? b->copies : NULL;
 
     while (k != NULL && !k->is_near) {
         k = k->next;

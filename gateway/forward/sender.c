@@ -336,6 +336,9 @@ void sender_finish_step(struct forwarded *q, uint32_t index)
     if (--q->left == 0) {
         free_sequence(q);
     }
+    if (call_may_block(c)) {
+        c->began_us = c->session->engine->now_us; /* Waiting is no latency. */
+    }
     if (c->waiter != NULL) {
         blocker_of(c)->released(c);
     }

@@ -241,7 +241,7 @@ static bool is_any_pushing(void)
 }
 
 /* Pushes come in short bursts. False: an element has stayed in its list after one. */
-static bool delivers_everything(uint64_t seed, unsigned plants)
+static bool delivers_everything(uint64_t seed)
 {
     struct load l = {.prng.state = seed, .is_plain = seed % 2 == 0};
     const size_t workers_n = l.is_plain ? 8 : 1 + seed / 2 % 4,
@@ -249,7 +249,7 @@ static bool delivers_everything(uint64_t seed, unsigned plants)
     uint64_t pushed_ns;
     int64_t burst_end = 0;
 
-    open_gateways(seed, plants, seed % 3 * 3 * RTT_NS);
+    open_gateways(seed, 0, seed % 3 * 3 * RTT_NS);
     for (pushed_ns = now_ns(); l.taken_n < 60 && now_ns() - pushed_ns < 2000 * RTT_NS;) {
         struct connection *pusher = &connections[prng_below(&l.prng, GATEWAYS)][SESSIONS - 1];
 
@@ -276,16 +276,51 @@ static bool delivers_everything(uint64_t seed, unsigned plants)
 
 static void every_element_reaches_one_waiter(void **state)
 {
-    uint64_t seed = 1;
+    (void)state;
+    for (uint64_t seed = 1; seed <= 24; seed++) {
+        assert_true(delivers_everything(seed));
+    }
+}
+
+/* A pop empties the list. If the slow replica is its coordinator, the notification of the next push
+ * overtakes its answer. */
+static bool wakes_second_waiter(uint8_t slow_replica, unsigned plants)
+{
+    struct connection *waiters = connections[0], *pusher = &connections[1][0];
+    struct zones *zones;
+    bool has_woken;
+
+    open_gateways(1, plants, 0);
+    zones = &trips_run(trips)->swarm.zones;
+    zones->of_client[1] = (uint8_t)((slow_replica + 1) % 3);
+    send(&waiters[0], "blpop a 0");
+    send(&waiters[1], "blpop a 0");
+    trips_pass(trips, 100 * RTT_NS);
+    send(pusher, "rpush a 1");
+    await(pusher, pusher);
+    zones->one_way_ns[slow_replica][ZONE_OUTSIDE] = 10 * RTT_NS;
+    do {
+        send(pusher, "lindex a 0");
+        await(pusher, pusher);
+    } while (pusher->element == 1);
+    send(pusher, "rpush a 2");
+    trips_pass(trips, 500 * RTT_NS);
+    has_woken = receive(&waiters[1]) && waiters[1].element == 2;
+    trips_close(trips);
+    return has_woken;
+}
+
+/* BLK-2 */
+static void a_push_behind_the_read_of_an_attempt_is_not_missed(void **state)
+{
+    unsigned lost_n = 0;
 
     (void)state;
-    for (; seed <= 24; seed++) {
-        assert_true(delivers_everything(seed, 0));
+    for (uint8_t replica = 0; replica < 3; replica++) {
+        assert_true(wakes_second_waiter(replica, 0));
+        lost_n += !wakes_second_waiter(replica, GATEWAY_PLANT_WAKE_LOST);
     }
-    for (seed = 1; delivers_everything(seed, GATEWAY_PLANT_WAKE_LOST); seed++) {
-        assert_true(seed < 600);
-    }
-    printf("a lost wake-up is found with seed %u\n", (unsigned)seed);
+    assert_true(lost_n > 0);
 }
 
 int main(void)
@@ -294,6 +329,7 @@ int main(void)
         cmocka_unit_test(a_waiter_wakes_within_a_few_round_trips),
         cmocka_unit_test(busy_workers_share_commits),
         cmocka_unit_test(every_element_reaches_one_waiter),
+        cmocka_unit_test(a_push_behind_the_read_of_an_attempt_is_not_missed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,6 +2,7 @@
 /* BLK-4: a waiter becomes the next step of a batch that has something for it. The push and the pop
  * then share one commit, and a list that is empty again is not written at all. */
 #include "gateway/engine/blocking/waiter.h"
+#include "gateway/engine/contention.h"
 
 /* Whether a parked waiter can join the batch. One of a stream adds no keys, for one reader of
  * several streams would make every XADD a transaction. */
@@ -80,6 +81,10 @@ struct call *blocking_invite(struct call *c, bool has_room)
     }
     if (waiter_is_parked(w)) {
         waiter_unpark(w);
+    }
+    if (w->call->session->origin != host->session->origin) { /* FWD-1 */
+        w->call->sharing |= SHARES_NAMED_KEY;
+        host->sharing |= SHARES_NAMED_KEY;
     }
     w->is_guest = true;
     w->host = host;

@@ -156,6 +156,23 @@ void queue_note_change(struct wait_queue *q)
     queue_schedule(q);
 }
 
+/* FWD-11: returns the first waiter from n on that is not at the executor, if it can go there now.
+ * Otherwise it returns NULL. */
+static struct queue_entry *next_for_executor(struct queue_entry *n)
+{
+    if (n->queue->engine->now_ms >= n->queue->engine->shared_until_ms) {
+        return NULL;
+    }
+    while (n != NULL && (n->waiter->call->state == CALL_FORWARDED || waiter_must_end(n->waiter))) {
+        n = TAILQ_NEXT(n, link);
+    }
+    if (n == NULL || !waiter_is_parked(n->waiter) || n->waiter->retry_ms != 0 ||
+        !step_goes_to_executor(n->waiter->call)) {
+        return NULL;
+    }
+    return n;
+}
+
 static void on_change(void *arg, struct bytes key)
 {
     enum { FOREIGN_CHANGES_MIN = 4 };
@@ -166,7 +183,31 @@ static void on_change(void *arg, struct bytes key)
     if (!q->is_shared && ++q->foreign_changes_n >= FOREIGN_CHANGES_MIN) {
         contention_note_key(q->engine, oldest(q)->call->session->user, q->key);
     }
-    queue_note_change(q);
+    /* BLK-2: a key that was deleted has nothing to take. Only a consumer group has to notice it. */
+    if (is_of_group(q) || !key_watch_reports_absence(q->watch) ||
+        next_for_executor(TAILQ_FIRST(&q->entries)) != NULL) {
+        queue_note_change(q);
+    }
+}
+
+bool queue_may_confirm(const struct queue_entry *n)
+{
+    const struct avo_tag seen = n->seen;
+    struct avo_tag latest;
+
+    if (n->queue->watch == NULL || memcmp(&seen, &(struct avo_tag){0}, sizeof(seen)) == 0) {
+        return false;
+    }
+    latest = key_watch_version(n->queue->watch);
+    return latest.ts == seen.ts && latest.writer == seen.writer && latest.rmwc >= seen.rmwc;
+}
+
+bool queue_confirms(const struct queue_entry *n, const struct cell *cell)
+{
+    const struct avo_tag latest = key_watch_version(n->queue->watch);
+
+    return (cell->existed && memcmp(&cell->version, &latest, sizeof(latest)) == 0) ||
+           planted(n->queue->engine->plants, GATEWAY_PLANT_WAKE_UNCONFIRMED);
 }
 
 void blocking_note_executor(struct engine *e)
@@ -243,8 +284,13 @@ void queue_serve(struct wait_queue *q)
     const uint64_t now_ms = q->engine->now_ms;
     size_t left = q->is_shared ? SIZE_MAX : q->burst;
 
-    if (!needs_attempt(q) ||
-        (!q->is_shared && (!waiter_is_parked(oldest(q)) || oldest(q)->retry_ms > now_ms))) {
+    if (!needs_attempt(q)) {
+        return;
+    }
+    for (struct queue_entry *n = TAILQ_FIRST(&q->entries); (n = next_for_executor(n)) != NULL;) {
+        waiter_run(n->waiter, entry_index(n) + 1);
+    }
+    if (!q->is_shared && (!waiter_is_parked(oldest(q)) || oldest(q)->retry_ms > now_ms)) {
         return;
     }
     q->is_due = q->is_due && !q->is_shared;

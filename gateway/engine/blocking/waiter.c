@@ -2,9 +2,14 @@
 /* A blocking command from the attempt that finds nothing to its reply. */
 #include "gateway/engine/blocking/waiter.h"
 
+#include "common/arithmetic.h"
 #include "gateway/engine/abandon.h"
+#include "gateway/engine/contention.h"
+
 enum { RETRY_MS = 100, WAKES_MAX = 512 };
-enum { REMOTE_WAIT_MS = 1000 }; /* FWD-11 */
+/* FWD-11. The longest stay is in units of the engine's lease_ms, and ends well before the lease of
+ * the waiter's ledger does (FWD-15). */
+enum { REMOTE_IDLE_MS = 1000, REMOTE_STAY_LEASES = 3 };
 
 static struct engine *engine_of(const struct waiter *w)
 {
@@ -86,6 +91,33 @@ static void set_alarm(struct waiter *w, uint64_t ms)
     engine_wake_at(engine_of(w), ms);
 }
 
+static uint64_t last_served_ms(const struct waiter *w)
+{
+    uint64_t ms = 0;
+
+    for (size_t i = 0; i < w->entries_n; i++) {
+        ms = w->entries[i].queue == NULL ? ms : greater(ms, w->entries[i].queue->served_ms);
+    }
+    return ms;
+}
+
+/* FWD-11: the waiter of another gateway stays as long as elements arrive here. */
+static void choose_deadline(struct waiter *w)
+{
+    const struct session *s = w->call->session;
+    uint64_t return_ms;
+
+    w->deadline_ms = w->timeout_at_ms;
+    if (!s->is_remote) {
+        return;
+    }
+    return_ms = lesser(greater(w->began_ms, last_served_ms(w)) + REMOTE_IDLE_MS,
+                       w->began_ms + REMOTE_STAY_LEASES * s->engine->lease_ms);
+    if (w->deadline_ms == 0 || return_ms < w->deadline_ms) {
+        w->deadline_ms = return_ms;
+    }
+}
+
 /* ---- beginning and end ---- */
 
 static bool has_state(struct engine *e)
@@ -118,10 +150,9 @@ void waiter_new(struct call *c, const struct wait *wait)
     w->call = c;
     w->number = e->blocking->waiters_made++;
     /* The present millisecond has partly passed. */
-    w->deadline_ms = wait->timeout_ms == 0 ? 0 : s->wait_began_ms + wait->timeout_ms + 1;
-    if (s->is_remote && (w->deadline_ms == 0 || w->deadline_ms > e->now_ms + REMOTE_WAIT_MS)) {
-        w->deadline_ms = e->now_ms + REMOTE_WAIT_MS;
-    }
+    w->timeout_at_ms = wait->timeout_ms == 0 ? 0 : s->wait_began_ms + wait->timeout_ms + 1;
+    w->began_ms = e->now_ms;
+    choose_deadline(w);
     w->entries_n = n;
     for (size_t i = c->uses_n; i < step_keys_named(c); i++) {
         c->uses[i].hash = key_at(c, i).hash; /* No batch has set it. */
@@ -147,10 +178,13 @@ static void blocking_forget(struct call *c)
     c->waiter = NULL;
 }
 
-/* For a command that has got nothing. That of a remote session returns to its gateway instead. */
+/* For a command that has got nothing. That of a remote session returns to its gateway instead,
+ * unless its own timeout is over. */
 static void reply_with_nothing(struct call *c)
 {
     struct session *s = c->session;
+    const struct waiter *w = c->waiter;
+    const uint64_t served_ms = last_served_ms(w);
 
     /* The commands behind it must not run as if it had timed out. */
     if (s->has_input_ended) {
@@ -159,12 +193,15 @@ static void reply_with_nothing(struct call *c)
     buffer_clear(&c->reply.buffer);
     if (s->wait_end == WAIT_INTERRUPTED) {
         reply_error(&c->reply, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
-    } else if (s->is_abandoned || (s->has_input_ended && !c->waiter->has_waited)) {
+    } else if (s->is_abandoned || (s->has_input_ended && !w->has_waited)) {
         abandon_refuse(c); /* BLK-1: null would say that its keys are empty. */
     } else if (s->last_words == NULL || call_may_take_effect(c)) {
         reply_null_array(&c->reply);
     }
-    c->is_skipped = s->is_remote;
+    c->is_skipped = s->is_remote && (session_ends_wait(s) || w->deadline_ms != w->timeout_at_ms);
+    /* FWD-1: workers that only wait must not keep each other at the executor. */
+    c->sharing =
+        served_ms != 0 && s->engine->now_ms - served_ms < REMOTE_IDLE_MS ? SHARES_NAMED_KEY : 0;
     c->began_us = s->engine->now_us; /* Waiting is no latency. */
 }
 
@@ -235,6 +272,18 @@ static bool blocking_may_evaluate(struct call *c)
     return !w->is_blocked;
 }
 
+static bool blocking_may_be_confirmed(const struct call *c)
+{
+    const struct waiter *w = c->waiter;
+
+    return w->has_waited && step_keys_named(c) == 1 && queue_may_confirm(w->entries);
+}
+
+static bool blocking_is_confirmed(const struct call *c)
+{
+    return blocking_may_be_confirmed(c) && queue_confirms(c->waiter->entries, call_cell(c, 0));
+}
+
 static void park(struct waiter *w)
 {
     struct session *s = w->call->session;
@@ -262,11 +311,16 @@ static void note_attempt(struct waiter *w, const struct attempt_result *a)
 
     for (size_t i = 0; i < w->entries_n && i < c->uses_n; i++) {
         struct wait_queue *q = w->entries[i].queue;
+        const struct cell *cell = call_cell(c, i);
 
+        w->entries[i].seen = cell->existed ? cell->version : (struct avo_tag){0};
+        if (!w->is_blocked && w->host != NULL) {
+            q->served_ms = q->engine->now_ms;
+        }
         if (q->kind != AVO_STREAM) {
             q->burst += !w->is_blocked && q->burst < WAKES_MAX;
         } else if (w->is_blocked && !w->has_deferred) {
-            queue_note_empty(q, a, call_cell(c, i));
+            queue_note_empty(q, a, cell);
         }
     }
     w->has_waited |= w->is_blocked && !w->has_deferred && c->keys_skipped == 0;
@@ -303,6 +357,7 @@ static void ring(struct waiter *w)
     const bool has_failed = w->retry_ms != 0;
 
     w->retry_ms = 0;
+    choose_deadline(w);
     set_alarm(w, waiter_is_overdue(w) ? 0 : w->deadline_ms);
     if (!waiter_is_parked(w)) {
         return; /* It sets its alarm again when it is parked. */
@@ -347,6 +402,8 @@ const struct blocker wait_queues = {.submitted = blocking_choose_keys,
                                     .may_evaluate = blocking_may_evaluate,
                                     .next_step = blocking_invite,
                                     .is_blocked = call_is_blocked,
+                                    .may_be_confirmed = blocking_may_be_confirmed,
+                                    .is_confirmed = blocking_is_confirmed,
                                     .attempt_ended = blocking_end_attempt,
                                     .key_committed = blocking_note_key,
                                     .session_woken = blocking_advance,

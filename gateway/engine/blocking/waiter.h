@@ -20,12 +20,16 @@ struct queue_entry {
     struct waiter *waiter;
     struct wait_queue *queue;
     uint64_t memo[2];
+    struct avo_tag seen; /* the version that its last attempt has read; zero for an absent key */
 };
 
 struct waiter {
     struct call *call;
-    uint64_t number;                          /* The lower has arrived first. */
-    uint64_t deadline_ms, retry_ms, alarm_ms; /* 0: none */
+    uint64_t number; /* The lower has arrived first. */
+    uint64_t began_ms;
+    /* Each is 0 if there is none. The deadline is the command's timeout, or the earlier time at
+     * which an executor returns it. */
+    uint64_t timeout_at_ms, deadline_ms, retry_ms, alarm_ms;
     TAILQ_ENTRY(waiter) alarm_link;
     bool was_parked;
     bool has_waited; /* An attempt has committed that found all its keys empty. */
@@ -51,6 +55,7 @@ struct wait_queue {
     bool is_ready;              /* The next tick looks at it. */
     uint64_t foreign_changes_n; /* that the watch has reported since this gateway wrote the key */
     size_t burst;               /* how many waiters run when it is due */
+    uint64_t served_ms;         /* when a push last served a waiter in its batch; 0: never */
 
     struct key_watch *watch; /* NULL: as good as due */
     const struct user *watch_user;
@@ -116,6 +121,11 @@ void queue_note_change(struct wait_queue *q);
 /* A batch has committed, and has found nothing for this queue in the cell. */
 void queue_note_empty(struct wait_queue *q, const struct attempt_result *a,
                       const struct cell *cell);
+/* BLK-9: whether the cell has the version that the watch has confirmed, and that is no older than
+ * what the entry's waiter has seen. */
+bool queue_confirms(const struct queue_entry *n, const struct cell *cell);
+/* Whether the watch has confirmed a version for which that can hold. */
+bool queue_may_confirm(const struct queue_entry *n);
 /* Runs the waiters whose turn it is. */
 void queue_serve(struct wait_queue *q);
 
