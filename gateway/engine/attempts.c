@@ -305,8 +305,14 @@ static void repeat_attempt(struct batch *b)
 static void note_commit(struct batch *b)
 {
     struct engine_counters *counters = &b->engine->counters;
+    const bool is_local = b->writes && batch_count_remote_steps(b) == 0;
 
-    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        if (is_local && (k->cell.has_new_value || k->cell.has_new_ttl)) {
+            const struct key_use key = {k->lock->key, k->need, k->lock->node.hash, &k->cell};
+
+            b->engine->commands->blocker->key_written(b->engine, b->user, &key);
+        }
         if (k->cell.has_new_ttl && k->cell.keeps_date) {
             dates_keep(b->engine, k->lock->node.hash, k->cell.date_ms, b->attempt.asked_ms);
         }

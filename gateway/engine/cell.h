@@ -24,7 +24,8 @@ struct cell {
     size_t value_max;
     bool existed, has_new_value, has_new_ttl;
     bool are_deadlines_checked; /* Fields expire only when a batch first opens their hash. */
-    bool is_assembled;          /* `former` holds the large string that the cell has now. */
+    bool was_drained;  /* XADD has found that a consumer group had read all entries (FWD-1). */
+    bool is_assembled; /* `former` holds the large string that the cell has now. */
     /* What the last result points to. */
     struct buffer former;
     uint8_t digits[WORD_INTEGER_MAX];

@@ -3,6 +3,7 @@
  * conditional write, and several keys a transaction of the store. */
 #include "client/near.h"
 #include "gateway/engine/admission.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
@@ -82,8 +83,8 @@ static void write_keys(struct batch *b)
                                      ? cell_write_request(&k->cell, &k->ask.request)
                                      : cell_commit_request(&k->cell, &k->ask.request);
 
-        /* FWD-16: the deletion shows waiters at other gateways that elements pass through here. */
-        if (has_changed || (k->cell.has_new_value && b->attempt.ledgers != NULL)) {
+        if (has_changed || (k->cell.has_new_value && b->attempt.ledgers != NULL &&
+                            contention_shows_handoff(b, k->lock->node.hash))) {
             if (rests_on_one_timer(k)) { /* EXP-11 */
                 k->ask.request.flags |= CLIENT_CHECK_TIME_LEFT;
                 k->ask.request.ttl_ms = reads_time_left(k);

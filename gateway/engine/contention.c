@@ -22,6 +22,7 @@ struct key_state {
 
     /* At the executor: the last gateway that has written it, and when another one did before. */
     uint64_t writer, written_ms, other_written_ms;
+    uint64_t handoff_us, handoff_shown_ms; /* when an element last passed through it (FWD-16) */
 
     /* While it has rivals: what the last commit here has read, and when the next may start. */
     struct avo_tag version;
@@ -181,6 +182,23 @@ void contention_note_use(const struct call *c)
                 copy->origin == COPY_NAMED ? SHARES_NAMED_KEY : SHARES_UNDECLARED_KEY;
         }
     }
+}
+
+/* A tombstone that stays for a while gets collected, and the next push may have to wait for that
+ * (COL-5). So a quiet queue is deleted only now and then. */
+bool contention_shows_handoff(const struct batch *b, uint64_t hash)
+{
+    enum { BUSY_TRIPS = 4 };
+    struct engine *e = b->engine;
+    struct key_state *k = find(e, hash);
+    const bool shows = k == NULL || !is_recent(b, k->handoff_shown_ms) ||
+                       e->now_us - k->handoff_us < BUSY_TRIPS * b->user->round_trip_us;
+
+    if (k != NULL) {
+        k->handoff_us = e->now_us;
+        k->handoff_shown_ms = shows ? e->now_ms : k->handoff_shown_ms;
+    }
+    return shows;
 }
 
 /* ---- rivals that do not forward, GW-38 ---- */

@@ -379,12 +379,18 @@ struct watch_driver {
 
 struct command_set;
 
-enum { ENGINE_VALUE_LENGTHS = 1024, ENGINE_SUSPECTS = 256 };
+enum { ENGINE_VALUE_LENGTHS = 1024, ENGINE_SUSPECTS = 256, ENGINE_QUEUE_SIGNS = 256 };
 
 /* A key that has had conflicts, but too few to be shared (FWD-1). */
 struct suspect {
     uint64_t hash, since_ms;
     uint32_t last_attempt, conflicts_n;
+};
+
+/* How often in a row a queue has seemed to have its producers and workers at different gateways. */
+struct queue_signs {
+    uint64_t hash, until_ms;
+    uint32_t n;
 };
 
 struct engine {
@@ -483,6 +489,8 @@ struct engine {
     struct key_state *contention;
     struct suspect suspects[ENGINE_SUSPECTS];
     uint64_t quick_marks_ms, quick_marks_n; /* keys marked at their first conflict since then */
+    struct queue_signs queue_signs[ENGINE_QUEUE_SIGNS];
+    uint64_t queue_signs_until_ms; /* Then they have all ended. */
     struct key_cache *versions;
     struct cursors *cursors;
     struct key_cache *hll_counts;

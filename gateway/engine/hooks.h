@@ -70,6 +70,10 @@ struct blocker {
     /* For each key of a batch that has committed, after its steps. */
     void (*key_committed)(struct engine *e, const struct key_use *key,
                           const struct attempt_result *a);
+    /* FWD-1: a batch without steps of other gateways has changed the key, or a command is about to
+     * write it by a request of its own. */
+    void (*key_written)(struct engine *e, struct user *u, const struct key_use *key);
+    void (*key_written_alone)(struct engine *e, uint64_t hash);
     /* A session whose barrier has a waiter, or is forwarded, is advanced. */
     void (*session_woken)(struct session *s);
     /* The executor has returned a blocking command. True: it waits no longer, and makes its last

@@ -9,6 +9,7 @@ gateway_sources += files(
     'blocking/await.c',
     'blocking/invite.c',
     'blocking/queue.c',
+    'blocking/signs.c',
     'blocking/waiter.c',
     'call.c',
     'cell.c',

@@ -332,7 +332,12 @@ void pipeline_take(struct call *c, enum call_state state)
 
 static void run_alone(struct call *c, bool may_run)
 {
+    struct engine *e = c->session->engine;
+
     pipeline_take(c, CALL_DIRECT);
+    for (size_t i = 0; c->writes && e->now_ms < e->queue_signs_until_ms && i < c->uses_n; i++) {
+        blocker_of(c)->key_written_alone(e, siphash(e->secret, c->uses[i].key));
+    }
     if (may_run) {
         c->command->run(c);
     }

@@ -19,7 +19,7 @@
 static const uint64_t MS = 1000000;
 
 enum { ZONES = 3, GATEWAYS_MAX = 12, CONNECTIONS_MAX = 24, JOBS_MAX = 1 << 14, TEXT_MAX = 256 };
-enum { WARM_UP_JOBS = 24, MEASURED_JOBS = 120, HOP_NS = 20000 };
+enum { WARM_UP_JOBS = 24, MEASURED_JOBS = 60, HOP_NS = 20000 };
 
 enum queue_kind { LIST, SIDEKIQ, MOVE, SORTED_SET, GROUP, STREAM, STREAM_END, QUEUE_KINDS_N };
 
@@ -31,7 +31,8 @@ static const struct queue {
     [LIST] = {"list", "ping", "lpush q @", "brpop q 2", NULL, false},
     [SIDEKIQ] = {"multi", "ping", "multi\r\nsadd all q\r\nlpush q @\r\nexec", "brpop q 2", NULL,
                  false},
-    [MOVE] = {"move", "ping", "lpush q @", "blmove q taken right left 2", "lrem taken 1 @", false},
+    [MOVE] = {"move", "lpush taken other", "lpush q @", "blmove q taken right left 2",
+              "lrem taken 1 @", false},
     [SORTED_SET] = {"sorted set", "ping", "zadd q 1 @", "bzpopmin q 2", NULL, false},
     [GROUP] = {"group", "xgroup create q g 0 mkstream", "xadd q * f @",
                "xreadgroup group g c# count 1 block 2000 streams q >", "xack q g !", false},
@@ -41,24 +42,30 @@ static const struct queue {
                     true},
 };
 
+#define TARGET (1.25 * 5 / 3)
+
 /* Client i uses gateway i % gateways_n, which is in zone i % 3. The producers come first. */
 static const struct layout {
     const char *name;
     uint32_t gateways_n, producers_n, workers_n;
     uint32_t rtt_ms, gap_trips; /* Producers take turns, with one job in each gap. */
     bool begins_busy;           /* At first they all push without pauses. */
+    double enqueue_max, wake_up_max;
 } layouts[] = {
-    {"3", 3, 6, 6, 1, 7, true},
-    {"12", 12, 6, 6, 1, 7, true},
-    {"3, far", 3, 6, 12, 40, 5, true},
-    {"12, far", 12, 6, 12, 40, 5, true},
-    {"3, never busy", 3, 6, 6, 1, 50, false},
-    {"12, never busy", 12, 6, 6, 1, 50, false},
-    {"12, far, never busy", 12, 6, 6, 40, 7, false},
-    {"12, one producer", 12, 1, 6, 1, 50, false},
-    {"12, one worker", 12, 6, 1, 1, 50, false},
-    {"3, one of each", 3, 1, 1, 1, 50, false},
-    {"12, rare jobs", 12, 6, 6, 10, 130, false},
+    {"3", 3, 6, 6, 1, 7, true, TARGET, TARGET},
+    {"12", 12, 6, 6, 1, 7, true, TARGET, TARGET},
+    {"3, far", 3, 6, 12, 40, 5, true, TARGET, TARGET},
+    {"12, far", 12, 6, 12, 40, 5, true, TARGET, TARGET},
+    {"3, never busy", 3, 6, 6, 1, 50, false, TARGET, TARGET},
+    {"12, never busy", 12, 6, 6, 1, 50, false, TARGET, TARGET},
+    {"12, far, never busy", 12, 6, 6, 40, 7, false, TARGET, TARGET},
+    {"12, one worker", 12, 6, 1, 1, 50, false, TARGET, TARGET},
+    /* The producer becomes the executor. */
+    {"3, one of each", 3, 1, 1, 1, 50, false, 1.2, 1.7},
+    /* The workers have chosen an executor first, which may be in another zone. */
+    {"12, one producer", 12, 1, 6, 1, 50, false, 2.2, TARGET},
+    /* Each gateway pushes too rarely to forward, so the pop needs a commit of its own. */
+    {"12, rare jobs", 12, 6, 6, 10, 130, false, 1.2, 3.6},
 };
 
 enum { LAYOUTS_N = sizeof(layouts) / sizeof(layouts[0]) };
@@ -310,21 +317,42 @@ static struct figures measure(const struct queue *queue, const struct layout *la
 
 /* ---- tests ---- */
 
-static const double WAIT_TRIPS = 5.0 / 3, RATIO_MAX = 1.25;
-
-/* BLK-4, BLK-9, FWD-11 */
+/* BLK-4, BLK-9, FWD-1, FWD-11 */
 static void workers_wake_about_as_soon_as_redis_with_wait_enqueues(void **state)
 {
     (void)state;
     for (const struct queue *q = queues; q < queues + QUEUE_KINDS_N; q++) {
         for (const struct layout *l = layouts; l < layouts + LAYOUTS_N; l++) {
-            if (l->begins_busy || q->is_broadcast) {
-                const struct figures f = measure(q, l);
+            const struct figures f = measure(q, l);
 
-                assert_true(f.enqueue <= RATIO_MAX * WAIT_TRIPS);
-                assert_true(f.wake_up <= RATIO_MAX * WAIT_TRIPS);
-            }
+            assert_true(f.enqueue <= l->enqueue_max && f.wake_up <= l->wake_up_max);
         }
+    }
+}
+
+/* FWD-1. Its pushes find the queue drained, but not by another gateway. */
+static void a_gateway_that_drains_its_own_queue_looks_for_no_executor(void **state)
+{
+    static const struct queue alone[] = {
+        {.prepare = "ping", .push = "rpush q @\r\nlpop q"},
+        {.prepare = "ping", .push = "rpush q @\r\nping\r\ndel q\r\nping"},
+        {.prepare = "ping", .push = "zadd q 1 @\r\nping\r\nzrem q @"},
+        {.prepare = "ping", .push = "rpush q @\r\nping\r\npexpire q 5"},
+        {.prepare = "xgroup create q g 0 mkstream",
+         .push = "xadd q * f @\r\nxreadgroup group g c streams q >"},
+    };
+    static const struct layout without_workers = {"", 1, 1, 0, 1, 20, false, 0, 0},
+                               with_workers = {"", 1, 1, 2, 1, 20, false, 0, 0};
+    const size_t alone_n = sizeof(alone) / sizeof(alone[0]);
+
+    (void)state;
+    for (size_t i = 0; i < alone_n + QUEUE_KINDS_N; i++) {
+        const struct layout *l = i < alone_n ? &without_workers : &with_workers;
+
+        open_world(i < alone_n ? &alone[i] : &queues[i - alone_n], l, swarm_for(l), 0);
+        push_in_turns(20);
+        assert_int_equal(proxy_engine(w.gateways[0])->forwardings_n, 0);
+        trips_close(w.trips);
     }
 }
 
@@ -332,7 +360,7 @@ static void workers_wake_about_as_soon_as_redis_with_wait_enqueues(void **state)
 static bool wakes_beside_lagging_replica(unsigned plant)
 {
     enum { LAGGING = 2, OF_WORKER = 3 };
-    static const struct layout layout = {"lagging", 2, 1, 1, 1, 10, false};
+    static const struct layout layout = {"lagging", 2, 1, 1, 1, 10, false, 0, 0};
     struct swarm s = swarm_for(&layout);
     struct zones *z = &s.zones;
     bool has_woken;
@@ -378,6 +406,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(workers_wake_about_as_soon_as_redis_with_wait_enqueues),
+        cmocka_unit_test(a_gateway_that_drains_its_own_queue_looks_for_no_executor),
         cmocka_unit_test(a_stale_near_read_loses_no_wake_up),
     };
 

@@ -343,6 +343,15 @@ static bool choose_id(struct call *c, struct stream_id last, struct wanted_id *w
                      "item");
 }
 
+/* FWD-1: workers may be waiting then. Only the first group is looked at, because this is a hint. */
+static bool is_drained(struct stream *s)
+{
+    struct stream_group g;
+
+    return tree_count(s->object, STREAM_GROUPS) > 0 && stream_group_at(s, 0, &g) &&
+           stream_id_compare(g.last_id, s->last_id) == 0;
+}
+
 void cmd_xadd(struct call *c)
 {
     struct wanted_id w = {0};
@@ -368,6 +377,7 @@ void cmd_xadd(struct call *c)
     if (s.object == NULL) {
         reply_null(&c->reply);
     } else if (choose_id(c, s.last_id, &w)) {
+        call_cell(c, 0)->was_drained = is_drained(&s);
         stream_append_entry(&s, w.id, c->argv + at + 1, c->argc - at - 1);
         s.last_id = w.id;
         s.entries_added++;

@@ -233,6 +233,7 @@ static void read_for_group(struct reading *r, size_t key, struct stream *s)
     if (!has_new && call_has_waited(r->call)) {
         return;
     }
+    call_cell(r->call, key)->was_drained = false; /* FWD-1: this gateway drains it itself. */
     k = call_consumer(r->call, key, s, &g, r->consumer);
     if (is_history) {
         read_history(r, answer_for(r, key), s, &g, &k, from);

@@ -314,6 +314,9 @@ static void note_attempt(struct waiter *w, const struct attempt_result *a)
         const struct cell *cell = call_cell(c, i);
 
         w->entries[i].seen = cell->existed ? cell->version : (struct avo_tag){0};
+        if (!w->is_blocked) {
+            signs_note_served(&w->entries[i]);
+        }
         if (!w->is_blocked && w->host != NULL) {
             q->served_ms = q->engine->now_ms;
         }
@@ -406,6 +409,8 @@ const struct blocker wait_queues = {.submitted = blocking_choose_keys,
                                     .is_confirmed = blocking_is_confirmed,
                                     .attempt_ended = blocking_end_attempt,
                                     .key_committed = blocking_note_key,
+                                    .key_written = signs_note_write,
+                                    .key_written_alone = signs_forget,
                                     .session_woken = blocking_advance,
                                     .returned = blocking_end_returned,
                                     .released = blocking_forget};

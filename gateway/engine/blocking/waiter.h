@@ -8,6 +8,7 @@
  *   await.c      what handlers call
  *   queue.c      who waits for a key, and whether it may hold something for them
  *   waiter.c     a waiter from its first attempt to its reply
+ *   signs.c      whether its producers and workers are at different gateways
  *   invite.c     waiters that join the batch of a push
  */
 
@@ -140,9 +141,16 @@ void waiter_unpark(struct waiter *w);
 /* Starts an attempt for a parked waiter that needs its first n keys. */
 void waiter_run(struct waiter *w, size_t n);
 
+/* ---- signs.c ---- */
+
+/* The entry's waiter has got its reply from a batch. */
+void signs_note_served(const struct queue_entry *n);
+
 /* ---- members of wait_queues, which hooks.h describes ---- */
 
 struct call *blocking_invite(struct call *c, bool has_room);
+void signs_note_write(struct engine *e, struct user *u, const struct key_use *key);
+void signs_forget(struct engine *e, uint64_t hash);
 void blocking_note_key(struct engine *e, const struct key_use *key, const struct attempt_result *a);
 
 #endif
