@@ -185,13 +185,13 @@ void contention_note_use(const struct call *c)
 }
 
 /* A tombstone that stays for a while gets collected, and the next push may have to wait for that
- * (COL-5). So a quiet queue is deleted only now and then. */
+ * (COL-5). So a quiet queue is deleted only now and then, unless rivals take turns at it. */
 bool contention_shows_handoff(const struct batch *b, uint64_t hash)
 {
     enum { BUSY_TRIPS = 4 };
     struct engine *e = b->engine;
     struct key_state *k = find(e, hash);
-    const bool shows = k == NULL || !is_recent(b, k->handoff_shown_ms) ||
+    const bool shows = k == NULL || k->quiet_left > 0 || !is_recent(b, k->handoff_shown_ms) ||
                        e->now_us - k->handoff_us < BUSY_TRIPS * b->user->round_trip_us;
 
     if (k != NULL) {
@@ -240,6 +240,8 @@ static void back_off(struct batch *b)
         b->resume_us =
             e->now_us +
             prng_below(&e->prng, b->history.conflicts * rivals * b->user->round_trip_us + 1);
+        /* A commit that was declined at once has met a write that is still under way. */
+        b->resume_us = greater(b->resume_us, b->attempt.began_us + b->user->round_trip_us);
     }
 }
 
@@ -402,15 +404,22 @@ void contention_note_conflict(struct batch *b)
     }
 }
 
+/* The version that was read, or that of the key's tombstone. Zero: it has neither. */
+static struct avo_tag last_version(const struct cell *cell)
+{
+    return cell->existed ? cell->version : cell->tombstone;
+}
+
 /* About how many commits others have made since this gateway's last one. */
 static uint32_t foreign_commits(const struct key_state *k, const struct cell *cell)
 {
-    const uint32_t versions = cell->version.rmwc - k->version.rmwc;
+    const struct avo_tag read = last_version(cell);
+    const uint32_t versions = read.rmwc - k->version.rmwc;
 
-    if (!cell->existed || k->own_versions == 0) {
+    if (read.writer == 0 || k->own_versions == 0) {
         return 0;
     }
-    if (cell->version.ts != k->version.ts) {
+    if (read.ts != k->version.ts) {
         return 1;
     }
     return versions <= k->own_versions ? 0 : (versions - 1) / k->own_versions;
@@ -426,9 +435,9 @@ static bool leave_turn_to_rivals(const struct batch *b, struct key_state *k,
 
     k->quiet_left = foreign > 0 ? QUIET_COMMITS : k->quiet_left - 1;
     k->rivals = (uint8_t)(foreign < RIVALS_MAX ? foreign : RIVALS_MAX);
-    k->version = cell->version;
+    k->version = last_version(cell);
     k->own_versions = b->plan.is_transaction && !batch_may_stage(b) ? 2 : 1;
-    if (!cell->existed || k->quiet_left == 0) {
+    if (k->version.writer == 0 || k->quiet_left == 0) {
         k->own_versions = 0;
     }
     if (k->quiet_left > 0 && !b->history.is_long) {
@@ -465,7 +474,8 @@ static uint32_t count_answered_clients(const struct batch *b)
 static void await_clients(const struct batch *b, uint32_t answered_n, struct key_state *k,
                           const struct lock *l)
 {
-    enum { GATHER_CLIENTS_MIN = 8 }; /* A few far clients mostly go on to other keys. */
+    /* A few far clients mostly go on to other keys. Only a slow commit is worth waiting for them. */
+    enum { GATHER_CLIENTS_MIN = 8, SLOW_TIMES = 4 };
     const bool has_remote_steps = batch_count_remote_steps(b) > 0;
     const struct copy *next = TAILQ_FIRST(&l->waiters);
     const uint32_t waiting_n = next == NULL ? 0 : (uint32_t)next->batch->steps_n;
@@ -480,7 +490,8 @@ static void await_clients(const struct batch *b, uint32_t answered_n, struct key
     k->gather_n = 0;
     if (k->gather_skips > 0) {
         k->gather_skips--;
-    } else if (b->plan.is_transaction && (!has_remote_steps || answered_n >= GATHER_CLIENTS_MIN)) {
+    } else if (b->plan.is_transaction && (!has_remote_steps || answered_n >= GATHER_CLIENTS_MIN ||
+                                          took_us > SLOW_TIMES * most_us)) {
         k->gather_n = waiting_n + answered_n;
         k->useful_n = k->gather_n - answered_n / 4;
         k->gather_until_us = now_us + lesser(took_us, most_us);

@@ -285,6 +285,8 @@ void batch_free(struct batch *b);
 
 /* The plan that an attempt would get now. */
 struct plan attempt_plan(const struct batch *b);
+/* Whether a further conflict would leave the plan as it is. */
+bool attempt_may_excuse_conflict(const struct batch *b);
 /* For a batch that has just got its locks. */
 void attempt_begin(struct batch *b);
 /* The same for one that makes no attempt. Its steps return to their connections. */

@@ -51,6 +51,7 @@ enum footprint {
 /* What a batch has learnt from its attempts so far. */
 struct plan_history {
     unsigned conflicts;
+    unsigned excused_conflicts; /* These are not counted in `conflicts` (FWD-16). */
     enum footprint footprint;
     bool is_long;             /* An evaluation or a whole attempt has taken long. */
     bool needs_transaction;   /* even for one key: it scans, or uses the reserve of a full store */

@@ -297,13 +297,18 @@ void reads_begin(struct batch *b)
     batch_await(b, BATCH_READING);
 }
 
+static bool are_near_reads_in_vain(const struct batch *b)
+{
+    /* For a reader, a quorum read costs no more than to confirm a near one, and cannot conflict. */
+    if (!b->writes && !b->plan.is_transaction && b->plan.reads == READS_NEAR) {
+        return !reads_rest_on_watch(b);
+    }
+    return b->history.conflicts > 0 && !b->attempt.has_news && !attempt_may_excuse_conflict(b);
+}
+
 bool reads_are_stuck(const struct batch *b)
 {
-    /* A quorum read costs no more than to confirm a near one, and cannot conflict. */
-    const bool needs_watch = !b->writes && !b->plan.is_transaction && b->plan.reads == READS_NEAR;
-    const bool is_in_vain =
-        needs_watch ? !reads_rest_on_watch(b) : b->history.conflicts > 0 && !b->attempt.has_news;
-    const struct copy *k = is_in_vain ? b->copies : NULL;
+    const struct copy *k = are_near_reads_in_vain(b) ? b->copies : NULL;
 
     while (k != NULL && !k->is_near) {
         k = k->next;

@@ -20,7 +20,7 @@ struct pool_voter {
     struct pool_member oldest;
     struct pool_list for_tags;
     uint64_t mixed_tags;
-    uint64_t asked_us, answered_ms;
+    uint64_t asked_us, answered_ms, took_us;
     uint64_t asked_joined; /* what the last question said of this user */
     uint32_t node;
     bool is_mute; /* It has refused the last question, or could not be asked. */
@@ -66,6 +66,7 @@ struct forwarding {
     TAILQ_HEAD(, tunnel) due;
 
     LIST_HEAD(, outgoing) current; /* Those that take new steps, at most one for each executor. */
+    uint64_t common_executor_id;   /* that the pool had when these tunnels were last looked at */
     uint64_t open_at_ms;           /* After a failure, no tunnel is opened before this. */
     uint64_t forwarded_n;          /* These three are only for struct pool_status. */
     size_t last_key_n;

@@ -198,6 +198,7 @@ static void on_found(struct relay_call *call, enum err status, struct bytes answ
     }
     v->oldest = oldest;
     v->answered_ms = f->engine->now_ms;
+    v->took_us = f->engine->now_us - v->asked_us;
     choose_executor(f);
 }
 
@@ -255,15 +256,24 @@ static void ask_voter(struct forwarding *f, uint32_t place)
     control_call_start(f, place, &m, &p->voters[place].find);
 }
 
-/* While slow disks hold up all writes, the replica that seems nearest changes all the time. The
- * distance matters little then, and each new executor would need new ledgers. */
+/* While slow disks hold up all writes, the replica that seems nearest changes all the time, and each
+ * new executor would need new ledgers. The pool's own requests wait for no disk. So the user keeps
+ * its node as long as that answers them about as fast as any other. */
 static bool keeps_its_node(const struct forwarding *f, const struct relay_view *view)
 {
     const struct pool *p = &f->pool;
     const uint32_t place = choose_place(f, view, view->able, p->self.node);
 
-    return place < CLUSTER_MAX && view->nodes[place] == p->self.node &&
-           f->user->write_ms > 2 * forwarding_patience_ms(f);
+    if (place == CLUSTER_MAX || view->nodes[place] != p->self.node ||
+        p->voters[place].answered_ms == 0) {
+        return false;
+    }
+    for (const struct pool_voter *v = p->voters; v < p->voters + CLUSTER_MAX; v++) {
+        if (v->answered_ms != 0 && !is_mute(f, v) && 2 * v->took_us < p->voters[place].took_us) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static void ask_voters(struct forwarding *f)

@@ -95,6 +95,36 @@ static struct outgoing *tunnel_for(const struct call *shared)
     return tunnel_to(f, tags_executor_of(f, shared));
 }
 
+static void recall(struct forwarded *q)
+{
+    struct tunnel *t = &q->tunnel->tunnel;
+
+    if (!q->is_recalled) {
+        const size_t at = tunnel_begin_record(t, RECORD_RECALL);
+
+        append_u32(&t->log, q->id);
+        tunnel_end_record(t, at);
+        q->is_recalled = true;
+    }
+}
+
+void sender_recall(struct call *c)
+{
+    recall(c->session->forwarded);
+}
+
+/* FWD-11: at a former executor they would see none of the elements that the new one hands out. */
+static void recall_waiters(const struct outgoing *o)
+{
+    struct forwarded *q;
+
+    TAILQ_FOREACH (q, &o->sequences, link) {
+        if (q->n == 1 && call_may_block(q->steps[0])) {
+            recall(q);
+        }
+    }
+}
+
 void sender_follow_pool(struct forwarding *f)
 {
     for (struct outgoing *o = LIST_FIRST(&f->current), *next; o != NULL; o = next) {
@@ -107,8 +137,12 @@ void sender_follow_pool(struct forwarding *f)
             sender_retire(o);
         } else {
             o->executor = *executor; /* It may have joined again. */
+            if (executor->id == f->common_executor_id && executor->id != f->pool.executor.id) {
+                recall_waiters(o); /* It stays the executor only of some hash tags. */
+            }
         }
     }
+    f->common_executor_id = f->pool.executor.id;
     (void)tunnel_to(f, f->pool.executor);
 }
 
@@ -295,36 +329,6 @@ bool sender_forward(const struct call *shared, size_t n)
     f->engine->counters.commands_forwarded += n;
     pool_stay(f);
     return true;
-}
-
-static void recall(struct forwarded *q)
-{
-    struct tunnel *t = &q->tunnel->tunnel;
-
-    if (!q->is_recalled) {
-        const size_t at = tunnel_begin_record(t, RECORD_RECALL);
-
-        append_u32(&t->log, q->id);
-        tunnel_end_record(t, at);
-        q->is_recalled = true;
-    }
-}
-
-void sender_recall(struct call *c)
-{
-    recall(c->session->forwarded);
-}
-
-/* FWD-11: at a former executor they would see none of the elements that the new one hands out. */
-static void recall_waiters(const struct outgoing *o)
-{
-    struct forwarded *q;
-
-    TAILQ_FOREACH (q, &o->sequences, link) {
-        if (q->n == 1 && call_may_block(q->steps[0])) {
-            recall(q);
-        }
-    }
 }
 
 void sender_finish_step(struct forwarded *q, uint32_t index)

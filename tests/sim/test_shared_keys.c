@@ -173,6 +173,29 @@ static void slow_clients_still_share_their_commits(void **state)
     assert_true(measure_without_errors(WORKLOAD_LIMITER, SLOW_CLIENTS).rate >= 18);
 }
 
+/* The tails of single seeds differ by half. This is their mean. */
+static double mean_p99(enum workload_kind workload, enum shape_name shape)
+{
+    enum { SEEDS = 8 };
+    const uint64_t first_seed = seed;
+    double sum = 0;
+
+    for (; seed < first_seed + SEEDS; seed++) {
+        sum += measure_without_errors(workload, shape).p99;
+    }
+    seed = first_seed;
+    return sum / SEEDS;
+}
+
+/* FWD-16, GW-38. Gateways that have yet to notice that a key is shared compete with the executor, and
+ * so does the executor of another pool. */
+static void competing_writers_delay_the_executor_only_briefly(void **state)
+{
+    (void)state;
+    assert_true(mean_p99(WORKLOAD_ZIPF, TWELVE) <= 13);
+    assert_true(mean_p99(WORKLOAD_HANDOFF, TWO_USERS) <= 22);
+}
+
 /* FWD-15 */
 static void commits_of_unrelated_keys_do_not_queue_at_a_ledger(void **state)
 {
@@ -250,7 +273,8 @@ static double least_rate(enum workload_kind workload)
 }
 
 /* Which datagram overtakes which depends on the seed, so each of several must meet the bounds. Over
- * twelve seeds the worst rate was 0.64 of the one on links that keep order. */
+ * twelve seeds the worst rate was 0.64 of the one on links that keep order, because the transport takes
+ * fragments that are overtaken for lost ones. */
 static void rates_hold_on_links_that_reorder(void **state)
 {
     enum { SEEDS = 3 };
@@ -428,6 +452,7 @@ static void no_worker_waits_while_others_get_every_job(void **state)
     seed = 9;
     assert_true(measure_without_errors(WORKLOAD_HANDOFF, TWELVE).slowest_share >= FAIR_SHARE);
     seed = 2;
+    assert_true(measure_without_errors(WORKLOAD_HANDOFF, TWELVE).longest < LONGEST_WAIT_TRIPS);
     assert_true(measure_without_errors(WORKLOAD_HANDOFF, REORDERED).longest < LONGEST_WAIT_TRIPS);
     seed = first_seed;
 }
@@ -558,6 +583,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rates_hold_through_any_number_of_gateways),
         cmocka_unit_test(slow_clients_still_share_their_commits),
+        cmocka_unit_test(competing_writers_delay_the_executor_only_briefly),
         cmocka_unit_test(commits_of_unrelated_keys_do_not_queue_at_a_ledger),
         cmocka_unit_test(each_hash_tag_has_its_own_executor),
         cmocka_unit_test(tags_that_are_used_together_share_an_executor),

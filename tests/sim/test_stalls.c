@@ -327,6 +327,18 @@ static void slow_disks_fail_no_command(void **state)
     }
 }
 
+/* FWD-3, GW-39. The executor stays the same, and most commits carry the requests of all clients. */
+static void slow_disks_do_not_break_up_the_batches_of_a_shared_key(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 2; seed++) {
+        const struct shared_result result = run_on_slow_disks(
+            (struct shared_setup){.workload = WORKLOAD_SIDEKIQ, .seed = seed}, 400);
+
+        assert_true(result.requests_n >= 250 && result.longest < 5000);
+    }
+}
+
 static void writes_do_not_move_in_circles_among_slow_disks(void **state)
 {
     struct shared_setup setup = {.workload = WORKLOAD_SIDEKIQ, .uses_intents = true};
@@ -353,6 +365,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(one_stalled_disk_costs_only_a_moment),
         cmocka_unit_test(an_isolated_node_is_left_long_before_the_timeout),
         cmocka_unit_test(slow_disks_fail_no_command),
+        cmocka_unit_test(slow_disks_do_not_break_up_the_batches_of_a_shared_key),
         cmocka_unit_test(writes_do_not_move_in_circles_among_slow_disks),
     };
 
