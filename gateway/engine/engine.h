@@ -330,6 +330,8 @@ struct user {
     LIST_ENTRY(user) link;
     /* Each is the state of one room, or NULL. */
     struct sweep *sweep;
+    struct ledger_scrub *ledger_scrub;
+    bool scrubs_ledgers; /* It has had shared keys, and knows no other executor (FWD-15). */
     struct field_sweep *field_sweep;
     struct user_scripts *scripts;
     struct user_pubsub *pubsub;
@@ -350,6 +352,17 @@ struct user {
 static inline uint32_t user_short_timeout_ms(const struct user *u)
 {
     return u->has_default_timeout ? GATEWAY_SHORT_TIMEOUT_MS : u->habits.timeout_ms;
+}
+
+/* Without rules, the only prefix is the empty one. */
+static inline struct bytes rule_prefix(const struct access *a, uint32_t rule)
+{
+    size_t at = 0;
+
+    for (uint32_t i = 0; i < rule; i++) {
+        at += a->rule[i].prefix_n;
+    }
+    return (struct bytes){a->prefix + at, a->rules_n == 0 ? 0 : a->rule[rule].prefix_n};
 }
 
 /* FWD-1: a period that has to span several commits is longer while those are slow. */

@@ -179,16 +179,6 @@ static void on_created(struct ask *a, const struct avo_result *result)
     }
 }
 
-static struct bytes prefix_of_rule(const struct access *a, uint32_t rule)
-{
-    size_t at = 0;
-
-    for (uint32_t i = 0; i < rule; i++) {
-        at += a->rule[i].prefix_n;
-    }
-    return (struct bytes){a->prefix + at, a->rules_n == 0 ? 0 : a->rule[rule].prefix_n};
-}
-
 /* Prefers the shortest prefix of the step's first key. Returns false if the user has no prefix
  * under which it may both read and write. */
 static bool find_home(const struct user *u, const struct call *c, struct ledger_home *ret)
@@ -198,7 +188,7 @@ static bool find_home(const struct user *u, const struct call *c, struct ledger_
 
     *ret = (struct ledger_home){.part = key.n > 0 ? partitioning_part_of(&u->parts, key) : 0};
     for (uint32_t rule = 0; rule < u->access.rules_n; rule++) {
-        const struct bytes prefix = prefix_of_rule(&u->access, rule);
+        const struct bytes prefix = rule_prefix(&u->access, rule);
         const size_t rank = prefix.n + (key_space_has_prefix(key, prefix) ? 0 : KEY_MAX);
 
         if (rank < best && access_lacks_key(&u->access, RIGHTS, prefix) == 0) {
@@ -214,7 +204,7 @@ static bool find_home(const struct user *u, const struct call *c, struct ledger_
 static void name_lease(struct lease_ledger *l)
 {
     struct forwarding *f = l->forwarding;
-    const struct bytes prefix = prefix_of_rule(&f->user->access, l->home.rule);
+    const struct bytes prefix = rule_prefix(&f->user->access, l->home.rule);
     const uint64_t id = forwarding_draw(f) | 1;
     uint8_t owner[LEDGER_OWNER_MAX] = {0};
 

@@ -118,6 +118,7 @@ static void choose_executor(struct forwarding *f)
             take_answer(p, v);
         }
     }
+    f->user->scrubs_ledgers = !pool_has_other_executor(p);
     f->engine->are_batches_due = true;
 }
 

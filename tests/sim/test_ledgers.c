@@ -9,6 +9,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -25,7 +26,8 @@ struct setup {
     unsigned plant;
     uint32_t sweep_ms;
     uint8_t groups_n;
-    bool has_short_leases;
+    bool has_short_leases, skips_scrub, uses_intents;
+    uint8_t eviction;
     const char *rule; /* of the user; NULL: it may do everything. */
 };
 
@@ -99,6 +101,8 @@ static void open_gateways(struct setup setup)
     s.spare_bytes = 1 << 20;
     s.arena_bytes = (2 << 20) + s.spare_bytes;
     s.true_clocks_n = 3;
+    s.eviction.mode = setup.eviction;
+    s.intent_clients = setup.uses_intents ? INTENTS_ALL_CLIENTS : INTENTS_NO_CLIENT;
     s.collect_ns = 20 * MS;
     for (int i = 0; i < GATEWAYS; i++) {
         s.zones.of_client[i] = (uint8_t)i;
@@ -113,7 +117,8 @@ static void open_gateways(struct setup setup)
                                                 .plants = setup.plant,
                                                 .seed = i,
                                                 .lease_ms = setup.has_short_leases ? LEASE_MS : 0,
-                                                .sweep_ms = setup.sweep_ms});
+                                                .sweep_ms = setup.sweep_ms,
+                                                .skips_scrub = setup.skips_scrub});
         proxy_set_rights(gateways[i], &rights);
         assert_string_equal(call((int)i, "hset app:h n 0"), i == 0 ? "1" : "0");
     }
@@ -195,6 +200,60 @@ static void an_executor_that_wakes_up_cannot_commit_any_more(void **state)
     assert_true(keeps_later_write(0));
     assert_false(keeps_later_write(GATEWAY_PLANT_IGNORES_LEDGER_LEASE));
     assert_false(keeps_later_write(GATEWAY_PLANT_RERUNS_UNCLOSED));
+}
+
+/* A paused executor commits just before or after the sender closes its ledger. */
+static void closing_a_ledger_at_any_moment_agrees_with_the_commit(void **state)
+{
+    (void)state;
+    for (int uses_intents = 0; uses_intents < 2; uses_intents++) {
+        unsigned found_n = 0, repeated_n = 0;
+
+        for (uint64_t pause_ns = 26 * MS; pause_ns < 42 * MS; pause_ns += MS / 4) {
+            struct engine_counters before;
+
+            open_gateways((struct setup){.uses_intents = uses_intents});
+            before = *counters(SENDER);
+            proxy_pause(gateways[EXECUTOR], now_ns() + pause_ns);
+            assert_string_equal(call(SENDER, "hincrby app:h n 1"), "1");
+            if (counters(SENDER)->batches + counters(SENDER)->commands_forwarded >
+                before.batches + before.commands_forwarded + 1) {
+                repeated_n++;
+            } else {
+                found_n += counters(SENDER)->commits_inquired > 0;
+            }
+            assert_int_equal(close_with_count(), 1);
+        }
+        assert_true(found_n > 0 && repeated_n > 0);
+    }
+}
+
+/* With intents, it may leave some at the key and at the slot. */
+static void an_executor_may_die_at_any_moment_of_its_commit(void **state)
+{
+    (void)state;
+    for (int uses_intents = 0; uses_intents < 2; uses_intents++) {
+        for (uint64_t after_ns = 0; after_ns < 8 * MS; after_ns += MS / 4) {
+            open_gateways((struct setup){.uses_intents = uses_intents});
+            say(SENDER, "hincrby app:h n 1");
+            trips_pass(trips, after_ns);
+            trips_kill_gateway(trips, EXECUTOR);
+            assert_string_equal(hear(SENDER), "1");
+            assert_int_equal(close_with_count(), 1);
+        }
+    }
+}
+
+static void a_reply_outlives_the_key_that_its_command_has_written(void **state)
+{
+    (void)state;
+    open_gateways((struct setup){0});
+    kill_executor_in_commit("eval \"local n = redis.call('hincrby', KEYS[1], 'n', 7) "
+                            "redis.call('pexpire', KEYS[1], 5) return n\" 1 app:h");
+    trips_pass(trips, 20 * MS);
+    assert_string_equal(call(BYSTANDER, "hset app:h n 1"), "1");
+    assert_string_equal(hear(SENDER), "7");
+    assert_int_equal(close_with_count(), 1);
 }
 
 static int count_after_expiry(unsigned plant)
@@ -416,6 +475,40 @@ static void a_full_store_refuses_no_removal_for_its_stored_reply(void **state)
     assert_false(removes_in_full_store(GATEWAY_PLANT_KEEPS_UNSTORABLE));
 }
 
+/* While the sender stands still, its lease and its slot become the oldest keys of a full store, and
+ * the lease is the one that expires first. */
+static void a_full_store_keeps_a_ledger_and_lets_its_sender_read_it(void **state)
+{
+    static const uint8_t policies[] = {EVICTION_NONE, EVICTION_ALLKEYS_LRU, EVICTION_VOLATILE_LRU,
+                                       EVICTION_VOLATILE_TTL};
+    enum { FILLERS = 1500 };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(policies); i++) {
+        char command[TEXT_MAX];
+        bool is_full = false;
+
+        open_gateways((struct setup){.eviction = policies[i], .sweep_ms = 100});
+        kill_executor_in_commit("hincrby app:h n 7");
+        proxy_pause(gateways[SENDER], now_ns() + 30000 * MS);
+        for (unsigned n = 0; n < FILLERS && !is_full; n++) {
+            (void)snprintf(command, sizeof(command),
+                           "eval \"return redis.call('set', KEYS[1], string.rep('x', 4000), 'ex', "
+                           "3600)\" 1 fill%u",
+                           n);
+            is_full = begins_with(call(BYSTANDER, command), "OOM");
+        }
+        if (policies[i] == EVICTION_NONE) {
+            assert_true(is_full);
+        } else {
+            assert_in_range(strtoul(call(BYSTANDER, "dbsize"), NULL, 10), 1, FILLERS / 2);
+        }
+        assert_true(now_ns() < proxy_paused_until(gateways[SENDER]));
+        assert_string_equal(hear(SENDER), "7");
+        trips_close(trips);
+    }
+}
+
 /* ---- the life of ledgers ---- */
 
 static void commands_on_all_keys_do_not_see_a_ledger(void **state)
@@ -430,6 +523,13 @@ static void commands_on_all_keys_do_not_see_a_ledger(void **state)
     assert_string_equal(hear(SENDER), "1");
     assert_string_equal(call(BYSTANDER, "dbsize"), "0");
     trips_close(trips);
+}
+
+static bool sees_no_pages(int gateway)
+{
+    (void)proxy_sees_no_pages(gateways[gateway]);
+    trips_pass(trips, 20 * MS);
+    return proxy_sees_no_pages(gateways[gateway]);
 }
 
 /* No gateway sweeps here. */
@@ -456,23 +556,43 @@ static void ledgers_are_replaced_under_load_and_deleted_afterwards(void **state)
         assert_int_equal(counters(EXECUTOR)->fallbacks_cluster,
                          0); /* They lie in the key's group. */
         trips_pass(trips, 2000 * MS);
-        (void)proxy_sees_no_pages(gateways[BYSTANDER]);
-        trips_pass(trips, 20 * MS);
-        assert_true(proxy_sees_no_pages(gateways[BYSTANDER]));
+        assert_true(sees_no_pages(BYSTANDER));
         trips_close(trips);
     }
 }
 
+/* The scrub of all pages takes hours in a large store, so only the first case has it. */
 static void the_ledger_of_a_dead_sender_is_swept(void **state)
 {
+    static const struct {
+        struct setup setup;
+        bool kills_executor;
+    } cases[] = {{{.skips_scrub = false}, true},
+                 {{.skips_scrub = true}, false},
+                 {{.skips_scrub = true, .groups_n = 3, .rule = "read,write,scan:app:"}, false},
+                 {{.skips_scrub = true}, true}};
+
     (void)state;
-    open_gateways((struct setup){.sweep_ms = 10, .has_short_leases = true});
-    trips_kill_gateway(trips, SENDER);
-    trips_pass(trips, MS * 2 * LEDGER_LIFE_MS);
-    (void)proxy_sees_no_pages(gateways[BYSTANDER]);
-    trips_pass(trips, 20 * MS);
-    assert_true(proxy_sees_no_pages(gateways[BYSTANDER]));
-    trips_close(trips);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct setup setup = cases[i].setup;
+
+        setup.sweep_ms = 10;
+        setup.has_short_leases = true;
+        open_gateways(setup);
+        assert_string_equal(call(SENDER, "hincrby app:h n 1"), "1");
+        trips_kill_gateway(trips, SENDER);
+        if (cases[i].kills_executor) {
+            trips_kill_gateway(trips, EXECUTOR);
+        }
+        if (cases[i].kills_executor && setup.skips_scrub) {
+            share(BYSTANDER, "app:h");
+        }
+        trips_pass(trips, MS * LEDGER_LIFE_MS * 3 / 4);
+        assert_false(sees_no_pages(BYSTANDER));
+        trips_pass(trips, MS * 3 * LEDGER_LIFE_MS);
+        assert_true(sees_no_pages(BYSTANDER));
+        trips_close(trips);
+    }
 }
 
 int main(void)
@@ -480,6 +600,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_sender_finds_the_reply_of_a_dead_executor),
         cmocka_unit_test(an_executor_that_wakes_up_cannot_commit_any_more),
+        cmocka_unit_test(closing_a_ledger_at_any_moment_agrees_with_the_commit),
+        cmocka_unit_test(an_executor_may_die_at_any_moment_of_its_commit),
+        cmocka_unit_test(a_reply_outlives_the_key_that_its_command_has_written),
         cmocka_unit_test(a_ledger_that_was_swept_is_not_taken_for_an_empty_one),
         cmocka_unit_test(a_slot_is_kept_until_the_sender_has_its_replies),
         cmocka_unit_test(a_command_that_changed_nothing_does_not_run_behind_the_next),
@@ -488,6 +611,7 @@ int main(void)
         cmocka_unit_test(a_slot_that_was_rolled_back_is_noticed),
         cmocka_unit_test(a_command_with_a_long_reply_runs_at_its_own_gateway),
         cmocka_unit_test(a_full_store_refuses_no_removal_for_its_stored_reply),
+        cmocka_unit_test(a_full_store_keeps_a_ledger_and_lets_its_sender_read_it),
         cmocka_unit_test(commands_on_all_keys_do_not_see_a_ledger),
         cmocka_unit_test(ledgers_are_replaced_under_load_and_deleted_afterwards),
         cmocka_unit_test(the_ledger_of_a_dead_sender_is_swept),

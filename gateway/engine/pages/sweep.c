@@ -4,9 +4,13 @@
  * of a few objects. One lists the garbage markers. The other, the scrub, lists the pages.
  * The scrub is slow, because it only has to find what no marker names. Below level 3 there are no
  * markers, and the scrub runs at their pace.
+ *
+ * FWD-15: a third pass scrubs only the ranges in which a user's ledgers lie. Those have no markers,
+ * because every gateway would check each marker once a second for as long as its ledger lives.
  */
 #include "gateway/engine/pages/sweep.h"
 
+#include "common/arithmetic.h"
 #include "common/level.h"
 #include "gateway/engine/pages/pages.h"
 #include "trusted/wire/page_keys.h"
@@ -19,6 +23,7 @@ enum {
     FAST_SCRUB_OBJECTS_PER_PERIOD = 500,
     PERIODS_WITH_RULES = 5, /* A pass of a user with rules takes a scan for each database. */
     PERIODS_OF_HASTE = 5,
+    LEDGER_SCRUB_LEASES = 6, /* of the engine's lease_ms: half the life of a ledger */
     HASTY_PASSES_PER_PERIOD = 10,
     RIGHTS = ACCESS_READ | ACCESS_WRITE | ACCESS_SCAN,
 };
@@ -27,6 +32,7 @@ struct pass {
     struct scan scan; /* first */
     struct sweep_round round;
     unsigned spaces; /* KEY_SPACE_MARKERS or KEY_SPACE_PAGES */
+    bool is_of_ledgers;
     uint64_t due_ms;
     bool is_running, is_cut, has_freed, has_failed_to_list;
     bool has_left_work;         /* to another gateway, since the pass began */
@@ -35,7 +41,7 @@ struct pass {
     unsigned range;
     size_t start_len, last_len; /* start_len 0: the beginning of the range */
     uint8_t start[KEY_MAX], last[KEY_MAX];
-    uint8_t bound[KEY_SPACE_HEAD_LEN + ACCESS_PREFIXES_MAX];
+    uint8_t bound[KEY_SPACE_HEAD_LEN + ACCESS_PREFIXES_MAX + 1];
 };
 
 struct sweep {
@@ -43,6 +49,10 @@ struct sweep {
     uint64_t hasty_until_ms; /* Until then writers may be waiting for evicted pages (EVI-7). */
     uint64_t commands;       /* the engine's counter at the last tick */
     uint64_t freed_ms;       /* when a round last found garbage */
+};
+
+struct ledger_scrub {
+    struct pass pass;
 };
 
 /* A batch that waits for one whole pass over the markers. */
@@ -61,11 +71,35 @@ bool sweep_covers_all(const struct user *u)
     return access_lacks_range(&u->access, RIGHTS, (struct bytes){0}, (struct bytes){0}) == 0;
 }
 
+/* The owner of a ledger begins with the prefix of a rule, and a zero byte. */
+static bool find_ledger_range(struct pass *p, struct avo_scan_options *ret)
+{
+    const struct access *a = &p->round.user->access;
+
+    for (; p->range < greater(a->rules_n, 1); p->range++) {
+        const struct bytes prefix = rule_prefix(a, p->range);
+
+        if (access_lacks_key(a, RIGHTS, prefix) == 0) {
+            const size_t n = key_space_join(p->spaces, prefix, p->bound).n;
+
+            p->bound[n] = 0;
+            ret->prefix = p->bound;
+            ret->prefix_len = n + 1;
+            return true;
+        }
+        p->start_len = 0;
+    }
+    return false;
+}
+
 /* Sets the bounds of the present range, or of the next that the user may sweep. False: none. */
 static bool find_range(struct pass *p, struct avo_scan_options *ret)
 {
     const struct access *a = &p->round.user->access;
 
+    if (p->is_of_ledgers) {
+        return find_ledger_range(p, ret);
+    }
     if (sweep_covers_all(p->round.user)) {
         ret->end = p->bound;
         ret->end_len =
@@ -106,6 +140,9 @@ static uint64_t period_of(const struct pass *p)
     const struct user *u = p->round.user;
     const uint64_t ms = e->sweep_ms * (sweep_covers_all(u) ? 1 : PERIODS_WITH_RULES);
 
+    if (p->is_of_ledgers) {
+        return LEDGER_SCRUB_LEASES * e->lease_ms;
+    }
     if (is_slow_scrub(p)) {
         return ms * SLOW_SCRUB_PERIODS;
     }
@@ -135,6 +172,9 @@ static uint64_t pause_after_round(const struct pass *p)
     }
     if (r->freed_n > 0 || p->listed_n == 0 || p->spaces == KEY_SPACE_MARKERS) {
         return 0;
+    }
+    if (p->is_of_ledgers) {
+        return r->engine->sweep_ms;
     }
     return is_slow_scrub(p) ? period_of(p)
                             : r->engine->sweep_ms * p->objects_n / FAST_SCRUB_OBJECTS_PER_PERIOD;
@@ -240,6 +280,10 @@ static void end_round(struct sweep_round *r)
     } else if (!p->has_failed_to_list || !sweep_covers_all(r->user)) {
         p->range++;
         p->start_len = 0;
+    }
+    if (p->is_of_ledgers) { /* Its user may have no other passes. */
+        pause_for(p, pause_after_round(p));
+        return;
     }
     if (r->freed_n > 0) {
         p->has_freed = true;
@@ -411,15 +455,40 @@ void sweep_choose_users(struct engine *e, bool (*try_user)(struct engine *e, str
     }
 }
 
+static void scrub_ledgers(struct engine *e, struct user *u)
+{
+    if (u->ledger_scrub == NULL) {
+        if ((u->ledger_scrub = memory_take(&e->memory, sizeof(*u->ledger_scrub))) == NULL) {
+            return;
+        }
+        memset(u->ledger_scrub, 0, sizeof(*u->ledger_scrub));
+        init_pass(&u->ledger_scrub->pass, e, u, KEY_SPACE_PAGES);
+        u->ledger_scrub->pass.is_of_ledgers = true;
+    }
+    tick_pass(e, &u->ledger_scrub->pass);
+}
+
 static void tick(struct engine *e)
 {
+    struct user *u = e->forwardings_n > 0 && e->sweep_ms != 0 ? LIST_FIRST(&e->users) : NULL;
+
     end_overdue_waits(e);
     sweep_choose_users(e, tick_user);
+    for (; u != NULL; u = LIST_NEXT(u, link)) {
+        if (u->scrubs_ledgers) {
+            scrub_ledgers(e, u);
+        }
+    }
 }
 
 /* The driver has ended the user's scans, and gives no more answers. */
 static void end_user(struct engine *e, struct user *u)
 {
+    if (u->ledger_scrub != NULL) {
+        sweep_round_cancel(&u->ledger_scrub->pass.round);
+        memory_give(&e->memory, u->ledger_scrub, sizeof(*u->ledger_scrub));
+        u->ledger_scrub = NULL;
+    }
     if (u->sweep != NULL) {
         end_waits(e, u->sweep, true);
         sweep_round_cancel(&u->sweep->markers.round);

@@ -5,10 +5,10 @@ import hashlib
 import signal
 from functools import partial
 
-from cluster import BUILD, Case, Cluster, ClusterCase
+from cluster import BUILD, OK, Case, Cluster, ClusterCase
 from gateway import PATIENT_MS, Gateway, request, tls_context
 from local.clusters import pause
-from shared_keys import Load, MixedLoad
+from shared_keys import LIMITER, Load, MixedLoad
 from test_gateway_users import ATTESTED, CLIENTS, UsersCase, hashed
 from world import digest
 
@@ -200,6 +200,48 @@ class Pools(Gateways, UsersCase):
         context = tls_context(w.dir / "ca.pem", self.place.yaml)
         self.use([*(partial(gateway.connect, context) for gateway in attested), self.start().connect])
         self.expect_last_to_stay_alone()
+
+
+class WholeStore(Gateways, Case):
+    """FWD-15: operations on all keys pass the ledgers by, while commands are being forwarded."""
+
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster())
+        self.start_gateways(self.cluster)
+        self.replies = []
+        self.load = Load(self, self.connects, lambda redis, _: self.replies.append(redis("EVAL", LIMITER, 1, "limit")))
+
+    def assert_only_key(self, cluster, redis):
+        self.assertEqual([redis("DBSIZE"), redis("SCAN", 0, "COUNT", 1000), redis("KEYS", "*"), redis("RANDOMKEY")],
+                         [1, [b"0", [b"limit"]], [b"limit"], b"limit"])
+        self.assertEqual(self.expect(cluster.avocado("scan"), OK).stdout.split(), [b"limit"])
+
+    def test_counts_scans_and_backups_show_no_ledger(self):
+        with self.load:
+            self.await_executor(self.load)
+            self.assert_only_key(self.cluster, self.admins[0])
+            least = len(self.replies)
+            backup = self.expect(self.cluster.avocado("backup", "-"), OK).stdout
+            self.await_executor(self.load)
+        self.assertEqual(sorted(self.replies), list(range(1, len(self.replies) + 1)))
+        with Cluster() as other, Gateway(other) as gateway, gateway.connect() as redis:
+            self.expect(other.avocado("restore", "-", "--key", self.cluster.dir / "recovery.key", stdin=backup), OK)
+            self.assert_only_key(other, redis)
+            self.assertGreaterEqual(int(redis("GET", "limit")), least)
+
+    def test_flushes_and_restores_fail_no_forwarded_command(self):
+        self.admins[0]("SET", "kept", 1)
+        with self.load:
+            self.await_executor(self.load)
+            backup = self.expect(self.cluster.avocado("backup", "-"), OK).stdout
+            self.assertEqual(self.admins[0]("FLUSHALL"), "OK")
+            self.await_executor(self.load)
+            self.expect(self.cluster.avocado("del", "--prefix", "", "--yes"), OK)
+            self.await_executor(self.load)
+            self.expect(self.cluster.avocado("restore", "-", "--key", self.cluster.dir / "recovery.key", stdin=backup), OK)
+            self.await_executor(self.load)
+        self.assertEqual([reply for reply in self.replies if not isinstance(reply, int)], [])
+        self.assertEqual(sorted(self.admins[0]("KEYS", "*")), [b"kept", b"limit"])
 
 
 class OtherClusters(Gateways, Case):
