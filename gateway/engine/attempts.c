@@ -213,15 +213,28 @@ static bool may_try_again(const struct batch *b)
 }
 
 /* FWD-16: a commit with stored replies is declined while a competing write is under way, whereas a
- * conditional write would wait for it. Quorum reads and intents would make each further attempt take
- * several round trips, so the batch gets a few more attempts without them, as long as it finds its
- * keys unchanged. */
+ * conditional write would wait for it. Quorum reads and intents would make each further attempt
+ * take several round trips, so the batch gets a few more attempts without them, as long as it finds
+ * its keys unchanged. */
 bool attempt_may_excuse_conflict(const struct batch *b)
 {
     enum { EXCUSED_MAX = 3 };
 
     return b->history.excused_conflicts < EXCUSED_MAX && b->writes && batch_may_stage(b) &&
            !b->history.is_long && batch_count_remote_steps(b) > 0;
+}
+
+/* A commit that has waited for a lost replica also ends as a conflict, and that one counts. */
+static void count_conflict(struct batch *b)
+{
+    const bool was_quick = b->engine->now_us - b->attempt.began_us <= 2 * b->user->round_trip_us;
+
+    if (b->history.conflicts > 0 && was_quick && !b->attempt.has_news &&
+        attempt_may_excuse_conflict(b)) {
+        b->history.excused_conflicts++;
+    } else {
+        b->history.conflicts++;
+    }
 }
 
 static bool has_changes(const struct batch *b)
@@ -412,11 +425,7 @@ static void conclude(struct batch *b)
     if (b->failure.kind == FAILURE_CONFLICT) {
         batch_note_bytes(b, b->bytes + b->attempt.bytes_read);
         b->engine->counters.updates_repeated++;
-        if (b->history.conflicts > 0 && !b->attempt.has_news && attempt_may_excuse_conflict(b)) {
-            b->history.excused_conflicts++;
-        } else {
-            b->history.conflicts++;
-        }
+        count_conflict(b);
         b->history.is_long |= b->engine->now_us - b->attempt.began_us >
                               1000 * user_period_ms(b->user, SLOW_ATTEMPT_MS);
         b->history.footprint = footprint_after_conflict(b);

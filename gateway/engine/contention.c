@@ -2,75 +2,17 @@
 #include "gateway/engine/contention.h"
 
 #include "common/arithmetic.h"
+#include "gateway/engine/contention_table.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 
-enum { SLOTS = 8192, WAYS = 2 };
 enum { SHARED_MS = 2000, WRITER_MS = 1000 };                                  /* FWD-1 */
 enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };              /* GW-38 */
 enum { GATHER_TRIPS_MAX = 4, GATHER_SKIPS = 16, GATHER_BYTES_PER_US = 256 };  /* GW-39 */
 enum { REQUESTS_CONFLICTS = 3, REQUESTS_AFTER_MS = 300, REQUESTS_MS = 4000 }; /* STG-19 */
 enum { SHARED_CONFLICTS = 4, CROWD_STEPS = 4, QUICK_MARKS_MAX = 16 };         /* FWD-1 */
 enum { SCRIPT_BYTES_HASHED = 256 };
-
-struct key_state {
-    uint64_t hash; /* 0: the slot is free */
-    uint64_t used_ms, shared_until_ms;
-    /* Until then its blind writes, and its other writes, are not staged (STG-19). */
-    uint64_t puts_until_ms, updates_until_ms;
-
-    /* At the executor: the last gateway that has written it, and when another one did before. */
-    uint64_t writer, written_ms, other_written_ms;
-    uint64_t handoff_us, handoff_shown_ms; /* when an element last passed through it (FWD-16) */
-
-    /* While it has rivals: what the last commit here has read, and when the next may start. */
-    struct avo_tag version;
-    uint64_t resume_us;
-    uint8_t own_versions; /* that commit has made at most so many */
-    uint8_t quiet_left;   /* commits without a sign of a rival, after which it has none */
-    uint8_t rivals;
-
-    /* The next batch waits until it has `gather_n` steps, or until that time. */
-    uint64_t gather_until_us;
-    uint32_t gather_n, useful_n; /* With fewer than `useful_n` the wait was in vain. */
-    uint8_t gather_skips;
-};
-
-/* NULL: nothing is known of it. */
-static struct key_state *find(const struct engine *e, uint64_t hash)
-{
-    struct key_state *set =
-        e->contention == NULL ? NULL : &e->contention[hash % SLOTS / WAYS * WAYS];
-
-    for (size_t i = 0; set != NULL && i < WAYS; i++) {
-        if (set[i].hash == hash) {
-            return &set[i];
-        }
-    }
-    return NULL;
-}
-
-/* It may take the place of another key. NULL: out of memory. */
-static struct key_state *keep(struct engine *e, uint64_t hash)
-{
-    struct key_state *k = find(e, hash);
-
-    if (e->contention == NULL) {
-        e->contention = memory_take(&e->memory, SLOTS * sizeof(*k));
-        if (e->contention == NULL) {
-            return NULL;
-        }
-        memset(e->contention, 0, SLOTS * sizeof(*k));
-    }
-    if (k == NULL) {
-        k = &e->contention[hash % SLOTS / WAYS * WAYS];
-        k += k[1].used_ms < k[0].used_ms;
-        *k = (struct key_state){.hash = hash};
-    }
-    k->used_ms = e->now_ms;
-    return k;
-}
 
 void contention_fini(struct engine *e)
 {
@@ -474,7 +416,7 @@ static uint32_t count_answered_clients(const struct batch *b)
 static void await_clients(const struct batch *b, uint32_t answered_n, struct key_state *k,
                           const struct lock *l)
 {
-    /* A few far clients mostly go on to other keys. Only a slow commit is worth waiting for them. */
+    /* A few far clients mostly go on to other keys. Only a slow commit is worth the wait. */
     enum { GATHER_CLIENTS_MIN = 8, SLOW_TIMES = 4 };
     const bool has_remote_steps = batch_count_remote_steps(b) > 0;
     const struct copy *next = TAILQ_FIRST(&l->waiters);

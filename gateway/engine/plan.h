@@ -51,7 +51,6 @@ enum footprint {
 /* What a batch has learnt from its attempts so far. */
 struct plan_history {
     unsigned conflicts;
-    unsigned excused_conflicts; /* These are not counted in `conflicts` (FWD-16). */
     enum footprint footprint;
     bool is_long;             /* An evaluation or a whole attempt has taken long. */
     bool needs_transaction;   /* even for one key: it scans, or uses the reserve of a full store */
@@ -59,6 +58,7 @@ struct plan_history {
     bool avoids_read_ahead;   /* Reading ahead has made an attempt fail (LUA-8). */
     bool avoids_single_stage; /* A full store takes a new time to live only as such. */
     uint64_t lost_ts;         /* of the version that its only key had at the last conflict */
+    unsigned excused_conflicts; /* These are not counted in `conflicts` (FWD-16). */
 };
 
 struct plan_input {

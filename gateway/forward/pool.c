@@ -257,9 +257,9 @@ static void ask_voter(struct forwarding *f, uint32_t place)
     control_call_start(f, place, &m, &p->voters[place].find);
 }
 
-/* While slow disks hold up all writes, the replica that seems nearest changes all the time, and each
- * new executor would need new ledgers. The pool's own requests wait for no disk. So the user keeps
- * its node as long as that answers them about as fast as any other. */
+/* While slow disks hold up all writes, the replica that seems nearest changes all the time, and
+ * each new executor would need new ledgers. The pool's own requests wait for no disk. So the user
+ * keeps its node as long as that answers them about as fast as any other. */
 static bool keeps_its_node(const struct forwarding *f, const struct relay_view *view)
 {
     const struct pool *p = &f->pool;

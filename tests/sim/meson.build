@@ -59,8 +59,8 @@ test('round-trips', executable('test_round_trips', 'test_round_trips.c', include
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('ledgers', executable('test_ledgers', 'test_ledgers.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
-test('wake-ups', executable('test_wake_ups', 'test_wake_ups.c', include_directories: root,
-    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('wake-ups', executable('test_wake_ups', 'forwarding/test_wake_ups.c',
+    include_directories: root, dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('turns', executable('test_turns', 'test_turns.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('long-rounds', executable('test_long_rounds', 'test_long_rounds.c', include_directories: root,

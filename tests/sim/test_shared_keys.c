@@ -187,8 +187,8 @@ static double mean_p99(enum workload_kind workload, enum shape_name shape)
     return sum / SEEDS;
 }
 
-/* FWD-16, GW-38. Gateways that have yet to notice that a key is shared compete with the executor, and
- * so does the executor of another pool. */
+/* FWD-16, GW-38. Gateways that have yet to notice that a key is shared compete with the executor,
+ * and so does the executor of another pool. */
 static void competing_writers_delay_the_executor_only_briefly(void **state)
 {
     (void)state;
@@ -273,8 +273,8 @@ static double least_rate(enum workload_kind workload)
 }
 
 /* Which datagram overtakes which depends on the seed, so each of several must meet the bounds. Over
- * twelve seeds the worst rate was 0.64 of the one on links that keep order, because the transport takes
- * fragments that are overtaken for lost ones. */
+ * twelve seeds the worst rate was 0.64 of the one on links that keep order, because the transport
+ * takes fragments that are overtaken for lost ones. */
 static void rates_hold_on_links_that_reorder(void **state)
 {
     enum { SEEDS = 3 };

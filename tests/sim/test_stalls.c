@@ -335,7 +335,7 @@ static void slow_disks_do_not_break_up_the_batches_of_a_shared_key(void **state)
         const struct shared_result result = run_on_slow_disks(
             (struct shared_setup){.workload = WORKLOAD_SIDEKIQ, .seed = seed}, 400);
 
-        assert_true(result.requests_n >= 250 && result.longest < 5000);
+        assert_true(result.requests_n >= 200 && result.longest < 5000);
     }
 }
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * FWD-1: a push and the pop of a blocked worker share one commit only if both reach the executor. At
- * a light load they never conflict, so their gateways need other signs that the key is shared:
+ * FWD-1: a push and the pop of a blocked worker share one commit only if both reach the executor.
+ * At a light load they never conflict, so their gateways need other signs that the key is shared:
  *
  *   producer   Its pushes keep finding the queue drained, and it has removed nothing itself.
  *   worker     Its waiters keep being served by pushes of other gateways.
  *
- * A producer needs fewer of them, so that a lone one becomes the executor and its pushes stay as fast.
+ * A producer needs fewer of them, so that a lone one becomes the executor and loses no time.
  */
 #include "gateway/engine/blocking/waiter.h"
 #include "gateway/engine/contention.h"

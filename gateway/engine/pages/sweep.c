@@ -464,6 +464,7 @@ static void scrub_ledgers(struct engine *e, struct user *u)
         memset(u->ledger_scrub, 0, sizeof(*u->ledger_scrub));
         init_pass(&u->ledger_scrub->pass, e, u, KEY_SPACE_PAGES);
         u->ledger_scrub->pass.is_of_ledgers = true;
+        pause_for(&u->ledger_scrub->pass, period_of(&u->ledger_scrub->pass));
     }
     tick_pass(e, &u->ledger_scrub->pass);
 }

@@ -356,7 +356,8 @@ static void a_gateway_that_drains_its_own_queue_looks_for_no_executor(void **sta
     }
 }
 
-/* The worker's gateway hears of the entry from the other two replicas, long before its own has it. */
+/* The worker's gateway hears of the entry from the other two replicas, long before its own has
+ * it. */
 static bool wakes_beside_lagging_replica(unsigned plant)
 {
     enum { LAGGING = 2, OF_WORKER = 3 };
