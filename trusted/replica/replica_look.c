@@ -94,11 +94,11 @@ static NOINLINE void show_more(struct replica_group *g, uint32_t i, struct mbyte
     }
 }
 
-/* Puts the items one behind the other from `at` on, room kept for what must be said of those to
+/* Puts the items one behind the other, room kept for what must be said of those to
  * come. Without a request `e`, `allowed` is the set of the keys that may be read. */
 static ALWAYS_INLINE size_t put_items(struct replica_group *g, const struct rpc_event *e,
                                       uint64_t allowed, const struct client_request *m,
-                                      struct mbytes to, size_t at, enum look_state *ret_last)
+                                      struct mbytes to, enum look_state *ret_last)
 {
     struct replica *r = g->replica;
     const struct look_ask *ask = &r->look_ask;
@@ -106,6 +106,7 @@ static ALWAYS_INLINE size_t put_items(struct replica_group *g, const struct rpc_
     const size_t times_len = ask->times ? ask->n * LOOK_TIME_LEN : 0;
     const bool asks_more = times_len + ask->proofs.n + ask->known.n != 0;
     uint8_t *times = to.p + to.n - times_len;
+    size_t at = 0;
 
     if (times_len != 0) {
         memset(times, 0, times_len); /* for the keys that the client may not read */
@@ -156,7 +157,7 @@ static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event
                     abd_gc_epoch(r->look_groups[i]->abd));
         }
     }
-    return put_items(g, e, 0, m, to, at, ret_last);
+    return at + put_items(g, e, 0, m, (struct mbytes){to.p + at, to.n - at}, ret_last);
 }
 
 /* ABD-27: answers a look whose one value did not fit. False: that is not why it is missing, or
@@ -231,7 +232,7 @@ size_t replica_look_show(struct replica_group *g, const struct client_request *m
     prepare(g, m);
     store_burst_begin(g->store, &r->look_burst, r->look_ask.keys, r->look_ask.n,
                       r->look_ask.values);
-    return put_items(g, NULL, allowed, m, (struct mbytes){r->look, sizeof(r->look)}, 0, &last);
+    return put_items(g, NULL, allowed, m, (struct mbytes){r->look, sizeof(r->look)}, &last);
 }
 
 /* ABD-29: a request that is not for this shard alone may be for all shards of its group. */
