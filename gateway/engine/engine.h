@@ -291,11 +291,11 @@ struct user {
     struct user_numbers numbers;
     size_t value_max;
     uint32_t replicas;               /* of each key; 0 until the cluster has answered */
+    uint32_t level;                  /* the cluster's format level; likewise */
     uint64_t host_memory;            /* of a node; likewise */
     uint64_t round_trip_us;          /* to a majority; likewise */
     uint64_t nearest_us;             /* the round trip to the nearest replica; likewise */
     uint64_t least_nearest_us;       /* the shortest round trip to a replica so far; 0: unknown */
-    uint32_t level;                  /* the cluster's format level; likewise */
     uint64_t epoch;                  /* of its configuration; likewise */
     const struct eviction *eviction; /* NULL until then */
     bool shares_channels;            /* with other gateways; the driver serves its outbox */
@@ -312,6 +312,7 @@ struct user {
     bool is_store_silent;    /* Requests are failing, and none has succeeded lately. */
     bool has_withdrawn_asks; /* The driver has yet to cancel them (GW-58). */
     bool has_default_timeout; /* The driver shortens it while the cluster is failing (GW-57). */
+    bool scrubs_ledgers;      /* It has had shared keys, and knows no other executor (FWD-15). */
     enum quorum_state quorum;
     uint64_t quorum_lost_ms; /* when requests were last ended before their deadlines */
     const char *wait_text;   /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
@@ -331,7 +332,6 @@ struct user {
     /* Each is the state of one room, or NULL. */
     struct sweep *sweep;
     struct ledger_scrub *ledger_scrub;
-    bool scrubs_ledgers; /* It has had shared keys, and knows no other executor (FWD-15). */
     struct field_sweep *field_sweep;
     struct user_scripts *scripts;
     struct user_pubsub *pubsub;
