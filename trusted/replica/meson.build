@@ -29,7 +29,7 @@ replica_sources = files(
     'stats/replica_inspect.c',
     'replica_lazy.c',
     'replica_look.c',
-    'look/replica_look_span.c',
+    'replica_look_span.c',
     'replica_members.c',
     'replica_peer.c',
     'stats/replica_pinned.c',
@@ -40,7 +40,7 @@ replica_sources = files(
     'replica_view_read.c',
     'replica_waiters.c',
     'replica_watch.c',
-    'replica_watch_item.c',
+    'watch/replica_watch_item.c',
 )
 replica_lib = static_library('replica', replica_sources,
     include_directories: root, c_args: hot_args + archive_plant_args)

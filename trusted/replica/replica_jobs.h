@@ -82,7 +82,7 @@ void replica_span_read_continue(struct replica *r, struct shard_job *job);
 /* replica_read_branch.c */
 void replica_span_read_run_task(struct replica *r, struct shard_task *t);
 
-/* ---- look/replica_look_span.c: quorum reads across shards (ABD-29) ---- */
+/* ---- replica_look_span.c: quorum reads across shards (ABD-29) ---- */
 
 /* Takes the request that r->look_ask shows. USAGE: it may not span shards. UNAVAILABLE: there is no
  * memory. The caller answers in these cases. */

@@ -2,7 +2,7 @@
 #include "trusted/replica/replica_watch.h"
 
 #include "trusted/replica/replica_internal.h"
-#include "trusted/replica/replica_watch_item.h"
+#include "trusted/replica/watch/replica_watch_item.h"
 #include "trusted/wire/key_space.h"
 #include "trusted/wire/watch_wire.h"
 

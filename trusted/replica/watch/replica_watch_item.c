@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/replica/replica_watch_item.h"
+#include "trusted/replica/watch/replica_watch_item.h"
 
 struct item *watch_item_new(struct feed *f, enum item_kind kind, uint64_t id, struct bytes key)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_REPLICA_REPLICA_WATCH_ITEM_H
-#define TRUSTED_REPLICA_REPLICA_WATCH_ITEM_H
+#ifndef TRUSTED_REPLICA_WATCH_REPLICA_WATCH_ITEM_H
+#define TRUSTED_REPLICA_WATCH_REPLICA_WATCH_ITEM_H
 
 /* Allocates, counts and finds the subscriptions and queued changes of replica_watch.c. */
 
