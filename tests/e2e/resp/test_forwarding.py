@@ -238,7 +238,8 @@ class WholeStore(Gateways, Case):
             self.await_executor(self.load)
             self.expect(self.cluster.avocado("del", "--prefix", "", "--yes"), OK)
             self.await_executor(self.load)
-            self.expect(self.cluster.avocado("restore", "-", "--key", self.cluster.dir / "recovery.key", stdin=backup), OK)
+            self.expect(self.cluster.avocado("restore", "-", "--key", self.cluster.dir / "recovery.key",
+                                             "--existing", "replace", stdin=backup), OK)
             self.await_executor(self.load)
         self.assertEqual([reply for reply in self.replies if not isinstance(reply, int)], [])
         self.assertEqual(sorted(self.admins[0]("KEYS", "*")), [b"kept", b"limit"])
