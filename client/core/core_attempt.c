@@ -55,7 +55,14 @@ static uint32_t timeout_for(const struct core *c, const struct op *o, uint32_t p
     return ms == 0 ? 1 : ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : (uint32_t)ms;
 }
 
-/* FULL: no slot now. BUSY: no lane. CLOSED: the session is gone. */
+/* STG-60: only the home of its parent may get its first attempt. */
+static bool is_unsent_link(const struct op *o)
+{
+    return o->inner != NULL && o->inner->link != NULL && o->inner->link->is_link &&
+           o->naming != OP_REPEATS;
+}
+
+/* FULL: no slot now. BUSY: no lane. CLOSED: the session is gone. MISMATCH: a link is not at its home. */
 static enum err start_call(struct core *c, struct op *o, uint32_t place, struct session *s)
 {
     struct client_request m = {
@@ -77,6 +84,9 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     struct op_call *call = NULL;
     uint32_t i;
 
+    if (is_unsent_link(o) && place != o->inner->link->home) {
+        return ERR_MISMATCH;
+    }
     if (!is_extra && s->in_rpc + s->reserved >= s->limit) {
         return ERR_FULL;
     }
@@ -106,6 +116,10 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     }
     q.cookie = cookie_of(o, i - 1);
     TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &call->call));
+    if (o->naming == OP_FIRST && o->inner != NULL && o->inner->link != NULL) {
+        o->inner->link->name = o->name;
+        o->inner->link->home = (uint8_t)place;
+    }
     call->place = (uint8_t)place;
     call->sent_before = c->sent;
     call->began_ns = core_speed_clock(c);
@@ -297,8 +311,8 @@ static void started(struct core *c, struct op *o, struct session *s, enum err er
         core_lane_await(c, o);
         return;
     }
-    if (err == ERR_TOO_BIG) {
-        core_finish(c, o, ERR_TOO_BIG, OK);
+    if (err == ERR_TOO_BIG || err == ERR_MISMATCH) {
+        core_finish(c, o, err, OK);
         return;
     }
     if (err == ERR_CLOSED) {

@@ -215,6 +215,7 @@ void core_cache_add_commit(struct core *c, const struct op *o)
         const unsigned kind = m.form & VALUE_KIND_MAX;
 
         if (has_cached_length(kind, m.value.n) && commit_item_has(&m, COMMIT_IF_VERSION) &&
+            !commit_item_has(&m, COMMIT_IF_ABSENT) &&
             (kind != 0 || keeps_written_string(c, m.key, m.base))) {
             add(c, m.key, tag_after(m.base, 1), m.value, o->calls[0].began_ns);
         }
@@ -290,6 +291,7 @@ static void patch_commit(struct core *c, struct op *o, struct client_request *m)
         return;
     }
     w = (struct writer){.to = o->patch};
+    put_bytes(&w, commit_ancestors_take(&r.rest));
     for (struct commit_item item; commit_item_next(&r, &item);) {
         put_patched(c, &item, &w);
     }

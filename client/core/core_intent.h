@@ -22,7 +22,16 @@ struct core_rank {
 };
 
 /* An operation that is not the application's. This struct is borrowed until it has been taken. */
+/* STG-60: how a staged commit was sent. */
+struct core_link {
+    struct write_name name; /* Its lane is 0 until it has been sent. */
+    uint8_t home;
+    bool is_link; /* The caller has set the home and the end of the name to those of its parent. */
+    bool is_void; /* Its parent has failed, so no inquiry is needed. */
+};
+
 struct core_inner {
+    struct core_link *link;       /* of a staged commit, or NULL */
     const struct core_rank *rank; /* or NULL */
     /* GET: an intent of its own counts as this version, or ends it with INTENT. */
     struct tag version;

@@ -251,7 +251,11 @@ bool core_name_request(struct core *c, struct op *o, struct client_request *m)
         ask_for_item(o, m);
     }
     /* Every first attempt has a name of its own: the one before is known to have done nothing. */
-    m->name = o->name = next_name(c, o->lane, names, o->deadline_at_ns);
+    o->name = next_name(c, o->lane, names, o->deadline_at_ns);
+    if (o->inner != NULL && o->inner->link != NULL && o->inner->link->is_link) {
+        o->name.end_ms = o->inner->link->name.end_ms;
+    }
+    m->name = o->name;
     return true;
 }
 
@@ -276,6 +280,7 @@ static void repeat(struct core *c, struct op *o, enum err cause, struct bytes an
     }
     o->is_unknown = true;
     if (o->naming == OP_UNNAMED || o->rmw == CLIENT_RMW_TXN ||
+        (o->inner != NULL && o->inner->link != NULL && o->inner->link->is_void) ||
         (was_first && o->op == CLIENT_MPUT && !o->is_split &&
          !(keep_statuses(c, o, answer) && find_unknown(o)))) {
         core_finish(c, o, ERR_INDETERMINATE, cause);

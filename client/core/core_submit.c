@@ -90,6 +90,9 @@ static void count_in(struct core *c, struct op *o, struct core_inner *inner)
     o->is_help = inner->is_help;
     o->terms.flags |= inner->needs_no_value ? CLIENT_NO_VALUE : 0;
     o->start = inner->only_at != 0 ? inner->only_at - 1 : o->start;
+    if (inner->link != NULL && inner->link->is_link) {
+        o->start = inner->link->home;
+    }
     c->inner_n += !inner->is_help && !inner->is_of_watch;
 }
 

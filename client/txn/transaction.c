@@ -236,6 +236,16 @@ void client_txn_set_plain(struct avo_txn *t, bool is_plain)
     txn_set_plain(t->life, is_plain);
 }
 
+void client_txn_follow(struct avo_txn *t, struct avo_txn *parent)
+{
+    txn_follow(t->life, parent->life);
+}
+
+void client_txn_expect_child(struct avo_txn *t)
+{
+    txn_expect_child(t->life);
+}
+
 void client_txn_declare_long(struct avo_txn *t)
 {
     txn_declare_long(t->life);

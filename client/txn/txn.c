@@ -57,6 +57,7 @@ void txn_destroy(struct txn *t)
 {
     struct heap *heap = t->txns->config.heap;
 
+    txn_chain_leave(t, ERR_INDETERMINATE);
     *t->at = t->next;
     if (t->next != NULL) {
         t->next->at = t->at;
@@ -346,6 +347,7 @@ static bool answer(const struct txn *t, const struct txn_key *k, struct event *e
 void txn_serve_gets(struct txn *t, struct txn_key *k)
 {
     static const struct job_kind read = {submit_read, was_read}, hold = {submit_hold, was_held};
+    struct core_completion inherited;
 
     while (k->gets != NULL && answer(t, k, k->gets)) {
         struct event *e = k->gets;
@@ -362,6 +364,14 @@ void txn_serve_gets(struct txn *t, struct txn_key *k)
     if (k->has_intent) { /* TXN-14: its own HOLD hides the value. */
         t->holds_values = true;
         txn_spoil(t, ERR_CONFLICT);
+    } else if (t->parent != NULL && txn_chain_read(t, k, &inherited)) {
+        const enum err err = take_value(t, k, &inherited);
+
+        if (err != OK) {
+            txn_spoil(t, err);
+        } else {
+            txn_serve_gets(t, k);
+        }
     } else if (!t->holds || txn_has_plant(t, CORE_PLANT_TXN_NO_HOLDS) || k->is_unholdable) {
         txn_job_start(t->txns, t, &k->job, &read);
     } else if (txn_need_record(t)) {

@@ -119,6 +119,12 @@ void txn_serve_proxy(struct txn *t);
 void txn_read_near(struct txn *t, bool is_allowed);
 /* STG-30: whether it only bundles plain reads and writes. */
 void txn_set_plain(struct txn *t, bool is_plain);
+/* STG-60, before it names a key: `parent` has begun its commit. Gets then show the writes of that
+ * one and its ancestors, and the commit does not wait for theirs. It ends with CONFLICT if one of
+ * them fails, or if it writes nothing or cannot be staged behind them. */
+void txn_follow(struct txn *t, struct txn *parent);
+/* Before the commit: another transaction may follow it. */
+void txn_expect_child(struct txn *t);
 /* TXN-26, for it and its later lives. If it has named a key already, only for the later ones. */
 void txn_declare_long(struct txn *t);
 /* TXN-26: tells those who wait for its keys that its owner is working. */

@@ -102,6 +102,7 @@ void txn_fail(struct txn *t, enum err why, uint8_t lacks)
         t->failure = has_changed ? ERR_CONFLICT : why;
         t->failure = t->is_in_doubt ? ERR_INDETERMINATE : t->failure;
         t->lacks = lacks;
+        txn_chain_leave(t, t->failure);
         end_attempt(t);
         serve_all_gets(t);
         if (!t->is_large || t->failure == ERR_UNAVAILABLE) { /* TXN-21 */
@@ -113,6 +114,7 @@ void txn_fail(struct txn *t, enum err why, uint8_t lacks)
 void txn_succeed(struct txn *t)
 {
     t->is_committed = true;
+    txn_chain_leave(t, OK);
     txn_fence_lift(t);
     end_attempt(t);
     if ((t->keys_n <= TXN_SETTLE_LATER_MAX || t->rank.is_of_proxy) && !t->is_large) {
@@ -487,7 +489,10 @@ static bool is_one_write(const struct txn *t)
 
 static bool should_stage(struct txn *t)
 {
-    return (!is_one_write(t) || core_stages_single_keys(t->txns->config.core)) && txn_may_stage(t);
+    const bool is_in_chain = t->parent != NULL || t->may_get_child;
+
+    return (!is_one_write(t) || is_in_chain || core_stages_single_keys(t->txns->config.core)) &&
+           txn_may_stage(t);
 }
 
 void txn_commit_unstaged(struct txn *t)
@@ -577,10 +582,14 @@ RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
     }
     t->deadline_at_ns = txn_deadline_from(t, now_ns);
     promise_end(t, user);
+    t->is_link =
+        t->parent != NULL; /* Otherwise all that it has read from ancestors is committed. */
     if (is_alone(t) && (t->keys == NULL || t->writes_n == 0)) {
         txn_succeed(t);
-    } else if (should_stage(t)) {
+    } else if ((t->writes_n != 0 || !t->is_link) && should_stage(t)) {
         t->state = TXN_STAGING;
+    } else if (t->is_link) {
+        txn_fail(t, ERR_CONFLICT, 0);
     } else {
         txn_commit_unstaged(t);
     }

@@ -105,7 +105,9 @@ struct txn {
     struct chunk *chunks;
     struct mbytes room;
     struct event end;
-    uint64_t deadline_at_ns, heartbeat_at_ns;
+    struct txn *parent, *child; /* while the commit of the former is under way (STG-60) */
+    struct core_link link;
+    uint64_t deadline_at_ns, heartbeat_at_ns, staged_ns;
     size_t written_bytes, flying_bytes, memory_bytes;
     uint32_t flying_n, attempts_n, stages_n;
     uint32_t commit_slot; /* of the part that stages it (STG-32) */
@@ -118,6 +120,9 @@ struct txn {
     bool is_small, is_large;
     bool only_removes;
     bool avoids_intents; /* If its staged commit is declined, it ends with a conflict. */
+    bool is_link;        /* Its commit has begun behind a parent, so it is staged or fails. */
+    bool is_orphan;      /* An ancestor has failed, or has an unknown outcome. */
+    bool may_get_child;  /* It is staged even if one request of another kind would do. */
     bool reads_near;     /* TXN-27 */
     bool has_written;    /* in a former life */
     bool lacks_proofs;   /* A life has run out of validations. Only holds help then (TXN-8). */
@@ -253,6 +258,18 @@ void txn_count_fallback(const struct txn *t);
 /* In STAGING: sends the commit, unless it has to wait. */
 void txn_stage(struct txn *t);
 void txns_resume_stages(struct txns *x);
+
+/* ---- txn_chain.c ---- */
+
+/* Fills in the answer to a get of the key from an ancestor's write. False: it has to be read. */
+bool txn_chain_read(const struct txn *t, const struct txn_key *k, struct core_completion *ret);
+/* The length of its list of ancestors, which is 0 without a parent. */
+size_t txn_chain_len(const struct txn *t);
+/* Writes that list, and sets the home, the end and the deadline of the commit. CONFLICT: it cannot
+ * be sent behind its parent. */
+RESULT txn_chain_prepare(struct txn *t, struct writer *w);
+/* Its staged commit has ended with this status, or will never be sent. */
+void txn_chain_leave(struct txn *t, enum err status);
 
 /* ---- txn_withdraw.c ---- */
 

@@ -25,7 +25,9 @@ static bool make_item(const struct txn *t, const struct txn_key *k, struct commi
         /* Other proofs of absence than a tombstone have no writer (TXN-8). */
         ret->base = k->is_absent && k->seen.writer == 0 ? (struct tag){0} : k->seen;
     }
-    if (k->has_near_ttl && (flags & COMMIT_IF_VERSION) != 0) {
+    if (t->may_get_child && k->is_written && k->is_absent && !tag_is_zero(ret->base)) {
+        flags |= COMMIT_IF_VERSION; /* STG-61: the child assumes the successor of this tombstone. */
+    } else if (k->has_near_ttl && (flags & COMMIT_IF_VERSION) != 0) {
         flags |= COMMIT_CHECKS_TTL;
         ret->left_ms = k->ttl_ms > passed_ms ? k->ttl_ms - passed_ms : 1;
     }
@@ -38,7 +40,7 @@ static bool make_item(const struct txn *t, const struct txn_key *k, struct commi
         ret->sent_date_ms = k->write.sent_date_ms;
         ret->value = k->write.value;
     }
-    if (t->rank.is_plain && core_has_plain_commits(t->txns->config.core) &&
+    if (t->rank.is_plain && !t->is_link && core_has_plain_commits(t->txns->config.core) &&
         !(k->is_written && (flags & COMMIT_HAS_BASE) != 0)) {
         ret->form |= COMMIT_IS_PLAIN;
     }
@@ -49,7 +51,7 @@ static bool make_item(const struct txn *t, const struct txn_key *k, struct commi
 static size_t body_len(const struct txn *t)
 {
     struct commit_item m;
-    size_t n = 0;
+    size_t n = txn_chain_len(t);
 
     for (const struct txn_key *k = t->keys; k != NULL; k = k->next) {
         n += make_item(t, k, &m) ? commit_item_len(&m) : 0;
@@ -92,6 +94,10 @@ static bool find_lead(struct txn *t)
             return false;
         }
     }
+    if (t->parent != NULL) { /* STG-60 */
+        t->commit_slot = t->parent->commit_slot;
+        return partitioning_place_of(&p, t->parent->keys->write.key).group == group;
+    }
     shard = core_lead_shard(core, group, core_lead_turn(core, t->keys_n));
     lead = partitioning_slots(&p, shard, group);
     t->commit_slot = commit_slot_of(&lead);
@@ -108,6 +114,9 @@ static bool find_part(struct txn *t)
         return false;
     }
     t->commit_slot = commit_slot_of(&part);
+    if (t->parent != NULL && t->parent->commit_slot != t->commit_slot) {
+        return core_spans_shards(t->txns->config.core) && find_lead(t);
+    }
     if (t->commit_slot == COMMIT_SLOT_ALL) {
         return true;
     }
@@ -177,33 +186,43 @@ bool txns_take_fallbacks(struct txns *x, struct txn_fallbacks *ret)
     return true;
 }
 
+static void put_items(const struct txn *t, struct writer *w)
+{
+    struct commit_item m;
+
+    for (const struct txn_key *k = t->keys; k != NULL; k = k->next) {
+        if (make_item(t, k, &m)) {
+            commit_item_put_head(w, &m);
+            put_bytes(w, m.value);
+        }
+    }
+    CHECK(!w->failed && w->len == w->to.n);
+}
+
 static enum err submit_commit(struct txns *x, struct job *j)
 {
-    const struct txn *t = j->txn;
+    struct txn *t = j->txn;
     struct writer w = {.to.n = body_len(t)};
     uint8_t key[TXN_RECORD_KEY_LEN];
     struct core_request q = {.op = CLIENT_RMW,
                              .rmw = CLIENT_RMW_COMMIT,
-                             .timeout_ms = txn_time_left(t),
                              .key = commit_key_write(t->commit_slot, key),
                              .is_pipelined = true};
-    struct commit_item m;
     enum err err;
 
     w.to.p = heap_alloc(x->config.heap, w.to.n);
     if (w.to.p == NULL) {
         return ERR_FULL;
     }
-    for (const struct txn_key *k = t->keys; k != NULL; k = k->next) {
-        if (make_item(t, k, &m)) {
-            commit_item_put_head(&w, &m);
-            put_bytes(&w, m.value);
-        }
+    err = txn_chain_prepare(t, &w);
+    if (err == OK) {
+        put_items(t, &w);
+        q.value = (struct bytes){w.to.p, w.len};
+        q.timeout_ms = txn_time_left(t);
+        j->inner.is_repeatable = t->writes_n == 0;
+        j->inner.link = &t->link;
+        err = txn_job_submit(x, j, &q);
     }
-    CHECK(!w.failed && w.len == w.to.n);
-    q.value = (struct bytes){w.to.p, w.len};
-    j->inner.is_repeatable = t->writes_n == 0;
-    err = txn_job_submit(x, j, &q);
     heap_free(x->config.heap, w.to.p, w.to.n);
     return err;
 }
@@ -216,13 +235,15 @@ static void was_staged(struct txns *x, struct job *j, const struct core_completi
 
     (void)x;
     CHECK(!t->is_committed);
+    txn_chain_leave(t, t->link.is_void ? ERR_CONFLICT : done->status);
     if (done->status == OK) {
         txn_succeed(t);
-    } else if (done->status == ERR_INDETERMINATE || done->status == ERR_UNAVAILABLE) {
+    } else if (!t->link.is_void &&
+               (done->status == ERR_INDETERMINATE || done->status == ERR_UNAVAILABLE)) {
         txn_fail(t, txn_has_plant(t, CORE_PLANT_TXN_DOUBT_FAILS) ? ERR_CONFLICT : done->status, 0);
-    } else if (t->is_withdrawn) {
+    } else if (!t->link.is_void && t->is_withdrawn) {
         txn_fail(t, ERR_UNAVAILABLE, 0);
-    } else if (t->avoids_intents ||
+    } else if (t->avoids_intents || t->is_link ||
                (has_reads(t) ? is_conflict : t->rank.is_plain && t->keys_n == 1)) {
         txn_fail(t, ERR_CONFLICT, 0);
     } else if (!may_succeed || ++t->stages_n == ATTEMPTS_MAX) {

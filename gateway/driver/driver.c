@@ -70,6 +70,9 @@ static enum avo_status open_txn(const struct driver_user *d, struct store_txn *t
     const enum avo_status status = handle == NULL ? avo_txn_begin(d->client, 0, &handle) : AVO_OK;
 
     if (status == AVO_OK) {
+        if (txn->handle == NULL && txn->parent != NULL) {
+            client_txn_follow(handle, txn->parent->handle);
+        }
         txn->handle = handle;
         client_txn_serve_proxy(handle);
         client_txn_give_way(handle, txn->gives_way);
@@ -136,6 +139,9 @@ static enum avo_status start_request(const struct driver_user *d, struct ask *as
     if (ask->kind == ASK_COMMIT) {
         if (ask->txn->only_removes) {
             client_txn_only_remove(txn);
+        }
+        if (ask->txn->expects_child) {
+            client_txn_expect_child(txn);
         }
         if (ask->txn->avoids_intents) {
             client_txn_avoid_intents(txn);

@@ -4,6 +4,7 @@
  * changed. This file moves it from state to state, and decides what follows a failed attempt.
  */
 #include "gateway/engine/admission.h"
+#include "gateway/engine/chain.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
@@ -273,6 +274,7 @@ struct plan attempt_plan(const struct batch *b)
     const struct call *c;
 
     in.history.needs_transaction |= has_remote_steps && b->writes; /* FWD-16 */
+    in.is_in_chain = chain_needs_transaction(b);
     in.has_watch = reads_may_rest_on_watch(b);
     in.stages_single_keys = stages_single_keys(b->engine, b->user);
     in.stages_put = b->user->stages_puts && step_prefers_commit(TAILQ_FIRST(&b->steps));
@@ -417,6 +419,13 @@ static void conclude(struct batch *b)
         leave(b);
         return;
     }
+    if (b->failure.kind == FAILURE_INTERRUPTION && b->chain.is_link) {
+        b->engine->counters.links_repeated++;
+        b->chain.is_link = false;
+        b->history.avoids_link = true;
+        try_again(b);
+        return;
+    }
     if (b->failure.kind == FAILURE_INTERRUPTION || may_be_due_to_speculation(b)) {
         b->history.avoids_read_ahead |= b->failure.kind == FAILURE_REFUSAL;
         repeat_attempt(b);
@@ -457,17 +466,14 @@ void attempt_evaluate_again(struct batch *b)
 
 /* ---- from state to state ---- */
 
-/* STG-30: whether each step would be a plain get or put by itself. */
-static bool has_only_plain_steps(const struct batch *b)
+bool batch_is_plain(const struct batch *b)
 {
-    const struct call *c;
+    const struct call *c = b->user->stages_single_keys ? TAILQ_FIRST(&b->steps) : NULL;
 
-    TAILQ_FOREACH (c, &b->steps, step_link) {
-        if (!c->is_direct || (c->writes && c->uses->need != NEED_NOTHING)) {
-            return false;
-        }
+    while (c != NULL && c->is_direct && (!c->writes || c->uses->need == NEED_NOTHING)) {
+        c = TAILQ_NEXT(c, step_link);
     }
-    return true;
+    return c == NULL && b->user->stages_single_keys;
 }
 
 static void begin_reading(struct batch *b)
@@ -483,7 +489,7 @@ static void begin_reading(struct batch *b)
     b->txn.is_long = b->plan.holds == HOLDS_WITH_HEARTBEATS;
     b->txn.gives_way = b->plan.gives_way;
     b->txn.avoids_intents = false;
-    b->txn.is_plain = b->user->stages_single_keys && has_only_plain_steps(b);
+    b->txn.is_plain = batch_is_plain(b);
     if (b->txn.handle != NULL) {
         batch_ask_txn(b, ASK_RESTART);
     }
@@ -492,7 +498,7 @@ static void begin_reading(struct batch *b)
 
 static void end_reading(struct batch *b)
 {
-    if (reads_are_stuck(b)) {
+    if (!b->chain.is_link && reads_are_stuck(b)) {
         b->history.avoids_near_reads = true;
         repeat_attempt(b);
     } else if (b->plan.reads == READS_SNAPSHOT && !b->attempt.is_validated &&
@@ -512,6 +518,37 @@ static void end_validation(struct batch *b)
         batch_ask_txn(b, ASK_END);
     }
     evaluation_begin(b);
+}
+
+/* GW-39: a link may have failed for values that were never committed, so its failure does not count.
+ * The batch makes an ordinary attempt instead. */
+static void end_commit(struct batch *b)
+{
+    struct batch *child;
+
+    if (chain_awaits_parent(b)) {
+        return;
+    }
+    if (b->chain.is_link && batch_has_failed(b) && b->failure.kind != FAILURE_STORE) {
+        batch_clear_failure(b);
+        batch_interrupt(b);
+    }
+    if (b->attempt.ledgers != NULL && b->failure.kind == FAILURE_REFUSAL &&
+        !batch_has_plant(b, GATEWAY_PLANT_KEEPS_UNSTORABLE)) {
+        return_remote_steps(b);
+    }
+    if (needs_expire_request(b)) {
+        b->history.avoids_single_stage = true;
+        batch_clear_failure(b);
+        batch_interrupt(b);
+    }
+    child = chain_leave(b);
+    if (!status_is_full_store(b->failure.status) || !pager_of(b->engine)->await_room(b)) {
+        conclude(b);
+    }
+    if (child != NULL) {
+        batch_note_answer(child, AVO_OK);
+    }
 }
 
 /* Nothing is awaited any more. */
@@ -537,18 +574,7 @@ static void advance(struct batch *b)
         commit_begin(b);
         break;
     case BATCH_COMMITTING:
-        if (b->attempt.ledgers != NULL && b->failure.kind == FAILURE_REFUSAL &&
-            !batch_has_plant(b, GATEWAY_PLANT_KEEPS_UNSTORABLE)) {
-            return_remote_steps(b);
-        }
-        if (needs_expire_request(b)) {
-            b->history.avoids_single_stage = true;
-            batch_clear_failure(b);
-            batch_interrupt(b);
-        }
-        if (!status_is_full_store(b->failure.status) || !pager_of(b->engine)->await_room(b)) {
-            conclude(b);
-        }
+        end_commit(b);
         break;
     case BATCH_RESTARTING:
         begin_reading(b);

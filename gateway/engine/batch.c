@@ -4,6 +4,7 @@
 #include "gateway/engine/internal.h"
 
 #include "common/arithmetic.h"
+#include "gateway/engine/chain.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/ranges.h"
 
@@ -190,6 +191,7 @@ void batch_init_copy(struct batch *b, struct copy *k, struct lock *l)
     k->state = COPY_LOADED;
     k->is_near = k->is_rewritten = false;
     k->role = (struct copy_role){0};
+    k->page = NULL;
     k->cell = (struct cell){.value.memory = &b->memory, .former.memory = &b->memory};
     b->copies = k;
     b->copies_n++;
@@ -325,6 +327,16 @@ uint32_t batch_count_remote_steps(const struct batch *b)
     return n;
 }
 
+bool batch_has_writing_step(const struct batch *b)
+{
+    const struct call *c = TAILQ_FIRST(&b->steps);
+
+    while (c != NULL && !c->writes) {
+        c = TAILQ_NEXT(c, step_link);
+    }
+    return c != NULL;
+}
+
 /* ---- locking ---- */
 
 static bool may_lock(const struct copy *k)
@@ -358,11 +370,11 @@ static bool has_steps_for_executor(const struct batch *b)
     return c != NULL;
 }
 
-static bool is_pausing(struct batch *b)
+static bool is_pausing(struct batch *b, uint64_t earliest_us)
 {
     struct engine *e = b->engine;
-    const uint64_t resume_us =
-        e->contention == NULL || b->reader != NULL ? 0 : contention_resume_us(b);
+    const uint64_t resume_us = greater(
+        earliest_us, e->contention == NULL || b->reader != NULL ? 0 : contention_resume_us(b));
 
     if (resume_us > e->now_us && (e->resume_us == 0 || resume_us < e->resume_us)) {
         e->resume_us = resume_us;
@@ -372,9 +384,6 @@ static bool is_pausing(struct batch *b)
 
 static bool may_lock_all(const struct batch *b)
 {
-    if (!LIST_EMPTY(&b->engine->range_locks) && !ranges_let_start(b)) {
-        return false;
-    }
     for (const struct copy *k = b->copies; k != NULL && b->reader == NULL; k = k->next) {
         if (!may_lock(k) && !planted(b->engine->plants, GATEWAY_PLANT_NO_LOCKS)) {
             return false;
@@ -393,19 +402,36 @@ static void lock_all(struct batch *b)
     TAILQ_INSERT_TAIL(&b->engine->running, b, link);
 }
 
+static void start_if_free(struct batch *b)
+{
+    struct batch *parent = NULL;
+    uint64_t earliest_us = 0;
+
+    if (!may_lock_all(b) && (parent = chain_find_parent(b, &earliest_us)) == NULL) {
+        return;
+    }
+    if (has_steps_for_executor(b)) {
+        if (parent == NULL) { /* They must not overtake the commit of this gateway. */
+            lock_all(b);
+            attempt_dissolve(b);
+        }
+    } else if (!is_pausing(b, earliest_us)) {
+        lock_all(b);
+        if (parent != NULL) {
+            chain_join(b, parent);
+        } else if (b->writes) { /* Its steps may be reads that had hoped to become a link. */
+            b->writes = batch_has_writing_step(b);
+        }
+        attempt_begin(b);
+    }
+}
+
 void batches_start(struct engine *e)
 {
     for (struct batch *b = TAILQ_FIRST(&e->batches), *next; b != NULL; b = next) {
         next = TAILQ_NEXT(b, link);
-        if (!may_lock_all(b)) {
-            continue;
-        }
-        if (has_steps_for_executor(b)) {
-            lock_all(b);
-            attempt_dissolve(b);
-        } else if (!is_pausing(b)) {
-            lock_all(b);
-            attempt_begin(b);
+        if (LIST_EMPTY(&e->range_locks) || ranges_let_start(b)) {
+            start_if_free(b);
         }
     }
 }
@@ -433,7 +459,8 @@ struct copy *batch_add_copy(struct batch *b, struct bytes key, enum copy_origin 
     }
     k->origin = origin;
     k->need = need;
-    if (other != NULL && (other->batch->writes || b->writes)) {
+    if (other != NULL && (other->batch->writes || b->writes) &&
+        !chain_has_ancestor(b, other->batch)) {
         b->attempt.has_local_rival = other->batch->attempt.has_local_rival = true;
     }
     if (b->writes) {

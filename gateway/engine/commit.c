@@ -3,6 +3,7 @@
  * conditional write, and several keys a transaction of the store. */
 #include "client/near.h"
 #include "gateway/engine/admission.h"
+#include "gateway/engine/chain.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
@@ -35,7 +36,9 @@ void commit_begin(struct batch *b)
     }
     if (!batch_has_failed(b) && b->txn.handle != NULL && !is_unchanged &&
         (b->writes || !batch_has_plant(b, GATEWAY_PLANT_READS_UNCHECKED))) {
+        b->txn.expects_child = chain_allows_child(b);
         batch_ask_txn(b, ASK_COMMIT);
+        chain_note_commit(b);
     }
     batch_await(b, BATCH_COMMITTING);
 }
@@ -93,9 +96,10 @@ static void write_keys(struct batch *b)
             }
             k->ask.request.flags |= is_pipelined(b) ? CLIENT_PIPELINED : 0U;
             batch_ask_key(k, batch_txn(b), on_written);
+            b->attempt.has_writes = true;
         }
     }
-    if (b->awaited == 0 && reads_rest_on_watch(b)) {
+    if (b->awaited == 0 && !b->chain.is_link && reads_rest_on_watch(b)) {
         b->attempt.unchanged_n = b->copies_n;
     } else if (!b->plan.is_transaction && b->awaited == 0 && !batch_has_failed(b)) {
         reads_confirm(b); /* There is no write whose condition would. */
@@ -245,6 +249,7 @@ void commit_evaluate(struct batch *b, struct fiber *fiber)
     if (b->user->forwarding != NULL && !batch_has_failed(b) && has_changed_keys(b)) {
         b->attempt.ledgers = b->engine->commands->forwarder->prepare(b->user->forwarding, b);
     }
+    chain_ensure_write(b);
     b->evaluation = NULL;
     b->txn.is_plain &= b->objects == NULL; /* A root must not outlast its pages. */
     write_keys(b);

@@ -7,9 +7,8 @@
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 
-enum { SHARED_MS = 2000, WRITER_MS = 1000 };                                  /* FWD-1 */
+enum { SHARED_MS = 2000, WRITER_MS = 1000, BUSY_TRIPS = 4 };                  /* FWD-1 */
 enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };              /* GW-38 */
-enum { GATHER_TRIPS_MAX = 4, GATHER_SKIPS = 16, GATHER_BYTES_PER_US = 256 };  /* GW-39 */
 enum { REQUESTS_CONFLICTS = 3, REQUESTS_AFTER_MS = 300, REQUESTS_MS = 4000 }; /* STG-19 */
 enum { SHARED_CONFLICTS = 4, CROWD_STEPS = 4, QUICK_MARKS_MAX = 16 };         /* FWD-1 */
 enum { SCRIPT_BYTES_HASHED = 256 };
@@ -54,6 +53,14 @@ void contention_mark(const struct call *step, unsigned sharing)
     for (size_t i = 0; (sharing & SHARES_NAMED_KEY) != 0 && i < step->uses_n; i++) {
         mark(e, step->session->user, siphash(e->secret, step->uses[i].key));
     }
+    if ((sharing & SHARES_BUSY_KEY) != 0 && step->uses_n > 0) {
+        struct key_state *k = find(e, siphash(e->secret, step->uses->key));
+
+        if (k != NULL) {
+            e->busy_until_us = k->busy_until_us =
+                e->now_us + BUSY_TRIPS * step->session->user->round_trip_us;
+        }
+    }
     if ((sharing & SHARES_UNDECLARED_KEY) != 0 && is_script(step)) {
         mark(e, step->session->user, hash_of_script(step));
     }
@@ -76,9 +83,12 @@ bool contention_is_shared(const struct call *step)
 {
     const struct engine *e = step->session->engine;
 
-    /* A read of one key disturbs no writer, and is faster here. */
+    /* A read of one key disturbs no writer. It is faster here, unless a chain holds the key. */
     if (!step->writes && step->has_one_key && !step->has_met_rival) {
-        return false;
+        const struct key_state *k =
+            e->now_us < e->busy_until_us ? find(e, siphash(e->secret, step->uses->key)) : NULL;
+
+        return k != NULL && e->now_us < k->busy_until_us && !step->reads_in_zone;
     }
     if (step->is_direct && step->session->user->stages_single_keys &&
         contention_prefers_requests(step)) {
@@ -114,6 +124,9 @@ void contention_note_use(const struct call *c)
         if (k == NULL) {
             continue;
         }
+        if (b->chain.is_link && b->chain.reading_links_n == 0 && copy->origin == COPY_NAMED) {
+            b->evaluation->step->sharing |= SHARES_BUSY_KEY;
+        }
         if (writes) {
             k->other_written_ms = k->writer == s->origin ? k->other_written_ms : k->written_ms;
             k->writer = s->origin;
@@ -130,7 +143,6 @@ void contention_note_use(const struct call *c)
  * (COL-5). So a quiet queue is deleted only now and then, unless rivals take turns at it. */
 bool contention_shows_handoff(const struct batch *b, uint64_t hash)
 {
-    enum { BUSY_TRIPS = 4 };
     struct engine *e = b->engine;
     struct key_state *k = find(e, hash);
     const bool shows = k == NULL || k->quiet_left > 0 || !is_recent(b, k->handoff_shown_ms) ||
@@ -389,6 +401,18 @@ static bool leave_turn_to_rivals(const struct batch *b, struct key_state *k,
     return foreign > 0;
 }
 
+bool contention_has_rivals(const struct batch *b)
+{
+    for (const struct copy *copy = b->copies; copy != NULL; copy = copy->next) {
+        const struct key_state *k = find(b->engine, copy->lock->node.hash);
+
+        if (k != NULL && k->quiet_left > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void contention_forget_rivals(struct engine *e)
 {
     for (size_t i = 0; e->contention != NULL && i < SLOTS; i++) {
@@ -398,50 +422,7 @@ void contention_forget_rivals(struct engine *e)
     e->are_batches_due = true;
 }
 
-/* ---- gathering, GW-39 ---- */
-
-/* One whose command goes on waiting sends no other. */
-static uint32_t count_answered_clients(const struct batch *b)
-{
-    const struct call *c;
-    uint32_t n = 0;
-
-    TAILQ_FOREACH (c, &b->steps, step_link) {
-        n += !blocker_of(c)->is_blocked(c);
-    }
-    return n;
-}
-
-/* The clients that were just answered would miss the next batch, and have to sit it out. */
-static void await_clients(const struct batch *b, uint32_t answered_n, struct key_state *k,
-                          const struct lock *l)
-{
-    /* A few far clients mostly go on to other keys. Only a slow commit is worth the wait. */
-    enum { GATHER_CLIENTS_MIN = 8, SLOW_TIMES = 4 };
-    const bool has_remote_steps = batch_count_remote_steps(b) > 0;
-    const struct copy *next = TAILQ_FIRST(&l->waiters);
-    const uint32_t waiting_n = next == NULL ? 0 : (uint32_t)next->batch->steps_n;
-    const uint64_t now_us = b->engine->now_us, took_us = now_us - b->attempt.began_us;
-    /* A commit of large values takes its time for their bytes, however near the replicas are. */
-    const uint64_t most_us =
-        GATHER_TRIPS_MAX * b->user->round_trip_us + b->attempt.bytes_read / GATHER_BYTES_PER_US;
-
-    if (k->gather_n != 0 && b->steps_n < k->useful_n) {
-        k->gather_skips = GATHER_SKIPS;
-    }
-    k->gather_n = 0;
-    if (k->gather_skips > 0) {
-        k->gather_skips--;
-    } else if (b->plan.is_transaction && (!has_remote_steps || answered_n >= GATHER_CLIENTS_MIN ||
-                                          took_us > SLOW_TIMES * most_us)) {
-        k->gather_n = waiting_n + answered_n;
-        k->useful_n = k->gather_n - answered_n / 4;
-        k->gather_until_us = now_us + lesser(took_us, most_us);
-        if (has_remote_steps) { /* A far client needs a whole round trip, and more. */
-            k->gather_until_us += b->user->round_trip_us / 2;
-        }
-    }
-}
+/* ---- commits ---- */
 
 static bool names_key(const struct call *step, struct bytes key)
 {
@@ -485,26 +466,15 @@ static bool finds_foreign_commit(const struct batch *b)
 
 void contention_note_commit(const struct batch *b)
 {
-    uint32_t answered_n = UINT32_MAX; /* They are counted once for all keys. */
     bool has_rival = finds_foreign_commit(b);
 
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
-        const bool is_awaited = b->plan.is_transaction && !TAILQ_EMPTY(&copy->lock->waiters);
         const bool has_changed = copy->cell.has_new_value || copy->cell.has_new_ttl;
-        struct key_state *k = !has_changed ? NULL
-                              : is_awaited ? keep(b->engine, copy->lock->node.hash)
-                                           : find(b->engine, copy->lock->node.hash);
+        struct key_state *k = has_changed ? find(b->engine, copy->lock->node.hash) : NULL;
 
-        if (k == NULL) {
-            continue;
-        }
-        if (k->quiet_left > 0) {
+        if (k != NULL && k->quiet_left > 0) {
             has_rival |= leave_turn_to_rivals(b, k, &copy->cell);
         }
-        if (answered_n == UINT32_MAX) {
-            answered_n = count_answered_clients(b);
-        }
-        await_clients(b, answered_n, k, copy->lock);
     }
     if (has_rival) { /* Taking turns avoids conflicts, but the rival may be the executor. */
         mark_steps(b);
@@ -524,34 +494,15 @@ static uint64_t executor_expected_us(const struct batch *b)
     return c == NULL ? 0 : e->commands->forwarder->searches_until_us(c);
 }
 
-static uint64_t later(uint64_t a_us, uint64_t b_us)
-{
-    return a_us > b_us ? a_us : b_us;
-}
-
-static uint64_t resume_us_at_key(const struct batch *b, struct key_state *k)
-{
-    const uint64_t now_us = b->engine->now_us, soon_us = now_us + b->user->round_trip_us / 2;
-    uint64_t resume_us = k->resume_us;
-
-    if (b->steps_n < k->gather_n) {
-        if (b->steps_n >= k->useful_n && k->gather_until_us > soon_us) {
-            k->gather_until_us = soon_us; /* The last few may never come. */
-        }
-        resume_us = later(resume_us, k->gather_until_us);
-    }
-    return resume_us;
-}
-
 uint64_t contention_resume_us(const struct batch *b)
 {
-    uint64_t resume_us = later(executor_expected_us(b), b->resume_us);
+    uint64_t resume_us = greater(executor_expected_us(b), b->resume_us);
 
     for (const struct copy *copy = b->copies;
          copy != NULL && b->writes && b->history.conflicts == 0; copy = copy->next) {
         struct key_state *k = find(b->engine, copy->lock->node.hash);
 
-        resume_us = k == NULL ? resume_us : later(resume_us, resume_us_at_key(b, k));
+        resume_us = k == NULL ? resume_us : greater(resume_us, k->resume_us);
     }
     return resume_us;
 }

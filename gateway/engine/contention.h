@@ -14,6 +14,7 @@
 enum sharing {
     SHARES_NAMED_KEY = 1,
     SHARES_UNDECLARED_KEY = 2,
+    SHARES_BUSY_KEY = 4, /* A chain writes its key, so reads are faster at the executor too. */
 };
 
 /* Marks the batch's keys as shared, and sets its pause. */
@@ -26,6 +27,8 @@ void contention_note_commit(const struct batch *b);
 void contention_note_crowd(const struct batch *b);
 /* Another gateway begins to forward to this one. It may have been the rival. */
 void contention_forget_rivals(struct engine *e);
+/* Whether writers that do not forward to this gateway have lately used one of the batch's keys. */
+bool contention_has_rivals(const struct batch *b);
 /* When a waiting batch may start, on the engine's clock. */
 uint64_t contention_resume_us(const struct batch *b);
 

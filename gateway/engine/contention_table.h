@@ -11,6 +11,7 @@ enum { SLOTS = 8192, WAYS = 2 };
 struct key_state {
     uint64_t hash; /* 0: the slot is free */
     uint64_t used_ms, shared_until_ms;
+    uint64_t busy_until_us; /* Until then its reads are forwarded too. */
     /* Until then its blind writes, and its other writes, are not staged (STG-19). */
     uint64_t puts_until_ms, updates_until_ms;
 
@@ -24,11 +25,6 @@ struct key_state {
     uint8_t own_versions; /* that commit has made at most so many */
     uint8_t quiet_left;   /* commits without a sign of a rival, after which it has none */
     uint8_t rivals;
-
-    /* The next batch waits until it has `gather_n` steps, or until that time. */
-    uint64_t gather_until_us;
-    uint32_t gather_n, useful_n; /* With fewer than `useful_n` the wait was in vain. */
-    uint8_t gather_skips;
 };
 
 /* NULL: nothing is known of it. */

@@ -132,13 +132,18 @@ enum gateway_plant {
     GATEWAY_PLANT_SLOT_IN_CLEAR,
     GATEWAY_PLANT_KEEPS_UNSTORABLE,  /* FWD-16 */
     GATEWAY_PLANT_WRITE_PASSES_READ, /* FWD-17 */
+    GATEWAY_PLANT_NO_CHAINS,         /* GW-39, like the next two */
+    GATEWAY_PLANT_LINK_CONCLUDES_FIRST,
+    GATEWAY_PLANT_CACHES_UNDECIDED_PAGE,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
 struct store_txn {
-    void *handle;        /* for the driver */
-    size_t keys_n;       /* for the driver: its requests so far */
-    bool only_removes;   /* Its puts may use the reserve of a full store (OBJ-7). */
+    void *handle;                   /* for the driver */
+    size_t keys_n;                  /* for the driver: its requests so far */
+    const struct store_txn *parent; /* It follows this one, whose commit is under way (STG-60). */
+    bool expects_child;             /* Another one may follow it. */
+    bool only_removes;              /* Its puts may use the reserve of a full store (OBJ-7). */
     bool is_long;        /* It holds the keys that it reads, and gets heartbeats (TXN-26). */
     bool gives_way;      /* Its steps can go to an executor, so it does not contend (FWD-1). */
     bool is_plain;       /* Each of its steps would be a plain read or write by itself (STG-30). */
@@ -467,9 +472,11 @@ struct engine {
     TAILQ_HEAD(, batch) running;        /* that have their locks */
     LIST_HEAD(, batch_ranges) range_locks;
     uint64_t batches_made;
-    size_t wait_queues_n; /* While this is 0, batches need not tell the blocker of their keys. */
-    uint64_t read_clock;  /* orders reads, their results, and the changes that waiters hear of */
-    uint64_t resume_us;   /* when the first pause of a waiting batch ends; 0: none pauses */
+    size_t wait_queues_n;   /* While this is 0, batches need not tell the blocker of their keys. */
+    uint64_t read_clock;    /* orders reads, their results, and the changes that waiters hear of */
+    uint64_t resume_us;     /* when the first pause of a waiting batch ends; 0: none pauses */
+    uint64_t busy_until_us; /* No read of one key is forwarded after this (FWD-1). */
+    uint64_t chains_until_us; /* A commit that takes a child may be under way until then (GW-39). */
     uint64_t shared_until_ms; /* No key is shared from then on (contention.h). */
     size_t forwardings_n;     /* users that have that state */
     uint64_t tunnel_ids_drawn;

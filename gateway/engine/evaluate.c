@@ -322,6 +322,7 @@ struct store_txn *evaluation_need_transaction(struct batch *b)
 void evaluation_send_in_transaction(struct batch *b, struct side_ask *a, enum ask_kind kind)
 {
     CHECK(b->plan.is_transaction);
+    b->attempt.has_writes |= kind == ASK_REQUEST;
     a->batch = b;
     a->ask.done = on_side_answer;
     batch_send(b, &a->ask, kind, &b->txn);

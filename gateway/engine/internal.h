@@ -8,6 +8,7 @@
  *   pipeline.c   which steps of a connection start together (GW-4, GW-17)
  *   pieces.c     when they wait for the rest of their pipeline (GW-61)
  *   batch.c      which batch they join, and when it has its keys (GW-18)
+ *   chain.c      how a batch follows one whose commit is under way (GW-39)
  *   attempts.c   the course of a batch, and what follows a failure (GW-5, GW-19)
  *   abandon.c    what becomes of steps whose client has gone (GW-58)
  *   plan.c       how an attempt reads, what it holds and how it commits
@@ -25,6 +26,7 @@
 #include "gateway/engine/batch.h"
 #include "gateway/engine/plan.h"
 
+struct cached_page;
 struct fiber;
 
 enum { SHARED_BYTES_MAX = 32 << 20 };
@@ -71,7 +73,8 @@ struct copy {
     uint64_t ttl_ends_ms; /* by its read, on the engine's clock; 0: it has no time to live */
     uint64_t ttl_read_took_ms;
     int64_t read_date_ms, told_date_ms; /* that end, and now plus PTTL, once `is_time_used` */
-    struct avo_tag written; /* the version that its write has made, outside of a transaction */
+    struct avo_tag written;   /* the version that its write has made, outside of a transaction */
+    struct cached_page *page; /* its value, once a link has read it as a page */
     struct cell cell;
 };
 
@@ -110,6 +113,7 @@ struct attempt {
     bool has_local_rival;  /* It and another batch of this gateway have used a key together. */
     bool is_validated;     /* Its reads stand, so it must neither read more nor write. */
     bool has_run_all;      /* Its last step has ended without a failure. */
+    bool has_writes;       /* It has something to write. */
     bool has_awaited_room; /* A full store has refused it, and it has waited for the sweep. */
     bool is_withdrawn;     /* It has run a step whose client has gone since (GW-58). */
     struct ledger_commit *ledgers; /* NULL unless it stores replies for other gateways (FWD-16) */
@@ -117,6 +121,18 @@ struct attempt {
     struct keyspace_counts {
         uint64_t hits, misses, fields_expired;
     } counts; /* They are added to the engine's if it commits. */
+};
+
+/* GW-39: the place of an attempt among those whose commits follow each other. */
+struct chain_place {
+    struct batch *parent, *child; /* until the former has concluded */
+    uint64_t began_ms;            /* when the first commit of the chain was sent */
+    uint64_t sent_us;             /* when its own was */
+    unsigned reading_links_n;     /* the links in a row, up to this one, whose steps only read */
+    bool is_link;
+    bool has_sent_writes;
+    bool is_open;       /* It is the last of its chain, and a child may join it now. */
+    bool awaits_parent; /* It has committed, and will conclude behind that. */
 };
 
 struct batch {
@@ -151,6 +167,7 @@ struct batch {
     struct plan_history history;
     struct plan plan;
     struct attempt attempt;
+    struct chain_place chain;
     struct failure failure;
     struct store_txn txn;
 
@@ -265,6 +282,7 @@ void batch_add(struct session *s, const struct sequence *q);
 /* The same for one step, if it names a key of the waiting batch that has the step `before`. */
 bool batch_add_behind(const struct call *before, const struct sequence *q);
 uint32_t batch_count_remote_steps(const struct batch *b);
+bool batch_has_writing_step(const struct batch *b);
 /* Starts those whose keys are free. */
 void batches_start(struct engine *e);
 /* The copy of a stored key in a batch that has started, or NULL. */
@@ -285,6 +303,8 @@ void batch_free(struct batch *b);
 
 /* The plan that an attempt would get now. */
 struct plan attempt_plan(const struct batch *b);
+/* STG-30: whether its commit only bundles plain gets and puts. */
+bool batch_is_plain(const struct batch *b);
 /* Whether a further conflict would leave the plan as it is. */
 bool attempt_may_excuse_conflict(const struct batch *b);
 /* For a batch that has just got its locks. */

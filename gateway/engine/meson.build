@@ -13,6 +13,7 @@ gateway_sources += files(
     'blocking/waiter.c',
     'call.c',
     'cell.c',
+    'chain.c',
     'commit.c',
     'contention.c',
     'dates.c',

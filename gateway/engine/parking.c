@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/parking.h"
 
+#include "gateway/engine/chain.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/transaction.h"
@@ -20,6 +21,11 @@ bool step_was_evaluated(const struct call *step, const struct call *current)
 {
     return step->state == CALL_BATCHED && step->batch == current->batch &&
            step->evaluation == current->batch->evaluations_n;
+}
+
+bool step_is_in_ancestor(const struct call *step, const struct call *current)
+{
+    return step->state == CALL_BATCHED && chain_has_ancestor(current->batch, step->batch);
 }
 
 static void unpark(struct call *c)

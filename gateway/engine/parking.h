@@ -20,6 +20,8 @@ void step_use_keys(struct call *c, size_t n);
 
 /* Whether the evaluation that is running `current` has reached `step` already. */
 bool step_was_evaluated(const struct call *step, const struct call *current);
+/* Whether it has run in a batch that the batch of `current` follows (GW-39). */
+bool step_is_in_ancestor(const struct call *step, const struct call *current);
 /* Whether a parked command may join the batch that is running `current`. With `may_add_keys`, that
  * batch need not have the command's keys yet. */
 bool step_may_join(const struct call *parked, const struct call *current, bool may_add_keys);

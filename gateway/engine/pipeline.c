@@ -3,6 +3,7 @@
  * many start together (GW-17), which decides the cost and never the result. */
 #include "common/arithmetic.h"
 #include "gateway/engine/admission.h"
+#include "gateway/engine/chain.h"
 #include "gateway/engine/contention.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
@@ -491,7 +492,10 @@ bool pipeline_start(struct session *s)
     if (s->engine->now_ms < s->engine->shared_until_ms && forward(s, &q)) {
         return true;
     }
-    if (q.n == 1 && c->is_direct && (!c->writes || may_write_alone(c))) {
+    if (s->engine->now_us < s->engine->chains_until_us && !q.writes && chain_takes_reads(s, &q)) {
+        q.writes = true;
+        batch_add(s, &q);
+    } else if (q.n == 1 && c->is_direct && (!c->writes || may_write_alone(c))) {
         run_alone(c, true);
     } else if (q.writes || !reader_add(s, &q)) {
         batch_add(s, &q);

@@ -65,8 +65,9 @@ struct plan plan_choose(const struct plan_input *in)
         p.reads = READS_NEAR;
     }
 
-    p.is_transaction = in->keys_n > 1 || h->needs_transaction || !plan_is_optimistic(&p) ||
-                       h->conflicts >= CONFLICTS_BEFORE_TRANSACTION || stages_its_key(in);
+    p.is_transaction = in->keys_n > 1 || h->needs_transaction || in->is_in_chain ||
+                       !plan_is_optimistic(&p) || h->conflicts >= CONFLICTS_BEFORE_TRANSACTION ||
+                       stages_its_key(in);
     p.gives_way = in->can_forward && in->writes && h->conflicts == 0;
     return p;
 }

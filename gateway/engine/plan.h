@@ -57,6 +57,8 @@ struct plan_history {
     bool avoids_near_reads;   /* The nearest replica lags, or its timer disagrees. */
     bool avoids_read_ahead;   /* Reading ahead has made an attempt fail (LUA-8). */
     bool avoids_single_stage; /* A full store takes a new time to live only as such. */
+    bool avoids_link;         /* An attempt as a link has failed (GW-39). */
+    bool has_queued;          /* It has had to wait for its locks. */
     uint64_t lost_ts;         /* of the version that its only key had at the last conflict */
     unsigned excused_conflicts; /* These are not counted in `conflicts` (FWD-16). */
 };
@@ -72,6 +74,7 @@ struct plan_input {
     bool watches_absent_key; /* GW-33 */
     bool has_watch; /* Its steps are waiters, whose watch may confirm a near read (BLK-9). */
     bool can_forward;
+    bool is_in_chain;        /* It is a link, or one is likely to follow it (GW-39). */
     bool stages_commits;     /* STG-1 */
     bool stages_single_keys; /* STG-19 */
     bool stages_put;         /* Its key is only overwritten, and that is worth staging too. */

@@ -346,6 +346,8 @@ struct abd_notes_page abd_notes_page(const struct abd *a, uint64_t after, size_t
 RESULT abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct writer *w);
 /* MALFORMED, ENCLAVE_MEMORY, LOST. */
 RESULT abd_notes_import(struct abd *a, struct bytes page, uint64_t *ret_end);
+/* How many notes that has left out so far, because they need another one first (STG-64). */
+uint64_t abd_notes_put_off(const struct abd *a);
 
 /* ---- and of collection (COL-9) ---- */
 

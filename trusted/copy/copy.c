@@ -447,6 +447,7 @@ static RESULT take_entries(struct copy *c, struct copy_stream *s, struct copy_ra
 static RESULT take_page(struct copy *c, struct copy_stream *s, struct copy_range *r,
                         const struct peer_answer *m, struct bytes *ret_middle, bool *ret_done)
 {
+    const uint64_t put_off_n = abd_notes_put_off(c->own.abd);
     uint64_t end = r->again.ts;
 
     if (s->phase == COPY_ABSENT || s->phase == COPY_KEYS) {
@@ -457,6 +458,11 @@ static RESULT take_page(struct copy *c, struct copy_stream *s, struct copy_range
     TRY(c->err);
     r->again.ts = end;
     *ret_done = m->last;
+    s->lacks_notes |= abd_notes_put_off(c->own.abd) != put_off_n;
+    if (m->last && s->lacks_notes) { /* Each pass takes at least one more link of every chain. */
+        s->lacks_notes = *ret_done = false;
+        r->again.ts = 0;
+    }
     return OK;
 }
 

@@ -73,6 +73,7 @@ struct copy_stream {
     bool has_failed;        /* The last page was not taken, so one is asked for at a time. */
     bool behind;            /* a page held a value that did not open there and is not held here */
     uint32_t passes_behind; /* in a row that ended so */
+    bool lacks_notes;       /* This pass over the notes has left one out (STG-64). */
     enum copy_phase phase;
     uint64_t not_before_ns;
     uint64_t rtt_ns, answer_ns; /* the shortest time of an answer, and a moving average */

@@ -369,6 +369,10 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
     if (g == NULL) {
         return;
     }
+    if (m.rmw == CLIENT_RMW_COMMIT && commit_has_ancestors(m.value) &&
+        replica_link_must_wait(g, e, m.value)) {
+        return;
+    }
     /* A look that a member has relayed has waited as that member's request. */
     if (!replica_holds_keys(r) || replica_is_member(e->user)) {
         serve(g, e, &m);

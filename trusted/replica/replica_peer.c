@@ -211,7 +211,9 @@ void replica_on_member_request(struct replica *r, const struct rpc_event *e)
         if (m.kind == PEER_COLLECT) {
             replica_lazy_send(r); /* Behind its barrier they would be refused. */
         }
-        on_question(r, &to, e->body.p[0], &m);
+        if (!peer_ask_is_stage(m.kind) || !replica_stage_must_wait(r, e, &m)) {
+            on_question(r, &to, e->body.p[0], &m);
+        }
     }
 }
 

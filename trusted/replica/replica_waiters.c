@@ -3,9 +3,13 @@
 #include "trusted/replica/replica_internal.h"
 #include "trusted/store/store_holds.h"
 #include "trusted/wire/batch_wire.h"
+#include "trusted/wire/commit_wire.h"
 #include "trusted/wire/read_wire.h"
 
 enum { WAIT_MS_MAX = 1000, HEAP_SHARE = 32 };
+
+/* A link waits for this in place of a stage. No stage has the number, so each wakeup runs it. */
+static const uint64_t UNKNOWN_PARENT = UINT64_MAX;
 
 struct replica_waiter {
     struct replica_waiter *next;
@@ -190,7 +194,12 @@ static bool wait_for(struct replica *r, const struct rpc_event *e, const struct 
     w->group = s->group;
     w->stage = s->found;
     w->waits_again = true;
-    return abd_stage_await(s->group->abd, s->found);
+    if (s->found == UNKNOWN_PARENT) {
+        all->holders->awaits_opening = true;
+        return true;
+    }
+    return abd_stage_await(s->group->abd, s->found,
+                           s->task == NULL && all->holders->horizon == UINT64_MAX);
 }
 
 /* Only reads may pass later stages. Whatever else a replica reads, it reads in order to write. */
@@ -258,6 +267,25 @@ bool replica_member_must_wait(struct replica *r, const struct rpc_event *e)
         replica_waiters_reset(r);
     }
     return wait_for(r, e, &s, WAIT_MS_MAX);
+}
+
+bool replica_link_must_wait(const struct replica_group *g, const struct rpc_event *e,
+                            struct bytes items)
+{
+    const uint32_t wait_ms = abd_link_wait_ms(g->abd, items);
+    const struct search s = {.replica = g->replica, .group = g, .found = UNKNOWN_PARENT};
+
+    return wait_ms != 0 && wait_for(g->replica, e, &s, wait_ms);
+}
+
+bool replica_stage_must_wait(struct replica *r, const struct rpc_event *e, const struct peer_ask *m)
+{
+    struct reader body = {.rest = m->value};
+    const uint8_t group = replica_local_group(r, e->user, e->body.p[0]);
+
+    (void)commit_name_get(&body);
+    return commit_has_ancestors(body.rest) && group < GROUPS_MAX && r->groups[group] != NULL &&
+           replica_link_must_wait(r->groups[group], e, body.rest);
 }
 
 bool replica_task_must_wait(const struct replica_group *g, struct shard_task *t,
@@ -354,7 +382,7 @@ void replica_waiters_run(struct replica *r)
         for (struct replica_waiter *next; w != NULL; w = next) {
             next = w->next;
             if (w->group == NULL || w->until_ns <= r->now_ns ||
-                !abd_stage_await(w->group->abd, w->stage)) {
+                !abd_stage_await(w->group->abd, w->stage, false)) {
                 run(r, w);
             }
             if (w->waits_again) {

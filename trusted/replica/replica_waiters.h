@@ -32,6 +32,11 @@ struct replica_waiters {
 bool replica_client_must_wait(const struct replica_group *g, const struct rpc_event *e,
                               const struct client_request *m);
 bool replica_member_must_wait(struct replica *r, const struct rpc_event *e);
+/* The same for the request or question of a link, with these items (STG-60). */
+bool replica_link_must_wait(const struct replica_group *g, const struct rpc_event *e,
+                            struct bytes items);
+bool replica_stage_must_wait(struct replica *r, const struct rpc_event *e,
+                             const struct peer_ask *m);
 /* The same for a task that reads these keys or this range, and for one that has to outwait this
  * stage. The task is run again later. */
 bool replica_task_must_wait(const struct replica_group *g, struct shard_task *t,

@@ -86,6 +86,22 @@ uint64_t store_holder(const struct store *s, struct bytes key, bool is_write)
     return 0;
 }
 
+const struct store_hold *store_next_hold(const struct store *s, struct bytes key,
+                                         const struct store_hold *after)
+{
+    const struct hash_node *n = NULL;
+
+    if (after != NULL) {
+        n = hash_node_next(&after->node);
+    } else if (s->holds.n != 0) {
+        n = hash_table_find(&s->holds, hash_of(s, key));
+    }
+    while (n != NULL && !bytes_equal(((const struct store_hold *)n)->key, key)) {
+        n = hash_node_next(n);
+    }
+    return (const struct store_hold *)n;
+}
+
 uint64_t store_range_holder(const struct store *s, struct bytes low, struct bytes high)
 {
     if (s->holds.n == 0 || planted(s->plants, STORE_PLANT_HELD_SCANNED)) {

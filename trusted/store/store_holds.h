@@ -16,17 +16,21 @@ struct store_hold {
     struct bytes key;      /* borrowed */
     uint64_t owner;        /* Never 0. Later commits have greater numbers. */
     bool writes;
+    uint32_t result_at; /* if it writes: the offset of the key's item in the owner's results */
 };
 
-/* The key, `owner` and `writes` are set. Several holds of one key are allowed if none writes.
- * Returns the owner of another hold of the key, which is its own if there is such a one, or 0. */
+/* The key, `owner` and `writes` are set. Several holds of one key are allowed if none writes,
+ * or within a chain (STG-61). Returns the owner of another hold of the key, which is its own if there is such a one, or 0. */
 uint64_t store_hold(struct store *s, struct store_hold *h);
 void store_release(struct store *s, struct store_hold *h);
 bool store_has_holds(const struct store *s);
 
 /* Returns the owner of a hold that stops this read or write of the key, or 0. */
 uint64_t store_holder(const struct store *s, struct bytes key, bool is_write);
-/* The same for a read of [low, high). An empty `high` is above all keys. */
+/* Steps through all holds of the key, from NULL on. */
+const struct store_hold *store_next_hold(const struct store *s, struct bytes key,
+                                         const struct store_hold *after);
+/* The same as store_holder for a read of [low, high). An empty `high` is above all keys. */
 uint64_t store_range_holder(const struct store *s, struct bytes low, struct bytes high);
 
 /* The owners of holds in a store and all its parts. Their groups share memory, a journal and the
@@ -35,6 +39,7 @@ struct store_holders {
     uint64_t n, result_bytes; /* of those that hold keys now */
     uint64_t opened;          /* It numbers the owners. */
     uint64_t wakeups;         /* releases for which a request was waiting */
+    bool awaits_opening;      /* A request waits for a new owner, which counts as a wakeup. */
     uint64_t horizon;         /* STG-5: reads pass the holds of owners above this one. */
 };
 

@@ -42,6 +42,18 @@ static bool is_legal(const struct commit_item *m)
             !commit_item_has(m, COMMIT_IS_PATCH | COMMIT_CHECKS_TTL));
 }
 
+struct bytes commit_ancestors_take(struct bytes *items)
+{
+    const size_t n = commit_has_ancestors(*items) && items->n > 1 ? items->p[1] : 0;
+    const struct bytes list = {items->p, COMMIT_ANCESTORS_HEAD_LEN + n * COMMIT_NAME_LEN};
+
+    if (n == 0 || n > COMMIT_ANCESTORS_MAX || list.n >= items->n) {
+        return (struct bytes){0};
+    }
+    *items = (struct bytes){items->p + list.n, items->n - list.n};
+    return list;
+}
+
 bool commit_item_next(struct reader *r, struct commit_item *ret)
 {
     uint16_t key_len;
@@ -49,6 +61,9 @@ bool commit_item_next(struct reader *r, struct commit_item *ret)
 
     if (r->failed || r->rest.n == 0) {
         return false;
+    }
+    if (commit_has_ancestors(r->rest)) {
+        (void)commit_ancestors_take(&r->rest);
     }
     ret->flags = get_u8(r);
     ret->form = get_u8(r);

@@ -15,6 +15,10 @@
  *
  *   name   lane u64 | end_ms u64 | number u16        all zero if the commit only reads
  *
+ * From level 7 on, the items and the results of a link begin with its ancestors (STG-60):
+ *
+ *   ancestors   0 u8 | n u8 | n names, the parent first
+ *
  * A hint (STG-17) lists the commits that a partner has accepted, each as
  * [group u8] | tag 16 | name. The group is there if the cluster has several.
  */
@@ -30,7 +34,9 @@ enum commit_flag {
     COMMIT_DELETES = 2,
     /* A client names a version as the base. Replicas name the tag that is stored. */
     COMMIT_IF_VERSION = 4,
-    COMMIT_IF_ABSENT = 8, /* The base is the tombstone that the client has found, or zero. */
+    /* The base is the tombstone that the client has found, or zero. From level 7 on, both flags
+     * together also require that the home has that tombstone or a later one (STG-61). */
+    COMMIT_IF_ABSENT = 8,
     COMMIT_KEEPS_TTL = 16,
     COMMIT_IS_PATCH = 32, /* The value is a patch against the base (PCH-1). */
     COMMIT_SETS_TTL = 64,
@@ -50,6 +56,8 @@ enum {
     COMMIT_BYTES_MAX = 1 << 20, /* of a body; it must not exceed the cluster's value_max either */
     COMMIT_NAME_LEN = 8 + 8 + 2,
     COMMIT_ITEM_HEAD_LEN = 1 + 1 + 2 + 4,
+    COMMIT_ANCESTORS_HEAD_LEN = 1 + 1,
+    COMMIT_ANCESTORS_MAX = 15,
 };
 
 /* The answer to a commit that has done nothing, and that intents may still carry out. The answer
@@ -165,8 +173,28 @@ size_t commit_item_len(const struct commit_item *m);
 size_t commit_item_len_at(const uint8_t *item);
 /* Writes all but the value, whose m->value.n bytes must follow. */
 void commit_item_put_head(struct writer *w, const struct commit_item *m);
-/* Returns false at the end of the items. A malformed item also fails the reader. */
+/* Returns false at the end of the items. A malformed item also fails the reader. This passes over
+ * a list of ancestors. */
 bool commit_item_next(struct reader *r, struct commit_item *ret);
+
+/* No item begins with a zero byte. */
+static inline bool commit_has_ancestors(struct bytes items)
+{
+    return items.n != 0 && items.p[0] == 0;
+}
+
+/* Takes the list of ancestors off the items. Returns no bytes if there is none, or if it is
+ * malformed, in which case commit_item_next fails too. */
+struct bytes commit_ancestors_take(struct bytes *items);
+
+/* A reader of the names in such a list. */
+static inline struct reader commit_ancestors_read(struct bytes ancestors)
+{
+    struct reader r = {.rest = ancestors};
+
+    (void)get_bytes(&r, COMMIT_ANCESTORS_HEAD_LEN);
+    return r;
+}
 
 void commit_name_put(struct writer *w, const struct write_name *name);
 struct write_name commit_name_get(struct reader *r);

@@ -4,7 +4,7 @@
 #include "common/limits.h"
 #include "trusted/wire/value_head.h"
 
-enum { WAS_ABSENT = 1, HAS_DATA = 2, IS_COLLECTED = 4, FLAGS_END = 8 };
+enum { WAS_ABSENT = 1, HAS_DATA = 2, IS_COLLECTED = 4, FOLLOWS_PARENT = 8 };
 
 void put_note_head(struct writer *w, const struct write_note *m)
 {
@@ -14,8 +14,10 @@ void put_note_head(struct writer *w, const struct write_note *m)
     put_u8(w, p->kind);
     put_u8(w, p->form);
     put_u8(w, p->status);
-    put_u8(w, (uint8_t)((p->was_absent ? WAS_ABSENT : 0) | (p->has_data ? HAS_DATA : 0) |
-                        (m->is_collected ? IS_COLLECTED : 0) | p->value_kind << VALUE_KIND_SHIFT));
+    put_u8(w,
+           (uint8_t)((p->was_absent ? WAS_ABSENT : 0) | (p->has_data ? HAS_DATA : 0) |
+                     (m->is_collected ? IS_COLLECTED : 0) |
+                     (m->follows_parent ? FOLLOWS_PARENT : 0) | p->value_kind << VALUE_KIND_SHIFT));
     put_u32(w, p->claim);
     put_tag(w, p->tag);
     put_u32(w, p->length);
@@ -66,6 +68,7 @@ void get_note(struct reader *r, struct write_note *ret)
     p->was_absent = (flags & WAS_ABSENT) != 0;
     p->has_data = (flags & HAS_DATA) != 0;
     ret->is_collected = (flags & IS_COLLECTED) != 0;
+    ret->follows_parent = (flags & FOLLOWS_PARENT) != 0;
     p->claim = get_u32(r);
     p->tag = get_tag(r);
     p->length = get_u32(r);
@@ -73,8 +76,7 @@ void get_note(struct reader *r, struct write_note *ret)
     ret->passed = get_tag(r);
     ret->key = get_bytes(r, get_u16(r));
     ret->data = get_bytes(r, get_u32(r));
-    r->failed |= (flags & VALUE_BELOW_KIND) >= FLAGS_END || p->value_kind > VALUE_KIND_MAX ||
-                 !note_is_legal(ret);
+    r->failed |= p->value_kind > VALUE_KIND_MAX || !note_is_legal(ret);
 }
 
 RESULT note_decode(struct bytes from, struct write_note *ret)

@@ -49,8 +49,9 @@ static inline bool plan_is_attempt(const struct write_plan *p)
 struct write_note {
     struct write_name name;
     struct write_plan plan;
-    struct tag passed; /* The tag under which the write has come to this replica; zero: none. */
-    bool is_collected; /* ONCE-13: the key was collected since. */
+    struct tag passed;   /* The tag under which the write has come to this replica; zero: none. */
+    bool is_collected;   /* ONCE-13: the key was collected since. */
+    bool follows_parent; /* STG-64: it is a link, and its sender has the note of the parent too. */
     struct bytes key, data;
 };
 

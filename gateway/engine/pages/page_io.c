@@ -2,6 +2,7 @@
 /* Reads pages beside the transaction, for they never change (OBJ-5). */
 #include "client/near.h"
 #include "common/level.h"
+#include "gateway/engine/chain.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/pages/pages.h"
 #include "gateway/engine/zone_reads.h"
@@ -133,6 +134,25 @@ static enum avo_status on_fetched(struct side_ask *a, const struct avo_result *r
     return is_pinned ? AVO_OK : AVO_NO_MEMORY;
 }
 
+/* OBJ-5: a page that an ancestor of the batch writes stays out of the cache until that has committed.
+ * The ancestor's copy keeps it pinned. NULL: there is no such page in either place. */
+static struct cached_page *find_page(struct batch *b, struct bytes key)
+{
+    struct page_cache *cache = b->engine->objects->cache;
+    struct copy *k = b->chain.parent == NULL ? NULL : chain_find_copy(b, key);
+
+    if (k == NULL || !k->cell.has_new_value || !k->cell.exists) {
+        return page_cache_find(cache, key);
+    }
+    if (k->page == NULL) {
+        k->page = page_cache_copy(cache, key, buffer_bytes(&k->cell.value));
+        if (k->page != NULL && batch_has_plant(b, GATEWAY_PLANT_CACHES_UNDECIDED_PAGE)) {
+            page_cache_list(cache, k->page);
+        }
+    }
+    return k->page;
+}
+
 /* Reads and pins the pages that the cache lacks. Returns the last one if it was read. */
 static struct cached_page *fetch(const struct page_owner *owner, const struct page_name *names,
                                  size_t n)
@@ -150,7 +170,7 @@ static struct cached_page *fetch(const struct page_owner *owner, const struct pa
             page_key(owner->key, &names[i], (uint8_t *)(fetches + n) + i * key_len);
 
         fetches[i].page = NULL;
-        if (page_cache_find(b->engine->objects->cache, key) == NULL) {
+        if (find_page(b, key) == NULL) {
             fetches[i].owner = owner;
             fetches[i].ask.done = on_fetched;
             fetches[i].ask.ask.request =
@@ -208,7 +228,7 @@ static bool read_page(void *context, const struct page_name *name, struct bytes 
     if (cache == NULL || batch_has_failed(b)) {
         return false;
     }
-    p = page_cache_find(cache, page_key(owner->key, name, room));
+    p = find_page(b, page_key(owner->key, name, room));
     if (p == NULL && (p = fetch(owner, name, 1)) == NULL) {
         if (!batch_has_failed(b) && !b->memory.failed) {
             note_missing(b, name);
@@ -299,8 +319,12 @@ void pages_unpin(struct batch *b, struct page_pins *pins)
 void pages_conclude(struct batch *b, struct page_pins *pins, bool has_committed)
 {
     pages_unpin(b, pins);
-    for (const struct copy *k = b->copies; k != NULL && has_committed; k = k->next) {
-        if (k->origin == COPY_SCRATCH && k->cell.has_new_value &&
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        if (k->page != NULL) {
+            page_cache_unpin(b->engine->objects->cache, k->page);
+            k->page = NULL;
+        }
+        if (has_committed && k->origin == COPY_SCRATCH && k->cell.has_new_value &&
             key_space_has_pages(key_space_of(k->lock->key)) &&
             (!k->cell.exists || owned_key_number(k->lock->key) != PAGE_SERIAL_LEASE)) {
             note_written(b->engine, k);

@@ -64,6 +64,11 @@ static void prepare(struct call *c)
         batch_interrupt(b);
         return;
     }
+    if (b->chain
+            .is_link) { /* GW-39: no part of a reply may leave before the parent has committed. */
+        batch_interrupt(b);
+        return;
+    }
     if (zone_reads_fall_back(b)) { /* The lease does not bring back the pages of a stale root. */
         return;
     }

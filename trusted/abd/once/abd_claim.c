@@ -175,6 +175,9 @@ RESULT abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct
             if (is_copied(a, n)) {
                 TRY(describe(a, n, HOLDS_BYPASSED, &m, &held));
                 m.key = note_key(n);
+                m.follows_parent =
+                    is_commit_note(&n->name, m.key) &&
+                    abd_commit_parent_note(a, (struct bytes){n->data, n->data_len}) != NULL;
                 put_note(w, &m);
             }
         }
@@ -245,6 +248,12 @@ static RESULT import_note(struct abd *a, const struct write_note *m)
         (m->name.end_ms <= a->once.clock.ended && !(is_commit && m->plan.claim != 0))) {
         return OK;
     }
+    /* STG-64: the sender may fail before it has sent the parent's note. */
+    if (m->follows_parent && m->name.end_ms > a->once.clock.ended &&
+        abd_commit_parent_note(a, m->data) == NULL) {
+        a->once.stages.notes_put_off++;
+        return OK;
+    }
     err = notes_need(&a->once.notes, &m->name, m->key, 0, false, &n);
     if (err != OK) {
         return err == ERR_REPLAY ? OK : err;
@@ -254,6 +263,11 @@ static RESULT import_note(struct abd *a, const struct write_note *m)
     TRY(import_passed(a, n, m));
     abd_note_changed(a, n);
     return OK;
+}
+
+uint64_t abd_notes_put_off(const struct abd *a)
+{
+    return a->once.stages.notes_put_off;
 }
 
 RESULT abd_notes_import(struct abd *a, struct bytes page, uint64_t *ret_end)

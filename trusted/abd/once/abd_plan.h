@@ -75,6 +75,8 @@ void abd_note_verdict(struct abd *a, struct abd_note *n, const struct write_plan
 void abd_log_commit_note(struct abd *a, struct write_note *m, bool may_wait);
 /* The same if the note has a verdict on a commit under a claim, or stands for an accepted one. */
 void abd_log_commit_plan(struct abd *a, const struct abd_note *n);
+/* STG-64: given the data of an accepted commit, the note that stands for its parent, or NULL. */
+const struct abd_note *abd_commit_parent_note(const struct abd *a, struct bytes data);
 void abd_on_claim(struct abd *a, const struct abd_in *in, struct abd_out *out);
 void abd_on_verdict(struct abd *a, const struct abd_in *in, struct abd_out *out);
 

@@ -48,7 +48,8 @@ static RESULT open_branch(struct abd *a, struct abd_branch *b, struct abd_out *o
     t->open_n++;
     b->part = a;
     b->is_open = true;
-    b->has_waiters = false;
+    b->waiters = (struct stage_waiters){0};
+    b->chain = span_of(&b->task)->chain;
     b->role = span_of(&b->task)->role;
     b->home = span_of(&b->task)->route.home;
     b->epoch = a->config.epoch;
@@ -61,7 +62,7 @@ static RESULT open_branch(struct abd *a, struct abd_branch *b, struct abd_out *o
 static void release_keys(struct abd *a, struct abd_branch *b)
 {
     if (b->holds_n != 0) {
-        abd_holds_release(a, b->holds, b->holds_n, b->held_bytes, b->has_waiters);
+        abd_holds_release(a, b->holds, b->holds_n, b->held_bytes, b->waiters.has_any);
         b->holds_n = 0;
     }
 }
@@ -138,7 +139,7 @@ static RESULT evaluate(struct abd *a, const struct abd_span *s, struct abd_branc
     struct writer results = {.to = {b->results.p, b->size.result_bytes}};
     struct writer request = {.to = {b->request, b->items.n}};
 
-    TRY(abd_stage_evaluate(a, b->items, s->role, &results,
+    TRY(abd_stage_evaluate(a, b->items, s->role, s->ancestors.n != 0 ? s->chain : 0, &results,
                            stage_role_asks(s->role) ? &request : NULL));
     b->results.n = results.len;
     if (results.len == 0) {
@@ -180,8 +181,10 @@ static RESULT check_for_stage(struct abd *a, const struct abd_span *s, struct ab
         return OK;
     }
     b->held_bytes = b->results.n;
-    return abd_holds_take(a, b->holds, &b->holds_n, b->items,
-                          (struct stage_holder){b->number, b->held_bytes, s->role});
+    return abd_holds_take(
+        a, b->holds, &b->holds_n, b->items,
+        (struct stage_holder){
+            b->number, b->held_bytes, {b->results.p, b->results.n}, s->role, s->ancestors.n != 0});
 }
 
 static RESULT check(struct abd *a, const struct abd_span *s, struct abd_branch *b,
@@ -297,7 +300,7 @@ static struct task_wait run_branch(struct abd *a, const struct abd_span *s, stru
         return for_items;
     case SPAN_WAIT:
         close_branch(a, b);
-        if (b->blocker == 0 || !abd_stage_await(a, b->blocker)) {
+        if (b->blocker == 0 || !abd_stage_await(a, b->blocker, true)) {
             break;
         }
         return (struct task_wait){
@@ -306,7 +309,7 @@ static struct task_wait run_branch(struct abd *a, const struct abd_span *s, stru
         b->status = b->part == NULL || s->job.epoch != a->config.epoch
                         ? ERR_EPOCH
                         : abd_stage_evaluate(a, (struct bytes){b->request, b->items.n},
-                                             STAGE_PARTNER, &(struct writer){0}, NULL);
+                                             STAGE_PARTNER, 0, &(struct writer){0}, NULL);
         break;
     case SPAN_APPLY:
         b->status = b->is_applied ? OK : apply(a, s, b, out);

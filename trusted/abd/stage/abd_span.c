@@ -2,6 +2,8 @@
 /* The lead of a span: what follows when all tasks of a step have come back. */
 #include "trusted/abd/stage/abd_span.h"
 
+#include "trusted/abd/stage/abd_chain.h"
+
 static bool post(struct abd_span *s, enum span_step step)
 {
     return abd_span_post(s, s->lead->config.shards.jobs, step);
@@ -140,23 +142,38 @@ RESULT abd_span_stage(struct abd *a, struct abd_span *s, struct abd_op *op, uint
         return err;
     }
     s->op = op;
-    s->waits_until_ns = a->now_ns + wait_ms * ABD_MS;
+    s->waits_until_ns = a->now_ns + (s->ancestors.n == 0 ? wait_ms * ABD_MS : 0); /* STG-61 */
     op->stage->span = s;
     op->stage->role = s->role;
     op->stage->request = s->request;
     op->value = s->results.p;
     op->value_cap = (uint32_t)s->job.bytes; /* The limit on tails counts this (ABD-14). */
+    if (s->role != STAGE_HELPER) {
+        TRY(abd_chain_join(a, op->stage, s->ancestors));
+    }
     if (is_named(&op->name)) {
         abd_stage_link(a, op->stage);
     }
-    begin_check(a, s);
+    s->chain = op->stage->chain;
+    s->awaits_parent = op->stage->parent != NULL && op->stage->parent->state == STAGE_CHECKING;
+    if (!s->awaits_parent) {
+        begin_check(a, s);
+    }
     return OK;
+}
+
+void abd_span_resume_check(struct abd *a, struct abd_span *s)
+{
+    if (s->awaits_parent) {
+        s->awaits_parent = false;
+        begin_check(a, s);
+    }
 }
 
 static void end_check_of_stage(struct abd *a, struct abd_span *s, struct abd_out *out)
 {
     struct abd_op *op = s->op;
-    const enum err status = status_of(s);
+    const enum err status = abd_chain_is_broken(op->stage) ? ERR_MISMATCH : status_of(s);
 
     /* A stage ends with its configuration unless it has passed its check (abd_stage_restart). */
     CHECK(op->stage->state == STAGE_CHECKING && op->stage->epoch == a->config.epoch);
@@ -175,6 +192,7 @@ static void end_check_of_stage(struct abd *a, struct abd_span *s, struct abd_out
         abd_span_collect(a, s);
         op->vote.value_len = (uint32_t)s->results.n;
         abd_stage_enter(op->stage, s->writes_n == 0 ? STAGE_READ_ONLY : STAGE_UNDECIDED);
+        abd_chain_note_checked(a, op->stage);
     }
     if (s->role == STAGE_HOME) {
         abd_stage_checked_at_home(a, op, status, out);

@@ -55,12 +55,14 @@ struct abd_branch {
     /* Its shard uses these between tasks too, so the lead never touches them. */
     struct abd *part; /* NULL unless it is open and its group still exists */
     uint64_t number;  /* the owner of its holds */
+    uint64_t chain;
     uint64_t epoch, staged_ns, skipped_ms;
     size_t held_bytes;
     uint32_t holds_n;
     enum stage_role role;
     uint8_t home;
-    bool has_waiters, is_applied;
+    struct stage_waiters waiters;
+    bool is_applied;
     uint8_t appliers;        /* The members that were known to have applied the commit, */
     uint64_t appliers_epoch; /* and the configuration of which those are places. */
 };
@@ -72,9 +74,11 @@ struct abd_span {
     struct abd_op *op;             /* of its stage, or NULL */
     struct write_name name;
     struct tag tag;
-    struct bytes request;  /* If its role asks: the name and the items, sorted by shard. */
-    struct mbytes results; /* the name and the results */
-    struct mbytes stamps;  /* of all shards, for the questions of this replica */
+    struct bytes request;   /* If its role asks: the name and the items, sorted by shard. */
+    struct mbytes results;  /* the name and the results */
+    struct mbytes stamps;   /* of all shards, for the questions of this replica */
+    struct bytes ancestors; /* of a link; they follow the name in `request` and `results` */
+    uint64_t chain;
     uint64_t waits_until_ns;
     struct abd_question_id asker;
     uint32_t connection; /* of the client */
@@ -87,6 +91,7 @@ struct abd_span {
     uint8_t appliers; /* as in a branch */
     bool has_asker;   /* A peer's question waits for the end of a step. */
     bool has_several_tags;
+    bool awaits_parent; /* Its CHECK begins when that of its parent has ended. */
     bool is_continuing; /* abd_span_continue is using it, so it must not be freed. */
     bool is_of_return;  /* It applies a note after a return from disks (STG-47). */
     bool is_applied;    /* All branches have stored their results, */
@@ -149,8 +154,8 @@ struct span_commit {
     struct bytes stamps; /* of a peer's question, or empty */
 };
 
-/* Divides the items among their shards. *ret is NULL if all lie in this one. MALFORMED, TOO_BIG,
- * ENCLAVE_MEMORY, COMMIT_DECLINED. */
+/* Divides the items among their shards. *ret is NULL if all lie in this one, unless the commit
+ * is to be staged as a link. MALFORMED, TOO_BIG, ENCLAVE_MEMORY, COMMIT_DECLINED. */
 RESULT abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *out,
                      struct abd_span **ret);
 /* After a CHECK: joins the results of all branches, and notes their stamps and timestamps. */
@@ -163,9 +168,11 @@ void abd_span_unlink(struct abd_span *s);
 /* ---- abd_span.c: its steps at the lead ---- */
 
 /* Gives the operation a stage for this span, and begins the CHECK. ENCLAVE_MEMORY, USAGE,
- * COMMIT_DECLINED; the span is then freed. */
+ * COMMIT_DECLINED, MISMATCH; the span is then freed, at the latest with the operation. */
 RESULT abd_span_stage(struct abd *a, struct abd_span *s, struct abd_op *op, uint32_t wait_ms,
                       struct abd_out *out);
+/* Begins the CHECK if that has waited for the parent's. */
+void abd_span_resume_check(struct abd *a, struct abd_span *s);
 /* Applies a decided commit that this replica has not staged. */
 void abd_span_follow(struct abd *a, struct abd_span *s, struct tag tag, bool needs_record);
 /* Begins to apply the commit of a stage, unless that is under way. */

@@ -25,6 +25,7 @@ struct abd_span_tables *abd_span_tables(struct abd *a, struct abd_out *out)
 struct division {
     struct stage_size whole;
     uint64_t shards; /* the set of those that have items */
+    struct bytes ancestors;
     bool is_sorted;
 };
 
@@ -36,7 +37,8 @@ static RESULT divide(struct abd *a, enum stage_role role, struct bytes items,
     struct bytes first_tag = {0};
     struct commit_item m;
 
-    for (size_t left = items.n; commit_item_next(&r, &m); left = r.rest.n) {
+    for (size_t left = items.n; !commit_has_ancestors(r.rest) && commit_item_next(&r, &m);
+         left = r.rest.n) {
         const struct key_place place = partitioning_place_of(&shards->parts, m.key);
         struct stage_size *size = &t->sizes[place.shard];
 
@@ -56,7 +58,7 @@ static RESULT divide(struct abd *a, enum stage_role role, struct bytes items,
         size->item_bytes += left - r.rest.n;
         TRY(abd_stage_measure_item(a, &m, role, size));
     }
-    return r.failed ? ERR_MALFORMED : OK;
+    return r.failed || r.rest.n != 0 ? ERR_MALFORMED : OK;
 }
 
 static void add_up(const struct abd_span_tables *t, struct division *d)
@@ -147,7 +149,8 @@ static struct abd_span *make_span(struct abd *a, enum stage_role role, const str
     const struct abd_shards *shards = &a->config.shards;
     const size_t branches_n = (size_t)__builtin_popcountll(d->shards);
     const size_t holds_n = role == STAGE_OTHER ? 0 : d->whole.keys_n;
-    const size_t request_len = stage_role_asks(role) ? COMMIT_NAME_LEN + items.n : 0;
+    const size_t head_len = COMMIT_NAME_LEN + d->ancestors.n;
+    const size_t request_len = stage_role_asks(role) ? head_len + items.n : 0;
     const size_t stamps_len = (size_t)shards->parts.shards_n * SPAN_STAMP_LEN;
     const size_t bytes = sizeof(struct abd_span) + branches_n * sizeof(struct abd_branch) +
                          holds_n * sizeof(struct store_hold) + stamps_len + items.n + request_len +
@@ -173,8 +176,8 @@ static struct abd_span *make_span(struct abd *a, enum stage_role role, const str
     at.items = next + stamps_len;
     s->request = (struct bytes){at.items + items.n, request_len};
     s->results = (struct mbytes){at.items + items.n + request_len, d->whole.result_bytes};
-    at.request = stage_role_asks(role) ? at.items + items.n + COMMIT_NAME_LEN : NULL;
-    at.results = s->results.p + COMMIT_NAME_LEN;
+    at.request = stage_role_asks(role) ? at.items + items.n + head_len : NULL;
+    at.results = s->results.p + head_len;
     init_branches(s, a->once.stages.tables, d->shards, stamps, at);
     if (d->is_sorted) {
         memcpy(at.items, items.p, items.n);
@@ -184,12 +187,21 @@ static struct abd_span *make_span(struct abd *a, enum stage_role role, const str
     return s;
 }
 
+static void put_head(struct mbytes to, const struct write_name *name, struct bytes ancestors)
+{
+    struct writer w = {.to = to};
+
+    commit_name_put(&w, name);
+    put_bytes(&w, ancestors);
+}
+
 RESULT abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *out,
                      struct abd_span **ret)
 {
     const struct abd_shards *shards = &a->config.shards;
     struct abd_span_tables *t = abd_span_tables(a, out);
-    struct division d = {.whole.result_bytes = COMMIT_NAME_LEN, .is_sorted = true};
+    const struct bytes ancestors = commit_ancestors_take(&commit.items);
+    struct division d = {.is_sorted = true};
     struct abd_span *s;
 
     *ret = NULL;
@@ -200,13 +212,17 @@ RESULT abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *o
         commit.stamps.n != (size_t)shards->parts.shards_n * SPAN_STAMP_LEN) {
         return ERR_MALFORMED;
     }
+    if (commit.role != STAGE_OTHER && commit.role != STAGE_HELPER) {
+        d.ancestors = ancestors; /* A decided commit does not depend on them any more. */
+    }
+    d.whole.result_bytes = COMMIT_NAME_LEN + d.ancestors.n;
     TRY(divide(a, commit.role, commit.items, t, &d));
     add_up(t, &d);
     TRY(abd_stage_check_size(a, &d.whole));
     if (d.whole.has_foreign_key) {
         return abd_stage_decline(&a->counters.declined_paused); /* STG-32 */
     }
-    if (d.shards == UINT64_C(1) << shards->jobs->shard) {
+    if (d.shards == UINT64_C(1) << shards->jobs->shard && d.ancestors.n == 0) {
         return OK;
     }
     s = make_span(a, commit.role, &d, commit.items, commit.stamps, out);
@@ -214,9 +230,10 @@ RESULT abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *o
         return ERR_ENCLAVE_MEMORY;
     }
     s->name = *commit.name;
-    commit_name_put(&(struct writer){.to = s->results}, commit.name);
-    commit_name_put(&(struct writer){.to = {(uint8_t *)(uintptr_t)s->request.p, s->request.n}},
-                    commit.name);
+    s->ancestors = (struct bytes){s->results.p + COMMIT_NAME_LEN, d.ancestors.n};
+    put_head(s->results, commit.name, d.ancestors);
+    put_head((struct mbytes){(uint8_t *)(uintptr_t)s->request.p, s->request.n}, commit.name,
+             d.ancestors);
     *ret = s;
     return OK;
 }
@@ -224,7 +241,7 @@ RESULT abd_span_open(struct abd *a, struct span_commit commit, struct abd_out *o
 /* Each branch had room for its longest results, so there may be gaps between them. */
 void abd_span_collect(struct abd *a, struct abd_span *s)
 {
-    uint8_t *end = s->results.p + COMMIT_NAME_LEN;
+    uint8_t *end = s->results.p + COMMIT_NAME_LEN + s->ancestors.n;
 
     for (struct abd_branch *b = s->branches; b < s->branches + s->branches_n; b++) {
         const struct mbytes stamp = {s->stamps.p + (size_t)b->task.shard * SPAN_STAMP_LEN,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The course of a staged commit after its checks: the verdict, applying it, and spreading it. */
+#include "trusted/abd/stage/abd_chain.h"
 #include "trusted/abd/stage/abd_span.h"
 
 enum {
@@ -29,7 +30,7 @@ static void answer_sender(struct abd_op *op, enum err status, struct abd_out *ou
     }
 }
 
-static void answer_client(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
+void abd_stage_answer_client(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
 {
     if (op->stage->client == STAGE_CLIENT_WAITING && op->stage->role == STAGE_MIDDLE) {
         answer_sender(op, status, out);
@@ -45,8 +46,7 @@ static void answer_client(struct abd *a, struct abd_op *op, enum err status, str
     }
 }
 
-/* Ends a stage without applying it. */
-static void drop(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
+void abd_stage_drop(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
 {
     /* STG-8, STG-10, STG-14: a voter never forgets a decided commit that it has not applied. */
     CHECK(!abd_stage_is_decided(op->stage) || op->stage->state == STAGE_APPLIED ||
@@ -54,7 +54,7 @@ static void drop(struct abd *a, struct abd_op *op, enum err status, struct abd_o
     if (abd_stage_is_logged_as_accepted(op->stage)) {
         abd_stage_log_applied(a, &op->name, (struct tag){0}, (struct bytes){0});
     }
-    answer_client(a, op, status, out);
+    abd_stage_answer_client(a, op, status, out);
     abd_round_cancel(&op->round, out);
     abd_op_give(a, op);
 }
@@ -101,7 +101,8 @@ void abd_stage_apply_decided(struct abd *a, struct abd_op *op, struct abd_out *o
         apply_here(a, op, out);
     }
     abd_stage_note_durable(a, &op->name);
-    answer_client(a, op, OK, out);
+    abd_chain_note_outcome(a, op->stage, ANCESTRY_COMMITTED);
+    abd_stage_answer_client(a, op, OK, out);
 }
 
 static void ask_to_apply(struct abd *a, struct abd_op *op, uint8_t members, struct abd_out *out)
@@ -186,7 +187,7 @@ void abd_stage_spread(struct abd *a, struct abd_op *op, struct abd_out *out)
         release_path(a, op, out);
     }
     if (s->state == STAGE_APPLIED && op->round.outstanding == 0) {
-        drop(a, op, OK, out);
+        abd_stage_drop(a, op, OK, out);
     } else if (s->state == STAGE_APPLIED) {
         abd_stage_close(a, s);
         abd_op_linger(a, op);
@@ -216,11 +217,13 @@ void abd_stage_decide(struct abd *a, struct abd_op *op, struct tag tag, struct a
     struct abd_stage *s = op->stage;
 
     /* STG-53: after OK the client uses its lane again, and the middle may not know the tag. */
-    if (s->role == STAGE_MIDDLE || (s->route.hops_left > 1 && tag_is_zero(s->tag) &&
-                                    !abd_has_plant(a, ABD_PLANT_PATH_FREES_LANE))) {
-        answer_client(a, op, ERR_INDETERMINATE, out);
+    if (s->role == STAGE_MIDDLE || abd_chain_keeps_lane(a, s) ||
+        (s->route.hops_left > 1 && tag_is_zero(s->tag) &&
+         !abd_has_plant(a, ABD_PLANT_PATH_FREES_LANE))) {
+        abd_stage_answer_client(a, op, ERR_INDETERMINATE, out);
     }
     s->tag = tag;
+    s->awaits_parent = false;
     begin_spreading(a, op, out);
     abd_stage_enter(s, STAGE_DECIDED);
 }
@@ -268,16 +271,36 @@ static void on_spread_answer(struct abd *a, struct abd_op *op, uint8_t bit,
 
 /* ---- the verdict (STG-7) ---- */
 
+static void look_again_later(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    const struct abd_stage *s = op->stage;
+
+    if (a->now_ns >= op->expires_at_ns || s->role == STAGE_MIDDLE) {
+        abd_stage_answer_client(a, op, ERR_INDETERMINATE, out);
+    }
+    abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE,
+                        lesser(POLL_NS_MIN + (a->now_ns - s->staged_ns) / 8, POLL_NS_MAX));
+}
+
+/* The client's inquiry gets the verdict too, and then does not use the lane again. */
+static void end_aborted(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    abd_chain_note_outcome(a, op->stage, ANCESTRY_ABORTED);
+    abd_stage_drop(a, op, ERR_INDETERMINATE, out);
+}
+
 static void conclude(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
 {
     CHECK(op->stage->state == STAGE_UNDECIDED);
     if (tag_is_zero(tag)) {
-        /* The client's inquiry gets the verdict too, and then does not use the lane again. */
-        drop(a, op, ERR_INDETERMINATE, out);
-        return;
+        end_aborted(a, op, out);
+    } else if (op->stage->ancestry != ANCESTRY_COMMITTED &&
+               !abd_has_plant(a, ABD_PLANT_CHAIN_OWN_VERDICT)) { /* STG-62 */
+        look_again_later(a, op, out);
+    } else {
+        abd_stage_record_decision(a, op, tag, out);
+        abd_stage_spread(a, op, out);
     }
-    abd_stage_record_decision(a, op, tag, out);
-    abd_stage_spread(a, op, out);
 }
 
 /* STG-8: the verdict is forgotten, so the stage fetches one key after another, each from enough
@@ -287,11 +310,12 @@ static void fetch_next(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct reader r = {.rest = abd_stage_unapplied(op)};
     struct commit_item m;
 
+    abd_chain_note_outcome(a, op->stage, ANCESTRY_FORGOTTEN);
     if (!commit_item_next(&r, &m) || abd_has_plant(a, ABD_PLANT_STAGE_FORGETS)) {
-        drop(a, op, ERR_INDETERMINATE, out);
+        abd_stage_drop(a, op, ERR_INDETERMINATE, out);
         return;
     }
-    answer_client(a, op, ERR_INDETERMINATE, out);
+    abd_stage_answer_client(a, op, ERR_INDETERMINATE, out);
     abd_op_enter(a, op, ABD_PHASE_STAGED, out);
     op->round.began_ns = ABD_NEVER;
     op->vote.voted = a->self_bit;
@@ -314,7 +338,7 @@ void abd_stage_on_handed_over(struct abd *a, struct abd_op *op, enum err status,
 {
     CHECK(op->stage->state == STAGE_FETCHING);
     if (status == OK) {
-        drop(a, op, ERR_INDETERMINATE, out);
+        abd_stage_drop(a, op, ERR_INDETERMINATE, out);
     } else {
         abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, POLL_NS_MAX);
     }
@@ -364,20 +388,25 @@ static void on_fetched(struct abd *a, struct abd_op *op, uint8_t bit, const stru
 }
 
 /* A settlement (ONCE-10) finds the verdict and leaves it in the note. */
-static void seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out)
+void abd_stage_seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_stage *s = op->stage;
-    const uint64_t pause_ns = lesser(POLL_NS_MIN + (a->now_ns - s->staged_ns) / 8, POLL_NS_MAX);
     struct abd_note *n = NULL;
     enum err err;
 
     CHECK(s->state == STAGE_UNDECIDED || s->state == STAGE_FETCHING);
     if (abd_has_plant(a, ABD_PLANT_STAGE_GIVES_UP)) {
-        drop(a, op, ERR_INDETERMINATE, out);
+        abd_stage_drop(a, op, ERR_INDETERMINATE, out);
         return;
     }
-    if (s->state == STAGE_FETCHING || op->name.end_ms <= a->once.clock.ended) {
+    s->awaits_parent = false;
+    if (s->state == STAGE_FETCHING || op->name.end_ms <= a->once.clock.ended ||
+        s->ancestry == ANCESTRY_FORGOTTEN) {
         fetch_next(a, op, out);
+        return;
+    }
+    if (s->ancestry == ANCESTRY_ABORTED && !abd_has_plant(a, ABD_PLANT_CHAIN_OWN_VERDICT)) {
+        end_aborted(a, op, out);
         return;
     }
     /* ONCE-22: a partner that returns after a partition must not stage the commit only then. */
@@ -404,124 +433,7 @@ static void seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out)
         n->fate = FATE_WANTED;
         abd_clock_settle(a, n, out);
     }
-    if (a->now_ns >= op->expires_at_ns || s->role == STAGE_MIDDLE) {
-        answer_client(a, op, ERR_INDETERMINATE, out);
-    }
-    abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, pause_ns);
-}
-
-/* ---- the answer of the next replica ---- */
-
-/* Ends a stage that this replica or a later one has refused. The middle passes the reason on, but
- * not so that it would seem to be full or leaving itself. */
-static void refuse(struct abd *a, struct abd_op *op, enum err why, struct abd_out *out)
-{
-    if (op->stage->role == STAGE_HOME) {
-        why = abd_stage_refusal(a, why);
-    } else if (why == ERR_HOST_MEMORY || why == ERR_ENCLAVE_MEMORY) {
-        why = ERR_FULL;
-    } else if (why == ERR_CLOSED) {
-        why = ERR_BUSY;
-    }
-    drop(a, op, why, out);
-}
-
-void abd_stage_end_read_only(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
-{
-    if (status == OK) {
-        drop(a, op, OK, out);
-    } else {
-        refuse(a, op, status, out);
-    }
-}
-
-/* STG-11: a commit that only reads has held nothing, so its keys are checked once more. */
-static void check_again(struct abd *a, struct abd_op *op, struct abd_out *out)
-{
-    const struct bytes request = op->stage->request;
-    const struct bytes items = {request.p + COMMIT_NAME_LEN, request.n - COMMIT_NAME_LEN};
-
-    if (abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD) ||
-        (op->stage->role == STAGE_MIDDLE && abd_has_plant(a, ABD_PLANT_PATH_READS_UNHELD))) {
-        abd_stage_end_read_only(a, op, OK, out);
-    } else if (op->stage->span != NULL) {
-        CHECK(abd_span_post(op->stage->span, a->config.shards.jobs, SPAN_RECHECK));
-    } else {
-        abd_stage_end_read_only(
-            a, op, abd_stage_evaluate(a, items, STAGE_PARTNER, &(struct writer){0}, NULL), out);
-    }
-}
-
-/* The set of those that this answer says to have checked the commit, or 0 unless they complete a
- * majority. */
-static uint8_t checkers_of(const struct abd *a, const struct abd_stage *s,
-                           const struct peer_answer *m)
-{
-    const uint8_t before = s->route.path | a->self_bit;
-
-    if (m != NULL && m->kind == PEER_TAG && s->route.hops_left == 1) {
-        return abd_bit(s->other);
-    }
-    if (m != NULL && m->kind == PEER_STAGED && abd_set_n(m->path) == s->route.hops_left &&
-        abd_is_quorum(a->quorum, m->path | before)) {
-        return m->path;
-    }
-    return 0;
-}
-
-/* The whole path has accepted the commit. */
-static void commit(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
-{
-    struct abd_stage *s = op->stage;
-    const bool has_several_keys = (s->span != NULL ? s->span->keys_n : s->holds_n) > 1;
-
-    CHECK(s->role == STAGE_HOME && abd_is_quorum(a->quorum, s->checkers));
-    a->counters.commits_staged++;
-    a->counters.txn_commits += has_several_keys;
-    a->counters.commits_in_one_tag += has_several_keys && !s->has_several_tags;
-    a->counters.commits_across_tags += s->has_several_tags;
-    s->tag = tag;
-    s->partners = s->checkers & (uint8_t)~a->self_bit;
-    abd_stage_decide(a, op, tag, out);
-    abd_stage_enter(s, STAGE_APPLYING);
-    abd_stage_spread(a, op, out);
-}
-
-/* STG-52: the middle has accepted the commit, unless a hint has made it do that before. */
-static void pass_back(struct abd *a, struct abd_op *op, struct tag tag, struct abd_out *out)
-{
-    if (tag_is_zero(op->stage->tag)) {
-        abd_stage_record_acceptance(a, op->stage, tag);
-    }
-    answer_client(a, op, OK, out);
-    abd_stage_await_other_replica(a, op);
-}
-
-static void on_stage_answer(struct abd *a, struct abd_op *op, const struct peer_answer *m,
-                            struct abd_out *out)
-{
-    struct abd_stage *s = op->stage;
-    const uint8_t checkers = checkers_of(a, s, m);
-    const bool is_yes = checkers != 0 && abd_stage_tag_is_valid(a, op, m->tag);
-    const bool skips_accepting =
-        s->role == STAGE_MIDDLE && abd_has_plant(a, ABD_PLANT_PATH_MIDDLE_ABSTAINS);
-
-    CHECK(stage_role_asks(s->role));
-    s->checkers = checkers | a->self_bit;
-    if (m != NULL && m->kind == PEER_REFUSED &&
-        (m->err != ERR_INDETERMINATE || abd_has_plant(a, ABD_PLANT_PATH_DOUBT_REFUSES))) {
-        refuse(a, op, m->err, out); /* The question was asked once (RPC-1). */
-    } else if (!is_named(&op->name) && is_yes) {
-        s->tag = s->role == STAGE_MIDDLE ? m->tag : s->tag; /* for its answer */
-        check_again(a, op, out);
-    } else if (!is_named(&op->name)) {
-        abd_stage_end_read_only(a, op, ERR_BUSY, out);
-    } else if (is_yes && (skips_accepting || abd_stage_accept(a, &op->name, m->tag) == OK)) {
-        (s->role == STAGE_HOME ? commit : pass_back)(a, op, m->tag, out);
-    } else {
-        s->tag = is_yes ? m->tag : s->tag;
-        seek_verdict(a, op, out);
-    }
+    look_again_later(a, op, out);
 }
 
 /* ---- events ---- */
@@ -535,7 +447,7 @@ void abd_stage_on_answer(struct abd *a, struct abd_op *op, uint8_t bit, const st
     } else if (op->stage->state == STAGE_FETCHING) {
         on_fetched(a, op, bit, m, out);
     } else {
-        on_stage_answer(a, op, m, out);
+        abd_stage_on_path_answer(a, op, m, out);
     }
 }
 
@@ -556,6 +468,10 @@ void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_stage_spread(a, op, out);
         return;
     }
+    if (op->stage->awaits_parent) {
+        abd_stage_on_path_accepted(a, op, out);
+        return;
+    }
     if (op->round.alarm == ABD_ALARM_STUCK && abd_stage_is_late_for_disks(a, op)) {
         abd_stage_await_other_replica(a, op);
         return;
@@ -569,9 +485,9 @@ void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_pace_note_stall(a, &op->round);
     }
     if (is_named(&op->name)) {
-        seek_verdict(a, op, out);
+        abd_stage_seek_verdict(a, op, out);
     } else {
-        drop(a, op, COMMIT_DECLINED, out);
+        abd_stage_drop(a, op, COMMIT_DECLINED, out);
     }
 }
 
@@ -588,11 +504,11 @@ void abd_stage_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_op_give(a, op);
     } else if (a->once.stages.are_paused && is_named(&op->name)) {
         abd_stage_keep_for_return(a, s);
-        drop(a, op, ERR_INDETERMINATE, out);
+        abd_stage_drop(a, op, ERR_INDETERMINATE, out);
     } else if (!is_named(&op->name) || (a->quorum.voters & a->self_bit) == 0) {
-        drop(a, op, is_named(&op->name) ? ERR_INDETERMINATE : ERR_EPOCH, out);
+        abd_stage_drop(a, op, is_named(&op->name) ? ERR_INDETERMINATE : ERR_EPOCH, out);
     } else if (!abd_stage_is_decided(s)) {
-        seek_verdict(a, op, out);
+        abd_stage_seek_verdict(a, op, out);
     } else {
         s->partners = s->needs_results = s->recorders = 0;
         s->is_passive = s->is_unflushed = false; /* STG-18: a new configuration is flushed. */

@@ -53,7 +53,7 @@ static inline enum err abd_stage_decline(uint64_t *reason)
     return COMMIT_DECLINED;
 }
 
-/* Measures the items. MALFORMED, or TOO_BIG. */
+/* Measures the items, which no longer begin with ancestors. MALFORMED, or TOO_BIG. */
 RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_role role,
                          struct stage_size *ret);
 /* Its parts, for a commit that is measured shard by shard. The first is only for the home. */
@@ -68,8 +68,9 @@ RESULT abd_stage_check_headroom(const struct abd *a, const struct stage_size *si
 RESULT abd_stage_admit(struct abd *a, const struct stage_size *size);
 /* STG-2: checks the items, and appends the result of each one that writes. If there is a
  * `request`, it gets the items as the other replicas are to get them. MISMATCH: a key has a later
- * version. HELD: another commit holds a key. BUSY: ask again soon. */
-RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role,
+ * version. HELD: another commit holds a key. BUSY: ask again soon. `chain` is 0 unless the commit
+ * is a link. */
+RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role, uint64_t chain,
                           struct writer *results, struct writer *request);
 /* What a client is told when the home or the partner has not staged its commit. */
 enum err abd_stage_refusal(struct abd *a, enum err why);
@@ -115,6 +116,19 @@ enum __attribute__((packed)) stage_client {
     STAGE_CLIENT_ANSWERED,
 };
 
+/* STG-62: what this replica knows of the commits before a link. */
+enum __attribute__((packed)) stage_ancestry {
+    ANCESTRY_COMMITTED, /* That is also the value for a commit without a parent. */
+    ANCESTRY_UNDECIDED,
+    ANCESTRY_ABORTED,
+    ANCESTRY_FORGOTTEN, /* The verdict of one is forgotten (STG-63). */
+};
+
+/* The requests that wait for the keys of a stage or a branch (STG-5). */
+struct stage_waiters {
+    bool has_any, has_writer;
+};
+
 /* How a commit has come to this replica. The places are those of the stage's first epoch. */
 struct stage_route {
     uint8_t home, sender;
@@ -128,13 +142,16 @@ struct abd_stage {
     struct abd_op *op;
     struct abd_span *span; /* If its keys lie in several shards, this holds and records them. */
     uint64_t number;       /* the owner of its holds */
+    uint64_t chain;        /* Links share it with their parents. 0: it can have no child. */
+    struct abd_stage *parent, *child; /* while the former has no outcome */
     uint64_t staged_ns, epoch;
-    uint64_t timed_out_ns; /* when it stopped waiting for the other replica, or 0 */
-    uint64_t skipped_ms;   /* of the timers when it was staged (EXP-12) */
-    struct tag tag;        /* Zero until the partner is known to have accepted the commit. */
-    struct bytes request;  /* Only a role that asks has it. It lies behind the holds. */
-    size_t bytes;          /* of this block */
-    size_t applied_len;    /* of the results */
+    uint64_t timed_out_ns;   /* when it stopped waiting for the other replica, or 0 */
+    uint64_t skipped_ms;     /* of the timers when it was staged (EXP-12) */
+    struct tag tag;          /* Zero until the partner is known to have accepted the commit. */
+    struct tag answered_tag; /* as the next replica has named it */
+    struct bytes request;    /* Only a role that asks has it. It lies behind the holds. */
+    size_t bytes;            /* of this block */
+    size_t applied_len;      /* of the results */
     uint32_t holds_n;
     struct abd_question_id asker; /* in the middle: of the replica before it */
     struct stage_route route;
@@ -148,10 +165,13 @@ struct abd_stage {
     enum stage_state state;
     enum stage_log log;
     enum stage_client client;
+    enum stage_ancestry ancestry;
+    struct stage_waiters waiters;
     bool has_several_tags;
-    bool has_waiters;  /* STG-5: requests wait for its keys. */
-    bool is_passive;   /* Until its alarm rings, it leaves the spreading to another (STG-54). */
-    bool is_unflushed; /* It has applied the commit without a flush (STG-18). */
+    bool is_link, has_had_child;
+    bool awaits_parent; /* At the home: the whole path has accepted it (STG-62). */
+    bool is_passive;    /* Until its alarm rings, it leaves the spreading to another (STG-54). */
+    bool is_unflushed;  /* It has applied the commit without a flush (STG-18). */
     struct store_hold holds[];
 };
 
@@ -211,11 +231,15 @@ struct stage_route abd_stage_route_of(const struct abd *a, uint8_t peer,
 
 /* ---- abd_stage.c: from then on ---- */
 
+void abd_stage_answer_client(struct abd *a, struct abd_op *op, enum err status,
+                             struct abd_out *out);
+/* Ends a stage without applying it. */
+void abd_stage_drop(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out);
+/* STG-7: acts on the verdict if there is one, and otherwise has the commit settled. */
+void abd_stage_seek_verdict(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* STG-13: an inquiry may be told "done" from now on. */
 void abd_stage_note_durable(struct abd *a, const struct write_name *name);
-/* These three go on after a step of the stage's span, and may end the stage. */
-void abd_stage_end_read_only(struct abd *a, struct abd_op *op, enum err status,
-                             struct abd_out *out);
+/* These two go on after a step of the stage's span, and may end the stage. */
 void abd_stage_on_branches(struct abd *a, struct abd_op *op, bool are_applied, struct abd_out *out);
 void abd_stage_on_handed_over(struct abd *a, struct abd_op *op, enum err status,
                               struct abd_out *out);
@@ -244,6 +268,17 @@ void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* Another configuration is in force. */
 void abd_stage_restart(struct abd *a, struct abd_op *op, struct abd_out *out);
 
+/* ---- abd_stage_answer.c: the answer of the next replica on the path ---- */
+
+/* `m` is NULL if the call has failed. */
+void abd_stage_on_path_answer(struct abd *a, struct abd_op *op, const struct peer_answer *m,
+                              struct abd_out *out);
+/* The whole path has accepted the commit. A link may have to wait here. */
+void abd_stage_on_path_accepted(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* Answers a commit that only reads, and ends its stage. */
+void abd_stage_end_read_only(struct abd *a, struct abd_op *op, enum err status,
+                             struct abd_out *out);
+
 /* ---- abd_stage_follow.c ---- */
 
 void abd_on_spread(struct abd *a, const struct abd_in *in, struct abd_out *out);
@@ -265,8 +300,22 @@ void abd_stage_link(struct abd *a, struct abd_stage *s);
 struct stage_holder {
     uint64_t number;
     size_t result_bytes;
+    struct bytes results; /* of the items */
     enum stage_role role;
+    bool is_link;
 };
+
+/* The same, as a request that meets one of its keys sees it. */
+struct holding {
+    struct stage_waiters *waiters; /* NULL: it holds nothing any more. */
+    const struct abd_stage *stage; /* One of these two is set. */
+    const struct abd_branch *branch;
+    uint64_t chain, staged_ns;
+    enum stage_role role;
+    uint8_t home;
+};
+
+struct holding abd_holding_of(const struct abd *a, uint64_t number);
 
 /* Fills `holds` from *n on with the keys of the items, which must outlast the holds. Only a role
  * that asks holds keys that are not written. USAGE: a key is named twice. */

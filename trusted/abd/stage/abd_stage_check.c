@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The beginning of a staged commit: the checks along its path (STG-1 to STG-4, STG-50). */
+#include "trusted/abd/stage/abd_chain.h"
 #include "trusted/abd/stage/abd_span.h"
 
 enum { WAIT_MS_MAX = 1000 }; /* STG-5 */
@@ -40,23 +41,33 @@ bool abd_stage_tag_is_valid(struct abd *a, const struct abd_op *op, struct tag t
 RESULT abd_stage_here(struct abd *a, struct abd_op *op, struct bytes items, enum stage_role role,
                       struct abd_out *out)
 {
+    const struct bytes ancestors = commit_ancestors_take(&items);
+    const size_t head_len = COMMIT_NAME_LEN + ancestors.n;
     struct writer results, request;
     struct stage_size size;
     struct abd_stage *s;
 
     TRY(abd_stage_measure(a, items, role, &size));
+    size.result_bytes += ancestors.n;
+    TRY(abd_stage_check_size(a, &size));
     if (role != STAGE_HELPER) {
         TRY(abd_stage_check_name(a, op, size.writes_n));
         TRY(abd_stage_admit(a, &size));
     }
-    TRY(abd_stage_open(a, op, &size, stage_role_asks(role) ? COMMIT_NAME_LEN + items.n : 0, out));
+    TRY(abd_stage_open(a, op, &size, stage_role_asks(role) ? head_len + items.n : 0, out));
     s = op->stage;
     s->role = role;
+    if (role != STAGE_HELPER) {
+        TRY(abd_chain_join(a, s, ancestors));
+    }
     results = (struct writer){.to = {op->value, op->value_cap}};
     request = (struct writer){.to = {(uint8_t *)(uintptr_t)s->request.p, s->request.n}};
     commit_name_put(&results, &op->name);
     commit_name_put(&request, &op->name);
-    TRY(abd_stage_evaluate(a, items, role, &results, stage_role_asks(role) ? &request : NULL));
+    put_bytes(&results, ancestors);
+    put_bytes(&request, ancestors);
+    TRY(abd_stage_evaluate(a, items, role, s->is_link ? s->chain : 0, &results,
+                           stage_role_asks(role) ? &request : NULL));
     op->vote.value_len = (uint32_t)results.len;
     if (size.writes_n == 0) {
         abd_stage_enter(s, STAGE_READ_ONLY);
@@ -65,7 +76,7 @@ RESULT abd_stage_here(struct abd *a, struct abd_op *op, struct bytes items, enum
     TRY(abd_stage_check_space(a, STAGE_RECORDS_MAX * results.len,
                               role == STAGE_HELPER && size.deletes_n == size.writes_n));
     if (stage_role_asks(role)) {
-        return abd_stage_hold(a, s, (struct bytes){s->request.p + COMMIT_NAME_LEN, items.n});
+        return abd_stage_hold(a, s, (struct bytes){s->request.p + head_len, items.n});
     }
     return abd_stage_hold(a, s, abd_stage_results(op));
 }
@@ -79,6 +90,11 @@ static RESULT ask_next(struct abd *a, struct abd_op *op, uint8_t next, struct ab
     struct peer_ask *ask;
 
     TRY(abd_next_tag(a, abd_commit_key(a), &above));
+    /* STG-60: only the path of its parent can stage a link. */
+    if (s->parent != NULL && s->parent->epoch == a->config.epoch) {
+        next = s->parent->other;
+        TRY((s->route.path & abd_bit(next)) == 0 ? OK : ERR_MISMATCH);
+    }
     /* STG-50: the path ends when it is a majority, and passes no replica twice. */
     CHECK(stage_role_asks(s->role) && s->route.hops_left != 0 &&
           abd_set_n(s->route.path) + 1 + s->route.hops_left == a->quorum.need);

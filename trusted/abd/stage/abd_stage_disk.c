@@ -7,6 +7,7 @@
  * it if its name has ended.
  */
 #include "trusted/abd/abd_return.h"
+#include "trusted/abd/stage/abd_chain.h"
 #include "trusted/abd/stage/abd_span.h"
 
 /* Each commit gets a lane of its own, which is even, so that no client can use it. */
@@ -162,7 +163,7 @@ void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
     struct abd_stage *s = r.failed ? NULL : abd_stage_find(a, &name);
 
     if (s == NULL || s->state != STAGE_UNDECIDED || !stage_role_asks(s->role) || s->other != peer ||
-        s->epoch != a->config.epoch || !tag_is_zero(s->tag) ||
+        s->epoch != a->config.epoch || !tag_is_zero(s->tag) || !abd_chain_may_accept(a, s) ||
         !abd_stage_tag_is_valid(a, s->op, tag) || abd_stage_accept(a, &name, tag) != OK) {
         return;
     }
@@ -191,7 +192,10 @@ void abd_disk_put_commits(struct abd *a)
     for (struct abd_stage_link *l = a->once.stages.oldest; l != NULL; l = l->next) {
         struct abd_stage *s = (struct abd_stage *)l;
 
-        if (s->log == STAGE_LOG_AHEAD) {
+        if (s->log == STAGE_LOG_AHEAD &&
+            s->child != NULL) { /* STG-64: its child may be recorded. */
+            log_results(a, &s->op->name, s->tag, abd_stage_results(s->op), false);
+        } else if (s->log == STAGE_LOG_AHEAD) {
             abd_stage_enter_log(s, STAGE_LOG_NONE); /* That record is in the former file. */
         } else if (abd_stage_is_logged_as_accepted(s)) {
             struct write_note m = note_of(a, s);
@@ -258,41 +262,130 @@ void abd_stage_keep_for_return(struct abd *a, struct abd_stage *s)
     op->value_cap = 0;
 }
 
+static bool has_plan_to_abort(const struct abd *a, const struct write_name *name)
+{
+    const struct abd_note *n = notes_find(&a->once.notes, name, abd_commit_key(a));
+
+    return n != NULL && n->plan.claim != 0 && n->plan.kind != PLAN_DONE &&
+           !abd_has_plant(a, ABD_PLANT_STAGE_ABORT_RETURNS);
+}
+
+/* STG-64. The ancestors have the end of the link, so their plans are kept as long as it counts. */
+static bool has_aborted_ancestor(const struct abd *a, struct bytes results)
+{
+    struct reader names = commit_ancestors_read(commit_ancestors_take(&results));
+    bool has_found = false;
+
+    while (!names.failed && names.rest.n != 0 && !has_found) {
+        const struct write_name name = commit_name_get(&names);
+
+        has_found = has_plan_to_abort(a, &name);
+    }
+    return has_found && !abd_has_plant(a, ABD_PLANT_CHAIN_RETURNS_ORPHAN);
+}
+
+static struct bytes results_of(const struct abd_note *accepted)
+{
+    return (struct bytes){accepted->data + COMMIT_NAME_LEN, accepted->data_len - COMMIT_NAME_LEN};
+}
+
+static struct write_name name_of(const struct abd_note *accepted)
+{
+    return commit_name_get(&(struct reader){.rest = {accepted->data, accepted->data_len}});
+}
+
 /* The sources have copied each other's notes, so all of them come to the same verdict. */
+static bool is_skipped(const struct abd *a, const struct abd_note *accepted)
+{
+    const struct write_name name = name_of(accepted);
+
+    return accepted->plan.claim == 0 &&
+           (name.end_ms <= a->once.clock.ended || has_plan_to_abort(a, &name) ||
+            has_aborted_ancestor(a, results_of(accepted)));
+}
+
+const struct abd_note *abd_commit_parent_note(const struct abd *a, struct bytes data)
+{
+    struct reader rest = {.rest = data};
+    const struct write_name own = commit_name_get(&rest);
+    struct reader names = commit_ancestors_read(commit_ancestors_take(&rest.rest));
+    const struct write_name name = commit_name_get(&names), derived = derived_name(&name);
+    const struct abd_note *n = names.failed || !is_named(&own)
+                                   ? NULL
+                                   : notes_find(&a->once.notes, &derived, abd_commit_key(a));
+
+    return n != NULL && is_accepted_commit(n) ? n : NULL;
+}
+
+static const struct abd_note *parent_of(const struct abd *a, const struct abd_note *accepted)
+{
+    return abd_commit_parent_note(a, (struct bytes){accepted->data, accepted->data_len});
+}
+
+/* STG-64: parents are applied first and skipped last. So another power cut, after which other
+ * sources may decide otherwise, finds no link without its parent. */
+static bool comes_later(struct abd *a, const struct abd_note *accepted)
+{
+    const struct abd_note *parent = parent_of(a, accepted);
+    uint64_t cursor = 0;
+
+    if (!is_skipped(a, accepted)) {
+        return parent != NULL && !is_skipped(a, parent);
+    }
+    for (const struct abd_note *n; (n = notes_next_lane(&a->once.notes, &cursor)) != NULL;) {
+        if (is_accepted_commit(n) && parent_of(a, n) == accepted && is_skipped(a, n)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static RESULT decide(struct abd *a, struct abd_note *accepted, struct abd_out *scratch)
 {
-    struct reader r = {.rest = {accepted->data, accepted->data_len}};
-    const struct write_name name = commit_name_get(&r);
-    const struct abd_note *n = notes_find(&a->once.notes, &name, abd_commit_key(a));
-    const bool is_aborted = n != NULL && n->plan.claim != 0 && n->plan.kind != PLAN_DONE &&
-                            !abd_has_plant(a, ABD_PLANT_STAGE_ABORT_RETURNS);
+    const struct write_name name = name_of(accepted);
+    const struct bytes results = is_skipped(a, accepted) ? (struct bytes){0} : results_of(accepted);
     bool has_span = false;
 
-    if (accepted->plan.claim == 0 && (is_aborted || name.end_ms <= a->once.clock.ended)) {
-        r.rest.n = 0;
-    }
-    TRY(abd_span_apply_note(a, &name, accepted->plan.tag, r.rest, scratch, &has_span));
+    TRY(abd_span_apply_note(a, &name, accepted->plan.tag, results, scratch, &has_span));
     if (has_span) {
         return OK; /* The span drops the note. */
     }
-    TRY(abd_stage_check_space(a, r.rest.n, true)); /* A return may use what is left for deletes. */
-    if (abd_stage_apply(a, r.rest, accepted->plan.tag, 0, scratch) != r.rest.n) {
+    TRY(abd_stage_check_space(a, results.n, true)); /* A return may use what is left for deletes. */
+    if (abd_stage_apply(a, results, accepted->plan.tag, 0, scratch) != results.n) {
         return ERR_HOST_MEMORY;
     }
-    abd_stage_log_applied(a, &name, accepted->plan.tag, r.rest);
+    abd_stage_log_applied(a, &name, accepted->plan.tag, results);
     notes_drop(&a->once.notes, accepted);
+    return OK;
+}
+
+/* Counts the commits that have to wait for others, unless `keeps_order` is false. */
+static RESULT decide_some(struct abd *a, bool keeps_order, struct abd_out *scratch,
+                          size_t *ret_left_n)
+{
+    uint64_t cursor = 0;
+
+    *ret_left_n = 0;
+    for (struct abd_note *n; (n = notes_next_lane(&a->once.notes, &cursor)) != NULL;) {
+        if (is_accepted_commit(n) && keeps_order && comes_later(a, n)) {
+            (*ret_left_n)++;
+        } else if (is_accepted_commit(n)) {
+            TRY(decide(a, n, scratch));
+        }
+    }
     return OK;
 }
 
 RESULT abd_return_finish_commits(struct abd *a, struct abd_out *scratch)
 {
-    uint64_t cursor = 0;
+    size_t left_n = SIZE_MAX;
+    bool keeps_order = true;
 
-    if (a->once.stages.returning_n != 0) {
-        return ERR_BUSY;
-    }
-    for (struct abd_note *n; (n = notes_next_lane(&a->once.notes, &cursor)) != NULL;) {
-        TRY(is_accepted_commit(n) ? decide(a, n, scratch) : OK);
+    while (left_n != 0 && a->once.stages.returning_n == 0) {
+        const size_t before_n = left_n;
+
+        TRY(decide_some(a, keeps_order, scratch, &left_n));
+        keeps_order = left_n < before_n; /* Only false lists of ancestors can form a circle. */
     }
     if (a->once.stages.returning_n != 0) {
         return ERR_BUSY;

@@ -9,10 +9,12 @@ static RESULT apply_unstaged(struct abd *a, const struct write_name *name, struc
     struct writer w = {0};
     enum err err;
 
+    (void)commit_ancestors_take(&items);
     TRY(abd_stage_measure(a, items, STAGE_OTHER, &size));
     TRY(abd_stage_check_space(a, size.result_bytes, size.deletes_n == size.writes_n));
     w.to = (struct mbytes){abd_alloc(a, size.result_bytes, out), size.result_bytes};
-    err = w.to.p == NULL ? ERR_ENCLAVE_MEMORY : abd_stage_evaluate(a, items, STAGE_OTHER, &w, NULL);
+    err = w.to.p == NULL ? ERR_ENCLAVE_MEMORY
+                         : abd_stage_evaluate(a, items, STAGE_OTHER, 0, &w, NULL);
     if (err == OK) {
         const size_t n = abd_stage_apply(a, (struct bytes){w.to.p, w.len}, tag, 0, out);
 

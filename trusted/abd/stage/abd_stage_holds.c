@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The memory of a stage, the keys that it holds, and which stage a message has to wait for. */
+#include "trusted/abd/stage/abd_chain.h"
 #include "trusted/abd/stage/abd_span.h"
 #include "trusted/mem/heap_buckets.h"
 
@@ -50,6 +51,8 @@ void abd_stage_link(struct abd *a, struct abd_stage *s)
     struct abd_stages *all = &a->once.stages;
 
     CHECK(s->state == STAGE_CHECKING && s->link.at == NULL);
+    all->holders->wakeups += all->holders->awaits_opening;
+    all->holders->awaits_opening = false;
     s->link.at = all->oldest == NULL ? &all->oldest : all->end;
     *s->link.at = &s->link;
     all->end = &s->link.next;
@@ -63,6 +66,7 @@ RESULT abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, stru
         stage_role_asks(holder.role) && !abd_has_plant(a, ABD_PLANT_STAGE_READS_UNHELD) &&
         !(holder.role == STAGE_MIDDLE && abd_has_plant(a, ABD_PLANT_PATH_READS_UNHELD));
     struct reader r = {.rest = items};
+    size_t result_at = commit_ancestors_take(&(struct bytes){holder.results.p, holder.results.n}).n;
     struct commit_item m;
 
     CHECK(*n == 0);
@@ -77,13 +81,20 @@ RESULT abd_holds_take(struct abd *a, struct store_hold *holds, uint32_t *n, stru
             holders->n++;
             holders->result_bytes += holder.result_bytes;
         }
-        holds[*n] = (struct store_hold){.key = m.key, .owner = holder.number, .writes = writes};
+        holds[*n] = (struct store_hold){.key = m.key,
+                                        .owner = holder.number,
+                                        .writes = writes,
+                                        .result_at = (uint32_t)result_at};
+        if (writes) { /* Each write has one result, in the same order. */
+            CHECK(result_at < holder.results.n);
+            result_at += commit_item_len_at(holder.results.p + result_at);
+        }
         earlier = store_hold(a->store, &holds[(*n)++]);
         if (earlier == holder.number && holder.role == STAGE_HOME) {
             return ERR_USAGE;
         }
         /* STG-4: abd_stage_evaluate has refused to write a key that another commit holds. */
-        CHECK(earlier == 0 || !writes || holder.role != STAGE_HOME ||
+        CHECK(earlier == 0 || !writes || holder.role != STAGE_HOME || holder.is_link ||
               abd_has_plant(a, STORE_PLANT_HELD_WRITTEN));
     }
     /* These items have been measured, so no key is left out. */
@@ -110,7 +121,8 @@ RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items)
 {
     abd_stage_link(a, s);
     TRY(abd_holds_take(a, s->holds, &s->holds_n, items,
-                       (struct stage_holder){s->number, s->op->vote.value_len, s->role}));
+                       (struct stage_holder){s->number, s->op->vote.value_len,
+                                             abd_stage_results(s->op), s->role, s->is_link}));
     /* abd_stage_measure has counted these keys. */
     CHECK((const uint8_t *)(s->holds + s->holds_n) <= s->request.p);
     abd_stage_enter(s, STAGE_UNDECIDED);
@@ -120,7 +132,7 @@ RESULT abd_stage_hold(struct abd *a, struct abd_stage *s, struct bytes items)
 void abd_stage_release(struct abd *a, struct abd_stage *s)
 {
     if (s->holds_n != 0) {
-        abd_holds_release(a, s->holds, s->holds_n, s->op->vote.value_len, s->has_waiters);
+        abd_holds_release(a, s->holds, s->holds_n, s->op->vote.value_len, s->waiters.has_any);
         s->holds_n = 0;
     }
 }
@@ -145,6 +157,7 @@ void abd_stage_close(struct abd *a, struct abd_stage *s)
 void abd_stage_free(struct abd *a, struct abd_op *op)
 {
     abd_stage_close(a, op->stage);
+    abd_chain_leave(a, op->stage);
     if (op->stage->span != NULL) {
         abd_span_detach(a, op->stage->span);
     }
@@ -237,48 +250,60 @@ bool abd_stages_stop_copy(const struct abd *a, uint8_t copier)
     return a->once.stages.has_lost_one || abd_branches_stop_copy(a, copier);
 }
 
-/* A stage or a branch that holds keys, as a request that meets one of them sees it. */
-struct holding {
-    bool *has_waiters; /* NULL: it holds nothing any more. */
-    enum stage_role role;
-    uint8_t home;
-};
-
-static struct holding holding_of(const struct abd *a, uint64_t number)
+struct holding abd_holding_of(const struct abd *a, uint64_t number)
 {
     const struct abd_op *op = &a->ops[number % OPS_MAX];
     struct abd_stage *s = op->phase == ABD_PHASE_FREE ? NULL : op->stage;
     struct abd_branch *b;
 
     if (s != NULL && s->number == number && s->holds_n != 0) {
-        return (struct holding){&s->has_waiters, s->role, s->route.home};
+        return (struct holding){.waiters = &s->waiters,
+                                .stage = s,
+                                .chain = s->chain,
+                                .staged_ns = s->staged_ns,
+                                .role = s->role,
+                                .home = s->route.home};
     }
     b = abd_branch_find(a, number);
-    return b == NULL ? (struct holding){0} : (struct holding){&b->has_waiters, b->role, b->home};
-}
-
-bool abd_stage_await(struct abd *a, uint64_t number)
-{
-    const struct holding h = holding_of(a, number);
-
-    if (h.has_waiters != NULL) {
-        *h.has_waiters = true;
+    if (b == NULL) {
+        return (struct holding){0};
     }
-    return h.has_waiters != NULL;
+    return (struct holding){.waiters = &b->waiters,
+                            .branch = b,
+                            .chain = b->chain,
+                            .staged_ns = b->staged_ns,
+                            .role = b->role,
+                            .home = b->home};
 }
 
-/* Commits that only read a key share it, but a later one does not pass a writer that waits. */
+bool abd_stage_await(struct abd *a, uint64_t number, bool is_writer)
+{
+    struct stage_waiters *waiters = abd_holding_of(a, number).waiters;
+
+    if (waiters != NULL) {
+        waiters->has_any = true;
+        waiters->has_writer |= is_writer;
+    }
+    return waiters != NULL;
+}
+
+/* Commits that only read a key share it, but a later one does not pass a writer that waits. A link
+ * never waits (STG-61). */
 uint64_t abd_commit_blocker(const struct abd *a, struct bytes items)
 {
     struct reader r = {.rest = items};
     struct commit_item m;
 
+    if (commit_has_ancestors(items)) {
+        return 0;
+    }
     while (commit_item_next(&r, &m)) {
         const uint64_t holder = store_holder(a->store, m.key, true);
-        const bool *has_waiters = holder == 0 ? NULL : holding_of(a, holder).has_waiters;
+        const struct stage_waiters *waiters =
+            holder == 0 ? NULL : abd_holding_of(a, holder).waiters;
 
-        if (has_waiters != NULL && (commit_item_has(&m, COMMIT_WRITES) || *has_waiters ||
-                                    store_holder(a->store, m.key, false) != 0)) {
+        if (waiters != NULL && (commit_item_has(&m, COMMIT_WRITES) || waiters->has_any ||
+                                store_holder(a->store, m.key, false) != 0)) {
             return holder;
         }
     }
@@ -291,7 +316,7 @@ uint64_t abd_stage_items_blocker(const struct abd *a, uint8_t home, bool writes,
     const uint64_t holder = abd_commit_blocker(a, items);
 
     if (holder != 0 && writes) {
-        const struct holding h = holding_of(a, holder);
+        const struct holding h = abd_holding_of(a, holder);
 
         if (stage_role_asks(h.role) && home > (h.role == STAGE_HOME ? a->config.self : h.home)) {
             return 0;

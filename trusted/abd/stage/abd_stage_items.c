@@ -2,7 +2,7 @@
 /* Checks the items of a commit against the store, computes their results, and applies those. Every
  * replica computes the same result from the same base. */
 #include "common/patch.h"
-#include "trusted/abd/stage/abd_stage.h"
+#include "trusted/abd/stage/abd_chain.h"
 #include "trusted/wire/key_space.h"
 
 enum { RESULT_FLAGS = COMMIT_WRITES | COMMIT_DELETES | COMMIT_IF_VERSION };
@@ -11,7 +11,10 @@ enum { RESULT_FLAGS = COMMIT_WRITES | COMMIT_DELETES | COMMIT_IF_VERSION };
 struct base {
     struct store_entry entry;
     struct value_head head;
-    struct mbytes value; /* It is read only for a patch. */
+    struct bytes value;     /* It is read only for a patch. */
+    struct mbytes copy;     /* of a stored value */
+    uint64_t chain;         /* of a link, or 0 */
+    struct held_write held; /* An ancestor's write of the key, if the store lacks it. */
 };
 
 static size_t body_len(const struct commit_item *m)
@@ -94,14 +97,14 @@ RESULT abd_stage_measure(const struct abd *a, struct bytes items, enum stage_rol
     struct commit_item m;
 
     *ret = (struct stage_size){.result_bytes = COMMIT_NAME_LEN};
-    while (commit_item_next(&r, &m)) {
+    while (!commit_has_ancestors(r.rest) && commit_item_next(&r, &m)) {
         if (role == STAGE_HOME) {
             abd_stage_note_key(m.key, &first_tag, ret);
             locate_key(a, m.key, ret);
         }
         TRY(abd_stage_measure_item(a, &m, role, ret));
     }
-    return r.failed ? ERR_MALFORMED : abd_stage_check_size(a, ret);
+    return r.failed || r.rest.n != 0 ? ERR_MALFORMED : abd_stage_check_size(a, ret);
 }
 
 /* STORE-29: each result is admitted alone, and each other home may be staging as much. The partner
@@ -129,20 +132,47 @@ RESULT abd_stage_admit(struct abd *a, const struct stage_size *size)
 
 /* ---- conditions (STG-2) ---- */
 
+static bool is_held(const struct base *b)
+{
+    return b->held.result.key.n != 0;
+}
+
+/* STG-61: the base of a link is the newest write of its chain, unless the store has that already.
+ * The tag of a write without a base is not known yet along the whole path. */
+static RESULT find_held_base(struct base *b)
+{
+    const struct commit_item *result = &b->held.result;
+
+    if (!commit_item_has(result, COMMIT_HAS_BASE) || tag_is_zero(result->base)) {
+        return ERR_HELD;
+    }
+    if (tag_compare(b->entry.tag, result->base) > 0) {
+        b->held = (struct held_write){0};
+        return OK;
+    }
+    b->entry = (struct store_entry){.tag = tag_after(result->base, 1),
+                                    .tombstone = commit_item_has(result, COMMIT_DELETES),
+                                    .headed = (result->form & COMMIT_HAS_HEAD) != 0};
+    return OK;
+}
+
 /* The caller has looked at the key's holds. */
 static RESULT open_base(struct abd *a, const struct commit_item *m, struct base *b)
 {
-    if (commit_item_has(m, COMMIT_IS_PATCH) && b->entry.value_len != 0) {
-        b->value.p = heap_alloc_brief(a->heap, b->entry.value_len);
-        if (b->value.p == NULL) {
+    if (is_held(b)) {
+        b->value = b->held.result.value;
+    } else if (commit_item_has(m, COMMIT_IS_PATCH) && b->entry.value_len != 0) {
+        b->copy.p = heap_alloc_brief(a->heap, b->entry.value_len);
+        if (b->copy.p == NULL) {
             return ERR_ENCLAVE_MEMORY;
         }
-        b->value.n = b->entry.value_len;
-        TRY(store_read_with(a->store, m->key, HOLDS_BYPASSED, b->value, &b->entry));
-        b->head = b->entry.headed ? value_head_decode(b->value.p) : b->head;
+        b->copy.n = b->entry.value_len;
+        TRY(store_read_with(a->store, m->key, HOLDS_BYPASSED, b->copy, &b->entry));
+        b->value = (struct bytes){b->copy.p, b->copy.n};
     } else if (b->entry.headed) {
-        TRY(store_head_with(a->store, m->key, HOLDS_BYPASSED, &b->entry.tag, &b->head));
+        return store_head_with(a->store, m->key, HOLDS_BYPASSED, &b->entry.tag, &b->head);
     }
+    b->head = b->entry.headed ? value_head_decode(b->value.p) : b->head;
     return OK;
 }
 
@@ -160,12 +190,15 @@ static RESULT compare_version(struct abd *a, struct commit_item *m, const struct
 {
     const struct tag version = tag_before(b->entry.tag, b->head.undone);
     const bool is_absent = b->entry.tombstone || tag_is_zero(b->entry.tag);
+    const bool names_tombstone =
+        commit_item_has(m, COMMIT_IF_ABSENT) && a->config.level >= LEVEL_0_8;
 
     if (commit_item_has(m, COMMIT_IF_ABSENT) && !is_absent) {
         return mismatch(a, version, m->base);
     }
     if (commit_item_has(m, COMMIT_IF_VERSION) &&
-        (is_absent || tag_compare(version, m->base) != 0)) {
+        (names_tombstone ? tag_compare(version, m->base) < 0
+                         : is_absent || tag_compare(version, m->base) != 0)) {
         return mismatch(a, version, m->base);
     }
     m->base = b->entry.tag;
@@ -176,11 +209,28 @@ static RESULT compare_version(struct abd *a, struct commit_item *m, const struct
     return OK;
 }
 
+/* A held write has no timer. It either keeps that of the stored value, or gets a new one. */
+static uint64_t time_left(struct abd *a, struct bytes key, const struct base *b)
+{
+    struct value_head stored = {0};
+    struct tag tag = {0};
+
+    if (!is_held(b)) {
+        return abd_time_left(a, &b->head);
+    }
+    if (b->head.since != b->entry.tag.rmwc &&
+        store_head_with(a->store, key, HOLDS_BYPASSED, &tag, &stored) == OK && stored.ttl_ms != 0 &&
+        tag_compare(value_lease(tag, &stored), value_lease(b->entry.tag, &b->head)) == 0) {
+        return abd_time_left(a, &stored);
+    }
+    return b->head.ttl_ms - lesser(b->head.ttl_ms, (a->now_ns - b->held.staged_ns) / ABD_MS);
+}
+
 /* STG-9: the timers of the path are a majority. */
-static bool confirms_lease(const struct abd *a, const struct commit_item *m, const struct base *b)
+static bool confirms_lease(struct abd *a, const struct commit_item *m, const struct base *b)
 {
     const uint64_t left_ms =
-        b->head.ttl_ms == 0 ? 0 : lesser(abd_time_left(a, &b->head), b->head.ttl_ms);
+        b->head.ttl_ms == 0 ? 0 : lesser(time_left(a, m->key, b), b->head.ttl_ms);
 
     if (abd_has_plant(a, ABD_PLANT_STAGE_UNTIMED)) {
         return true;
@@ -289,9 +339,8 @@ static RESULT put_result(struct abd *a, const struct commit_item *m, enum stage_
         put_bytes(w, m->value);
         return OK;
     }
-    if (b->value.n == 0 ||
-        !patch_apply(value_body(b->entry.headed, (struct bytes){b->value.p, b->value.n}), m->value,
-                     (struct mbytes){w->to.p + w->len, body_len(m)})) {
+    if (b->value.n == 0 || !patch_apply(value_body(b->entry.headed, b->value), m->value,
+                                        (struct mbytes){w->to.p + w->len, body_len(m)})) {
         a->counters.declined_other += role != STAGE_OTHER;
         return COMMIT_DECLINED;
     }
@@ -328,13 +377,19 @@ static RESULT evaluate(struct abd *a, struct commit_item *m, enum stage_role rol
     if (role == STAGE_OTHER) {
         return writes ? follow(a, m, b, w) : OK;
     }
-    if (writes && store_holder(a->store, m->key, true) != 0) {
+    if (b->chain != 0) {
+        TRY((m->form & COMMIT_IS_PLAIN) == 0 ? OK : ERR_MALFORMED); /* STG-64 */
+        TRY(abd_chain_find_write(a, b->chain, m, &b->held));
+    } else if (writes && store_holder(a->store, m->key, true) != 0) {
         return ERR_HELD;
     }
     /* The commit's tag is above all that is seen here. A blind write mostly needs no search. */
     if (commit_item_has(m, COMMIT_HAS_BASE) || !store_is_below(a->store, a->greatest_ts)) {
-        TRY(abd_find(a, m->key, &b->entry));
+        TRY(abd_find_with(a, m->key, b->chain != 0 ? HOLDS_BYPASSED : HOLDS_RESPECTED, &b->entry));
         abd_note_ts(a, b->entry.tag.ts);
+    }
+    if (is_held(b) && commit_item_has(m, COMMIT_HAS_BASE)) {
+        TRY(find_held_base(b));
     }
     TRY(commit_item_has(m, COMMIT_HAS_BASE) ? check_base(a, m, role, b) : OK);
     return writes ? put_result(a, m, role, b, w) : OK;
@@ -366,7 +421,7 @@ static RESULT yield_key(const struct abd *a, struct bytes items)
     return OK;
 }
 
-RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role,
+RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role role, uint64_t chain,
                           struct writer *results, struct writer *request)
 {
     struct reader r = {.rest = items};
@@ -377,10 +432,10 @@ RESULT abd_stage_evaluate(struct abd *a, struct bytes items, enum stage_role rol
         TRY(yield_key(a, items));
     }
     while (commit_item_next(&r, &m)) {
-        struct base b = {0};
+        struct base b = {.chain = chain};
         const enum err err = evaluate(a, &m, role, &b, results);
 
-        heap_free(a->heap, b.value.p, b.value.n);
+        heap_free(a->heap, b.copy.p, b.copy.n);
         TRY(err);
         if (request != NULL) {
             commit_item_put_head(request, &m);

@@ -58,6 +58,9 @@ void abd_stage_check(const struct abd_stage *s)
     /* STG-54, STG-55: only a decided commit is spread. */
     CHECK(abd_stage_is_decided(s) || (!s->is_passive && s->recorders == 0));
     CHECK(s->role != STAGE_HELPER || (s->state != STAGE_READ_ONLY && s->state != STAGE_FETCHING));
+    /* STG-62: a stage depends on its parent only until that is applied. */
+    CHECK(s->parent == NULL || (s->parent->child == s && s->ancestry == ANCESTRY_UNDECIDED));
+    CHECK(!s->awaits_parent || (s->role == STAGE_HOME && s->state == STAGE_UNDECIDED));
     /* STG-1: exactly the commits that write have a name. */
     CHECK(s->state == STAGE_CHECKING || is_named(&op->name) == (s->state != STAGE_READ_ONLY));
     /* STG-3: a commit is neither decided nor recorded without its tag. */

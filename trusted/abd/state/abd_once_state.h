@@ -47,12 +47,13 @@ enum { STAGE_ROLES_N = 5 }; /* enum stage_role */
 
 struct abd_stages {
     struct abd_stage_link *oldest, **end;
-    struct hash_table by_name;       /* the same stages */
-    struct store_holders *holders;   /* of all groups of the shard */
-    struct abd_span *spans;          /* that this group leads (abd_span.h) */
-    struct abd_span_tables *tables;  /* NULL until the first span */
-    uint32_t connection;             /* While a commit starts: that of its client. */
-    uint32_t returning_n;            /* spans that are applying notes (STG-47) */
+    struct hash_table by_name;      /* the same stages */
+    struct store_holders *holders;  /* of all groups of the shard */
+    struct abd_span *spans;         /* that this group leads (abd_span.h) */
+    struct abd_span_tables *tables; /* NULL until the first span */
+    uint32_t connection;            /* While a commit starts: that of its client. */
+    uint64_t notes_put_off; /* by copies, because the note of a parent was missing (STG-64) */
+    uint32_t returning_n;   /* spans that are applying notes (STG-47) */
     uint8_t key[TXN_RECORD_KEY_LEN]; /* the commit key (STG-32) */
     uint64_t allowed_ns;             /* No commit that writes is staged before. */
     bool are_paused;                 /* by a return from disks */
