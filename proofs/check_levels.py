@@ -26,7 +26,9 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
              "span.pml": ["ONE_BY_ONE", "RECEIVES_FIRST", "UNFLUSHED", "APPLIES_EARLY", "LEAVES_SNAPSHOT",
                           "ERASES_EARLY", "RESUMES_ALONE", "WITNESS"],
              "commit.pml": ["ACCEPTS_FIRST", "ANSWERS_EARLY", "CLOSES_EARLY", "FETCHES_ONE", "UNFLUSHED",
-                            "APPLIES_ALONE", "COPIES_OPEN", "WITNESS"],
+                            "APPLIES_ALONE", "COPIES_OPEN", "LACKS_PARENT", "OWN_VERDICT", "FORGOTTEN_ABORTS",
+                            "AHEAD_OF_PARENT", "SNAPSHOT_OMITS", "RETURNS_ORPHAN", "COPIES_CHILD_FIRST",
+                            "FREES_LANE", "FOLLOWS_SETTLED", "WITNESS"],
              "near.pml": ["UNCONFIRMED", "VALIDATES_EARLY", "WITNESS"],
              "channels.pml": ["NO_QUORUM", "NO_REPEAT", "OWES_NOTHING", "FORGETS_PAST", "HIDES_DROP",
                               "CARRIES_LATE", "WITNESS"],
@@ -69,7 +71,7 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
 SMALL_MODELS = ("forwarding", "levels", "locks", "long_steps", "orphans", "early_read", "shares", "versions", "busy", "near",
                 "patches", "unseal", "fences", "held", "readers", "restart", "revocation", "withdraw", "atomic_read",
                 "span")
-MUST_HOLD = {"commit.pml": ["DISKS", "CHANGE", "FIVE", "FIVE_END", "FIVE_DISKS"],
+MUST_HOLD = {"commit.pml": ["DISKS", "CHANGE", "FIVE", "FIVE_DISKS"],
              "atomic_read.pml": ["FIVE"]}.get(SOURCE.name, [])
 OPTIMIZE = "-O0" if SOURCE.stem in SMALL_MODELS else "-O1"
 

@@ -1,327 +1,455 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The general form of the staged commit, as ADR 200 specifies it: a chain of links that travels along
- * a path of a majority of the replicas. The product implements the case of one link.
- * Each step of a replica stands for all its shards, which span.pml justifies.
+ * STG-50 to STG-55, STG-60 to STG-65: a chain of staged commits on a path of two or three replicas.
+ * Each link has its own verdict, and all have one end. Each step of a replica stands for all its
+ * shards, which span.pml justifies.
  *
- * Replica 0 is the home, and the path is 0 to NEED - 1. Link n writes the value n to one key. A
- * message that was sent may arrive at any time or never, so a crash needs no step of its own. Beside
- * the chain there are readers and a settlement. These configurations must hold:
- *   AS_SPECIFIED    three replicas and two links, whose name ends
- *   DISKS           the power fails once, and any majority of the disks returns
- *   CHANGE          the home is replaced by a new member
- *   FIVE            five replicas and two links; FIVE_END and FIVE_DISKS have one link
+ * Replica 0 is the home, and the path is 0 to NEED - 1. Among three replicas, a later link may also
+ * go to replica 2. Each link writes a key of its own, and the next version of a key that all share.
+ * A message that was sent may arrive at any time or never, so a crash needs no step of its own.
+ * Settlements are reduced to what Paxos lets them decide. These configurations must hold:
+ *   AS_SPECIFIED    three replicas and three links, whose names end, and a rival
+ *   DISKS           the power fails once, any majority returns, and a further source may fail
+ *   CHANGE          any replica is replaced by a new member
+ *   FIVE            five replicas and two links; FIVE_DISKS adds the power cut
  *
- * Judged: no read, verdict, return from disks or copy loses a link that was answered or read, and no
- * link is applied beyond the verdict.
+ * Whoever has applied a link may answer its client, an inquiry or a read. Judged from then on:
+ * neither it nor an ancestor is aborted, and each is held or applied on its whole path, so that no
+ * read can miss it. A return keeps all such links, no aborted one, and none without its parent.
  *
  * Broken on purpose:
- *   ACCEPTS_FIRST   a replica accepts a link before the rest of the path has checked it
- *   ANSWERS_EARLY   the home answers before it has accepted the link itself
- *   CLOSES_EARLY    a stage closes before a majority has applied it
- *   FETCHES_ONE     after the end of the name, a stage fetches from only one peer
- *   UNFLUSHED       an acceptance travels back before it is flushed
- *   APPLIES_ALONE   a settled link is applied before a majority has it on disk
- *   COPIES_OPEN     a new member copies from a replica with an open stage
- *   WITNESS         fails if the last link can leave before the first is decided, and be answered
+ *   ACCEPTS_FIRST        a replica accepts a link before the rest of the path has checked it
+ *   ANSWERS_EARLY        the home answers without having accepted the link itself
+ *   CLOSES_EARLY         a stage closes before a majority has applied it
+ *   FETCHES_ONE          after the end of the name, a stage fetches from only one peer
+ *   UNFLUSHED            an acceptance travels back before it is flushed
+ *   APPLIES_ALONE        a settled link is applied before a majority has it on disk
+ *   COPIES_OPEN          a new member copies from a replica with an open stage
+ *   LACKS_PARENT         STG-60: the tag that a link expects is enough to stage it
+ *   OWN_VERDICT          STG-62: a link is decided by its own verdict
+ *   FORGOTTEN_ABORTS     STG-63: the descendants of a forgotten parent are dropped as aborted
+ *   AHEAD_OF_PARENT      STG-64: a link is recorded before its parent
+ *   SNAPSHOT_OMITS       STG-64: a snapshot leaves out a written-ahead record that has a child
+ *   RETURNS_ORPHAN       STG-64: a return ignores the plans of ancestors
+ *   COPIES_CHILD_FIRST   STG-64: a source copies the record of a link before that of its parent
+ *   FREES_LANE           STG-65: the home answers OK to a settled commit that has a child
+ *   FOLLOWS_SETTLED      STG-65: it stages a link behind a settled commit
+ *   WITNESS              fails if the last link can leave before the first is accepted, and commit
  */
-#if defined(FIVE) || defined(FIVE_DISKS) || defined(FIVE_END) || defined(FETCHES_ONE)
+#if defined(FIVE) || defined(FIVE_DISKS) || defined(FETCHES_ONE)
 #define N 5
+#define LINKS 2
+#define OFF_PATH 24 /* the set of replicas that stage nothing */
 #else
 #define N 3
+#define LINKS 3
+#define OFF_PATH 0
 #endif
-#if defined(FIVE_DISKS) || defined(FIVE_END) || defined(FETCHES_ONE)
-#define LINKS 1
-#else
-#define LINKS 2
-#endif
-#if defined(FIVE_DISKS) || defined(UNFLUSHED) || defined(APPLIES_ALONE)
+#if defined(FIVE_DISKS) || defined(UNFLUSHED) || defined(APPLIES_ALONE) || \
+    defined(AHEAD_OF_PARENT) || defined(SNAPSHOT_OMITS) || defined(RETURNS_ORPHAN) || \
+    defined(COPIES_CHILD_FIRST) || defined(FREES_LANE) || defined(FOLLOWS_SETTLED)
 #define DISKS
-#endif
-#if defined(AS_SPECIFIED) || defined(FIVE_END) || defined(CLOSES_EARLY) || defined(FETCHES_ONE)
-#define END
 #endif
 #ifdef COPIES_OPEN
 #define CHANGE
 #endif
 #define NEED (N / 2 + 1)
+#define HOME 0
 #define LAST (NEED - 1)
-#define NONE 255
+#define ALL ((1 << N) - 1)
+#define CHAIN ((1 << LINKS) - 1)
+
+#define DONE 1
+#define NOTHING 2
+#define REFUSED 3 /* by a replica of the path, which leaves no plan on any disk */
 
 #define HAS(set, r) (((set) >> (r)) & 1)
+#define ADD(set, r) set = set | 1 << (r)
+#define REMOVE(set, r) set = set & ~(1 << (r))
 #define COUNT(set) (HAS(set, 0) + HAS(set, 1) + HAS(set, 2) + HAS(set, 3) + HAS(set, 4))
-#define MAX(a, b) ((a) > (b) -> (a) : (b))
 
-/* Each of these is the number of the last link. */
-byte staged[N], accepted[N], applied[N];
-byte on_disk[N];    /* the results that it has flushed, whether it has applied them or not */
-byte passed[NEED];  /* the acceptances that it has sent towards the home */
-byte seen;          /* by any client */
-byte proposal = NONE, verdict = NONE; /* of the settlement */
+/* For each link, a set of replicas. */
+byte path[LINKS];      /* These have staged it. */
+byte holds[LINKS];     /* These have neither applied nor dropped it since. */
+byte waits[LINKS];     /* Its parent has no outcome there. */
+byte orphaned[LINKS];  /* An ancestor is known as aborted. */
+byte forgotten[LINKS]; /* The verdict of an ancestor is forgotten. */
+byte accepted[LINKS];  /* "done" under the claim 0 */
+byte unflushed[LINKS], recorded[LINKS]; /* that acceptance, in the journal */
+byte decided[LINKS];   /* These have recorded it as decided, and not applied it. */
+byte applied[LINKS];
+byte verdict[LINKS];
 
-/* Sets of replicas. */
-byte promised, takers, closed, ready;
-bool is_over, has_changed, was_pipelined;
+/* Sets of links. */
+byte doubted; /* A settlement has proposed "nothing". */
+byte freed;   /* The home has answered OK, so the next write of the lane may replace the notes. */
 
-hidden byte set, i, best, holders;
+byte ready = OFF_PATH; /* for the end (ONCE-10) */
+byte rivals;           /* These store a rival's write, under the tag that link 0 would get. */
+bool has_changed, was_pipelined;
 
-#define HOLDS(r) (staged[r] > applied[r] && !HAS(closed, r))
-#define IS_OPEN(r) (staged[r] > 0 && !HAS(closed, r))
-#define IS_ACTIVE(r) (!HAS(promised | ready | closed, r))
+hidden byte i, j, sources, failed, copied, plans, must_abort, may_abort;
+hidden byte seen, aborted, certain, found, kept;
+
+#define PARENT (n > 0 -> n - 1 : 0)
+#define IS_BROKEN(n) HAS(orphaned[n] | forgotten[n], r)
+#define IS_UNDECIDED(n) HAS(holds[n] & ~decided[n], r)
 #define HAS_ENDED (COUNT(ready) >= NEED)
-#define AT_LEAST(links, n) \
-    ((links[0] >= (n)) + (links[1] >= (n)) + (links[2] >= (n)) + \
-     (N > 3 && links[N - 2] >= (n)) + (N > 3 && links[N - 1] >= (n)))
 
-inline observe(n)
+/* ---- outcomes at one replica ---- */
+
+inline detach()
 {
-    assert(n >= seen && (verdict == NONE || n <= verdict));
-    seen = n
+    REMOVE(waits[n], r);
+    REMOVE(orphaned[n], r);
+    REMOVE(forgotten[n], r);
+    REMOVE(unflushed[n], r);
+    REMOVE(recorded[n], r)
 }
 
-inline apply(r, n)
+/* Its descendants learn the reason. */
+inline drop(is_aborted)
 {
-    applied[r] = MAX(applied[r], n);
-    on_disk[r] = MAX(on_disk[r], n)
-}
-
-/* Sets `best` to the greatest of these links in `set`, and `holders` to those that hold the key. */
-#define survey(links) \
-    best = 0; \
-    holders = 0; \
-    for (i : 0 .. N - 1) { \
-        best = (HAS(set, i) -> MAX(best, links[i]) : best); \
-        holders = holders | (HAS(set, i) && HOLDS(i)) << i \
-    } \
+    detach();
+    REMOVE(holds[n], r);
+    i = n + 1;
+    do
+    :: i < LINKS && HAS(waits[i], r) ->
+       REMOVE(waits[i], r);
+       orphaned[i] = orphaned[i] | is_aborted << r;
+       forgotten[i] = forgotten[i] | !is_aborted << r;
+       i++
+    :: else -> break
+    od;
     skip
+}
+
+#ifdef FREES_LANE
+#define KEEPS_LANE false
+#else
+#define KEEPS_LANE (n + 1 < LINKS && path[n + 1] != 0 && !HAS(accepted[n], HOME))
+#endif
+
+inline apply()
+{
+#ifdef DISKS
+    freed = freed | (r == HOME && HAS(holds[n], r) && !KEEPS_LANE) << n; /* STG-65 */
+#endif
+    detach();
+    REMOVE(holds[n], r);
+    REMOVE(decided[n], r);
+    ADD(applied[n], r);
+    if
+    :: n + 1 < LINKS -> REMOVE(waits[n + 1], r)
+    :: else
+    fi
+}
+
+/* STG-8, STG-63 */
+inline fetch(is_found)
+{
+    applied[n] = applied[n] | is_found << r;
+#ifdef FORGOTTEN_ABORTS
+    drop(true)
+#else
+    drop(false)
+#endif
+}
 
 /* ---- the path ---- */
 
-#ifdef UNFLUSHED
-#define FLUSHED(r) accepted[r]
+#define IS_NEXT (COUNT(path[n]) < NEED && \
+                 (r == COUNT(path[n]) || (N == 3 && n > 0 && r == 2 && path[n] != 0)))
+#define HAS_PARENT (HAS(holds[PARENT], r) -> !IS_BROKEN(PARENT) : applied[PARENT] != 0)
+#ifdef LACKS_PARENT
+#define MAY_FOLLOW (HAS_PARENT || (n == 1 && HAS(rivals, r)))
+#elif defined(DISKS) && !defined(FOLLOWS_SETTLED)
+/* STG-65 */
+#define MAY_FOLLOW (HAS_PARENT && (r != HOME || IS_UNDECIDED(PARENT) || HAS(accepted[PARENT], r)))
 #else
-#define FLUSHED(r) on_disk[r]
-#endif
-#ifdef ACCEPTS_FIRST
-#define CHECKED(r) staged[r]
-#else
-#define CHECKED(r) (r == LAST -> staged[r] : passed[(r + 1) % NEED])
-#endif
-#ifdef ANSWERS_EARLY
-#define DECIDED passed[1]
-#else
-#define DECIDED passed[0]
+#define MAY_FOLLOW HAS_PARENT
 #endif
 
-inline accept(r)
+/* The replicas behind this one have accepted the link. Their answers or a hint (STG-17) say so. */
+#define REST (path[n] & ~((2 << r) - 1))
+#define REST_HAS_ACCEPTED (COUNT(path[n]) == NEED && (REST & ~accepted[n]) == 0)
+#if defined(DISKS) && !defined(AHEAD_OF_PARENT)
+#define MAY_RECORD \
+    (!HAS(waits[n], r) || HAS(unflushed[PARENT] | recorded[PARENT] | decided[PARENT], r))
+#else
+#define MAY_RECORD true
+#endif
+#ifdef UNFLUSHED
+#define REST_HAS_FLUSHED true
+#else
+#define REST_HAS_FLUSHED (unflushed[n] == 0)
+#endif
+#ifdef ANSWERS_EARLY
+#define HOME_HAS_ACCEPTED true
+#else
+#define HOME_HAS_ACCEPTED HAS(accepted[n], HOME)
+#endif
+
+/* Nothing leaves the home before its flush, so that is part of this step. */
+inline accept()
 {
-    accepted[r]++;
-#ifndef DISKS
-    on_disk[r] = MAX(on_disk[r], accepted[r]);
-    passed[r] = accepted[r]
+    ADD(accepted[n], r);
+#ifdef DISKS
+    if
+    :: r == HOME -> ADD(recorded[n], r)
+    :: else -> ADD(unflushed[n], r)
+    fi
 #endif
 }
 
-proctype member_of_path(byte r)
+inline stage()
+{
+    ADD(path[n], r);
+    ADD(holds[n], r);
+    waits[n] = waits[n] | (n > 0 && HAS(holds[PARENT], r)) << r;
+#ifdef WITNESS
+    was_pipelined = was_pipelined || (n == LINKS - 1 && accepted[0] == 0);
+#endif
+#ifdef ACCEPTS_FIRST
+    accept()
+#else
+    if
+    :: r >= LAST -> accept()
+    :: else
+    fi
+#endif
+}
+
+/* ---- a link at one replica ---- */
+
+#ifdef OWN_VERDICT
+#define PARENT_HAS_HAPPENED true
+#else
+#define PARENT_HAS_HAPPENED (!HAS(waits[n], r) && !IS_BROKEN(n))
+#endif
+#ifdef APPLIES_ALONE
+#define IS_DURABLE true
+#else
+#define IS_DURABLE (COUNT(decided[n]) >= NEED)
+#endif
+#ifdef FETCHES_ONE
+#define PEERS_FETCHED 1
+#else
+#define PEERS_FETCHED (NEED - 1)
+#endif
+#ifdef SNAPSHOT_OMITS
+#define IS_REPEATED false
+#else
+#define IS_REPEATED (n + 1 < LINKS && HAS(waits[n + 1], r))
+#endif
+#define LEARNS_DONE (IS_UNDECIDED(n) && verdict[n] == DONE && PARENT_HAS_HAPPENED)
+/* After the end, a true "nothing" looks like that of a barred name (ONCE-11). */
+#define MAY_FETCH (IS_UNDECIDED(n) && (HAS_ENDED || verdict[n] == NOTHING || HAS(forgotten[n], r)))
+
+proctype link(byte n; byte r)
+{
+end:
+    do
+    :: d_step { /* STG-60 */
+           IS_NEXT && verdict[n] != REFUSED && !HAS(ready, r) && !has_changed &&
+           (n == 0 -> !HAS(rivals, r) : MAY_FOLLOW);
+           stage()
+       }
+    :: d_step { /* STG-52, STG-64 */
+           IS_UNDECIDED(n) && !HAS(accepted[n], r) && REST_HAS_ACCEPTED && !IS_BROKEN(n) &&
+           MAY_RECORD && !(r == HOME && HAS(doubted, n)) && !has_changed;
+           accept()
+       }
+    :: d_step { /* STG-62: the answer of the path reaches the home. */
+           r == HOME && IS_UNDECIDED(n) && REST_HAS_ACCEPTED && REST_HAS_FLUSHED &&
+           HOME_HAS_ACCEPTED && PARENT_HAS_HAPPENED;
+           apply()
+       }
+    :: d_step { applied[n] != 0 && !HAS(applied[n], r); apply() } /* A SPREAD, in any order. */
+#ifdef DISKS
+    :: d_step { /* A journal is written in order. */
+           HAS(unflushed[n], r) && (n == 0 || !HAS(unflushed[PARENT], r));
+           REMOVE(unflushed[n], r);
+           ADD(recorded[n], r)
+       }
+    :: d_step { /* STG-64: a snapshot omits what was written ahead, unless it is a span (STG-45). */
+           r == HOME && HAS(recorded[n], r) && !IS_REPEATED;
+           REMOVE(recorded[n], r)
+       }
+    :: d_step { /* STG-13, STG-55 */
+           LEARNS_DONE || (decided[n] != 0 && !HAS(decided[n] | applied[n], r));
+           detach();
+           ADD(decided[n], r)
+       }
+    :: d_step { HAS(decided[n], r) && IS_DURABLE; apply() }
+#else
+    :: d_step { LEARNS_DONE; apply() }
+#endif
+    :: d_step { IS_UNDECIDED(n) && (verdict[n] >= NOTHING || HAS(orphaned[n], r)); drop(true) }
+    :: d_step { MAY_FETCH && applied[n] != 0; fetch(true) }
+    :: d_step { MAY_FETCH && N - 1 - COUNT(applied[n]) >= PEERS_FETCHED; fetch(false) }
+    od
+}
+
+/* Until the home accepts, it forms a majority without a plan with those off the path. Only its
+ * promise is modelled, because further ones would only remove steps. The plan "nothing" may stay
+ * at a minority, and be outbid by "done". */
+proctype settlement(byte n)
 {
 end:
     do
     :: d_step {
-           !is_over && IS_ACTIVE(r) && staged[r] < (r == 0 -> LINKS : staged[(r + NEED - 1) % NEED]);
-           staged[r]++;
-#ifdef WITNESS
-           was_pipelined = was_pipelined || (staged[0] == LINKS && accepted[LAST] == 0)
-#endif
+           verdict[n] == 0 && path[n] != 0 && !HAS(accepted[n], HOME) && !HAS(doubted, n);
+           ADD(doubted, n)
        }
-    :: d_step { !is_over && IS_ACTIVE(r) && accepted[r] < CHECKED(r); accept(r) }
-#ifdef DISKS
-    :: d_step { !is_over && on_disk[r] < accepted[r]; on_disk[r] = accepted[r] }
-    :: d_step {
-           !is_over && passed[r] < accepted[r] && passed[r] < FLUSHED(r);
-           passed[r]++
-       }
-#endif
-    :: d_step {
-           !is_over && r == 0 && !HAS(closed, 0) && applied[0] < DECIDED;
-           apply(0, DECIDED);
-           assert(verdict == NONE || applied[0] <= verdict);
-           seen = MAX(seen, applied[0]);
-           assert(!was_pipelined || seen < LINKS)
-       }
+    :: d_step { verdict[n] == 0 && HAS(doubted, n); verdict[n] = NOTHING }
+    :: d_step { verdict[n] == 0 && accepted[n] != 0; verdict[n] = DONE }
+    :: d_step { verdict[n] == 0 && path[n] != 0 && COUNT(path[n]) < NEED; verdict[n] = REFUSED }
     od
 }
 
-/* ---- every replica ---- */
+/* ---- a replica ---- */
 
-#ifdef APPLIES_ALONE
-#define IS_DURABLE(n) true
-#else
-#define IS_DURABLE(n) (AT_LEAST(on_disk, n) >= NEED)
-#endif
+/* STG-8: a stage closes as early as it may. */
 #ifdef CLOSES_EARLY
-#define IS_SPREAD(n) true
+#define SPREADERS(n) 0
 #else
-#define IS_SPREAD(n) (AT_LEAST(applied, n) >= NEED)
+#define SPREADERS(n) (COUNT(applied[n]) < NEED -> path[n] & applied[n] : 0)
 #endif
-#define KNOWS_VERDICT (verdict != NONE && !HAS_ENDED)
-/* The chain is over after its last link, or with a verdict. */
-#define OUTCOME (KNOWS_VERDICT -> verdict : LINKS)
-
-/* From now on it tells an inquiry that these links are done. */
-inline finish(r)
-{
-    apply(r, verdict);
-    seen = MAX(seen, verdict)
-}
+#define OPEN_AT(n) (holds[n] | SPREADERS(n))
+#define OPEN (OPEN_AT(0) | OPEN_AT(1) | OPEN_AT(LINKS - 1))
+#define WRITTEN_AT(n) (holds[n] | applied[n])
+#define WRITTEN (WRITTEN_AT(0) | WRITTEN_AT(1) | WRITTEN_AT(LINKS - 1))
+#define OTHERS (ALL & ~(1 << r))
+#ifdef COPIES_OPEN
+#define STOPS_COPY false
+#else
+#define STOPS_COPY ((OPEN & OTHERS) != 0)
+#endif
 
 proctype replica(byte r)
 {
 end:
     do
-    :: d_step { /* A replica that has applied links, or knows the verdict, spreads them. */
-           !is_over && !HAS(closed, r) && AT_LEAST(applied, applied[r] + 1) > 0;
-           apply(r, applied[r] + 1)
-       }
-#ifdef DISKS
-    :: d_step { !is_over && KNOWS_VERDICT && on_disk[r] < verdict; on_disk[r] = verdict }
-    :: d_step { !is_over && KNOWS_VERDICT && applied[r] < verdict && IS_DURABLE(verdict); finish(r) }
-#else
-    :: d_step { !is_over && KNOWS_VERDICT && HOLDS(r) && applied[r] < verdict; finish(r) }
-#endif
-    :: d_step {
-           !is_over && IS_OPEN(r) && applied[r] == OUTCOME && IS_SPREAD(applied[r]);
-           closed = closed | 1 << r
-       }
-    :: d_step { /* The settlement's proposal is accepted as in Paxos. */
-           !is_over && proposal != NONE && !HAS(takers | ready, r);
-           promised = promised | 1 << r;
-           takers = takers | 1 << r;
-           if
-           :: COUNT(takers) >= NEED -> verdict = proposal; assert(seen <= verdict)
-           :: else
-           fi
-       }
-#ifdef END
-    :: d_step { !is_over && !IS_OPEN(r) && !HAS(ready, r); ready = ready | 1 << r }
-#endif
-    od
-}
-
-/* ---- what a set of replicas takes part in ---- */
-
-#ifdef FETCHES_ONE
-#define FETCHED 2
-#else
-#define FETCHED NEED
-#endif
-#ifdef COPIES_OPEN
-#define STOPS_COPY(r) false
-#else
-#define STOPS_COPY(r) (HAS(members, r) && IS_OPEN(r))
-#endif
-
-inline settle()
-{
-    promised = promised | members;
-    survey(accepted);
-    /* A plan is safe because a majority holds its keys. */
-    assert(best == 0 || AT_LEAST(staged, best) >= NEED || has_changed);
-    proposal = best
-}
-
-inline read()
-{
-    survey(applied);
-    if
-    :: holders == 0 ->
-       observe(best);
-       for (i : 0 .. N - 1) {
-           applied[i] = (HAS(members, i) -> best : applied[i]);
-           on_disk[i] = MAX(on_disk[i], applied[i])
-       }
-    :: else
-    fi
-}
-
-/* The home is replaced by a member that copies from this majority. Those ignore the former epoch. */
-inline replace_home()
-{
-    survey(applied);
-    has_changed = true;
-    promised = promised | members | 1;
-    applied[0] = best;
-    on_disk[0] = best;
-    staged[0] = 0;
-    closed = closed & ~1;
-    survey(accepted);
-    accepted[0] = best;
-    passed[0] = 0;
-    passed[1] = 0
-}
-
-proctype majority(byte members)
-{
-end:
-    do
-    :: d_step { !is_over && proposal == NONE && (members & ready) == 0; set = members; settle() }
-    :: d_step { !is_over; set = members; read() }
-#ifdef DISKS
-    :: d_step { /* The power fails, and these disks return. They apply all that any has accepted. */
-           !is_over;
-           set = members;
-           survey(on_disk);
-           assert(best >= seen);
-           is_over = true
-       }
-#endif
+    :: d_step { !HAS(OPEN | ready, r) && !HAS_ENDED; ADD(ready, r) }
 #ifdef CHANGE
-    :: d_step {
-           !is_over && !has_changed && !HAS(members, 0) && proposal == NONE &&
-           !(STOPS_COPY(1) || STOPS_COPY(2));
-           set = members;
-           replace_home()
+    :: d_step { /* STG-10: its successor copies from the others, which ignore the former epoch. */
+           !has_changed && !STOPS_COPY;
+           has_changed = true;
+           for (i : 0 .. LINKS - 1) {
+               REMOVE(holds[i], r);
+               REMOVE(waits[i], r);
+               REMOVE(orphaned[i], r);
+               REMOVE(forgotten[i], r);
+               applied[i] = applied[i] & OTHERS | ((applied[i] & OTHERS) != 0) << r
+           }
+           skip
        }
+#elif N == 3 && !defined(DISKS)
+    :: d_step { rivals == 0 && (WRITTEN & OTHERS) == 0; rivals = OTHERS } /* STG-61 */
 #endif
     od
 }
 
-/* The verdict is forgotten, so a replica of the path fetches the key from the others in this set. */
-proctype fetch(byte members; byte r)
+/* ---- what is judged ---- */
+
+/* Sets `seen` to the links that a client may rely on. */
+inline judge_reads()
 {
-end:
-    d_step {
-        !is_over && HAS_ENDED && IS_OPEN(r);
-        set = members;
-        survey(applied);
-        apply(r, best);
-        assert(applied[r] >= seen);
-        closed = closed | 1 << r
+    seen = 0;
+    for (i : 0 .. LINKS - 1) {
+        seen = (applied[i] != 0 -> (2 << i) - 1 : seen)
+    }
+    for (i : 0 .. LINKS - 1) {
+        assert(!HAS(seen, i) || (verdict[i] < NOTHING && rivals == 0));
+        assert(!HAS(seen, i) || (COUNT(path[i]) == NEED && (path[i] & ~WRITTEN_AT(i)) == 0))
+    }
+    assert(!was_pipelined || !HAS(applied[LINKS - 1] & accepted[LINKS - 1], HOME))
+}
+
+#define IS_PREFIX(links) (((links) & ((links) + 1)) == 0)
+#ifdef COPIES_CHILD_FIRST
+#define MAY_BE_COPIED(links) true
+#else
+#define MAY_BE_COPIED(links) IS_PREFIX(links)
+#endif
+#ifdef RETURNS_ORPHAN
+#define SKIPPED(links) (links)
+#else
+#define SKIPPED(links) ((links) | (links) << 1 | (links) << 2)
+#endif
+
+/* STG-14, STG-64. From the source that has failed, the others have only the links in `copied`.
+ * `plans` is the set of links whose greatest plan is "nothing", or whose name has ended. What the
+ * home has written ahead counts as decided. */
+inline come_back()
+{
+    certain = 0;
+    found = 0;
+    for (i : 0 .. LINKS - 1) {
+        j = sources | HAS(copied, i) << failed;
+        certain = certain | ((j & (applied[i] | decided[i] | recorded[i] & 1 << HOME)) != 0) << i;
+        found = found | ((j & recorded[i]) != 0) << i
+    }
+    for (plans : must_abort .. may_abort) {
+        if
+        :: (plans & must_abort) == must_abort && (plans & ~may_abort) == 0 ->
+           kept = certain | found & ~SKIPPED(plans);
+           assert((seen & ~kept) == 0 && (kept & aborted) == 0 && IS_PREFIX(kept))
+        :: else
+        fi
+    }
+}
+
+/* It changes nothing, so that the search goes on as if the power had stayed. */
+inline judge_returns()
+{
+    must_abort = 0;
+    may_abort = (HAS_ENDED -> CHAIN : 0);
+    aborted = 0;
+    for (i : 0 .. LINKS - 1) {
+        must_abort = must_abort | (verdict[i] == NOTHING) << i;
+        may_abort = may_abort | (HAS(doubted, i) && (verdict[i] != DONE || HAS(freed, i))) << i;
+        aborted = aborted | (verdict[i] >= NOTHING) << i
+    }
+    for (sources : 1 .. ALL) {
+        if
+        :: COUNT(sources) == NEED ->
+           for (failed : 0 .. N - 1) {
+               for (copied : 0 .. CHAIN) {
+                   if
+                   :: !HAS(sources, failed) && MAY_BE_COPIED(copied) -> come_back()
+                   :: else
+                   fi
+               }
+           }
+        :: else
+        fi
     }
 }
 
 init
 {
-    byte r, members;
+    byte n, r;
 
     atomic {
         for (r : 0 .. N - 1) {
             run replica(r);
-            if
-            :: r < NEED -> run member_of_path(r)
-            :: else
-            fi
+            for (n : 0 .. LINKS - 1) {
+                run link(n, r)
+            }
         }
-        for (members : 1 .. (1 << N) - 1) {
-            if
-            :: COUNT(members) == NEED -> run majority(members)
-            :: else
-            fi;
-#ifdef END
-            if
-            :: COUNT(members) == FETCHED && HAS(members, LAST) -> run fetch(members, LAST)
-            :: else
-            fi
-#endif
+        for (n : 0 .. LINKS - 1) {
+            run settlement(n)
         }
     }
+    do
+    :: d_step {
+           judge_reads();
+#ifdef DISKS
+           judge_returns();
+#endif
+           skip
+       }
+    od
 }
