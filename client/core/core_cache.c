@@ -215,7 +215,7 @@ void core_cache_add_commit(struct core *c, const struct op *o)
         const unsigned kind = m.form & VALUE_KIND_MAX;
 
         if (has_cached_length(kind, m.value.n) && commit_item_has(&m, COMMIT_IF_VERSION) &&
-            !commit_item_has(&m, COMMIT_IF_ABSENT) &&
+            !commit_item_has(&m, COMMIT_IF_ABSENT | COMMIT_IS_PATCH) &&
             (kind != 0 || keeps_written_string(c, m.key, m.base))) {
             add(c, m.key, tag_after(m.base, 1), m.value, o->calls[0].began_ns);
         }
@@ -246,25 +246,31 @@ void core_cache_lend(struct core *c, struct op *o)
 }
 
 /* Returns the length of the patch, or 0. The value has a head of `head_len` that the base lacks. */
-static size_t make_patch(const struct core *c, const struct cached_root *base, struct bytes value,
+static size_t make_patch(const struct core *c, struct bytes base, struct bytes value,
                          size_t head_len, struct mbytes to)
 {
     if (value.n <= PATCH_VALUE_MAX) {
-        return patch_make(bytes_of(base->value), value, to);
+        return patch_make(base, value, to);
     }
-    return c->level >= LEVEL_0_7 ? patch_make_long(bytes_of(base->value), value, head_len, to) : 0;
+    return c->level >= LEVEL_0_7 ? patch_make_long(base, value, head_len, to) : 0;
 }
 
-/* Appends the item, with a patch for its value if its base is cached. */
-static void put_patched(const struct core *c, struct commit_item *m, struct writer *w)
+static bool is_worth_a_patch(const struct core *c, const struct commit_item *m)
 {
-    const bool is_worth = commit_item_has(m, COMMIT_IF_VERSION) && m->value.n > gain_min(c);
-    const struct cached_root *e = is_worth ? find(c, m->key) : NULL;
-    uint8_t *to = w->to.p + w->len + commit_item_len(m) - m->value.n;
+    return (m->flags & (COMMIT_IF_VERSION | COMMIT_IF_ABSENT | COMMIT_IS_PATCH)) ==
+               COMMIT_IF_VERSION &&
+           m->value.n > gain_min(c);
+}
+
+void core_put_commit_item(const struct core *c, struct commit_item *m, struct bytes base,
+                          struct writer *w)
+{
     size_t n = 0;
 
-    if (e != NULL && tag_compare(e->value->version, m->base) == 0) {
-        n = make_patch(c, e, m->value, 0, (struct mbytes){to, m->value.n - gain_min(c)});
+    if (base.n != 0 && is_worth_a_patch(c, m)) {
+        uint8_t *to = w->to.p + w->len + commit_item_len(m) - m->value.n;
+
+        n = make_patch(c, base, m->value, 0, (struct mbytes){to, m->value.n - gain_min(c)});
     }
     if (n == 0) {
         commit_item_put_head(w, m);
@@ -293,7 +299,10 @@ static void patch_commit(struct core *c, struct op *o, struct client_request *m)
     w = (struct writer){.to = o->patch};
     put_bytes(&w, commit_ancestors_take(&r.rest));
     for (struct commit_item item; commit_item_next(&r, &item);) {
-        put_patched(c, &item, &w);
+        const struct cached_root *e = is_worth_a_patch(c, &item) ? find(c, item.key) : NULL;
+        const bool has_base = e != NULL && tag_compare(e->value->version, item.base) == 0;
+
+        core_put_commit_item(c, &item, has_base ? bytes_of(e->value) : (struct bytes){0}, &w);
     }
     m->value = (struct bytes){w.to.p, w.len};
 }
@@ -321,7 +330,7 @@ void core_cache_patch(struct core *c, struct op *o, struct client_request *m)
         return;
     }
     memcpy(o->patch.p, m->value.p, TAG_WIRE_LEN);
-    n = make_patch(c, e, m->value, TAG_WIRE_LEN,
+    n = make_patch(c, bytes_of(e->value), m->value, TAG_WIRE_LEN,
                    (struct mbytes){o->patch.p + TAG_WIRE_LEN, o->patch.n - TAG_WIRE_LEN});
     if (n != 0) {
         m->is_patch = true;

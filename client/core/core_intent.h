@@ -47,6 +47,13 @@ struct core_inner {
     bool has_heard_heartbeats; /* It is a gateway's, and has waited for a live owner (TXN-26). */
 };
 
+struct commit_item;
+
+/* Appends the item to a commit, for which `w` has room. Its value becomes a patch against `base`, the
+ * value of the version that it names, if that is not empty and this saves enough (PCH-1). */
+void core_put_commit_item(const struct core *c, struct commit_item *m, struct bytes base,
+                          struct writer *w);
+
 /* A key at which an operation has met one transaction after another, or has had to abort one. */
 struct core_rival {
     uint64_t record; /* of the last of them */

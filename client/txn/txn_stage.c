@@ -186,17 +186,20 @@ bool txns_take_fallbacks(struct txns *x, struct txn_fallbacks *ret)
     return true;
 }
 
+/* The core makes patches against committed values only, so it lacks the bases of a link. */
 static void put_items(const struct txn *t, struct writer *w)
 {
     struct commit_item m;
 
     for (const struct txn_key *k = t->keys; k != NULL; k = k->next) {
         if (make_item(t, k, &m)) {
-            commit_item_put_head(w, &m);
-            put_bytes(w, m.value);
+            const bool has_base = t->link.is_link && k->knows_value && !k->is_absent;
+
+            core_put_commit_item(t->txns->config.core, &m, has_base ? k->value : (struct bytes){0},
+                                 w);
         }
     }
-    CHECK(!w->failed && w->len == w->to.n);
+    CHECK(!w->failed);
 }
 
 static enum err submit_commit(struct txns *x, struct job *j)

@@ -530,6 +530,9 @@ static void end_commit(struct batch *b)
         return;
     }
     if (b->chain.is_link && batch_has_failed(b) && b->failure.kind != FAILURE_STORE) {
+        if (b->failure.kind == FAILURE_CONFLICT && b->chain.has_sent_writes) {
+            contention_note_refused_link(b);
+        }
         batch_clear_failure(b);
         batch_interrupt(b);
     }

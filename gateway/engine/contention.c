@@ -401,6 +401,24 @@ static bool leave_turn_to_rivals(const struct batch *b, struct key_state *k,
     return foreign > 0;
 }
 
+/* STG-61: replicas mostly refuse a link because another writer waits. Its commit will fail for the
+ * chain's writes, so it needs a turn for its next attempt. */
+void contention_note_refused_link(const struct batch *b)
+{
+    for (const struct copy *copy = b->copies; copy != NULL; copy = copy->next) {
+        const bool is_busy = TAILQ_FIRST(&copy->lock->holders) != copy ||
+                             TAILQ_NEXT(copy, lock_link) != NULL ||
+                             !TAILQ_EMPTY(&copy->lock->waiters);
+        struct key_state *k = is_busy && copy->origin == COPY_NAMED && copy->cell.has_new_value
+                                  ? keep(b->engine, copy->lock->node.hash)
+                                  : NULL;
+
+        if (k != NULL && k->quiet_left < 2) {
+            k->quiet_left = 2;
+        }
+    }
+}
+
 bool contention_has_rivals(const struct batch *b)
 {
     for (const struct copy *copy = b->copies; copy != NULL; copy = copy->next) {

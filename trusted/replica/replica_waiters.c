@@ -195,7 +195,7 @@ static bool wait_for(struct replica *r, const struct rpc_event *e, const struct 
     w->stage = s->found;
     w->waits_again = true;
     if (s->found == UNKNOWN_PARENT) {
-        all->holders->awaits_opening = true;
+        all->holders->awaits_parent = true;
         return true;
     }
     return abd_stage_await(s->group->abd, s->found,

@@ -39,7 +39,7 @@ struct store_holders {
     uint64_t n, result_bytes; /* of those that hold keys now */
     uint64_t opened;          /* It numbers the owners. */
     uint64_t wakeups;         /* releases for which a request was waiting */
-    bool awaits_opening;      /* A request waits for a new owner, which counts as a wakeup. */
+    bool awaits_parent;       /* A link waits for a commit that has not arrived (STG-60). */
     uint64_t horizon;         /* STG-5: reads pass the holds of owners above this one. */
 };
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/register/abd_register.h"
+#include "trusted/store/store_holds.h"
 
 #include "common/check.h"
 
@@ -111,7 +112,14 @@ RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, s
                             .value = v->tombstone ? (struct bytes){0} : value,
                             .form = FORM_OF(v)};
     struct abd_note *note = NULL;
+    struct store_entry stored;
 
+    /* STG-4: this changes nothing at a held key that has that version already. A chain holds its keys
+     * all the time, so a get would otherwise never end. */
+    if (store_has_holds(a->store) && abd_find_with(a, key, HOLDS_BYPASSED, &stored) == OK &&
+        tag_compare(stored.tag, v->tag) >= 0) {
+        w.holds = HOLDS_BYPASSED;
+    }
     if (is_named(&v->origin)) {
         v->origin.use = NAME_ORIGIN;
         TRY(abd_pass_begin(a, &v->origin, key, v->tag, &note));

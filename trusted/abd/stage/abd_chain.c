@@ -3,7 +3,7 @@
 
 #include "trusted/abd/stage/abd_span.h"
 
-enum { PARENT_WAIT_MS_MAX = 100 };
+enum { PARENT_WAIT_TRIPS = 3, PARENT_WAIT_MS_MAX = 200 };
 
 /* ---- joining (STG-60) ---- */
 
@@ -86,16 +86,24 @@ RESULT abd_chain_join(struct abd *a, struct abd_stage *s, struct bytes ancestors
     return OK;
 }
 
-/* Messages have no order (RPC-19). */
+/* A small cache of the names of commits that have ended here without being applied. */
+static size_t failed_index(const struct abd *a, const struct write_name *name)
+{
+    return (name->lane / 2 + name->number) % (sizeof(a->once.stages.failed) / sizeof(uint64_t));
+}
+
+/* Messages have no order (RPC-19), and a long one may need a retransmission. */
 uint32_t abd_link_wait_ms(const struct abd *a, struct bytes items)
 {
     struct reader names = commit_ancestors_read(commit_ancestors_take(&items));
     const struct write_name name = commit_name_get(&names);
 
-    if (names.failed || abd_stage_find(a, &name) != NULL || is_known_as_applied(a, &name)) {
+    if (names.failed || abd_stage_find(a, &name) != NULL || is_known_as_applied(a, &name) ||
+        a->once.stages.failed[failed_index(a, &name)] == name.lane + name.number) {
         return 0;
     }
-    return 1 + (uint32_t)lesser(a->pace.round_trip_ns / 2 / ABD_MS, PARENT_WAIT_MS_MAX);
+    return 1 +
+           (uint32_t)lesser(PARENT_WAIT_TRIPS * a->pace.round_trip_ns / ABD_MS, PARENT_WAIT_MS_MAX);
 }
 
 void abd_chain_note_checked(struct abd *a, const struct abd_stage *s)
@@ -156,6 +164,12 @@ void abd_chain_note_outcome(struct abd *a, struct abd_stage *s, enum stage_ances
  * (STG-10, STG-14). Its child is then never decided here. */
 void abd_chain_leave(struct abd *a, struct abd_stage *s)
 {
+    const struct write_name *name = &s->op->name;
+
+    if (!abd_stage_is_decided(s) && is_named(name)) {
+        a->once.stages.failed[failed_index(a, name)] = name->lane + name->number;
+        abd_stages_wake_links(a);
+    }
     if (s->child != NULL && s->child->state == STAGE_CHECKING && !abd_stage_is_decided(s)) {
         abd_chain_note_outcome(a, s, ANCESTRY_ABORTED); /* That child is refused. */
     }

@@ -293,6 +293,15 @@ void abd_stages_init(struct abd *a);
 /* Gives the operation a stage that holds nothing yet, and room for its results. ENCLAVE_MEMORY. */
 RESULT abd_stage_open(struct abd *a, struct abd_op *op, const struct stage_size *size,
                       size_t request_len, struct abd_out *out);
+/* A link that waits for its parent is to look again (STG-60). */
+static inline void abd_stages_wake_links(struct abd *a)
+{
+    struct store_holders *holders = a->once.stages.holders;
+
+    holders->wakeups += holders->awaits_parent;
+    holders->awaits_parent = false;
+}
+
 /* Puts the stage on the list of open ones. */
 void abd_stage_link(struct abd *a, struct abd_stage *s);
 

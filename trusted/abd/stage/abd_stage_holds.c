@@ -51,8 +51,7 @@ void abd_stage_link(struct abd *a, struct abd_stage *s)
     struct abd_stages *all = &a->once.stages;
 
     CHECK(s->state == STAGE_CHECKING && s->link.at == NULL);
-    all->holders->wakeups += all->holders->awaits_opening;
-    all->holders->awaits_opening = false;
+    abd_stages_wake_links(a);
     s->link.at = all->oldest == NULL ? &all->oldest : all->end;
     *s->link.at = &s->link;
     all->end = &s->link.next;

@@ -52,6 +52,7 @@ struct abd_stages {
     struct abd_span *spans;         /* that this group leads (abd_span.h) */
     struct abd_span_tables *tables; /* NULL until the first span */
     uint32_t connection;            /* While a commit starts: that of its client. */
+    uint64_t failed[32];            /* No link waits for these recent commits (STG-60). */
     uint64_t notes_put_off; /* by copies, because the note of a parent was missing (STG-64) */
     uint32_t returning_n;   /* spans that are applying notes (STG-47) */
     uint8_t key[TXN_RECORD_KEY_LEN]; /* the commit key (STG-32) */
