@@ -169,11 +169,24 @@ static bool follows_unstored_result(const struct call *c)
            !planted(c->session->engine->plants, GATEWAY_PLANT_WRITE_PASSES_READ);
 }
 
+/* FWD-11: it was the executor when the step arrived, and would now compete with its successor. */
+static bool has_lost_to_successor(const struct call *c)
+{
+    struct forwarding *f = remote_of(c)->tunnel->tunnel.forwarding;
+    uint64_t executor;
+
+    if (c->batch == NULL || !batch_has_met_conflict(c->batch)) {
+        return false;
+    }
+    executor = tags_executor_of(f, c).id;
+    return executor != 0 && executor != f->pool.self.id;
+}
+
 bool executor_may_evaluate(struct call *c)
 {
     struct remote *rs = remote_of(c);
 
-    if (!rs->session.is_leaving && follows_unstored_result(c)) {
+    if (!rs->session.is_leaving && (follows_unstored_result(c) || has_lost_to_successor(c))) {
         rs->route = ROUTE_ANY;
         dismiss(rs);
     }
