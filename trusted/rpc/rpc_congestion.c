@@ -70,10 +70,24 @@ void rpc_window_lost(struct rpc *r, struct rpc_session *s)
     if (!is_in_use(s, flight_top(s)) || (!is_slow_start && r->now_ns - c->lost_ns < s->srtt_ns)) {
         return;
     }
+    c->undo_by_loss = c->by_loss;
+    c->undo_before_loss = c->before_loss;
     c->before_loss = (uint32_t)lesser(c->by_loss, greater(flight_top(s), c->by_loss / 2));
     c->lost_ns = c->cut_ns = r->now_ns;
     set_limit(s, &c->by_loss, c->before_loss * UINT64_C(7) / 10);
     r->counters.window_cuts++;
+}
+
+/* No retransmission is acknowledged within half a round trip, so the fragments were only overtaken. */
+void rpc_window_found(const struct rpc *r, struct rpc_session *s)
+{
+    struct rpc_congestion *c = &s->congestion;
+
+    if (c->undo_by_loss != 0 && r->now_ns - c->lost_ns < c->base_ns / 2) {
+        c->before_loss = c->undo_before_loss;
+        set_limit(s, &c->by_loss, c->undo_by_loss);
+    }
+    c->undo_by_loss = 0;
 }
 
 static int64_t cube_root(uint64_t n)

@@ -18,8 +18,9 @@ enum {
 /* The session's window is the smaller of by_loss and by_delay. */
 struct rpc_congestion {
     uint32_t by_loss, by_delay;
-    uint32_t before_loss; /* by_loss when it was last cut; 0: slow start */
-    uint32_t former_top;  /* the session's flight_top of the round trip before this one */
+    uint32_t before_loss;                    /* by_loss when it was last cut; 0: slow start */
+    uint32_t undo_by_loss, undo_before_loss; /* both before the last cut; 0: that cut stands */
+    uint32_t former_top; /* the session's flight_top of the round trip before this one */
     uint64_t lost_ns, cut_ns, used_ns;
 
     /* Bytes in flight when the cuts for delay began (0: there are none); the most delay since. */
@@ -32,6 +33,8 @@ struct rpc_congestion {
 
 /* Slow start from the initial window. */
 void rpc_window_reset(const struct rpc *r, struct rpc_session *s);
+/* A message has arrived whole, although some of its fragments were taken for lost. */
+void rpc_window_found(const struct rpc *r, struct rpc_session *s);
 /* Before a long message begins. */
 void rpc_window_wake(const struct rpc *r, struct rpc_session *s);
 /* Once per round trip, with the shortest time in it, and when its last sample was sent. */

@@ -220,6 +220,9 @@ NOINLINE void rpc_out_arrived(struct rpc *r, struct rpc_session *s, struct rpc_o
 {
     sample(r, s, o);
     s->acked_ns = r->now_ns;
+    if (o->lost != 0) {
+        rpc_window_found(r, s);
+    }
 }
 
 /* RPC-29: nothing of it has arrived, but that is no congestion. One probe a time-out asks again. */
