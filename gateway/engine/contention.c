@@ -7,10 +7,10 @@
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 
-enum { SHARED_MS = 2000, WRITER_MS = 1000, BUSY_TRIPS = 4 };                  /* FWD-1 */
-enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };              /* GW-38 */
-enum { REQUESTS_CONFLICTS = 3, REQUESTS_AFTER_MS = 300, REQUESTS_MS = 4000 }; /* STG-19 */
-enum { SHARED_CONFLICTS = 4, CROWD_STEPS = 4, QUICK_MARKS_MAX = 16 };         /* FWD-1 */
+enum { SHARED_MS = 2000, WRITER_MS = 1000, BUSY_TRIPS = 4 };                       /* FWD-1 */
+enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6, INTENT_TRIPS = 3 }; /* GW-38 */
+enum { REQUESTS_CONFLICTS = 3, REQUESTS_AFTER_MS = 300, REQUESTS_MS = 4000 };      /* STG-19 */
+enum { SHARED_CONFLICTS = 4, CROWD_STEPS = 4, QUICK_MARKS_MAX = 16 };              /* FWD-1 */
 enum { SCRIPT_BYTES_HASHED = 256 };
 
 void contention_fini(struct engine *e)
@@ -396,6 +396,7 @@ static bool leave_turn_to_rivals(const struct batch *b, struct key_state *k,
     }
     if (k->quiet_left > 0 && !b->history.is_long) {
         /* A rival's replica learns of the commit up to a round trip later, as ours will of its. */
+        k->resume_steps_n = 0;
         k->resume_us = now_us + 2 * trip_us + (took_us < most_us ? took_us : most_us);
     }
     return foreign > 0;
@@ -429,6 +430,32 @@ bool contention_has_rivals(const struct batch *b)
         }
     }
     return false;
+}
+
+/* A client whose command goes on waiting sends no other. */
+static uint32_t count_answered(const struct batch *b)
+{
+    const struct call *c;
+    uint32_t n = 0;
+
+    TAILQ_FOREACH (c, &b->steps, step_link) {
+        n += !blocker_of(c)->is_blocked(c);
+    }
+    return n;
+}
+
+/* A commit with intents can take no child (GW-39). If the next one began at once, the clients that
+ * were just answered would have to sit out its three round trips, and no rival would get a turn. */
+static void leave_turn_to_clients(const struct batch *b, uint32_t answered_n, const struct lock *l)
+{
+    const struct copy *next = TAILQ_FIRST(&l->waiters);
+    struct key_state *k =
+        next == NULL ? find(b->engine, l->node.hash) : keep(b->engine, l->node.hash);
+
+    if (k != NULL && k->quiet_left == 0) {
+        k->resume_us = b->engine->now_us + INTENT_TRIPS * b->user->round_trip_us;
+        k->resume_steps_n = answered_n + (next == NULL ? 0 : (uint32_t)next->batch->steps_n);
+    }
 }
 
 void contention_forget_rivals(struct engine *e)
@@ -484,6 +511,8 @@ static bool finds_foreign_commit(const struct batch *b)
 
 void contention_note_commit(const struct batch *b)
 {
+    const uint32_t answered_n =
+        b->plan.is_transaction && !batch_may_stage(b) ? count_answered(b) : 0;
     bool has_rival = finds_foreign_commit(b);
 
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
@@ -492,6 +521,9 @@ void contention_note_commit(const struct batch *b)
 
         if (k != NULL && k->quiet_left > 0) {
             has_rival |= leave_turn_to_rivals(b, k, &copy->cell);
+        }
+        if (has_changed && answered_n > 0) {
+            leave_turn_to_clients(b, answered_n, copy->lock);
         }
     }
     if (has_rival) { /* Taking turns avoids conflicts, but the rival may be the executor. */
@@ -520,7 +552,9 @@ uint64_t contention_resume_us(const struct batch *b)
          copy != NULL && b->writes && b->history.conflicts == 0; copy = copy->next) {
         struct key_state *k = find(b->engine, copy->lock->node.hash);
 
-        resume_us = k == NULL ? resume_us : greater(resume_us, k->resume_us);
+        if (k != NULL && (k->resume_steps_n == 0 || b->steps_n < k->resume_steps_n)) {
+            resume_us = greater(resume_us, k->resume_us);
+        }
     }
     return resume_us;
 }

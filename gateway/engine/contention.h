@@ -4,7 +4,7 @@
 
 /*
  * What a gateway knows of the keys that others write too. It is a cache of hints, by keyed hashes:
- * it decides which steps are forwarded (FWD-1) and when a batch starts (GW-38, GW-39),
+ * it decides which steps are forwarded (FWD-1) and when a batch starts (GW-38),
  * never a result.
  */
 
