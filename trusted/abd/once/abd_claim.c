@@ -16,6 +16,7 @@ static RESULT describe(struct abd *a, const struct abd_note *n, enum hold_rule h
     ret->plan = n->plan;
     ret->passed = n->is_durable ? n->plan.tag : n->passed; /* STG-13 */
     ret->is_collected = !n->is_hearsay && tag_compare(e.tag, n->passed) < 0;
+    ret->follows_parent = false;
     ret->key = (struct bytes){0};
     ret->data = (struct bytes){n->data, n->data_len};
     return OK;
