@@ -60,8 +60,8 @@ void client_txn_read_near(struct avo_txn *t, bool is_allowed);
 /* STG-30: whether this life only bundles plain reads and writes, which a power cut may undo. If it
  * is a single put, it ends AVO_CONFLICT unless it can be staged at once. */
 void client_txn_set_plain(struct avo_txn *t, bool is_plain);
-/* STG-60, before it names a key: it reads the writes of `parent`, whose commit has begun, and commits
- * behind it. It ends AVO_CONFLICT if that fails, or if it cannot be staged. */
+/* STG-60, before it names a key: it reads the writes of `parent`, whose commit has begun, and
+ * commits behind it. It ends AVO_CONFLICT if that fails, or if it cannot be staged. */
 void client_txn_follow(struct avo_txn *t, struct avo_txn *parent);
 /* Before the commit: another transaction may follow this one. */
 void client_txn_expect_child(struct avo_txn *t);

@@ -55,14 +55,8 @@ static uint32_t timeout_for(const struct core *c, const struct op *o, uint32_t p
     return ms == 0 ? 1 : ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : (uint32_t)ms;
 }
 
-/* STG-60: only the home of its parent may get its first attempt. */
-static bool is_unsent_link(const struct op *o)
-{
-    return o->inner != NULL && o->inner->link != NULL && o->inner->link->is_link &&
-           o->naming != OP_REPEATS;
-}
-
-/* FULL: no slot now. BUSY: no lane. CLOSED: the session is gone. MISMATCH: a link is not at its home. */
+/* FULL: no slot now. BUSY: no lane. CLOSED: the session is gone. MISMATCH: a link is not at its
+ * home. */
 static enum err start_call(struct core *c, struct op *o, uint32_t place, struct session *s)
 {
     struct client_request m = {
@@ -84,7 +78,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     struct op_call *call = NULL;
     uint32_t i;
 
-    if (is_unsent_link(o) && place != o->inner->link->home) {
+    if (o->inner != NULL && !core_link_choose_home(o, place)) {
         return ERR_MISMATCH;
     }
     if (!is_extra && s->in_rpc + s->reserved >= s->limit) {
@@ -116,10 +110,6 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     }
     q.cookie = cookie_of(o, i - 1);
     TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &call->call));
-    if (o->naming == OP_FIRST && o->inner != NULL && o->inner->link != NULL) {
-        o->inner->link->name = o->name;
-        o->inner->link->home = (uint8_t)place;
-    }
     call->place = (uint8_t)place;
     call->sent_before = c->sent;
     call->began_ns = core_speed_clock(c);

@@ -49,8 +49,8 @@ struct core_inner {
 
 struct commit_item;
 
-/* Appends the item to a commit, for which `w` has room. Its value becomes a patch against `base`, the
- * value of the version that it names, if that is not empty and this saves enough (PCH-1). */
+/* Appends the item to a commit, for which `w` has room. Its value becomes a patch against `base`,
+ * the value of the version that it names, if that is not empty and this saves enough (PCH-1). */
 void core_put_commit_item(const struct core *c, struct commit_item *m, struct bytes base,
                           struct writer *w);
 

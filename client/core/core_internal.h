@@ -459,6 +459,9 @@ void core_lanes_fini(struct core *c);
 void core_name_begin(const struct core *c, struct op *o, const struct write_name *kept);
 /* Turns the request of a named write into what is to be sent now. False: it has no lane. */
 bool core_name_request(struct core *c, struct op *o, struct client_request *m);
+/* STG-60: notes where the first attempt of a staged commit goes. Returns false if it is a link, and
+ * that is not the home of its parent. */
+bool core_link_choose_home(const struct op *o, uint32_t place);
 /* Returns false if the answer is final, or means what it does for a write without a name. */
 bool core_name_takes(struct core *c, struct op *o, const struct client_response *m);
 /* The write has no call any more, and may have been done: repeats it, or ends it. */

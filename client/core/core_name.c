@@ -230,6 +230,16 @@ static NOINLINE void repetition(const struct op *o, struct client_request *m)
     }
 }
 
+bool core_link_choose_home(const struct op *o, uint32_t place)
+{
+    struct core_link *link = o->inner->link;
+
+    if (link != NULL && !link->is_link && o->naming != OP_REPEATS) {
+        link->home = (uint8_t)place;
+    }
+    return link == NULL || o->naming == OP_REPEATS || link->home == place;
+}
+
 bool core_name_request(struct core *c, struct op *o, struct client_request *m)
 {
     const struct part_names *names = names_of(c, o);
@@ -252,8 +262,11 @@ bool core_name_request(struct core *c, struct op *o, struct client_request *m)
     }
     /* Every first attempt has a name of its own: the one before is known to have done nothing. */
     o->name = next_name(c, o->lane, names, o->deadline_at_ns);
-    if (o->inner != NULL && o->inner->link != NULL && o->inner->link->is_link) {
-        o->name.end_ms = o->inner->link->name.end_ms;
+    if (o->inner != NULL && o->inner->link != NULL) {
+        struct core_link *link = o->inner->link;
+
+        o->name.end_ms = link->is_link ? link->name.end_ms : o->name.end_ms;
+        link->name = o->name;
     }
     m->name = o->name;
     return true;

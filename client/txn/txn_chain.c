@@ -129,7 +129,8 @@ RESULT txn_chain_prepare(struct txn *t, struct writer *w)
     return OK;
 }
 
-/* If the outcome is unknown, a link that has left may still commit, as only the replicas can tell. */
+/* If the outcome is unknown, a link that has left may still commit, as only the replicas can
+ * tell. */
 static void fail_descendants(struct txn *t, enum err status)
 {
     while (t->child != NULL) {

@@ -4,8 +4,8 @@
  * changed. This file moves it from state to state, and decides what follows a failed attempt.
  */
 #include "gateway/engine/admission.h"
-#include "gateway/engine/chain.h"
-#include "gateway/engine/contention.h"
+#include "gateway/engine/contention/chain.h"
+#include "gateway/engine/contention/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
@@ -18,11 +18,6 @@ enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_
 enum { SLOW_ATTEMPT_MS = 1000 };
 
 /* ---- asks ---- */
-
-void batch_expect_answer(struct batch *b)
-{
-    b->awaited++;
-}
 
 void batch_send(struct batch *b, struct ask *a, enum ask_kind kind, struct store_txn *txn)
 {
@@ -420,9 +415,7 @@ static void conclude(struct batch *b)
         return;
     }
     if (b->failure.kind == FAILURE_INTERRUPTION && b->chain.is_link) {
-        b->engine->counters.links_repeated++;
-        b->chain.is_link = false;
-        b->history.avoids_link = true;
+        chain_note_repetition(b);
         try_again(b);
         return;
     }
@@ -465,16 +458,6 @@ void attempt_evaluate_again(struct batch *b)
 }
 
 /* ---- from state to state ---- */
-
-bool batch_is_plain(const struct batch *b)
-{
-    const struct call *c = b->user->stages_single_keys ? TAILQ_FIRST(&b->steps) : NULL;
-
-    while (c != NULL && c->is_direct && (!c->writes || c->uses->need == NEED_NOTHING)) {
-        c = TAILQ_NEXT(c, step_link);
-    }
-    return c == NULL && b->user->stages_single_keys;
-}
 
 static void begin_reading(struct batch *b)
 {
@@ -520,8 +503,6 @@ static void end_validation(struct batch *b)
     evaluation_begin(b);
 }
 
-/* GW-39: a link may have failed for values that were never committed, so its failure does not count.
- * The batch makes an ordinary attempt instead. */
 static void end_commit(struct batch *b)
 {
     struct batch *child;
@@ -529,13 +510,7 @@ static void end_commit(struct batch *b)
     if (chain_awaits_parent(b)) {
         return;
     }
-    if (b->chain.is_link && batch_has_failed(b) && b->failure.kind != FAILURE_STORE) {
-        if (b->failure.kind == FAILURE_CONFLICT && b->chain.has_sent_writes) {
-            contention_note_refused_link(b);
-        }
-        batch_clear_failure(b);
-        batch_interrupt(b);
-    }
+    chain_excuse_failure(b);
     if (b->attempt.ledgers != NULL && b->failure.kind == FAILURE_REFUSAL &&
         !batch_has_plant(b, GATEWAY_PLANT_KEEPS_UNSTORABLE)) {
         return_remote_steps(b);

@@ -4,8 +4,8 @@
 #include "gateway/engine/internal.h"
 
 #include "common/arithmetic.h"
-#include "gateway/engine/chain.h"
-#include "gateway/engine/contention.h"
+#include "gateway/engine/contention/chain.h"
+#include "gateway/engine/contention/contention.h"
 #include "gateway/engine/ranges.h"
 
 enum { MEMORY_MAX = 6 * STEP_BYTES_MAX };
@@ -314,27 +314,6 @@ bool batch_add_behind(const struct call *before, const struct sequence *q)
     b->bytes += q->bytes;
     b->spans_parts |= q->spans_parts;
     return true;
-}
-
-uint32_t batch_count_remote_steps(const struct batch *b)
-{
-    uint32_t n = 0;
-
-    for (const struct call *c = b->user->forwarding == NULL ? NULL : TAILQ_FIRST(&b->steps);
-         c != NULL; c = TAILQ_NEXT(c, step_link)) {
-        n += c->session->is_remote;
-    }
-    return n;
-}
-
-bool batch_has_writing_step(const struct batch *b)
-{
-    const struct call *c = TAILQ_FIRST(&b->steps);
-
-    while (c != NULL && !c->writes) {
-        c = TAILQ_NEXT(c, step_link);
-    }
-    return c != NULL;
 }
 
 /* ---- locking ---- */

@@ -92,3 +92,39 @@ bool batch_next_write(const struct batch *b, struct batch_write *w)
     }
     return false;
 }
+
+uint32_t batch_count_remote_steps(const struct batch *b)
+{
+    uint32_t n = 0;
+
+    for (const struct call *c = b->user->forwarding == NULL ? NULL : TAILQ_FIRST(&b->steps);
+         c != NULL; c = TAILQ_NEXT(c, step_link)) {
+        n += c->session->is_remote;
+    }
+    return n;
+}
+
+bool batch_has_writing_step(const struct batch *b)
+{
+    const struct call *c = TAILQ_FIRST(&b->steps);
+
+    while (c != NULL && !c->writes) {
+        c = TAILQ_NEXT(c, step_link);
+    }
+    return c != NULL;
+}
+
+bool batch_is_plain(const struct batch *b)
+{
+    const struct call *c = b->user->stages_single_keys ? TAILQ_FIRST(&b->steps) : NULL;
+
+    while (c != NULL && c->is_direct && (!c->writes || c->uses->need == NEED_NOTHING)) {
+        c = TAILQ_NEXT(c, step_link);
+    }
+    return c == NULL && b->user->stages_single_keys;
+}
+
+void batch_expect_answer(struct batch *b)
+{
+    b->awaited++;
+}

@@ -8,12 +8,11 @@
  *   pipeline.c   which steps of a connection start together (GW-4, GW-17)
  *   pieces.c     when they wait for the rest of their pipeline (GW-61)
  *   batch.c      which batch they join, and when it has its keys (GW-18)
- *   chain.c      how a batch follows one whose commit is under way (GW-39)
  *   attempts.c   the course of a batch, and what follows a failure (GW-5, GW-19)
  *   abandon.c    what becomes of steps whose client has gone (GW-58)
  *   plan.c       how an attempt reads, what it holds and how it commits
  *   failure.c    why an attempt has failed
- *   contention.c which keys other gateways write too (GW-38, FWD-1)
+ *   contention/  which keys others write too (GW-38, FWD-1), and chains at busy keys (GW-39)
  *   reader.c     batches that only read: without locks, and by one request (GW-67)
  *   reads.c      how it reads its keys, and confirms near reads (GW-5, GW-32, LUA-7)
  *   early_read.c the read for a step whose turn comes next (GW-42)

@@ -32,8 +32,8 @@ static inline uint64_t abd_stages_latest(const struct store_holders *holders)
  * A writer also ends the stage's chain (STG-61). */
 bool abd_stage_await(struct abd *a, uint64_t number, bool is_writer);
 
-/* STG-60: for how long a link with these items should wait for its parent, which has not arrived. It is
- * 0 for any other commit. */
+/* STG-60: for how long a link with these items should wait for its parent, which has not arrived.
+ * It is 0 for any other commit. */
 uint32_t abd_link_wait_ms(const struct abd *a, struct bytes items);
 /* The stage that the items of a client's commit have to wait for, or 0. */
 uint64_t abd_commit_blocker(const struct abd *a, struct bytes items);

@@ -78,7 +78,8 @@ void rpc_window_lost(struct rpc *r, struct rpc_session *s)
     r->counters.window_cuts++;
 }
 
-/* No retransmission is acknowledged within half a round trip, so the fragments were only overtaken. */
+/* No retransmission is acknowledged within half a round trip, so the fragments were only
+ * overtaken. */
 void rpc_window_found(const struct rpc *r, struct rpc_session *s)
 {
     struct rpc_congestion *c = &s->congestion;

@@ -20,7 +20,8 @@ struct store_hold {
 };
 
 /* The key, `owner` and `writes` are set. Several holds of one key are allowed if none writes,
- * or within a chain (STG-61). Returns the owner of another hold of the key, which is its own if there is such a one, or 0. */
+ * or within a chain (STG-61).
+ * Returns the owner of another hold of the key, which is its own if there is such a one, or 0. */
 uint64_t store_hold(struct store *s, struct store_hold *h);
 void store_release(struct store *s, struct store_hold *h);
 bool store_has_holds(const struct store *s);

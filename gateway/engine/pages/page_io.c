@@ -2,7 +2,7 @@
 /* Reads pages beside the transaction, for they never change (OBJ-5). */
 #include "client/near.h"
 #include "common/level.h"
-#include "gateway/engine/chain.h"
+#include "gateway/engine/contention/chain.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/pages/pages.h"
 #include "gateway/engine/zone_reads.h"
@@ -134,8 +134,8 @@ static enum avo_status on_fetched(struct side_ask *a, const struct avo_result *r
     return is_pinned ? AVO_OK : AVO_NO_MEMORY;
 }
 
-/* OBJ-5: a page that an ancestor of the batch writes stays out of the cache until that has committed.
- * The ancestor's copy keeps it pinned. NULL: there is no such page in either place. */
+/* OBJ-5: a page that an ancestor of the batch writes stays out of the cache until that has
+ * committed. The ancestor's copy keeps it pinned. NULL: there is no such page in either place. */
 static struct cached_page *find_page(struct batch *b, struct bytes key)
 {
     struct page_cache *cache = b->engine->objects->cache;

@@ -114,8 +114,8 @@ RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, s
     struct abd_note *note = NULL;
     struct store_entry stored;
 
-    /* STG-4: this changes nothing at a held key that has that version already. A chain holds its keys
-     * all the time, so a get would otherwise never end. */
+    /* STG-4: this changes nothing at a held key that has that version already. A chain holds its
+     * keys all the time, so a get would otherwise never end. */
     if (store_has_holds(a->store) && abd_find_with(a, key, HOLDS_BYPASSED, &stored) == OK &&
         tag_compare(stored.tag, v->tag) >= 0) {
         w.holds = HOLDS_BYPASSED;

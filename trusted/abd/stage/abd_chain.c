@@ -122,8 +122,8 @@ static void detach_child(struct abd_stage *s)
     s->child = NULL;
 }
 
-/* A refusal of the next replica is better than a wakeup, because it lets the client keep its lane. It
- * is not worth waiting for if that replica has been silent. */
+/* A refusal of the next replica is better than a wakeup, because it lets the client keep its lane.
+ * It is not worth waiting for if that replica has been silent. */
 static bool needs_wakeup(const struct abd_stage *child)
 {
     const struct abd_op *op = child->op;

@@ -89,8 +89,8 @@ static void pass_back(struct abd *a, struct abd_op *op, struct tag tag, struct a
     abd_stage_await_other_replica(a, op);
 }
 
-/* STG-62: the home handles the answer about a link only when the parent has an outcome. That outcome
- * sets the alarm of a link that waits here. */
+/* STG-62: the home handles the answer about a link only when the parent has an outcome. That
+ * outcome sets the alarm of a link that waits here. */
 void abd_stage_on_path_accepted(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_stage *s = op->stage;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/engine/chain.h"
+#include "gateway/engine/contention/chain.h"
 
 #include "common/arithmetic.h"
 #include "common/level.h"
-#include "gateway/engine/contention.h"
+#include "gateway/engine/contention/contention.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "trusted/wire/page_keys.h"
@@ -175,9 +175,9 @@ bool chain_allows_child(const struct batch *b)
     return may_be_in_chain(b) && plan_is_optimistic(&b->plan) && !skips_flush(b);
 }
 
-/* Only a commit that writes has a verdict and holds its keys, so any other would end its chain. This
- * deletes a page that never exists, because no object has the id 0. With disks that costs a flush,
- * which only a link has to wait for anyway. */
+/* Only a commit that writes has a verdict and holds its keys, so any other would end its chain.
+ * This deletes a page that never exists, because no object has the id 0. With disks that costs a
+ * flush, which only a link has to wait for anyway. */
 void chain_ensure_write(struct batch *b)
 {
     const struct copy *owner = NULL;
@@ -232,7 +232,27 @@ bool chain_awaits_parent(struct batch *b)
     return b->chain.awaits_parent;
 }
 
-/* A child that has sent writes gets its own outcome. Any other has used values that may not exist. */
+void chain_excuse_failure(struct batch *b)
+{
+    if (!b->chain.is_link || !batch_has_failed(b) || b->failure.kind == FAILURE_STORE) {
+        return;
+    }
+    if (b->failure.kind == FAILURE_CONFLICT && b->chain.has_sent_writes) {
+        contention_note_refused_link(b);
+    }
+    batch_clear_failure(b);
+    batch_interrupt(b);
+}
+
+void chain_note_repetition(struct batch *b)
+{
+    b->engine->counters.links_repeated++;
+    b->chain.is_link = false;
+    b->history.avoids_link = true;
+}
+
+/* A child that has sent writes gets its own outcome. Any other has used values that may not
+ * exist. */
 static void fail_descendants(struct batch *child)
 {
     last_of_chain(child)->chain.is_open = false;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_CHAIN_H
-#define GATEWAY_ENGINE_CHAIN_H
+#ifndef GATEWAY_ENGINE_CONTENTION_CHAIN_H
+#define GATEWAY_ENGINE_CONTENTION_CHAIN_H
 
 /*
  * GW-39: a batch need not wait for the commit of the batch that has its keys. It starts as a link
@@ -9,12 +9,16 @@
  * page cache see commits in their order.
  */
 
-#include "gateway/engine/internal.h"
+#include "gateway/engine/batch.h"
+
+struct copy;
+struct sequence;
 
 /* For a batch that cannot take its locks: the batch that it may follow, or NULL. It may start at
  * *ret_us, on the engine's clock. */
 struct batch *chain_find_parent(struct batch *b, uint64_t *ret_us);
-/* Whether the session's next steps, which only read, should wait for their keys as if they wrote. */
+/* Whether the session's next steps, which only read, should wait for their keys as if they
+ * wrote. */
 bool chain_takes_reads(const struct session *s, const struct sequence *q);
 /* Before its attempt begins. */
 void chain_join(struct batch *b, struct batch *parent);
@@ -22,12 +26,18 @@ void chain_join(struct batch *b, struct batch *parent);
 bool chain_needs_transaction(const struct batch *b);
 /* Whether a link may follow this attempt, whose plan is chosen. */
 bool chain_allows_child(const struct batch *b);
-/* On the fiber, after the steps: gives a batch that has nothing to write a write that nobody sees. */
+/* On the fiber, after the steps: gives a batch that has nothing to write a write that nobody
+ * sees. */
 void chain_ensure_write(struct batch *b);
 /* Its commit has been sent. */
 void chain_note_commit(struct batch *b);
 /* Its commit has ended. Returns true if it now awaits its parent, as one more answer. */
 bool chain_awaits_parent(struct batch *b);
+/* A link may have failed for values that were never committed, so this turns its failure into an
+ * interruption. */
+void chain_excuse_failure(struct batch *b);
+/* An interrupted link will make an ordinary attempt. */
+void chain_note_repetition(struct batch *b);
 /* It is about to conclude. Returns its child if that awaits it, or NULL. */
 struct batch *chain_leave(struct batch *b);
 
