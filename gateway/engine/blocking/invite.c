@@ -37,7 +37,7 @@ static struct waiter *choose(struct wait_queue *q, const struct call *step, cons
         if (waiter_is_parked(w) ? can_join(n, step) : can_repeat(n, step, host)) {
             return n->waiter;
         }
-        if (waiter_is_parked(w) && q->kind == AVO_STREAM) {
+        if ((waiter_is_parked(w) && q->kind == AVO_STREAM) || step_is_in_ancestor(w->call, step)) {
             queue_note_change(q); /* Its batch gets in line without waiting for the watch. */
         }
         if (!q->is_shared) {

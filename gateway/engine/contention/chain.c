@@ -12,7 +12,9 @@ enum {
     /* So many links are sent, evenly spaced, in the time that one commit takes. */
     LINKS = 8,
     /* Among replicas that are nearer, larger batches save more time than links do. */
-    COMMIT_US_MIN = 500,
+    ROUND_TRIP_US_MIN = 500,
+    /* The same holds if flushes make a commit take longer, because links wait for each other's. */
+    COMMIT_TRIPS_MAX = 3,
     /* All links have the deadline of the first (STG-60), so a chain ends after this share of it. */
     TIMEOUT_SHARE = 4,
 };
@@ -26,7 +28,8 @@ static bool may_be_in_chain(const struct batch *b)
 {
     const struct user *u = b->user;
 
-    return b->writes && commit_us(u) >= COMMIT_US_MIN && u->level >= LEVEL_0_8 &&
+    return b->writes && u->round_trip_us >= ROUND_TRIP_US_MIN &&
+           commit_us(u) <= COMMIT_TRIPS_MAX * u->round_trip_us && u->level >= LEVEL_0_8 &&
            batch_may_stage(b) && b->history.conflicts < 2 && !b->history.is_long &&
            !b->history.avoids_single_stage && b->ranges == NULL &&
            !batch_has_plant(b, GATEWAY_PLANT_NO_CHAINS);
@@ -163,10 +166,15 @@ void chain_join(struct batch *b, struct batch *parent)
 
 /* ---- becoming a parent ---- */
 
+static bool expects_followers(const struct batch *b)
+{
+    return may_be_in_chain(b) && (b->history.has_queued || contention_is_busy(b));
+}
+
 /* A conditional write can have no child. But only it tells the new version, which tracking uses. */
 bool chain_needs_transaction(const struct batch *b)
 {
-    return b->chain.is_link || (b->history.has_queued && may_be_in_chain(b) && !skips_flush(b) &&
+    return b->chain.is_link || (expects_followers(b) && !skips_flush(b) &&
                                 !b->engine->commands->observer.needs_versions(b->engine));
 }
 
@@ -186,8 +194,9 @@ void chain_ensure_write(struct batch *b)
     struct cell *page;
 
     if (b->attempt.has_writes || batch_has_failed(b) ||
-        (b->chain.parent == NULL && (b->user->stages_single_keys || !b->plan.is_transaction ||
-                                     !b->history.has_queued || !chain_allows_child(b)))) {
+        (b->chain.parent == NULL &&
+         (b->user->stages_single_keys || !b->plan.is_transaction || !expects_followers(b) ||
+          !chain_allows_child(b) || reads_rest_on_watch(b)))) {
         return;
     }
     for (const struct copy *k = b->copies; k != NULL; k = k->next) {
@@ -237,7 +246,8 @@ void chain_excuse_failure(struct batch *b)
     if (!b->chain.is_link || !batch_has_failed(b) || b->failure.kind == FAILURE_STORE) {
         return;
     }
-    if (b->failure.kind == FAILURE_CONFLICT && b->chain.has_sent_writes) {
+    if (b->failure.kind == FAILURE_CONFLICT && b->chain.has_sent_writes &&
+        b->engine->now_us > b->chain.sent_us) {
         contention_note_refused_link(b);
     }
     batch_clear_failure(b);

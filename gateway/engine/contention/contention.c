@@ -7,10 +7,10 @@
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 
-enum { SHARED_MS = 2000, WRITER_MS = 1000, BUSY_TRIPS = 4 };                       /* FWD-1 */
-enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6, INTENT_TRIPS = 3 }; /* GW-38 */
-enum { REQUESTS_CONFLICTS = 3, REQUESTS_AFTER_MS = 300, REQUESTS_MS = 4000 };      /* STG-19 */
-enum { SHARED_CONFLICTS = 4, CROWD_STEPS = 4, QUICK_MARKS_MAX = 16 };              /* FWD-1 */
+enum { SHARED_MS = 2000, WRITER_MS = 1000, BUSY_TRIPS = 4 };                  /* FWD-1 */
+enum { QUIET_COMMITS = 4, RIVALS_MAX = 16, TURN_TRIPS_MAX = 6 };              /* GW-38 */
+enum { REQUESTS_CONFLICTS = 3, REQUESTS_AFTER_MS = 300, REQUESTS_MS = 4000 }; /* STG-19 */
+enum { SHARED_CONFLICTS = 4, CROWD_STEPS = 4, QUICK_MARKS_MAX = 16 };         /* FWD-1 */
 enum { SCRIPT_BYTES_HASHED = 256 };
 
 void contention_fini(struct engine *e)
@@ -126,6 +126,7 @@ void contention_note_use(const struct call *c)
         }
         if (b->chain.is_link && b->chain.reading_links_n == 0 && copy->origin == COPY_NAMED) {
             b->evaluation->step->sharing |= SHARES_BUSY_KEY;
+            k->busy_until_us = b->engine->now_us + BUSY_TRIPS * b->user->round_trip_us;
         }
         if (writes) {
             k->other_written_ms = k->writer == s->origin ? k->other_written_ms : k->written_ms;
@@ -420,6 +421,14 @@ void contention_note_refused_link(const struct batch *b)
     }
 }
 
+bool contention_is_busy(const struct batch *b)
+{
+    const struct key_state *k =
+        b->copies == NULL ? NULL : find(b->engine, b->copies->lock->node.hash);
+
+    return k != NULL && b->engine->now_us < k->busy_until_us;
+}
+
 bool contention_has_rivals(const struct batch *b)
 {
     for (const struct copy *copy = b->copies; copy != NULL; copy = copy->next) {
@@ -444,18 +453,30 @@ static uint32_t count_answered(const struct batch *b)
     return n;
 }
 
-/* A commit with intents can take no child (GW-39). If the next one began at once, the clients that
- * were just answered would have to sit out its three round trips, and no rival would get a turn. */
+/* For a commit that could take no child (GW-39). If the next one began at once, the clients that
+ * were just answered would have to sit it out, and no rival would get a turn. */
 static void leave_turn_to_clients(const struct batch *b, uint32_t answered_n, const struct lock *l)
 {
+    enum { PAUSE_TRIPS = 3, PAUSE_SHARE = 4, SKIPS = 16 };
+    struct engine *e = b->engine;
     const struct copy *next = TAILQ_FIRST(&l->waiters);
-    struct key_state *k =
-        next == NULL ? find(b->engine, l->node.hash) : keep(b->engine, l->node.hash);
+    struct key_state *k = next == NULL ? find(e, l->node.hash) : keep(e, l->node.hash);
 
-    if (k != NULL && k->quiet_left == 0) {
-        k->resume_us = b->engine->now_us + INTENT_TRIPS * b->user->round_trip_us;
-        k->resume_steps_n = answered_n + (next == NULL ? 0 : (uint32_t)next->batch->steps_n);
+    if (k == NULL || k->quiet_left > 0) {
+        return;
     }
+    if (b->steps_n < k->resume_steps_n - k->resume_steps_n / 4) {
+        k->pauses_skipped = SKIPS; /* These clients do not come back at once. */
+    }
+    k->resume_steps_n = 0;
+    k->resume_us = 0;
+    if (k->pauses_skipped > 0) {
+        k->pauses_skipped--;
+        return;
+    }
+    k->resume_us = e->now_us + greater(PAUSE_TRIPS * b->user->round_trip_us,
+                                       (e->now_us - b->attempt.began_us) / PAUSE_SHARE);
+    k->resume_steps_n = answered_n + (next == NULL ? 0 : (uint32_t)next->batch->steps_n);
 }
 
 void contention_forget_rivals(struct engine *e)
@@ -512,7 +533,7 @@ static bool finds_foreign_commit(const struct batch *b)
 void contention_note_commit(const struct batch *b)
 {
     const uint32_t answered_n =
-        b->plan.is_transaction && !batch_may_stage(b) ? count_answered(b) : 0;
+        b->writes && b->plan.is_transaction && !b->txn.expects_child ? count_answered(b) : 0;
     bool has_rival = finds_foreign_commit(b);
 
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {

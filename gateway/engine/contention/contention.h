@@ -29,6 +29,8 @@ void contention_note_crowd(const struct batch *b);
 void contention_forget_rivals(struct engine *e);
 /* A link has ended in a conflict. */
 void contention_note_refused_link(const struct batch *b);
+/* Whether a link has written the batch's last key within a few round trips. */
+bool contention_is_busy(const struct batch *b);
 /* Whether writers that do not forward to this gateway have lately used one of the batch's keys. */
 bool contention_has_rivals(const struct batch *b);
 /* When a waiting batch may start, on the engine's clock. */

@@ -11,7 +11,7 @@ enum { SLOTS = 8192, WAYS = 2 };
 struct key_state {
     uint64_t hash; /* 0: the slot is free */
     uint64_t used_ms, shared_until_ms;
-    uint64_t busy_until_us; /* Until then its reads are forwarded too. */
+    uint64_t busy_until_us; /* A chain writes it, so until then its reads are forwarded too. */
     /* Until then its blind writes, and its other writes, are not staged (STG-19). */
     uint64_t puts_until_ms, updates_until_ms;
 
@@ -25,6 +25,7 @@ struct key_state {
     uint8_t own_versions; /* that commit has made at most so many */
     uint8_t quiet_left;   /* commits without a sign of a rival, after which it has none */
     uint8_t rivals;
+    uint8_t pauses_skipped;  /* so many more, after a pause that was in vain */
     uint32_t resume_steps_n; /* A batch of so many steps need not wait. 0: any has to. */
 };
 
