@@ -415,8 +415,8 @@ void contention_note_refused_link(const struct batch *b)
                                   ? keep(b->engine, copy->lock->node.hash)
                                   : NULL;
 
-        if (k != NULL && k->quiet_left < 2) {
-            k->quiet_left = 2;
+        if (k != NULL) {
+ k->quiet_left = QUIET_COMMITS;
         }
     }
 }
