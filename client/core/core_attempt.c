@@ -55,7 +55,7 @@ static uint32_t timeout_for(const struct core *c, const struct op *o, uint32_t p
     return ms == 0 ? 1 : ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : (uint32_t)ms;
 }
 
-/* FULL: no slot now. BUSY: no lane. CLOSED: the session is gone. MISMATCH: a link is not at its
+/* FULL: no slot now. BUSY: no lane. CLOSED: the session is gone. CONFLICT: a link is not at its
  * home. */
 static enum err start_call(struct core *c, struct op *o, uint32_t place, struct session *s)
 {
@@ -79,7 +79,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     uint32_t i;
 
     if (o->inner != NULL && !core_link_choose_home(o, place)) {
-        return ERR_MISMATCH;
+        return ERR_CONFLICT;
     }
     if (!is_extra && s->in_rpc + s->reserved >= s->limit) {
         return ERR_FULL;
@@ -301,7 +301,7 @@ static void started(struct core *c, struct op *o, struct session *s, enum err er
         core_lane_await(c, o);
         return;
     }
-    if (err == ERR_TOO_BIG || err == ERR_MISMATCH) {
+    if (err == ERR_TOO_BIG || err == ERR_CONFLICT) {
         core_finish(c, o, err, OK);
         return;
     }

@@ -25,6 +25,11 @@ void client_txn_avoid_intents(struct avo_txn *t)
     t->life->avoids_intents = true;
 }
 
+bool client_txn_has_met_writer(const struct avo_txn *t)
+{
+    return t->life->has_met_writer;
+}
+
 uint64_t client_txn_commit_proof(const struct avo_txn *t)
 {
     return t->life->commit_proof;

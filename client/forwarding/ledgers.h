@@ -16,6 +16,8 @@ enum avo_status client_txn_expect_version(struct avo_txn *t, struct bytes key,
                                           struct avo_tag version);
 /* Before the commit: if replicas decline to stage it, it ends with a conflict, without intents. */
 void client_txn_avoid_intents(struct avo_txn *t);
+/* STG-61: whether its commit was a link, and has failed for another writer of its keys. */
+bool client_txn_has_met_writer(const struct avo_txn *t);
 /* TXN-28: for a transaction that has committed. It is 0 unless that has used intents. */
 uint64_t client_txn_commit_proof(const struct avo_txn *t);
 /* Another client's commit may have written the key. Gets need not wait for its SETTLE. */

@@ -122,6 +122,7 @@ struct txn {
     bool avoids_intents; /* If its staged commit is declined, it ends with a conflict. */
     bool is_link;        /* Its commit has begun behind a parent, so it is staged or fails. */
     bool is_orphan;      /* An ancestor has failed, or has an unknown outcome. */
+    bool has_met_writer; /* It is a link, and a replica has refused it for another writer. */
     bool may_get_child;  /* It is staged even if one request of another kind would do. */
     bool reads_near;     /* TXN-27 */
     bool has_written;    /* in a former life */

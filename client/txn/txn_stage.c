@@ -238,6 +238,7 @@ static void was_staged(struct txns *x, struct job *j, const struct core_completi
 
     (void)x;
     CHECK(!t->is_committed);
+    t->has_met_writer = done->status == ERR_MISMATCH && t->is_link && !t->link.is_void;
     txn_chain_leave(t, t->link.is_void ? ERR_CONFLICT : done->status);
     if (done->status == OK) {
         txn_succeed(t);

@@ -224,6 +224,9 @@ static void count_fallbacks(const struct driver_user *d)
 static void note_result(struct driver_user *d, struct ask *ask, const struct avo_result *result)
 {
     window_note_result(d, ask, result);
+    if (ask->kind == ASK_COMMIT) {
+        ask->txn->has_met_writer = client_txn_has_met_writer(ask->txn->handle);
+    }
     if (ask->locked_n > 0) {
         abandon_unlock_keys(d->engine, ask);
     }

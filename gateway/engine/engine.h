@@ -142,8 +142,9 @@ struct store_txn {
     void *handle;                   /* for the driver */
     size_t keys_n;                  /* for the driver: its requests so far */
     const struct store_txn *parent; /* It follows this one, whose commit is under way (STG-60). */
-    bool expects_child;             /* Another one may follow it. */
-    bool only_removes;              /* Its puts may use the reserve of a full store (OBJ-7). */
+    bool has_met_writer; /* Set by the driver after a commit that has followed a parent. */
+    bool expects_child;  /* Another one may follow it. */
+    bool only_removes;   /* Its puts may use the reserve of a full store (OBJ-7). */
     bool is_long;        /* It holds the keys that it reads, and gets heartbeats (TXN-26). */
     bool gives_way;      /* Its steps can go to an executor, so it does not contend (FWD-1). */
     bool is_plain;       /* Each of its steps would be a plain read or write by itself (STG-30). */

@@ -519,7 +519,7 @@ static void nothing_runs_twice_when_the_executor_is_cut_off(void **state)
         bool uses_intents;
     } cases[] = {{WORKLOAD_SIDEKIQ, GATEWAY_PLANT_RERUNS_UNASKED, false},
                  {WORKLOAD_SIDEKIQ, GATEWAY_PLANT_RERUNS_UNASKED, true},
-                 {WORKLOAD_SIDEKIQ, GATEWAY_PLANT_SLOT_REUSED, true},
+                 {WORKLOAD_SIDEKIQ, GATEWAY_PLANT_SLOT_REUSED, false},
                  {WORKLOAD_HANDOFF, GATEWAY_PLANT_HANDOFF_UNSTORED, false}};
     uint32_t errors_n;
 

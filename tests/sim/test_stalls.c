@@ -221,7 +221,8 @@ static bool half_closed_client_gets(const char *reply, const char *command, bool
     if (kills_executor) {
         shared_kill_gateway(s, executor);
     } else {
-        begin_stall(s, STALL_MAJORITY, 0, 4000);
+        /* The gateway's own replica stalls too. It would otherwise pass a write on. */
+        begin_stall(s, STALL_MAJORITY, executor, 4000);
     }
     (void)proxy_offer(gateway, session, word_of(command));
     (void)shared_run(s, 1);
@@ -327,7 +328,7 @@ static void slow_disks_fail_no_command(void **state)
     }
 }
 
-/* FWD-3, GW-39. The executor stays the same, and most commits carry the requests of all clients. */
+/* FWD-3, GW-38. The executor stays the same, and most commits carry the requests of all clients. */
 static void slow_disks_do_not_break_up_the_batches_of_a_shared_key(void **state)
 {
     (void)state;

@@ -159,6 +159,7 @@ void chain_join(struct batch *b, struct batch *parent)
         (struct chain_place){.parent = parent, .began_ms = parent->chain.began_ms, .is_link = true};
     b->chain.reading_links_n = batch_has_writing_step(b) ? 0 : parent->chain.reading_links_n + 1;
     b->txn.parent = &parent->txn;
+    b->txn.has_met_writer = false;
     parent->chain.child = b;
     parent->chain.is_open = false;
     b->engine->counters.batches_linked++;
@@ -246,8 +247,7 @@ void chain_excuse_failure(struct batch *b)
     if (!b->chain.is_link || !batch_has_failed(b) || b->failure.kind == FAILURE_STORE) {
         return;
     }
-    if (b->failure.kind == FAILURE_CONFLICT && b->chain.has_sent_writes &&
-        b->engine->now_us > b->chain.sent_us) {
+    if (b->txn.has_met_writer) {
         contention_note_refused_link(b);
     }
     batch_clear_failure(b);

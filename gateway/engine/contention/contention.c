@@ -403,7 +403,7 @@ static bool leave_turn_to_rivals(const struct batch *b, struct key_state *k,
     return foreign > 0;
 }
 
-/* STG-61: replicas mostly refuse a link because another writer waits. Its commit will fail for the
+/* STG-61: replicas refuse a link while another writer waits. That one's commit will fail for the
  * chain's writes, so it needs a turn for its next attempt. */
 void contention_note_refused_link(const struct batch *b)
 {
@@ -416,7 +416,7 @@ void contention_note_refused_link(const struct batch *b)
                                   : NULL;
 
         if (k != NULL) {
- k->quiet_left = QUIET_COMMITS;
+            k->quiet_left = QUIET_COMMITS;
         }
     }
 }

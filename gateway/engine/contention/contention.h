@@ -27,7 +27,7 @@ void contention_note_commit(const struct batch *b);
 void contention_note_crowd(const struct batch *b);
 /* Another gateway begins to forward to this one. It may have been the rival. */
 void contention_forget_rivals(struct engine *e);
-/* A link has ended in a conflict. */
+/* A link has failed for another writer. */
 void contention_note_refused_link(const struct batch *b);
 /* Whether a link has written the batch's last key within a few round trips. */
 bool contention_is_busy(const struct batch *b);

@@ -46,8 +46,7 @@ static bool may_have_plan_to_abort(const struct abd *a, const struct abd_stage *
 
 static RESULT refuse(struct abd *a)
 {
-    a->counters.links_refused++;
-    return ERR_MISMATCH;
+    return abd_stage_decline(&a->counters.links_refused);
 }
 
 RESULT abd_chain_join(struct abd *a, struct abd_stage *s, struct bytes ancestors)

@@ -10,8 +10,8 @@
 
 #include "trusted/abd/stage/abd_stage.h"
 
-/* Gives a new stage its chain. `ancestors` is empty unless it is a link. MISMATCH: this replica
- * cannot stage it behind its parent. */
+/* Gives a new stage its chain. `ancestors` is empty unless it is a link. COMMIT_DECLINED: this
+ * replica cannot stage it behind its parent. */
 RESULT abd_chain_join(struct abd *a, struct abd_stage *s, struct bytes ancestors);
 /* The stage has ended its check, so that of its child can begin. */
 void abd_chain_note_checked(struct abd *a, const struct abd_stage *s);

@@ -173,7 +173,7 @@ void abd_span_resume_check(struct abd *a, struct abd_span *s)
 static void end_check_of_stage(struct abd *a, struct abd_span *s, struct abd_out *out)
 {
     struct abd_op *op = s->op;
-    const enum err status = abd_chain_is_broken(op->stage) ? ERR_MISMATCH : status_of(s);
+    const enum err status = abd_chain_is_broken(op->stage) ? COMMIT_DECLINED : status_of(s);
 
     /* A stage ends with its configuration unless it has passed its check (abd_stage_restart). */
     CHECK(op->stage->state == STAGE_CHECKING && op->stage->epoch == a->config.epoch);

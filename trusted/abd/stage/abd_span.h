@@ -168,7 +168,7 @@ void abd_span_unlink(struct abd_span *s);
 /* ---- abd_span.c: its steps at the lead ---- */
 
 /* Gives the operation a stage for this span, and begins the CHECK. ENCLAVE_MEMORY, USAGE,
- * COMMIT_DECLINED, MISMATCH; the span is then freed, at the latest with the operation. */
+ * COMMIT_DECLINED; the span is then freed, at the latest with the operation. */
 RESULT abd_span_stage(struct abd *a, struct abd_span *s, struct abd_op *op, uint32_t wait_ms,
                       struct abd_out *out);
 /* Begins the CHECK if that has waited for the parent's. */
