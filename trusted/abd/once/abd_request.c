@@ -241,6 +241,10 @@ static bool is_stuck(const struct abd *a, const struct abd_op *op, uint8_t up)
     if (op->phase == ABD_PHASE_OFFER) {
         return (op->round.asked & silent) != 0;
     }
+    if (op->phase == ABD_PHASE_ACCEPT && (op->round.failed & a->self_bit) != 0) {
+        /* A commit has held the key here, so only the silent peer could give a vote. */
+        return true;
+    }
     return op->rmw != NULL && op->rmw->in_doubt &&
            (op->phase == ABD_PHASE_PREPARE || op->rmw->clean != 0);
 }
