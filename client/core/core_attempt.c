@@ -583,9 +583,10 @@ void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once)
     if (o->cause != ERR_INTEGRITY) {
         o->cause = cause;
     }
-    if (o->calls_n > 0) {
+    if (o->calls_n > 0 && (!op_is_read(o) || (live_places(o) & ~c->silence.avoided) != 0)) {
         return;
     }
+    core_cancel_calls(c, o); /* CLI-43: a read does not wait for a silent replica. */
     if (at_once) {
         c->counters.failed_over++;
         o->state = OP_WAITING;
