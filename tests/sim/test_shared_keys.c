@@ -138,41 +138,6 @@ static double rate_with_two_users(enum workload_kind workload)
     return sum / SEEDS;
 }
 
-/* A request from another zone takes two round trips, whether it goes to one gateway or is forwarded
- * (FWD-16). Two pools take turns. */
-static void rates_hold_through_any_number_of_gateways(void **state)
-{
-    static const struct {
-        enum workload_kind workload;
-        double rate, with_two_users;
-    } targets[] = {
-        {WORKLOAD_QUEUE, 20, 8}, {WORKLOAD_LEADERBOARD, 15, 12}, {WORKLOAD_LIMITER, 20, 8},
-        {WORKLOAD_GROUP, 20, 8}, {WORKLOAD_BULLMQ, 3.3, 1.9},    {WORKLOAD_SIDEKIQ, 3.5, 1.9},
-    };
-
-    (void)state;
-    for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]); i++) {
-        const enum workload_kind workload = targets[i].workload;
-        const struct shared_result results[] = {
-            measure_without_errors(workload, ONE), measure_without_errors(workload, ONE_FAR),
-            measure_without_errors(workload, THREE), measure_without_errors(workload, TWELVE)};
-
-        for (const struct shared_result *r = results; r < results + 4; r++) {
-            assert_true(r->rate >= targets[i].rate && r->p99 <= 8);
-            assert_true(r->slowest_share >= FAIR_SHARE);
-        }
-        assert_true(rate_with_two_users(workload) >= targets[i].with_two_users);
-    }
-    assert_true(measure_without_errors(WORKLOAD_HANDOFF, TWELVE).rate >= HANDOFF_RATE);
-}
-
-/* GW-39. If the clients fall into groups that take turns, they make fewer than 17 requests. */
-static void slow_clients_still_share_their_commits(void **state)
-{
-    (void)state;
-    assert_true(measure_without_errors(WORKLOAD_LIMITER, SLOW_CLIENTS).rate >= 18);
-}
-
 /* The tails of single seeds differ by half. This is their mean. */
 static double mean_p99(enum workload_kind workload, enum shape_name shape)
 {
@@ -185,6 +150,46 @@ static double mean_p99(enum workload_kind workload, enum shape_name shape)
     }
     seed = first_seed;
     return sum / SEEDS;
+}
+
+/* A request from another zone takes two round trips, whether it goes to one gateway or is forwarded
+ * (FWD-16), and waits for no other commit (GW-39). Two pools take turns. */
+static void rates_hold_through_any_number_of_gateways(void **state)
+{
+    static const struct {
+        enum workload_kind workload;
+        double rate, with_two_users;
+    } targets[] = {
+        {WORKLOAD_QUEUE, 26, 8}, {WORKLOAD_LEADERBOARD, 15, 12}, {WORKLOAD_LIMITER, 25, 8},
+        {WORKLOAD_GROUP, 26, 8}, {WORKLOAD_BULLMQ, 4.2, 1.9},    {WORKLOAD_SIDEKIQ, 4.8, 1.9},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]); i++) {
+        const enum workload_kind workload = targets[i].workload;
+        const struct shared_result results[] = {
+            measure_without_errors(workload, ONE), measure_without_errors(workload, ONE_FAR),
+            measure_without_errors(workload, THREE), measure_without_errors(workload, TWELVE)};
+
+        for (const struct shared_result *r = results; r < results + 4; r++) {
+            assert_true(r->rate >= targets[i].rate);
+            assert_true(r->p99 <= 5 || workload == WORKLOAD_BULLMQ);
+            assert_true(r->slowest_share >= FAIR_SHARE);
+        }
+        assert_true(rate_with_two_users(workload) >= targets[i].with_two_users);
+    }
+    /* In some runs, the collection of one tombstone delays a job of every client (COL-5). */
+    for (enum shape_name shape = ONE; shape <= TWELVE; shape++) {
+        assert_true(mean_p99(WORKLOAD_BULLMQ, shape) <= 5);
+    }
+    assert_true(measure_without_errors(WORKLOAD_HANDOFF, TWELVE).rate >= HANDOFF_RATE);
+}
+
+/* GW-39. If the clients fall into groups that take turns, they make fewer than 17 requests. */
+static void slow_clients_wait_for_no_other_commit(void **state)
+{
+    (void)state;
+    assert_true(measure_without_errors(WORKLOAD_LIMITER, SLOW_CLIENTS).rate >= 22);
 }
 
 /* FWD-16, GW-38. Gateways that have yet to notice that a key is shared compete with the executor,
@@ -582,7 +587,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rates_hold_through_any_number_of_gateways),
-        cmocka_unit_test(slow_clients_still_share_their_commits),
+        cmocka_unit_test(slow_clients_wait_for_no_other_commit),
         cmocka_unit_test(competing_writers_delay_the_executor_only_briefly),
         cmocka_unit_test(commits_of_unrelated_keys_do_not_queue_at_a_ledger),
         cmocka_unit_test(each_hash_tag_has_its_own_executor),
