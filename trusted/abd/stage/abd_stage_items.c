@@ -395,10 +395,11 @@ static RESULT evaluate(struct abd *a, struct commit_item *m, enum stage_role rol
     return writes ? put_result(a, m, role, b, w) : OK;
 }
 
-/* Otherwise the other voters can serve an operation whose key is held here. */
+/* Otherwise the other voters can serve an operation whose key is held here. A dead peer is reported
+ * only after a second, but is ejected as an outlier much sooner. */
 static bool is_in_every_majority(const struct abd *a)
 {
-    return !abd_is_quorum(a->quorum, a->up & (uint8_t)~a->self_bit);
+    return !abd_is_quorum(a->quorum, a->up & (uint8_t) ~(a->self_bit | a->pace.outliers.ejected));
 }
 
 /* STG-31: commits that follow each other hold a busy key nearly all the time, since they hold it
