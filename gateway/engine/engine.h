@@ -132,9 +132,8 @@ enum gateway_plant {
     GATEWAY_PLANT_SLOT_IN_CLEAR,
     GATEWAY_PLANT_KEEPS_UNSTORABLE,  /* FWD-16 */
     GATEWAY_PLANT_WRITE_PASSES_READ, /* FWD-17 */
-    GATEWAY_PLANT_NO_CHAINS,         /* GW-39, like the next two */
+    GATEWAY_PLANT_NO_CHAINS,         /* GW-39, like the next */
     GATEWAY_PLANT_LINK_CONCLUDES_FIRST,
-    GATEWAY_PLANT_CACHES_UNDECIDED_PAGE,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */

@@ -146,9 +146,6 @@ static struct cached_page *find_page(struct batch *b, struct bytes key)
     }
     if (k->page == NULL) {
         k->page = page_cache_copy(cache, key, buffer_bytes(&k->cell.value));
-        if (k->page != NULL && batch_has_plant(b, GATEWAY_PLANT_CACHES_UNDECIDED_PAGE)) {
-            page_cache_list(cache, k->page);
-        }
     }
     return k->page;
 }
