@@ -27,7 +27,7 @@ struct options {
 };
 
 struct totals {
-    uint64_t seeds, twice, ops, unknown, failed, commits, events, undecided, transcript;
+    uint64_t seeds, twice, ops, unknown, failed, commits, links, events, undecided, transcript;
 };
 
 /* What is running, for the line that replays it. */
@@ -100,6 +100,7 @@ static void say_json(const struct options *o, const struct totals *t, const stru
                   (json_int_t)t->undecided, "events", (json_int_t)t->events, "transcript",
                   transcript, "plant", o->plant != NULL ? o->plant->name : NULL);
     CHECK(j != NULL);
+    (void)json_object_set_new(j, "links", json_integer((json_int_t)t->links));
     if (bad != NULL) {
         (void)json_object_set_new(j, "verdict", json_string(verdict_name(bad->verdict)));
         (void)json_object_set_new(j, "seed", json_integer((json_int_t)spec->seed));
@@ -123,6 +124,7 @@ static void count(struct totals *t, const struct options *o, uint64_t i, const s
     t->unknown += r->unknown_n;
     t->failed += r->failed_n;
     t->commits += r->commits_n;
+    t->links += r->links_n;
     t->events += r->events;
     t->undecided += r->undecided;
     t->transcript = prng_u64(&mix);

@@ -28,6 +28,7 @@ sim_client_lib = static_library('sim_client', client_call_sources, forwarding_so
 sim_deps = [membership_dep, jansson]
 sim_lib = static_library('sim', files(
     'faults/aims.c',
+    'faults/aims_chains.c',
     'faults/aims_commits.c',
     'faults/aims_flush.c',
     'faults/aims_large.c',

@@ -523,6 +523,7 @@ static void summarize(const struct run *r, struct run_result *ret)
                                .virtual_ns = r->world.now_ns,
                                .ops_n = (uint32_t)r->history.n,
                                .commits_n = r->commits_n,
+                               .links_n = r->links_n,
                                .undecided = r->undecided};
     for (size_t i = 0; i < r->history.n; i++) {
         const struct history_op *o = &r->history.ops[i];

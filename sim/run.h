@@ -142,6 +142,7 @@ struct swarm {
     uint32_t ambush_home_chance; /* Of a stage at its home. */
     uint32_t ambush_loss_chance; /* A phase of an ambush ends with a restart or a power cut. */
     uint32_t ambush_ms;          /* The longest phase. */
+    uint32_t ambush_holders_n;   /* Unless 0, it waits until a store has so many commits. */
     /* Unless this is 0, the cluster has one group in so many shards, which commits span.
      * Workloads and checkers call each shard a group, as with keeps_groups. */
     uint8_t workers_n;
@@ -266,6 +267,8 @@ struct run {
     struct txn_load *txn;     /* NULL: there are no transactions */
     struct redis_load *redis; /* NULL: there are no Redis clients */
     uint32_t started_n, pending_n, commits_n;
+    uint32_t
+        links_n; /* Batches that gateways have not had to repeat after running them as links. */
     uint64_t settle_by_ns; /* liveness phase: the living must hold the same */
     uint32_t final_step;   /* liveness phase: which operation comes next */
     struct minority minority;
@@ -281,7 +284,7 @@ struct run {
 struct run_result {
     enum verdict verdict;
     uint64_t hash, events, virtual_ns;
-    uint32_t ops_n, unknown_n, failed_n, commits_n;
+    uint32_t ops_n, unknown_n, failed_n, commits_n, links_n;
     bool undecided; /* the checker gave up */
     char why[200];
 };

@@ -493,6 +493,12 @@ const struct aim aims[] = {
     {"five-doubts", "replicas of a path of three are cut off or lost", true, aim_five_doubts},
     {"five-power", "the power fails during commits among five replicas", true, aim_five_power},
     {"five-reads", "atomic reads pass three of five replicas", true, aim_five_reads},
+    {"chains", "chains of commits meet lost datagrams, rivals and failing gateways", true,
+     aim_chains},
+    {"chain-doubts", "replicas are cut off or lost while they hold a chain", true,
+     aim_chain_doubts},
+    {"chain-power", "the power fails while replicas hold a chain", true, aim_chain_power},
+    {"chain-races", "native clients use the keys of a gateway's chains", true, aim_chain_races},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -10,6 +10,8 @@ void aims_crowd(struct swarm *s, struct prng *p);
 void aims_only_registers(struct swarm *s);
 void aims_short_lives(struct swarm *s, struct prng *p);
 void aims_mostly_txns(struct swarm *s, struct prng *p);
+void aims_redis_clients(struct swarm *s, struct prng *p);
+void aims_forbid_failures(struct swarm *s);
 
 void aim_disks(struct swarm *s, struct prng *p, enum level level);
 void aim_txns(struct swarm *s, struct prng *p, enum level level);
@@ -84,5 +86,10 @@ void aim_five_power(struct swarm *s, struct prng *p, enum level level);
 void aim_five_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_reads(struct swarm *s, struct prng *p, enum level level);
 void aim_worker_scans(struct swarm *s, struct prng *p, enum level level);
+
+void aim_chains(struct swarm *s, struct prng *p, enum level level);
+void aim_chain_doubts(struct swarm *s, struct prng *p, enum level level);
+void aim_chain_power(struct swarm *s, struct prng *p, enum level level);
+void aim_chain_races(struct swarm *s, struct prng *p, enum level level);
 
 #endif

@@ -20,7 +20,7 @@ static void draw_calm_cluster(struct swarm *s, struct prng *p)
     s->think_ns = 1 * ms;
 }
 
-static void draw_clients(struct swarm *s, struct prng *p)
+void aims_redis_clients(struct swarm *s, struct prng *p)
 {
     redis_load_draw(s, p);
     /* A few native transactions run beside them, and sweep the records of the gateways too. */
@@ -40,7 +40,7 @@ static void draw_clients(struct swarm *s, struct prng *p)
 }
 
 /* In a calm cluster, no request may fail after this. */
-static void forbid_failures(struct swarm *s)
+void aims_forbid_failures(struct swarm *s)
 {
     s->redis.is_calm = true;
     s->redis.computing_us = 200; /* A request may have to wait for all other scripts. */
@@ -62,9 +62,9 @@ static void draw_run(struct swarm *s, struct prng *p, enum level level)
     } else if (lot < 7) { /* Otherwise the cluster has the faults of an ordinary seed. */
         aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
     }
-    draw_clients(s, p);
+    aims_redis_clients(s, p);
     if (lot == 0) {
-        forbid_failures(s);
+        aims_forbid_failures(s);
     }
 }
 
@@ -220,7 +220,7 @@ void aim_forwarding(struct swarm *s, struct prng *p, enum level level)
         aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
         s->oldest_level = LEVEL_0_3; /* Earlier levels have no data types. */
     }
-    draw_clients(s, p);
+    aims_redis_clients(s, p);
     share_keys(d, p);
     d->failure_chance = (uint32_t)PICK(p, 30, 100, 200);
     d->failures = FAILURE_OF_EXECUTOR | FAILURE_OF_SENDER | FAILURE_OF_LINK;
@@ -228,7 +228,7 @@ void aim_forwarding(struct swarm *s, struct prng *p, enum level level)
         d->failures |= FAILURE_OF_RELAY;
     }
     if (lot < 4) {
-        forbid_failures(s);
+        aims_forbid_failures(s);
         d->failures = lot == 3 ? FAILURE_OF_RELAY : FAILURE_OF_EXECUTOR | FAILURE_OF_SENDER;
         /* An executor whose rights change leaves its pool, and so counts as lost. */
         d->rights_chance = lot == 3 ? 0 : d->rights_chance;
@@ -251,9 +251,9 @@ void aim_machines(struct swarm *s, struct prng *p, enum level level)
     s->dynamic = s->looks = true;
     s->scattered = false;
     zones_init(&s->zones, MACHINES, PICK(p, 0, 1 * ms));
-    draw_clients(s, p);
+    aims_redis_clients(s, p);
     share_keys(d, p);
-    forbid_failures(s);
+    aims_forbid_failures(s);
     d->gateways_n = MACHINES;
     d->failure_chance = (uint32_t)PICK(p, 100, 300);
     d->failures = FAILURE_OF_MACHINE;
@@ -272,8 +272,8 @@ void aim_subscribers(struct swarm *s, struct prng *p, enum level level)
     draw_calm_cluster(s, p);
     s->groups_n = 1;
     s->heap_bytes = s->client_heap_bytes = HEAP_BYTES;
-    draw_clients(s, p);
-    forbid_failures(s);
+    aims_redis_clients(s, p);
+    aims_forbid_failures(s);
     s->timeout_ms_min = s->timeout_ms_max = TIMEOUT_MS;
     s->value_limit = 2 * VALUE_LIMIT;
     s->redis.gateways_n = (uint32_t)PICK(p, 1, 2, 2, 3);
@@ -296,8 +296,8 @@ static void draw_disks(struct swarm *s, struct prng *p, enum disk_faults faults)
     s->hedge_ns = 1 * ms;
     s->collect_ns = PICK(p, 0, 1000 * ms);
     s->think_ns = 200 * ms;
-    draw_clients(s, p);
-    forbid_failures(s);
+    aims_redis_clients(s, p);
+    aims_forbid_failures(s);
     s->timeout_ms_min = s->timeout_ms_max = TIMEOUT_MS;
     s->clients_n = s->keys_n = 2;
     s->ops_n = ops_n;

@@ -152,6 +152,12 @@ static void draw_phase(struct run *r)
     (r->swarm.has_groups_of_five ? draw_path_phase : draw_pair_phase)(r);
 }
 
+/* Loses single datagrams, so that the commits of a chain get different answers. */
+static void flicker(struct run *r)
+{
+    begin_phase(r, prng_chance(&r->faults, 1, 2) ? AT_RANDOM : 0, r->swarm.think_ns / 2);
+}
+
 /* The home's question is late, but not so late that the home gives up. Meanwhile
  * clients work on the commit's keys without the partner hearing of it. */
 static void delay_question(struct run *r)
@@ -210,7 +216,9 @@ void ambush_watch(struct run *r, uint8_t process, uint8_t from)
     struct ambush *a = &c->ambush;
     const uint8_t host = c->ends[process].host;
     const bool held = a->holds[host];
-    const struct store *store = NULL;
+    const uint64_t commits_before_n = a->commits_n[host];
+    struct store *store = NULL;
+    bool has_staged;
 
     if (r->swarm.txn.stays_in_group) {
         check_holds(r, host);
@@ -220,11 +228,16 @@ void ambush_watch(struct run *r, uint8_t process, uint8_t from)
         store = r->ops->store(r, host, a->group);
     }
     a->holds[host] = store != NULL && store_has_holds(store);
+    a->commits_n[host] = store != NULL ? store_holders(store)->n : 0;
+    has_staged = r->swarm.ambush_holders_n == 0
+                     ? !held && a->holds[host]
+                     : a->commits_n[host] > commits_before_n &&
+                           a->commits_n[host] >= r->swarm.ambush_holders_n;
     if (a->awaits_successor && !r->healed && members_serve(r, a->other, a->group)) {
         a->awaits_successor = false;
         cut_links(r, MUTE_STAGER | DEAFEN_STAGER);
     }
-    if (held || !a->holds[host] || a->is_on || r->healed || r->world.now_ns < a->rests_until_ns ||
+    if (!has_staged || a->is_on || r->healed || r->world.now_ns < a->rests_until_ns ||
         !prng_chance(&r->faults,
                      is_process(from) ? r->swarm.ambush_chance : r->swarm.ambush_home_chance,
                      1000)) {
@@ -240,10 +253,15 @@ void ambush_watch(struct run *r, uint8_t process, uint8_t from)
     a->other = is_process(from) ? c->host_of[from] : draw_host(r, host, host);
     a->third = draw_host(r, a->stager, a->other);
     trace_event(&r->trace, r->world.now_ns, "ambush", a->stager, a->other, a->third);
-    (is_process(from) ? draw_phase : delay_question)(r);
+    a->flickers_left = r->swarm.ambush_holders_n != 0 ? (uint8_t)prng_below(&r->faults, 6) : 0;
+    if (a->flickers_left != 0) {
+        flicker(r);
+    } else {
+        (is_process(from) ? draw_phase : delay_question)(r);
+    }
 }
 
-void ambush_end_phase(struct run *r)
+static void end_phase(struct run *r)
 {
     struct ambush *a = &replicas_of(r)->ambush;
     /* A host that destroys values is already the one loss that three replicas survive. */
@@ -267,6 +285,17 @@ void ambush_end_phase(struct run *r)
         cut_links(r, 0);
         a->is_on = false;
         a->rests_until_ns = r->world.now_ns + prng_below(&r->faults, 8 * r->swarm.txn.think_ns + 1);
+    }
+}
+
+void ambush_end_phase(struct run *r)
+{
+    struct ambush *a = &replicas_of(r)->ambush;
+
+    if (a->flickers_left == 0 || r->healed) {
+        end_phase(r);
+    } else {
+        (--a->flickers_left != 0 ? flicker : draw_phase)(r);
     }
 }
 

@@ -14,11 +14,13 @@ struct ambush {
     bool is_on;
     bool awaits_successor; /* of `other`. Once that votes, the stager is cut off. */
     uint8_t phases_left;
+    uint8_t flickers_left; /* These short phases come first if it has waited for a chain. */
     uint8_t stager, other, third, victim; /* hosts */
     uint8_t second_victim; /* On a long path, this host may be lost together with the victim. */
     uint32_t group;
     uint64_t rests_until_ns;
-    bool holds[NODES_MAX]; /* by host: its store held keys when it was last seen */
+    bool holds[NODES_MAX];         /* by host: its store held keys when it was last seen */
+    uint64_t commits_n[NODES_MAX]; /* and for so many commits */
 };
 
 /* The process has taken a datagram from the endpoint `from`. */

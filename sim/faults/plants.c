@@ -594,6 +594,7 @@ const struct plant plants[] = {
      ABD_PLANT_STAGE_VOTES_UNFLUSHED, 0, false, true},
     {"stage-answers-early", "the partner's answer leaves with its hint, before the flush",
      REPLICA_PLANT_ANSWERS_WITH_HINT, 0, false, true},
+#include "sim/faults/plants_chains.def"
 #include "sim/faults/plants_paths.def"
 };
 

@@ -36,6 +36,7 @@ enum form_flag {
     FORM_TOO_BIG = 1 << 5,   /* It passes a limit that Redis does not have. */
     FORM_SLOW = 1 << 6,      /* It computes for long. */
     FORM_BY_KEY = 1 << 7,    /* By itself it is atomic only key by key. */
+    FORM_TIMED = 1 << 8,     /* It sets, removes or shows a time to live. */
 };
 
 struct form {

@@ -38,6 +38,7 @@ struct redis_load {
     struct proxy *gateways[REDIS_GATEWAYS_MAX];
     struct proxy *extras[REDIS_GATEWAYS_MAX];  /* The second engine of each, or NULL. */
     uint64_t executed_n[REDIS_GATEWAYS_MAX];   /* The commands of others that each has run. */
+    uint64_t linked_n[REDIS_GATEWAYS_MAX];     /* The links that each has begun. */
     uint8_t executor;                          /* The last one that has run any. */
     uint64_t cut_until_ns[REDIS_GATEWAYS_MAX]; /* Its machine was cut off until then. */
     /* The connection behind those of the swarm sends only in the liveness phase. */

@@ -11,6 +11,7 @@
 enum { LEASE_MS = 300 }; /* Some pauses are longer. */
 enum { HEALED_SWEEP_MS = 1000, LAST_SWEEP_MS = 100, CALM_START_NS = 100000000, ROUND_TRIPS = 20 };
 enum { OLD_GATEWAY = 0, OTHER_USER_GATEWAY = 1 };
+enum { QUIET_THINKS = 16 }; /* Beside a busy gateway, the others wait so many times longer. */
 
 static const uint64_t MS = UINT64_C(1000000);
 
@@ -28,7 +29,8 @@ static void schedule(struct redis_load *l, uint64_t within_ns, uint32_t what, si
 static void plan_next_pipeline(struct redis_load *l, struct redis_connection *c)
 {
     const size_t index = (size_t)(c - l->connections);
-    const uint64_t period_ns = 2 * l->swarm->think_ns;
+    const bool is_quiet = l->swarm->has_busy_gateway && c->gateway != 0;
+    const uint64_t period_ns = 2 * l->swarm->think_ns * (is_quiet ? QUIET_THINKS : 1);
     struct world *w = &l->run->world;
 
     c->waits_for_ever = false;
@@ -50,13 +52,15 @@ static void watch_forwarding(struct redis_load *l, const struct proxy *proxy)
     while (l->gateways[gateway] != proxy) {
         gateway++;
     }
-    if (n->commands_executed_for_others > l->executed_n[gateway]) {
+    if (n->commands_executed_for_others > l->executed_n[gateway] ||
+        (l->swarm->fails_in_chains && n->batches_linked > l->linked_n[gateway])) {
         l->executor = gateway;
         if (l->swarm->failures != 0 && prng_chance(&l->prng, l->swarm->failure_chance, 1000)) {
             schedule(l, PICK(&l->prng, 1, 4, ROUND_TRIPS) * l->run->swarm.delay_max_ns, FAILURE, 0);
         }
     }
     l->executed_n[gateway] = n->commands_executed_for_others;
+    l->linked_n[gateway] = n->batches_linked;
     if (n->commands_forwarded + n->commands_executed_for_others > 0 &&
         ((l->swarm->has_old_gateway && gateway == OLD_GATEWAY) ||
          (l->swarm->has_other_user && gateway == OTHER_USER_GATEWAY))) {
@@ -119,7 +123,7 @@ void load_apply_rights(struct redis_load *l, uint8_t gateway)
 
 static size_t sessions_for_commands(const struct redis_swarm *d)
 {
-    return d->connections_n / d->gateways_n + 1;
+    return d->connections_n / (d->has_busy_gateway ? 1 : d->gateways_n) + 1;
 }
 
 static uint8_t extra_end(const struct redis_load *l, uint8_t gateway)
@@ -143,6 +147,7 @@ static void close_gateway(struct redis_load *l, uint8_t gateway)
     if (l->extras[gateway] != NULL) {
         proxy_close(l->extras[gateway]);
     }
+    l->run->links_n += proxy_links(l->gateways[gateway]);
     proxy_close(l->gateways[gateway]);
     l->gateways[gateway] = l->extras[gateway] = NULL;
 }
@@ -421,8 +426,8 @@ void redis_load_open(struct run *r)
     for (uint32_t i = 0; i <= d->connections_n; i++) {
         struct redis_connection *c = &l->connections[i];
 
-        c->gateway = (uint8_t)(i % d->gateways_n);
-        c->session = i / d->gateways_n;
+        c->gateway = (uint8_t)(d->has_busy_gateway && i >= d->gateways_n ? 0 : i % d->gateways_n);
+        c->session = d->has_busy_gateway ? i : i / d->gateways_n;
         if (i < d->connections_n) {
             c->is_tracking = prng_chance(&l->prng, d->tracking_chance, 1000);
             world_push(&r->world, d->is_calm ? CALM_START_NS : 0, EVENT_REDIS, NEXT_PIPELINE, i,

@@ -38,6 +38,8 @@ struct redis_swarm {
     uint32_t computing_us; /* As in struct proxy_config. */
     uint64_t think_ns;
     bool sends_together; /* Connections send at the same moments, and so conflict more often. */
+    /* Each gateway but the first has only one connection, which seldom sends. */
+    bool has_busy_gateway;
 
     bool has_subscribers; /* as in subscribers.h; no gateway may die then */
 
@@ -59,6 +61,7 @@ struct redis_swarm {
     /* Soon after an executor has taken a command, some of these happen (enum redis_failure). */
     uint32_t failure_chance;
     unsigned failures;
+    bool fails_in_chains; /* A gateway that begins a link counts as such an executor too. */
     /* Neither of these may exchange commands with the others (FWD-2). */
     bool has_old_gateway; /* The first gateway has forwarding off. */
     bool has_other_user;  /* The user of the second one has a further rule. */

@@ -90,9 +90,10 @@ static void open_engine(struct run *r, struct txn_client *client)
     }
 }
 
-static void close_engine(const struct txn_client *client)
+static void close_engine(struct run *r, const struct txn_client *client)
 {
     if (client->proxy != NULL) {
+        r->links_n += proxy_links(client->proxy);
         proxy_close(client->proxy);
     }
     txn_channels_close(client);
@@ -130,7 +131,7 @@ static void vanish(struct run *r, struct txn_client *client)
     }
     txn_snapshots_drop(&l->snapshots, (uint32_t)(client - l->clients));
     l->watches[client - l->clients] = (struct txn_watches){0};
-    close_engine(client);
+    close_engine(r, client);
     replicas_replace_client(r, client->end);
     if (client->proxy != NULL) {
         replicas_replace_client(r, (uint8_t)(replicas_gateways_first(r) + (client - l->clients)));
@@ -587,7 +588,7 @@ void txn_load_close(struct run *r)
     txn_log_judge(r, &r->txn->log);
     txn_snapshots_close(r, &r->txn->snapshots, &r->txn->log);
     for (uint32_t i = 0; i < r->swarm.txn.clients_n; i++) {
-        close_engine(&r->txn->clients[i]);
+        close_engine(r, &r->txn->clients[i]);
     }
     for (uint32_t i = 0; i < r->swarm.txn.workers_n; i++) {
         pipelines_drop(&r->txn->workers[i]);

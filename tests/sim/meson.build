@@ -320,6 +320,10 @@ foreach aimed : [
     ['five-doubts', '30', []],
     ['five-power', '20', []],
     ['five-reads', '4', []],
+    ['chains', '12', []],
+    ['chain-doubts', '20', []],
+    ['chain-power', '12', []],
+    ['chain-races', '15', []],
     ['slow-disks', '6', []],
     ['full-disk', '5', []],
     ['busy-disks', '10', []],
@@ -350,6 +354,7 @@ foreach aimed : [
     ['worker-scans', 'scan-shows-unread-value'],
     ['five-doubts', 'path-middle-abstains'],
     ['five-doubts', 'path-doubt-refuses'],
+    ['chain-doubts', 'chain-lacks-parent'],
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', aimed[0], '--plant', aimed[1], '--seeds', '300'])
