@@ -19,6 +19,10 @@ test('five-replicas', executable('test_five_replicas', 'five/test_five_replicas.
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('path-faults', executable('test_path_faults', 'five/test_path_faults.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('chain-faults', executable('test_chain_faults', 'chains/test_chain_faults.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('chain-loads', executable('test_chain_loads', 'chains/test_chain_loads.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 600)
 test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 600)
 test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: root,
@@ -365,7 +369,7 @@ foreach seed : ['7000165', '7000326']
         args: ['--level', 'replica', '--aim', 'slow-disks', '--seed', seed])
 endforeach
 # test_part_trips.c finds stage-passed-by-look, and test_worker_gets.c look-branch-passes-holds.
-# The tests in five/ find the other bugs of long paths.
+# The tests in five/ find the other bugs of long paths, and those in chains/ all bugs of chains.
 # tests/abd/test_abd_stage_timers.c finds stage-untimed, stage-ttl-late and stage-ends-unspread.
 # tests/replica/test_replica_spans.c finds span-one-stamp and span-ends-early.
 # tests/replica/test_replica_flushes.c finds stage-votes-unflushed and stage-plain-unnoted.
