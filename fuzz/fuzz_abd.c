@@ -6,15 +6,18 @@
  *
  * After a first byte STAGES, the replica has a clock and stages commits, and the input begins with
  * the records of its journal. Requests are then in their wire format. After FIVE the same holds for
- * one of five replicas with a disk, whose commits take long paths.
+ * one of five replicas with a disk, whose commits take long paths. In both cases some events
+ * build a commit or a link, instead of decoding one.
  *
  * A request to copy a range, with its list of held keys or fingerprints, gets a page that parses.
  */
 #include "trusted/abd/abd.h"
 
 #include "common/check.h"
+#include "fuzz/fakes/commits.h"
 #include "trusted/abd/abd_disk.h"
 #include "trusted/abd/abd_stages.h"
+#include "trusted/abd/core/abd_core.h"
 #include "trusted/copy/copy.h"
 #include "trusted/wire/copy_wire.h"
 
@@ -30,6 +33,7 @@ enum {
     REQUESTS = 256,
     STAGES = 0xff,
     FIVE = 0xfe,
+    BUILDS_COMMIT = 0x88, /* These bits of an event. */
 };
 
 struct fuzz {
@@ -162,6 +166,39 @@ static void encoded_request(struct fuzz *f, struct reader *r)
     }
 }
 
+/* A client asks for the commit, or a peer stages or spreads it. */
+static void build_commit(struct fuzz *f, struct reader *r, uint8_t peer, uint8_t way)
+{
+    const uint64_t end_ms = f->abd->once.clock.agreed + 2000;
+    const struct write_name name = draw_name(r, end_ms);
+    uint8_t room[256];
+    struct writer w = {.to = {room, sizeof(room)}};
+
+    commit_name_put(&w, &name);
+    put_items(r, end_ms, &w);
+    CHECK(!w.failed);
+    if (way != 0) {
+        const struct peer_ask m = {.kind = way == 1 ? PEER_STAGE : PEER_SPREAD,
+                                   .decides = way == 3,
+                                   .tag = draw_tag(r),
+                                   .value = {room, w.len}};
+
+        step(f, &(struct abd_in){.kind = ABD_IN_ASK, .peer = peer, .ask = &m});
+    } else if (f->requests_n < REQUESTS) {
+        const struct client_request m = {
+            .op = CLIENT_RMW,
+            .rmw = CLIENT_RMW_COMMIT,
+            .timeout_ms = 100,
+            .knows_kinds = true,
+            .knows_intents = true,
+            .name = name,
+            .key = commit_key(),
+            .value = {room + COMMIT_NAME_LEN, w.len - COMMIT_NAME_LEN}};
+
+        step(f, &(struct abd_in){.kind = ABD_IN_REQUEST, .user = f->requests_n++, .request = &m});
+    }
+}
+
 /* STG-12. Any other kind of record ends the journal. */
 static void replay(struct fuzz *f, struct reader *r)
 {
@@ -226,6 +263,10 @@ static void event(struct fuzz *f, struct reader *r)
     uint8_t kind = get_u8(r);
     uint8_t peer = (uint8_t)(1 + kind / 16 % f->peers_n);
 
+    if (f->stages && (kind & BUILDS_COMMIT) == BUILDS_COMMIT) {
+        build_commit(f, r, peer, kind % 4);
+        return;
+    }
     switch (kind % 8) {
     case 0:
         (f->stages ? encoded_request : request)(f, r);

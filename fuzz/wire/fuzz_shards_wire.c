@@ -7,9 +7,9 @@
  * After a first byte FIVE the group has five members, so that the node is the middle of the
  * member's paths, and a second member answers it.
  */
+#include "fuzz/fakes/commits.h"
 #include "fuzz/fakes/two_shards.h"
 #include "trusted/wire/batch_wire.h"
-#include "trusted/wire/commit_wire.h"
 #include "trusted/wire/peer_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -21,50 +21,6 @@ static const struct replica_members FIVE_MEMBERS = {
 
 /* ---- building messages ---- */
 
-static struct bytes draw_key(struct world *w)
-{
-    static const uint8_t keys[] = "abcdefgh";
-
-    return (struct bytes){keys + get_u8(&w->in) % 8, 1};
-}
-
-static struct tag draw_tag(struct world *w)
-{
-    const uint8_t ts = get_u8(&w->in) % 4;
-
-    return (struct tag){.ts = ts, .writer = ts == 0 ? 0 : 2};
-}
-
-static struct write_name draw_name(struct world *w)
-{
-    const uint8_t choice = get_u8(&w->in);
-
-    if (choice % 4 == 0) {
-        return (struct write_name){0};
-    }
-    return (struct write_name){
-        .lane = choice % 4 * 2 + 1U, .end_ms = end_of_write_ms(w), .number = choice / 4 % 4};
-}
-
-static void put_items(struct world *w, struct writer *to)
-{
-    static const uint8_t flags[] = {COMMIT_WRITES, COMMIT_WRITES | COMMIT_IF_ABSENT,
-                                    COMMIT_WRITES | COMMIT_IF_VERSION, COMMIT_IF_ABSENT,
-                                    COMMIT_WRITES | COMMIT_DELETES};
-
-    for (uint32_t n = 1 + get_u8(&w->in) % 4U; n > 0; n--) {
-        struct commit_item m = {.flags = flags[get_u8(&w->in) % sizeof(flags)]};
-
-        m.base = draw_tag(w);
-        m.key = draw_key(w);
-        if (commit_item_has(&m, COMMIT_WRITES) && !commit_item_has(&m, COMMIT_DELETES)) {
-            m.value = draw_key(w);
-        }
-        commit_item_put_head(to, &m);
-        put_bytes(to, m.value);
-    }
-}
-
 static void put_question(struct world *w, enum peer_ask_kind kind, struct writer *to)
 {
     static const uint8_t stamps[4 * SHARDS];
@@ -72,7 +28,7 @@ static void put_question(struct world *w, enum peer_ask_kind kind, struct writer
                          .value = {stamps, 1}}; /* The caller appends the real body. */
 
     if (kind != PEER_RANGE) {
-        m.tag = draw_tag(w);
+        m.tag = draw_tag(&w->in);
         m.key = (struct bytes){stamps, sizeof(stamps)};
         m.decides = kind == PEER_SPREAD_SHARDS && get_u8(&w->in) % 2 == 0;
     }
@@ -88,11 +44,11 @@ static void put_question(struct world *w, enum peer_ask_kind kind, struct writer
 
 static void put_stage(struct world *w, enum peer_ask_kind kind, struct writer *to)
 {
-    const struct write_name name = draw_name(w);
+    const struct write_name name = draw_name(&w->in, end_of_write_ms(w));
 
     put_question(w, kind, to);
     commit_name_put(to, &name);
-    put_items(w, to);
+    put_items(&w->in, end_of_write_ms(w), to);
 }
 
 static void put_request(struct client_request m, struct writer *to)
@@ -109,10 +65,10 @@ static void put_commit(struct world *w, uint32_t shard, struct writer *to)
     uint8_t key[TXN_RECORD_KEY_LEN], items[MESSAGE_BYTES / 2];
     struct writer body = {.to = {items, sizeof(items)}};
 
-    put_items(w, &body);
+    put_items(&w->in, end_of_write_ms(w), &body);
     put_request((struct client_request){.op = CLIENT_RMW,
                                         .rmw = CLIENT_RMW_COMMIT,
-                                        .name = draw_name(w),
+                                        .name = draw_name(&w->in, end_of_write_ms(w)),
                                         .key = commit_key_write(slot_first(shard, SHARDS), key),
                                         .value = {items, body.len}},
                 to);
@@ -128,14 +84,14 @@ static void put_read(struct world *w, uint32_t role, struct writer *to)
     put_u16(&body, n);
     for (uint16_t i = 0; i < n; i++) {
         put_u16(&body, 1);
-        put_bytes(&body, draw_key(w));
+        put_bytes(&body, draw_key(&w->in));
     }
     if (role == MEMBER) {
         put_u8(to, LOOK_RELAY_MARK);
         read_check_put_head(&body, 1, 0, n, w->members == &FIVE_MEMBERS ? get_u8(&w->in) % 32 : 0);
         for (uint16_t i = 0; i < n; i++) {
             put_u8(&body, get_u8(&w->in) % LOOK_ASK);
-            put_tag(&body, draw_tag(w));
+            put_tag(&body, draw_tag(&w->in));
         }
         put_u64(&body, 0); /* the stamps */
     }
@@ -154,13 +110,13 @@ static void put_look(struct world *w, uint32_t role, struct writer *to)
     put_u16(&body, n);
     for (uint16_t i = 0; i < n; i++) {
         put_u16(&body, 1);
-        put_bytes(&body, draw_key(w));
+        put_bytes(&body, draw_key(&w->in));
     }
     for (uint16_t i = 0; i < n && (flags & LOOK_FLAG_PROOFS) != 0; i++) {
         put_u64(&body, get_u8(&w->in));
     }
     for (uint16_t i = 0; i < n && (flags & LOOK_FLAG_KNOWN) != 0; i++) {
-        put_tag(&body, draw_tag(w));
+        put_tag(&body, draw_tag(&w->in));
     }
     if (role == MEMBER) {
         put_u8(to, LOOK_RELAY_MARK);
@@ -176,7 +132,7 @@ static void put_scan(struct world *w, uint32_t role, struct writer *to)
                                  .spans_shards = true,
                                  .keys_max = 1 + choice / 4,
                                  .bytes_max = get_u8(&w->in),
-                                 .low = draw_key(w)};
+                                 .low = draw_key(&w->in)};
     uint8_t room[RANGE_ASK_MAX];
     const struct bytes body = {
         room, scan_ask_encode(&ask, role == MEMBER, (struct mbytes){room, sizeof(room)})};
