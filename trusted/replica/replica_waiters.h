@@ -11,6 +11,7 @@
 #include "trusted/store/store_holds.h"
 #include "trusted/wire/client_wire.h"
 
+struct peer_ask;
 struct replica;
 struct replica_group;
 struct replica_waiter;
