@@ -24,6 +24,8 @@ enum {
     CLIENT_PIPELINED = 1 << 12,
     /* It is background work, and aborts no transaction for being slow (TXN-33). */
     CLIENT_YIELDS = 1 << 15,
+    /* It aborts a transaction whose intent it meets at once, without waiting (TXN-13). */
+    CLIENT_ABORTS_WRITER = 1 << 16,
 };
 
 /* A flag of avo_watch beside AVO_WATCH_FROM_VERSION, after client_show_tombstones: the key is

@@ -80,7 +80,7 @@ const char *client_request_fault(const struct avo_request *r)
 static const char *embedded_fault_of(const struct avo_request *r)
 {
     const uint32_t embedded = CLIENT_READ_NEAR | CLIENT_CHECK_TIME_LEFT | CLIENT_READ_FLUSHED |
-                              CLIENT_PIPELINED | CLIENT_YIELDS;
+                              CLIENT_PIPELINED | CLIENT_YIELDS | CLIENT_ABORTS_WRITER;
 
     return fault_of(r, r->flags & ~embedded,
                     (r->flags & CLIENT_CHECK_TIME_LEFT) != 0 ? 0 : r->ttl_ms,
@@ -139,6 +139,7 @@ static enum avo_status start(struct avo_client *c, const struct avo_request *r, 
         .may_read_near = (r->flags & CLIENT_READ_NEAR) != 0,
         .is_pipelined = (r->flags & CLIENT_PIPELINED) != 0,
         .yields = (r->flags & CLIENT_YIELDS) != 0,
+        .aborts_writer = (r->flags & CLIENT_ABORTS_WRITER) != 0,
         .needs_flush = (r->flags & CLIENT_READ_FLUSHED) != 0,
         .terms = {.ttl_ms = r->ttl_ms,
                   .sent_date_ms = r->reserved[CLIENT_SENT_DATE_WORD],

@@ -71,6 +71,7 @@ struct core_request {
     bool is_pipelined;             /* It is not routed by its key (CLI-42). */
     bool needs_flush;              /* DUR-20. The steps of transactions need no such flag. */
     bool yields;                   /* It is background work, and waits for writers (TXN-33). */
+    bool aborts_writer;            /* It does not wait for the owner of an intent (TXN-13). */
     const struct write_name *name; /* that the application has kept; NULL: the core makes one */
     struct core_inner *inner;      /* core_intent.h; NULL for the application */
 };

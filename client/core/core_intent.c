@@ -485,7 +485,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     if (others.n > 1 && is_known(c, &n)) {
         settle_others(c, o, &n, &others);
     }
-    is_first = is_known(c, &n) || goes_first(c, o, &n);
+    is_first = is_known(c, &n) || o->aborts_writer || goes_first(c, o, &n);
     if (!(is_first || has_waited(c, o, &n)) || (defers(c, o, &n) && !is_known(c, &n)) ||
         !begin_help(c, o, &n, key, !is_first && heeds_heartbeats(c, o, &n))) {
         poll_later(c, o, &n, is_own);

@@ -89,15 +89,16 @@ struct op {
     uint8_t start;      /* place to ask first */
     uint8_t naming;     /* enum op_naming */
     uint16_t calls_n;
-    uint8_t kind;          /* of the answer */
-    bool is_near;          /* Its look asks one replica alone (CLI-42). */
-    bool needs_flush : 1;  /* DUR-20 */
-    bool is_pipelined : 1; /* CLI-42 */
-    bool yields : 1;       /* TXN-33 */
-    bool has_proof : 1;    /* Its delta is a proof (TXN-28), or a word of TXN-29. */
-    bool is_settling : 1;  /* It is the SETTLE of such a commit. */
-    bool is_withdrawn : 1; /* It only inquires about its outcome (CLI-51). */
-    bool has_starved : 1;  /* The core has withdrawn it, and not its caller (CLI-46). */
+    uint8_t kind;           /* of the answer */
+    bool is_near;           /* Its look asks one replica alone (CLI-42). */
+    bool needs_flush : 1;   /* DUR-20 */
+    bool is_pipelined : 1;  /* CLI-42 */
+    bool yields : 1;        /* TXN-33 */
+    bool aborts_writer : 1; /* TXN-13 */
+    bool has_proof : 1;     /* Its delta is a proof (TXN-28), or a word of TXN-29. */
+    bool is_settling : 1;   /* It is the SETTLE of such a commit. */
+    bool is_withdrawn : 1;  /* It only inquires about its outcome (CLI-51). */
+    bool has_starved : 1;   /* The core has withdrawn it, and not its caller (CLI-46). */
 
     enum err status, cause;
     enum client_rmw rmw;

@@ -121,6 +121,7 @@ static void fill(const struct core *c, struct op *o, const struct core_request *
     o->is_pipelined = q->is_pipelined;
     o->needs_flush = q->needs_flush;
     o->yields = q->yields;
+    o->aborts_writer = q->aborts_writer;
     o->shard = q->shard;
     o->group = (uint8_t)q->group;
     bytes_copy(block, q->key);

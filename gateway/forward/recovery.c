@@ -155,8 +155,11 @@ static void on_slot_read(struct ask *a, const struct avo_result *result)
     }
 }
 
+/* Only the lost executor writes slots, so it is no use to wait for an intent there. */
 static void read_slots(struct lease_ledger *l)
 {
+    const uint32_t flags = AVO_ANY_KIND | CLIENT_READ_FLUSHED | CLIENT_ABORTS_WRITER;
+
     l->state = LEDGER_READING;
     if (has_plant(l->tunnel, GATEWAY_PLANT_RERUNS_UNASKED)) {
         return;
@@ -164,9 +167,7 @@ static void read_slots(struct lease_ledger *l)
     l->is_in_doubt |= !lease_take_slot_asks(l);
     for (uint32_t i = 0; l->slot_asks != NULL && i < ledger_slots_n(&l->ledger); i++) {
         lease_send(l, &l->slot_asks[i].ask,
-                   &(struct avo_request){.op = AVO_GET,
-                                         .flags = AVO_ANY_KIND | CLIENT_READ_FLUSHED,
-                                         .key = l->slot_asks[i].key},
+                   &(struct avo_request){.op = AVO_GET, .flags = flags, .key = l->slot_asks[i].key},
                    on_slot_read);
     }
 }
