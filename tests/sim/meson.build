@@ -67,6 +67,8 @@ test('round-trips', executable('test_round_trips', 'test_round_trips.c', include
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('ledgers', executable('test_ledgers', 'test_ledgers.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('lost-executors', executable('test_lost_executors', 'forwarding/test_lost_executors.c',
+    include_directories: root, dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('wake-ups', executable('test_wake_ups', 'forwarding/test_wake_ups.c',
     include_directories: root, dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('turns', executable('test_turns', 'test_turns.c', include_directories: root,
@@ -445,7 +447,7 @@ endforeach
 test('sim-aim-watched-streams-finds-watch-ignores-stream', python, suite: 'plants', timeout: 600,
     args: [find_bug, avocado_sim, '--aim', 'watched-streams', '--plant', 'gateway-watch-ignores-stream',
         '--ops', '40', '--seeds', '1000'])
-# The other bugs of forwarding take hundreds of seeds, so test_ledgers.c and test_shared_keys.c find them.
+# The other bugs of forwarding take hundreds of seeds, so test_ledgers.c and test_lost_executors.c find them.
 foreach plant : ['ignores-lease', 'reruns-unclosed', 'reruns-unasked']
     test('sim-aim-forwarding-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [find_bug, avocado_sim, '--aim', 'forwarding', '--plant', 'forwarding-' + plant,

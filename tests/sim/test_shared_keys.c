@@ -21,7 +21,7 @@
 #include <cmocka.h>
 
 enum { WARM_UP_TRIPS = 100, NAME_BYTES = 64 };
-enum { LONGEST_WAIT_TRIPS = 100, MACHINE_WAIT_TRIPS = 150, CUTS = 12 };
+enum { LONGEST_WAIT_TRIPS = 100, MACHINE_WAIT_TRIPS = 150 };
 enum { SEARCHED_SEEDS = 12 }; /* for an injected bug */
 
 /* Each instance gets at least so much of the mean rate. */
@@ -495,94 +495,6 @@ static void only_shared_keys_are_forwarded(void **state)
     assert_int_equal(measure_without_errors(WORKLOAD_UNSHARED, TWELVE).forwarded, 0);
 }
 
-/* Cuts one executor after the other off from its relay, while it can still commit. */
-static const char *cut_executors(enum workload_kind workload, unsigned plants,
-                                 uint32_t *ret_errors_n)
-{
-    struct shared *s = shared_open(&(struct shared_setup){.workload = workload,
-                                                          .gateways_n = 3,
-                                                          .clients_n = 12,
-                                                          .uses_intents = uses_intents,
-                                                          .plants = plants,
-                                                          .seed = seed});
-
-    *ret_errors_n = shared_run(s, WARM_UP_TRIPS).errors_n;
-    for (uint32_t i = 0; i < CUTS; i++) {
-        shared_cut_gateway(s, shared_executor(s), SHORT_PAUSE_TRIPS);
-        *ret_errors_n += shared_run(s, WARM_UP_TRIPS).errors_n;
-        *ret_errors_n += shared_run(s, WARM_UP_TRIPS / 2 + i).errors_n;
-    }
-    return shared_close(s);
-}
-
-/* FWD-9, FWD-16. Random runs take hundreds of seeds to meet some of these bugs. */
-static void nothing_runs_twice_when_the_executor_is_cut_off(void **state)
-{
-    static const struct {
-        enum workload_kind workload;
-        enum gateway_plant plant;
-        bool uses_intents;
-    } cases[] = {{WORKLOAD_SIDEKIQ, GATEWAY_PLANT_RERUNS_UNASKED, false},
-                 {WORKLOAD_SIDEKIQ, GATEWAY_PLANT_RERUNS_UNASKED, true},
-                 {WORKLOAD_SIDEKIQ, GATEWAY_PLANT_SLOT_REUSED, false},
-                 {WORKLOAD_HANDOFF, GATEWAY_PLANT_HANDOFF_UNSTORED, false}};
-    uint32_t errors_n;
-
-    (void)state;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        const uint64_t first_seed = seed;
-        const char *violation;
-
-        uses_intents = cases[i].uses_intents;
-        while ((violation = cut_executors(cases[i].workload, cases[i].plant, &errors_n)) == NULL &&
-               seed < first_seed + SEARCHED_SEEDS) {
-            seed++;
-        }
-        printf("%s with an injected bug: %s\n", workloads[cases[i].workload].name,
-               violation != NULL ? violation : "all results are right");
-        assert_non_null(violation);
-        assert_null(cut_executors(cases[i].workload, 0, &errors_n));
-        assert_int_equal(errors_n, 0);
-        seed = first_seed;
-    }
-    uses_intents = false;
-}
-
-/* Returns how many scripts of the other gateway fail. A script that is alone in its batch is
- * suspended at each key that it computes. */
-static uint32_t revoke_executor(unsigned plants)
-{
-    struct shared *s = shared_open(&(struct shared_setup){.workload = WORKLOAD_BULLMQ,
-                                                          .gateways_n = 2,
-                                                          .clients_n = 2,
-                                                          .plants = plants,
-                                                          .seed = seed});
-    uint32_t executor, errors_n;
-
-    assert_true(shared_run(s, WARM_UP_TRIPS).forwarded > 0);
-    executor = shared_executor(s);
-    shared_leave_alone(s, 1 - executor);
-    shared_revoke_gateway(s, executor);
-    errors_n = shared_run(s, WARM_UP_TRIPS).errors_n;
-    (void)shared_close(s); /* The executor's own script may have failed halfway. */
-    return errors_n;
-}
-
-/* FWD-2 */
-static void a_script_keeps_its_rights_when_those_of_the_executor_change(void **state)
-{
-    const uint64_t first_seed = seed;
-    uint32_t with_bug_n = 0;
-
-    (void)state;
-    for (; seed < first_seed + 4; seed++) {
-        assert_int_equal(revoke_executor(0), 0);
-        with_bug_n += revoke_executor(GATEWAY_PLANT_RIGHTS_OF_EXECUTOR);
-    }
-    seed = first_seed;
-    assert_true(with_bug_n > 0);
-}
-
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -604,8 +516,6 @@ int main(int argc, char **argv)
         cmocka_unit_test(no_worker_waits_while_others_get_every_job),
         cmocka_unit_test(wrong_clocks_slow_nobody_down),
         cmocka_unit_test(only_shared_keys_are_forwarded),
-        cmocka_unit_test(nothing_runs_twice_when_the_executor_is_cut_off),
-        cmocka_unit_test(a_script_keeps_its_rights_when_those_of_the_executor_change),
     };
 
     measured_trips = argc > 2 ? (uint32_t)strtoul(argv[2], NULL, 10) : measured_trips;
