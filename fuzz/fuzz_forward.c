@@ -7,7 +7,7 @@
  */
 #include "common/check.h"
 #include "fuzz/fakes/gateway_rig.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/forward/internal.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

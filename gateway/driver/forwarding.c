@@ -4,7 +4,7 @@
 #include "client/forwarding/ledgers.h"
 #include "client/forwarding/rivals.h"
 #include "gateway/driver/internal.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/forward/forward.h"
 
 /* ---- tunnels ---- */

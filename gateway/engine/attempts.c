@@ -4,8 +4,8 @@
  * changed. This file moves it from state to state, and decides what follows a failed attempt.
  */
 #include "gateway/engine/admission.h"
-#include "gateway/engine/contention/chain.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/chain.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"

@@ -4,8 +4,8 @@
 #include "gateway/engine/internal.h"
 
 #include "common/arithmetic.h"
-#include "gateway/engine/contention/chain.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/chain.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/ranges.h"
 
 enum { MEMORY_MAX = 6 * STEP_BYTES_MAX };

@@ -3,8 +3,8 @@
  * conditional write, and several keys a transaction of the store. */
 #include "client/near.h"
 #include "gateway/engine/admission.h"
-#include "gateway/engine/contention/chain.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/chain.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* GW-42: while one step of a pipeline commits, the key of the next one is already being read. */
 #include "client/near.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/internal.h"
 
 struct early_read {

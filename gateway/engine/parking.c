@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/engine/parking.h"
 
-#include "gateway/engine/contention/chain.h"
+#include "gateway/engine/chain.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/transaction.h"

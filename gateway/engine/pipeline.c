@@ -3,8 +3,8 @@
  * many start together (GW-17), which decides the cost and never the result. */
 #include "common/arithmetic.h"
 #include "gateway/engine/admission.h"
-#include "gateway/engine/contention/chain.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/chain.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"
 #include "gateway/engine/internal.h"

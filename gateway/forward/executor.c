@@ -4,7 +4,7 @@
  * connection. The engine batches its steps like all others. FWD-11 says when it returns them.
  */
 #include "common/arithmetic.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/forward/internal.h"
 

@@ -8,7 +8,7 @@
  *   effect   its index in `portable_effects` u8 | its data, a field
  */
 #include "gateway/engine/blocking/blocking.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/transaction.h"
 #include "gateway/forward/internal.h"
 #include "gateway/lua/scripts.h"

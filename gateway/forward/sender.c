@@ -2,7 +2,7 @@
 /* A forwarded step from its departure to its reply, while the executor answers. */
 #include "common/arithmetic.h"
 #include "gateway/engine/blocking/blocking.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/dates.h"
 #include "gateway/forward/internal.h"
 

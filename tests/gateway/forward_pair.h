@@ -5,7 +5,7 @@
 /* Two engines and a relay without faults. `rig` of talk.h forwards the keys `a` and `b` to
  * `executor`. Each engine has a store of its own, so a reply shows where its command has run. */
 
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/forward/internal.h"
 #include "tests/gateway/talk.h"
 

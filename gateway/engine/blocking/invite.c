@@ -2,7 +2,7 @@
 /* BLK-4: a waiter becomes the next step of a batch that has something for it. The push and the pop
  * then share one commit, and a list that is empty again is not written at all. */
 #include "gateway/engine/blocking/waiter.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 
 /* Whether a parked waiter can join the batch. One of a stream adds no keys, for one reader of
  * several streams would make every XADD a transaction. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* BLK-2: a queue is due, or a watch will make it so when its key changes. */
 #include "gateway/engine/blocking/waiter.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/key_watch.h"
 #include "gateway/engine/zone_reads.h"

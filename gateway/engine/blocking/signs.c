@@ -9,7 +9,7 @@
  * A producer needs fewer of them, so that a lone one becomes the executor and loses no time.
  */
 #include "gateway/engine/blocking/waiter.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/group.h"
 
 enum { PRODUCER_SIGNS = 3, WORKER_SIGNS = 5 };

@@ -4,7 +4,7 @@
 
 #include "common/arithmetic.h"
 #include "gateway/engine/abandon.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 
 enum { RETRY_MS = 100, WAKES_MAX = 512 };
 /* FWD-11. The longest stay is in units of the engine's lease_ms, and ends well before the lease of

@@ -4,7 +4,7 @@
 
 /* The three gateways of test_ledgers.c: a sender, its executor, and one that forwards nothing. */
 
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/forward/internal.h"
 #include "sim/redis/resp.h"
 #include "sim/zones/trips.h"

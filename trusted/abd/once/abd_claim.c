@@ -4,6 +4,19 @@
 #include "trusted/abd/gc/abd_listed.h"
 #include "trusted/abd/once/abd_plan.h"
 
+const struct abd_note *abd_commit_parent_note(const struct abd *a, struct bytes data)
+{
+    struct reader rest = {.rest = data};
+    const struct write_name own = commit_name_get(&rest);
+    struct reader names = commit_ancestors_read(commit_ancestors_take(&rest.rest));
+    const struct write_name name = commit_name_get(&names), derived = commit_note_name(&name);
+    const struct abd_note *n = names.failed || !is_named(&own)
+                                   ? NULL
+                                   : notes_find(&a->once.notes, &derived, abd_commit_key(a));
+
+    return n != NULL && is_accepted_commit(n) ? n : NULL;
+}
+
 /* LOST (ABD-20), HELD. */
 static RESULT describe(struct abd *a, const struct abd_note *n, enum hold_rule holds,
                        struct write_note *ret, struct tag *ret_held)

@@ -63,6 +63,20 @@ static inline bool is_commit_note(const struct write_name *name, struct bytes ke
     return is_convoy(name) && is_commit_key(key);
 }
 
+/* The name of that note. Each commit gets a lane of its own, which is even, so that no client can
+ * use it. */
+static inline struct write_name commit_note_name(const struct write_name *name)
+{
+    const uint64_t lane = name->lane + name->number * UINT64_C(0x9e3779b97f4a7c16);
+
+    return (struct write_name){.lane = lane << 2 | 2, .end_ms = name->end_ms};
+}
+
+static inline bool is_accepted_commit(const struct abd_note *n)
+{
+    return is_commit_note(&n->name, note_key(n)) && n->data_len >= COMMIT_NAME_LEN;
+}
+
 /* Different lanes have different hashes, and none has the hash 0. */
 static inline uint64_t notes_hash(const struct abd_notes *t, uint64_t lane)
 {

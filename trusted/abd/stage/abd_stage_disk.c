@@ -10,18 +10,10 @@
 #include "trusted/abd/stage/abd_chain.h"
 #include "trusted/abd/stage/abd_span.h"
 
-/* Each commit gets a lane of its own, which is even, so that no client can use it. */
-static struct write_name derived_name(const struct write_name *name)
-{
-    const uint64_t lane = name->lane + name->number * UINT64_C(0x9e3779b97f4a7c16);
-
-    return (struct write_name){.lane = lane << 2 | 2, .end_ms = name->end_ms};
-}
-
 struct write_note abd_commit_note(const struct abd *a, const struct write_name *name,
                                   struct tag tag, struct bytes data, bool is_decided)
 {
-    struct write_note m = {.name = derived_name(name),
+    struct write_note m = {.name = commit_note_name(name),
                            .key = abd_commit_key(a),
                            .plan = {.kind = PLAN_DONE, .tag = tag, .has_data = true},
                            .data = data};
@@ -34,11 +26,6 @@ struct write_note abd_commit_note(const struct abd *a, const struct write_name *
 static struct write_note note_of(const struct abd *a, const struct abd_stage *s)
 {
     return abd_commit_note(a, &s->op->name, s->tag, abd_value(s->op), abd_stage_is_decided(s));
-}
-
-static bool is_accepted_commit(const struct abd_note *n)
-{
-    return is_commit_note(&n->name, note_key(n)) && n->data_len >= COMMIT_NAME_LEN;
 }
 
 /* ---- space (SPC-7) ---- */
@@ -212,7 +199,7 @@ RESULT abd_disk_replay_commit(struct abd *a, struct bytes record, struct abd_out
 {
     struct reader r = {.rest = record};
     const struct tag tag = get_tag(&r);
-    const struct write_name name = commit_name_get(&r), derived = derived_name(&name);
+    const struct write_name name = commit_name_get(&r), derived = commit_note_name(&name);
     struct abd_note *n = notes_find(&a->once.notes, &derived, abd_commit_key(a));
     struct commit_item m;
 
@@ -302,19 +289,6 @@ static bool is_skipped(const struct abd *a, const struct abd_note *accepted)
     return accepted->plan.claim == 0 &&
            (name.end_ms <= a->once.clock.ended || has_plan_to_abort(a, &name) ||
             has_aborted_ancestor(a, results_of(accepted)));
-}
-
-const struct abd_note *abd_commit_parent_note(const struct abd *a, struct bytes data)
-{
-    struct reader rest = {.rest = data};
-    const struct write_name own = commit_name_get(&rest);
-    struct reader names = commit_ancestors_read(commit_ancestors_take(&rest.rest));
-    const struct write_name name = commit_name_get(&names), derived = derived_name(&name);
-    const struct abd_note *n = names.failed || !is_named(&own)
-                                   ? NULL
-                                   : notes_find(&a->once.notes, &derived, abd_commit_key(a));
-
-    return n != NULL && is_accepted_commit(n) ? n : NULL;
 }
 
 static const struct abd_note *parent_of(const struct abd *a, const struct abd_note *accepted)

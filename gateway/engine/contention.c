@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 
 #include "common/arithmetic.h"
-#include "gateway/engine/contention/table.h"
+#include "gateway/engine/contention_table.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/group.h"
 #include "gateway/engine/hooks.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_CONTENTION_CONTENTION_H
-#define GATEWAY_ENGINE_CONTENTION_CONTENTION_H
+#ifndef GATEWAY_ENGINE_CONTENTION_H
+#define GATEWAY_ENGINE_CONTENTION_H
 
 /*
  * What a gateway knows of the keys that others write too. It is a cache of hints, by keyed hashes:

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_ENGINE_CONTENTION_CHAIN_H
-#define GATEWAY_ENGINE_CONTENTION_CHAIN_H
+#ifndef GATEWAY_ENGINE_CHAIN_H
+#define GATEWAY_ENGINE_CHAIN_H
 
 /*
  * GW-39: a batch need not wait for the commit of the batch that has its keys. It starts as a link

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/engine/contention/chain.h"
+#include "gateway/engine/chain.h"
 
 #include "common/arithmetic.h"
 #include "common/level.h"
-#include "gateway/engine/contention/contention.h"
+#include "gateway/engine/contention.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/hooks.h"
 #include "trusted/wire/page_keys.h"
