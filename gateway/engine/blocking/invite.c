@@ -40,6 +40,9 @@ static struct waiter *choose(struct wait_queue *q, const struct call *step, cons
         if ((waiter_is_parked(w) && q->kind == AVO_STREAM) || step_is_in_ancestor(w->call, step)) {
             queue_note_change(q); /* Its batch gets in line without waiting for the watch. */
         }
+        if (step_is_in_ancestor(w->call, step) && step->waiter == NULL) {
+            q->served_ms = q->engine->now_ms; /* FWD-11: a later link serves it. */
+        }
         if (!q->is_shared) {
             break; /* Nobody behind it may go first. */
         }

@@ -56,7 +56,7 @@ struct wait_queue {
     bool is_ready;              /* The next tick looks at it. */
     uint64_t foreign_changes_n; /* that the watch has reported since this gateway wrote the key */
     size_t burst;               /* how many waiters run when it is due */
-    uint64_t served_ms;         /* when a push last served a waiter in its batch; 0: never */
+    uint64_t served_ms;         /* when a push last served a waiter in its chain; 0: never */
 
     struct key_watch *watch; /* NULL: as good as due */
     const struct user *watch_user;
