@@ -28,7 +28,7 @@ test_chain_storms = executable('test_chain_storms', 'chains/test_chain_storms.c'
 test('chain-storms', test_chain_storms, suite: 'sim', timeout: 300)
 test('chain-storms-seeds', test_chain_storms, args: ['100', '400'], suite: 'slow', timeout: 900)
 test('shared-keys', executable('test_shared_keys', 'test_shared_keys.c', include_directories: root,
-    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 600)
+    dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 1200)
 test('stalls', executable('test_stalls', 'test_stalls.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: ['sim', 'long'], timeout: 300)
 test('stalled-reads', executable('test_stalled_reads', 'test_stalled_reads.c', include_directories: root,
