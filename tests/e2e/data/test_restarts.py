@@ -27,10 +27,15 @@ class Restarts(Case):
                                       env={**preload("fake_disk.so"), "AVOCADO_FAKE_DISK": str(self.disks)}))
         load(c, RECORDS)
         self.eventually("all nodes have all keys", lambda: all(n.get("keys") == KEYS for n in c.status()[1]["nodes"]))
+        # A replica outside the majority of a write has the key in memory before it is on its disk.
+        self.eventually("node 3 has written them", lambda: self.journal_bytes(c, 3) > KEYS * SIZE)
         return c
 
+    def journal_bytes(self, c, node):
+        return sum(f.stat().st_size for f in c.dir.glob(f"disk/node-{node}/shard-*"))
+
     def let_loading_take(self, c, node, seconds):
-        kib = sum(f.stat().st_size for f in c.dir.glob(f"disk/node-{node}/shard-*")) // 1024
+        kib = self.journal_bytes(c, node) // 1024
         with open(self.disks, "r+b") as f:
             f.seek(1024 + 8 * node)
             f.write(struct.pack("q", seconds * 10**6 // max(kib, 1)))
@@ -101,7 +106,7 @@ class Restarts(Case):
         c.kill(3)
         self.let_loading_take(c, 3, 0)
         self.eventually("it is back", c.whole)
-        self.assertGreater(self.counter(c, 3, "reused_keys"), 0.9 * KEYS)
+        self.eventually("it reports the reuse", lambda: self.counter(c, 3, "reused_keys") > 0.9 * KEYS)
 
     def test_a_node_that_a_standby_has_replaced_still_uses_its_disk(self):
         c = self.cluster("--groups", 1, nodes=4)
