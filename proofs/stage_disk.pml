@@ -7,7 +7,8 @@
  *
  * No message leaves before the flush (DUR-4), so a step and its flush are one here: a journal that
  * loses its unflushed tail is that of a replica which has not taken the step. The exceptions
- * are the partner's hint (STG-17), and its record of having applied the commit (STG-18).
+ * are the partner's hint (STG-17), and its record of having applied the commit (STG-18). After a
+ * hint, the home's record of that needs no flush either: a return finishes its decided note.
  *
  * After the return all sources must agree. They must have the commit if a client was told so or may
  * have read a part of it. They must not have it if it was refused or aborted.
@@ -29,6 +30,7 @@
 #define PLANT_HINT_AFTER_PROMISE 14 /* STG-17: it records the results without accepting "done" */
 #define PLANT_UNFLUSHED_COUNTS 15  /* STG-18: the home counts the partner before its flush */
 #define PLANT_READY_UNFLUSHED 16   /* STG-18: the partner is ready for the end before its flush */
+#define PLANT_AHEAD_AS_RESULTS 17  /* STG-17: on a hint the home records results, and not a note */
 
 #define HOME 0
 #define PARTNER 1
@@ -47,7 +49,7 @@ hidden byte i, scratch, set, greatest, best_results, has_ended, is_found, outcom
 /* What a replay finds. `results` is STAGED for an accepted commit, and DECIDED with its verdict. */
 byte results[3];
 byte applied; /* Sets of replicas are bits. */
-bool is_written_ahead; /* The home's journal has the results, although it may not have applied them. */
+bool is_written_ahead; /* The home has taken the hint. */
 bool is_unflushed;     /* The partner has applied the commit, and its journal has it as accepted. */
 
 byte stage[3], promised[3], accepted[3]; /* `accepted` is 1 + the claim of a plan. */
@@ -147,6 +149,7 @@ proctype replica(byte r)
            (promised[r] == 0 || plant == PLANT_HINT_AFTER_PROMISE);
            accepted[r] = MAX(accepted[r], promised[r] == 0);
            is_written_ahead = true;
+           results[r] = (plant == PLANT_AHEAD_AS_RESULTS -> 0 : DECIDED);
            if
            :: plant == PLANT_HINT_IS_ANSWER -> apply(r)
            :: else
@@ -203,23 +206,24 @@ proctype attempt()
     fi
 }
 
-/* Whoever has applied the commit may answer its client, an inquiry, or a read of one key. */
+/* Whoever has applied the commit may answer its client, an inquiry, or a read of one key. Results
+ * that are replayed from a journal are copied key by key, and their source may fail halfway. */
 #define MAY_BE_SEEN \
-    (applied != 0 || is_answered_early || (plant == PLANT_TOLD_BY_ANYBODY && verdict == DONE))
+    (applied != 0 || is_answered_early || (plant == PLANT_TOLD_BY_ANYBODY && verdict == DONE) || \
+     (plant == PLANT_AHEAD_AS_RESULTS && is_written_ahead))
 /* `fresh` sources still run, or have just taken a snapshot. They know whether the name has ended
- * there, and lack a note that they have dropped. An older journal has the note and not the end.
- * A snapshot also leaves out what the home has written ahead. */
+ * there, and lack a note that they have dropped. An older journal has the note and not the end. */
 #define RECORDED_CLAIM(n, fresh) \
     (accepted[n] == 0 || (HAS(fresh, n) && HAS(passed | ended, n)) || plant == PLANT_VERDICT_UNLOGGED -> \
      0 : accepted[n] - 1)
 #define FINISHES(found) \
-    (found != 0 && (!has_ended || plant == PLANT_ENDED_RETURNS) && \
-     (found == DECIDED || plan[greatest] != NOTHING || plant == PLANT_ABORT_RETURNS))
+    (found == DECIDED || (found != 0 && (!has_ended || plant == PLANT_ENDED_RETURNS) && \
+                          (plan[greatest] != NOTHING || plant == PLANT_ABORT_RETURNS)))
 
 /* DUR-10, STG-14. It changes nothing, so that the search goes on as if the power had stayed. */
 inline come_back(sources, fresh)
 {
-    on_disk = applied | (is_written_ahead && !HAS(fresh, HOME)) << HOME;
+    on_disk = applied | (is_written_ahead && plant == PLANT_AHEAD_AS_RESULTS) << HOME;
     is_found = (on_disk & sources) != 0 || (is_unflushed && HAS(fresh, PARTNER));
     has_ended = (ended & fresh) != 0;
     greatest = 0; best_results = 0; outcomes = 0;

@@ -150,6 +150,11 @@ static void on_commit(void *group, enum disk_record kind, struct bytes head, str
     replica_disk_put(g, kind, head, rest);
     if (may_wait) {
         replica_flush_add_key(f, commit_key(), false);
+        if (kind == DISK_COMMIT &&
+            !planted(g->replica->plants, REPLICA_PLANT_RESULTS_BEFORE_NOTE)) {
+            replica_flush_add_results(f, (struct bytes){head.p + TAG_WIRE_LEN, COMMIT_NAME_LEN},
+                                      rest);
+        }
     } else if (kind == DISK_NOTES) {
         replica_flush_add_commit(f, rest, (struct bytes){0}); /* Its keys are still held. */
     } else if (rest.n == 0) {

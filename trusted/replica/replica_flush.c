@@ -81,6 +81,21 @@ void replica_flush_add_commit(struct replica_flush *f, struct bytes name, struct
     }
 }
 
+void replica_flush_add_results(struct replica_flush *f, struct bytes name, struct bytes results)
+{
+    const struct write_name decoded = commit_name_get(&(struct reader){.rest = name});
+    const uint16_t hash = name_hash(&decoded);
+    struct flush_batch *b = filter_has(f->next->required, hash) ? f->next : f->running;
+    struct reader items = {.rest = results};
+
+    if (!is_named(&decoded) || !filter_has(b->required, hash)) {
+        return;
+    }
+    for (struct commit_item item; commit_item_next(&items, &item);) {
+        add_required(b, key_hash(item.key));
+    }
+}
+
 static void require(struct flush_batch *b, struct bytes key)
 {
     if (b->has_optional && key.n == 0) {

@@ -40,6 +40,9 @@ void replica_flush_init(struct replica *r);
 void replica_flush_add_key(struct replica_flush *f, struct bytes key, bool is_required);
 /* A required record about a staged commit. `name` is encoded; either argument may be empty. */
 void replica_flush_add_commit(struct replica_flush *f, struct bytes name, struct bytes results);
+/* STG-17: the store now shows the results of a commit whose note may not be flushed yet. Messages
+ * about their keys wait for that note. */
+void replica_flush_add_results(struct replica_flush *f, struct bytes name, struct bytes results);
 /* As needs_flush in abd_disk.h. */
 void replica_flush_require(void *group, struct bytes key);
 struct abd_disk_speed replica_flush_speed(const void *group);

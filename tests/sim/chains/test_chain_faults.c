@@ -24,7 +24,7 @@ static const char PARENT[] = "multi; incr both; incr parent; exec";
 static const char LINK[] = "multi; incr both; incr link; exec";
 
 static struct connection *first, *second, *rival;
-static struct tag old_parent, old_link;
+static struct tag old_both, old_parent, old_link;
 
 /* ---- what the replicas have ---- */
 
@@ -125,11 +125,27 @@ static void isolate(unsigned hosts)
     cut(ALL, hosts, true);
 }
 
-static void cut_power(void)
+static void end_all_processes(void)
 {
     for (uint8_t host = 0; host < run()->swarm.hosts_n; host++) {
         process_end(run(), replicas_of(run())->runs[host], false);
     }
+}
+
+static void lose_unflushed_records(uint8_t host)
+{
+    for (uint32_t shard = 0; shard < WORKERS; shard++) {
+        struct power_journal *j = &replicas_of(run())->disks[host].journal[shard];
+
+        for (unsigned f = 0; f < JOURNAL_FILES; f++) {
+            j->file[f].n = j->file[f].flushed;
+        }
+    }
+}
+
+static void cut_power(void)
+{
+    end_all_processes();
     cut(ALL, ALL, false);
     trips_pass(w.trips, 3 * END_NS);
 }
@@ -144,6 +160,7 @@ static void open_keys(struct shape shape)
     rival = add_connection(RIVAL, NULL);
     (void)call(first, "mset both 0 parent 0 link 0");
     trips_pass(w.trips, 20 * MS);
+    old_both = tag_at(HOME, "both");
     old_parent = tag_at(HOME, "parent");
     old_link = tag_at(HOME, "link");
 }
@@ -302,13 +319,98 @@ static void a_return_skips_the_link_of_an_aborted_commit(void **state)
         (struct shape){3, .is_durable = true, .replica_bug = ABD_PLANT_CHAIN_RETURNS_ORPHAN});
 }
 
-/* In the same case, the home has had the hint for the link, but not that for the parent. */
+static void set_flush(uint8_t host, uint64_t ns)
+{
+    replicas_of(run())->bad_disks.of[host].flush_ns = ns;
+}
+
+/* The home gets the hint for the link, but not that for the parent. The partner's disk has neither
+ * commit when the power fails. */
+static bool link_is_not_recorded_alone(struct shape shape)
+{
+    open_keys(shape);
+    set_flush(SECOND, END_NS);
+    lose_answer_about_parent(SECOND);
+    trips_pass(w.trips, RTT_NS);
+    end_all_processes();
+    lose_unflushed_records(SECOND);
+    set_flush(SECOND, 0);
+    cut(ALL, ALL, false);
+    trips_pass(w.trips, 3 * END_NS);
+    return !has_link(HOME) || has_parent(HOME);
+}
+
 static void a_home_records_a_link_only_behind_its_parent(void **state)
 {
     (void)state;
     expect_rule(
-        orphan_does_not_return,
+        link_is_not_recorded_alone,
         (struct shape){3, .is_durable = true, .replica_bug = ABD_PLANT_CHAIN_AHEAD_OF_PARENT});
+}
+
+static bool has_part_of_parent(uint8_t host)
+{
+    return replicas_of(run())->runs[host] != NOBODY &&
+           has_parent(host) != (tag_compare(tag_at(host, "both"), old_both) > 0);
+}
+
+/* STG-17: only the home's disk has the commit when the power fails. The home is lost as soon as
+ * another replica has copied one of its keys. The other keys make that copy take several pages. */
+static bool commit_returns_whole(struct shape shape)
+{
+    enum { OTHER_KEYS = 8000 };
+    uint64_t until_ns;
+
+    open_keys(shape);
+    for (int i = 0; i < OTHER_KEYS; i++) {
+        command(first, "set other%d 0", i);
+        if (i % 100 == 99) {
+            (void)call(first, "ping");
+        }
+    }
+    set_flush(SECOND, END_NS);
+    send_parent();
+    trips_pass(w.trips, 2 * RTT_NS);
+    trips_kill_gateway(w.trips, WRITER);
+    end_all_processes();
+    lose_unflushed_records(SECOND);
+    set_flush(SECOND, 0);
+    until_ns = now_ns() + 3 * END_NS;
+    while (now_ns() < until_ns && !has_part_of_parent(SECOND) && !has_part_of_parent(THIRD)) {
+        trips_step(w.trips);
+    }
+    isolate(SET_OF(HOME));
+    trips_pass(w.trips, 6 * END_NS);
+    return reads("000") || reads("110");
+}
+
+static void a_commit_that_only_the_home_has_recorded_is_not_torn(void **state)
+{
+    (void)state;
+    expect_rule(
+        commit_returns_whole,
+        (struct shape){3, .is_durable = true, .replica_bug = ABD_PLANT_STAGE_AHEAD_AS_RESULTS});
+}
+
+/* STG-17: the home has the partner's answer before its own flush has ended. */
+static bool results_wait_for_the_note(struct shape shape)
+{
+    open_keys(shape);
+    set_flush(HOME, END_NS);
+    send_parent();
+    trips_pass(w.trips, 2 * RTT_NS);
+    isolate(SET_OF(SECOND));
+    say(rival, "get parent");
+    trips_pass(w.trips, 500 * MS);
+    return buffer_length(proxy_replies(rival->gateway, rival->session)) == 0;
+}
+
+static void a_home_shows_a_commit_only_after_its_own_flush(void **state)
+{
+    (void)state;
+    expect_rule(
+        results_wait_for_the_note,
+        (struct shape){3, .is_durable = true, .replica_bug = REPLICA_PLANT_RESULTS_BEFORE_NOTE});
 }
 
 /* The home settles the parent with the partner. A minority could have the plan to abort it, from an
@@ -468,6 +570,8 @@ int main(void)
         cmocka_unit_test(the_link_of_a_forgotten_commit_is_fetched),
         cmocka_unit_test(a_return_skips_the_link_of_an_aborted_commit),
         cmocka_unit_test(a_home_records_a_link_only_behind_its_parent),
+        cmocka_unit_test(a_commit_that_only_the_home_has_recorded_is_not_torn),
+        cmocka_unit_test(a_home_shows_a_commit_only_after_its_own_flush),
         cmocka_unit_test(a_settled_parent_does_not_free_its_lane),
         cmocka_unit_test(replies_events_and_messages_keep_the_order_of_the_chain),
         cmocka_unit_test(a_link_that_has_read_lost_pages_runs_again),

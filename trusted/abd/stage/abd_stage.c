@@ -51,7 +51,7 @@ void abd_stage_drop(struct abd *a, struct abd_op *op, enum err status, struct ab
     /* STG-8, STG-10, STG-14: a voter never forgets a decided commit that it has not applied. */
     CHECK(!abd_stage_is_decided(op->stage) || op->stage->state == STAGE_APPLIED ||
           a->once.stages.are_paused || (a->quorum.voters & a->self_bit) == 0);
-    if (abd_stage_is_logged_as_accepted(op->stage)) {
+    if (abd_stage_has_note(op->stage)) {
         abd_stage_log_applied(a, &op->name, (struct tag){0}, (struct bytes){0});
     }
     abd_stage_answer_client(a, op, status, out);

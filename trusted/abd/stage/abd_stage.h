@@ -105,7 +105,8 @@ enum __attribute__((packed)) stage_log {
     STAGE_LOG_NONE,
     STAGE_LOG_ACCEPTED,  /* It has the commit, and a later record must end it (STG-12). */
     STAGE_LOG_CONFIRMED, /* The same, but that record needs no flush (STG-18). */
-    STAGE_LOG_AHEAD,     /* It has the results as applied before the store does (STG-17). */
+    STAGE_LOG_HINTED,    /* It has the commit as decided, after a hint (STG-17). */
+    STAGE_LOG_AHEAD,     /* Below level 7, it has the results as applied instead. */
     STAGE_LOG_FINISHED,
 };
 
@@ -189,6 +190,12 @@ static inline bool abd_stage_is_decided(const struct abd_stage *s)
 static inline bool abd_stage_is_logged_as_accepted(const struct abd_stage *s)
 {
     return s->log == STAGE_LOG_ACCEPTED || s->log == STAGE_LOG_CONFIRMED;
+}
+
+/* Whether the journal has the commit as a note, which a later record must end. */
+static inline bool abd_stage_has_note(const struct abd_stage *s)
+{
+    return abd_stage_is_logged_as_accepted(s) || s->log == STAGE_LOG_HINTED;
 }
 
 static inline struct bytes abd_stage_results(const struct abd_op *op)

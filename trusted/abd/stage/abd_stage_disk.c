@@ -25,7 +25,15 @@ struct write_note abd_commit_note(const struct abd *a, const struct write_name *
 
 static struct write_note note_of(const struct abd *a, const struct abd_stage *s)
 {
-    return abd_commit_note(a, &s->op->name, s->tag, abd_value(s->op), abd_stage_is_decided(s));
+    return abd_commit_note(a, &s->op->name, s->tag, abd_value(s->op),
+                           abd_stage_is_decided(s) || s->log == STAGE_LOG_HINTED);
+}
+
+static void log_note(struct abd *a, const struct abd_stage *s, bool may_wait)
+{
+    struct write_note m = note_of(a, s);
+
+    abd_log_commit_note(a, &m, may_wait);
 }
 
 /* ---- space (SPC-7) ---- */
@@ -73,11 +81,7 @@ void abd_stage_log_accepted(struct abd *a, struct abd_stage *s)
     CHECK(s->span == NULL);
     if (a->disk != NULL && !abd_stage_is_logged_as_accepted(s) &&
         !abd_has_plant(a, ABD_PLANT_STAGE_UNLOGGED)) {
-        struct write_note m = note_of(a, s);
-        const bool may_wait =
-            !abd_stage_is_decided(s) && abd_stage_is_plain(a, abd_stage_results(s->op));
-
-        abd_log_commit_note(a, &m, may_wait);
+        log_note(a, s, !abd_stage_is_decided(s) && abd_stage_is_plain(a, abd_stage_results(s->op)));
         abd_stage_enter_log(s, STAGE_LOG_ACCEPTED);
     }
 }
@@ -132,9 +136,11 @@ void abd_stage_log_branch(struct abd *a, struct tag tag, struct bytes results)
 
 void abd_stage_log_finished(struct abd *a, struct abd_stage *s, struct bytes results)
 {
+    /* STG-17: a decided note stands for the results on this disk, whenever the power fails. */
     if (s->log != STAGE_LOG_AHEAD) {
         s->is_unflushed = s->log == STAGE_LOG_CONFIRMED;
-        log_results(a, &s->op->name, s->tag, results, s->is_unflushed);
+        log_results(a, &s->op->name, s->tag, results,
+                    s->is_unflushed || s->log == STAGE_LOG_HINTED);
     }
     log_shortened_timers(a, results);
     abd_stage_enter_log(s, STAGE_LOG_FINISHED);
@@ -162,9 +168,13 @@ void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
     if (s->span != NULL) {
         abd_span_set_tag(s->span, tag);
         abd_span_record(a, s->span, RECORD_DECIDED);
-    } else {
-        abd_stage_enter_log(s, STAGE_LOG_AHEAD);
+    } else if (a->config.level < LEVEL_0_8 || abd_has_plant(a, ABD_PLANT_STAGE_AHEAD_AS_RESULTS)) {
+        abd_stage_enter_log(s,
+                            STAGE_LOG_AHEAD); /* Release 0.7 drops a note whose name has ended. */
         log_results(a, &name, tag, abd_stage_results(s->op), false);
+    } else {
+        abd_stage_enter_log(s, STAGE_LOG_HINTED);
+        log_note(a, s, false);
     }
 }
 
@@ -184,10 +194,8 @@ void abd_disk_put_commits(struct abd *a)
             log_results(a, &s->op->name, s->tag, abd_stage_results(s->op), false);
         } else if (s->log == STAGE_LOG_AHEAD) {
             abd_stage_enter_log(s, STAGE_LOG_NONE); /* That record is in the former file. */
-        } else if (abd_stage_is_logged_as_accepted(s)) {
-            struct write_note m = note_of(a, s);
-
-            abd_log_commit_note(a, &m, false);
+        } else if (abd_stage_has_note(s)) {
+            log_note(a, s, false);
         }
     }
     abd_spans_record_again(a);
