@@ -45,6 +45,7 @@ gateway_server = files(
     'server/connection_move.c',
     'server/directory.c',
             'server/files.c',
+    'server/fine_timer.c',
     'server/gateway.c',
     'server/health.c',
     'server/io.c',

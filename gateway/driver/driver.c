@@ -264,7 +264,7 @@ static void collect(struct driver_user *d)
         struct ask *ask = (struct ask *)(uintptr_t)results[i].user;
 
         if (ask->kind == ASK_REQUEST || ask->kind == ASK_COMMIT || ask->kind == ASK_ATOMIC_READ) {
-            results[i].status = window_judge_failure(d, ask->started_ms, results[i].status);
+            results[i].status = window_judge_failure(d, ask->started_us / 1000, results[i].status);
         }
         note_result(d, ask, &results[i]);
         if (results[i].status == AVO_UNAVAILABLE) {

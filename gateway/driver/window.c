@@ -58,7 +58,8 @@ void window_note_start(struct driver_user *d, struct ask *ask)
 
     ask->slots = (uint32_t)slots_of(ask);
     ask->locked_n = 0;
-    ask->started_ms = w->moved_ms = d->engine->now_ms;
+    ask->started_us = d->engine->now_us;
+    w->moved_ms = d->engine->now_ms;
     w->used += ask->slots;
     w->peak = w->used > w->peak ? w->used : w->peak;
 }
@@ -87,7 +88,7 @@ void window_note_result(struct driver_user *d, const struct ask *ask,
                         const struct avo_result *result)
 {
     struct window *w = &d->window;
-    const uint64_t now_ms = d->engine->now_ms;
+    const uint64_t now_ms = d->engine->now_ms, took_us = d->engine->now_us - ask->started_us;
     const size_t bytes_per_slot =
         ask->kind == ASK_ATOMIC_READ ? result->value_len / ask->slots : result->value_len;
 
@@ -96,10 +97,10 @@ void window_note_result(struct driver_user *d, const struct ask *ask,
     }
     w->result_bytes += bytes_per_slot - w->result_bytes / RESULT_SMOOTHING;
     if (ask->kind == ASK_COMMIT || ask->request.op != AVO_GET ||
-        now_ms - ask->started_ms > d->user.write_ms) { /* Reads also wait for writes. */
-        d->user.write_ms = (3 * d->user.write_ms + now_ms - ask->started_ms) / 4;
+        took_us > d->user.write_us) { /* Reads also wait for writes. */
+        d->user.write_us = (3 * d->user.write_us + took_us) / 4;
     }
-    if (now_ms - ask->started_ms > slow_after_ms(&d->user)) {
+    if (took_us / 1000 > slow_after_ms(&d->user)) {
         w->size = w->size > WINDOW_MIN + ask->slots ? w->size - ask->slots : WINDOW_MIN;
         w->slow_until_ms = now_ms + user_short_timeout_ms(&d->user);
         if (!w->has_failed && result->status != AVO_BUSY && w->busy_ms < now_ms) {

@@ -297,7 +297,6 @@ void batch_add(struct session *s, const struct sequence *q)
     if (b != NULL) {
         b->bytes += q->bytes;
         b->spans_parts |= q->spans_parts; /* Otherwise their common key puts them in one part. */
-        b->engine->are_batches_due |= b->engine->resume_us != 0; /* It may have waited for these. */
     }
 }
 

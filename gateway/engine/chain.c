@@ -21,7 +21,7 @@ enum {
 
 static uint64_t commit_us(const struct user *u)
 {
-    return greater(u->round_trip_us, u->stages_single_keys ? u->write_ms * 1000 : 0);
+    return greater(u->round_trip_us, u->stages_single_keys ? u->write_us : 0);
 }
 
 static bool may_be_in_chain(const struct batch *b)
@@ -185,8 +185,9 @@ bool chain_allows_child(const struct batch *b)
 }
 
 /* Only a commit that writes has a verdict and holds its keys, so any other would end its chain.
- * This deletes a page that never exists, because no object has the id 0. With disks that costs a
- * flush, which only a link has to wait for anyway. */
+ * This deletes a page that never exists, because no object has the id 0. Each gateway has its own,
+ * so that they do not conflict there. With disks that costs a flush, which only a link has to wait
+ * for anyway. */
 void chain_ensure_write(struct batch *b)
 {
     const struct copy *owner = NULL;
@@ -207,7 +208,10 @@ void chain_ensure_write(struct batch *b)
         owner = k->origin == COPY_NAMED ? k : owner;
     }
     if (owner != NULL) {
-        page = evaluation_overwrite(b, owned_key(KEY_SPACE_PAGES, owner->lock->key, 0, 0, room));
+        const uint64_t number = siphash(b->engine->secret, (struct bytes){0});
+
+        page =
+            evaluation_overwrite(b, owned_key(KEY_SPACE_PAGES, owner->lock->key, 0, number, room));
         if (page != NULL) {
             cell_delete(page);
         }
@@ -228,6 +232,22 @@ void chain_note_commit(struct batch *b)
         e->chains_until_us = e->now_us + 2 * commit_us(b->user);
     }
     e->are_batches_due |= b->chain.is_open && !TAILQ_EMPTY(&e->batches);
+}
+
+/* If the next commit began at once, the clients would fall into two groups that take turns, and
+ * writers at other gateways would never find the keys free. Behind a quick commit, the
+ * gap would cost more than it saves. */
+uint64_t chain_gap_us(const struct batch *b)
+{
+    const uint64_t took_us = b->engine->now_us - b->attempt.began_us;
+    const uint64_t trip_us = b->user->round_trip_us;
+
+    if (!b->plan.is_transaction || b->txn.expects_child ||
+        took_us <= COMMIT_TRIPS_MAX * greater(trip_us, ROUND_TRIP_US_MIN)) {
+        return 0;
+    }
+    return greater(took_us / LINKS,
+                   batch_count_remote_steps(b) > 0 ? trip_us + trip_us / LINKS : 0);
 }
 
 /* ---- concluding ---- */

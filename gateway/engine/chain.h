@@ -31,6 +31,9 @@ bool chain_allows_child(const struct batch *b);
 void chain_ensure_write(struct batch *b);
 /* Its commit has been sent. */
 void chain_note_commit(struct batch *b);
+/* For a batch that has committed: how long the next batch at a busy key waits, because it could not
+ * follow as a link. */
+uint64_t chain_gap_us(const struct batch *b);
 /* Its commit has ended. Returns true if it now awaits its parent, as one more answer. */
 bool chain_awaits_parent(struct batch *b);
 /* A link may have failed for values that were never committed, so this turns its failure into an

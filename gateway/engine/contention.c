@@ -2,6 +2,7 @@
 #include "gateway/engine/contention.h"
 
 #include "common/arithmetic.h"
+#include "gateway/engine/chain.h"
 #include "gateway/engine/contention_table.h"
 #include "gateway/engine/evaluate.h"
 #include "gateway/engine/group.h"
@@ -397,7 +398,6 @@ static bool leave_turn_to_rivals(const struct batch *b, struct key_state *k,
     }
     if (k->quiet_left > 0 && !b->history.is_long) {
         /* A rival's replica learns of the commit up to a round trip later, as ours will of its. */
-        k->resume_steps_n = 0;
         k->resume_us = now_us + 2 * trip_us + (took_us < most_us ? took_us : most_us);
     }
     return foreign > 0;
@@ -439,44 +439,6 @@ bool contention_has_rivals(const struct batch *b)
         }
     }
     return false;
-}
-
-/* A client whose command goes on waiting sends no other. */
-static uint32_t count_answered(const struct batch *b)
-{
-    const struct call *c;
-    uint32_t n = 0;
-
-    TAILQ_FOREACH (c, &b->steps, step_link) {
-        n += !blocker_of(c)->is_blocked(c);
-    }
-    return n;
-}
-
-/* For a commit that could take no child (GW-39). If the next one began at once, the clients that
- * were just answered would have to sit it out, and no rival would get a turn. */
-static void leave_turn_to_clients(const struct batch *b, uint32_t answered_n, const struct lock *l)
-{
-    enum { PAUSE_TRIPS = 3, PAUSE_SHARE = 4, SKIPS = 16 };
-    struct engine *e = b->engine;
-    const struct copy *next = TAILQ_FIRST(&l->waiters);
-    struct key_state *k = next == NULL ? find(e, l->node.hash) : keep(e, l->node.hash);
-
-    if (k == NULL || k->quiet_left > 0) {
-        return;
-    }
-    if (b->steps_n < k->resume_steps_n - k->resume_steps_n / 4) {
-        k->pauses_skipped = SKIPS; /* These clients do not come back at once. */
-    }
-    k->resume_steps_n = 0;
-    k->resume_us = 0;
-    if (k->pauses_skipped > 0) {
-        k->pauses_skipped--;
-        return;
-    }
-    k->resume_us = e->now_us + greater(PAUSE_TRIPS * b->user->round_trip_us,
-                                       (e->now_us - b->attempt.began_us) / PAUSE_SHARE);
-    k->resume_steps_n = answered_n + (next == NULL ? 0 : (uint32_t)next->batch->steps_n);
 }
 
 void contention_forget_rivals(struct engine *e)
@@ -530,21 +492,38 @@ static bool finds_foreign_commit(const struct batch *b)
     return has_found;
 }
 
+/* GW-39. It concerns only a key that several connections write. */
+static void leave_gap(const struct batch *b, const struct lock *l, uint64_t gap_us)
+{
+    const struct copy *next = TAILQ_FIRST(&l->waiters);
+    const struct batch *last = next == NULL ? b : next->batch;
+    struct key_state *k;
+
+    if (TAILQ_FIRST(&b->steps)->session == TAILQ_LAST(&last->steps, steps)->session) {
+        return;
+    }
+    k = next == NULL ? find(b->engine, l->node.hash) : keep(b->engine, l->node.hash);
+    if (k != NULL) {
+        k->resume_us = greater(k->resume_us, b->engine->now_us + gap_us);
+    }
+}
+
 void contention_note_commit(const struct batch *b)
 {
-    const uint32_t answered_n =
-        b->writes && b->plan.is_transaction && !b->txn.expects_child ? count_answered(b) : 0;
+    const uint64_t gap_us = b->writes ? chain_gap_us(b) : 0;
     bool has_rival = finds_foreign_commit(b);
 
     for (const struct copy *copy = b->copies; copy != NULL && b->writes; copy = copy->next) {
         const bool has_changed = copy->cell.has_new_value || copy->cell.has_new_ttl;
-        struct key_state *k = has_changed ? find(b->engine, copy->lock->node.hash) : NULL;
+        struct key_state *k = find(b->engine, copy->lock->node.hash);
 
-        if (k != NULL && k->quiet_left > 0) {
+        if (k != NULL && k->quiet_left > 0 && has_changed) {
             has_rival |= leave_turn_to_rivals(b, k, &copy->cell);
+        } else if (k != NULL && k->quiet_left > 0) {
+            k->quiet_left--; /* A key that is only read would otherwise prevent chains for good. */
         }
-        if (has_changed && answered_n > 0) {
-            leave_turn_to_clients(b, answered_n, copy->lock);
+        if (has_changed && gap_us > 0) {
+            leave_gap(b, copy->lock, gap_us);
         }
     }
     if (has_rival) { /* Taking turns avoids conflicts, but the rival may be the executor. */
@@ -573,7 +552,7 @@ uint64_t contention_resume_us(const struct batch *b)
          copy != NULL && b->writes && b->history.conflicts == 0; copy = copy->next) {
         struct key_state *k = find(b->engine, copy->lock->node.hash);
 
-        if (k != NULL && (k->resume_steps_n == 0 || b->steps_n < k->resume_steps_n)) {
+        if (k != NULL) {
             resume_us = greater(resume_us, k->resume_us);
         }
     }

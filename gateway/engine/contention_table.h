@@ -25,8 +25,6 @@ struct key_state {
     uint8_t own_versions; /* that commit has made at most so many */
     uint8_t quiet_left;   /* commits without a sign of a rival, after which it has none */
     uint8_t rivals;
-    uint8_t pauses_skipped;  /* so many more, after a pause that was in vain */
-    uint32_t resume_steps_n; /* A batch of so many steps need not wait. 0: any has to. */
 };
 
 /* NULL: nothing is known of it. */

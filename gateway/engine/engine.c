@@ -96,6 +96,13 @@ void engine_wake_at(struct engine *e, uint64_t ms)
     e->due_ms = ms < e->due_ms ? ms : e->due_ms;
 }
 
+uint64_t engine_due_us(const struct engine *e)
+{
+    const uint64_t due_us = e->due_ms > UINT64_MAX / 1000 ? UINT64_MAX : e->due_ms * 1000;
+
+    return e->resume_us != 0 && e->resume_us < due_us ? e->resume_us : due_us;
+}
+
 void engine_start_batches(struct engine *e)
 {
     if (e->now_ms >= e->due_ms) {

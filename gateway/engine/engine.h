@@ -173,7 +173,7 @@ struct ask {
     void (*done)(struct ask *a, const struct avo_result *result);
     uint64_t
         since_ms; /* While the store is silent, it has the user's timeout from here to start. */
-    uint64_t started_ms; /* for the driver, like the next two */
+    uint64_t started_us; /* for the driver, like the next two */
     uint32_t slots;
     uint32_t locked_n;     /* keys, while it is withdrawn (abandon.h) */
     struct store_txn *txn; /* or NULL */
@@ -321,7 +321,7 @@ struct user {
     enum quorum_state quorum;
     uint64_t quorum_lost_ms; /* when requests were last ended before their deadlines */
     const char *wait_text;   /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
-    uint64_t write_ms;       /* a moving mean of the time that its writes take at the replicas */
+    uint64_t write_us;       /* a moving mean of the time that its writes take at the replicas */
     uint64_t heartbeat_ms;   /* when a request last waited on for a live transaction (TXN-22) */
     uint64_t key_cost_ns, key_cost_ms; /* of transactions, and when it was measured (GW-17) */
     size_t busy_n;                     /* scripts that have passed its busy-reply-threshold */
@@ -373,8 +373,8 @@ static inline struct bytes rule_prefix(const struct access *a, uint32_t rule)
 /* FWD-1: a period that has to span several commits is longer while those are slow. */
 static inline uint64_t user_period_ms(const struct user *u, uint64_t usual_ms)
 {
-    enum { USUAL_WRITE_MS = 100, FACTOR_MAX = 30 };
-    const uint64_t factor = 1 + u->write_ms / USUAL_WRITE_MS;
+    enum { USUAL_WRITE_US = 100000, FACTOR_MAX = 30 };
+    const uint64_t factor = 1 + u->write_us / USUAL_WRITE_US;
 
     return usual_ms * (factor < FACTOR_MAX ? factor : FACTOR_MAX);
 }
@@ -529,6 +529,8 @@ void engine_set_epoch(struct engine *e, struct user *u, uint64_t epoch);
 void engine_remove_user(struct engine *e, struct user *u);
 /* The families' ticks run at that time or sooner. Each tick has to ask again. */
 void engine_wake_at(struct engine *e, uint64_t ms);
+/* `due_ms`, or the exact time within that millisecond at which a batch may start. */
+uint64_t engine_due_us(const struct engine *e);
 /* What counts against memory_max: all but the main engine's caches. */
 size_t engine_used_memory(const struct engine *e);
 size_t engine_free_memory(const struct engine *e);

@@ -132,6 +132,7 @@ static void on_due(evutil_socket_t fd, short what, void *g)
 
 static void free_loop(struct gateway *g)
 {
+    fine_timer_close(&g->resume);
     if (g->soon != NULL) {
         event_free(g->soon);
     }
@@ -370,8 +371,9 @@ static void await_rings(struct gateway *g, uint64_t due_ms, bool is_due_soon)
 {
     const uint64_t was_ms = g->engine.now_ms;
     const uint64_t latest_ms = was_ms + (uint64_t)(is_due_soon ? SOON_US : TICK_US) / 1000;
+    const uint64_t until_us = lesser(lesser(due_ms, latest_ms) * 1000, engine_due_us(&g->engine));
 
-    rings_wait(g->rings, &g->has_news, (due_ms < latest_ms ? due_ms : latest_ms) * 1000000);
+    rings_wait(g->rings, &g->has_news, until_us * 1000);
     gateway_awake(g);
     if (g->engine.now_ms != was_ms) {
         connections_release_held(g);
@@ -398,6 +400,9 @@ static void await_events(struct gateway *g)
         (void)evtimer_add(g->soon, &(struct timeval){.tv_usec = SOON_US});
     }
     arm_due(&g->engine, due_ms, g->due, &g->armed_ms);
+    if (g->engine.resume_us != 0 && !is_due) {
+        fine_timer_set(&g->resume, g->base, g->engine.resume_us, on_due, g);
+    }
     if (is_due) {
         (void)event_base_loop(g->base, EVLOOP_ONCE | EVLOOP_NONBLOCK);
     } else {

@@ -8,6 +8,7 @@
 
 #include "gateway/commands/cluster/gateways.h"
 #include "gateway/engine/engine.h"
+#include "gateway/server/fine_timer.h"
 #include "os/courtesy.h"
 #include "os/net/networks.h"
 #include "trusted/config/explain.h"
@@ -30,7 +31,8 @@ struct gateway {
     struct gateway *main; /* itself, unless its engine is an extra one */
     struct event_base *base;
     struct event *soon, *due;
-    uint64_t armed_ms; /* the time for which `due` was last set */
+    uint64_t armed_ms;        /* the time for which `due` was last set */
+    struct fine_timer resume; /* for the engine's resume_us */
     struct courtesy courtesy;
     TAILQ_HEAD(, account) accounts;
     LIST_HEAD(, connection) holding; /* those whose replies wait for more of them */

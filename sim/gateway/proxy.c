@@ -195,15 +195,15 @@ uint64_t proxy_client_runs_at(struct proxy *p)
 
 static void plan_next_turn(struct proxy *p)
 {
-    const uint64_t now_ns = p->system.now_ns;
+    const uint64_t now_ns = p->system.now_ns, due_us = engine_due_us(&p->engine);
     const enum backlog backlog = driver_backlog(&p->engine);
     uint64_t at_ns = p->tick_at_ns;
 
     if (backlog != BACKLOG_NONE) {
         at_ns = now_ns + (backlog == BACKLOG_NOW ? BUSY_NS : SOON_MS * MS);
     }
-    if (p->engine.due_ms <= at_ns / MS) {
-        at_ns = p->engine.due_ms * MS > now_ns ? p->engine.due_ms * MS : now_ns + BUSY_NS;
+    if (due_us <= at_ns / 1000) {
+        at_ns = due_us * 1000 > now_ns ? due_us * 1000 : now_ns + BUSY_NS;
     }
     if (p->system.stalled_until_ns > now_ns && p->system.stalled_until_ns < at_ns) {
         at_ns = p->system.stalled_until_ns;

@@ -328,7 +328,7 @@ static void slow_disks_fail_no_command(void **state)
     }
 }
 
-/* FWD-3, GW-38. The executor stays the same, and most commits carry the requests of all clients. */
+/* FWD-3, GW-39. The executor stays the same, and most commits carry the requests of all clients. */
 static void slow_disks_do_not_break_up_the_batches_of_a_shared_key(void **state)
 {
     (void)state;
