@@ -362,7 +362,7 @@ static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
 {
     enum { BUSY_PAUSES = 12 }; /* about a third of a second (CLI-8) */
     const bool is_briefly_busy = o->cause == ERR_BUSY && o->attempts < BUSY_PAUSES;
-    const bool is_bound = core_op_has_place(o->op) || (o->inner != NULL && o->inner->only_at != 0);
+    const bool is_bound = core_is_bound(o);
     uint32_t silent = is_bound ? 0 : c->silence.avoided; /* CLI-43 */
     uint32_t place;
 
@@ -386,18 +386,23 @@ static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
     enter(c, o, place, core_session(c, place, o->shard));
 }
 
-void core_dispatch(struct core *c, struct op *o)
+bool core_can_start(struct core *c, const struct op *o)
 {
-    struct session *s = core_session(c, o->start, o->shard);
+    const struct session *s = core_session(c, o->start, o->shard);
     /* CLI-43: the ejection of a silent replica can end before its silence does. */
     const uint32_t passed_over = o->tried | c->speed.outliers.ejected | c->silence.avoided;
 
+    return (c->map.at[o->group] & ~passed_over & bit(o->start)) != 0 && s->up && !s->leaving &&
+           core_has_room(s);
+}
+
+void core_dispatch(struct core *c, struct op *o)
+{
     CHECK(o->in == NULL && o->calls_n == 0);
     if (c->now_ns >= o->deadline_at_ns || too_late(c, o)) {
         core_expire(c, o);
-    } else if ((c->map.at[o->group] & ~passed_over & bit(o->start)) != 0 && s->up && !s->leaving &&
-               core_has_room(s)) {
-        enter(c, o, o->start, s);
+    } else if (core_can_start(c, o)) {
+        enter(c, o, o->start, core_session(c, o->start, o->shard));
     } else {
         dispatch_elsewhere(c, o);
     }

@@ -171,6 +171,8 @@ static inline uint32_t core_helps_max(const struct core *c)
 
 /* core_attempt.c: how an operation moves. */
 
+/* Whether the replica at o->start can be asked now. */
+bool core_can_start(struct core *c, const struct op *o);
 /* Gives the operation, which is in no list and has no call, to a session, a queue or a pause. */
 void core_dispatch(struct core *c, struct op *o);
 /* Asks one more coordinator while calls are under way, if there is one that can take it. */
@@ -370,7 +372,14 @@ static inline uint64_t core_paxos_round_ns(const struct core *c, uint32_t group)
     return c->speed.near[group].majority_ns + c->speed.flush_ns;
 }
 
-/* Long messages take their time everywhere, and so do pages of keys. */
+/* Whether only the replica at o->start may be asked. */
+static inline bool core_is_bound(const struct op *o)
+{
+    return core_op_has_place(o->op) || (o->inner != NULL && o->inner->only_at != 0);
+}
+
+/* Long messages take their time everywhere, and so do pages of keys. A bound request may be slow
+ * for its key, and no other replica could show that. */
 static inline void core_speed_note_call(struct core *c, const struct op *o,
                                         const struct op_call *call, size_t answer_len)
 {
@@ -386,7 +395,7 @@ static inline void core_speed_note_call(struct core *c, const struct op *o,
         took_ns = took_ns > turn_ns ? took_ns - turn_ns : 0;
     }
     if (o->value_len + answer_len <= CORE_TIMED_BYTES && o->op != CLIENT_SCAN &&
-        !core_op_has_place(o->op) && o->naming != OP_ASKS_CLOCK) {
+        !core_is_bound(o) && o->naming != OP_ASKS_CLOCK) {
         core_speed_note(c, (struct timed){kind, call->place, o->shard, o->group}, took_ns);
     }
 }

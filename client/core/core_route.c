@@ -119,7 +119,7 @@ NOINLINE bool core_choose(struct core *c, const struct op *o, uint32_t shard, ui
     uint32_t found = UINT32_MAX, last = UINT32_MAX;
     uint32_t below = (UINT32_C(1) << o->start) - 1, left = c->map.at[o->group] & ~avoid;
 
-    if (core_op_has_place(o->op) || (o->inner != NULL && o->inner->only_at != 0)) {
+    if (core_is_bound(o)) {
         left &= UINT32_C(1) << o->start;
     }
     if (c->spill) {

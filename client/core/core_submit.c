@@ -90,7 +90,10 @@ static void count_in(struct core *c, struct op *o, struct core_inner *inner)
     o->is_help = inner->is_help;
     o->terms.flags |= inner->needs_no_value ? CLIENT_NO_VALUE : 0;
     o->start = inner->only_at != 0 ? inner->only_at - 1 : o->start;
-    if (inner->link != NULL && inner->link->is_link) {
+    /* STG-60: a retry may have taken the chain to a far home, where it would stay. It ends instead
+     * if a new commit would go to a nearer one, because a link fails anywhere but at its home. */
+    if (inner->link != NULL && inner->link->is_link &&
+        ((c->speed.near[o->group].one >> inner->link->home & 1) != 0 || !core_can_start(c, o))) {
         o->start = inner->link->home;
     }
     c->inner_n += !inner->is_help && !inner->is_of_watch;

@@ -71,7 +71,8 @@ static bool find_time_left(const struct txn *t, const struct txn_key *k, uint64_
         return false;
     }
     ttl_ms = k->write.keeps_ttl ? k->ttl_ms : k->write.ttl_ms;
-    passed_ms = (t->txns->now_ns - (k->write.keeps_ttl ? k->ttl_read_at_ns : t->staged_ns)) / MS;
+    /* Each link passes the time on to the next. Rounding the difference would add up errors. */
+    passed_ms = t->txns->now_ns / MS - (k->write.keeps_ttl ? k->ttl_read_at_ns : t->staged_ns) / MS;
     *ret_ms = ttl_ms == 0 ? 0 : ttl_ms - passed_ms;
     return ttl_ms == 0 || passed_ms < ttl_ms;
 }

@@ -192,6 +192,19 @@ static void slow_clients_wait_for_no_other_commit(void **state)
     assert_true(measure_without_errors(WORKLOAD_LIMITER, SLOW_CLIENTS).rate >= 22);
 }
 
+/* STG-61, EXP-14. Each link passes the key's time to live on to the next, and after a second the
+ * replicas compare their timers. A link that failed for either would wait for its ancestors. */
+static void a_time_to_live_breaks_no_chain(void **state)
+{
+    struct shared *s =
+        shared_open(&(struct shared_setup){.workload = WORKLOAD_LIMITER, .gateways_n = 1});
+
+    (void)state;
+    (void)shared_run(s, WARM_UP_TRIPS);
+    assert_true(shared_run(s, 1500).longest < 2);
+    assert_null(shared_close(s));
+}
+
 /* FWD-16, GW-38. Gateways that have yet to notice that a key is shared compete with the executor,
  * and so does the executor of another pool. */
 static void competing_writers_delay_the_executor_only_briefly(void **state)
@@ -500,6 +513,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rates_hold_through_any_number_of_gateways),
         cmocka_unit_test(slow_clients_wait_for_no_other_commit),
+        cmocka_unit_test(a_time_to_live_breaks_no_chain),
         cmocka_unit_test(competing_writers_delay_the_executor_only_briefly),
         cmocka_unit_test(commits_of_unrelated_keys_do_not_queue_at_a_ledger),
         cmocka_unit_test(each_hash_tag_has_its_own_executor),

@@ -139,8 +139,10 @@ static void look_at_question(struct search *s, uint8_t peer, const struct peer_a
     } else if (m->kind == PEER_PUSH) {
         look_at_list(s, m->value, BATCH_PUSH);
     } else if (m->key.n != 0 && !peer_ask_is_copy(m->kind) && m->kind != PEER_FETCH) {
-        s->found =
-            store_holder(s->group->store, m->key, m->kind != PEER_READ && m->kind != PEER_QUERY);
+        const bool only_reads =
+            m->kind == PEER_READ || m->kind == PEER_QUERY || m->kind == PEER_LEASE;
+
+        s->found = store_holder(s->group->store, m->key, !only_reads);
     }
 }
 
@@ -261,7 +263,8 @@ bool replica_member_must_wait(struct replica *r, const struct rpc_event *e)
         }
     } else if (enter_group(&s, replica_local_group(r, e->user, e->body.p[0])) &&
                peer_ask_decode(items.rest, &m) == OK) {
-        keep_horizon_if(r, m.kind == PEER_READ || m.kind == PEER_RANGE || m.kind == PEER_LOOK);
+        keep_horizon_if(r, m.kind == PEER_READ || m.kind == PEER_RANGE || m.kind == PEER_LOOK ||
+                               m.kind == PEER_LEASE);
         look_at_question(&s, s.group->place_of[replica_member_of(e->user)], &m);
     } else {
         replica_waiters_reset(r);
