@@ -59,8 +59,6 @@ struct blocker {
     /* After each evaluation of a step. If the batch `has_room`, this may return a command that is
      * to run next: a parked one that may join, or a step that the evaluation has passed. */
     struct call *(*next_step)(struct call *c, bool has_room);
-    /* Whether the last evaluation of a step has found nothing, so that it goes on waiting. */
-    bool (*is_blocked)(const struct call *c);
     /* BLK-9, for a step that has a waiter: whether a watch may spare it a quorum read, and whether
      * it does so for the version that the batch has read. */
     bool (*may_be_confirmed)(const struct call *c);

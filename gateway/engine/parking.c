@@ -55,6 +55,23 @@ void step_resume(struct call *c, bool (*goes_first)(const struct call *other, co
 
 /* ---- joining a batch that is being evaluated, BLK-4 ---- */
 
+/* Whether no other batch has or awaits the key, except the ancestors of this one (GW-39). */
+static bool is_free_for(const struct batch *b, const struct key_use *u)
+{
+    const struct lock *l = locks_find(&b->engine->locks, u->key, u->hash);
+    const struct copy *k;
+
+    if (l == NULL) {
+        return true;
+    }
+    TAILQ_FOREACH (k, &l->holders, lock_link) {
+        if (!chain_has_ancestor(b, k->batch)) {
+            return false;
+        }
+    }
+    return l->withdrawn_n == 0 && TAILQ_EMPTY(&l->waiters);
+}
+
 bool step_may_join(const struct call *parked, const struct call *current, bool may_add_keys)
 {
     const struct batch *b = current->batch;
@@ -69,7 +86,7 @@ bool step_may_join(const struct call *parked, const struct call *current, bool m
 
         if (k != NULL ? (k->need & NEED_VALUE) == 0
                       : !may_add_keys || b->copies_n + parked->uses_n > batch_steps_max(b->user) ||
-                            locks_find(&b->engine->locks, u->key, u->hash) != NULL) {
+                            !is_free_for(b, u)) {
             return false;
         }
     }

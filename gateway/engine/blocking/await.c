@@ -58,9 +58,7 @@ bool call_has_turn(struct call *c, const struct wait *w, size_t i)
     struct wait_queue *q = call_may_block(c) ? queue_find(e, &c->uses[i], w) : NULL;
     const struct queue_entry *n = q == NULL ? NULL : TAILQ_FIRST(&q->entries);
 
-    while (n != NULL && n->waiter != c->waiter &&
-           (waiter_must_end(n->waiter) ||
-            (step_was_evaluated(n->waiter->call, c) && !n->waiter->is_blocked))) {
+    while (n != NULL && n->waiter != c->waiter && waiter_is_done(n->waiter, c)) {
         n = TAILQ_NEXT(n, link);
     }
     if (n == NULL || n->waiter == c->waiter ||

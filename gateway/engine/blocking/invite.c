@@ -28,10 +28,8 @@ static struct waiter *choose(struct wait_queue *q, const struct call *step, cons
 
     TAILQ_FOREACH (n, &q->entries, link) {
         const struct waiter *w = n->waiter;
-        const bool has_run =
-            step_was_evaluated(w->call, step) || step_is_in_ancestor(w->call, step);
 
-        if (waiter_must_end(w) || (has_run && !w->is_blocked)) {
+        if (waiter_is_done(w, step)) {
             continue;
         }
         if (waiter_is_parked(w) ? can_join(n, step) : can_repeat(n, step, host)) {

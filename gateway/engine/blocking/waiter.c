@@ -255,6 +255,13 @@ static bool is_older_waiter(const struct call *other, const struct call *c)
     return other->waiter != NULL && other->waiter->number < c->waiter->number;
 }
 
+bool waiter_is_done(const struct waiter *w, const struct call *step)
+{
+    const bool has_run = step_was_evaluated(w->call, step) || step_is_in_ancestor(w->call, step);
+
+    return waiter_must_end(w) || (has_run && !w->is_blocked);
+}
+
 void waiter_run(struct waiter *w, size_t n)
 {
     struct call *c = w->call;
@@ -404,7 +411,6 @@ static void end_engine(struct engine *e)
 const struct blocker wait_queues = {.submitted = blocking_choose_keys,
                                     .may_evaluate = blocking_may_evaluate,
                                     .next_step = blocking_invite,
-                                    .is_blocked = call_is_blocked,
                                     .may_be_confirmed = blocking_may_be_confirmed,
                                     .is_confirmed = blocking_is_confirmed,
                                     .attempt_ended = blocking_end_attempt,

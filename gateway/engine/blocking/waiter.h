@@ -151,6 +151,9 @@ void signs_note_served(const struct queue_entry *n);
 struct call *blocking_invite(struct call *c, bool has_room);
 void signs_note_write(struct engine *e, struct user *u, const struct key_use *key);
 void signs_forget(struct engine *e, uint64_t hash);
+/* Whether the waiter takes nothing behind this step: it must end, or it was served earlier in the
+ * step's batch or chain. */
+bool waiter_is_done(const struct waiter *w, const struct call *step);
 void blocking_note_key(struct engine *e, const struct key_use *key, const struct attempt_result *a);
 
 #endif

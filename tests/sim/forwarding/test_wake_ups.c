@@ -18,7 +18,7 @@
 
 static const uint64_t MS = 1000000;
 
-enum { ZONES = 3, GATEWAYS_MAX = 12, CONNECTIONS_MAX = 24, JOBS_MAX = 1 << 14, TEXT_MAX = 256 };
+enum { ZONES = 3, GATEWAYS_MAX = 12, CONNECTIONS_MAX = 48, JOBS_MAX = 1 << 14, TEXT_MAX = 256 };
 enum { WARM_UP_JOBS = 24, MEASURED_JOBS = 60, HOP_NS = 20000 };
 
 enum queue_kind { LIST, SIDEKIQ, MOVE, SORTED_SET, GROUP, STREAM, STREAM_END, QUEUE_KINDS_N };
@@ -68,12 +68,19 @@ static const struct layout {
     {"12, rare jobs", 12, 6, 6, 10, 130, false, 1.2, 3.6},
 };
 
+/* Twelve producers push at random times, so that their commits overlap. */
+static const struct layout random_layouts[] = {
+    {"3, random", 3, 12, 36, 20, 4, false, 1.8, 1.8},
+    {"12, random", 12, 12, 36, 20, 4, false, 1.8, 1.8},
+};
+
 enum { LAYOUTS_N = sizeof(layouts) / sizeof(layouts[0]) };
 
 struct client {
     struct proxy *gateway;
     size_t session;
     uint32_t replies_left, job;
+    uint64_t next_push_ns; /* if jobs arrive at random */
     char id[TEXT_MAX];
 };
 
@@ -97,6 +104,7 @@ static struct world_of_queue {
     uint32_t received_n[JOBS_MAX];
     uint32_t jobs_n, first_measured;
     struct times enqueues, wake_ups;
+    struct prng prng;
 } w;
 
 static uint64_t now_ns(void)
@@ -266,7 +274,9 @@ static void open_world(const struct queue *queue, const struct layout *layout, s
     }
     for (uint32_t i = 0; i < layout->producers_n + layout->workers_n; i++) {
         /* Twelve gateways have either producers or workers. */
-        const uint32_t gateway = i < GATEWAYS_MAX ? i : i - GATEWAYS_MAX / 2;
+        const uint32_t half = GATEWAYS_MAX / 2;
+        const bool is_producer = i < layout->producers_n;
+        const uint32_t gateway = is_producer || i < half ? i % half : half + i % half;
 
         w.clients[i] = (struct client){
             .gateway = w.gateways[gateway % layout->gateways_n], .session = i, .id = "0-0"};
@@ -290,11 +300,45 @@ static void push_in_turns(uint32_t jobs_n)
     }
 }
 
+/* Each producer pauses after a reply, for a random time with a mean of `gap_trips`. */
+static void push_at_random(uint32_t jobs_n)
+{
+    const uint64_t trip_ns = w.layout->rtt_ms * MS;
+    const uint32_t last = w.jobs_n + jobs_n;
+
+    while (w.jobs_n < last) {
+        for (struct client *c = w.clients; c < w.clients + w.layout->producers_n; c++) {
+            if (c->replies_left == 0 && c->next_push_ns == 0) {
+                c->next_push_ns = now_ns() + prng_below(&w.prng, 2 * trip_ns * w.layout->gap_trips);
+                trips_wake_at(w.trips, c->next_push_ns);
+            } else if (c->replies_left == 0 && c->next_push_ns <= now_ns()) {
+                c->next_push_ns = 0;
+                push(c);
+            }
+        }
+        step();
+    }
+}
+
 /* Every job must reach one worker, or all of them. */
-static struct figures measure(const struct queue *queue, const struct layout *layout)
+static struct figures finish(void)
 {
     struct figures f;
 
+    pass(20, false);
+    for (uint32_t job = w.first_measured; job < w.jobs_n; job++) {
+        assert_int_equal(w.received_n[job], w.queue->is_broadcast ? w.layout->workers_n : 1);
+    }
+    f = (struct figures){mean_of(&w.enqueues), mean_of(&w.wake_ups)};
+    printf("%-14s %-22s enqueue %5.2f  wake-up %5.2f  longest %5.2f\n", w.queue->name,
+           w.layout->name, f.enqueue, f.wake_up, w.wake_ups.of[w.wake_ups.n - 1]);
+    (void)fflush(stdout);
+    trips_close(w.trips);
+    return f;
+}
+
+static struct figures measure(const struct queue *queue, const struct layout *layout)
+{
     open_world(queue, layout, swarm_for(layout), 0);
     if (layout->begins_busy) {
         pass(25, true);
@@ -303,16 +347,18 @@ static struct figures measure(const struct queue *queue, const struct layout *la
     push_in_turns(WARM_UP_JOBS);
     w.first_measured = w.jobs_n;
     push_in_turns(MEASURED_JOBS);
-    pass(20, false);
-    for (uint32_t job = w.first_measured; job < w.jobs_n; job++) {
-        assert_int_equal(w.received_n[job], queue->is_broadcast ? layout->workers_n : 1);
-    }
-    f = (struct figures){mean_of(&w.enqueues), mean_of(&w.wake_ups)};
-    printf("%-14s %-22s enqueue %5.2f  wake-up %5.2f  longest %5.2f\n", queue->name, layout->name,
-           f.enqueue, f.wake_up, w.wake_ups.of[w.wake_ups.n - 1]);
-    (void)fflush(stdout);
-    trips_close(w.trips);
-    return f;
+    return finish();
+}
+
+static struct figures measure_random(const struct queue *queue, const struct layout *layout,
+                                     uint64_t seed)
+{
+    open_world(queue, layout, swarm_for(layout), 0);
+    w.prng.state = seed;
+    push_at_random(20 * WARM_UP_JOBS);
+    w.first_measured = w.jobs_n;
+    push_at_random(10 * MEASURED_JOBS);
+    return finish();
 }
 
 /* ---- tests ---- */
@@ -326,6 +372,26 @@ static void workers_wake_about_as_soon_as_redis_with_wait_enqueues(void **state)
             const struct figures f = measure(q, l);
 
             assert_true(f.enqueue <= l->enqueue_max && f.wake_up <= l->wake_up_max);
+        }
+    }
+}
+
+/* BLK-4, GW-39, CLI-33. A push serves its worker although the commits before it are undecided, and
+ * the chain stays at the nearest replica. In a consumer group, the next worker is often still in an
+ * earlier link, where it has looked for a second entry. */
+static void overlapping_pushes_share_their_commits_with_the_workers(void **state)
+{
+    enum { SEEDS = 2 };
+
+    (void)state;
+    for (const struct queue *q = queues; q <= queues + GROUP; q++) {
+        for (const struct layout *l = random_layouts; l < random_layouts + 2; l++) {
+            for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+                const struct figures f = measure_random(q, l, seed);
+
+                assert_true(f.enqueue <= l->enqueue_max);
+                assert_true(f.wake_up <= l->wake_up_max + (q == &queues[GROUP] ? 0.5 : 0));
+            }
         }
     }
 }
@@ -407,6 +473,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(workers_wake_about_as_soon_as_redis_with_wait_enqueues),
+        cmocka_unit_test(overlapping_pushes_share_their_commits_with_the_workers),
         cmocka_unit_test(a_gateway_that_drains_its_own_queue_looks_for_no_executor),
         cmocka_unit_test(a_stale_near_read_loses_no_wake_up),
     };
