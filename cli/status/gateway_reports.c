@@ -93,6 +93,7 @@ void gateway_reports_refresh(struct gateway_reports *r, const struct source *s, 
     gateway_reports_clear(r);
     r->all = all;
     r->has_more = field_flag(answer, "more");
+    r->is_starting = field_flag(answer, "starting");
     json_decref(answer);
 }
 

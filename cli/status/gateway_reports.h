@@ -15,6 +15,7 @@ struct gateway_reports {
      * "report", its "keys", and the report "before" it. NULL: the CAS has given none. */
     json_t *all;
     bool has_more;      /* The CAS had no memory for all of them. */
+    bool is_starting;   /* Some gateways may not know yet that they are to report. */
     struct explain why; /* It is empty unless the last request has failed. */
     uint64_t retry_ms;
 };
@@ -27,7 +28,7 @@ bool gateway_reports_labels(const json_t *row, char to[static METRICS_LABELS_MAX
 
 /* gateway_view.c: adds "redis" to a view, and extends its "load", "alarms" and "not_shown". */
 void gateway_view_add(const struct gateway_reports *r, json_t *view);
-/* Returns whether a gateway's rates will be known only after another of its reports. */
+/* Returns whether a gateway's rates will be known only after a further report. */
 bool gateway_view_is_warming_up(const struct gateway_reports *r, bool with_keys);
 /* The commands per second on the gateways' hot keys, by the stored key in lower-case hex. */
 json_t *gateway_view_hot_keys(const struct gateway_reports *r);

@@ -440,7 +440,7 @@ bool gateway_view_is_warming_up(const struct gateway_reports *r, bool with_keys)
             return true;
         }
     }
-    return false;
+    return r->is_starting;
 }
 
 json_t *gateway_view_hot_keys(const struct gateway_reports *r)

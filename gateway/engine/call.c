@@ -164,6 +164,11 @@ void call_settle(struct call *c)
     call_finish(c);
 }
 
+bool call_is_probe(const struct call *c)
+{
+    return c->session->user == NULL && word_is(word_of(c->command->name), "ping");
+}
+
 /* ---- the store ---- */
 
 struct avo_request *call_request(struct call *c, enum avo_op op)

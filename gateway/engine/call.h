@@ -138,6 +138,8 @@ void call_release(struct call *c);
 size_t call_evaluate(struct call *c, struct batch *b);
 /* Ends a call that runs outside of a batch, unless its handler still waits for something. */
 void call_settle(struct call *c);
+/* Supervisors and load balancers probe a gateway with PING, and do not log in for it. */
+bool call_is_probe(const struct call *c);
 /* Lets the reply leave, and the commands behind it start. */
 void call_finish(struct call *c);
 

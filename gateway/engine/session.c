@@ -433,20 +433,6 @@ static void note_reply(struct session *s, const struct call *c)
     }
 }
 
-/* The clock is read once in a turn of the loop, so timing a command takes no system call. */
-static void note_latency(struct engine *e, const struct call *c)
-{
-    const unsigned flags = c->command == NULL || c->state == CALL_QUEUED ? 0 : c->command->flags;
-    struct latency *kind = c->multi != NULL               ? &e->counters.exec
-                           : (flags & COMMAND_WRITE) != 0 ? &e->counters.write
-                           : (flags & COMMAND_READ) != 0  ? &e->counters.read
-                                                          : NULL;
-
-    if (kind != NULL) {
-        latency_add(kind, e->now_us - c->began_us);
-    }
-}
-
 static void retire_calls(struct session *s)
 {
     struct call *c;
@@ -458,7 +444,6 @@ static void retire_calls(struct session *s)
         s->calls_bytes -= c->size;
         note_reply(s, c);
         if (!s->is_internal) {
-            note_latency(s->engine, c);
             if (s->engine->access_log != NULL) {
                 recorder_of(c)->replying(c);
             }

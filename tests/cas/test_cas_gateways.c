@@ -233,6 +233,7 @@ static void reports_and_keys_reach_only_those_with_the_right(void **state)
     assert_string_equal(field_text(row, "report"), "figures");
     assert_string_equal(field_text(row, "reporter"), "host a.test");
     assert_null(json_object_get(row, "keys"));
+    assert_true(field_flag(w->answer, "starting"));
     assert_string_equal(demand(w), "figures");
     assert_string_equal(field_text(json_array_get(reports(w, NULL, "keys=1"), 0), "keys"),
                         "secret");
@@ -248,6 +249,13 @@ static void reports_and_keys_reach_only_those_with_the_right(void **state)
     w->now_s += 120;
     assert_string_equal(demand(w), "");
     assert_int_equal(json_array_size(reports(w, NULL, NULL)), 0);
+    assert_true(field_flag(w->answer, "starting"));
+    w->now_s += 5;
+    (void)reports(w, NULL, NULL);
+    assert_false(field_flag(w->answer, "starting"));
+    w->now_s += 120; /* No gateway polls meanwhile, so none is worth waiting for. */
+    (void)reports(w, NULL, NULL);
+    assert_false(field_flag(w->answer, "starting"));
     process_end(&gateway);
     process_end(&stranger);
     process_end(&app);

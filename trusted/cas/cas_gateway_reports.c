@@ -13,6 +13,7 @@
 enum {
     DEMAND_S = 90, /* The console asks at least once a minute. */
     KEPT_S = 10,
+    FIRST_REPORT_S = 3, /* A gateway asks at least every 2.5 s whether it is to report. */
     REPORT_MAX = 256 << 10,
     /* The answer with all reports must fit into a message between members of the CAS. */
     ALL_MAX = 2 << 20,
@@ -32,6 +33,7 @@ static void remove_expired(struct cas *c)
 const char *cas_reports_demand(struct cas *c)
 {
     remove_expired(c);
+    c->reports.polled_s = c->clock.steady_s;
     if (c->clock.steady_s < c->reports.keys_until_s) {
         return "keys";
     }
@@ -190,6 +192,13 @@ static bool may_read(struct cas_turn *t, bool with_keys)
     return true;
 }
 
+/* Whether there are gateways that may not have sent their first report yet. */
+static bool is_starting(const struct cas_reports *all, uint64_t now_s)
+{
+    return all->polled_s != 0 && now_s <= all->polled_s + KEPT_S &&
+           now_s <= all->demanded_s + FIRST_REPORT_S;
+}
+
 void cas_on_gateway_reports(struct cas_turn *t)
 {
     const bool with_keys = strstr(t->r->query, "keys=1") != NULL;
@@ -200,6 +209,9 @@ void cas_on_gateway_reports(struct cas_turn *t)
 
     if (!may_read(t, with_keys)) {
         return;
+    }
+    if (now_s >= all->until_s) {
+        all->demanded_s = now_s;
     }
     all->until_s = now_s + DEMAND_S;
     if (with_keys) {
@@ -216,5 +228,7 @@ void cas_on_gateway_reports(struct cas_turn *t)
                             json_object_get(row, "tee"), "age_s",
                             (json_int_t)(now_s - field_unsigned(row, "at"))));
     }
-    cas_answer(t, 200, json_pack("{s:o,s:b}", "reports", list, "more", now_s < all->full_until_s));
+    cas_answer(t, 200,
+               json_pack("{s:o,s:b,s:b}", "reports", list, "more", now_s < all->full_until_s,
+                         "starting", is_starting(all, now_s)));
 }

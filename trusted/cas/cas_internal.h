@@ -104,6 +104,8 @@ struct cas_backup_failure {
 struct cas_reports {
     json_t *rows;                   /* may be NULL */
     uint64_t until_s, keys_until_s; /* Gateways are asked for reports, and for keys in them. */
+    uint64_t demanded_s;            /* The present demand has begun then. */
+    uint64_t polled_s;              /* A gateway has last asked for it then. 0: never. */
     uint64_t full_until_s;          /* A report that was evicted would still count. */
 };
 

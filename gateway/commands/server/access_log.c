@@ -360,12 +360,6 @@ static void set_key(struct log_event *v, struct bytes key)
     v->number = (uint32_t)key.n;
 }
 
-/* Supervisors and load balancers probe a gateway with PING, and do not log in for it. */
-static bool is_probe(const struct call *c)
-{
-    return c->session->user == NULL && word_is(word_of(c->command->name), "ping");
-}
-
 /* Only named keys are recorded, also of a denied command, because the others may be secrets. */
 static void emit_command(const struct call *c, enum log_outcome outcome, enum log_context context)
 {
@@ -386,7 +380,7 @@ static void emit_command(const struct call *c, enum log_outcome outcome, enum lo
         }
     }
     if (v.type == LOG_COMMAND &&
-        (outcome == LOG_DENIED ? !is_probe(c)
+        (outcome == LOG_DENIED ? !call_is_probe(c)
                                : keys_n == 0 && is_recorded_without_key(log, c->command))) {
         emit(c, &v);
     }

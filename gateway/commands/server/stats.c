@@ -156,6 +156,32 @@ void stats_take_hot_keys(struct engine *e, struct hot_keys *ret)
     hot_keys_take(hot, e->now_us * NS_PER_US, ret);
 }
 
+static void add_latency(struct engine *e, const struct command *command, uint64_t us)
+{
+    if ((command->flags & COMMAND_WRITE) != 0) {
+        latency_add(&e->counters.write, us);
+    } else if ((command->flags & COMMAND_READ) != 0) {
+        latency_add(&e->counters.read, us);
+    }
+}
+
+/* The commands of a MULTI count with the time of its EXEC. The clock is read once in a turn of the
+ * loop, so timing a command takes no system call. */
+static void note_latency(struct engine *e, const struct call *c)
+{
+    const uint64_t us = e->now_us - c->began_us;
+    const struct call *queued;
+
+    if (c->multi != NULL) {
+        latency_add(&e->counters.exec, us);
+        TAILQ_FOREACH (queued, &c->multi->queued, step_link) {
+            add_latency(e, queued->command, us);
+        }
+    } else if (c->command != NULL && c->state != CALL_QUEUED) {
+        add_latency(e, c->command, us);
+    }
+}
+
 void stats_note(const struct call *c)
 {
     struct engine *e = c->session->engine;
@@ -164,6 +190,7 @@ void stats_note(const struct call *c)
     const uint64_t us = e->now_us - c->began_us;
     struct command_record *n;
 
+    note_latency(e, c);
     open_stats(e);
     if (e->stats != NULL && has_failed) {
         count_error(e->stats, reply);
@@ -175,7 +202,7 @@ void stats_note(const struct call *c)
         return;
     }
     if (c->is_refused || c->session->user == NULL) {
-        n->total.rejected += c->is_refused;
+        n->total.rejected += c->is_refused && !call_is_probe(c);
         n->since_reset.rejected += c->is_refused;
         return;
     }

@@ -58,13 +58,13 @@ class FromFiles(Case):
 
 
 class KnownLoad(Case):
-    """One cycle has 41 commands: 10 reads, 29 writes, a MULTI and an EXEC."""
-    USES = {("counter", 0): 20, ("cached", 0): 10, ("account", 0): 4, ("limit", 0): 3, ("jobs", 0): 2}
+    """One cycle has 67 commands: 20 reads, 45 writes, a MULTI and an EXEC."""
+    USES = {("counter", 0): 20, ("cached", 0): 10, ("account", 0): 30, ("limit", 0): 3, ("jobs", 0): 2}
 
     @staticmethod
     def cycle(redis: Connection, name: str) -> None:
         redis.pipeline(*["INCR counter"] * 20, *["GET cached"] * 10)
-        redis.pipeline("MULTI", *["HINCRBY account balance 1"] * 4, "EXEC")
+        redis.pipeline("MULTI", *["HINCRBY account balance 1"] * 20, *["HGET account balance"] * 10, "EXEC")
         for _ in range(3):
             redis("EVAL", "return redis.call('incr', KEYS[1])", 1, "limit")
         redis("LPUSH", "jobs", name)
@@ -78,7 +78,7 @@ class KnownLoad(Case):
             rates = [view["load"][f"redis_{kind}_per_s"] or 0 for kind in ("commands", "reads", "writes")]
             keys = {(k["key"], k["db"]): k["per_s"] for k in view["hot_keys"]}
             seen.append([rate / (n * cycles_per_s + 1e-9) for rate, n in
-                         (*zip(rates, (41, 10, 29)), *((keys.get(key, 0), n) for key, n in self.USES.items()))])
+                         (*zip(rates, (67, 20, 45)), *((keys.get(key, 0), n) for key, n in self.USES.items()))])
             return (all(0.75 < share < 1.33 for share in seen[-1]) and
                     all(view["load"][name] for name in ("redis_read_p50_us", "redis_write_p99_us", "writes_per_s", "write_p99_us")))
 
@@ -86,6 +86,8 @@ class KnownLoad(Case):
         with (Cluster("--workers", 2) as c, Gateway(c) as one, Gateway(c, "--threads", 2, "--scaling", "all") as two,
               Load(self, [one.connect, two.connect], self.cycle) as load):
             load.goes_on(5)
+            first = json.loads(c.avocado("top", "--json", "--keys").stdout)
+            self.assertEqual(len(first["redis"]["gateways"]), 2, "the first update lacks gateways")
             try:
                 load.until("top shows each rate", agrees)
             except AssertionError as error:
