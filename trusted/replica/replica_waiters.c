@@ -384,7 +384,7 @@ void replica_waiters_run(struct replica *r)
         all->due_ns = UINT64_MAX;
         for (struct replica_waiter *next; w != NULL; w = next) {
             next = w->next;
-            if (w->group == NULL || w->until_ns <= r->now_ns ||
+            if (w->group == NULL || w->until_ns <= r->now_ns || w->stage == UNKNOWN_PARENT ||
                 !abd_stage_await(w->group->abd, w->stage, false)) {
                 run(r, w);
             }

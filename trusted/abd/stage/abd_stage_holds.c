@@ -255,6 +255,7 @@ struct holding abd_holding_of(const struct abd *a, uint64_t number)
     struct abd_stage *s = op->phase == ABD_PHASE_FREE ? NULL : op->stage;
     struct abd_branch *b;
 
+    CHECK(number % OPS_MAX < a->config.ops_max);
     if (s != NULL && s->number == number && s->holds_n != 0) {
         return (struct holding){.waiters = &s->waiters,
                                 .stage = s,
