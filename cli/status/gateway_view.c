@@ -342,12 +342,25 @@ static double errors_per_s(const struct gateway *g)
     return sum;
 }
 
-static double p99_us(const struct gateway *g, const char *name)
+/* Adds the buckets of one kind of command, "read" or "write", within and outside of MULTI. Returns
+ * their sum. */
+static double add_kind_buckets(const struct gateway *g, const char *kind,
+                               double to[static LATENCY_BUCKETS])
+{
+    char in_multi[32];
+
+    (void)snprintf(in_multi, sizeof(in_multi), "multi_%s", kind);
+    return add_buckets(g, member_of(g->now, "counters", kind),
+                       member_of(g->before, "counters", kind), to) +
+           add_buckets(g, member_of(g->now, "counters", in_multi),
+                       member_of(g->before, "counters", in_multi), to);
+}
+
+static double p99_us(const struct gateway *g, const char *kind)
 {
     double buckets[LATENCY_BUCKETS] = {0};
 
-    (void)add_buckets(g, member_of(g->now, "counters", name),
-                      member_of(g->before, "counters", name), buckets);
+    (void)add_kind_buckets(g, kind, buckets);
     return round(quantile_us(buckets, 0.99));
 }
 
@@ -415,9 +428,7 @@ static void add_kind(json_t *all, const char *kind, json_t *load)
     {
         const struct gateway g = gateway_of(row);
 
-        add(load, name,
-            add_buckets(&g, member_of(g.now, "counters", kind),
-                        member_of(g.before, "counters", kind), buckets));
+        add(load, name, add_kind_buckets(&g, kind, buckets));
     }
     (void)snprintf(name, sizeof(name), "redis_%s_p50_us", kind);
     set(load, name, round(quantile_us(buckets, 0.5)));

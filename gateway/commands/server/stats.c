@@ -156,29 +156,28 @@ void stats_take_hot_keys(struct engine *e, struct hot_keys *ret)
     hot_keys_take(hot, e->now_us * NS_PER_US, ret);
 }
 
-static void add_latency(struct engine *e, const struct command *command, uint64_t us)
+static void add_latency(const struct command *command, struct latency *reads,
+                        struct latency *writes, uint64_t us)
 {
     if ((command->flags & COMMAND_WRITE) != 0) {
-        latency_add(&e->counters.write, us);
+        latency_add(writes, us);
     } else if ((command->flags & COMMAND_READ) != 0) {
-        latency_add(&e->counters.read, us);
+        latency_add(reads, us);
     }
 }
 
-/* The commands of a MULTI count with the time of its EXEC. The clock is read once in a turn of the
- * loop, so timing a command takes no system call. */
-static void note_latency(struct engine *e, const struct call *c)
+/* The clock is read once in a turn of the loop, so timing a command takes no system call. */
+static void note_latency(struct engine_counters *n, const struct call *c, uint64_t us)
 {
-    const uint64_t us = e->now_us - c->began_us;
     const struct call *queued;
 
     if (c->multi != NULL) {
-        latency_add(&e->counters.exec, us);
+        latency_add(&n->exec, us);
         TAILQ_FOREACH (queued, &c->multi->queued, step_link) {
-            add_latency(e, queued->command, us);
+            add_latency(queued->command, &n->multi_read, &n->multi_write, us);
         }
     } else if (c->command != NULL && c->state != CALL_QUEUED) {
-        add_latency(e, c->command, us);
+        add_latency(c->command, &n->read, &n->write, us);
     }
 }
 
@@ -190,7 +189,7 @@ void stats_note(const struct call *c)
     const uint64_t us = e->now_us - c->began_us;
     struct command_record *n;
 
-    note_latency(e, c);
+    note_latency(&e->counters, c, us);
     open_stats(e);
     if (e->stats != NULL && has_failed) {
         count_error(e->stats, reply);

@@ -51,7 +51,7 @@ class Ports(Case):
                 socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())), HANG_S)) as redis:
             for line in "SET k 1", "INCR k", "GET k", "GET k", "GET k", "PING", "MULTI", "GET k", "INCR k", "EXEC":
                 redis(*line.split())
-            for kind, count in ("read", 3), ("write", 2), ("exec", 1):
+            for kind, count in ("read", 3), ("write", 2), ("exec", 1), ("multi_read", 1), ("multi_write", 1):
                 self.assertEqual(metric(port + GATEWAY, f"avocado_gateway_{kind}_seconds_count"), count)
                 self.assertGreater(metric(port + GATEWAY, f"avocado_gateway_{kind}_seconds_sum"), 0)
             self.assertEqual(metric(port + GATEWAY, "avocado_gateway_keyspace_hits_total"), redis.info("keyspace_hits"))
