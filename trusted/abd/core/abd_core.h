@@ -125,7 +125,7 @@ struct abd_pace {
     uint8_t far;            /* voters that are not needed for that */
     uint8_t full;           /* members that lack space (SPC-8) */
     uint8_t stalled;        /* the member whose disk has stalled last (SPC-9) */
-    uint8_t silent; /* voters that have missed a round of the clock, and not answered one since */
+    uint8_t silent; /* voters that were late for the clock or a stage, until their next clock */
     uint64_t full_until_ns[NODES_MAX];
     uint16_t trips_of[NODES_MAX][NODES_MAX]; /* from a peer to each member (abd_path.c) */
 };

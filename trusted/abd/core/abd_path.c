@@ -124,6 +124,11 @@ bool abd_next_hop(struct abd *a, uint8_t path, bool wants_other, uint8_t *ret_pl
     const uint8_t able = without_silent(a, a->up & a->quorum.voters & (uint8_t)~path, hops);
     uint8_t candidates;
 
+    /* STG-7: the means of the answer times would need several timeouts to rule a partner out. */
+    if (a->quorum.need <= 2 && a->pace.silent != 0 && abd_set_n(able) == 1) {
+        *ret_place = (uint8_t)__builtin_ctz(able);
+        return true;
+    }
     if (a->quorum.need <= 2) {
         return wants_other ? abd_other_partner(a, ret_place) : abd_partner(a, ret_place);
     }

@@ -481,6 +481,7 @@ void abd_stage_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
     if (op->round.alarm == ABD_ALARM_STUCK && stage_role_asks(op->stage->role)) {
         op->round.first = op->round.asked;
+        a->pace.silent |= op->round.outstanding;
         abd_pace_late(a, &op->round, 0);
         abd_pace_note_stall(a, &op->round);
     }
