@@ -491,7 +491,8 @@ static RESULT gather(struct abd *a, struct abd_batch *b, uint64_t tombstones, st
         if (walked == walk_n || b->items_n == c->keys || bytes > bytes_max) {
             break;
         }
-        if (w.entry.tombstone) {
+        /* Collecting a key that a commit holds would only make the next commits wait (COL-5). */
+        if (w.entry.tombstone && store_holder(a->store, w.key, false) == 0) {
             TRY(abd_batch_add(a, b, w.key, out, &i));
             i->vote.tag = w.entry.tag;
             i->vote.tombstone = true;
