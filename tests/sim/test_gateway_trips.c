@@ -154,11 +154,11 @@ static void enqueue(struct connection *c)
 }
 
 static struct sum transactions_through(uint8_t gateways_n, const char *prefix,
-                                       bool are_clocks_apart, unsigned plants)
+                                       bool are_clocks_apart)
 {
     struct sum s;
 
-    open_gateways(gateways_n, plants, are_clocks_apart);
+    open_gateways(gateways_n, 0, are_clocks_apart);
     w.prefix = prefix;
     for (uint32_t i = 0; i < CONNECTIONS_MAX; i++) {
         (void)add_connection(i % gateways_n, enqueue);
@@ -180,21 +180,54 @@ static struct sum transactions_through(uint8_t gateways_n, const char *prefix,
     return s;
 }
 
+static void enqueue_late(struct connection *c)
+{
+    enqueue(c);
+}
+
+/* One gateway commits without a pause, and has seen no rival when a client of another one begins.
+ * Returns the commits of the latecomer that makes the fewest, whichever clock is ahead. */
+static uint32_t commits_of_latecomer(unsigned plants)
+{
+    uint32_t least_n = UINT32_MAX;
+
+    for (uint32_t busy = 0; busy < GATEWAYS_MAX; busy++) {
+        open_gateways(GATEWAYS_MAX, plants, true);
+        w.prefix = "job";
+        (void)add_connection(busy, enqueue);
+        run_for(50);
+        (void)add_connection((busy + 1) % GATEWAYS_MAX, enqueue_late);
+        run_for(800);
+        printf("a latecomer beside gateway %u: %u commits, the longest %.0f round trips\n", busy,
+               sum_of(enqueue_late).done_n, sum_of(enqueue_late).longest);
+        least_n = (uint32_t)lesser(least_n, sum_of(enqueue_late).done_n);
+        trips_close(w.trips);
+    }
+    return least_n;
+}
+
+/* TXN-13 */
+static void a_clock_that_is_ahead_starves_no_transaction(void **state)
+{
+    (void)state;
+    never_forwards = true;
+    assert_true(commits_of_latecomer(0) >= 10);
+    assert_true(!uses_intents || commits_of_latecomer(CORE_PLANT_TXN_BIRTHS_ONLY) < 3);
+    never_forwards = false;
+}
+
 static void shared_keys_commit_together(void **state)
 {
-    const struct sum first = transactions_through(1, "job", false, 0),
-                     last = transactions_through(1, "work", false, 0);
+    const struct sum first = transactions_through(1, "job", false),
+                     last = transactions_through(1, "work", false);
 
     (void)state;
     assert_true(first.done_n >= 3000 && last.done_n >= 3000);
-    assert_true(transactions_through(GATEWAYS_MAX, "job", false, 0).least_n >= 3);
-    assert_true(transactions_through(GATEWAYS_MAX, "job", true, 0).least_n >= 3);
+    assert_true(transactions_through(GATEWAYS_MAX, "job", false).least_n >= 3);
+    assert_true(transactions_through(GATEWAYS_MAX, "job", true).least_n >= 3);
     /* TXN-13. With forwarding, the gateways soon stop competing. */
     never_forwards = true;
-    assert_true(transactions_through(GATEWAYS_MAX, "job", true, 0).least_n >= 3 || !uses_intents);
-    assert_true(
-        !uses_intents ||
-        transactions_through(GATEWAYS_MAX, "job", true, CORE_PLANT_TXN_BIRTHS_ONLY).least_n < 3);
+    assert_true(transactions_through(GATEWAYS_MAX, "job", true).least_n >= 3 || !uses_intents);
     never_forwards = false;
 }
 
@@ -316,6 +349,7 @@ int main(void)
         cmocka_unit_test(reads_finish_beside_other_gateways),
         cmocka_unit_test(a_fence_lets_a_reader_finish_while_writers_go_on),
         cmocka_unit_test(shared_keys_commit_together),
+        cmocka_unit_test(a_clock_that_is_ahead_starves_no_transaction),
         cmocka_unit_test(lone_commands_take_one_round_trip_for_one_key),
         cmocka_unit_test(unchanged_keys_are_read_once),
         cmocka_unit_test(a_large_commit_does_not_hold_up_other_keys),

@@ -132,6 +132,7 @@ class Disks(Case):
         self.set_disks(1, 2, 3, size=48 * MIB)
         with Cluster("--durable", "--workers", 2, "--redis", "any", env=self.env) as c:
             incarnations = total(c.status()[1]["nodes"], "incarnation")
+            self.expect(c.avocado("import", "-", stdin=records(0, 10)), OK)  # A failed import may skip any key.
             full = self.fill(c)
             self.eventually("a put is refused", lambda: b"disks are full" in c.avocado(
                 "put", f"more{random.random()}", "v" * 50000).stderr)

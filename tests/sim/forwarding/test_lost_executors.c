@@ -94,7 +94,7 @@ static void a_script_keeps_its_rights_when_those_of_the_executor_change(void **s
     uint32_t with_bug_n = 0;
 
     (void)state;
-    for (; seed < first_seed + 4; seed++) {
+    for (; seed < first_seed + SEARCHED_SEEDS; seed++) {
         assert_int_equal(revoke_executor(0), 0);
         with_bug_n += revoke_executor(GATEWAY_PLANT_RIGHTS_OF_EXECUTOR);
     }
