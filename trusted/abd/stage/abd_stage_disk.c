@@ -169,8 +169,8 @@ void abd_disk_on_hint(struct abd *a, uint8_t peer, struct bytes hint)
         abd_span_set_tag(s->span, tag);
         abd_span_record(a, s->span, RECORD_DECIDED);
     } else if (a->config.level < LEVEL_0_8 || abd_has_plant(a, ABD_PLANT_STAGE_AHEAD_AS_RESULTS)) {
-        abd_stage_enter_log(s,
-                            STAGE_LOG_AHEAD); /* Release 0.7 drops a note whose name has ended. */
+        /* Release 0.7 drops a note whose name has ended. */
+        abd_stage_enter_log(s, STAGE_LOG_AHEAD);
         log_results(a, &name, tag, abd_stage_results(s->op), false);
     } else {
         abd_stage_enter_log(s, STAGE_LOG_HINTED);
