@@ -125,7 +125,8 @@ bool abd_next_hop(struct abd *a, uint8_t path, bool wants_other, uint8_t *ret_pl
     uint8_t candidates;
 
     /* STG-7: the means of the answer times would need several timeouts to rule a partner out. */
-    if (a->quorum.need <= 2 && a->pace.silent != 0 && abd_set_n(able) == 1) {
+    if (a->quorum.need <= 2 && a->pace.silent != 0 && abd_set_n(able) == 1 &&
+        !abd_has_plant(a, ABD_PLANT_KEEPS_STALLED_PARTNER)) {
         *ret_place = (uint8_t)__builtin_ctz(able);
         return true;
     }
