@@ -6,7 +6,7 @@ import textwrap
 from pathlib import Path
 from typing import Any
 
-from . import gateway_zones, plots
+from . import gateway_zones, plots, readme_chart
 from .experiments import ROUNDS, SECONDS, Experiment, failed_operations
 from .report import remarks
 from .systems import Etcd
@@ -17,6 +17,7 @@ TEMPLATE = Path(__file__).with_name("performance.md.in")
 PAGE = "docs/reference/performance.md"
 FIELD = re.compile(r"^\{\{(\w+)\}\}$", re.M)
 IMAGES = "docs/images"
+CHART = f"{IMAGES}/headline.svg"
 QUOTED = gateway_zones.GatewayZones.name  # The README quotes this experiment.
 # This table of the README is ours, with the paragraph after it.
 HEADLINE = re.compile(r"^\| in three zones \| .*?\n\n.*?(?=\n\n)", re.M | re.S)
@@ -73,15 +74,19 @@ def page(data: Data, known: dict[str, Experiment]) -> str:
     return FIELD.sub(lambda m: fields[m[1]], TEMPLATE.read_text())
 
 
-def headline(data: Data) -> str | None:
+def headline_table(data: Data) -> Table | None:
     """None if the run lacks something that it quotes."""
     zones = measured(data, QUOTED)
     if not zones or "Redis" not in zones:
         return None
     table = gateway_zones.GatewayZones().tables({name: zones[name] for name in ("gateway", "Redis")})[0]
     rates = [row for row in table.rows if "/s" in str(row[0])]
+    return Table(["in three zones", "Avocado", "Redis with WAIT"], rates)
+
+
+def headline(data: Data, table: Table) -> str:
     machine = data["machine"].rsplit(", Linux", 1)[0]
-    return (Table(["in three zones", "Avocado", "Redis with WAIT"], rates).markdown() + "\n\n" +
+    return (table.markdown() + "\n\n" +
             wrap(f"The zones are {gateway_zones.RTT_MS}~ms apart, and 50 clients have 16 commands in flight each. All processes "
                  f"share one machine ({machine}), without a TEE. {rounds_text(data)}"))
 
@@ -120,10 +125,13 @@ def write(root: Path, data: Data, known: dict[str, Experiment]) -> list[str]:
 
 def write_readme(root: Path, data: Data) -> str:
     """Returns what the user should hear."""
-    readme, text = root / "README.md", headline(data)
-    if text is None:
+    readme, table = root / "README.md", headline_table(data)
+    if table is None:
         return f"{readme} is unchanged: its figures need the experiment {QUOTED}, with Redis"
+    text = headline(data, table)
     if not readme.exists() or not HEADLINE.search(readme.read_text()):
         return f"{readme} has no table that begins like this one, which belongs there:\n{text}"
-    readme.write_text(HEADLINE.sub(lambda _: text or "", readme.read_text(), 1))
-    return f"wrote the figures in {readme}"
+    readme.write_text(HEADLINE.sub(lambda _: text, readme.read_text(), 1))
+    (root / IMAGES).mkdir(parents=True, exist_ok=True)
+    (root / CHART).write_text(readme_chart.draw(table))
+    return f"wrote the figures in {readme}, and its chart"

@@ -21,7 +21,7 @@ sys.path.insert(0, str(ROOT / "scripts"))
 import check_docs
 from evaluation import ALL, clusters, durable, enclave, flames, gateway, gateway_batches, gateway_types, manual, paging, plots, scale
 from evaluation import bft_smart, gateway_objects, gateway_trips, gateway_zones, queues, shared_keys, tables, traffic, transactions
-from evaluation import command_cases, cores, migration, transfers, zones
+from evaluation import command_cases, cores, migration, readme_chart, transfers, zones
 
 EVALUATE = runpy.run_path(str(ROOT / "scripts/evaluate"))
 KNOWN = {e.name: e() for e in ALL}
@@ -259,7 +259,7 @@ class Manual(unittest.TestCase):
     def test_few_or_short_rounds_are_called_rough(self):
         for less in ({"seconds": 2.9}, {"repetitions": 2}, {"quick": True}):
             data = run_of({manual.QUOTED: made_up(manual.QUOTED)}, **less)
-            for text in (manual.page(data, KNOWN), manual.headline(data)):
+            for text in (manual.page(data, KNOWN), manual.headline(data, manual.headline_table(data))):
                 self.assertIn("rough figures", " ".join(text.split()))
 
     def test_a_repeated_experiment_replaces_only_its_own_figures_and_warnings(self):
@@ -303,6 +303,13 @@ class Manual(unittest.TestCase):
             self.assertNotIn("slow", readme.read_text())
             for text in (readme.read_text(), page.read_text()):
                 self.assertIn("| SET/s, 50 × 16 | 200,000 ±25% |", text)
+            self.assertEqual(Path(d, manual.CHART).read_text().count(">200,000 ±25%<"), 4)
+
+    def test_the_bars_of_the_readme_are_proportional_to_the_medians(self):
+        table = tables.Table(["", "a", "b"], [["GET/s", "2,000 ±9%", "1,000 ±50%"], ["SET/s", "400", "0 ±2"]])
+        _, *bars = xml.dom.minidom.parseString(readme_chart.draw(table)).getElementsByTagName("rect")
+        lengths = [float(bar.getAttribute("width")) for bar in bars]
+        self.assertEqual([length / lengths[0] for length in lengths], [1, 0.5, 0.2, 0])
 
     def test_a_spread_around_zero_is_absolute(self):
         self.assertEqual(tables.with_spread([0, 2, 0]), "0 ±2")
