@@ -5,6 +5,7 @@
 #include "gateway/server/directory.h"
 #include "gateway/server/gateway.h"
 #include "gateway/server/log_keeper.h"
+#include "gateway/server/passwords.h"
 #include "gateway/server/post_quantum.h"
 #include "gateway/server/report.h"
 #include "os/clock.h"
@@ -26,7 +27,6 @@ enum {
     POLL_WITH_USERS_MS = 1000,
     POLL_MS = 2000, /* well within the time that ACL-17 gives a gateway */
     RETRY_MS = 10000,
-    LOGIN_WAIT_MS = 2000,
 };
 
 struct asker {

@@ -10,6 +10,7 @@
 #include "daemons/enroll/prove.h"
 #include "gateway/server/directory.h"
 #include "gateway/server/gateway.h"
+#include "gateway/server/passwords.h"
 #include "gateway/server/post_quantum.h"
 #include "gateway/server/report.h"
 #include "gateway/server/sources.h"
@@ -27,6 +28,7 @@
 #include <unistd.h>
 
 enum { CA_MAX = 64 << 10, TIMEOUT_MS = 5000, LOOK_MS = 2000, RENEWAL_RETRY_S = 10 };
+enum { LOGIN_POLL_GAP_MS = 100 }; /* Anybody can try to log in, and must not keep the CAS busy. */
 
 struct attested {
     struct gateway *gateway;
@@ -41,6 +43,9 @@ struct attested {
     X509 *cert;
     json_t *previous; /* GW-31: the certificate that we last served with */
     uint64_t look_at_ms;
+    uint64_t began_ms, fresh_ms; /* when the latest poll began, and the latest that has ended */
+    bool is_heard;               /* The latest poll that has ended was a success. */
+    bool is_for_login;           /* A login has started the latest poll, ahead of the schedule. */
     struct renewal_schedule renewal;
     struct explain complaint;
     const char *consequence; /* that was logged with it */
@@ -327,7 +332,11 @@ static void digest(struct attested *a)
     }
     hear_key_exchange(a);
     forget_answer(a);
-    a->look_at_ms = a->gateway->engine.now_ms + LOOK_MS;
+    a->fresh_ms = a->began_ms;
+    a->is_heard = a->err == OK;
+    if (!a->is_for_login) {
+        a->look_at_ms = a->gateway->engine.now_ms + LOOK_MS;
+    }
 }
 
 static void complain_once(struct attested *a, const char *consequence)
@@ -368,16 +377,39 @@ static void on_asked(void *job)
     }
 }
 
+/* Only the scheduled polls renew and report. */
+static void start_poll(struct attested *a)
+{
+    const uint64_t now_ms = a->gateway->engine.now_ms;
+
+    if (a->worker.is_busy || a->gateway->is_ending) {
+        return;
+    }
+    a->began_ms = now_ms;
+    a->is_for_login = now_ms < a->look_at_ms;
+    a->is_renewal_due = !a->is_for_login && renewal_is_due(&a->renewal, now_ms / 1000, 0);
+    json_decref(a->report);
+    a->report = a->is_for_login ? NULL : report_request(a->gateway, a->demand);
+    (void)worker_start(&a->worker);
+}
+
 void attested_tick(struct attested *a)
 {
-    uint64_t now_ms = a->gateway->engine.now_ms;
-
-    if (!a->worker.is_busy && !a->gateway->is_ending && now_ms >= a->look_at_ms) {
-        a->is_renewal_due = renewal_is_due(&a->renewal, now_ms / 1000, 0);
-        json_decref(a->report);
-        a->report = report_request(a->gateway, a->demand);
-        (void)worker_start(&a->worker);
+    if (a->gateway->engine.now_ms >= a->look_at_ms) {
+        start_poll(a);
     }
+}
+
+bool attested_is_fresh(struct attested *a, uint64_t since_ms)
+{
+    if (a == NULL || !a->is_heard || a->has_renewal_failed || a->fresh_ms >= since_ms ||
+        a->gateway->engine.now_ms - since_ms > LOGIN_WAIT_MS) {
+        return true;
+    }
+    if (a->gateway->engine.now_ms - a->began_ms >= LOGIN_POLL_GAP_MS) {
+        start_poll(a);
+    }
+    return false;
 }
 
 static enum err read_options(struct attested *a, struct explain *why)

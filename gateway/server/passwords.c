@@ -6,6 +6,7 @@
 #include "gateway/server/acl_poll.h"
 #include "gateway/server/directory.h"
 #include "gateway/server/gateway.h"
+#include "gateway/server/sources.h"
 #include "os/net/worker.h"
 #include "os/password.h"
 #include "trusted/crypto/entropy.h"
@@ -295,7 +296,8 @@ void passwords_serve(struct passwords *p)
     }
     /* A password that `avocado client` has just printed works at once. */
     while ((l = STAILQ_FIRST(&p->arrived)) != NULL &&
-           acl_poll_is_fresh(p->gateway->acl_poll, l->since_ms)) {
+           acl_poll_is_fresh(p->gateway->acl_poll, l->since_ms) &&
+           attested_is_fresh(p->gateway->attested, l->since_ms)) {
         STAILQ_REMOVE_HEAD(&p->arrived, link);
         if (!finish_if_known(p, l)) {
             set_print(p, l);

@@ -7,6 +7,9 @@
 
 #include "gateway/server/gateway.h"
 
+/* A login waits at most this long until the CAS has been asked for new users. */
+enum { LOGIN_WAIT_MS = 2000 };
+
 /* NULL: out of memory or descriptors. */
 struct passwords *passwords_start(struct gateway *g);
 /* Takes the logins that the engine has queued. */

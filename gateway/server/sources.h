@@ -18,6 +18,8 @@ void files_stop(struct files *f);
  * not answer. POLICY: refused. */
 RESULT attested_start(struct gateway *g, struct explain *why);
 void attested_tick(struct attested *a);
+/* False: the users may have changed before `since_ms`, and the CAS is being asked. Allows NULL. */
+bool attested_is_fresh(struct attested *a, uint64_t since_ms);
 void attested_stop(struct attested *a);
 
 #endif

@@ -131,6 +131,17 @@ class OneMachine(GatewayCase):
             self.expect(m.owner("down"), OK)
             self.expect(run("avocado", "ready", "--gateway", "--dir", m.folder(1)), OK)
 
+    def test_a_new_password_works_at_once(self):
+        port, = free_ports(1)
+        with Machines("--rf", 1, "--gateways", "--gateway-port", port) as m:
+            self.expect(m.start_cas(), OK)
+            self.expect(m.join(1), OK)
+            printed = self.gateway(m)
+            for name in "ann", "ben", "cleo":
+                added = json.loads(self.expect(m.owner("client", "add", name, "--all", "--password", "--json"), OK).stdout)
+                app = self.application({**printed, "url": f"rediss://{name}:{added['password']}@127.0.0.1:{port}"})
+                self.assertEqual(app("SET", "k", "v"), b"+OK\r\n")
+
     def test_bad_options_leave_nothing(self):
         with Machines() as m:
             for options, said in ((("--gateway-port", 1), "go with --gateways"),
