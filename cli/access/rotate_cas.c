@@ -2,12 +2,14 @@
 /* `avocado rotate`: orders to the CAS, the wait for their effect, and the CA (CAS-43). */
 #include "cli/access/rotate.h"
 
+#include "admin/redis_ca.h"
 #include "admin/supervisor/machine/machine.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/attest/attest.h"
 #include "trusted/config/explain.h"
 
+#include <fcntl.h>
 #include <stdarg.h>
 #include <time.h>
 #include <unistd.h>
@@ -137,6 +139,24 @@ static enum err keep_former(const struct rotate *r, struct explain *why)
                                    : OK;
 }
 
+/* Operators hand this file to Redis clients. The CAS itself rewrites only ca.crt. */
+static void update_redis_ca(const struct rotate *r)
+{
+    char path[PATH_MAX + sizeof("/ca/" REDIS_CA_FILE)];
+    struct explain why;
+
+    (void)snprintf(path, sizeof(path), "%s/ca/" REDIS_CA_FILE, r->folder);
+    if (access(path, F_OK) != 0) {
+        return;
+    }
+    if (redis_ca_fetch(&r->cas, AT_FDCWD, path, &why) == OK) {
+        rotate_say(r, "Give Redis clients the new %s.", path);
+    } else {
+        cli_error("warning: %s still has the former CA: %s; 'avocado gateway' updates it", path,
+                  why.text);
+    }
+}
+
 static enum err order_ca(struct rotate *r, struct explain *why)
 {
     TRY(keep_former(r, why));
@@ -166,12 +186,14 @@ RESULT rotate_ca(struct rotate *r, struct explain *why)
                    attest_time_format((uint64_t)time(NULL) +
                                           field_unsigned(rotate_facts(r), "ca_done_in_s"),
                                       when));
+        update_redis_ca(r);
         return OK;
     }
     TRY(rotate_wait(r, is_ca_done, NULL, why));
     rotate_say(r, "The CA is replaced, and the former one is refused. Replace copies of ca.crt "
                   "and redis-ca.crt\nthat were made by hand. Clients of releases 0.1 and 0.2 need "
                   "'avocado renew'.");
+    update_redis_ca(r);
     if (machine_is_of_guests(r->folder)) { /* No CAS runs there that would write these files. */
         rotate_say(r, "Now run 'avocado renew' and 'avocado owner bootstrap', which put the new CA "
                       "into this folder.");

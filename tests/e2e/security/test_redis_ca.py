@@ -165,3 +165,20 @@ class RedisCa(Case):
             shutil.rmtree(self.m.base / "taken", ignore_errors=True)
             self.expect(run("avocado", "login", self.m.address, "--invite", self.m.cas / "invite", "--client", name,
                             "--out", self.m.base / "taken/client.yaml"), REFUSED, name)
+
+
+class Rotation(Case):
+    def test_the_file_in_the_folder_of_init_follows_a_new_ca(self):
+        port, = free_ports(1)
+        with Machines("--rf", 1, "--gateways", "--gateway-port", port) as m:
+            self.expect(m.start_cas(), OK)
+            self.expect(m.join(1), OK)
+            self.expect(m.owner("gateway"), OK)
+            file = m.cas / "ca/redis-ca.crt"
+            original = shutil.copy(file, m.base / "original.crt")
+            self.expect(m.owner("rotate", "ca"), OK, "Give Redis clients the new", "ca/redis-ca.crt")
+            both = shutil.copy(file, m.base / "both.crt")
+            self.assertTrue(python_accepts(both, port))
+            self.expect(m.owner("rotate", "ca", "--now"), OK, "Give Redis clients the new")
+            self.eventually("the gateway has a certificate of the new CA", lambda: not python_accepts(original, port))
+            self.eventually("the new files admit it", lambda: python_accepts(both, port) and python_accepts(file, port))
