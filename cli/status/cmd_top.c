@@ -11,7 +11,10 @@
 #include <stdlib.h>
 #include <time.h>
 
-enum { WARM_UP_MS = 8000 }; /* three reports of an attested gateway */
+enum {
+    WARM_UP_MS = 8000, /* three reports of an attested gateway */
+    WARM_UP_STEP_MS = 500,
+};
 
 struct cell {
     char text[32];
@@ -175,15 +178,19 @@ static void print_view(struct screen *s, const json_t *v)
 }
 
 /* Gateways report only while somebody watches, and a rate takes two reports. A command that prints
- * a few updates waits for them, or it would show no Redis commands. */
-static void await_gateways(struct screen *s, struct watch *w)
+ * a few updates waits for them, or it would show no Redis commands. False: the user has ended
+ * it. */
+static bool await_gateways(struct screen *s, struct watch *w)
 {
     const uint64_t until_ms = clock_now_ms() + WARM_UP_MS;
 
-    while (gateway_view_is_warming_up(&w->gateways, w->with_keys) &&
-           clock_now_ms() + w->interval_ms <= until_ms && screen_wait(s, (int)w->interval_ms)) {
+    while (gateway_view_is_warming_up(&w->gateways, w->with_keys) && clock_now_ms() < until_ms) {
+        if (!screen_wait(s, WARM_UP_STEP_MS)) {
+            return false;
+        }
         watch_look(w);
     }
+    return true;
 }
 
 /* With a count of 0 it runs until the user ends it. */
@@ -196,12 +203,16 @@ static int run(const struct cli *c, struct watch *w, uint64_t count)
     for (uint64_t i = 0; count == 0 || i < count; i++) {
         json_t *view;
 
+        if (i == 0 && count != 0 && !await_gateways(&s, w)) {
+            break;
+        }
         if ((i > 0 || !s.is_full) && !screen_wait(&s, (int)w->interval_ms)) {
             break;
         }
         watch_look(w);
-        if (i == 0 && count != 0) {
-            await_gateways(&s, w);
+        if (i == 0 && count != 0 && gateway_view_is_warming_up(&w->gateways, w->with_keys)) {
+            cli_error("warning: not all gateways have reported yet, so the first update lacks "
+                      "their commands; '--count 2' shows a later one too");
         }
         view = watch_view(w);
         serves = field_flag(view, "majority");

@@ -86,8 +86,9 @@ class KnownLoad(Case):
         with (Cluster("--workers", 2) as c, Gateway(c) as one, Gateway(c, "--threads", 2, "--scaling", "all") as two,
               Load(self, [one.connect, two.connect], self.cycle) as load):
             load.goes_on(5)
-            first = json.loads(c.avocado("top", "--json", "--keys").stdout)
+            first = json.loads(c.avocado("top", "--json", "--keys", "--interval", "9s").stdout)
             self.assertEqual(len(first["redis"]["gateways"]), 2, "the first update lacks gateways")
+            self.assertTrue(all(g["commands_per_s"] for g in first["redis"]["gateways"]), "the first update lacks rates")
             try:
                 load.until("top shows each rate", agrees)
             except AssertionError as error:
