@@ -83,7 +83,10 @@ class Full(Case):
             self.expect(c.down(), OK)
             self.expect(c.up(), OK)
             self.assertTrue(self.expect(c.avocado("export", "--timeout", "60"), OK).stdout == exported)
-            self.expect(c.avocado("del", "--timeout", "60", "--prefix", "k0000", "--yes"), OK)
+            # What node 3 took while it lagged can put so small a store far over its limit (STORE-29).
+            # At most 1,500 keys are left after this, which fill three quarters of it.
+            for prefix in ("k0000", "more"):
+                self.expect(c.avocado("del", "--timeout", "60", "--prefix", prefix, "--yes"), OK)
             self.eventually("there is room again", lambda: c.avocado("put", "new", "v" * 4000).returncode == OK)
 
     def test_workers_share_host_memory(self):
