@@ -48,6 +48,13 @@ class Redis:
         return self.file
 
 
+def with_replicated_effects(words):
+    """A BITFIELD that fails on overflow can still lengthen its string, and Redis 7.0 sends that to no replica."""
+    if words[0] == "bitfield":
+        return ["wrap" if word == "fail" else word for word in words]
+    return words
+
+
 @unittest.skipUnless(SERVER, "takes redis-tools")
 class Case(GatewayCase):
     def setUp(self):
@@ -87,7 +94,7 @@ class Case(GatewayCase):
     def write_randomly(self, source, rng, n, families=FAMILIES):
         draw = Draw(rng, list(families), 0)
         for _ in range(n):
-            commands = [draw.command() for _ in range(10)]
+            commands = [with_replicated_effects(draw.command()) for _ in range(10)]
             commands = rng.choice([commands, [["multi"], *commands, ["exec"]], [["select", rng.randrange(3)], *commands]])
             source.send(b"".join(request(*words) for words in commands))
             for _ in commands:

@@ -154,6 +154,12 @@ class Payloads(Case):
 
 
 class Servers(Case):
+    def is_following(self, process, source):
+        if process.poll() is not None:
+            self.fail(f"the import has ended: {self.ended(process)}")
+        source("incr", "meanwhile")
+        return source("wait", 1, 10) == 1
+
     def test_a_server_is_followed_under_writes(self):
         for diskless in ("yes", "no"):
             with self.subTest(diskless=diskless):
@@ -166,7 +172,7 @@ class Servers(Case):
                 for _ in range(30):
                     self.write_randomly(source, rng, 5)
                     self.redis("dbsize")  # This paces them, so that they overlap with the copy.
-                self.eventually("the import follows", lambda: source("incr", "meanwhile") and source("wait", 1, 10) == 1)
+                self.eventually("the import follows", lambda: self.is_following(process, source))
                 self.write_randomly(source, rng, 150)
                 self.assertTrue(any(b"following" in line for line in process.stderr))
                 self.assertEqual(source("wait", 1, HANG_S * 500), 1)
