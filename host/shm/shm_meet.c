@@ -98,7 +98,7 @@ bool shm_listen(struct shm *s, uint32_t index_bits)
     struct sockaddr_un at;
     socklen_t n;
 
-    s->name = random_word();
+    s->name = random_word() % NAME_OF_SHARED_PORT;
     if (s->name != 0 && index_receiver(index_bits) != 0) {
         s->name = (NAME_OF_SHARED_PORT | s->name * INDEX_POSITIONS) + index_position(index_bits);
     }

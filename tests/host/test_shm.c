@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -21,6 +22,21 @@ static struct shm *shard, *client;
 static uint64_t now_ns;
 static uint8_t invitation[SHM_INVITATION_BYTES], buffer[SHM_BURST_BYTES];
 static struct abi_packet packets[BURST_MAX];
+
+static bool draws_ones_once;
+
+/* Takes the place of libc's, so that a test can choose the name of a shard. */
+ssize_t getrandom(void *to, size_t n, unsigned flags);
+
+ssize_t getrandom(void *to, size_t n, unsigned flags)
+{
+    if (!draws_ones_once) {
+        return syscall(SYS_getrandom, to, n, flags);
+    }
+    draws_ones_once = false;
+    memset(to, 0xff, n);
+    return (ssize_t)n;
+}
 
 static int open_ends(void **state)
 {
@@ -108,6 +124,14 @@ static void only_a_sleeper_is_woken(void **state)
     serve_after(0);
     assert_false(is_woken(client));
     hear(client);
+}
+
+/* SHM-8 */
+static void a_random_name_is_not_taken_for_that_of_a_shared_port(void **state)
+{
+    draws_ones_once = true;
+    assert_int_equal(open_ends(state), 0);
+    link_ends();
 }
 
 static void a_full_ring_leaves_the_rest_to_udp(void **state)
@@ -264,6 +288,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(only_a_sleeper_is_woken),
+        cmocka_unit_test_teardown(a_random_name_is_not_taken_for_that_of_a_shared_port, close_ends),
         TEST(a_full_ring_leaves_the_rest_to_udp),
         TEST(an_invitation_from_a_stranger_is_not_followed),
         TEST(wrong_late_and_used_tokens_get_no_memory),
