@@ -76,23 +76,29 @@ def public_programs(folder: Path) -> Path:
 claims: list[socket.socket] = []  # one socket for each port that this process was given; their names are machine-wide
 
 
-def free_ports(n: int) -> list[int]:
+def claim_port(port: int) -> bool:
+    claim = socket.socket(socket.AF_UNIX)
+    with socket.socket() as tcp, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+        try:
+            claim.bind(f"\0avocado-test-port-{port}")
+            tcp.bind(("127.0.0.1", port))
+            udp.bind(("127.0.0.1", port))
+        except OSError:
+            claim.close()
+            return False
+    claims.append(claim)
+    return True
+
+
+def free_ports(n: int, width: int = 1) -> list[int]:
     """Ports of both kinds that stay free while their node is down: the kernel gives outgoing connections
-    higher ones, `avocado up` chooses from 20000 on, and other tests see the claim."""
+    higher ones, `avocado up` chooses from 20000 on, and other tests see the claim. Each is the first
+    of `width` such ports."""
     found: list[int] = []
     while len(found) < n:
-        port = random.randrange(10000, 20000)
-        claim = socket.socket(socket.AF_UNIX)
-        with socket.socket() as tcp, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
-            try:
-                claim.bind(f"\0avocado-test-port-{port}")
-                tcp.bind(("127.0.0.1", port))
-                udp.bind(("127.0.0.1", port))
-            except OSError:
-                claim.close()
-                continue
-        claims.append(claim)
-        found.append(port)
+        first = random.randrange(10000, 20001 - width)
+        if all(claim_port(port) for port in range(first, first + width)):
+            found.append(first)
     return found
 
 

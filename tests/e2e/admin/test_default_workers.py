@@ -5,7 +5,7 @@ import json
 import os
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import OK, Case, Cluster, Machines, run
+from cluster import OK, Case, Cluster, Machines, free_ports, run
 
 MIB = 1 << 20
 
@@ -23,7 +23,8 @@ class DefaultWorkers(Case):
     def test_the_smallest_machine_decides_and_the_largest_value_still_fits(self):
         with Machines() as m:
             self.expect(m.start_cas(), OK, "a worker for every two cores")
-            self.expect(self.join(m, 1, 8, "--io", "ring"), OK)
+            # A port of its own choice would be reserved only while this command runs, and others could choose it too.
+            self.expect(self.join(m, 1, 8, "--io", "ring", "--port", free_ports(1, width=8)[0]), OK)
             m.cut()  # The CAS must remember the first machine.
             self.expect(m.start_cas(), OK)
             with ThreadPoolExecutor() as pool:
