@@ -158,8 +158,10 @@ static void add_request(struct parts *all, const struct redis_history *h, size_t
 
     if (q->style == STYLE_LONE && (request_flags(q) & FORM_BY_KEY) != 0 &&
         q->commands[0].result != MODEL_ERROR) {
-        /* A flush repeats a delete of unknown outcome, and then answers a second later. */
-        if (request_writes(q) && q->ret_ns - q->call_ns >= UINT64_C(999000000)) {
+        /* A flush repeats a delete of unknown outcome, and then waits a second before its OK. One
+         * that ends without an OK may have repeated a delete at any time. */
+        if (request_writes(q) &&
+            (q->outcome == OUTCOME_UNKNOWN || q->ret_ns - q->call_ns >= UINT64_C(999000000))) {
             struct order_op earlier = *op;
 
             earlier.presence = ORDER_OPTIONAL;
