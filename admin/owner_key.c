@@ -31,7 +31,7 @@ static struct attempt {
     EVP_PKEY *key;
     enum err err;
     struct explain why;
-} * attempts;
+} *attempts;
 
 static void free_text(char *text)
 {

@@ -13,10 +13,10 @@ import tree
 
 def main():
     root = sys.argv[1]
-    tree.need_tool("clang-format", "14")
+    tree.need_tool("clang-format-22", "22")
     files = [str(f) for f in tree.files(root, ".c", ".h")]
     done = subprocess.run(
-        ["clang-format", "--dry-run", "-Werror", "--ferror-limit=1", *files],
+        ["clang-format-22", "--dry-run", "-Werror", "--ferror-limit=1", *files],
         capture_output=True, text=True,
     )
     errors = [line for line in done.stderr.splitlines() if "error:" in line]

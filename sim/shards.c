@@ -147,7 +147,7 @@ void shards_catch_up(struct end *e, uint64_t now_ns)
 {
     for (uint32_t s = 0; e->shards.lagging != 0; s++) {
         if ((e->shards.lagging >> s & 1) != 0) {
-            e->shards.lagging &= (uint8_t) ~(1U << s);
+            e->shards.lagging &= (uint8_t)~(1U << s);
             replica_reconfigure(shards_at(e, s), now_ns, &e->shards.members);
         }
     }

@@ -261,10 +261,7 @@ static void draw_paths(struct swarm *s, const struct run_spec *spec)
     }
 }
 
-#define TRAIT(name, field)                                                                         \
-    {                                                                                              \
-        name, offsetof(struct swarm, field), sizeof(((struct swarm *)0)->field)                    \
-    }
+#define TRAIT(name, field) {name, offsetof(struct swarm, field), sizeof(((struct swarm *)0)->field)}
 
 const struct trait traits[] = {
     TRAIT("loss", loss),

@@ -345,7 +345,7 @@ static RESULT act_without_cas(struct controller *c, enum err err, struct explain
 static RESULT reconcile_as_owner(struct controller *c, struct explain *why)
 {
     /* These are independent: a rollout that has stopped must not delay the removal of a user. */
-    static enum err (*const steps[])(struct controller * c, struct explain * why) = {
+    static enum err (*const steps[])(struct controller *c, struct explain *why) = {
         roll_out,          restore_finish, users_reconcile, users_open_gateways,
         settings_eviction, settings_backup};
     enum err err = OK;

@@ -11,8 +11,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-struct export
-{
+struct export {
     struct outcome outcome;
     struct gateway_child child;
     struct buffer head; /* what goes before the next value */

@@ -225,7 +225,7 @@ static enum err run_command(struct delivery *v, const char *name, FILE *file, st
 
 static enum err store(struct delivery *v, enum destination d, const char *name, struct explain *why)
 {
-    static enum err (*const ways[DESTINATIONS])(struct delivery * v, const char *name, FILE *file,
+    static enum err (*const ways[DESTINATIONS])(struct delivery *v, const char *name, FILE *file,
                                                 struct explain *why) = {
         store_in_folder, store_in_bucket, run_command};
     char path[PATH_MAX];

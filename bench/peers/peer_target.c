@@ -313,9 +313,16 @@ static const char *peer_last_error(void *handle)
  * record is left in OpenSSL's buffer, which more than one request at a time makes happen. */
 #define TARGET(NAME, LOCK_STEP)                                                                    \
     {                                                                                              \
-        .name = NAME, .lock_step = LOCK_STEP, .look = peer_look, .open = peer_open,                \
-        .submit = peer_submit, .poll = peer_poll, .fd = peer_fd, .next_ms = peer_next_ms,          \
-        .last_error = peer_last_error, .close = peer_close,                                        \
+        .name = NAME,                                                                              \
+        .lock_step = LOCK_STEP,                                                                    \
+        .look = peer_look,                                                                         \
+        .open = peer_open,                                                                         \
+        .submit = peer_submit,                                                                     \
+        .poll = peer_poll,                                                                         \
+        .fd = peer_fd,                                                                             \
+        .next_ms = peer_next_ms,                                                                   \
+        .last_error = peer_last_error,                                                             \
+        .close = peer_close,                                                                       \
     }
 
 const struct bench_target bench_redis = TARGET("redis", false);

@@ -20,7 +20,7 @@ struct rig {
         struct buffer name;
         struct cell cell;
         uint64_t written;     /* `writes` at its last write */
-    } * keys;                 /* sorted */
+    } *keys;                  /* sorted */
     uint64_t writes, commits; /* of keys; of transactions */
     uint32_t unread_n;        /* An atomic read ends so many keys before its last. */
     LIST_HEAD(, rig_watch) watches;

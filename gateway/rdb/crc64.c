@@ -13,9 +13,7 @@
 #define ROWS_128(sum, a, b, c, d, e, f, g)                                                         \
     ROWS_64(sum, a, b, c, d, e, f), ROWS_64((sum) ^ (g), a, b, c, d, e, f)
 #define TABLE(a, b, c, d, e, f, g, h)                                                              \
-    {                                                                                              \
-        ROWS_128(0U, a, b, c, d, e, f, g), ROWS_128(h, a, b, c, d, e, f, g)                        \
-    }
+    {ROWS_128(0U, a, b, c, d, e, f, g), ROWS_128(h, a, b, c, d, e, f, g)}
 
 /* Table i is for a byte that i further bytes follow. */
 static const uint64_t remainders[8][256] = {

@@ -41,7 +41,7 @@ struct search {
         struct entry *call;
         struct content before;
         bool lapsed; /* The value expired just before this operation. */
-    } * stack;
+    } *stack;
     size_t depth;
     size_t must_left;    /* operations that have returned and are not done */
     size_t *twin_before; /* of an unknown twin: the one called before it, or its own number */

@@ -35,7 +35,7 @@ struct power_disk {
 struct power_gaps {
     struct power_gap {
         uint64_t from_ns, to_ns;
-    } * gap;
+    } *gap;
     size_t n, cap;
 };
 

@@ -13,9 +13,7 @@ struct probe {
 #define EVAL(code) "eval|" code "|0"
 /* A script that only makes assertions. fails() demands an error. */
 #define ASSERTIONS(code)                                                                           \
-    {                                                                                              \
-        EVAL("local function fails(...) assert(not pcall(...)) end " code " return 1"), ":1"       \
-    }
+    {EVAL("local function fails(...) assert(not pcall(...)) end " code " return 1"), ":1"}
 #define LIBRARY(name, code) "function|load|replace|#!lua name=" name "\n" code
 /* Probes load and use this library in one transaction, so others cannot disturb them. */
 #define ECHO_LIBRARY                                                                               \

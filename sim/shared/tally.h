@@ -27,7 +27,7 @@ struct tally {
     struct tally_element {
         enum tally_outcome added;
         bool is_taken;
-    } * elements;
+    } *elements;
     size_t elements_n, elements_cap;
     uint64_t *counts; /* Each has a counter in its upper half, and a value in its lower half. */
     size_t counts_n, counts_cap;

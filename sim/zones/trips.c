@@ -98,7 +98,7 @@ void trips_submit(struct trips *t, uint32_t client, const struct core_request *r
 static struct bytes key_of(const struct trips *t, uint32_t number, uint8_t to[static 4])
 {
     number %= t->load.keys_n;
-    to[0] = (uint8_t) "kkct"[t->load.op];
+    to[0] = (uint8_t)"kkct"[t->load.op];
     to[1] = (uint8_t)(number >> 16);
     to[2] = (uint8_t)(number >> 8);
     to[3] = (uint8_t)number;

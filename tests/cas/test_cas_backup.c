@@ -13,8 +13,8 @@
 #include <cmocka.h>
 
 #define RULES(digit)                                                                               \
-    "    evidence: |\n      version: 1\n      software:\n        mrenclave: [" digit digit digit   \
-        digit "]\n"
+    "    evidence: |\n      version: 1\n      software:\n        mrenclave: [" digit digit         \
+        digit digit "]\n"
 
 /* The program of world_body has the measurement a5a5... */
 static const char backup_role[] = "  - role: backup\n" RULES("a5a5a5a5a5a5a5a5");

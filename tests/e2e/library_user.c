@@ -298,10 +298,7 @@ static void generations(void)
     MUST(avo_run(c, &get, NULL) == AVO_NOT_FOUND && avo_generation(c) > second);
 }
 
-#define SCENE(name)                                                                                \
-    {                                                                                              \
-#name, name                                                                                \
-    }
+#define SCENE(name) {#name, name}
 
 int main(int argc, char **argv)
 {

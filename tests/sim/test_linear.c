@@ -12,14 +12,8 @@
 
 enum { MANY = 1 << 20 };
 
-#define READ(v, from, to)                                                                          \
-    {                                                                                              \
-        .kind = LINEAR_READ, .value = (v), .call = (from), .ret = (to)                             \
-    }
-#define WRITE(v, from, to)                                                                         \
-    {                                                                                              \
-        .kind = LINEAR_WRITE, .value = (v), .call = (from), .ret = (to)                            \
-    }
+#define READ(v, from, to) {.kind = LINEAR_READ, .value = (v), .call = (from), .ret = (to)}
+#define WRITE(v, from, to) {.kind = LINEAR_WRITE, .value = (v), .call = (from), .ret = (to)}
 #define NEVER LINEAR_NEVER
 #define CHECK_HISTORY(verdict, ...)                                                                \
     do {                                                                                           \
@@ -41,10 +35,7 @@ static void test_sequential(void **state)
 }
 
 #define AT(from, to) .call = (from), .ret = (to), .call_ns = (from), .ret_ns = (to)
-#define SEES(v, from, to)                                                                          \
-    {                                                                                              \
-        .kind = LINEAR_READ, .value = (v), AT(from, to)                                            \
-    }
+#define SEES(v, from, to) {.kind = LINEAR_READ, .value = (v), AT(from, to)}
 
 static void test_leases(void **state)
 {

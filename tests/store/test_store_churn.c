@@ -34,7 +34,7 @@ struct churn {
     struct item {
         struct store_place place;
         uint32_t len;
-    } * live;
+    } *live;
     uint32_t n, max;
     uint64_t bytes; /* of values */
     uint64_t refused;

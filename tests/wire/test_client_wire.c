@@ -63,10 +63,7 @@ struct response_case {
 };
 
 #define TAG_BYTES "\x08\x07\x06\x05\x04\x03\x02\x01\x0c\x0b\x0a\x09\x10\x0f\x0e\x0d"
-#define TAG_OF                                                                                     \
-    {                                                                                              \
-        .ts = UINT64_C(0x0102030405060708), .writer = 0x090a0b0c, .rmwc = 0x0d0e0f10               \
-    }
+#define TAG_OF {.ts = UINT64_C(0x0102030405060708), .writer = 0x090a0b0c, .rmwc = 0x0d0e0f10}
 
 static const struct response_case responses[] = {
     {{.status = OK, .tag = TAG_OF, .value = {(const uint8_t *)"xyz", 3}},

@@ -57,7 +57,7 @@ static void pages_and_markers_have_the_slot_of_their_key(void **state)
         struct bytes key;
 
         for (size_t k = 0; k < n; k++) {
-            name[k] = (uint8_t) "abcd{}"[prng_below(&p, n - k < 30 ? 6 : 4)];
+            name[k] = (uint8_t)"abcd{}"[prng_below(&p, n - k < 30 ? 6 : 4)];
         }
         key = key_space_join(database, (struct bytes){name, n}, root);
         assert_int_equal(slot_of(&with_tags, owned_key(spaces[i % 3], key, braces, i, owned)),

@@ -13,10 +13,7 @@ struct frame_case {
     struct bytes golden;
 };
 
-#define GOLDEN(s)                                                                                  \
-    {                                                                                              \
-        (const uint8_t *)(s), sizeof(s) - 1                                                        \
-    }
+#define GOLDEN(s) {(const uint8_t *)(s), sizeof(s) - 1}
 #define BODY(s) .body = GOLDEN(s)
 
 static const struct frame_case cases[] = {

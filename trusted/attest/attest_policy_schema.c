@@ -25,7 +25,8 @@ static const cyaml_schema_value_t text_entry = {
                            struct attest_raw_section, key, 0, CYAML_UNLIMITED)
 #define LIST_AT(key_, member)                                                                      \
     {                                                                                              \
-        .key = (key_), .data_offset = offsetof(struct attest_raw_section, member.v),               \
+        .key = (key_),                                                                             \
+        .data_offset = offsetof(struct attest_raw_section, member.v),                              \
         .count_offset = offsetof(struct attest_raw_section, member.n),                             \
         .count_size = sizeof(uint32_t),                                                            \
         .value = {CYAML_VALUE_SEQUENCE(CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, char *,           \

@@ -98,7 +98,7 @@ RESULT replica_copy_begin(struct replica_group *g)
         return ERR_ENCLAVE_MEMORY;
     }
     copy_begin(g->copy, &own, &g->replica->copy_budget,
-               counts ? g->voters : g->voters & (uint8_t) ~(1U << g->self), g->self);
+               counts ? g->voters : g->voters & (uint8_t)~(1U << g->self), g->self);
     if (g->is_paused) {
         copy_from_sources(g);
     }

@@ -106,7 +106,7 @@ RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct r
     a->total = (uint32_t)total;
     a->tries = 0;
     a->waits = 0;
-    a->flags &= (uint8_t) ~(RPC_ASK_WORKING | RPC_ASK_LONG);
+    a->flags &= (uint8_t)~(RPC_ASK_WORKING | RPC_ASK_LONG);
     a->key = q->key;
     a->value = q->value;
     a->head_len = q->head_len;

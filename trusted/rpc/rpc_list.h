@@ -36,6 +36,6 @@ static inline void link_put(struct rpc_link *at, struct rpc_link *l)
     at->prev = l;
 }
 
-#define LINK_OWNER(l, type, member) ((type *)(void *)((char *)(l)-offsetof(type, member)))
+#define LINK_OWNER(l, type, member) ((type *)(void *)((char *)(l) - offsetof(type, member)))
 
 #endif

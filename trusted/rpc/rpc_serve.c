@@ -73,7 +73,7 @@ static void drop_block(struct rpc *r, struct rpc_answer *a)
 {
     if ((a->flags & RPC_ANSWER_BLOCK) != 0) {
         heap_free(r->heap, a->u.block.p, a->u.block.n);
-        a->flags &= (uint8_t) ~(RPC_ANSWER_BLOCK | RPC_ANSWER_RESERVED);
+        a->flags &= (uint8_t)~(RPC_ANSWER_BLOCK | RPC_ANSWER_RESERVED);
     }
 }
 
@@ -516,7 +516,7 @@ void rpc_reply_send(struct rpc *r, struct rpc_request q, size_t n)
 
     CHECK(a != NULL);
     a->len = (uint32_t)n;
-    a->flags &= (uint8_t) ~(RPC_WANT_WORKING | RPC_ANSWER_RESERVED);
+    a->flags &= (uint8_t)~(RPC_WANT_WORKING | RPC_ANSWER_RESERVED);
     r->counters.responses_out++;
     CHECK(n <= ((a->flags & RPC_ANSWER_BLOCK) != 0 ? a->u.block.n : RPC_SMALL_REPLY));
     if (r->ticket != 0) {

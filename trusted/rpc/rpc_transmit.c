@@ -56,7 +56,7 @@ static void control(struct rpc *r, struct rpc_session *s, struct writer *w)
                                                .seq = s->refusal.seq,
                                                .code = s->refusal.of});
     }
-    s->due &= (uint8_t) ~(RPC_DUE_PONG | RPC_DUE_PING | RPC_DUE_REFUSAL);
+    s->due &= (uint8_t)~(RPC_DUE_PONG | RPC_DUE_PING | RPC_DUE_REFUSAL);
 }
 
 static bool answer_ack(const struct rpc_session *s, const struct rpc_answer *a, uint16_t slot,
@@ -119,7 +119,7 @@ static bool answer(struct rpc *r, struct rpc_session *s, struct rpc_answer *a, u
             return true;
         }
         answer_body(a, slot, w);
-        a->flags &= (uint8_t) ~(RPC_WANT_ANSWER | RPC_WANT_WORKING | RPC_WANT_ACK);
+        a->flags &= (uint8_t)~(RPC_WANT_ANSWER | RPC_WANT_WORKING | RPC_WANT_ACK);
         return true; /* an answer says that the request arrived, too */
     }
     w->len += answer_news(s, a, slot, rest_of(w));

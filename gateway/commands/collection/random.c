@@ -112,8 +112,8 @@ static bool read_arguments(struct call *c, const char *option, int64_t *ret_coun
 
 void cmd_random_elements(struct call *c)
 {
-    static const char *const options[] = {
-        [EXTRA_VALUE] = "withvalues", [EXTRA_SCORE] = "withscores"};
+    static const char *const options[] = {[EXTRA_VALUE] = "withvalues",
+                                          [EXTRA_SCORE] = "withscores"};
     const enum avo_kind kind = family_kind(c);
     const char *option = options[data_types[kind].extra];
     enum shape shape = c->argc == 4 ? PAIRS : NAMES;

@@ -179,7 +179,7 @@ static void cmd_httl(struct call *c)
     }
     for (size_t i = 0; i < f.n; i++) {
         reply_integer(&c->reply, !collection_find(&s, field_at(&f, i), &e) ? NO_FIELD
-                                 : e.deadline_ms == 0                      ? NO_DEADLINE
+                                 : e.deadline_ms == 0 ? NO_DEADLINE
                                                       : time_of(c, e.deadline_ms));
     }
 }

@@ -18,9 +18,7 @@ static void cmd_module_list(struct call *c)
 }
 
 #define REFUSED_WITH(flags, name, categories, why)                                                 \
-    {                                                                                              \
-        name, -1, KEYS_NONE, COMMAND_NO_EFFECT | (flags), categories, cmd_refuse, "", why          \
-    }
+    {name, -1, KEYS_NONE, COMMAND_NO_EFFECT | (flags), categories, cmd_refuse, "", why}
 #define REFUSED(name, categories, why) REFUSED_WITH(0, name, categories, why)
 
 static const struct command rows[] = {

@@ -170,7 +170,7 @@ static double measure(struct shape shape, void (*write)(struct connection *c))
 
 static void expect_gain(struct shape shape)
 {
-    static void (*const loads[])(struct connection * c) = {incr, hset, transfer};
+    static void (*const loads[])(struct connection *c) = {incr, hset, transfer};
     const double commit_trips = shape.nodes_n == 3 ? 1 : 2; /* Each replica has its own zone. */
     struct shape unchained = shape;
 
@@ -208,7 +208,7 @@ static void write_native_keys(struct connection *c)
 {
     command(c, "multi");
     for (uint8_t i = 0; i < 2; i++) {
-        const uint8_t key[] = {(uint8_t) "kkct"[native_op], 0, 0, i};
+        const uint8_t key[] = {(uint8_t)"kkct"[native_op], 0, 0, i};
         const struct bytes words[] = {word_of(native_op == TRIPS_INCR ? "incrby" : "append"),
                                       {key, sizeof(key)},
                                       word_of("1")};

@@ -63,7 +63,7 @@ static void open_cluster(struct shape shape, uint8_t gateway_zone)
 /* The mean time of the slowest kind of command, in round trips. */
 static double measure(struct shape shape, uint8_t gateway_zone)
 {
-    static void (*const loads[])(struct connection * c) = {hset, incr, transaction, mget};
+    static void (*const loads[])(struct connection *c) = {hset, incr, transaction, mget};
     struct connection *c;
     double longest = 0;
 

@@ -101,7 +101,7 @@ static NOINLINE void *alloc_with_relief(struct abd *a, size_t n, struct abd_out 
     return p;
 }
 
-void *(abd_alloc)(struct abd *a, size_t n, struct abd_out *out)
+void *(abd_alloc)(struct abd * a, size_t n, struct abd_out *out)
 {
     void *p = heap_alloc_brief(a->heap, n);
 

@@ -69,7 +69,7 @@ void abd_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
     CHECK(op->phase != ABD_PHASE_FREE && !abd_round_is_tail(&op->round));
     flush_own_vote(a, op);
     if (abd_is_last_round(op)) {
-        wanted = a->all & (uint8_t) ~(op->vote.holders | op->vote.refused);
+        wanted = a->all & (uint8_t)~(op->vote.holders | op->vote.refused);
     } else if (op->phase == ABD_PHASE_DIRECT) {
         abd_direct_pursue(a, op, out);
     } else if (op->phase != ABD_PHASE_WAIT) {

@@ -232,7 +232,7 @@ static bool is_repeatable(const struct abd_op *op)
 /* Whether the attempt cannot end while only the peers in `up` answer, although a repetition can. */
 static bool is_stuck(const struct abd *a, const struct abd_op *op, uint8_t up)
 {
-    uint8_t silent = a->quorum.voters & (uint8_t) ~(up | a->self_bit);
+    uint8_t silent = a->quorum.voters & (uint8_t)~(up | a->self_bit);
 
     if (op->phase == ABD_PHASE_FREE || abd_is_last_round(op) || !is_repeatable(op) || silent == 0 ||
         (op->round.outstanding & up) != 0 || !abd_is_quorum(a->quorum, up | a->self_bit)) {

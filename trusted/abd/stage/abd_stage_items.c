@@ -399,7 +399,7 @@ static RESULT evaluate(struct abd *a, struct commit_item *m, enum stage_role rol
  * only after a second, but is ejected as an outlier much sooner. */
 static bool is_in_every_majority(const struct abd *a)
 {
-    return !abd_is_quorum(a->quorum, a->up & (uint8_t) ~(a->self_bit | a->pace.outliers.ejected));
+    return !abd_is_quorum(a->quorum, a->up & (uint8_t)~(a->self_bit | a->pace.outliers.ejected));
 }
 
 /* STG-31: commits that follow each other hold a busy key nearly all the time, since they hold it

@@ -127,7 +127,7 @@ static void answer_page(struct cas_turn *t, const char *after)
     }
     cas_answer(t, 200,
                json_pack("{s:o,s:b,s:b,s:b}", "clients", list, "paused", k->is_paused, "more",
-                         i < p->clients_n || j<k->n, "closed", p->clients_n> 0));
+                         i < p->clients_n || j < k->n, "closed", p->clients_n > 0));
 }
 
 void cas_on_clients(struct cas_turn *t)

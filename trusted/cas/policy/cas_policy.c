@@ -47,7 +47,7 @@ struct raw_emergency {
 struct raw {
     char *version, *policy, *certificate_lifetime, *configuration, *gateway;
     struct raw_list software_roots;
-    char *durable, *flush_interval, *expire_while_off, *operator, * choose_workers;
+    char *durable, *flush_interval, *expire_while_off, *operator, *choose_workers;
     struct raw_backup *backup;
     struct raw_access_log *access_log;
     struct raw_role *roles;
@@ -66,8 +66,10 @@ static const cyaml_schema_value_t text_entry = {
     CYAML_FIELD_STRING_PTR(#key, CYAML_FLAG_POINTER | (flags), struct type, key, 0, CYAML_UNLIMITED)
 #define LIST(member, type)                                                                         \
     {                                                                                              \
-        .key = #member, .data_offset = offsetof(struct type, member.v),                            \
-        .count_offset = offsetof(struct type, member.n), .count_size = sizeof(uint32_t),           \
+        .key = #member,                                                                            \
+        .data_offset = offsetof(struct type, member.v),                                            \
+        .count_offset = offsetof(struct type, member.n),                                           \
+        .count_size = sizeof(uint32_t),                                                            \
         .value = {CYAML_VALUE_SEQUENCE(CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, char *,           \
                                        &text_entry, 0, CYAML_UNLIMITED)},                          \
     }

@@ -28,7 +28,7 @@ void cas_store_mac(const struct secret *key, const char *purpose, const struct b
 bool cas_history_reserve(struct cas_history *h)
 {
     size_t room = h->room == 0 ? 64 : 2 * h->room;
-    uint8_t(*more)[SHA256_LEN] = NULL;
+    uint8_t (*more)[SHA256_LEN] = NULL;
 
     if (h->n < h->room) {
         return true;
