@@ -1,9 +1,9 @@
 project('avocado', 'c',
-    version: '0.8.0',
+    version: '0.9.0',
     license: 'Apache-2.0',
     meson_version: '>= 1.0',
     default_options: [
-        'c_std=gnu17',
+        'c_std=gnu2x', # C23, by the name that Meson 1.0 knows
         'warning_level=3',
         'buildtype=release',
         'optimization=2',
@@ -16,23 +16,41 @@ project('avocado', 'c',
 )
 
 cc = meson.get_compiler('c')
+is_gcc = cc.get_id() == 'gcc'
+if not (is_gcc and cc.version().version_compare('>= 16') or cc.get_id() == 'clang' and cc.version().version_compare('>= 22'))
+    error('Avocado needs GCC 16 or clang 22, or a later one, but the compiler is @0@ @1@. '.format(cc.get_id(), cc.version()) +
+        'Name another with CC, in a new build folder; README.md says how to get GCC 16.')
+endif
 python = find_program('python3')
 root = include_directories('.')
 server = get_option('server') and not meson.is_subproject()
 login = server or get_option('login')
 sanitized = get_option('b_sanitize') != 'none'
 
-# Said to both compilers; each keeps what it knows.
-add_project_arguments(cc.get_supported_arguments(
+add_project_arguments(
     '-Wshadow', '-Wconversion', '-Wsign-conversion', '-Wstrict-prototypes', '-Wmissing-prototypes',
-    '-Wold-style-definition', '-Wcast-qual', '-Wcast-align=strict', '-Wpointer-arith',
-    '-Wwrite-strings', '-Wundef', '-Wvla', '-Wimplicit-fallthrough', '-Wformat=2', '-Wswitch-enum',
-    '-Wnull-dereference', '-Wlogical-op', '-Wduplicated-cond', '-Wduplicated-branches',
-    '-Wdate-time', '-Wdouble-promotion', '-Wcomma',
-    '-fno-common', '-fno-strict-aliasing', '-fstack-protector-strong', '-fstack-clash-protection',
-    '-fcf-protection', '-ftrivial-auto-var-init=zero', '-fno-omit-frame-pointer',
-), language: 'c')
-if cc.get_id() == 'gcc' and host_machine.cpu_family() == 'x86_64' and get_option('optimization') in ['2', '3']
+    '-Wold-style-definition', '-Wcast-qual', '-Wpointer-arith', '-Wwrite-strings', '-Wundef', '-Wvla',
+    '-Wimplicit-fallthrough', '-Wformat=2', '-Wswitch-enum', '-Wnull-dereference', '-Wdate-time',
+    '-Wdouble-promotion', '-fno-strict-aliasing', '-fno-omit-frame-pointer', language: 'c')
+if is_gcc
+    add_project_arguments('-Wcast-align=strict', '-Wlogical-op', '-Wduplicated-cond', '-Wduplicated-branches',
+        '-Wflex-array-member-not-at-end', '-Wstrict-flex-arrays', '-Wtrampolines', '-Wbidi-chars=any', language: 'c')
+else
+    # countof is from the standard after C23.
+    add_project_arguments('-Wcomma', '-Wno-c2y-extensions', language: 'c')
+endif
+
+# With _FORTIFY_SOURCE and the linker's options below, this includes all of gcc's -fhardened. That option itself
+# is unknown to clang, and warns in shared libraries and without optimization.
+# -fstrict-flex-arrays=3 lets the bounds checks cover an array of fixed length at the end of a struct.
+add_project_arguments('-fstack-protector-strong', '-fstack-clash-protection', '-ftrivial-auto-var-init=zero',
+    '-fstrict-flex-arrays=3', host_machine.cpu_family() == 'x86_64' ? ['-fcf-protection'] : [], language: 'c')
+if is_gcc
+    # Otherwise {0} clears only the first member of a union, and an initializer need not clear padding. Old bytes
+    # could then leave an enclave, or make two runs of the simulator differ. clang always clears both.
+    add_project_arguments('-fzero-init-padding-bits=all', language: 'c')
+endif
+if is_gcc and host_machine.cpu_family() == 'x86_64' and get_option('optimization') in ['2', '3']
     # gcc's generic tuning clears and copies small structs with `rep stos` and `rep movs`, which take
     # long to start (ADR 77). The programs still run on every x86-64.
     add_project_arguments('-mtune=skylake', '-mstringop-strategy=libcall', '-fno-semantic-interposition',
@@ -44,11 +62,10 @@ add_project_arguments('-D_GNU_SOURCE', prefix_maps, '-DAVOCADO_VERSION="@0@"'.fo
 if get_option('optimization') not in ['0', 'plain'] and not sanitized
     add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=3', language: 'c')
 endif
-add_project_link_arguments(cc.get_supported_link_arguments(
-    '-Wl,-z,relro', '-Wl,-z,now', '-Wl,-z,noexecstack'), language: 'c')
+add_project_link_arguments('-Wl,-z,relro', '-Wl,-z,now', '-Wl,-z,noexecstack', language: 'c')
 
 # Programs and libavocado are optimized as wholes, across rooms (docs/internals/adr/0077-programs-optimized-as-wholes.md).
-lto = get_option('lto') and cc.get_id() == 'gcc' and not sanitized
+lto = get_option('lto') and is_gcc and not sanitized
 lto_link = lto ? ['-flto', '-flto=auto'] + prefix_maps : []
 if lto
     add_project_arguments('-flto=auto', language: 'c')
@@ -65,9 +82,10 @@ if get_option('fuzz')
 endif
 
 # Pure rooms (docs/internals/architecture.md) also promise small stacks.
-pure_args = sanitized ? [] : cc.get_supported_arguments('-Wframe-larger-than=8192', '-Wstack-usage=8192')
+stack_args = ['-Wframe-larger-than=8192'] + (is_gcc ? ['-Wstack-usage=8192'] : [])
+pure_args = sanitized ? [] : stack_args
 # An operation passes through many short functions. Inlining more of them saves 3 % of its instructions.
-hot_args = pure_args + (cc.get_id() == 'gcc' ? ['--param=max-inline-insns-auto=50'] : [])
+hot_args = pure_args + (is_gcc ? ['--param=max-inline-insns-auto=50'] : [])
 # Under a sanitizer, optimizing code outside the data path takes longer than all its tests.
 cold_args = sanitized and not get_option('fuzz') ? ['-O0'] : []
 
@@ -90,7 +108,8 @@ if lto and tests
     add_project_link_arguments('-fno-lto', language: 'c')
 endif
 if tests and not lto and not sanitized and cc.has_link_argument('-fuse-ld=gold')
-    # There are hundreds of test programs, and gold links one in a quarter of the time.
+    # There are hundreds of test programs, and gold links one in a quarter of the time. It is optional, because
+    # newer binutils come without it.
     cmocka = declare_dependency(dependencies: cmocka, link_args: '-fuse-ld=gold')
 endif
 threads = dependency('threads')

@@ -36,6 +36,6 @@ libdpdk = dependency('libdpdk', version: '>= 22.11', required: get_option('dpdk'
 if libdpdk.found()
     dpdk_lib = static_library('host-dpdk', 'dpdk/ports.c', 'dpdk/pktio_dpdk.c', 'dpdk/pktio_open.c',
         include_directories: root, dependencies: [boundary_dep, udp_batch_dep, frame_dep, libdpdk, threads],
-        c_args: cc.get_supported_arguments('-Wno-pedantic'))
+        c_args: '-Wno-pedantic')
     dpdk_dep = declare_dependency(link_whole: dpdk_lib, dependencies: [host_dep, libdpdk])
 endif

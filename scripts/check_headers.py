@@ -23,7 +23,7 @@ def check(root, compiler, file):
         errors.append(f"{path}:1: the include guard is not {guard}")
     # ccache can keep the result of this form, but not of code on standard input.
     done = subprocess.run(
-        [*compiler, "-std=gnu17", "-D_GNU_SOURCE", "-Wall", "-Wextra", "-fsyntax-only",
+        [*compiler, "-std=gnu23", "-D_GNU_SOURCE", "-Wall", "-Wextra", "-fsyntax-only",
          "-I.", "-include", path, "-include", path, "-x", "c", "/dev/null"],
         cwd=root, capture_output=True, text=True,
     )

@@ -5,7 +5,7 @@ operation_cost = executable('operation_cost', 'operation_cost.c', 'cost_gateway.
     c_args: ['-Dclock_gettime=cost_clock_gettime', '-Dentropy_fill=cost_entropy_fill'],
     include_directories: root, link_with: gateway_driver_lib,
     dependencies: [gateway_dep, replica_dep, client_core_dep, check_dep])
-if cc.get_id() == 'gcc' and get_option('buildtype') == 'release' and not sanitized and ipsec_mb.found()
+if is_gcc and get_option('buildtype') == 'release' and not sanitized and ipsec_mb.found()
     test('instructions', python, suite: 'cost', timeout: 300, depends: operation_cost,
         args: [files('../../scripts/instructions'), '--check', '--no-build', '--jobs', '1',
             '--build', meson.project_build_root()])

@@ -70,7 +70,7 @@ static bool wait_for(const struct call *c, short what)
     return now < c->until_ms && poll(&p, 1, (int)(c->until_ms - now)) == 1;
 }
 
-static enum err unreachable(const struct call *c, const char *what, const char *reason)
+static enum err fail_to_reach(const struct call *c, const char *what, const char *reason)
 {
     explain(c->why, "the CAS at %s:%u %s: %s; is it running and reachable?", c->peer->host,
             (unsigned)c->peer->port, what, reason);
@@ -111,7 +111,7 @@ static enum err look_up(const struct call *c, struct address_list *ret)
 {
     const char *wrong = address_resolve(c->peer->host, c->peer->port, ret);
 
-    return wrong == NULL ? OK : unreachable(c, "has no address", wrong);
+    return wrong == NULL ? OK : fail_to_reach(c, "has no address", wrong);
 }
 
 static enum err connect_any(struct call *c)
@@ -123,7 +123,7 @@ static enum err connect_any(struct call *c)
     if (via != NULL) {
         return via->open(via->ctx, c->peer->host, c->peer->port, c->until_ms)
                    ? OK
-                   : unreachable(c, "does not answer", "no stream through the host");
+                   : fail_to_reach(c, "does not answer", "no stream through the host");
     }
     TRY(look_up(c, &list));
     for (size_t i = 0; i < list.n && c->fd < 0; i++) {
@@ -131,7 +131,7 @@ static enum err connect_any(struct call *c)
             break;
         }
     }
-    return c->fd >= 0 ? OK : unreachable(c, "does not answer", strerror(error));
+    return c->fd >= 0 ? OK : fail_to_reach(c, "does not answer", strerror(error));
 }
 
 /* One or more certificates as trust anchors. */
@@ -203,7 +203,7 @@ static enum err handshake(const struct call *c)
         if (key_exchange_is_refusal(error)) {
             return https_explain_refusal(c->peer, c->why);
         }
-        return unreachable(c, "ends the TLS handshake", reason == NULL ? "no answer" : reason);
+        return fail_to_reach(c, "ends the TLS handshake", reason == NULL ? "no answer" : reason);
     }
     return OK;
 }
@@ -308,7 +308,7 @@ static enum err send_ask(const struct call *c)
     CHECK(n > 0 && n < (int)sizeof(head));
     if (!write_all(c, head, (size_t)n) || !write_all(c, c->ask->body.p, c->ask->body.n)) {
         ERR_clear_error();
-        return unreachable(c, "does not take the request", "connection lost");
+        return fail_to_reach(c, "does not take the request", "connection lost");
     }
     return OK;
 }
@@ -342,7 +342,7 @@ static enum err receive(const struct call *c, char **ret, size_t *ret_n)
             ERR_clear_error();
             if (!in_order) {
                 free(p);
-                return unreachable(c, "does not answer", "time is over");
+                return fail_to_reach(c, "does not answer", "time is over");
             }
             *ret = p;
             *ret_n = n;
@@ -367,7 +367,7 @@ static enum err take_answer(const struct call *c, struct bytes from, struct http
     enum err err = http_answer_parse(from, &a);
 
     if (err == ERR_CLOSED) {
-        return unreachable(c, "was cut off in its answer", "connection lost");
+        return fail_to_reach(c, "was cut off in its answer", "connection lost");
     }
     if (err == ERR_TOO_BIG) {
         explain(c->why, "the answer of the CAS is too long");
